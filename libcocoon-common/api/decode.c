@@ -8,8 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 
-/* Words that fill thousands of cached pods, in byte order. A word that is missing here costs memory and nothing else.
- */
+/* Words that fill thousands of cached pods. A word that is missing here costs memory and nothing else. */
 /* clang-format off */
 static const char *const SHARED_WORDS[] = {
     "0", "1", "2", "3", "Active", "AgentsNotReady", "AllAgentsReady", "Always", "CocoonSet", "ContainersNotReady",
@@ -40,17 +39,32 @@ static const char *const SHARED_WORDS[] = {
 };
 /* clang-format on */
 
-static int compare_words(const void *key, const void *item) {
-    return strcmp((const char *)key, *(const char *const *)item);
+/* The words by open addressing. Every text of every pod is looked for here, and most places are empty. */
+#define WORD_PLACES 1024
+_Static_assert(CC_ARRAY_LENGTH(SHARED_WORDS) < WORD_PLACES / 4, "a search has to end soon");
+static const char *word_places[WORD_PLACES];
+
+/* Where that text is, or would be. */
+static const char **place_of(const char *text) {
+    const unsigned char *bytes = (const unsigned char *)text;
+    size_t length = strlen(text);
+    size_t place = ((length * 31 + bytes[0]) * 31 + bytes[length / 2]) * 31 + bytes[length - 1];
+
+    while (word_places[place % WORD_PLACES] && strcmp(word_places[place % WORD_PLACES], text) != 0)
+        place++;
+    return &word_places[place % WORD_PLACES];
+}
+
+__attribute__((constructor)) static void place_words(void) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(SHARED_WORDS); i++)
+        *place_of(SHARED_WORDS[i]) = SHARED_WORDS[i];
 }
 
 const char *cc_api_text_of(const char *text, struct cc_arena *arena) {
-    const char *const *shared;
-
     if (!text || !*text)
         return "";
-    shared = bsearch(text, SHARED_WORDS, CC_ARRAY_LENGTH(SHARED_WORDS), sizeof *SHARED_WORDS, compare_words);
-    return shared ? *shared : cc_arena_strdup(arena, text);
+    const char *shared = *place_of(text);
+    return shared ? shared : cc_arena_strdup(arena, text);
 }
 
 void cc_api_strmap_copy(struct cc_strmap *to, struct cc_arena *arena, const struct cc_strmap *from) {

@@ -35,11 +35,27 @@ static uint64_t digest_bytes(uint64_t digest, const void *bytes, size_t count) {
     return digest;
 }
 
-static int digest_dump(const char *buffer, size_t size, void *data) {
-    uint64_t *digest = data;
+/* Members count in any order, items in theirs. As deep as the document: CC_JSON_DEPTH_MAX. */
+static uint64_t digest_value(uint64_t digest, const json_t *value) {
+    unsigned char type = (unsigned char)json_typeof(value);
+    uint64_t content = 0;
+    const char *key;
+    json_t *inner;
+    size_t i;
 
-    *digest = digest_bytes(*digest, buffer, size);
-    return 0;
+    if (json_is_string(value)) {
+        content = digest_bytes(FNV_OFFSET, json_string_value(value), json_string_length(value));
+    } else if (json_is_integer(value)) {
+        content = (uint64_t)json_integer_value(value);
+    } else if (json_is_real(value)) {
+        double real = json_real_value(value);
+        content = digest_bytes(FNV_OFFSET, &real, sizeof real);
+    }
+    json_array_foreach (value, i, inner)
+        content = digest_value(content + FNV_OFFSET, inner);
+    json_object_foreach ((json_t *)value, key, inner)
+        content += digest_value(digest_bytes(FNV_OFFSET, key, strlen(key) + 1), inner);
+    return digest_bytes(digest_bytes(digest, &type, 1), &content, sizeof content);
 }
 
 /* Keys and values end with their NUL, so that no two maps read the same. */
@@ -61,7 +77,7 @@ static uint64_t relevant_digest(const json_t *spec, const struct cc_object_meta 
         const json_t *member = cc_json_member(spec, MEMBERS[i]);
         digest = digest_bytes(digest, MEMBERS[i], strlen(MEMBERS[i]));
         if (member)
-            json_dump_callback(member, digest_dump, &digest, JSON_SORT_KEYS | JSON_COMPACT | JSON_ENCODE_ANY);
+            digest = digest_value(digest, member);
     }
     digest = digest_map(digest, &meta->labels);
     return digest_map(digest, &meta->annotations);

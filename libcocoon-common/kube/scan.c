@@ -69,69 +69,58 @@ static int value_begin(struct cc_scan *scan, struct cc_err *err) {
     return 0;
 }
 
-static bool in_string_ends(struct cc_scan *scan, char byte) {
-    if (scan->escaped)
-        scan->escaped = false;
-    else if (byte == '\\')
-        scan->escaped = true;
-    else if (byte == '"')
-        return true;
+/* Behind the quote that ends the text, or at `end`. Most bytes are in texts, and few texts have an escape: so the
+ * quotes are looked for, and one counts unless an odd number of backslashes stands before it. */
+static const char *skip_text(struct cc_scan *scan, const char *at, const char *end) {
+    while (at < end && scan->in_string) {
+        at += scan->escaped;
+        const char *quote = memchr(at, '"', (size_t)(end - at));
+        const char *stop = quote ? quote : end, *backslashes = stop;
+
+        while (backslashes > at && backslashes[-1] == '\\')
+            backslashes--;
+        scan->escaped = (stop - backslashes) % 2 == 1;
+        scan->in_string = !quote || scan->escaped;
+        at = scan->in_string ? stop : stop + 1;
+    }
+    return at;
+}
+
+/* A number or a word ends before the next byte of the structure. True: it has ended. */
+static bool skip_scalar(struct cc_scan *scan) {
+    for (; scan->next < scan->end; scan->next++)
+        if (is_blank(*scan->next) || *scan->next == ',' || *scan->next == ']' || *scan->next == '}')
+            return true;
     return false;
 }
 
-/* Looks at one byte: true when the value ends with it. Sets *ret_before when it ended before it. */
-static bool value_byte(struct cc_scan *scan, char byte, bool *ret_before) {
-    *ret_before = false;
-    if (scan->in_string) {
-        if (in_string_ends(scan, byte)) {
-            scan->in_string = false;
-            return scan->depth == 0;
+/* A text, an object or an array. True: it has ended. Stops where it is too deep. */
+static bool skip_enclosed(struct cc_scan *scan) {
+    const char *at = scan->next, *end = scan->end;
+    bool has_ended = false;
+
+    while (at < end && !has_ended && scan->depth <= CC_JSON_DEPTH_MAX) {
+        if (!scan->in_string) {
+            char byte = *at++;
+
+            scan->in_string = byte == '"';
+            scan->depth += byte == '{' || byte == '[';
+            scan->depth -= byte == '}' || byte == ']';
         }
-        return false;
+        at = skip_text(scan, at, end);
+        has_ended = scan->depth == 0 && !scan->in_string;
     }
-    if (scan->scalar) {
-        *ret_before = is_blank(byte) || byte == ',' || byte == ']' || byte == '}';
-        return *ret_before;
-    }
-    if (byte == '"')
-        scan->in_string = true;
-    else if (byte == '{' || byte == '[')
-        scan->depth++;
-    else if (byte == '}' || byte == ']')
-        return --scan->depth == 0;
-    return false;
-}
-
-/* The bytes of a value that say something about its extent: inside of a text, and between texts. */
-static const bool counts_in_text[256] = {['"'] = true, ['\\'] = true};
-static const bool counts_outside[256] = {['"'] = true, ['{'] = true, ['['] = true, ['}'] = true, [']'] = true};
-
-static void skip_dull(struct cc_scan *scan) {
-    const bool *counts = scan->in_string ? counts_in_text : counts_outside;
-
-    if (scan->escaped || scan->scalar)
-        return;
-    while (scan->next < scan->end && !counts[(unsigned char)*scan->next])
-        scan->next++;
+    scan->next = at;
+    return has_ended;
 }
 
 /* Copies up to the end of the value. *ret_complete: it has ended. */
 static int value_read(struct cc_scan *scan, bool *ret_complete, struct cc_err *err) {
     const char *start = scan->next;
 
-    *ret_complete = false;
-    while (scan->next < scan->end && !*ret_complete) {
-        bool before;
-
-        skip_dull(scan);
-        if (scan->next == scan->end)
-            break;
-        *ret_complete = value_byte(scan, *scan->next, &before);
-        if (!before)
-            scan->next++;
-        if (scan->depth > CC_JSON_DEPTH_MAX)
-            return cc_err_set(err, CC_PROTOCOL, "JSON nested deeper than %d levels", CC_JSON_DEPTH_MAX);
-    }
+    *ret_complete = scan->scalar ? skip_scalar(scan) : skip_enclosed(scan);
+    if (scan->depth > CC_JSON_DEPTH_MAX)
+        return cc_err_set(err, CC_PROTOCOL, "JSON nested deeper than %d levels", CC_JSON_DEPTH_MAX);
     if (cc_buf_append(&scan->value, start, (size_t)(scan->next - start)))
         return cc_err_set(err, CC_LIMIT, "a JSON value of more than %zu bytes", scan->value.limit);
     return 0;

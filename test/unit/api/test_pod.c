@@ -98,6 +98,39 @@ START_TEST(pod__without_a_name_is_refused) {
 }
 END_TEST
 
+static uint64_t digest_with(const char *containers) {
+    json_t *json = api_json(POD);
+    json_object_set_new(json_object_get(json, "spec"), "containers", api_json(containers));
+    const struct cc_pod *pod = api_pod_of(json);
+    uint64_t digest = pod->relevant_digest;
+
+    cc_pod_unref(pod);
+    json_decref(json);
+    return digest;
+}
+
+START_TEST(pod__digest_minds_all_but_the_order_of_members) {
+    static const char *const OTHERS[] = {"[{'a':1,'b':2}]",
+                                         "[{'a':2,'b':1}]",
+                                         "[{'a':1},{'b':2}]",
+                                         "[{'b':2},{'a':1}]",
+                                         "[{'a':'1','b':2}]",
+                                         "[{'a':1.5}]",
+                                         "[{'a':2.5}]",
+                                         "[{'a':true}]",
+                                         "[{'a':false}]",
+                                         "[{}]",
+                                         "[{},{}]",
+                                         "[[]]",
+                                         "[]"};
+
+    ck_assert(digest_with("[{'b':2,'a':1}]") == digest_with(OTHERS[0]));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(OTHERS); i++)
+        for (size_t k = 0; k < i; k++)
+            ck_assert_msg(digest_with(OTHERS[i]) != digest_with(OTHERS[k]), "%s and %s", OTHERS[i], OTHERS[k]);
+}
+END_TEST
+
 START_TEST(pod__digest_covers_the_relevant_fields_only) {
     static const struct {
         const char *path[4];
@@ -228,6 +261,7 @@ int main(void) {
     tcase_add_test(tcase, pod__decodes_what_the_daemons_read);
     tcase_add_test(tcase, pod__of_strange_shape_is_read_as_far_as_it_goes);
     tcase_add_test(tcase, pod__without_a_name_is_refused);
+    tcase_add_test(tcase, pod__digest_minds_all_but_the_order_of_members);
     tcase_add_test(tcase, pod__digest_covers_the_relevant_fields_only);
     tcase_add_test(tcase, pod__clone_outlives_the_original_and_can_be_changed);
     tcase_add_test(tcase, pod__shares_the_words_that_every_pod_has);

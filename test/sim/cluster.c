@@ -11,6 +11,7 @@
 #include "support/fake_kube_internal.h"
 
 #define TICK_MS 500
+#define NODE_MONITOR_MS 5000 /* as kube-controller-manager */
 #define LEASE_LIMIT_S 40
 #define BOOKMARK_MS 60000
 #define GROW_MS 7000
@@ -250,7 +251,7 @@ void sim_cluster_run(void *arg) {
             for_each_pod(world, collect_garbage);
             for_each_pod(world, schedule);
         }
-        for (size_t i = 0; i < world->node_count; i++)
+        for (size_t i = 0; i < world->node_count && tick % (NODE_MONITOR_MS / TICK_MS) == 0; i++)
             judge_node(world, world->nodes[i].name);
         if (tick % (GROW_MS / TICK_MS) == 0)
             sim_ledger_grow(world);

@@ -134,6 +134,12 @@ static bool is_answer(const char *bytes, size_t count) {
     return count > 2 && bytes[0] == '{' && bytes[count - 2] == '}' && bytes[count - 1] == '\n';
 }
 
+/* Of a list. Daemons send no object back that counts generations: they patch those. */
+static bool is_item(const char *bytes, size_t count) {
+    static const char made[] = "Z\",\"generation\":";
+    return memmem(bytes, count, made, sizeof made - 1) && memmem(bytes, count, "\"uid\"", strlen("\"uid\""));
+}
+
 int __wrap_cc_json_parse(const char *bytes, size_t count, size_t limit, json_t **ret, struct cc_err *err) {
     if (current && current->is_splitting)
         return parse_known(bytes, count, limit, ret, err);
@@ -142,6 +148,8 @@ int __wrap_cc_json_parse(const char *bytes, size_t count, size_t limit, json_t *
             return 0;
         if (is_answer(bytes, count))
             return parse_known(bytes, count - 1, limit, ret, err);
+        if (is_item(bytes, count))
+            return parse_known(bytes, count, limit, ret, err);
     }
     return __real_cc_json_parse(bytes, count, limit, ret, err);
 }

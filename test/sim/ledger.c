@@ -285,10 +285,9 @@ static size_t running_on(struct sim_world *world, size_t host, const char *vm_na
 }
 
 static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
-    uint64_t best = sim_ledger_local_value(world, vm->name);
+    uint64_t best = 0;
     size_t running = 0;
 
-    newer(&best, tag_value(world, vm));
     for (size_t i = 0; i < world->node_count; i++) {
         struct fake_vm *live = vm_on(world, i, vm->name);
 
@@ -310,6 +309,10 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
     }
     if (running > 1 && !vm->may_split)
         sim_violation(world, "b", "vm %s lives on %zu hosts", vm->name, running);
+    if (best < vm->value)
+        newer(&best, tag_value(world, vm));
+    if (best < vm->value)
+        newer(&best, sim_ledger_local_value(world, vm->name));
     if (best >= vm->value)
         return;
     if (!vm->may_lose && !vm->is_forfeit)

@@ -37,6 +37,12 @@ static const char *pull_policy(const char *image) {
     return !colon || strcmp(colon, ":latest") == 0 ? "Always" : "IfNotPresent";
 }
 
+/* That member, unless the version before shares it: then it has been through all this. */
+static json_t *changed(const json_t *old, const json_t *object, const char *key) {
+    json_t *member = cc_json_member(object, key);
+    return member == cc_json_member(old, key) ? NULL : member;
+}
+
 static void fill_container(json_t *container) {
     json_t *resources, *limits, *port, *variable;
     const char *key;
@@ -239,13 +245,14 @@ static void check_metadata(const struct fake_route *route, const json_t *old, co
     json_t *value;
     size_t i;
 
-    json_object_foreach (cc_json_member(metadata, "labels"), key, value) {
+    json_t *labels = changed(before, metadata, "labels"), *annotations = changed(before, metadata, "annotations");
+    json_object_foreach (labels, key, value) {
         if (!is_qualified_name(key))
             refuse(causes, "metadata.labels", key, NAME_RULE);
         if (!cc_name_is_label_value(cc_text_or(json_string_value(value), "")))
             refuse(causes, "metadata.labels", json_string_value(value), LABEL_RULE);
     }
-    json_object_foreach (cc_json_member(metadata, "annotations"), key, value)
+    json_object_foreach (annotations, key, value)
         if (!is_qualified_name(key))
             refuse(causes, "metadata.annotations", key, NAME_RULE);
     json_array_foreach (cc_json_member(metadata, "finalizers"), i, value) {
@@ -428,8 +435,10 @@ static void fill(const struct fake_route *route, const json_t *old, json_t *obje
     json_t *metadata = json_object_get(object, "metadata");
 
     if (is_kind(route, "Pod")) {
-        fill_pod(object, old == NULL);
-        fill_pod_status(object);
+        if (changed(old, object, "spec"))
+            fill_pod(object, old == NULL);
+        if (changed(old, object, "status"))
+            fill_pod_status(object);
     } else if (is_kind(route, "Node")) {
         fill_node(object);
     } else if (is_kind(route, "Event")) {

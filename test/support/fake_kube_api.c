@@ -406,7 +406,9 @@ static struct fake_answer list(struct fake_kube *kube, const struct fake_route *
     char *newest cc_cleanup(cc_free_p) = cc_xasprintf("%lld", (long long)page->resource_version);
     char *next cc_cleanup(cc_free_p) = end < total ? cc_xasprintf("%d-%zu", page->id, end) : NULL;
     size_t remaining = end < total ? total - end : 0;
-    return taken(fake_api_list_head(route->resource, newest, next, items, remaining));
+    struct fake_answer answer = taken(fake_api_list_head(route->resource, newest, next, items, remaining));
+    answer.text = fake_list_text(kube, route->resource, answer.body);
+    return answer;
 }
 
 /* --- creating

@@ -11,7 +11,7 @@ struct fake_resource {
     bool namespaced, removed;
 };
 
-#define FAKE_TEXT_PARTS 24 /* members of an object and of its metadata */
+#define FAKE_TEXT_PARTS 32 /* members of an object, of its metadata and of its status */
 
 /* An object as it goes out, made once for all answers and streams. */
 struct fake_text {
@@ -120,6 +120,9 @@ json_t *fake_store_write(struct fake_kube *kube, const struct fake_resource *res
                          json_t *take_json);
 /* Removes it; the last state (taken) is what watches see as deleted. */
 void fake_store_remove(struct fake_kube *kube, struct fake_object *object, json_t *take_last);
+/* Of a list of stored objects, out of the texts that they have. */
+struct fake_text *fake_list_text(const struct fake_kube *kube, const struct fake_resource *resource,
+                                 const json_t *list);
 struct fake_text *fake_text_ref(struct fake_text *text); /* NULL is fine */
 void fake_text_unref(struct fake_text *text);            /* same */
 void fake_store_wake(struct fake_kube *kube);

@@ -101,8 +101,8 @@ static void put_value(struct fake_text *text, struct cc_buf *into, const char *k
         known++;
     if (earlier && known < earlier->part_count) {
         cc_buf_append(into, earlier->bytes + earlier->parts[known].start, earlier->parts[known].count);
-    } else if (strcmp(key, "metadata") == 0) {
-        /* Each write changes its resourceVersion and few other members. */
+    } else if (json_is_object(member) && (strcmp(key, "metadata") == 0 || strcmp(key, "status") == 0)) {
+        /* A write changes few of their members. */
         put_members(text, into, member, earlier);
     } else {
         char *made cc_cleanup(cc_free_p) = cc_json_dump(member);
@@ -144,6 +144,28 @@ static struct fake_text *text_of(const json_t *json, const struct fake_text *ear
     text->count = bytes.len;
     text->bytes = cc_buf_steal(&bytes);
     return text;
+}
+
+struct fake_text *fake_list_text(const struct fake_kube *kube, const struct fake_resource *resource,
+                                 const json_t *list) {
+    const json_t *items = json_object_get(list, "items");
+    struct cc_buf bytes cc_cleanup(cc_buf_done);
+    json_t *item;
+    size_t i;
+
+    cc_buf_init(&bytes, TEXT_BYTES_MAX);
+    cc_buf_putc(&bytes, '[');
+    json_array_foreach (items, i, item) {
+        const json_t *metadata = json_object_get(item, "metadata");
+        const struct fake_object *stored = fake_store_find(kube, resource, cc_json_text(metadata, "namespace"),
+                                                           cc_text_or(cc_json_text(metadata, "name"), ""));
+
+        cc_buf_puts(&bytes, i > 0 ? "," : "");
+        put_members(&(struct fake_text){0}, &bytes, item, stored ? stored->text : NULL);
+    }
+    cc_buf_putc(&bytes, ']');
+    cc_assert(!bytes.overflown);
+    return text_of(list, &(struct fake_text){.bytes = bytes.data, .parts = {{items, 0, bytes.len}}, .part_count = 1});
 }
 
 struct fake_text *fake_text_ref(struct fake_text *text) {
@@ -194,7 +216,9 @@ static void record(struct fake_kube *kube, const struct fake_resource *resource,
         .new_json = json_incref(new_json),
         .text = fake_text_ref(text),
     };
-    fake_store_wake(kube);
+    for (struct fake_stream *stream = kube->streams; stream; stream = stream->next)
+        if (stream->resource == resource)
+            cc_event_set(&stream->changed);
 }
 
 static void stamp(struct fake_kube *kube, json_t *json) {

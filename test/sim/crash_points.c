@@ -49,7 +49,7 @@ static void done(void *ctx, uint64_t number, const struct sim_result *result) {
 }
 
 static int64_t run_scenario(const struct sim_scenario *scenario, const struct sim_crash_options *options,
-                            uint64_t *runs) {
+                            uint64_t *passed) {
     struct sim_result result;
     struct points points = {.scenario = scenario, .plain = &result};
     struct sim_options plain = {.seed = SEED, .scenario = scenario};
@@ -74,30 +74,29 @@ static int64_t run_scenario(const struct sim_scenario *scenario, const struct si
         .done = done,
         .ctx = &points,
     };
-    uint64_t failures = sim_fleet_run(&fleet);
-    *runs += fleet.count;
+    struct sim_fleet_sums sums = sim_fleet_run(&fleet);
+    *passed += sums.passed;
     printf("%-16s %5llu calls %6llu runs %4llu failures   (%s)\n", scenario->name, (unsigned long long)result.calls,
-           (unsigned long long)fleet.count, (unsigned long long)failures, scenario->goal);
-    return (int64_t)failures;
+           (unsigned long long)(sums.passed + sums.failed), (unsigned long long)sums.failed, scenario->goal);
+    return (int64_t)sums.failed;
 }
 
 int64_t sim_crash_points(const struct sim_crash_options *options) {
     const char *name = options->name;
     int64_t failures = 0;
     size_t played = 0;
-    uint64_t runs = 0;
+    uint64_t passed = 0;
 
     for (size_t i = 0; i < sim_scenario_count; i++) {
         if (strcmp(name, "all") != 0 && strcmp(name, sim_scenarios[i].name) != 0)
             continue;
         played++;
-        failures += run_scenario(&sim_scenarios[i], options, &runs);
+        failures += run_scenario(&sim_scenarios[i], options, &passed);
         if (options->failures_max > 0 && failures >= (int64_t)options->failures_max)
             break;
     }
     if (played == 0)
         return -1;
-    printf("crash points of %zu scenarios: %lld passed, %lld failed\n", played, (long long)runs - (long long)failures,
-           (long long)failures);
+    printf("crash points of %zu scenarios: %lld passed, %lld failed\n", played, (long long)passed, (long long)failures);
     return failures;
 }

@@ -52,7 +52,7 @@ static void work(const struct sim_fleet *fleet, uint64_t first, int fd) {
             _exit(0);
     }
     close(fd);
-    exit(0); /* the leak checker looks */
+    _exit(0);
 }
 
 static void spawn(const struct sim_fleet *fleet, struct process *process, uint64_t first) {
@@ -143,7 +143,7 @@ static void read_from(struct tallying *tallying, struct process *process) {
     take_result(tallying, process->message.number, &process->message.result);
 }
 
-uint64_t sim_fleet_run(const struct sim_fleet *fleet) {
+struct sim_fleet_sums sim_fleet_run(const struct sim_fleet *fleet) {
     struct process *processes = cc_xcalloc(fleet->processes, sizeof *processes);
     struct pollfd *polls = cc_xcalloc(fleet->processes, sizeof *polls);
     struct tallying tallying = {.fleet = fleet};
@@ -174,5 +174,5 @@ uint64_t sim_fleet_run(const struct sim_fleet *fleet) {
     show(&tallying, true);
     free(processes);
     free(polls);
-    return tallying.failed;
+    return (struct sim_fleet_sums){tallying.done - tallying.failed, tallying.failed};
 }

@@ -8,10 +8,6 @@
 
 #include "sim.h"
 
-struct sim_fleet_job {
-    uint64_t number; /* of the job */
-    struct sim_options options;
-};
 struct sim_fleet {
     uint64_t count; /* of jobs */
     unsigned processes;
@@ -23,7 +19,10 @@ struct sim_fleet {
     void (*done)(void *ctx, uint64_t number, const struct sim_result *result);
     void *ctx;
 };
-/* Number of runs that failed. A process that dies fails its run. */
-uint64_t sim_fleet_run(const struct sim_fleet *fleet);
+struct sim_fleet_sums {
+    uint64_t passed, failed; /* fewer than there are jobs after a stop */
+};
+/* A process that dies fails its run. */
+struct sim_fleet_sums sim_fleet_run(const struct sim_fleet *fleet);
 
 #endif

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -36,7 +37,7 @@ static void usage(FILE *to) {
           "       sim --runs N --first SEED --hashes        a line a seed with the hash of its whole timeline\n"
           "       sim --crash-points all|NAME [--jobs N]    every call of the scenarios, failed in every way\n"
           "       sim --crash-points all --sample N [--first S] only N of them a scenario, drawn by S\n"
-          "       sim --scenario NAME [--call N --way 1-5] [--trace]\n"
+          "       sim --scenario NAME [--call N --way 1-6] [--trace]\n"
           "       sim --conformance                         the simulated API server against the one of $KUBECONFIG\n"
           "       sim --self-test                           every rule broken by hand, once\n"
           "       --max-failures N stops after N failures (default 10); --brief prints no progress and no table\n",
@@ -118,10 +119,9 @@ static void seed_done(void *ctx, uint64_t number, const struct sim_result *resul
     campaign->hashes[number] = result->trace_hash;
     if (!result->is_failed)
         return;
-    if (campaign->failed_count < SHOWN_MAX) {
-        printf("\nFAILED seed %" PRIu64 ": %s\n", campaign->arguments->first + number, result->message);
+    printf("\nFAILED seed %" PRIu64 ": %s\n", campaign->arguments->first + number, result->message);
+    if (campaign->failed_count < SHOWN_MAX)
         campaign->failed_seeds[campaign->failed_count++] = campaign->arguments->first + number;
-    }
 }
 
 static double processor_seconds(void) {
@@ -132,9 +132,8 @@ static double processor_seconds(void) {
            (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
 }
 
-static void print_speed(const struct campaign *campaign, const struct timespec *start) {
-    const struct arguments *arguments = campaign->arguments;
-    double runs = (double)arguments->runs, processor = processor_seconds();
+static void print_speed(const struct campaign *campaign, double runs, const struct timespec *start) {
+    double processor = processor_seconds();
     struct timespec now;
 
     clock_gettime(CLOCK_MONOTONIC, &now);
@@ -144,6 +143,18 @@ static void print_speed(const struct campaign *campaign, const struct timespec *
            "core\n",
            (double)campaign->virtual_ms / 60000 / runs, campaign->tally.calls, runs / seconds,
            processor > 0 ? runs / processor : 0);
+}
+
+/* Nobody has kept a timeline, so the seed is played again; apart, since what failed may end its process. */
+static void show_last_events(uint64_t seed) {
+    printf("\nthe last events of seed %" PRIu64 ":\n", seed);
+    fflush(NULL);
+    pid_t child = fork();
+
+    if (child == 0)
+        _exit(run_one(&(struct sim_options){.seed = seed}));
+    if (child > 0)
+        waitpid(child, NULL, 0);
 }
 
 static int run_many(const struct arguments *arguments) {
@@ -161,7 +172,7 @@ static int run_many(const struct arguments *arguments) {
         printf("seeds %" PRIu64 " to %" PRIu64 "\n", arguments->first, arguments->first + arguments->runs - 1);
     struct timespec start;
     clock_gettime(CLOCK_MONOTONIC, &start);
-    uint64_t failures = sim_fleet_run(&fleet);
+    struct sim_fleet_sums sums = sim_fleet_run(&fleet);
     int rare = 0;
 
     if (arguments->hashes) {
@@ -169,14 +180,16 @@ static int run_many(const struct arguments *arguments) {
             printf("%" PRIu64 " %016" PRIx64 "\n", arguments->first + i, campaign.hashes[i]);
     } else {
         if (!arguments->is_brief)
-            rare = sim_tally_print(&campaign.tally, arguments->runs);
-        print_speed(&campaign, &start);
+            rare = sim_tally_print(&campaign.tally, sums.passed + sums.failed);
+        print_speed(&campaign, (double)(sums.passed + sums.failed), &start);
+        if (campaign.failed_count > 0 && !arguments->is_brief)
+            show_last_events(campaign.failed_seeds[0]);
         for (size_t i = 0; i < campaign.failed_count; i++)
             printf("replay: sim --seed %" PRIu64 " --trace\n", campaign.failed_seeds[i]);
-        printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", arguments->runs - failures, failures);
+        printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
-    return failures > 0 || rare > 0;
+    return sums.failed > 0 || rare > 0;
 }
 
 /* --- the command line ------------------------------------------------------------------------------------------------

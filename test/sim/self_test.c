@@ -303,6 +303,13 @@ CC_YIELDS static void fiber_is_left(struct sim_world *world) {
     cc_fiber_detach(cc_fiber_start(world->loop, "left", wait_for_ever, NULL));
 }
 
+#ifdef CC_ASAN
+CC_YIELDS static void allocation_is_left(struct sim_world *world) {
+    json_incref(sim_json("{'left':true}"));
+    one_main(world);
+}
+#endif
+
 CC_YIELDS static void descriptor_is_left(struct sim_world *world) {
     one_main(world);
     cc_ignore(open("/dev/null", O_RDONLY | O_CLOEXEC), "that is the point");
@@ -394,6 +401,9 @@ static const struct {
     {"f", {"somebody writes without end", "of rest", 2, never_quiet}},
     {"g", {"a fiber is left", "fibers are left", 2, fiber_is_left}},
     {"g", {"a descriptor is left", "descriptors are left", 2, descriptor_is_left}},
+#ifdef CC_ASAN
+    {"g", {"an allocation is left", "allocations are left", 2, allocation_is_left}},
+#endif
     {"h", {"a pod is deleted by name alone", "does not say which pod", 2, pod_without_a_uid}},
     {"h", {"a VM is removed after an inconclusive inspect", "after an inconclusive inspect", 2, removed_in_doubt}},
     {"h", {"a VM is removed that is being made", "may still be in the making", 2, removed_in_the_making}},

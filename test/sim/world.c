@@ -1,5 +1,8 @@
 /* One run: the world is built, lives, comes to rest, and ends without a trace. */
 #include <dirent.h>
+#ifdef CC_ASAN
+#include <sanitizer/lsan_interface.h>
+#endif
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -183,6 +186,18 @@ static void check_end(struct sim_world *world, int descriptors) {
         sim_violation(world, "g", "%d descriptors are left", open_descriptors() - descriptors);
 }
 
+/* The rest of (g), where a sanitizer can tell. What is left would be found again after each later run. */
+static void check_allocations(struct sim_result *result) {
+#ifdef CC_ASAN
+    if (result->is_failed || __lsan_do_recoverable_leak_check() == 0)
+        return;
+    result->is_failed = result->is_broken = true;
+    snprintf(result->message, sizeof result->message, "invariant (g): allocations are left");
+#else
+    (void)result;
+#endif
+}
+
 void sim_run(const struct sim_options *options, struct sim_result *ret) {
     struct sim_world *world = CC_NEW(struct sim_world);
     int descriptors = open_descriptors();
@@ -208,4 +223,5 @@ void sim_run(const struct sim_options *options, struct sim_result *ret) {
     tear_down(world);
     cc_loop_free(world->loop);
     free(world);
+    check_allocations(ret);
 }

@@ -63,7 +63,7 @@ static struct fake_vm *any_vm(struct sim_world *world, size_t node) {
 static void permit(struct sim_world *world, const char *vm_name, const char *why) {
     struct sim_vm *vm = sim_ledger_vm(world, vm_name);
     if (vm)
-        sim_ledger_permit(world, vm, why);
+        sim_ledger_permit_awake(world, vm, why);
 }
 
 static void lose_vm(struct sim_world *world, bool vanishes) {

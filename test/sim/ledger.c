@@ -72,11 +72,22 @@ void sim_ledger_free(struct sim_world *world) {
 /* --- permissions ---------------------------------------------------------------------------------------------------
  */
 
-void sim_ledger_permit(struct sim_world *world, struct sim_vm *vm, const char *why) {
+static void permit(struct sim_world *world, struct sim_vm *vm, const char *why) {
     if (!vm->may_lose)
         sim_trace(world, "ledger", "%s may lose memory: %s", vm->name, why);
     vm->may_lose = true;
     snprintf(vm->why, sizeof vm->why, "%s", why);
+}
+
+void sim_ledger_permit(struct sim_world *world, struct sim_vm *vm, const char *why) {
+    vm->may_lose_asleep = true;
+    permit(world, vm, why);
+}
+
+void sim_ledger_permit_awake(struct sim_world *world, struct sim_vm *vm, const char *why) {
+    vm->may_drift = true;
+    if (!vm->is_asleep)
+        permit(world, vm, why);
 }
 
 void sim_ledger_permit_set(struct sim_world *world, const char *set, const char *why) {
@@ -269,8 +280,11 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
               may_lose ? vm->why : "");
     vm->value = live->memory;
     /* The VM of a pod that is being deleted goes again at once. */
-    vm->may_lose = vm->is_forfeit || is_pod_leaving(world, vm) || (vm->may_lose && !is_pod_current(world, vm));
-    vm->is_quiesced = vm->owes_restore = vm->is_down_late = false;
+    bool is_outdated = is_pod_leaving(world, vm) || !is_pod_current(world, vm);
+    vm->may_drift = vm->may_drift && is_outdated;
+    vm->may_lose_asleep = vm->is_forfeit || (vm->may_lose_asleep && is_outdated);
+    vm->may_lose = vm->may_lose_asleep || vm->may_drift || is_pod_leaving(world, vm);
+    vm->is_asleep = vm->is_quiesced = vm->owes_restore = vm->is_down_late = false;
 }
 
 /* More than one of a name on one host must never be. */
@@ -284,9 +298,24 @@ static size_t running_on(struct sim_world *world, size_t host, const char *vm_na
     return running;
 }
 
+/* No VM of it is there. Whatever befell it while it was awake excuses nothing from the moment in which it sleeps. */
+static void note_sleep(struct sim_world *world, struct sim_vm *vm) {
+    if (vm->is_asleep || vm->value == 0 || (world->has_registry && tag_value(world, vm) < vm->value))
+        return;
+    const json_t *pod = sim_pod(world, vm->pod);
+
+    if (!cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) ||
+        !cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true") || sim_is_deleting(pod))
+        return;
+    vm->is_asleep = true;
+    vm->may_lose = vm->may_lose_asleep;
+    vm->may_drift = vm->may_drift && !is_pod_current(world, vm);
+    sim_trace(world, "ledger", "%s sleeps with memory %llu", vm->name, (unsigned long long)vm->value);
+}
+
 static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
     uint64_t best = 0;
-    size_t running = 0;
+    size_t present = 0, running = 0;
 
     for (size_t i = 0; i < world->node_count; i++) {
         struct fake_vm *live = vm_on(world, i, vm->name);
@@ -295,6 +324,7 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
             vm->ids[i][0] = '\0';
             continue;
         }
+        present++;
         if (cc_text_equal(live->record->state, "creating"))
             continue;
         if (!cc_text_equal(vm->ids[i], live->record->id))
@@ -313,12 +343,13 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
         newer(&best, tag_value(world, vm));
     if (best < vm->value)
         newer(&best, sim_ledger_local_value(world, vm->name));
-    if (best >= vm->value)
-        return;
-    if (!vm->may_lose && !vm->is_forfeit)
+    if (best < vm->value && !vm->may_lose && !vm->is_forfeit)
         sim_violation(world, "a", "memory %llu of vm %s is lost: the newest copy is %llu",
                       (unsigned long long)vm->value, vm->name, (unsigned long long)best);
-    vm->value = best;
+    if (best < vm->value)
+        vm->value = best;
+    if (present == 0)
+        note_sleep(world, vm);
 }
 
 void sim_ledger_observe(struct sim_world *world) {

@@ -204,7 +204,7 @@ CC_YIELDS static void vm_lost(struct sim_world *world) {
     struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
     for (size_t i = 0; i < world->node_count; i++)
         if (fake_host_has_vm(world->hosts[i], vm->name)) {
-            sim_ledger_permit(world, vm, "its VM vanished");
+            sim_ledger_permit_awake(world, vm, "its VM vanished");
             fake_host_lose_vm(world->hosts[i], vm->name, true);
         }
     story_settle(world);

@@ -145,7 +145,7 @@ void story_exit_unknown(struct sim_world *world) {
     for (int i = 0; i < 2 && !world->is_failed; i++) {
         fake_host_fail_always(host, "vm inspect", fails);
         if (i == 1 && fake_host_has_vm(host, vm->name)) {
-            sim_ledger_permit(world, vm, "its VM stopped");
+            sim_ledger_permit_awake(world, vm, "its VM stopped");
             fake_host_set_vm_state(host, vm->name, "stopped", true);
         } else if (fake_host_has_vm(host, vm->name) && fake_host_watchers(host) > 0) {
             fake_host_emit(host, VK_EVENT_DELETED, fake_vm_find(host, vm->name)->record);
@@ -163,7 +163,7 @@ CC_YIELDS static void stop_unheard(struct sim_world *world, struct fake_host *ho
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         if (!fake_host_has_vm(host, vm->name))
             continue;
-        sim_ledger_permit(world, vm, "its VM stopped");
+        sim_ledger_permit_awake(world, vm, "its VM stopped");
         fake_host_set_vm_state(host, vm->name, "stopped", false);
     }
     story_settle(world);
@@ -208,7 +208,7 @@ void story_exit_for_good(struct sim_world *world) {
     if (fake_host_has_vm(host, vm->name)) {
         fake_host_fail_always(host, "vm start", fails);
         fake_host_fail_nth(host, "vm rm", 1, fails);
-        sim_ledger_permit(world, vm, "its VM stopped");
+        sim_ledger_permit_awake(world, vm, "its VM stopped");
         fake_host_set_vm_state(host, vm->name, "stopped", true);
     }
     story_settle(world);
@@ -227,7 +227,7 @@ void story_exit_amid_push(struct sim_world *world) {
     sim_sleep(world, 5000);
     if (fake_host_has_vm(host, vm->name)) {
         if (sim_ledger_local_value(world, vm->name) < vm->value)
-            sim_ledger_permit(world, vm, "its VM vanished");
+            sim_ledger_permit_awake(world, vm, "its VM vanished");
         fake_host_lose_vm(host, vm->name, true);
     }
     world->nodes[story_index_of(world, "a-0")].is_unpushed = false;

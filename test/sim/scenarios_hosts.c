@@ -24,7 +24,7 @@ static void stop_vm(struct sim_world *world, const char *pod, bool vanishes) {
 
     if (!host)
         return;
-    sim_ledger_permit(world, vm, vanishes ? "its VM vanished" : "its VM stopped");
+    sim_ledger_permit_awake(world, vm, vanishes ? "its VM vanished" : "its VM stopped");
     if (vanishes)
         fake_host_lose_vm(host, vm->name, true);
     else
@@ -67,7 +67,7 @@ static void reboot(struct sim_world *world) {
     for (struct fake_vm *vm = world->hosts[0]->vms; vm; vm = vm->next) {
         struct sim_vm *known = sim_ledger_vm(world, vm->record->name);
         if (known && vk_vm_is_running(vm->record))
-            sim_ledger_permit(world, known, "its host rebooted");
+            sim_ledger_permit_awake(world, known, "its host rebooted");
         fake_vm_set_state(world->hosts[0], vm, "stopped", false);
     }
 }

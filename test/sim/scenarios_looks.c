@@ -83,7 +83,7 @@ void story_gone_beside_old_tag(struct sim_world *world) {
     send_away(world, "a-0");
     if (manifest)
         cc_memory_registry_put_tag(world->store, vm->name, CC_TAG_HIBERNATE, manifest);
-    sim_ledger_permit(world, vm, "its VM vanished");
+    sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
         fake_host_lose_vm(host, vm->name, false);
     story_suspend(world, true);
@@ -202,7 +202,7 @@ void story_ready_late(struct sim_world *world) {
 }
 
 static void stop_vm(struct sim_world *world, struct fake_host *host, struct sim_vm *vm) {
-    sim_ledger_permit(world, vm, "its VM stopped");
+    sim_ledger_permit_awake(world, vm, "its VM stopped");
     if (fake_host_has_vm(host, vm->name))
         fake_host_set_vm_state(host, vm->name, "stopped", true);
 }
@@ -230,7 +230,7 @@ void story_exit_unanswered(struct sim_world *world) {
     expect_pod(world, uid);
     struct sim_daemon *node = &world->nodes[story_index_of(world, "a-0")];
     node->is_cut_off = true; /* for longer than it tries at once */
-    sim_ledger_permit(world, vm, "its VM vanished");
+    sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
         fake_host_lose_vm(host, vm->name, true);
     sim_sleep(world, 5 * MINUTE_MS / 4);
@@ -285,7 +285,7 @@ void story_baseline_stuck(struct sim_world *world) {
     struct fake_host *host = story_host_of(world, "a-0");
 
     fake_host_fail_always(host, "snapshot rm", fails);
-    sim_ledger_permit(world, vm, "its VM vanished");
+    sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
         fake_host_lose_vm(host, vm->name, true);
     sim_sleep(world, 10000);
@@ -334,7 +334,8 @@ void story_wake_down(struct sim_world *world) {
     story_await_call(world, host, "vm clone", clones);
     sim_sleep(world, 1000);
     if (fake_host_has_vm(host, vm->name)) {
-        sim_ledger_permit(world, vm, "its VM stopped"); /* what it did in that moment; the rest is expected below */
+        sim_ledger_permit_awake(world, vm,
+                                "its VM stopped"); /* what it did in that moment; the rest is expected below */
         fake_host_set_vm_state(host, vm->name, "stopped", true);
     }
     story_settle(world);
@@ -401,7 +402,7 @@ void story_own_copy(struct sim_world *world) {
     sim_sleep(world, WORK_MS / 2);
     bool is_saved = sim_ledger_local_value(world, vm->name) >= vm->value;
     if (!is_saved)
-        sim_ledger_permit(world, vm, "its VM vanished");
+        sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
         fake_host_lose_vm(host, vm->name, true);
     node->is_unpushed = false;

@@ -151,7 +151,7 @@ void story_takeover_migrating(struct sim_world *world) {
 void story_takeover_failed(struct sim_world *world) {
     family(world);
     struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
-    sim_ledger_permit(world, vm, "its VM vanished");
+    sim_ledger_permit_awake(world, vm, "its VM vanished");
     fake_host_lose_vm(world->hosts[0], vm->name, true);
     story_await_phase(world, "Failed", PHASE_LIMIT_MS);
     take_over(world, RECORD_ABSENT);

@@ -90,6 +90,15 @@ CC_YIELDS static void guest_boots_fresh(struct sim_world *world) {
     sim_ledger_observe(world);
 }
 
+CC_YIELDS static void sleeper_pays_for_an_accident(struct sim_world *world) {
+    one_main(world);
+    sim_ledger_permit_awake(world, vm_of(world, MAIN_VM), "its VM stopped");
+    story_suspend(world, true);
+    story_settle(world);
+    fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name});
+    sim_ledger_observe(world);
+}
+
 CC_YIELDS static void guest_comes_back_older(struct sim_world *world) {
     one_main_asleep(world);
     fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name, .memory = 1});
@@ -372,6 +381,7 @@ static const struct {
 } rules[] = {
     {"a", {"memory is lost", "is lost", 2, memory_is_lost}},
     {"a", {"a guest whose memory is owed boots fresh", "booted fresh", 2, guest_boots_fresh}},
+    {"a", {"a sleeper boots fresh that once had an accident", "booted fresh", 2, sleeper_pays_for_an_accident}},
     {"a", {"a guest comes back older than it was", "came up", 2, guest_comes_back_older}},
     {"a", {"a guest whose memory is owed is cloned anew", "began anew", 2, guest_is_cloned_anew}},
     {"a", {"a guest is cloned from another image", "was cloned from", 2, guest_is_cloned_from_another}},

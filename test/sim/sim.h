@@ -176,6 +176,9 @@ struct sim_vm {
     uint64_t tag_value, tag_seen; /* memory behind its tag, as of that many changes of tags */
     bool was_permitted;           /* a life of it began with less than was owed, and was allowed to */
     bool may_lose;                /* something happened after which it may start anew */
+    bool may_lose_asleep;         /* also once it sleeps: its snapshot is of no use to its next pod */
+    bool is_asleep;               /* its node said so, and no VM of it has come up since */
+    bool may_drift;               /* woken, it may be replaced for an edit */
     bool is_forfeit;              /* its slot or set is gone: nothing of it is owed any more */
     char why[48];
     bool is_forked;                   /* it began as a clone of a baseline */
@@ -193,7 +196,10 @@ struct sim_vm *sim_ledger_of_pod(struct sim_world *world, const char *pod_name);
 void sim_ledger_add_set(struct sim_world *world, const char *set);
 /* Looks at hosts and registry, and fails the run when memory was lost. */
 void sim_ledger_observe(struct sim_world *world);
+/* It may start anew, whether it sleeps or not. */
 void sim_ledger_permit(struct sim_world *world, struct sim_vm *vm, const char *why);
+/* The same for what costs only a guest that is awake: nothing to one that sleeps, and over once it does. */
+void sim_ledger_permit_awake(struct sim_world *world, struct sim_vm *vm, const char *why);
 /* All VMs of a set. */
 void sim_ledger_permit_set(struct sim_world *world, const char *set, const char *why);
 /* Guests work: their memory grows. */

@@ -72,13 +72,20 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_describe(const struct cc_registry *registr
                                                struct cc_snapshot_identity *ret, struct cc_snapshot_config *ret_config,
                                                struct cc_err *err);
 
+/* Asked right before the tag is written, which may be hours after the push began. Its error ends the push, and the tag
+ * stays what it was. */
+struct cc_push_fence {
+    CC_YIELDS int (*check)(void *ctx, struct cc_err *err);
+    void *ctx;
+};
 struct cc_snapshot_push_options {
     const char *repository, *tag;
-    const char *base_image;         /* NULL or "" = no annotation */
-    const char *from_node;          /* same */
-    const char *spool_directory;    /* 0700, on disk; whole entries, or pieces of them, are spooled there */
-    bool force_blobs;               /* send every blob without asking (decision 42's second attempt) */
-    struct cc_transfer_knobs knobs; /* zeroed: a plain v1 artifact */
+    const char *base_image;            /* NULL or "" = no annotation */
+    const char *from_node;             /* same */
+    const char *spool_directory;       /* 0700, on disk; whole entries, or pieces of them, are spooled there */
+    bool force_blobs;                  /* send every blob without asking (decision 42's second attempt) */
+    struct cc_transfer_knobs knobs;    /* zeroed: a plain v1 artifact */
+    const struct cc_push_fence *fence; /* NULL = none */
 };
 struct cc_snapshot_push_result {
     char digest[CC_DIGEST_BYTES]; /* of the manifest that was put */

@@ -382,6 +382,10 @@ static int make_manifest(struct push *push, struct cc_wall now, struct cc_buf *i
 }
 
 static CC_YIELDS int put_manifest(struct push *push, const struct cc_buf *manifest, struct cc_err *err) {
+    const struct cc_push_fence *fence = push->options->fence;
+    int rc = fence ? fence->check(fence->ctx, err) : 0;
+    if (rc)
+        return rc;
     return push->registry->ops->put_manifest(push->registry->ctx, push->options->repository, push->options->tag,
                                              CC_TYPE_OCI_MANIFEST, manifest->data, manifest->len, err);
 }

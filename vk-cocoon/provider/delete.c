@@ -72,7 +72,7 @@ static int save_and_push(struct deletion *deletion, struct cc_err *err) {
         return cc_err_wrap(err, "snapshot vm %s before delete", name);
     vk_observe_since(metrics->save_seconds, start, namespace);
     start = cc_now_mono();
-    rc = vk_snapshots_push(provider->options.snapshots, name, CC_TAG_LATEST, deletion->spec.image, err);
+    rc = vk_snapshots_push(provider->options.snapshots, name, CC_TAG_LATEST, deletion->spec.image, NULL, err);
     vk_count1(metrics->snapshot_push, rc == 0 ? "ok" : "failed");
     if (rc != 0)
         return cc_err_wrap(err, "push snapshot of vm %s before delete", name);
@@ -206,7 +206,7 @@ static int finish_without_vm(struct deletion *deletion, struct cc_err *err) {
 }
 
 /* A VM is there, and yet the guest may be in its local snapshot already: a hibernate was cut off, or ended in a remove
- * that nobody saw. */
+ * that nobody saw; or it is still in there, since the pod went before it had heard of the VM that woke. */
 static bool may_be_asleep(struct deletion *deletion) {
     const struct vk_runtime *runtime = &deletion->provider->options.runtime;
     const struct vk_entry *entry = deletion->entry;
@@ -215,6 +215,9 @@ static bool may_be_asleep(struct deletion *deletion) {
     int rc;
 
     if (vk_entry_is(entry, deletion->pod->base.meta.uid) && (entry->remove_owed || entry->unjudged))
+        return true;
+    if (!vk_snapshots_registry(deletion->provider->options.snapshots) &&
+        cc_text_is_empty(cc_pod_annotation(deletion->pod, CC_KEY_VM_ID)))
         return true;
     if (!cc_flag_is_set(&deletion->pod->base.meta.annotations, CC_KEY_HIBERNATE))
         return false;

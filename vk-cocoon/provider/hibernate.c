@@ -5,7 +5,6 @@
 #include "provider/provider_internal.h"
 
 #include "base/alloc.h"
-#include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
 #include "obs/log.h"
@@ -89,8 +88,7 @@ static int push(struct hibernate *work, struct cc_err *err) {
 
     if (!has_registry(work))
         return 0;
-    rc = vk_snapshots_push(work->provider->options.snapshots, work->spec.vm_name, CC_TAG_HIBERNATE, work->spec.image,
-                           err);
+    rc = vk_tag_push(work->provider, work->entry, work->pod, err);
     vk_count1(metrics->snapshot_push, rc == 0 ? "ok" : "failed");
     count(work, "push", rc == 0);
     if (rc != 0)
@@ -136,11 +134,10 @@ static void report(struct hibernate *work, bool was_cleared) {
 
 /* The guest runs on: the tag must not describe it any more, and its id is published again. */
 static void compensate(struct hibernate *work) {
-    const struct cc_registry *registry = vk_snapshots_registry(work->provider->options.snapshots);
     struct cc_err err = {0};
     CC_SHIELD_MS(VK_NIC_ROLLBACK_MS + VK_SETTLE_WRITES_MS + CC_REGISTRY_CALL_MS);
 
-    if (registry && cc_registry_delete_tag(registry, work->spec.vm_name, CC_TAG_HIBERNATE, &err) != 0)
+    if (vk_tag_drop(work->provider, work->entry, work->pod, &err) != 0)
         cc_log_error("hibernate tag of a running vm not deleted", CC_KV("vm", work->spec.vm_name),
                      CC_KV("error", err.msg));
     roll_back_nic(work);
@@ -195,15 +192,9 @@ static int remove_and_report(struct hibernate *work, bool was_cleared, struct cc
  */
 static bool is_withdrawn(struct hibernate *work) {
     const struct cc_object_meta *meta = &work->pod->base.meta;
-    struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
-    json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *live = NULL;
-    CC_DEADLINE_MS(VK_ANNOTATION_CALL_MS);
 
-    if (cc_kube_get(work->provider->options.kube, &ref, &answer, NULL) == 0 && cc_pod_decode(answer, &live, NULL) == 0)
-        vk_entry_observe(work->entry, cc_pod_of(live));
-    cc_object_unref(live);
-    /* Without an answer it is as it was asked for last. */
+    cc_ignore(vk_pod_confirm(work->provider, work->entry, work->pod, NULL),
+              "without an answer it is as it was asked for last");
     return vk_entry_is(work->entry, meta->uid) && work->entry->observed &&
            !cc_object_is_deleting(&work->entry->observed->base.meta) &&
            !cc_flag_is_set(&work->entry->observed->base.meta.annotations, CC_KEY_HIBERNATE);
@@ -224,11 +215,10 @@ static int check_running(struct hibernate *work, struct cc_err *err) {
  * restored from it one day. A tag that could not be dropped may be gone all the same, so nothing can sleep on it
  * either: that is tried again. */
 static int spare(struct hibernate *work, struct cc_err *err) {
-    const struct cc_registry *registry = vk_snapshots_registry(work->provider->options.snapshots);
     int rc = check_running(work, err);
 
-    if (rc == 0 && registry)
-        rc = cc_registry_delete_tag(registry, work->spec.vm_name, CC_TAG_HIBERNATE, err);
+    if (rc == 0)
+        rc = vk_tag_drop(work->provider, work->entry, work->pod, err);
     roll_back_nic(work);
     if (rc != 0)
         return cc_err_wrap(err, "drop the snapshot of a sleep that was taken back");

@@ -99,7 +99,7 @@ struct vk_entry {
     struct cc_mono macos_look; /* when the record of a macOS guest may be looked at again */
     bool macos_look_running;
     struct cc_mutex work; /* UpdatePod, retry, delete: one at a time */
-    struct cc_mutex annotation_writes, status_writes;
+    struct cc_mutex annotation_writes, status_writes, exit_handling;
     struct vk_retry retry;
     struct vk_probe probe;
     struct vk_status_memory status;
@@ -514,6 +514,17 @@ CC_YIELDS CC_MUST_USE int vk_save_anew(struct vk_provider *provider, const char 
                                        struct cc_err *err);
 /* remove.c: `vm rm`, and PROTOCOL when the VM is there all the same. NOT_FOUND as the runtime says it. */
 CC_YIELDS CC_MUST_USE int vk_remove_seen(struct vk_provider *provider, const char *vm_id, struct cc_err *err);
+/* tag_fence.c, decision 41. Reads the pod past the cache, once, and lets the entry observe it. CONFLICT: it is gone, or
+ * another one has its name. Any other error: not known. */
+CC_YIELDS CC_MUST_USE int vk_pod_confirm(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
+                                         struct cc_err *err);
+/* Pushes the local snapshot of the pod's VM to its :hibernate tag. An error, and the tag untouched, unless the pod is
+ * confirmed. */
+CC_YIELDS CC_MUST_USE int vk_tag_push(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
+                                      struct cc_err *err);
+/* Deletes that tag, under the same condition. 0 without a registry. */
+CC_YIELDS CC_MUST_USE int vk_tag_drop(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
+                                      struct cc_err *err);
 /* hibernate.c, 13.2. 0, or the failure with its event reason. */
 CC_YIELDS CC_MUST_USE int vk_hibernate(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason,
                                        struct cc_err *err);

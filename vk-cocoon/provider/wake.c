@@ -31,6 +31,12 @@ int vk_wake(struct vk_provider *provider, struct vk_entry *entry, const char **r
     if (cc_text_is_empty(work.spec.vm_name))
         goto out;
     vk_lifecycle_publish(provider, entry, pod, CC_STATE_CREATING, "");
+    /* The API server has no such pod any more: the guest belongs to the next one, and must not run beside it. */
+    if (!entry->intent.present) {
+        *ret_reason = "WakeCloneFailed";
+        rc = cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
+        goto out;
+    }
     /* What is left of the last VM must not describe the new one. */
     if (!vk_endpoint_clear(provider, entry))
         cc_log_warn("old runtime annotations still there at wake", CC_KV("pod", entry->key));

@@ -128,6 +128,8 @@ static int push_again(struct vk_snapshots *snapshots, struct cc_snapshot_push_op
     cc_log_warn(why, CC_KV("repository", options->repository), CC_KV("tag", options->tag), CC_KV("error", reason));
     options->force_blobs = true;
     int rc = push_once(snapshots, options, ret, err);
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
     if (rc == 0)
         rc = read_back(snapshots, options, ret->digest, err);
     /* For the caller this is a failed push, not an absent thing. */
@@ -164,7 +166,7 @@ static int push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push
 }
 
 int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag, const char *base_image,
-                      struct cc_err *err) {
+                      const struct cc_push_fence *fence, struct cc_err *err) {
     struct cc_snapshot_push_options options = {
         .repository = vm_name,
         .tag = tag,
@@ -172,6 +174,7 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
         .from_node = snapshots->node_name,
         .spool_directory = snapshots->spool_directory,
         .knobs = snapshots->knobs,
+        .fence = fence,
     };
     struct cc_snapshot_push_result result = {0};
     char bytes[32];

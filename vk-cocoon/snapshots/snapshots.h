@@ -37,9 +37,10 @@ CC_MUST_USE int vk_snapshots_check_space(const struct vk_snapshots *snapshots, i
 
 /* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with
  * all blobs forced when the tag is not there (decision 42). Returns 0 only when the pushed tag has been seen at the
- * registry. */
+ * registry. fence: NULL = none. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
-                                            const char *base_image, struct cc_err *err);
+                                            const char *base_image, const struct cc_push_fence *fence,
+                                            struct cc_err *err);
 
 /* Pulls repository:tag into the local snapshot `local`. One flight per local name; it is shared by callers for whom the
  * tag names the same. A failed stream leaves no local snapshot behind. skip_if_local: inspect first inside the flight,

@@ -382,7 +382,7 @@ const char *provider_bench_publish(struct provider_bench *bench, const char *rep
     snprintf(id, sizeof id, "%s",
              fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){
                                                      .name = repository, .image = image, .memory = memory, .nics = 1}));
-    ck_assert_msg(vk_snapshots_push(bench->snapshots, repository, tag, base_image, &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_push(bench->snapshots, repository, tag, base_image, NULL, &err) == 0, "%s", err.msg);
     if (!keep_local)
         provider_bench_drop_local(bench, repository);
     fake_host_log_clear(bench->host);

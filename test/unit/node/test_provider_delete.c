@@ -392,7 +392,44 @@ static void awake_registry_less(struct provider_bench *bench) {
     ck_assert_double_eq(lifecycle(bench, "ok", ""), 1);
 }
 
+/* Asleep, asked to wake, and deleted by force: the last that was seen of the pod. A new reference. */
+static const struct cc_pod *force_amid_wake(struct provider_bench *bench) {
+    make(bench, NEVER_POD);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    const struct cc_pod *last = provider_bench_pod(bench, "demo-0");
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    return last;
+}
+
+static void expect_copy_to_outlive(struct provider_bench *bench, const struct cc_pod *take_last) {
+    ck_assert_int_eq(vk_provider_delete(bench->provider, take_last, NULL), 0);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    ck_assert(fake_host_has_snapshot(bench->host, N));
+    cc_pod_unref(take_last);
+}
+
+static void gone_before_its_wake(struct provider_bench *bench) {
+    const struct cc_pod *last = force_amid_wake(bench);
+
+    ck_assert_int_eq(vk_provider_update(bench->provider, last, NULL), 0);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    expect_copy_to_outlive(bench, last);
+}
+
+static void woken_for_nobody(struct provider_bench *bench) {
+    const struct cc_pod *last = force_amid_wake(bench);
+
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .count = -1});
+    ck_assert_int_eq(vk_provider_update(bench->provider, last, NULL), 0);
+    ck_assert(fake_host_has_vm(bench->host, N));
+    expect_copy_to_outlive(bench, last);
+}
+
 START_TEST(delete__asleep_registry_less) {
+    provider_bench_run(&(struct provider_bench_options){.no_registry = true}, gone_before_its_wake);
+    provider_bench_run(&(struct provider_bench_options){.no_registry = true}, woken_for_nobody);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, asleep_registry_less);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, remove_owed_registry_less);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, found_down_registry_less);

@@ -902,6 +902,16 @@ static void wakes_from_the_registry(struct provider_bench *bench) {
 }
 BENCH_TEST(wake__from_the_registry, wakes_from_the_registry)
 
+static void keeps_the_baseline_of_its_own_sleep(struct provider_bench *bench) {
+    make_asleep(bench, RUN_POD);
+    provider_bench_drop_local(bench, N);
+    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = "fork-" N, .memory = 1});
+    ask_awake(bench);
+    is_awake(bench);
+    ck_assert(fake_host_has_snapshot(bench->host, "fork-" N));
+}
+BENCH_TEST(wake__keeps_the_baseline_of_its_own_sleep, keeps_the_baseline_of_its_own_sleep)
+
 static void stale_copy_goes(struct provider_bench *bench) {
     make_asleep(bench, RUN_POD);
     provider_bench_drop_local(bench, N);
@@ -1284,7 +1294,7 @@ static void cut_off_remove(struct provider_bench *bench) {
     make(bench, RUN_POD);
     struct vk_runtime runtime = fake_host_runtime(bench->host);
     ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, N, fake_host_vm_id(bench->host, N), NULL), 0);
-    ck_assert_int_eq(vk_snapshots_push(bench->snapshots, N, "hibernate", "r/y:1", NULL), 0);
+    ck_assert_int_eq(vk_snapshots_push(bench->snapshots, N, "hibernate", "r/y:1", NULL, NULL), 0);
     provider_bench_annotate(bench, "demo-0", SLEEP);
     provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID);
     provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=hibernating");
@@ -1328,6 +1338,7 @@ static TCase *make_case(void) {
     tcase_add_test(tcase, hibernate__registry_less);
     tcase_add_test(tcase, wake__from_the_local_copy);
     tcase_add_test(tcase, wake__from_the_registry);
+    tcase_add_test(tcase, wake__keeps_the_baseline_of_its_own_sleep);
     tcase_add_test(tcase, wake__local_copy_that_is_not_the_tags);
     tcase_add_test(tcase, hibernate__registry_that_shows_a_push_later);
     tcase_add_test(tcase, wake__registry_that_shows_the_sleep_before);

@@ -89,7 +89,7 @@ static void pushes_and_pulls(void *arg) {
 
     (void)arg;
     start(77);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
     ck_assert_str_eq(fake_host_log(host), "snapshot export " NAME "\n");
     ck_assert_uint_eq(spool_entries(), 0);
     ck_assert_int_eq(cc_snapshot_identify(&registry, NAME, "hibernate", &arena, &identity, &err), 0);
@@ -127,7 +127,7 @@ static void writes_v2(void *arg) {
     ck_assert_int_eq(vk_snapshots_new(cc_loop_current(), &options, &snapshots, &err), 0);
     fake_host_set_memory_padding(host, (size_t)3 * 1024 * 1024);
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){.name = NAME, .memory = 77});
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
     const char *manifest =
         cc_memory_registry_manifest(memory, NAME, cc_memory_registry_tag(memory, NAME, "hibernate"), NULL);
     ck_assert_ptr_nonnull(strstr(manifest, "snapshot.v2+json"));
@@ -180,16 +180,16 @@ static void fails_to_export(void *arg) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++) {
         fake_host_fail_nth(host, "snapshot export", 1,
                            (struct fake_fault){.kind = kinds[i], .message = "exit status 1"});
-        ck_assert_int_ne(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err), 0);
+        ck_assert_int_ne(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), 0);
         ck_assert_int_ne(err.code, CC_NOT_FOUND);
         ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
         ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 0);
         ck_assert_uint_eq(spool_entries(), 0);
     }
-    ck_assert_int_ne(vk_snapshots_push(snapshots, "vk-unknown", "hibernate", "", &err), 0);
+    ck_assert_int_ne(vk_snapshots_push(snapshots, "vk-unknown", "hibernate", "", NULL, &err), 0);
     ck_assert_int_ne(err.code, CC_NOT_FOUND);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 0);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), 0);
     vk_snapshots_free(snapshots);
 }
 
@@ -233,7 +233,7 @@ static void reads_back(void *arg) {
     registry.ops = &counting;
     start(77);
     cc_memory_registry_set_hook(memory, forget_tag, &times);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
     ck_assert_ptr_nonnull(cc_memory_registry_tag(memory, NAME, "hibernate"));
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 2);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 2);
@@ -243,7 +243,7 @@ static void reads_back(void *arg) {
 
     cc_memory_registry_forget_calls(memory);
     times = 1000; /* for good */
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err), CC_PROTOCOL);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_PROTOCOL);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 2);
     ck_assert_ptr_nonnull(strstr(err.msg, "does not name it"));
     vk_snapshots_free(snapshots);
@@ -276,10 +276,10 @@ static void is_lied_to(void *arg) {
     (void)arg;
     start(77);
     cc_memory_registry_set_hook(memory, forget_config, &times);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 2);
     times = 4;
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err), CC_INVALID);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_INVALID);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 4);
     vk_snapshots_free(snapshots);
 }
@@ -296,7 +296,7 @@ static void cannot_read_back(void *arg) {
     (void)arg;
     start(77);
     cc_memory_registry_fail(memory, CC_REGISTRY_HAS_MANIFEST, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", &err), CC_UNAVAILABLE);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_UNAVAILABLE);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 1);
     vk_snapshots_free(snapshots);
 }
@@ -376,11 +376,11 @@ static void moves_through_pipes(void *arg) {
 
     /* A whole archive from an exporter that says that it failed. */
     write_file("code", "3", 1, 0644);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err), CC_IO);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), CC_IO);
     ck_assert_ptr_nonnull(strstr(err.msg, "exit status 3"));
     ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
     write_file("code", "0", 1, 0644);
-    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err) == 0, "%s", err.msg);
     ck_assert_msg(vk_snapshots_pull(snapshots, NAME, "hibernate", "local", false, &err) == 0, "%s", err.msg);
     snprintf(path, sizeof path, "%s/imported", directory);
     ck_assert_int_eq(cc_file_read(path, &back, NULL), 0);
@@ -426,7 +426,7 @@ struct pusher {
 static void push_one(void *arg) {
     struct pusher *pusher = arg;
 
-    pusher->rc = vk_snapshots_push(snapshots, pusher->name, "hibernate", "", NULL);
+    pusher->rc = vk_snapshots_push(snapshots, pusher->name, "hibernate", "", NULL, NULL);
 }
 
 static void takes_turns(void *arg) {
@@ -508,7 +508,7 @@ static void is_cancelled(void *arg) {
     ck_assert_int_eq(pusher.rc, CC_CANCELED);
     ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
     ck_assert_uint_eq(spool_entries(), 0);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, NULL), 0);
     vk_snapshots_free(snapshots);
 }
 
@@ -606,7 +606,7 @@ static void breaks_off(void *arg) {
 
     (void)arg;
     start(5);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
     for (int k = 1; k <= 4; k++) {
         fake_host_log_clear(host);
         cc_memory_registry_fail(memory, CC_REGISTRY_GET_BLOB, k, 1, CC_PROTOCOL, 0, NULL, false);
@@ -633,7 +633,7 @@ static void is_refused_by_the_importer(void *arg) {
 
     (void)arg;
     start(5);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
     fake_host_log_clear(host);
     /* The second kind registers the snapshot and fails all the same. */
     fake_host_fail_nth(host, "snapshot import", 1, (struct fake_fault){.kind = FAKE_FAIL, .message = "exit status 1"});
@@ -669,7 +669,7 @@ static void shares(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "latest", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "latest", "", NULL, &err), 0);
     cc_memory_registry_forget_calls(memory);
     fake_host_log_clear(host);
     fake_host_set_latency(host, "snapshot import", 1000);
@@ -720,7 +720,7 @@ static void pulls_slowly(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
     cc_memory_registry_set_hook(memory, wait_before_blob, &minutes);
     int rc = vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err);
     ck_assert_msg(rc == 0, "%s", err.msg);
@@ -750,7 +750,7 @@ static void moves_on(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
     fake_host_set_latency(host, "snapshot import", 60000);
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "wake", wake_here, &rc);
     ck_assert_int_eq(cc_sleep_ms(500, NULL), 0);
@@ -766,7 +766,7 @@ static void moves_on(void *arg) {
 
     struct vk_snapshots *there = open_on(other, true);
     fake_host_add_snapshot(other, &(struct fake_snapshot_spec){.name = NAME, .image = "r:1", .nics = 1, .memory = 10});
-    ck_assert_int_eq(vk_snapshots_push(there, NAME, "hibernate", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(there, NAME, "hibernate", "", NULL, &err), 0);
     ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(host, "import"), 10);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot import"), 2);
@@ -789,7 +789,7 @@ static void stops(void *arg) {
 
     (void)arg;
     start(9);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "latest", "", &err), 0);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "latest", "", NULL, &err), 0);
     fake_host_fail_nth(host, "snapshot import", 1, (struct fake_fault){.kind = FAKE_HANG});
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "pull", pull_one, &puller);
     ck_assert_int_eq(cc_sleep_ms(500, NULL), 0);
@@ -809,7 +809,7 @@ static void has_no_registry(void *arg) {
 
     (void)arg;
     snapshots = open_on(host, false);
-    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", &err), CC_UNSUPPORTED);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), CC_UNSUPPORTED);
     ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", NAME, false, &err), CC_UNSUPPORTED);
     ck_assert_str_eq(fake_host_log(host), "");
     vk_snapshots_free(snapshots);

@@ -162,7 +162,11 @@ void vk_vm_gone(struct vk_provider *provider, struct vk_entry *entry) {
     vk_entry_pin(entry);
     exit.uid = cc_xstrdup(entry->pod->base.meta.uid);
     exit.vm_id = cc_xstrdup(entry->vm->id);
-    handle(&exit);
+    /* Who sees it down while another is starting it would take that for a second exit, and remove it. */
+    if (cc_mutex_lock(&entry->exit_handling, NULL) == 0) {
+        handle(&exit);
+        cc_mutex_unlock(&entry->exit_handling);
+    }
     free(exit.uid);
     free(exit.vm_id);
     vk_entry_unpin(provider, entry);

@@ -66,6 +66,19 @@ static void hung_look(struct provider_bench *bench) {
 }
 BENCH_TEST(exit__hung_look_holds_up_no_other, hung_look)
 
+/* A recheck, a wait for ready and the start of the daemon look at VMs too. */
+static void seen_twice(struct provider_bench *bench) {
+    make(bench);
+    fake_host_fail_nth(bench->host, "vm start", 1, (struct fake_fault){.kind = FAKE_DELAY, .delay_ms = 5000});
+    fake_host_set_vm_state(bench->host, N, "stopped", true);
+    provider_bench_sleep(1000);
+    vk_vm_gone(bench->provider, entry_of(bench));
+    provider_bench_sleep(10000);
+    ck_assert_str_eq(fake_host_log(bench->host), "vm start " N "\n");
+    ck_assert_uint_eq(deletes(bench), 0);
+}
+BENCH_TEST(exit__seen_twice_is_one_exit, seen_twice)
+
 static void false_alarm(struct provider_bench *bench) {
     make(bench);
     struct vk_vm *record = vk_vm_clone(entry_of(bench)->vm);
@@ -489,6 +502,7 @@ int main(void) {
     TCase *tcase = tcase_create("exits");
 
     tcase_add_test(tcase, exit__stopped_vm_is_started);
+    tcase_add_test(tcase, exit__seen_twice_is_one_exit);
     tcase_add_test(tcase, exit__hung_look_holds_up_no_other);
     tcase_add_test(tcase, exit__event_alone_proves_nothing);
     tcase_add_test(tcase, exit__vanished_vm_evicts);

@@ -156,34 +156,6 @@ static void finish_ready(struct create *create, bool publishes_ready) {
 /* --- adoption (5.2)
  * ----------------------------------------------------------------------------------------------------- */
 
-/* The index may be old: what is adopted is what the host says now. *ret NULL = gone, go on with a fresh bring-up. */
-static int current_record(struct create *create, const struct vk_vm *known, const struct vk_vm **ret,
-                          struct cc_err *err) {
-    const struct vk_runtime *runtime = &create->provider->options.runtime;
-    const char *name = create->spec.vm_name;
-    int rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
-
-    if (rc == CC_NOT_FOUND) {
-        *ret = NULL;
-        vk_named_drop(create->provider, name, known->id);
-        return 0;
-    }
-    if (rc != 0)
-        return cc_err_wrap(err, "inspect vm %s before adoption", name);
-    if (vk_vm_is_running(*ret))
-        return 0;
-    if (cc_text_equal((*ret)->state, "creating")) {
-        vk_stale_create_watch(create->provider, *ret);
-        vk_vm_unref(cc_take(*ret));
-        return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created", name);
-    }
-    vk_vm_unref(cc_take(*ret));
-    rc = runtime->ops->start(runtime->ctx, known->id, err);
-    if (rc == 0)
-        rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
-    return rc == 0 ? 0 : cc_err_wrap(err, "start vm %s before adoption", name);
-}
-
 /* When the guest was hibernated since that VM was left behind, its tag is the guest: adopting the VM would report
  * ready, and the operator would drop that tag. Both are kept until somebody decides. */
 static int check_age(struct create *create, const struct vk_vm *vm, struct cc_err *err) {
@@ -204,6 +176,39 @@ static int check_age(struct create *create, const struct vk_vm *vm, struct cc_er
                       vm->name, vm->id);
 }
 
+/* The index may be old: what is adopted is what the host says now. *ret NULL = gone, go on with a fresh bring-up. */
+static int current_record(struct create *create, const struct vk_vm *known, const struct vk_vm **ret,
+                          struct cc_err *err) {
+    const struct vk_runtime *runtime = &create->provider->options.runtime;
+    const char *name = create->spec.vm_name;
+    int rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
+
+    if (rc == CC_NOT_FOUND) {
+        *ret = NULL;
+        vk_named_drop(create->provider, name, known->id);
+        return 0;
+    }
+    if (rc != 0)
+        return cc_err_wrap(err, "inspect vm %s before adoption", name);
+    rc = check_age(create, known, err);
+    if (rc != 0) {
+        vk_vm_unref(cc_take(*ret));
+        return rc;
+    }
+    if (vk_vm_is_running(*ret))
+        return 0;
+    if (cc_text_equal((*ret)->state, "creating")) {
+        vk_stale_create_watch(create->provider, *ret);
+        vk_vm_unref(cc_take(*ret));
+        return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created", name);
+    }
+    vk_vm_unref(cc_take(*ret));
+    rc = runtime->ops->start(runtime->ctx, known->id, err);
+    if (rc == 0)
+        rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "start vm %s before adoption", name);
+}
+
 /* *ret_done false: nothing to adopt. */
 static int adopt(struct create *create, bool *ret_done, struct cc_err *err) {
     struct vk_provider *provider = create->provider;
@@ -218,9 +223,7 @@ static int adopt(struct create *create, bool *ret_done, struct cc_err *err) {
     if (owner && owner != entry)
         return cc_err_set(err, CC_CONFLICT, "vm %s belongs to pod %s", create->spec.vm_name, owner->key);
     vk_vm_ref(known);
-    rc = check_age(create, known, err);
-    if (rc == 0)
-        rc = current_record(create, known, &vm, err);
+    rc = current_record(create, known, &vm, err);
     vk_vm_unref(known);
     if (rc != 0 || !vm)
         return rc;

@@ -130,6 +130,29 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
     return cc_err_wrap(err, "verify local snapshot %s", vm_name);
 }
 
+/* Without a copy beside it, as a pod that was deleted by force leaves it. A restore keeps the baseline of its lineage
+ * (mission, fork-from), but of a guest that fell asleep on another node nothing here is known to be that. */
+static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name, struct cc_arena *arena,
+                               struct cc_err *err) {
+    const struct cc_registry *registry = vk_snapshots_registry(provider->options.snapshots);
+    const struct vk_runtime *runtime = &provider->options.runtime;
+    const char *name = cc_arena_printf(arena, "%s%s", CC_FORK_PREFIX, vm_name);
+    struct vk_snapshot_record *baseline cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    struct cc_snapshot_identity identity = {0};
+
+    if (!registry)
+        return 0;
+    int rc = runtime->ops->snapshot_inspect(runtime->ctx, name, &baseline, err);
+
+    if (rc == 0)
+        rc = cc_snapshot_identify(registry, vm_name, CC_TAG_HIBERNATE, arena, &identity, err);
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "verify fork baseline %s", name);
+    if (cc_text_is_empty(identity.from_node) || cc_text_equal(identity.from_node, provider->options.node_name))
+        return 0;
+    return vk_baseline_remove(provider, vm_name, err);
+}
+
 static int pull(struct vk_provider *provider, const char *vm_name, struct cc_arena *arena, struct vk_wake_source *ret,
                 struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
@@ -199,11 +222,10 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
         ret->record = cc_take(local);
         return 0;
     }
-    if (verdict == LOCAL_STALE) {
-        rc = vk_stale_copy_remove(provider, vm_name, err);
-        if (rc != 0)
-            return rc;
-    }
+    rc = verdict == LOCAL_STALE ? vk_stale_copy_remove(provider, vm_name, err)
+                                : judge_lone_baseline(provider, vm_name, arena, err);
+    if (rc != 0)
+        return rc;
     if (fetch_from_peer(provider, namespace, vm_name, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())

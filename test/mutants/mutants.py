@@ -363,10 +363,7 @@ MUTANTS = [
         "scenario": "remove-refused",
         "why": "the tag of a hibernate that was undone describes a guest that runs on",
         "edits": [(VK + "hibernate.c",
-                   "    if (registry && cc_registry_delete_tag(registry, work->spec.vm_name, "
-                   "CC_TAG_HIBERNATE, &err) != 0)",
-                   "    if (!registry && cc_registry_delete_tag(registry, work->spec.vm_name, "
-                   "CC_TAG_HIBERNATE, &err) != 0)")],
+                   "    if (vk_tag_drop(work->provider, work->entry, work->pod, &err) != 0)", "    if (!work->pod)")],
     },
     {
         "name": "id-of-a-spared-guest-hidden",
@@ -688,6 +685,37 @@ MUTANTS = [
                    "        cc_ignore(remove_local(&copy, NULL), \"logged there\");\n",
                    "    int rc;\n\n    cc_ignore(remove_local(&copy, NULL), \"logged there\");\n"
                    "    rc = vk_baseline_remove(provider, vm_name, err);\n")],
+    },
+    {
+        "name": "push-not-fenced",
+        "scenario": "late-push",
+        "why": "a node that was given up pushes an earlier life over the sleep of its successor",
+        "edits": [(VK + "tag_fence.c", "spec.image, &fence, err);", "spec.image, pod ? NULL : &fence, err);")],
+    },
+    {
+        "name": "rollback-not-fenced",
+        "scenario": "late-rollback",
+        "why": "a node that was given up deletes the tag that its successor sleeps on",
+        "edits": [(VK + "tag_fence.c", "int rc = confirm_owner(", "int rc = pod ? 0 : confirm_owner(")],
+    },
+    {
+        "name": "silence-is-consent",
+        "scenario": "late-push",
+        "why": "a node that reaches only the registry takes its pod for still there",
+        "edits": [(VK + "tag_fence.c", "attempt == VK_WRITE_ATTEMPTS)\n            return rc;",
+                   "attempt == VK_WRITE_ATTEMPTS)\n            return rc == CC_CONFLICT ? rc : 0;")],
+    },
+    {
+        "name": "lone-baseline-trusted",
+        "scenario": "stray",
+        "why": "sub-agents are forked from what a forced deletion has left of an earlier main",
+        "edits": [(VK + "wake_source.c", "if (cc_text_is_empty(identity.from_node) ||", "if (registry ||")],
+    },
+    {
+        "name": "stray-adopted-over-a-tag",
+        "scenario": "stray",
+        "why": "the VM of an earlier life is called ready, and the tag of the guest is dropped for it",
+        "edits": [(VK + "create.c", "    if (!vk_is_of_earlier_life(create->pod, vm))", "    if (vm)")],
     },
     {
         "name": "baseline-left",

@@ -128,7 +128,7 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
     /* contract/07 14.2: it would queue behind a live clone, and then take the finished VM. */
     if (cc_text_equal(live->record->state, "creating"))
         sim_violation(world, "h", "%s removes vm %s, which may still be in the making", daemon->name, vm_name);
-    if (!vm)
+    if (!vm || vm->is_stray[daemon->index])
         return;
     if (is_pod_deleting(world, vm)) {
         look_at_policy(daemon, vm, live);
@@ -139,7 +139,7 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
         (!world->has_registry || sim_ledger_tag_value(world, vm_name) < live->memory))
         sim_violation(world, "h", "%s removes vm %s after an inconclusive inspect", daemon->name, vm_name);
     /* Decision 42: a guest that goes to sleep is in the registry before it goes. */
-    if (world->has_registry && vk_vm_is_running(live->record) && !vm->may_lose && !vm->is_forfeit &&
+    if (world->has_registry && vk_vm_is_running(live->record) && !vm->may_lose_asleep && !vm->is_forfeit &&
         sim_ledger_tag_value(world, vm_name) < live->memory)
         sim_violation(world, "a", "%s removes vm %s with memory %llu before the registry has it", daemon->name, vm_name,
                       (unsigned long long)live->memory);
@@ -161,9 +161,9 @@ void sim_check_snapshot_remove(struct sim_daemon *daemon, const char *snapshot) 
     const struct sim_vm *vm = sim_ledger_vm(daemon->world, snapshot);
     const json_t *pod = vm ? sim_pod(daemon->world, vm->pod) : NULL;
 
-    if (vm && pod && !is_pod_deleting(daemon->world, vm) && daemon->world->has_registry && !vm->may_lose &&
-        !vm_on_host(daemon, snapshot) && fake_host_has_snapshot(daemon->world->hosts[daemon->index], snapshot) &&
-        is_tag_in_doubt(daemon, vm->name))
+    if (vm && pod && !vm->is_stray[daemon->index] && !is_pod_deleting(daemon->world, vm) &&
+        daemon->world->has_registry && !vm->may_lose && !vm_on_host(daemon, snapshot) &&
+        fake_host_has_snapshot(daemon->world->hosts[daemon->index], snapshot) && is_tag_in_doubt(daemon, vm->name))
         sim_violation(daemon->world, "h", "%s removes the local snapshot %s after an inconclusive look at its tag",
                       daemon->name, snapshot);
     if (!pod || !sim_is_deleting(pod) || !cc_text_equal(sim_annotation(pod, CC_KEY_KEEP_SNAPSHOT), "true") ||
@@ -205,11 +205,14 @@ void sim_check_fork(struct sim_daemon *daemon, const char *vm_name, const char *
     struct sim_vm *main = is_fork ? sim_ledger_vm(world, snapshot + strlen(CC_FORK_PREFIX)) : NULL;
 
     /* It stays one through its sleeps: the image of its main is not that of its own pod while an edit is on its way. */
-    if (fork && !cc_text_equal(snapshot, vm_name))
-        fork->is_forked = is_fork;
+    if (fork && !cc_text_starts_with(snapshot, vm_name) && *snapshot && !fork->is_stray[daemon->index])
+        fork->is_of_any_image = is_fork;
     /* What a lagging watch makes for a pod that is on its way out goes with it. */
-    if (!main || !fork || is_pod_deleting(world, fork) ||
+    if (!main || !fork || fork->is_stray[daemon->index] || is_pod_deleting(world, fork) ||
         !fake_host_has_snapshot(world->hosts[daemon->index], snapshot))
+        return;
+    /* The main that it was made for still runs here, though its pod was forced away. */
+    if (main->is_stray[daemon->index] && vm_on_host(daemon, main->name))
         return;
     uint64_t baseline = fake_host_snapshot_memory(world->hosts[daemon->index], snapshot);
     if (baseline < main->birth)
@@ -301,9 +304,8 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
         return;
     if (is_vm_as_new(world, vm->name, value))
         return;
-    /* Its node sees the guest, whatever the registry says of its tag. */
-    const struct fake_vm *live = daemon->kind == SIM_NODE ? vm_on_host(daemon, vm->name) : NULL;
-    if (is_tag_in_doubt(daemon, vm->name) && !(live && vk_vm_is_running(live->record) && live->memory >= value))
+    /* A node goes by the guest that it saw running, whatever the registry says of its tag. */
+    if (is_tag_in_doubt(daemon, vm->name) && !(daemon->kind == SIM_NODE && vm->may_lose))
         sim_violation(world, "h", "%s deletes the :hibernate tag of %s after an inconclusive look at it", daemon->name,
                       vm->name);
     /* What may be lost by now may also be lost with its tag: the daemon decided when its pod was still awake. */
@@ -392,9 +394,10 @@ static void look_at_pod_patch(struct sim_daemon *daemon, const char *pod, const 
                  cc_text_or(cc_json_text(cc_json_member(sim_pod(daemon->world, pod), "metadata"), "uid"), ""));
     const json_t *set = vm ? sim_set(daemon->world, vm->set) : NULL;
     /* A new leader whose caches lag may still see a suspend that is over, with its record, or take the record away
-     * under the one before it; a migration needs none. */
+     * under the one before it, and that one under the new one; a migration needs none. */
     bool migrates = cc_text_equal(cc_json_text(cc_json_member(set, "status"), "phase"), "Migrating");
-    if (set && !migrates && !is_deposed(daemon) && !sim_hibernation_of(daemon->world, pod) &&
+    bool is_alone = !is_deposed(daemon) && sim_clock_ms(&daemon->world->clock) >= daemon->world->two_leaders_until_ms;
+    if (set && !migrates && is_alone && !sim_hibernation_of(daemon->world, pod) &&
         cc_text_equal(cc_json_text(annotations, CC_KEY_HIBERNATE), "true") &&
         cc_json_bool(cc_json_member(set, "spec"), "suspend") && !sim_is_recorded(set, vm))
         sim_violation(daemon->world, "c", "%s asks pod %s to hibernate, which no reclaim record lists", daemon->name,
@@ -410,13 +413,10 @@ static void look_at_pod_patch(struct sim_daemon *daemon, const char *pod, const 
         !is_over(sim_pod(daemon->world, pod)) && !is_pod_deleting(daemon->world, vm) &&
         !is_called_running(sim_pod(daemon->world, pod)))
         sim_violation(daemon->world, "c", "%s calls pod %s ready before its status says so", daemon->name, pod);
-    /* The guest is in use again. An id that is repeated amid a hibernate says nothing. */
-    bool falls_asleep =
-        cc_text_equal(sim_annotation(sim_pod(daemon->world, pod), CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATING);
-    /* Nobody gets into a pod that is being deleted, though `ready` may still be told of it. */
-    if (vm && !is_pod_deleting(daemon->world, vm) &&
-        (cc_text_equal(cc_json_text(annotations, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY) ||
-         (!cc_text_is_empty(cc_json_text(annotations, CC_KEY_VM_ID)) && !falls_asleep)))
+    /* The guest is in use again. Nobody gets into a pod that is being deleted, though `ready` may still be told of it.
+     */
+    if (vm && !is_another && !is_pod_deleting(daemon->world, vm) &&
+        cc_text_equal(cc_json_text(annotations, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY))
         vm->is_quiesced = false;
 }
 
@@ -575,6 +575,8 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
     } else if (strcmp(method, "POST") == 0 && pods && strcmp(pods, "/pods") == 0) {
         note_writers(daemon, cc_json_path(body, "metadata", "annotations", NULL));
     } else if (strcmp(method, "PATCH") == 0) {
+        if (is_deposed(daemon))
+            daemon->world->two_leaders_until_ms = sim_clock_ms(&daemon->world->clock) + SIM_LAG_MAX_MS;
         look_at_phase(daemon, path, body);
         look_at_hint(daemon, path, body);
     }

@@ -12,15 +12,10 @@
 
 #define TICK_MS 500
 #define NODE_MONITOR_MS 5000 /* as kube-controller-manager */
-#define LEASE_LIMIT_S 40
 #define BOOKMARK_MS 60000
 #define GROW_MS 7000
-#define TAINT_UNREACHABLE "node.kubernetes.io/unreachable"
 
-typedef void (*pod_fn)(struct sim_world *world, const json_t *pod);
-
-/* fn may change objects: the keys are taken first. */
-static void for_each_pod(struct sim_world *world, pod_fn fn) {
+void sim_for_each_pod(struct sim_world *world, void (*fn)(struct sim_world *world, const json_t *pod)) {
     const struct fake_resource *pods = fake_resource_find(world->api, "v1", "pods");
     size_t count = 0;
     json_t **items = cc_xcalloc(world->api->object_count + 1, sizeof *items);
@@ -39,16 +34,12 @@ static const json_t *metadata_of(const json_t *object) {
     return cc_json_member(object, "metadata");
 }
 
-static bool is_deleting(const json_t *object) {
-    return cc_json_text(metadata_of(object), "deletionTimestamp") != NULL;
-}
-
 static bool is_terminal(const json_t *pod) {
     const char *phase = cc_json_text(cc_json_member(pod, "status"), "phase");
     return cc_text_equal(phase, "Failed") || cc_text_equal(phase, "Succeeded");
 }
 
-static json_t *find_by(const json_t *array, const char *key, const char *value) {
+json_t *sim_find_by(const json_t *array, const char *key, const char *value) {
     size_t index;
     json_t *item;
 
@@ -56,6 +47,11 @@ static json_t *find_by(const json_t *array, const char *key, const char *value) 
         if (cc_text_equal(cc_json_text(item, key), value))
             return item;
     return NULL;
+}
+
+const char *sim_condition(const json_t *object, const char *type, const char *member) {
+    return cc_text_or(
+        cc_json_text(sim_find_by(cc_json_path(object, "status", "conditions", NULL), "type", type), member), "");
 }
 
 /* --- scheduler -----------------------------------------------------------------------------------------------------
@@ -84,6 +80,34 @@ static bool labels_match(const json_t *node, const json_t *selector) {
     return true;
 }
 
+/* What a toleration leaves out matches everything. */
+static bool matches(const json_t *toleration, const json_t *taint, const char *member) {
+    const char *wanted = cc_json_text(toleration, member);
+    return cc_text_is_empty(wanted) || cc_text_equal(wanted, cc_json_text(taint, member));
+}
+
+static bool tolerates(const json_t *spec, const json_t *taint) {
+    size_t index;
+    json_t *toleration;
+
+    json_array_foreach (cc_json_member(spec, "tolerations"), index, toleration)
+        if (matches(toleration, taint, "key") && matches(toleration, taint, "effect") &&
+            (cc_text_equal(cc_json_text(toleration, "operator"), "Exists") ||
+             cc_text_equal(cc_json_text(toleration, "value"), cc_json_text(taint, "value"))))
+            return true;
+    return cc_text_equal(cc_json_text(taint, "effect"), "PreferNoSchedule");
+}
+
+static bool tolerates_node(const json_t *spec, const json_t *node) {
+    size_t index;
+    json_t *taint;
+
+    json_array_foreach (cc_json_path(node, "spec", "taints", NULL), index, taint)
+        if (!tolerates(spec, taint))
+            return false;
+    return true;
+}
+
 /* The only affinity that the operator writes: one term, one hostname. */
 static const char *affinity_host(const json_t *term) {
     const json_t *expression = json_array_get(cc_json_member(term, "matchExpressions"), 0);
@@ -96,7 +120,7 @@ static bool is_fit(const struct sim_world *world, const json_t *pod, const char 
     const json_t *required = cc_json_path(spec, "affinity", "nodeAffinity",
                                           "requiredDuringSchedulingIgnoredDuringExecution", "nodeSelectorTerms", NULL);
 
-    if (!node || find_by(cc_json_member(cc_json_member(node, "spec"), "taints"), "key", TAINT_UNREACHABLE))
+    if (!node || !tolerates_node(spec, node))
         return false;
     if (!labels_match(node, cc_json_member(spec, "nodeSelector")))
         return false;
@@ -125,13 +149,13 @@ static const char *choose_node(struct sim_world *world, const json_t *pod) {
 }
 
 static void set_scheduled(struct sim_world *world, const json_t *pod, const char *node) {
+    if (!node && cc_text_equal(sim_condition(pod, "PodScheduled", "status"), "False"))
+        return;
     json_t *copy cc_cleanup(cc_json_decref_p) = json_deep_copy(pod);
     json_t *status = json_object_get(copy, "status");
     json_t *conditions = json_object_get(status, "conditions");
-    json_t *old = find_by(conditions, "type", "PodScheduled");
+    json_t *old = sim_find_by(conditions, "type", "PodScheduled");
 
-    if (!node && cc_text_equal(cc_json_text(old, "status"), "False"))
-        return;
     if (!conditions) {
         conditions = json_array();
         cc_json_set_new(status, "conditions", conditions);
@@ -162,7 +186,7 @@ static void schedule(struct sim_world *world, const json_t *pod) {
 
     if (!cc_text_is_empty(scheduler) && strcmp(scheduler, "default-scheduler") != 0)
         return;
-    if (is_deleting(pod) || is_terminal(pod) ||
+    if (sim_is_deleting(pod) || is_terminal(pod) ||
         !cc_text_is_empty(cc_json_text(cc_json_member(pod, "spec"), "nodeName")))
         return;
     set_scheduled(world, pod, choose_node(world, pod));
@@ -186,56 +210,10 @@ static void collect_garbage(struct sim_world *world, const json_t *pod) {
                                               cc_json_text(owner, "name"))
                               : NULL;
 
-    if (!owner || is_deleting(pod))
+    if (!owner || sim_is_deleting(pod))
         return;
     if (!set || !cc_text_equal(cc_json_text(metadata_of(set), "uid"), cc_json_text(owner, "uid")))
         delete_pod(world, pod, "its set is gone");
-}
-
-/* --- node lifecycle --------------------------------------------------------------------------------------------------
- */
-
-static bool is_lease_fresh(const struct sim_world *world, const char *node) {
-    const char *text = fake_kube_text(world->api, "leases", "kube-node-lease", node, "spec/renewTime");
-    struct cc_wall renewed;
-
-    if (!text || !cc_rfc3339_parse(text, &renewed))
-        return false;
-    int64_t age_ns = cc_loop_now_wall(world->loop).ns - renewed.ns;
-    return age_ns < LEASE_LIMIT_S * CC_NS_PER_S;
-}
-
-static void judge_node(struct sim_world *world, const char *name) {
-    const json_t *node = fake_kube_get(world->api, "nodes", "", name);
-    if (!node)
-        return;
-    bool fresh = is_lease_fresh(world, name);
-    bool tainted = find_by(cc_json_member(cc_json_member(node, "spec"), "taints"), "key", TAINT_UNREACHABLE);
-    const json_t *ready = find_by(cc_json_member(cc_json_member(node, "status"), "conditions"), "type", "Ready");
-    bool is_ready = cc_text_equal(cc_json_text(ready, "status"), "True");
-
-    if (fresh == !tainted && (fresh || !is_ready))
-        return;
-    if (fresh && !is_ready)
-        return; /* the agent puts its condition back first */
-    json_t *copy cc_cleanup(cc_json_decref_p) = json_deep_copy(node);
-    json_t *spec = json_object_get(copy, "spec");
-    if (!spec) {
-        spec = json_object();
-        cc_json_set_new(copy, "spec", spec);
-    }
-    if (fresh) {
-        json_object_del(spec, "taints");
-    } else {
-        json_t *condition = find_by(cc_json_path(copy, "status", "conditions", NULL), "type", "Ready");
-        cc_json_set_new(spec, "taints", json_pack("[{s:s,s:s}]", "key", TAINT_UNREACHABLE, "effect", "NoSchedule"));
-        if (condition) {
-            cc_json_set_text(condition, "status", "Unknown");
-            cc_json_set_text(condition, "reason", "NodeStatusUnknown");
-        }
-    }
-    fake_kube_put(world->api, copy);
-    sim_trace(world, "cluster", "%s is %s", name, fresh ? "reachable" : "unreachable");
 }
 
 /* --- the fiber ------------------------------------------------------------------------------------------------------
@@ -248,11 +226,11 @@ void sim_cluster_run(void *arg) {
     for (int64_t tick = 0; !world->is_ended; tick++) {
         if (fake_kube_resource_version(world->api) != seen) {
             seen = fake_kube_resource_version(world->api);
-            for_each_pod(world, collect_garbage);
-            for_each_pod(world, schedule);
+            sim_for_each_pod(world, collect_garbage);
+            sim_for_each_pod(world, schedule);
         }
-        for (size_t i = 0; i < world->node_count && tick % (NODE_MONITOR_MS / TICK_MS) == 0; i++)
-            judge_node(world, world->nodes[i].name);
+        if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
+            sim_nodes_judge(world);
         if (tick % (GROW_MS / TICK_MS) == 0)
             sim_ledger_grow(world);
         if (tick % (BOOKMARK_MS / TICK_MS) == 0)

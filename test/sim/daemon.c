@@ -34,7 +34,7 @@ void sim_daemon_kill(struct sim_daemon *daemon, const char *why) {
         return;
     /* What was saved by the dead daemon is old for its successor: guests work on. */
     for (struct sim_vm *vm = daemon->world->vms; vm; vm = vm->next)
-        if (fake_host_has_vm(daemon->world->hosts[daemon->index], vm->name))
+        if (sim_ledger_guest_on(daemon->world, daemon->index, vm))
             vm->is_quiesced = false;
 }
 

@@ -26,6 +26,7 @@ void sim_faults_draw(struct sim_world *world) {
         if (is_of_registry(i) && !world->has_registry)
             world->rates[i] = 0;
     }
+    world->rates[SIM_NODE_DELETED] = world->has_force;
     world->faults_on = true;
 }
 
@@ -116,13 +117,21 @@ static void turn(const struct sim_phase *phase, bool on) {
         phase->world->registry_is_down = on;
 }
 
+CC_YIELDS static void last(const struct sim_world *world, int64_t ms) {
+    for (int64_t left = ms; left > 0 && world->faults_on; left -= 1000)
+        if (cc_sleep_ms(1000, NULL) != 0)
+            return;
+}
+
 CC_YIELDS static void run_phase(void *arg) {
     struct sim_phase phase = *(struct sim_phase *)arg;
     free(arg);
     turn(&phase, true);
-    for (int64_t left = phase.ms; left > 0 && phase.world->faults_on; left -= 1000)
-        if (cc_sleep_ms(1000, NULL) != 0)
-            break;
+    if (phase.fault == SIM_NODE_DELETED) {
+        last(phase.world, phase.ms / 4);
+        sim_user_delete_node(phase.world, phase.cut_off->name);
+    }
+    last(phase.world, phase.ms);
     turn(&phase, false);
 }
 
@@ -191,6 +200,8 @@ static void strike(struct sim_world *world, enum sim_fault fault) {
         begin_phase(world, fault, NULL);
         break;
     case SIM_PARTITION:
+    case SIM_NODE_DELETED:
+        world->nodes[node].sees_registry = sim_random_below(&world->faults_random, 2) == 0;
         begin_phase(world, fault, &world->nodes[node]);
         break;
     case SIM_HISTORY_GONE:
@@ -227,7 +238,7 @@ void sim_disasters_run(void *arg) {
     static const enum sim_fault menu[] = {SIM_KILL_AT_YIELD, SIM_KILL_AT_YIELD, SIM_KILL_AT_YIELD, SIM_KILL_AT_YIELD,
                                           SIM_RESTART,       SIM_LEADER_CHANGE, SIM_LEADER_CHANGE, SIM_REGISTRY_OUTAGE,
                                           SIM_PARTITION,     SIM_HISTORY_GONE,  SIM_DISK_FULL,     SIM_VM_LOST,
-                                          SIM_VM_EXIT,       SIM_HOST_REBOOT,   SIM_CLOCK_JUMP};
+                                          SIM_VM_EXIT,       SIM_HOST_REBOOT,   SIM_CLOCK_JUMP,    SIM_NODE_DELETED};
 
     while (world->faults_on && !world->is_ended) {
         if (cc_sleep_ms(sim_random_between(&world->faults_random, 0, 2 * DISASTER_MEAN_MS), NULL) != 0)

@@ -190,13 +190,48 @@ static struct fake_vm *vm_on(const struct sim_world *world, size_t host, const c
     return NULL;
 }
 
+struct fake_vm *sim_ledger_guest_on(const struct sim_world *world, size_t host, const struct sim_vm *vm) {
+    return vm->is_stray[host] ? NULL : vm_on(world, host, vm->name);
+}
+
 bool sim_ledger_is_live(const struct sim_world *world, const char *vm_name) {
-    for (size_t i = 0; i < world->node_count; i++) {
-        const struct fake_vm *vm = vm_on(world, i, vm_name);
+    const struct sim_vm *known = sim_ledger_vm((struct sim_world *)world, vm_name);
+
+    for (size_t i = 0; i < world->node_count && known; i++) {
+        const struct fake_vm *vm = sim_ledger_guest_on(world, i, known);
         if (vm && vk_vm_is_running(vm->record))
             return true;
     }
     return false;
+}
+
+void sim_ledger_disown(struct sim_world *world, struct sim_vm *vm, const char *node) {
+    for (size_t i = 0; i < world->node_count; i++) {
+        if (!cc_text_equal(world->nodes[i].name, node))
+            continue;
+        vm->is_stray[i] = true;
+        vm->forced_ms[i] = sim_clock_ms(&world->clock);
+    }
+}
+
+void sim_ledger_note_tag_write(const struct sim_daemon *daemon, const char *vm_name, int64_t sent_ms) {
+    struct sim_vm *vm = sim_ledger_vm(daemon->world, vm_name);
+
+    if (!vm || daemon->kind != SIM_NODE || !vm->is_stray[daemon->index] || sent_ms > vm->forced_ms[daemon->index])
+        return;
+    vm->has_late_tag = true;
+    sim_ledger_permit(daemon->world, vm, "its pod was forced away amid a write");
+}
+
+/* A new pod on that host has its VM, or its node has begun with it where nothing is left of the old one. */
+static bool is_owned_again(const struct sim_world *world, const struct sim_vm *vm, size_t host) {
+    const json_t *pod = sim_pod(world, vm->pod);
+    const struct fake_vm *live = vm_on(world, host, vm->name);
+
+    if (!cc_text_equal(cc_json_text(cc_json_member(pod, "spec"), "nodeName"), world->nodes[host].name))
+        return false;
+    return live ? cc_text_equal(sim_annotation(pod, CC_KEY_VM_ID), live->record->id)
+                : !cc_text_is_empty(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE));
 }
 
 /* The pod is what the spec asks for now, so what happens to its VM from here on is no consequence of an earlier edit.
@@ -242,25 +277,29 @@ static void note_clone(struct sim_world *world, struct sim_vm *vm, struct fake_v
 static void note_restore(struct sim_world *world, struct sim_vm *vm, const struct fake_vm *live, size_t host) {
     const char *wanted = sim_annotation(sim_pod(world, vm->pod), CC_KEY_IMAGE), *image = live->record->image;
 
-    if (world->has_registry && !vm->is_forked && !is_pod_leaving(world, vm) && *image && !sim_is_base(wanted) &&
+    if (world->has_registry && !vm->is_of_any_image && !is_pod_leaving(world, vm) && *image && !sim_is_base(wanted) &&
         !cc_text_equal(image, wanted))
         sim_violation(world, "a", "vm %s came up on node-%zu as a guest of %s, and its pod asks for %s", vm->name, host,
                       image, wanted);
 }
 
-static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_vm *live, size_t host) {
+/* is_adopted: a pod takes the VM of its name as it finds it (mission, CreatePod 2), of whatever image and life. */
+static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_vm *live, size_t host, bool is_adopted) {
     uint64_t owed = vm->value;
     bool may_lose = vm->may_lose || vm->is_forfeit;
 
     snprintf(vm->ids[host], sizeof vm->ids[host], "%s", live->record->id);
     snprintf(vm->last_ids[host], sizeof vm->last_ids[host], "%s", live->record->id);
     const char *image = sim_base_with(world, live->memory);
-    if (image)
+    vm->is_of_any_image = vm->is_of_any_image || is_adopted;
+    if (image && is_adopted)
+        live->memory = 0;
+    else if (image)
         note_clone(world, vm, live, host, image);
     if (live->memory == 0) {
         live->memory = ++world->counter; /* a fresh boot */
         vm->birth = live->memory;
-        vm->is_forked = false;
+        vm->is_of_any_image = is_adopted;
         if (owed > 0 && !may_lose)
             sim_violation(world, "a", "vm %s %s on node-%zu, but its memory %llu is owed", vm->name,
                           image ? "began anew from its image" : "booted fresh", host, (unsigned long long)owed);
@@ -270,9 +309,9 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     } else if (!image) {
         note_restore(world, vm, live, host);
     }
-    if (owed == 0)
+    if (owed == 0 && !is_adopted)
         vm->birth = live->memory;
-    else if (live->memory < vm->birth)
+    else if (live->memory < vm->birth || is_adopted)
         vm->birth = 0; /* an older life goes on; when it began is forgotten */
     vm->was_permitted = vm->was_permitted || (may_lose && vm->birth == live->memory);
     sim_trace(world, "ledger", "%s came up on node-%zu with memory %llu (owed %llu%s%s)", vm->name, host,
@@ -283,7 +322,8 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     bool is_outdated = is_pod_leaving(world, vm) || !is_pod_current(world, vm);
     vm->may_drift = vm->may_drift && is_outdated;
     vm->may_lose_asleep = vm->is_forfeit || (vm->may_lose_asleep && is_outdated);
-    vm->may_lose = vm->may_lose_asleep || vm->may_drift || is_pod_leaving(world, vm);
+    vm->may_lose = vm->may_lose_asleep || vm->may_drift || is_pod_leaving(world, vm) ||
+                   (is_adopted && !vk_vm_is_running(live->record));
     vm->is_asleep = vm->is_quiesced = vm->owes_restore = vm->is_down_late = false;
 }
 
@@ -318,8 +358,13 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
     size_t present = 0, running = 0;
 
     for (size_t i = 0; i < world->node_count; i++) {
-        struct fake_vm *live = vm_on(world, i, vm->name);
+        bool was_stray = vm->is_stray[i];
 
+        vm->is_stray[i] = was_stray && !is_owned_again(world, vm, i);
+        struct fake_vm *live = sim_ledger_guest_on(world, i, vm);
+
+        if (vm->is_stray[i])
+            running_on(world, i, vm->name);
         if (!live) {
             vm->ids[i][0] = '\0';
             continue;
@@ -328,7 +373,7 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
         if (cc_text_equal(live->record->state, "creating"))
             continue;
         if (!cc_text_equal(vm->ids[i], live->record->id))
-            note_birth(world, vm, live, i);
+            note_birth(world, vm, live, i, was_stray);
         /* Whatever works in it from now on would pass for the newest state. */
         if (live->memory == 0 && vk_vm_is_running(live->record) && !vm->may_lose && !vm->is_forfeit)
             sim_violation(world, "a", "vm %s was started after its remove had begun, and its memory %llu is owed",
@@ -337,7 +382,7 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
         newer(&best, live->memory);
         running += running_on(world, i, vm->name);
     }
-    if (running > 1 && !vm->may_split)
+    if (running > 1)
         sim_violation(world, "b", "vm %s lives on %zu hosts", vm->name, running);
     if (best < vm->value)
         newer(&best, tag_value(world, vm));
@@ -360,7 +405,7 @@ void sim_ledger_observe(struct sim_world *world) {
 void sim_ledger_grow(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         for (size_t i = 0; i < world->node_count && !vm->is_quiesced; i++) {
-            struct fake_vm *live = vm_on(world, i, vm->name);
+            struct fake_vm *live = sim_ledger_guest_on(world, i, vm);
 
             if (!live || !vk_vm_is_running(live->record) || !cc_text_equal(vm->ids[i], live->record->id))
                 continue;

@@ -153,7 +153,7 @@ static void act(struct sim_world *world) {
 void sim_macos_run(void *arg) {
     struct sim_world *world = arg;
 
-    if (sim_random_below(&world->macos_random, ONE_RUN_IN) != 0)
+    if (sim_random_below(&world->macos_random, ONE_RUN_IN) != 0 || world->has_force)
         return;
     while (world->faults_on && !world->is_ended) {
         act(world);
@@ -192,13 +192,7 @@ static const char *where(const struct sim_world *world, const char *name) {
 }
 
 static bool is_condition(const json_t *pod, const char *type, const char *member, const char *value) {
-    size_t index;
-    json_t *item;
-
-    json_array_foreach (cc_json_path(pod, "status", "conditions", NULL), index, item)
-        if (cc_text_equal(cc_json_text(item, "type"), type))
-            return cc_text_equal(cc_json_text(item, member), value);
-    return false;
+    return cc_text_equal(sim_condition(pod, type, member), value);
 }
 
 static bool guest_rests(struct sim_world *world, const json_t *pod, char *buffer, size_t bytes) {

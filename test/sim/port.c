@@ -124,7 +124,9 @@ static int travel(struct sim_daemon *daemon, enum sim_port port, struct cc_err *
         return rc;
     if (daemon->is_dead)
         return sim_port_canceled(err);
-    if (!daemon->is_cut_off && !(port == SIM_PORT_REGISTRY && world->registry_is_down))
+    bool is_cut_off = daemon->is_cut_off && !(port == SIM_PORT_REGISTRY && daemon->sees_registry);
+
+    if (!is_cut_off && !(port == SIM_PORT_REGISTRY && world->registry_is_down))
         return 0;
     if (sim_random_below(&world->latency_random, 2) == 0)
         return hang(daemon, err);

@@ -261,7 +261,7 @@ static int vm_remove(void *ctx, const char *id, struct cc_err *err) {
     int rc = host_ops(ctx)->remove(ctx, id, err);
     /* It was spared: nobody knows for how long, and it works on meanwhile. */
     struct sim_vm *vm = sim_ledger_vm(daemon->world, name);
-    if (vm && fake_host_has_vm(ctx, name))
+    if (vm && sim_ledger_guest_on(daemon->world, daemon->index, vm))
         vm->is_quiesced = false;
     return after_call(daemon, rc, err);
 }
@@ -299,7 +299,7 @@ static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, str
     struct sim_vm *vm = sim_ledger_vm(daemon->world, snapshot);
 
     /* Until the daemon says that the VM is ready again, nobody works in it: what is saved now is the newest. */
-    if (vm && !daemon->is_dead)
+    if (vm && !daemon->is_dead && !vm->is_stray[daemon->index])
         vm->is_quiesced = true;
     char name[128];
     vm_of(ctx, vm_id, name, sizeof name);

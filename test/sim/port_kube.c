@@ -8,7 +8,6 @@
 #include "sim.h"
 
 #define BODY_BYTES_MAX ((size_t)4 * 1024 * 1024)
-#define LAG_DISASTER_MS 20000
 #define HELD_POLL_MS 50
 
 /* An answer that goes to the daemon: of the server, or made up here. */
@@ -149,7 +148,7 @@ static int lag(struct sim_stream *stream, struct cc_err *err) {
     int64_t ms = world->lag_max_ms > 0 ? sim_random_between(&world->latency_random, 0, world->lag_max_ms) : 0;
 
     if (sim_fault_hits(world, SIM_WATCH_LAG, false))
-        ms = sim_random_between(&world->faults_random, 100, LAG_DISASTER_MS);
+        ms = sim_random_between(&world->faults_random, 100, SIM_LAG_MAX_MS);
     int rc = ms > 0 ? cc_sleep_ms(ms, err) : 0;
     while (rc == 0 && !daemon->is_dead && daemon->held && strstr(stream->path, daemon->held))
         rc = cc_sleep_ms(HELD_POLL_MS, err);

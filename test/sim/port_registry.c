@@ -114,14 +114,16 @@ static bool forgets(struct sim_world *world) {
 static int enter_write(struct sim_daemon *daemon, const char *verb, const char *repository, const char *reference,
                        struct sim_call *ret, struct cc_err *err) {
     struct sim_world *world = daemon->world;
+    int64_t sent_ms = sim_clock_ms(&world->clock);
     int rc = enter(daemon, true, verb, repository, reference, ret, err);
 
-    if (rc != 0 || (world->slow_write_max_ms == 0 && daemon->slow_write_ms == 0))
-        return rc;
-    return cc_sleep_ms(daemon->slow_write_ms > 0
-                           ? daemon->slow_write_ms
-                           : sim_random_between(&world->latency_random, 0, world->slow_write_max_ms),
-                       err);
+    if (rc == 0 && daemon->slow_write_ms > 0)
+        rc = cc_sleep_ms(daemon->slow_write_ms, err);
+    else if (rc == 0 && world->slow_write_max_ms > 0)
+        rc = cc_sleep_ms(sim_random_between(&world->latency_random, 0, world->slow_write_max_ms), err);
+    if (rc == 0 && strcmp(reference, CC_TAG_LATEST) != 0)
+        sim_ledger_note_tag_write(daemon, repository, sent_ms);
+    return rc;
 }
 
 static int put_manifest(void *ctx, const char *repository, const char *reference, const char *media_type,

@@ -33,16 +33,6 @@ static const char *status_text(const json_t *object, const char *key) {
     return cc_text_or(cc_json_text(cc_json_member(object, "status"), key), "");
 }
 
-static const char *condition(const json_t *object, const char *type, const char *member) {
-    size_t index;
-    json_t *item;
-
-    json_array_foreach (cc_json_path(object, "status", "conditions", NULL), index, item)
-        if (cc_text_equal(cc_json_text(item, "type"), type))
-            return cc_text_or(cc_json_text(item, member), "");
-    return "";
-}
-
 static bool is_wanted(const json_t *set, const struct sim_vm *vm) {
     const char *slot = vm->pod + strlen(vm->set) + 1;
 
@@ -53,29 +43,18 @@ static bool is_wanted(const json_t *set, const struct sim_vm *vm) {
     return *slot - '0' <= cc_json_int(cc_json_path(set, "spec", "agent", NULL), "replicas", 0);
 }
 
-static const char *node_of_live(const struct sim_world *world, const char *vm_name) {
-    for (size_t i = 0; i < world->node_count; i++)
-        for (const struct fake_vm *vm = world->hosts[i]->vms; vm; vm = vm->next)
-            if (cc_text_equal(vm->record->name, vm_name))
-                return world->nodes[i].name;
-    return NULL;
+/* Of the host that has its VM; node_count = none. */
+static size_t index_of_live(const struct sim_world *world, const struct sim_vm *vm) {
+    size_t i = 0;
+
+    while (i < world->node_count && !sim_ledger_guest_on(world, i, vm))
+        i++;
+    return i;
 }
 
-/* Its NIC may have been given back with another MAC, and so another address. */
-static bool tells_address(const struct sim_world *world, const char *vm_name, const json_t *pod) {
-    for (size_t i = 0; i < world->node_count; i++)
-        if (fake_host_has_vm(world->hosts[i], vm_name))
-            return cc_text_equal(fake_host_lease(world->hosts[i], fake_host_vm_mac(world->hosts[i], vm_name, 0)),
-                                 sim_annotation(pod, CC_KEY_IP));
-    return false;
-}
-
-/* A hibernate takes a windows guest's NIC away first; whatever ends it otherwise gives the NIC back. */
-static bool has_nic(const struct sim_world *world, const char *vm_name) {
-    for (size_t i = 0; i < world->node_count; i++)
-        if (fake_host_has_vm(world->hosts[i], vm_name))
-            return fake_host_vm_nics(world->hosts[i], vm_name) > 0;
-    return false;
+static const char *node_of_live(const struct sim_world *world, const struct sim_vm *vm) {
+    size_t i = index_of_live(world, vm);
+    return i < world->node_count ? world->nodes[i].name : NULL;
 }
 
 static bool has_tag(const struct sim_world *world, const char *vm_name) {
@@ -88,13 +67,13 @@ static bool has_tag(const struct sim_world *world, const char *vm_name) {
  * CocoonHibernation was deleted while its VM was restored from it, the record knows nothing: the stash does, and the
  * tag goes with the set. */
 static bool is_gone(struct look *look, const struct sim_vm *vm, const json_t *set) {
-    const char *node = node_of_live(look->world, vm->name);
+    const char *node = node_of_live(look->world, vm);
 
     if (sim_pod(look->world, vm->pod))
         return not_yet(look, "pod %s is there, and nobody asks for it", vm->pod);
     if (node && look->world->destroys_orphans)
         return not_yet(look, "vm %s is on %s without an owner", vm->name, node);
-    if (has_tag(look->world, vm->name) && !sim_is_recorded(set, vm) && !sim_is_stashed(set, vm) &&
+    if (has_tag(look->world, vm->name) && !vm->has_late_tag && !sim_is_recorded(set, vm) && !sim_is_stashed(set, vm) &&
         !sim_hibernation_of(look->world, vm->pod))
         return not_yet(look, "tag :hibernate of %s is there without an owner", vm->name);
     return true;
@@ -107,7 +86,7 @@ static bool is_asleep(struct look *look, const struct sim_vm *vm, const json_t *
         return true;
     if (!cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
         return not_yet(look, "pod %s is %s, not hibernated", vm->pod, sim_annotation(pod, CC_KEY_LIFECYCLE_STATE));
-    if (node_of_live(look->world, vm->name))
+    if (node_of_live(look->world, vm))
         return not_yet(look, "vm %s is there while its pod is hibernated", vm->name);
     /* What may be lost may still lie in a local snapshot that no tag proves: an older tag is what it sleeps on then. */
     if (look->world->has_registry && tag < vm->value && !vm->may_lose)
@@ -117,23 +96,27 @@ static bool is_asleep(struct look *look, const struct sim_vm *vm, const json_t *
 }
 
 static bool is_awake(struct look *look, const struct sim_vm *vm, const json_t *pod) {
-    const char *node = node_of_live(look->world, vm->name);
+    const char *node = node_of_live(look->world, vm);
 
     if (!pod)
         return not_yet(look, "pod %s is not there", vm->pod);
-    if (!cc_text_equal(condition(pod, "Ready", "status"), "True") ||
+    if (!cc_text_equal(sim_condition(pod, "Ready", "status"), "True") ||
         !cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY))
         return not_yet(look, "pod %s is not ready (lifecycle %s: %s)", vm->pod,
                        sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE));
     if (!sim_ledger_is_live(look->world, vm->name) ||
         !cc_text_equal(node, cc_json_text(cc_json_member(pod, "spec"), "nodeName")))
         return not_yet(look, "vm %s does not run on the node of its pod", vm->name);
-    if (!has_nic(look->world, vm->name))
+    struct fake_host *host = look->world->hosts[index_of_live(look->world, vm)];
+
+    /* A hibernate takes a windows guest's NIC away first; whatever ends it otherwise gives one back, perhaps with
+     * another address. */
+    if (fake_host_vm_nics(host, vm->name) == 0)
         return not_yet(look, "vm %s is awake without a NIC", vm->name);
-    if (!tells_address(look->world, vm->name, pod))
+    if (!cc_text_equal(fake_host_lease(host, fake_host_vm_mac(host, vm->name, 0)), sim_annotation(pod, CC_KEY_IP)))
         return not_yet(look, "pod %s tells the address %s, which is not that of its vm", vm->pod,
                        sim_annotation(pod, CC_KEY_IP));
-    if (has_tag(look->world, vm->name))
+    if (has_tag(look->world, vm->name) && !vm->has_late_tag)
         return not_yet(look, "tag :hibernate of %s is there while it is awake", vm->name);
     return true;
 }
@@ -209,7 +192,7 @@ static bool static_rests(struct look *look, const char *set_name, const json_t *
                not_yet(look, "pod %s is there, and nobody asks for it", name);
     if (!pod)
         return suspended || is_main_held(look->world, set_name) || not_yet(look, "pod %s is not there", name);
-    return cc_text_equal(condition(pod, "Ready", "status"), "True") || not_yet(look, "pod %s is not ready", name);
+    return cc_text_equal(sim_condition(pod, "Ready", "status"), "True") || not_yet(look, "pod %s is not ready", name);
 }
 
 /* A set with a pod that sleeps on its own is not whole. */
@@ -230,8 +213,7 @@ static bool phase_rests(struct look *look, const char *name, const json_t *set, 
 /* Its VM died on the way to sleep, or it is a sub-agent that was not up yet when its main fell asleep: the suspend
  * waits for it, and says so every three minutes (SuspendTimedOut). */
 static bool has_nothing_to_sleep(struct sim_world *world, const struct sim_vm *vm, const json_t *pod) {
-    return cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED) &&
-           !node_of_live(world, vm->name) &&
+    return cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED) && !node_of_live(world, vm) &&
            (vm->may_lose || !has_tag(world, vm->name) || sim_ledger_tag_value(world, vm->name) < vm->value);
 }
 
@@ -240,7 +222,7 @@ static bool has_nothing_to_sleep(struct sim_world *world, const struct sim_vm *v
  * pod. */
 static bool has_nothing_to_wake(struct sim_world *world, const struct sim_vm *vm, const json_t *pod) {
     return cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED) &&
-           (vm->may_lose || vm->value == 0) && !node_of_live(world, vm->name) && !has_tag(world, vm->name) &&
+           (vm->may_lose || vm->value == 0) && !node_of_live(world, vm) && !has_tag(world, vm->name) &&
            (world->has_registry || sim_ledger_local_value(world, vm->name) == 0);
 }
 
@@ -251,13 +233,13 @@ static bool is_parked_amid_move(struct sim_world *world, const json_t *set, cons
 
     return is_main(vm) && !cc_text_is_empty(pin) &&
            !cc_text_equal(pin, cc_json_text(cc_json_member(pod, "spec"), "nodeName")) &&
-           cc_text_equal(status_text(set, "phase"), "Failed") && vm->may_lose && !node_of_live(world, vm->name) &&
+           cc_text_equal(status_text(set, "phase"), "Failed") && vm->may_lose && !node_of_live(world, vm) &&
            cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true") &&
            cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED);
 }
 
 static bool has_no_seat(const json_t *pod) {
-    return cc_text_equal(condition(pod, "PodScheduled", "reason"), "Unschedulable");
+    return cc_text_equal(sim_condition(pod, "PodScheduled", "reason"), "Unschedulable");
 }
 
 /* Visible in status, and as far as it can come: a parked pod, no room for one, nothing left to suspend or wake. */
@@ -340,13 +322,13 @@ static void trace_state(struct sim_world *world) {
                       "pod %s on %s phase %s ready %s (%s) lifecycle %s at %s, hibernate %s, id %s, message %s",
                       world->api->objects[i]->name,
                       cc_text_or(cc_json_text(cc_json_member(json, "spec"), "nodeName"), "no node"),
-                      status_text(json, "phase"), condition(json, "Ready", "status"),
-                      condition(json, "Ready", "message"), sim_annotation(json, CC_KEY_LIFECYCLE_STATE),
+                      status_text(json, "phase"), sim_condition(json, "Ready", "status"),
+                      sim_condition(json, "Ready", "message"), sim_annotation(json, CC_KEY_LIFECYCLE_STATE),
                       sim_annotation(json, CC_KEY_LIFECYCLE_GENERATION), sim_annotation(json, CC_KEY_HIBERNATE),
                       sim_annotation(json, CC_KEY_VM_ID), sim_annotation(json, CC_KEY_LIFECYCLE_MESSAGE));
     }
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
-        const char *node = node_of_live(world, vm->name);
+        const char *node = node_of_live(world, vm);
         if (vm->value > 0)
             sim_trace(world, "state", "vm %s memory %llu, on %s, tag %llu, local %llu", vm->name,
                       (unsigned long long)vm->value, node ? node : "no host",
@@ -381,6 +363,7 @@ void sim_await_rest(struct sim_world *world, int64_t limit_ms) {
                           reason);
             return;
         }
+        sim_user_remove_strays(world);
         sim_sleep(world, POLL_MS);
     }
 }

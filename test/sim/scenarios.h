@@ -92,6 +92,12 @@ CC_YIELDS void story_remove_half_done_twice(struct sim_world *world);
 CC_YIELDS void story_clone_family(struct sim_world *world, int replicas, bool has_toolbox); /* and settles */
 CC_YIELDS void story_clone(struct sim_world *world);
 
+/* scenarios_forced.c */
+CC_YIELDS void story_late_push(struct sim_world *world);
+CC_YIELDS void story_late_rollback(struct sim_world *world);
+CC_YIELDS void story_stray(struct sim_world *world);
+CC_YIELDS void story_sleepers_of_a_lost_node(struct sim_world *world);
+
 /* scenarios_takeover.c: an older operator ran until the set was in that phase. */
 CC_YIELDS void story_takeover_running(struct sim_world *world);
 CC_YIELDS void story_takeover_suspending(struct sim_world *world);

@@ -98,6 +98,9 @@ void story_orphans(struct sim_world *world) {
     fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = STRAY_VM, .nics = 1});
     fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = CLAIMED_VM, .state = "stopped"});
     fake_host_fail_nth(world->hosts[0], "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    json_t *elsewhere = sim_json("{'apiVersion':'v1','kind':'Node','metadata':{'name':'node-elsewhere'}}");
+    fake_kube_put(world->api, elsewhere);
+    json_decref(elsewhere);
     fake_kube_put_pod(world->api, SIM_NAMESPACE, "other-0", "node-elsewhere", NULL, CC_KEY_VM_NAME "=" CLAIMED_VM);
     sim_sleep(world, 25000);
     story_settle(world);

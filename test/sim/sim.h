@@ -4,9 +4,9 @@
  * Reading order: world.c (a run from begin to end), daemon.c (start, kill, restart), operator.c and node.c (the daemons
  * as their app.c puts them together), port.c (what happens to one call that leaves a daemon), port_kube.c,
  * port_registry.c, port_host.c (the three ports), frames.c, faults.c, users.c (what users can do, and lose by it),
- * workload.c (what they do), macos.c and single_pods.c (users of their own), cluster.c (scheduler, garbage, leases),
- * ledger.c (what became of each VM's memory), bases.c (images that guests are cloned from), checkers.c (the other
- * invariants), rest.c (is the world at rest), scenarios*.c, crash_points.c, main.c. */
+ * workload.c (what they do), macos.c and single_pods.c (users of their own), cluster.c (scheduler, garbage),
+ * node_lifecycle.c, ledger.c (what became of each VM's memory), bases.c (images that guests are cloned from),
+ * checkers.c (the other invariants), rest.c (is the world at rest), scenarios*.c, crash_points.c, main.c. */
 #ifndef SIM_SIM_H
 #define SIM_SIM_H
 
@@ -31,6 +31,7 @@
 #define SIM_NAMESPACE "ns"
 #define SIM_MESSAGE_BYTES 512
 #define SIM_HALF_CALLS_MAX 64
+#define SIM_LAG_MAX_MS 20000      /* of one watch event */
 #define SIM_BASES 2               /* images that guests are cloned from */
 #define SIM_SEATS 6               /* pods a node takes */
 #define SIM_STATIC_IP "10.99.0.1" /* of the machine behind static toolboxes */
@@ -101,6 +102,7 @@ struct sim_daemon {
     struct cc_event ended;    /* set by both, and by the core when it fails */
     struct cc_event killed;   /* calls that hang end with it: one that is stopped waits for them as long as it drains */
     bool is_cut_off;          /* partition */
+    bool sees_registry;       /* it is cut off from the API server only */
     const char *held;         /* scenario: watches of this plural deliver nothing; NULL = none */
     bool is_unpushed;         /* scenario: the registry refuses its blobs */
     int64_t slow_registry_ms; /* scenario: its looks at the registry take so long */
@@ -181,12 +183,14 @@ struct sim_vm {
     bool may_drift;               /* woken, it may be replaced for an edit */
     bool is_forfeit;              /* its slot or set is gone: nothing of it is owed any more */
     char why[48];
-    bool is_forked;                   /* it began as a clone of a baseline */
-    bool is_quiesced;                 /* saved, and not ready again since: nobody works in it */
-    bool owes_restore;                /* its pod was deleted while it slept in a suspended set */
-    bool is_down_late;                /* it was down while its pod was being deleted: nothing of it can be saved */
-    char kept_uid[40];                /* of the pod that was flagged to keep its snapshot before it was deleted */
-    bool may_split;                   /* more than one of it may live: a deletion was forced during a partition */
+    bool is_of_any_image;         /* it began as a clone of a baseline, or was adopted */
+    bool is_quiesced;             /* saved, and not ready again since: nobody works in it */
+    bool owes_restore;            /* its pod was deleted while it slept in a suspended set */
+    bool is_down_late;            /* it was down while its pod was being deleted: nothing of it can be saved */
+    char kept_uid[40];            /* of the pod that was flagged to keep its snapshot before it was deleted */
+    bool is_stray[SIM_NODES_MAX]; /* its pod on that host was forced away: a VM there is not the guest, until adopted */
+    int64_t forced_ms[SIM_NODES_MAX];
+    bool has_late_tag;                /* that was on its way then: nobody has recorded it, and it stays */
     char ids[SIM_NODES_MAX][32];      /* of its VM on each host, "" = none */
     char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
     struct sim_vm *next;
@@ -202,6 +206,13 @@ void sim_ledger_permit(struct sim_world *world, struct sim_vm *vm, const char *w
 void sim_ledger_permit_awake(struct sim_world *world, struct sim_vm *vm, const char *why);
 /* All VMs of a set. */
 void sim_ledger_permit_set(struct sim_world *world, const char *set, const char *why);
+/* Its pod on that node was deleted by force. */
+void sim_ledger_disown(struct sim_world *world, struct sim_vm *vm, const char *node);
+/* A write to its :hibernate tag takes effect. One that was sent before the pod was forced away cannot be called back.
+ */
+void sim_ledger_note_tag_write(const struct sim_daemon *daemon, const char *vm_name, int64_t sent_ms);
+/* Its VM on that host, unless that is a stray; NULL = none. */
+struct fake_vm *sim_ledger_guest_on(const struct sim_world *world, size_t host, const struct sim_vm *vm);
 /* Guests work: their memory grows. */
 void sim_ledger_grow(struct sim_world *world);
 /* Memory that the tag's snapshot holds; 0 when there is none. */
@@ -262,6 +273,7 @@ struct sim_world {
     struct fake_kube *api;
     struct cc_memory_registry *store;
     bool has_registry, destroys_orphans, has_clones;
+    bool has_force;            /* pods are deleted by force, and Nodes that are cut off */
     uint64_t bases[SIM_BASES]; /* their memory; 0 = not there */
     struct fake_host *hosts[SIM_NODES_MAX];
     struct fake_macos *macos[SIM_NODES_MAX];
@@ -276,6 +288,7 @@ struct sim_world {
     int64_t slow_write_max_ms; /* until the registry carries the write of a manifest or a deletion out */
     bool registry_is_down;
     int64_t kill_at_step;
+    int64_t two_leaders_until_ms; /* what a deposed leader wrote may not have reached its successor yet */
     /* Scenario: so many of the next removes and creations of VMs stop half-way, pushed tags are forgotten. */
     unsigned half_removes, half_creates, forgotten_tags;
 
@@ -302,6 +315,12 @@ void sim_trace_end(struct sim_world *world);
 /* Objects of the API server are parsed once for all readers (frames.c). */
 void sim_frames_begin(void);
 void sim_frames_end(void);
+
+/* fn may change objects. */
+void sim_for_each_pod(struct sim_world *world, void (*fn)(struct sim_world *world, const json_t *pod));
+json_t *sim_find_by(const json_t *array, const char *key, const char *value);          /* NULL = no such item */
+const char *sim_condition(const json_t *object, const char *type, const char *member); /* "" when absent */
+void sim_nodes_judge(struct sim_world *world);                                         /* node_lifecycle.c */
 
 /* Fibers of the world, until world->is_ended. */
 CC_YIELDS void sim_cluster_run(void *arg);   /* scheduler, garbage, node lifecycle, bookmarks, growth */
@@ -332,6 +351,10 @@ bool sim_user_create_set(struct sim_world *world, const char *name, const struct
 bool sim_user_patch_set(struct sim_world *world, const char *name, const char *single_quoted_patch);
 bool sim_user_delete_set(struct sim_world *world, const char *name);
 bool sim_user_delete_pod(struct sim_world *world, const char *name);
+bool sim_user_force_pod(struct sim_world *world, const char *name); /* at once, whatever its node is doing */
+bool sim_user_delete_node(struct sim_world *world, const char *name);
+/* Where a pod asks for it: the VM that a forced deletion has left is removed by hand (docs/node-operations.md). */
+void sim_user_remove_strays(struct sim_world *world);
 bool sim_user_create_pod(struct sim_world *world, const char *single_quoted);
 bool sim_user_hibernate(struct sim_world *world, const char *pod, const char *desire); /* by CocoonHibernation */
 bool sim_user_delete_hibernation(struct sim_world *world, const char *pod);

@@ -41,7 +41,8 @@ static const struct single singles[] = {
 static bool create(struct sim_world *world, const struct single *single) {
     char *text cc_cleanup(cc_free_p) =
         cc_xasprintf("{'apiVersion':'v1','kind':'Pod','metadata':{'name':'%s','namespace':'%s','annotations':{"
-                     "'vm.cocoonstack.io/name':'%s',%s}},'spec':{'containers':[{'name':'agent','image':'r/y:1'}]}}",
+                     "'vm.cocoonstack.io/name':'%s',%s}},'spec':{'containers':[{'name':'agent','image':'r/y:1'}],"
+                     "'tolerations':[{'key':'virtual-kubelet.io/provider','operator':'Exists'}]}}",
                      single->name, SIM_NAMESPACE, single->vm_name, single->annotations);
 
     return sim_user_create_pod(world, text);
@@ -64,7 +65,7 @@ static void act(struct sim_world *world) {
 void sim_singles_run(void *arg) {
     struct sim_world *world = arg;
 
-    if (sim_random_below(&world->singles_random, ONE_RUN_IN) != 0)
+    if (sim_random_below(&world->singles_random, ONE_RUN_IN) != 0 || world->has_force)
         return;
     while (world->faults_on && !world->is_ended) {
         act(world);
@@ -83,20 +84,10 @@ static const char *node_with(const struct sim_world *world, const char *vm_name)
     return NULL;
 }
 
-static const char *condition(const json_t *pod, const char *type, const char *member) {
-    size_t index;
-    json_t *item;
-
-    json_array_foreach (cc_json_path(pod, "status", "conditions", NULL), index, item)
-        if (cc_text_equal(cc_json_text(item, "type"), type))
-            return cc_text_or(cc_json_text(item, member), "");
-    return "";
-}
-
 static bool is_as_asked(const struct single *single, const json_t *pod, const char *node) {
     if (single->is_refused)
         return !node && strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), REFUSAL);
-    return cc_text_equal(condition(pod, "Ready", "status"), "True") &&
+    return cc_text_equal(sim_condition(pod, "Ready", "status"), "True") &&
            cc_text_equal(node, single->is_elsewhere ? NULL : cc_json_text(cc_json_member(pod, "spec"), "nodeName"));
 }
 
@@ -107,7 +98,8 @@ static bool rests(struct sim_world *world, const struct single *single, char *bu
     if (!pod && (!node || !world->destroys_orphans))
         return true;
     if (pod && !sim_is_deleting(pod) &&
-        (is_as_asked(single, pod, node) || cc_text_equal(condition(pod, "PodScheduled", "reason"), "Unschedulable")))
+        (is_as_asked(single, pod, node) ||
+         cc_text_equal(sim_condition(pod, "PodScheduled", "reason"), "Unschedulable")))
         return true;
     snprintf(buffer, bytes, "pod %s is %s (lifecycle %s: %.120s), its vm is on %s", single->name,
              !pod                   ? "gone"

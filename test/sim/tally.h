@@ -41,7 +41,8 @@
     X(RESTART, "restart: SIGTERM and drain", 0, WORLD)                                                                 \
     X(LEADER_CHANGE, "leader change between two operators", 0, WORLD)                                                  \
     X(REGISTRY_OUTAGE, "registry: outage of some time", 0, WORLD)                                                      \
-    X(PARTITION, "node cut off from API and registry", 0, WORLD)                                                       \
+    X(PARTITION, "node cut off from the API, or from all", 0, WORLD)                                                   \
+    X(NODE_DELETED, "node cut off, and its Node deleted", 0, WORLD)                                                    \
     X(HISTORY_GONE, "API: watches end with 410", 0, WORLD)                                                             \
     X(DISK_FULL, "host: disk full", 0, WORLD)                                                                          \
     X(VM_LOST, "host: VM vanishes", 0, WORLD)                                                                          \
@@ -70,6 +71,7 @@
     X(RETAIN_POLICY, "edit the hibernate policy: retain")                                                              \
     X(DELETE_AWAKE_POD, "delete a pod that is awake")                                                                  \
     X(DELETE_ASLEEP_POD, "delete a pod that is asleep")                                                                \
+    X(FORCE_POD, "delete a pod by force")                                                                              \
     X(HIBERNATE_POD, "put a pod to sleep by CocoonHibernation")                                                        \
     X(WAKE_POD, "wake a pod by CocoonHibernation")                                                                     \
     X(DELETE_HIBERNATION, "delete a CocoonHibernation")                                                                \

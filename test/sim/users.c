@@ -192,16 +192,50 @@ static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const js
         sim_ledger_permit(world, vm, "its pod was deleted, and no registry has its snapshot");
 }
 
-bool sim_user_delete_pod(struct sim_world *world, const char *name) {
+static bool delete_pod(struct sim_world *world, const char *name, bool by_force) {
     struct sim_vm *vm = sim_ledger_of_pod(world, name);
     json_t *pod cc_cleanup(cc_json_decref_p) = json_incref((json_t *)sim_pod(world, name));
+    json_t *options cc_cleanup(cc_json_decref_p) = by_force ? sim_json("{'gracePeriodSeconds':0}") : NULL;
     char path[128];
 
     snprintf(path, sizeof path, PODS_PATH "/%s", name);
-    bool done = send(world, "DELETE", path, NULL, NULL);
-    if (done && vm && pod)
-        permit_deletion(world, vm, pod);
-    return done;
+    bool done = send(world, "DELETE", path, NULL, options);
+    if (!done || !vm || !pod)
+        return done;
+    permit_deletion(world, vm, pod);
+    if (by_force)
+        sim_ledger_disown(world, vm, cc_json_text(cc_json_member(pod, "spec"), "nodeName"));
+    return true;
+}
+
+bool sim_user_delete_pod(struct sim_world *world, const char *name) {
+    return delete_pod(world, name, false);
+}
+
+bool sim_user_force_pod(struct sim_world *world, const char *name) {
+    return delete_pod(world, name, true);
+}
+
+bool sim_user_delete_node(struct sim_world *world, const char *name) {
+    char path[128];
+
+    snprintf(path, sizeof path, "/api/v1/nodes/%s", name);
+    return send(world, "DELETE", path, NULL, NULL);
+}
+
+void sim_user_remove_strays(struct sim_world *world) {
+    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        const json_t *pod = sim_pod(world, vm->pod);
+
+        if (!strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), "remove the one that is not the guest"))
+            continue;
+        for (size_t i = 0; i < world->node_count; i++) {
+            if (!vm->is_stray[i] || !fake_host_has_vm(world->hosts[i], vm->name))
+                continue;
+            sim_trace(world, "user", "vm rm %s on node-%zu", vm->name, i);
+            fake_host_lose_vm(world->hosts[i], vm->name, true);
+        }
+    }
 }
 
 bool sim_user_create_pod(struct sim_world *world, const char *single_quoted) {

@@ -164,6 +164,11 @@ static bool delete_any_pod(struct sim_world *world, const char *set, enum sim_ac
     if (count == 0)
         return false;
     const struct sim_vm *vm = present[sim_random_below(&world->users_random, count)];
+    if (world->has_force && draw(world, 2)) {
+        *ret = SIM_FORCE_POD;
+        err_more_often(world);
+        return sim_user_force_pod(world, vm->pod);
+    }
     *ret = sim_ledger_is_live(world, vm->name) ? SIM_DELETE_AWAKE_POD : SIM_DELETE_ASLEEP_POD;
     return sim_user_delete_pod(world, vm->pod);
 }

@@ -14,6 +14,7 @@
 #define RANDOM_NODES 3
 #define SLOW_WRITE_MS 8000
 #define FAULTY_MS 360000 /* users and faults; then the world has to come to rest */
+#define RUN_MIN_MS 600000
 #define REST_LIMIT_MS 1500000
 #define STEPS_MAX UINT64_C(20000000)
 #define VIRTUAL_LIMIT_MS 7200000
@@ -46,6 +47,7 @@ static void draw_manners(struct sim_world *world) {
     manner->hide_digest = sim_random_below(draw, 4) == 0;
     world->lag_max_ms = lags[sim_random_below(draw, CC_ARRAY_LENGTH(lags))];
     world->latency_max_ms = latencies[sim_random_below(draw, CC_ARRAY_LENGTH(latencies))];
+    world->has_force = sim_random_below(draw, 4) == 0;
     world->slow_write_max_ms = sim_random_below(&world->latency_random, 4) == 0 ? SLOW_WRITE_MS : 0;
 }
 
@@ -142,7 +144,9 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&disasters);
     sim_users_settle(world);
     sim_macos_settle(world);
-    sim_await_rest(world, REST_LIMIT_MS);
+    do
+        sim_await_rest(world, REST_LIMIT_MS);
+    while (!world->is_failed && sim_clock_ms(&world->clock) < RUN_MIN_MS);
 }
 
 CC_YIELDS static void live(void *arg) {

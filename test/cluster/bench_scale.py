@@ -5,6 +5,7 @@ BENCH_SCALE_SETS=n changes the number of sets (5 pods each); BENCH_PROFILE=folde
 import collections
 import http.server
 import json
+import math
 import os
 import pathlib
 import queue

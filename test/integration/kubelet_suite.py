@@ -12,7 +12,9 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import cluster as cluster_module  # noqa: E402
-from cluster import REPO, Cluster, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402, F401
+from cluster import REPO, Cluster, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
+
+__all__ = ["enter_namespace", "free_ports", "http_get", "wait"]  # not used here: handed on to the suites
 from scenario import Scenario, describe_failure, expect  # noqa: E402
 
 POD = "demo-0"

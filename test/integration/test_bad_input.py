@@ -14,8 +14,6 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
-import ssl
 import subprocess
 import sys
 import tempfile

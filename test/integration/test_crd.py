@@ -7,7 +7,7 @@ usage: test/integration/test_crd.py [-k NAME]       (from the root of the reposi
 BUILD and VARIANT choose the build of the C part (default: build/release). Each case appends the contract's test vectors
 that it has proved to $CC_VECTORS_LOG (default build/vectors.log).
 """
-import copy, http.client, json, os, pathlib, re, shutil, ssl, subprocess, sys, tempfile, traceback
+import copy, http.client, json, os, pathlib, shutil, ssl, subprocess, sys, tempfile, traceback
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 GROUP = 'cocoonset.cocoonstack.io'

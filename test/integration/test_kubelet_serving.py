@@ -10,10 +10,9 @@ import ssl
 import subprocess
 import sys
 import tempfile
-import time
 
 import kubelet_suite
-from kubelet_suite import POD, Mismatch, enter_namespace, expect, openssl, wait
+from kubelet_suite import POD, Mismatch, enter_namespace, expect, wait
 
 LIFE_S = 40  # of an issued certificate; it is renewed after 28 to 36 s
 

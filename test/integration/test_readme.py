@@ -46,7 +46,7 @@ def run_block(text, environment):
 
 
 def quick_start():
-    document, problems = QUICK_START.read_text(), []
+    document = QUICK_START.read_text()
     environment = {k: v for k, v in os.environ.items() if k not in ("KUBECONFIG", "OCI_REGISTRY")}
     started = subprocess.run(["make", "-s", "demo", "KEEP=1", *([f"VARIANT={os.environ['VARIANT']}"] if os.environ.get("VARIANT") else [])],
                              cwd=ROOT, env=environment, capture_output=True, text=True, timeout=900)

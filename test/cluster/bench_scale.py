@@ -27,8 +27,8 @@ SUSPENDS = min(300, SETS)
 SET_PATH = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 # From create to Running. POST: each pod; one in a few hundred twice, when the next pass begins before the watch has shown
 # the pod, and the server says that it exists. PATCH: the finalizer, the first status, and one status for each pod that
-# became ready, at most. Nothing is read.
-WRITES_OF_A_SET = {"POST": PODS_OF_A_SET * 1.01, "PATCH": 2 + PODS_OF_A_SET, "GET": 0.05}
+# became ready, at most. Nothing is read, replaced or deleted (this operator holds no lease).
+WRITES_OF_A_SET = {"POST": PODS_OF_A_SET * 1.01, "PATCH": 2 + PODS_OF_A_SET, "GET": 0.05, "PUT": 0, "DELETE": 0}
 VM = "vm.cocoonstack.io/"
 rows, missed = [], []
 
@@ -164,9 +164,9 @@ def create(cluster, api):
     row("  cocoon-operator: CPU", cpu_seconds(cluster.operator.pid) - cpu, "s")
     row("  cocoon-operator: peak memory", memory(cluster.operator.pid, "VmHWM"), "MiB")
     after = requests_by_verb(cluster.metrics_port)
-    for verb in sorted(after):
-        row(f"  cocoon-operator: {verb} requests for each set", (after[verb] - before.get(verb, 0)) / SETS, "",
-            WRITES_OF_A_SET.get(verb))
+    for verb in sorted({*after, *WRITES_OF_A_SET}):
+        row(f"  cocoon-operator: {verb} requests for each set", (after.get(verb, 0) - before.get(verb, 0)) / SETS, "",
+            WRITES_OF_A_SET.get(verb, 0))
 
 
 def settled(cluster):
@@ -176,6 +176,7 @@ def settled(cluster):
     row("settled: CPU in 30 s idle", cpu_seconds(cluster.operator.pid) - cpu, "s", 0.1)
     row("settled: API requests in 30 s (no lease here)", sum(requests_by_verb(cluster.metrics_port).values()) - sent, "", 0)
     row("settled: registry requests in 30 s", Registry.count - asked, "", 0)
+    row("settled: resident memory", memory(cluster.operator.pid, "VmRSS"), "MiB", 40)
 
 
 def restart(cluster):
@@ -257,12 +258,10 @@ def main():
         restart(cluster)
         latency(cluster, api)
     except (Mismatch, KeyboardInterrupt) as mismatch:
-        failed = str(mismatch)
+        failed = str(mismatch) or "interrupted"
         print(f"MISMATCH: {mismatch}\n{cluster.operator.log_tail() if cluster.operator else ''}")
-    if cluster.operator:
-        cluster.operator.stop()
-    subprocess.run([REPO / "hack/kube", "stop", cluster.dir / "kube"], check=False, env=cluster.env)
-    shutil.rmtree(directory, ignore_errors=True)
+    finally:
+        cluster.stop()
     (REPO / "build").mkdir(exist_ok=True)
     (REPO / "build/bench_scale.json").write_text(json.dumps(rows))
     print(f"bench-scale: {len(missed)} bars missed{': ' + ', '.join(missed) if missed else ''}")

@@ -1,6 +1,7 @@
 """make bench-snapshots: a guest of 4 GiB (half compressible, a quarter sparse) to a real registry and back in the three forms
 of an artifact, beside raw copies of the same bytes in the same run; each row with its bar and `ok` or `MISSED`, exit 1 when
 one is missed (docs/performance.md). BENCH_SNAPSHOT_MIB makes the guest smaller, BENCH_RUNS changes the number of rounds."""
+import concurrent.futures
 import hashlib
 import io
 import json
@@ -19,7 +20,8 @@ MIB = 1 << 20
 REPO = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("BUILD", REPO / "build/release"))
 SIZE = int(os.environ.get("BENCH_SNAPSHOT_MIB", "4096"))
-RUNS = int(os.environ.get("BENCH_RUNS", "3"))
+RUNS = int(os.environ.get("BENCH_RUNS", "5"))
+CORES = len(os.sched_getaffinity(0))
 STRIPE = 16 * MIB  # four of them: hole, compressible, compressible, random
 FORMS = (("v1", 0, 0), ("v2 plain, 256 MiB chunks", 0, 256), ("v2 zstd 3, 256 MiB chunks", 3, 256))
 rows, missed = [], 0
@@ -106,6 +108,10 @@ class Registry:
         self.stop()
         self.start()
 
+    def sync(self):
+        """Seconds until all that it has taken is on the disk: a part of every push, whoever made it."""
+        return sum(sync(path) for path in self.store.rglob("data"))
+
     def forget_cache(self):
         settle(*(p for p in self.store.rglob("data") if p.stat().st_size > MIB))
 
@@ -139,6 +145,20 @@ def sync(path):
     return time.monotonic() - begin
 
 
+def sha256(path):
+    """Seconds for the whole file, a part of it on each core, as the pieces of v2 can be summed."""
+    def part(offsets):
+        digest = hashlib.sha256()
+        with open(path, "rb", buffering=0) as stream:
+            for offset in offsets:
+                digest.update(os.pread(stream.fileno(), MIB, offset))  # both let other threads run
+
+    offsets, begin = range(0, path.stat().st_size, MIB), time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(CORES) as pool:
+        list(pool.map(part, (offsets[len(offsets) * i // CORES:len(offsets) * (i + 1) // CORES] for i in range(CORES))))
+    return time.monotonic() - begin
+
+
 def transfer(registry, archive, out, spool, form):
     """One push and one pull; what the program said of each."""
     _, level, chunk = form
@@ -150,6 +170,7 @@ def transfer(registry, archive, out, spool, form):
     if exporter.wait() != 0:
         sys.exit("the exporter failed")
     pushed = json.loads(done.stderr)
+    pushed["wall_s"] += registry.sync()
     registry.forget_cache()
     with open(out, "wb") as sink:
         _, done = timed(tool, "pull", host, "vm", spool, stdout=sink)
@@ -157,9 +178,7 @@ def transfer(registry, archive, out, spool, form):
 
 
 def skopeo(registry, directory):
-    """The artifact of the registry to a directory and back, by the usual tool; None where it is not installed."""
-    if not shutil.which("skopeo"):
-        return None
+    """The artifact of the registry to a directory and back, by the usual tool."""
     local, url = directory / "skopeo", f"docker://127.0.0.1:{registry.port}"
     registry.forget_cache()
     times = {"pull": timed("skopeo", "copy", "-q", "--src-tls-verify=false", f"{url}/vm:bench", f"dir:{local}")[0]}
@@ -168,6 +187,7 @@ def skopeo(registry, directory):
     registry.fresh()
     settle(*local.iterdir())
     times["push"] = timed("skopeo", "copy", "-q", "--dest-tls-verify=false", f"dir:{local}", f"{url}/vm:bench")[0]
+    times["push"] += registry.sync()
     shutil.rmtree(local)
     return times
 
@@ -203,10 +223,10 @@ def measure(directory, registry):
         note("copy", timed("dd", f"if={archive}", f"of={copy}", "bs=1M", "conv=fsync")[0])
         copy.unlink()
         settle(archive)
-        note("sha256", timed("openssl", "dgst", "-sha256", archive, stdout=subprocess.DEVNULL)[0])
+        note("sha256", sha256(archive))
         registry.fresh()
         settle(archive)
-        note("curl push", curl_push(f"http://127.0.0.1:{registry.port}", archive, digest))
+        note("curl push", curl_push(f"http://127.0.0.1:{registry.port}", archive, digest) + registry.sync())
         registry.forget_cache()
         blob = f"http://127.0.0.1:{registry.port}/v2/raw/blobs/{digest}"
         note("curl pull", timed("curl", "-sS", "-o", copy, blob)[0] + sync(copy))
@@ -220,28 +240,28 @@ def measure(directory, registry):
                 sys.exit(f"{form[0]}: what came back is not what was sent")
             out.unlink()
             if form[0] == "v1":
-                for way, seconds in (skopeo(registry, directory) or {}).items():
+                for way, seconds in skopeo(registry, directory).items():
                     note(f"skopeo {way}", seconds)
     rate = {name: size / MIB / statistics.median(times) for name, times in found.items()}
-    for name, what in (("copy", "raw copy on the same disk, with fsync"), ("sha256", "SHA-256 on one core (openssl)"),
-                       ("curl push", "curl to the registry"), ("curl pull", "curl from the registry, with fsync"),
-                       ("skopeo push", "skopeo copy of the v1 artifact to the registry"),
+    for name, what in (("copy", "raw copy on the same disk, with fsync"), ("sha256", f"SHA-256 on {CORES} cores"),
+                       ("curl push", "curl to the registry, with fsync"), ("curl pull", "curl from the registry, with fsync"),
+                       ("skopeo push", "skopeo copy of the v1 artifact to the registry, with fsync"),
                        ("skopeo pull", "skopeo copy of the v1 artifact from the registry, with fsync")):
-        if name in rate:
-            row(f"raw: {what}", rate[name], "MiB/s")
+        row(f"raw: {what}", rate[name], "MiB/s")
     for name, _, _ in FORMS:
         for way, least in (("push", 0.7), ("pull", 0.8)):
             cost = costs[name, way]
-            bar = least if "zstd" not in name else None
             row(f"{name}: {way}", rate[f"{name} {way}"], "MiB/s")
             row(f"{name}: {way} / slower of (curl {way}, SHA-256)",
-                rate[f"{name} {way}"] / min(rate[f"curl {way}"], rate["sha256"]), "", least=bar)
+                rate[f"{name} {way}"] / min(rate[f"curl {way}"], rate["sha256"]), "", least=least)
             row(f"{name}: {way}, CPU", statistics.median(c["cpu_s"] for c in cost), "s")
             row(f"{name}: {way}, peak memory", max(c["peak_mib"] for c in cost), "MiB", most=64)
         row(f"{name}: stored", costs[name, "push"][0]["bytes"] / MIB, "MiB")
 
 
 def main():
+    if not shutil.which("skopeo"):
+        sys.exit("skopeo is missing: hack/deps bench")
     root = os.environ.get("BENCH_DIRECTORY", "/var/tmp")
     needed = 5 * SIZE * MIB
     if shutil.disk_usage(root).free < needed:
@@ -249,7 +269,7 @@ def main():
     directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-bench-", dir=root))
     registry = Registry(directory, int(os.environ.get("BENCH_PORT", "15051")))
     print(f"guest of {SIZE} MiB, {SIZE * 3 // 4} MiB of data, median of {RUNS}; load average {os.getloadavg()[0]:.1f} on "
-          f"{os.cpu_count()} cores\n", flush=True)
+          f"{CORES} cores\n", flush=True)
     try:
         measure(directory, registry)
     finally:

@@ -4,7 +4,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -121,7 +120,7 @@ def measure(cluster):
     row(f"vk-cocoon, {2 * SETS} ready pods: resident memory", memory(node.vk.pid, "VmRSS"), "MiB", 24)
 
 
-def main():
+def run(name, measure):
     directory = tempfile.mkdtemp(prefix="cocoon-bench-")
     cluster = Cluster(directory, "release")
     failed = None
@@ -132,17 +131,14 @@ def main():
     except Mismatch as mismatch:
         failed = mismatch
         print(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
-    try:
-        cluster.stop(remove=False)
-    except Mismatch as mismatch:
-        failed = failed or mismatch
-    shutil.rmtree(directory, ignore_errors=True)
+    finally:
+        cluster.stop()
     (REPO / "build").mkdir(exist_ok=True)
-    (REPO / "build/bench.json").write_text(json.dumps(rows))
-    print(f"bench: {missed} bars missed")
+    (REPO / f"build/{name}.json").write_text(json.dumps(rows))
+    print(f"{name}: {missed} bars missed")
     sys.exit(str(failed) if failed else int(missed > 0))
 
 
 if __name__ == "__main__":
     enter_namespace()
-    main()
+    run("bench", measure)

@@ -133,10 +133,16 @@ static void make_memory(const char *directory, uint64_t counter) {
     free(memory);
 }
 
+static bool is_idle_wanted(void) {
+    return cc_text_equal(env_or("COCOON_SIM_GUEST", ""), "idle");
+}
+
 void guest_make_files(const json_t *vm, uint64_t counter) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
     make_dirs(directory);
+    if (is_idle_wanted())
+        return;
     if (qemu_is_wanted(vm))
         qemu_forget_memory(vm);
     else
@@ -251,9 +257,26 @@ static pid_t start_process(const json_t *vm) {
     return pid;
 }
 
+/* A pid and a lease, no more: whoever asks for such guests lets the host answer on their addresses. */
+static pid_t start_idle(const json_t *vm) {
+    const json_t *nic = json_array_get(json_object_get(vm, "network_configs"), 0);
+    if (nic)
+        free(lease_grant(cc_json_text(nic, "mac")));
+    pid_t pid = fork();
+    if (pid < 0)
+        die("fork: %s", strerror(errno));
+    if (pid > 0)
+        return pid;
+    setsid();
+    for (int fd = 0; fd < 256; fd++)
+        close(fd);
+    for (;;)
+        pause();
+}
+
 pid_t guest_start(json_t *vm) {
     bool is_machine = qemu_is_wanted(vm);
-    pid_t pid = is_machine ? qemu_start(vm) : start_process(vm);
+    pid_t pid = is_machine ? qemu_start(vm) : is_idle_wanted() ? start_idle(vm) : start_process(vm);
     json_t *private = json_object();
     cc_json_set_int(private, "start_ticks", start_ticks(pid));
     if (is_machine)

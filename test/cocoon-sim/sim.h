@@ -11,6 +11,7 @@
  *   COCOON_SIM_LEASES     lease file (default <root>/net/leases.json)
  *   COCOON_SIM_MEMORY_MIB guest memory (default 4)
  *   COCOON_SIM_GUEST      "qemu": Linux guests are real machines under emulation (qemu.c); else they are processes
+ *                         "idle": they only sleep and have a lease but no network, so that a boot takes no time
  *   COCOON_SIM_QEMU_GUEST their kernel and initramfs: the folder that hack/qemu-guest prints
  *   COCOON_SIM_FAULTS     fault file (default <root>/sim/faults), see faults.c */
 #ifndef COCOON_SIM_H

@@ -248,13 +248,14 @@ lint: ## gcc and clang without warnings, clang-tidy, format, spelling, yields
 valgrind: deps ## the unit tests under valgrind
 	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
-bench: deps ## the numbers to hold, each with its bar
-	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
+# A bar that is missed must not hide the rows after it.
+BENCHES ?= bench bench_burst bench_scale bench_kubelet bench_snapshots bench_sim
+bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
+	@hack/deps bench
+	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench VARIANT=release
 	@hack/kube build > /dev/null
-	@python3 test/cluster/bench.py
-	@python3 test/cluster/bench_scale.py
-	@python3 test/cluster/bench_kubelet.py
-	@$(MAKE) --no-print-directory bench-snapshots
+	@bad=; for name in $(BENCHES); do python3 test/cluster/$$name.py || bad="$$bad $$name"; done; \
+		[ -z "$$bad" ] || { echo "missed or failed:$$bad"; exit 1; }
 .PHONY: bench-kubelet
 bench-kubelet: deps ## exec, port-forward and idle sessions of the kubelet API; BENCH_EXECS, BENCH_FORWARD_MIB
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
@@ -262,6 +263,7 @@ bench-kubelet: deps ## exec, port-forward and idle sessions of the kubelet API; 
 	@python3 test/cluster/bench_kubelet.py
 .PHONY: bench-snapshots
 bench-snapshots: deps ## a guest of 4 GiB to a registry and back beside raw copies; BENCH_SNAPSHOT_MIB, BENCH_RUNS
+	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(SNAPSHOT_BENCH) VARIANT=release
 	@python3 test/cluster/bench_snapshots.py
 sim: ## SEEDS random runs of the whole system under faults, on all cores; FIRST=seed, VARIANT=asan

@@ -231,7 +231,7 @@ demo-saboteurs: deps ## builds three spoiled variants; the demo must fail on eac
 kill-test: deps ## kill -9 of either daemon (NODE=1: the node agent), KILLS times over the demo's stages
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null
-	@VARIANT=$(VARIANT) NODE=$(NODE) python3 test/cluster/kill_test.py $(or $(KILLS),40)
+	@VARIANT=$(VARIANT) NODE=$(NODE) python3 test/cluster/kill_test.py $(KILLS)
 
 faults: deps ## every state machine with one request in five broken, on real servers; FAULT_SEED=n
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)

@@ -183,6 +183,17 @@ class Node:
         """name -> record of every VM that the host knows."""
         return {vm["config"]["name"]: vm for vm in json.loads(self.cocoon("vm", "list", "-o", "json"))}
 
+    def guest_pids(self):
+        """The simulated guests of this host as the kernel knows them, whatever the records say."""
+        found, start = [], f"cocoon-sim\0guest\0{self.root}/".encode()
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            try:
+                if pathlib.Path(f"/proc/{pid}/cmdline").read_bytes().startswith(start):
+                    found.append(int(pid))
+            except OSError:
+                pass  # it ended under our eyes
+        return sorted(found)
+
     def counter(self, vm_name):
         return int(self.cocoon("vm", "exec", vm_name, "--", "counter"))
 

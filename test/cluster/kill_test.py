@@ -1,10 +1,10 @@
-"""make kill-test [KILLS=40] [NODE=1]: kill -9 of either daemon (NODE=1: of vk-cocoon only) in each stage of the main job, on
+"""make kill-test [KILLS=n] [NODE=1]: kill -9 of either daemon (NODE=1: of vk-cocoon only) in each stage of the main job, on
 real servers. After every kill the daemon is started again, the stage must still come true, no guest's counter may go
 back and no VM may exist twice.
 
 Half of the kills of vk-cocoon strike at a drawn moment, the others in the middle of a drawn call of the CLI, so that
 boots, saves, pushes (`snapshot export`), clones and removes are all hit. Each line says what was cut
-off, the end how often each was."""
+off, the end how often each was. There are 40 kills, with NODE=1 200; of 200 or more one must have cut off a push."""
 import collections
 import os
 import pathlib
@@ -24,6 +24,7 @@ CALLS = {"create": ("vm run", "snapshot save", "vm clone"), "suspend": ("snapsho
          "wake": ("vm clone",), "scale up": ("vm clone",),
          "scale down": ("vm rm",), "delete": ("vm rm", "snapshot rm")}
 AIM_S = 8  # a call that is not made within that time is not waited for any longer
+FULL_KILLS = 200  # from here on a run that hit no push has failed; a short one may miss it by chance
 
 
 def calls_of(pid):
@@ -91,6 +92,10 @@ class Killer(threading.Thread):
             self.problem = problem
 
 
+def pushes_hit(hits):
+    return sum(count for (_, calls), count in hits.items() if "snapshot export" in calls)
+
+
 def one_round(cluster, scenario, numbers, random_source, hits):
     """Walks the stages with one kill each; operator and node take turns. Counts in hits what was cut off."""
     for name, stage in scenario.stages:
@@ -102,6 +107,8 @@ def one_round(cluster, scenario, numbers, random_source, hits):
             daemon = cluster.operator if turn and not os.environ.get("NODE") else cluster.nodes[0].vk
             delay, pause = random_source.uniform(0, 2.5), random_source.uniform(0, 0.5)
             aim = random_source.choice(CALLS[name]) if random_source.random() < 0.5 else None
+            if name == "suspend" and number > FULL_KILLS // 2 and not pushes_hit(hits):
+                aim = "snapshot export"  # what the end demands is not left to the draw
             killer = Killer(number, cluster, scenario, name, daemon, delay, pause,
                             aim if daemon is not cluster.operator else None)
             killer.start()
@@ -116,7 +123,7 @@ def one_round(cluster, scenario, numbers, random_source, hits):
 
 
 def main():
-    kills = int(sys.argv[1]) if len(sys.argv) > 1 else 40
+    kills = int(sys.argv[1]) if len(sys.argv) > 1 else FULL_KILLS if os.environ.get("NODE") else 40
     seed = int(os.environ.get("KILL_SEED") or time.time_ns() % 1000000)
     os.environ.setdefault("COCOON_SIM_MEMORY_MIB", "64")  # a push that lasts long enough to be hit
     print(f"seed {seed} (KILL_SEED={seed} draws the same moments)", flush=True)
@@ -133,12 +140,19 @@ def main():
             one_round(cluster, scenario, numbers, random_source, hits)
             print(f"round {rounds}: the demo ended right", flush=True)
         wait("the node is Ready at the end", 30, lambda: cluster.node_is_ready(cluster.nodes[0].name))
+        # The last victim may be so young that SIGTERM would still end it by the signal.
+        wait("both daemons answer", 30, lambda: cluster.metrics(None) and cluster.metrics(cluster.nodes[0]))
+        if kills >= FULL_KILLS and not pushes_hit(hits):
+            raise Mismatch(f"none of {kills} kills cut off a push")
     except Mismatch as mismatch:
         failed = mismatch
         print(f"\nMISMATCH: {mismatch}\n{describe_failure(cluster)}", flush=True)
     try:
-        cluster.stop(remove=False)
+        statuses = cluster.stop(remove=False)
+        if any(statuses.values()):
+            raise Mismatch(f"exit statuses {statuses}")
     except Mismatch as mismatch:
+        print(f"\nMISMATCH: {mismatch}\n{cluster.logs_tail()}", flush=True)
         failed = failed or mismatch
     if failed and os.environ.get("KEEP"):
         print("left for inspection:", directory)

@@ -51,8 +51,14 @@ class Scenario:
             expect("leases", [lease for node in self.cluster.nodes for lease in node.leases()], [])
 
     def check_one_of_each(self):
-        """Never two VMs of one name: the records, and the guests' processes."""
+        """Never two VMs of one name: the records, and the guests' processes. A host refuses a second record of a name,
+        so a double shows as a process that no record names. One that boots right now is such for a moment."""
+        def agree(node):
+            expect("pids", node.guest_pids(), sorted(vm["pid"] for vm in node.vms().values() if vm["pid"]))
+            return True
         self.host_vms()
+        for node in self.cluster.nodes:
+            wait(f"one guest process for each running VM of {node.name}", 10, lambda node=node: agree(node))
 
     def read_counters(self):
         """Reads each live guest's counter; a value below one that was seen before is a lost state."""

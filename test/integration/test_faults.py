@@ -144,7 +144,10 @@ class Story:
 
 # --- the stories ---------------------------------------------------------------------------------------------------------
 def retain(story):
-    story.create(replicas=1, toolboxes=[{"name": "tb", "image": "toolbox:v1", "mode": "run"}])
+    vm_name = story.create(replicas=1, toolboxes=[{"name": "tb", "image": "toolbox:v1", "mode": "run"}])
+    fork = story.vm_names()[f"{story.name}-1"]
+    if story.seen[fork][1] != story.seen[vm_name][1]:
+        raise AssertionError(f"{fork} has another boot id than {vm_name}: it is no copy of its memory")
     names = set(story.vm_names().values())
     story.spec(suspend=True)
     story.await_phase("Suspended")
@@ -286,7 +289,8 @@ class World(Cluster):
     def put_proxies(self, seed):
         """Both daemons start again, with the proxies between them and the servers."""
         for daemon in self.daemons():
-            daemon.stop()
+            if status := daemon.stop():
+                raise Mismatch(f"{daemon.name} ended with status {status}")
         api_port, registry_port = free_ports(2)
         secure = int((self.dir / "kube/apiserver.port").read_text())
         token = (self.dir / "kube/tokens.csv").read_text().split(",")[0]
@@ -387,7 +391,7 @@ def main():
     except Mismatch as mismatch:
         failed.append(str(mismatch))
     try:
-        world.stop(remove=False)
+        failed += [f"{name} ended with status {status}" for name, status in world.stop(remove=False).items() if status]
     except Mismatch as mismatch:
         failed.append(str(mismatch))
     if failed:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """One pod asleep and awake by CocoonHibernation, a set with hibernatePolicy release, and a migration between two nodes
-by spec.nodeName, on real servers with two simulated hosts. The counter inside the guest tells a restored VM from a
-fresh one: it goes on where it stopped, while a fresh boot starts at 0."""
+by spec.nodeName, on real servers with two simulated hosts. The boot id inside the guest tells a restored VM from a
+fresh one: it comes back with the memory, and the counter goes on where it stopped."""
 import os
 import sys
 import pathlib
@@ -22,6 +22,7 @@ def expect(what, have, want):
 class Test:
     def __init__(self, cluster):
         self.cluster = cluster
+        self.boot_ids = {}  # VM name -> what its guest drew at its first boot
 
     # --- reading ----------------------------------------------------------------------------------------------------
     def annotations(self, pod):
@@ -40,6 +41,16 @@ class Test:
     def counter(self, vm):
         node = wait(f"{vm} runs", PATIENCE, lambda: self.where(vm))
         return wait(f"{vm} counts", PATIENCE, lambda: node.counter(vm) + 1) - 1
+
+    def boot_id(self, vm):
+        node = wait(f"{vm} runs", PATIENCE, lambda: self.where(vm))
+        return wait(f"{vm} tells its boot id", PATIENCE, lambda: node.boot_id(vm))
+
+    def expect_gone_on(self, vm, before, after):
+        """The counters alone prove little: a fresh boot overtakes the old one while we wait for a phase."""
+        expect(f"boot id of {vm}", self.boot_id(vm), self.boot_ids[vm])
+        if after < before:
+            raise Mismatch(f"the guest of {vm} went back: {before} -> {after}")
 
     def set_phase(self, name):
         found = self.cluster.cocoonset(name, NS)
@@ -79,7 +90,7 @@ class Test:
                                                "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}, **spec}})
         self.wait_set(name, "Running")
         vm = self.vm_name(name + "-0")
-        # Far from 0, so that a fresh boot cannot be taken for a restored one.
+        self.boot_ids[vm] = self.boot_id(vm)
         wait(f"{vm} has counted for a while", PATIENCE, lambda: self.counter(vm) >= 5, 0.2)
         return vm
 
@@ -108,8 +119,7 @@ class Test:
         self.wait_cr("one-0", "Active")
         after = self.counter(vm)
         print(f"  CocoonHibernation: counter {before} -> {after}")
-        if after < before:
-            raise Mismatch(f"the guest of one-0 went back: {before} -> {after}")
+        self.expect_gone_on(vm, before, after)
         wait("the tag is dropped", PATIENCE, lambda: not self.has_tag(vm), 0.2)
         self.wait_set("one", "Running")
         wait("events", PATIENCE, lambda: {"Hibernated", "WokenActive"} <= self.events("one-0"))
@@ -120,8 +130,7 @@ class Test:
         self.cluster.kubectl("-n", NS, "delete", "cocoonhibernation", "one-0")
         again = self.counter(vm)
         print(f"  deletion of the CocoonHibernation: counter {after} -> {again}")
-        if again < after:
-            raise Mismatch(f"the guest of one-0 went back: {after} -> {again}")
+        self.expect_gone_on(vm, after, again)
         wait("the tag is reclaimed", PATIENCE, lambda: not self.has_tag(vm), 0.2)
         self.delete_set("one", vm)
 
@@ -140,8 +149,7 @@ class Test:
         self.wait_set("seat", "Running")
         after = self.counter(vm)
         print(f"  hibernatePolicy release: counter {before} -> {after} on {self.where(vm).name}")
-        if after < before:
-            raise Mismatch(f"the guest of seat-0 went back: {before} -> {after}")
+        self.expect_gone_on(vm, before, after)
         expect("node", self.where(vm).name, node.name)
         wait("tag and hint are gone", PATIENCE, lambda: not self.has_tag(vm) and "hibernated-on-node" not in str(
             self.cluster.cocoonset("seat", NS)["metadata"]["annotations"]), 0.2)
@@ -159,8 +167,7 @@ class Test:
             self.wait_set("move", "Running")
             after = self.counter(vm)
             print(f"  migration {source.name} -> {self.where(vm).name}: counter {before} -> {after}")
-            if after < before:
-                raise Mismatch(f"the guest of move-0 went back: {before} -> {after}")
+            self.expect_gone_on(vm, before, after)
             expect("node", self.where(vm).name, target.name)
             expect("VMs on the source", vm in source.vms(), False)
             expect("tag", self.has_tag(vm), False)
@@ -172,8 +179,7 @@ class Test:
         self.wait_set("move", "Running")
         after = self.counter(vm)
         print(f"  unsuspend onto {self.where(vm).name}: counter {before} -> {after}")
-        if after < before:
-            raise Mismatch(f"the guest of move-0 went back: {before} -> {after}")
+        self.expect_gone_on(vm, before, after)
         expect("node", self.where(vm).name, second.name)
         wait("the tag is reclaimed", PATIENCE, lambda: not self.has_tag(vm), 0.2)
         self.delete_set("move", vm)

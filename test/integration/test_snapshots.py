@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """What moves when a guest sleeps and wakes, on real servers with two simulated hosts: the registry's own access log tells
-which blobs were fetched, and the counter inside the guest that nothing was lost. A blob other than the config blob of a
+which blobs were fetched, and the boot id inside the guest that nothing was lost. A blob other than the config blob of a
 snapshot is guest data: a warm wake and a wake from a peer need none of it."""
 import json
 import os
@@ -24,6 +24,11 @@ class Snapshots(Test):
         request = urllib.request.Request(url, headers={"Accept": MANIFEST})
         with urllib.request.urlopen(request, timeout=10) as answer:
             return json.load(answer)
+
+    def config_digests(self):
+        """Of all manifests that were pushed. A migration deletes its own at once, but the registry's disk keeps the bytes."""
+        blobs = (path.read_bytes() for path in (self.cluster.dir / "registry/docker/registry/v2/blobs").rglob("data"))
+        return {json.loads(blob)["config"]["digest"] for blob in blobs if MANIFEST.encode() in blob}
 
     def data_fetched(self, vm, manifest, since):
         """GETs of layers of the snapshot in the registry's access log from the position on."""
@@ -54,8 +59,7 @@ class Snapshots(Test):
         self.cluster.patch("cocoonset", name, {"spec": {"suspend": False, **spec}}, NS)
         self.wait_set(name, "Running")
         after = self.counter(vm)
-        if after < before:
-            raise Mismatch(f"the guest of {name}-0 went back: {before} -> {after}")
+        self.expect_gone_on(vm, before, after)
         print(f"  {name}: counter {before} -> {after} on {self.where(vm).name}", flush=True)
         return self.where(vm)
 
@@ -97,8 +101,7 @@ class Snapshots(Test):
         self.wait_set("travel", "Running")
         expect("node", self.where(vm).name, target.name)
         after = self.counter(vm)
-        if after < before:
-            raise Mismatch(f"the guest of travel-0 went back: {before} -> {after}")
+        self.expect_gone_on(vm, before, after)
         print(f"  travel: counter {before} -> {after}, {source.name} -> {target.name}", flush=True)
         log = pathlib.Path(self.cluster.registry.log).read_text(errors="replace")[since:]
         pushed = re.findall(rf'"PUT /v2/cocoon/{vm}/blobs/uploads/', log)
@@ -107,6 +110,7 @@ class Snapshots(Test):
             raise Mismatch(f"a snapshot of {len(pushed)} blobs was pushed: the registry's log shows no migration")
         if len(fetched) > 1:
             raise Mismatch(f"{len(fetched)} blobs were fetched, only the config blob is needed: {sorted(fetched)}")
+        expect("blobs fetched that are no config blob", fetched - self.config_digests(), set())
         expect("peer restores", self.node_metric(target, restored), count + 1)
         self.delete_set("travel", vm)
 

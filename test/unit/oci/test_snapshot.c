@@ -396,6 +396,8 @@ FIBER_TEST(snapshot__identify) {
  */
 
 FIBER_TEST(snapshot__pull_gives_the_archive_back) {
+    const struct cc_mono at = {CC_TEST_MONO_START_NS + FIXTURE_CREATED_NS - CC_TEST_WALL_START_NS};
+    ck_assert_int_eq(cc_sleep_until(at, NULL), 0);
     struct cc_buf out cc_cleanup(cc_buf_done);
     struct cc_err err = {0};
     cc_buf_init(&out, 100000);
@@ -403,11 +405,20 @@ FIBER_TEST(snapshot__pull_gives_the_archive_back) {
     int rc = pull(&out, &err);
     ck_assert_msg(rc == 0, "%s", err.msg);
     ck_assert_uint_eq(out.len, 7680);
-    /* Equal to the export but for the envelope's mode (0644) and the times. */
-    static const size_t bodies[][2] = {{512, 553}, {2048, 10}, {3072, 81},  {4096, 16},
-                                       {5120, 12}, {6144, 18}, {6656, 1024}};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(bodies); i++)
-        ck_assert(memcmp(out.data + bodies[i][0], archive.data + bodies[i][0], bodies[i][1]) == 0);
+    /* contract/05 15.1. In the second of the export all is equal to it but the envelope's mode (0644). */
+    struct cc_buf head cc_cleanup(cc_buf_done);
+    const struct cc_tar_entry envelope = {.name = "snapshot.json", .is_regular = true, .mode = 0644, .size = 553};
+    cc_buf_init(&head, 100000);
+    ck_assert_int_eq(cc_tar_write_header(&head, &envelope, FIXTURE_CREATED_NS / CC_NS_PER_S, NULL), 0);
+    memcpy(archive.data, head.data, head.len);
+    ck_assert(memcmp(out.data, archive.data, out.len) == 0);
+    /* One writer made both, so the places are held to the example itself. */
+    ck_assert_str_eq(out.data + 1536, "config.json");
+    ck_assert_str_eq(out.data + 2560, "PaxHeaders.0/memory-ranges");
+    ck_assert_str_eq(out.data + 3072, "54 COCOON.sparse.map=" FIXTURE_MAP "\n27 COCOON.sparse.size=8192\n");
+    ck_assert_str_eq(out.data + 3584, "memory-ranges");
+    ck_assert_str_eq(out.data + 4608, "overlay.qcow2");
+    ck_assert_str_eq(out.data + 5632, "state.json");
     ck_assert_str_eq(out.data + 100, "0000644");
     ck_assert_str_eq(out.data + 1536 + 100, "0000640");
     ck_assert_str_eq(out.data + 3584 + 100, "0000600");

@@ -168,6 +168,21 @@ static void check_pulls(void) {
 /* --- push -----------------------------------------------------------------------------------------------------------
  */
 
+/* A pull in the second of the export has its times too: all bytes are equal, once the envelope has the mode 0644. */
+static void check_whole_pulls(void) {
+    struct cc_buf out cc_cleanup(cc_buf_done), head cc_cleanup(cc_buf_done);
+    const struct cc_tar_entry envelope = {.name = "snapshot.json", .is_regular = true, .mode = 0644, .size = 553};
+    cc_buf_init(&out, 64 * MIB);
+    cc_buf_init(&head, MIB);
+    ck_assert_int_eq(cc_tar_write_header(&head, &envelope, FIXTURE_CREATED_NS / CC_NS_PER_S, NULL), 0);
+    memcpy(archive.data, head.data, head.len);
+    for (int parallel = 0; parallel < 2; parallel++) {
+        ck_assert_int_eq(pull(parallel, &out, NULL), 0);
+        ck_assert_uint_eq(out.len, ARCHIVE_BYTES);
+        ck_assert(memcmp(out.data, archive.data, ARCHIVE_BYTES) == 0);
+    }
+}
+
 /* contract/05 15.2: byte for byte. */
 FIBER_TEST(snapshot_v2__worked_example) {
     const struct cc_mono at = {CC_TEST_MONO_START_NS + FIXTURE_CREATED_NS - CC_TEST_WALL_START_NS};
@@ -181,7 +196,11 @@ FIBER_TEST(snapshot_v2__worked_example) {
                      "sha256:18025f156d5f5dfd8714cfbfcd972700078ddd759afd7d8f2bb7b803ad12631d");
     ck_assert_int_eq(pushed.manifest->config.size, 963);
     ck_assert_uint_eq(archive.len, ARCHIVE_BYTES);
-    check_pulls();
+    check_whole_pulls();
+    push_only(3, 1);
+    check_whole_pulls();
+    push_only(3, 0);
+    check_whole_pulls();
 }
 
 /* The same archive in all forms. */
@@ -377,15 +396,10 @@ FIBER_TEST(snapshot_v2__a_parallel_pull_ends_whole) {
 
 /* Without a place to put pieces they come one after another. */
 FIBER_TEST(snapshot_v2__a_pull_needs_no_disk) {
-    struct cc_buf out cc_cleanup(cc_buf_done);
-    struct cc_err err = {0};
-    cc_buf_init(&out, 64 * MIB);
     large_archive(12);
     push_only(3, 1);
     ck_assert_int_eq(rmdir(spool), 0);
-    int rc = pull(true, &out, &err);
-    ck_assert_msg(rc == 0, "%s", err.msg);
-    ck_assert_uint_eq(out.len, archive.len);
+    check_pulls();
 }
 
 /* --- files that are sent while they are spooled ---------------------------------------------------------------------
@@ -565,12 +579,10 @@ static bool small_disk(const char *size) {
  * the tag stays; a pull goes on without the disk. */
 FIBER_TEST(snapshot_v2__a_disk_that_fills_up) {
     struct crowd crowd = {0};
-    struct cc_buf out cc_cleanup(cc_buf_done);
     struct cc_snapshot_push_result result;
     struct cc_err err = {0};
     if (!small_disk("size=4m"))
         return;
-    cc_buf_init(&out, 64 * MIB);
     large_archive(12);
     cc_memory_registry_set_hook(memory, count_crowd, &crowd);
     struct pushed pushed cc_cleanup(pushed_done) = push_ok(0, 1);
@@ -579,9 +591,7 @@ FIBER_TEST(snapshot_v2__a_disk_that_fills_up) {
     ck_assert_int_eq(push(0, 0, &result, &err), CC_IO);
     ck_assert_msg(strstr(err.msg, "file mem") != NULL && strstr(err.msg, "No space left") != NULL, "%s", err.msg);
     ck_assert_str_eq(cc_memory_registry_tag(memory, REPO, "hibernate"), pushed.result.digest);
-    int rc = pull(true, &out, &err);
-    ck_assert_msg(rc == 0, "%s", err.msg);
-    ck_assert_uint_eq(out.len, archive.len);
+    check_pulls();
     ck_assert_int_eq(umount(spool), 0); /* nothing in it is open */
 }
 

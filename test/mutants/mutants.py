@@ -217,7 +217,7 @@ MUTANTS = [
         "why": "the second sleep pushes what the first one left",
         "edits": [(VK + "hibernate.c", "    rc = save(work, err);\n    if (rc != 0) {",
                    "    rc = vk_snapshots_push(provider->options.snapshots, work->spec.vm_name, CC_TAG_HIBERNATE, "
-                   "work->spec.image, NULL) == 0\n             ? 0\n             : save(work, err);\n    if (rc != 0) {")],
+                   "work->spec.image, NULL, NULL) == 0\n             ? 0\n             : save(work, err);\n    if (rc != 0) {")],
     },
     {
         "name": "operator-writes-the-lifecycle",
@@ -684,7 +684,9 @@ MUTANTS = [
                    "    int rc = vk_baseline_remove(provider, vm_name, err);\n\n    if (rc == 0)\n"
                    "        cc_ignore(remove_local(&copy, NULL), \"logged there\");\n",
                    "    int rc;\n\n    cc_ignore(remove_local(&copy, NULL), \"logged there\");\n"
-                   "    rc = vk_baseline_remove(provider, vm_name, err);\n")],
+                   "    rc = vk_baseline_remove(provider, vm_name, err);\n"),
+                  # A baseline that is found alone is judged as well.
+                  (VK + "wake_source.c", "if (cc_text_is_empty(identity.from_node) ||", "if (registry ||")],
     },
     {
         "name": "push-not-fenced",

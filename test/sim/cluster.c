@@ -221,11 +221,11 @@ static void collect_garbage(struct sim_world *world, const json_t *pod) {
 
 void sim_cluster_run(void *arg) {
     struct sim_world *world = arg;
-    int64_t seen = -1;
+    size_t seen = 0;
 
     for (int64_t tick = 0; !world->is_ended; tick++) {
-        if (fake_kube_resource_version(world->api) != seen) {
-            seen = fake_kube_resource_version(world->api);
+        if (world->api->history_count != seen) {
+            seen = world->api->history_count;
             sim_for_each_pod(world, collect_garbage);
             sim_for_each_pod(world, schedule);
         }
@@ -235,8 +235,7 @@ void sim_cluster_run(void *arg) {
             sim_ledger_grow(world);
         if (tick % (BOOKMARK_MS / TICK_MS) == 0)
             fake_kube_bookmark(world->api, NULL);
-        if (world->api->log_count > 256)
-            fake_kube_forget_requests(world->api);
+        fake_kube_forget_requests(world->api);
         if (cc_sleep_ms(TICK_MS, NULL) != 0)
             return;
     }

@@ -93,6 +93,8 @@ static void build(struct sim_world *world) {
     }
     world->api = fake_kube_new(world->loop);
     fake_kube_admit(world->api);
+    fake_kube_keep_no_history(world->api, "leases");
+    fake_kube_keep_no_history(world->api, "events");
     world->store = cc_memory_registry_new();
     world->node_count = scenario ? scenario->nodes : RANDOM_NODES;
     world->operator_count = 1;

@@ -56,8 +56,8 @@ void fake_kube_add_resource(struct fake_kube *kube, const char *api_version, con
 
     if (!resource) {
         resource = CC_NEW(struct fake_resource);
-        *resource =
-            (struct fake_resource){cc_xstrdup(api_version), cc_xstrdup(kind), cc_xstrdup(plural), namespaced, false};
+        *resource = (struct fake_resource){
+            cc_xstrdup(api_version), cc_xstrdup(kind), cc_xstrdup(plural), namespaced, false, false};
         kube->resources = cc_xrealloc(kube->resources, (kube->resource_count + 1) * sizeof *kube->resources);
         kube->resources[kube->resource_count++] = resource;
     }
@@ -69,6 +69,10 @@ void fake_kube_remove_resource(struct fake_kube *kube, const char *plural) {
 
     if (resource)
         resource->removed = true;
+}
+
+void fake_kube_keep_no_history(struct fake_kube *kube, const char *plural) {
+    ((struct fake_resource *)fake_resource_find(kube, NULL, plural))->is_unwatched = true;
 }
 
 /* --- faults
@@ -309,6 +313,7 @@ static struct fake_body *new_watch(struct fake_kube *kube, const struct fake_rou
     struct cc_mono now = kube->loop ? cc_loop_now_mono(kube->loop) : (struct cc_mono){0};
     bool wants_state = false;
 
+    cc_assert(!route->resource->is_unwatched);
     stream->kube = kube;
     stream->wants_bookmarks = cc_text_equal(fake_route_query(route, "allowWatchBookmarks"), "true");
     stream->resource = route->resource;

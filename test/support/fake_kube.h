@@ -38,6 +38,8 @@ void fake_kube_add_resource(struct fake_kube *kube, const char *api_version, con
                             bool namespaced);
 /* Requests for it answer 404 from now on, as without its CRD. */
 void fake_kube_remove_resource(struct fake_kube *kube, const char *plural);
+/* Of a kind that is written often and must then never be watched. */
+void fake_kube_keep_no_history(struct fake_kube *kube, const char *plural);
 
 /* --- content, without log and faults (watches do see the changes) ------------------------------------------------- */
 

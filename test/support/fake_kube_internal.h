@@ -8,7 +8,7 @@
 
 struct fake_resource {
     char *api_version, *kind, *plural;
-    bool namespaced, removed;
+    bool namespaced, removed, is_unwatched;
 };
 
 #define FAKE_TEXT_PARTS 32 /* members of an object, of its metadata and of its status */

@@ -205,6 +205,8 @@ static void insert(struct fake_kube *kube, struct fake_object *object) {
 
 static void record(struct fake_kube *kube, const struct fake_resource *resource, json_t *old_json, json_t *new_json,
                    struct fake_text *text) {
+    if (resource->is_unwatched)
+        return;
     if (kube->history_count == kube->history_capacity) {
         kube->history_capacity = kube->history_capacity ? kube->history_capacity * 2 : 256;
         kube->history = cc_xrealloc(kube->history, kube->history_capacity * sizeof *kube->history);

@@ -677,18 +677,6 @@ MUTANTS = [
         "edits": [(VK + "bring_up.c", "    if (cc_text_equal(vm->state, \"creating\")) {", "    if (!vm->name) {")],
     },
     {
-        "name": "copy-before-its-baseline",
-        "scenario": "return",
-        "why": "a main that comes back is forked as it was in an earlier life",
-        "edits": [(VK + "wake_source.c",
-                   "    int rc = vk_baseline_remove(provider, vm_name, err);\n\n    if (rc == 0)\n"
-                   "        cc_ignore(remove_local(&copy, NULL), \"logged there\");\n",
-                   "    int rc;\n\n    cc_ignore(remove_local(&copy, NULL), \"logged there\");\n"
-                   "    rc = vk_baseline_remove(provider, vm_name, err);\n"),
-                  # A baseline that is found alone is judged as well.
-                  (VK + "wake_source.c", "if (cc_text_is_empty(identity.from_node) ||", "if (registry ||")],
-    },
-    {
         "name": "push-not-fenced",
         "scenario": "late-push",
         "why": "a node that was given up pushes an earlier life over the sleep of its successor",

@@ -56,6 +56,7 @@ static CC_YIELDS void end_hash(struct download *download) {
 
 static CC_YIELDS void start_hash(struct download *download, const char *bytes, size_t count) {
     end_hash(download);
+    download->turn++;
     download->job.bytes = bytes;
     download->job.count = count;
     download->hasher = cc_fiber_start(cc_loop_current(), "blob hash", run_hash, &download->job);
@@ -104,7 +105,7 @@ static CC_YIELDS int hand_on(struct download *download, const char *bytes, size_
 static CC_YIELDS int stream_answer(struct download *download, struct cc_http_response *response, int64_t skip,
                                    bool *ret_broken, struct cc_err *err) {
     for (;;) {
-        char *piece = download->pieces[download->turn++ % 2];
+        char *piece = download->pieces[download->turn % 2];
         size_t count = 0;
         int rc = read_piece(response, piece, &count, err);
         bool is_end = rc == 0 && count < PIECE_BYTES;

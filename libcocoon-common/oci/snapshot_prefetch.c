@@ -13,6 +13,8 @@
 /* Of the time of a piece. A piece that had come whole before its turn spends all of it in the sink: then the others are
  * far enough. */
 #define SINK_BOUND_PERCENT 60
+/* 500 MB/s on one connection: then it is the digest that a piece waits for, and the way over the disk is no faster. */
+#define FAST_NS_PER_BYTE 2
 
 void cc_prefetch_init(struct cc_prefetch *prefetch, const struct cc_registry *registry, const char *repository,
                       const char *spool_directory, const struct cc_pull_file *file, size_t window) {
@@ -22,7 +24,7 @@ void cc_prefetch_init(struct cc_prefetch *prefetch, const struct cc_registry *re
                                      .file = file,
                                      .window = window < file->piece_count ? window : file->piece_count,
                                      /* The first piece tells. */
-                                     .is_sink_bound = true};
+                                     .wire_keeps_up = true};
     prefetch->slots = (struct cc_prefetch_slot *)cc_xcalloc(prefetch->window + 1, sizeof *prefetch->slots);
     for (size_t i = 0; i < prefetch->window; i++) {
         prefetch->slots[i].prefetch = prefetch;
@@ -65,7 +67,7 @@ static void start_ahead(struct cc_prefetch *prefetch, size_t piece) {
     const struct cc_pull_file *file = prefetch->file;
     if (prefetch->started <= piece)
         prefetch->started = piece + 1;
-    while (!prefetch->is_sink_bound && prefetch->started < file->piece_count &&
+    while (!prefetch->wire_keeps_up && prefetch->started < file->piece_count &&
            prefetch->started < piece + prefetch->window) {
         const struct cc_pull_piece *next = &file->pieces[prefetch->started];
         if (prefetch->ahead_bytes > 0 && prefetch->ahead_bytes + next->size > CC_PREFETCH_AHEAD_BYTES_MAX)
@@ -167,7 +169,10 @@ int cc_prefetch_take(struct cc_prefetch *prefetch, size_t piece, const struct cc
     start_ahead(prefetch, piece);
     int rc = is_ahead ? take_fetched(prefetch, slot, &timed, err)
                       : get_piece(prefetch, &prefetch->file->pieces[piece], &timed, err);
-    prefetch->is_sink_bound = prefetch->sink_ns > (cc_now_mono().ns - start.ns) / 100 * SINK_BOUND_PERCENT;
+    int64_t took_ns = cc_now_mono().ns - start.ns;
+    int64_t wire_ns = is_ahead ? 0 : took_ns - prefetch->sink_ns; /* 0 = not measured */
+    bool is_wire_fast = wire_ns > 0 && wire_ns / FAST_NS_PER_BYTE < prefetch->file->pieces[piece].size;
+    prefetch->wire_keeps_up = is_wire_fast || prefetch->sink_ns > took_ns / 100 * SINK_BOUND_PERCENT;
     return rc;
 }
 

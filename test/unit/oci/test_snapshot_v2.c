@@ -317,6 +317,7 @@ FIBER_TEST(snapshot_v2__every_fault_leaves_the_old_tag) {
 /* Several pieces are under way at once, and never more than the plan allows. */
 struct crowd {
     int now, most;
+    bool is_fast;
 };
 static int count_crowd(void *ctx, enum cc_registry_op op, const char *repository CC_UNUSED,
                        const char *reference CC_UNUSED, struct cc_err *err) {
@@ -325,7 +326,7 @@ static int count_crowd(void *ctx, enum cc_registry_op op, const char *repository
         return 0;
     crowd->now++;
     crowd->most = crowd->now > crowd->most ? crowd->now : crowd->most;
-    int rc = cc_sleep_ms(1000, err);
+    int rc = cc_sleep_ms(crowd->is_fast ? 1 : 1000, err);
     crowd->now--;
     return rc;
 }
@@ -353,6 +354,10 @@ FIBER_TEST(snapshot_v2__pieces_go_side_by_side) {
     ck_assert_int_eq(crowd.most, 8);
     crowd = (struct crowd){0};
     ck_assert_int_eq(pull(false, &out, NULL), 0);
+    ck_assert_int_eq(crowd.most, 1);
+    /* A MiB in a millisecond: nothing is worth the way over the disk. */
+    crowd = (struct crowd){.is_fast = true};
+    ck_assert_int_eq(pull(true, &out, NULL), 0);
     ck_assert_int_eq(crowd.most, 1);
     cc_memory_registry_heal(memory);
     check_pulls();

@@ -280,10 +280,20 @@ int op_pass_stash(struct op_pass *pass, const struct cc_strlist *vm_names, struc
     return op_pass_annotate_set(pass, CC_KEY_DELETE_VM_NAMES, text, err);
 }
 
-static bool is_newest(const struct op_pass *pass, const struct cc_object_meta *live) {
+/* The answer to any write brings the newest version of the set, but the pass goes on by the record that it began with.
+ */
+static bool is_record_known(struct op_pass *pass, const struct cc_object_meta *live) {
+    struct cc_reclaim_record record = {0};
+    cc_ignore(cc_reclaim_parse(cc_strmap_get(&live->annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena, &record),
+              "a malformed one reads as it does when a pass begins");
+    return cc_text_equal(cc_reclaim_encode(&record, &pass->arena), cc_reclaim_encode(&pass->record, &pass->arena));
+}
+
+static bool is_newest(struct op_pass *pass, const struct cc_object_meta *live) {
     const struct cc_object_meta *known = &pass->set->base.meta;
     return known->generation == pass->generation && cc_text_equal(live->uid, known->uid) &&
-           !cc_resource_version_is_newer(live->resource_version, known->resource_version);
+           !cc_resource_version_is_newer(live->resource_version, known->resource_version) &&
+           is_record_known(pass, live);
 }
 
 /* Under the lock, since the version that a write of this pass is just making would look like somebody else's. */

@@ -277,7 +277,25 @@ static void a_lagging_cache_loses_no_snapshot(void *arg) {
     }
 }
 
+static void an_own_write_hides_no_newer_record(void *arg) {
+    struct op_test t;
+    struct op_pass pass;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, SPEC, NULL);
+    op_settle();
+    op_pass_init(&pass, t.controller, cc_cocoonset_of(cc_cache_get(t.controller->options.sets, "ns", "demo")));
+    ck_assert_int_eq(op_pass_confirm_set(&pass, NULL), 0);
+    op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, "{\"vms\":[\"" VM_M "\"],\"restore\":[\"" VM_M "\"]}");
+    ck_assert_int_eq(op_pass_annotate_set(&pass, CC_KEY_DELETE_VM_NAMES, VM_M, NULL), 0);
+    ck_assert_int_eq(op_pass_confirm_set(&pass, NULL), CC_CONFLICT);
+    op_pass_done(&pass);
+    op_test_end(&t);
+}
+
 START_TEST(create__a_lagging_cache_loses_no_snapshot) {
+    cc_test_run_virtual(an_own_write_hides_no_newer_record, NULL);
     cc_test_run_virtual(a_lagging_cache_loses_no_snapshot, NULL);
 }
 END_TEST

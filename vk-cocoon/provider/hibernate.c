@@ -135,7 +135,7 @@ static void report(struct hibernate *work, bool was_cleared) {
 /* The guest runs on: the tag must not describe it any more, and its id is published again. */
 static void compensate(struct hibernate *work) {
     struct cc_err err = {0};
-    CC_SHIELD_MS(VK_NIC_ROLLBACK_MS + VK_SETTLE_WRITES_MS + CC_REGISTRY_CALL_MS);
+    CC_SHIELD_MS(VK_NIC_ROLLBACK_MS + VK_SETTLE_WRITES_MS + VK_CONFIRM_MS + CC_REGISTRY_CALL_MS);
 
     if (vk_tag_drop(work->provider, work->entry, work->pod, &err) != 0)
         cc_log_error("hibernate tag of a running vm not deleted", CC_KV("vm", work->spec.vm_name),

@@ -17,6 +17,7 @@
 #define VK_ANNOTATION_CALL_MS 5000 /* one patch */
 #define VK_WRITE_ATTEMPTS 3        /* of annotations, lifecycle and the status before ready */
 #define VK_WRITE_PAUSE_MS 500
+#define VK_CONFIRM_MS (VK_WRITE_ATTEMPTS * (VK_ANNOTATION_CALL_MS + VK_WRITE_PAUSE_MS)) /* of the owner of a tag */
 #define VK_PARALLEL 8 /* pushes, flushes, probes at start, stale creates at once */
 #define VK_LIFECYCLE_PASS_MS 15000
 #define VK_DRIFT_FIRST_MS 10000

@@ -69,6 +69,7 @@ int vk_local_snapshots_remove(struct vk_provider *provider, const char *vm_name,
 
 int vk_stale_copy_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
     struct removal copy = {.provider = provider, .name = cc_xstrdup(vm_name)};
+    CC_DEADLINE_MS(VK_LOCAL_REMOVE_MS);
     int rc = vk_baseline_remove(provider, vm_name, err);
 
     if (rc == 0)

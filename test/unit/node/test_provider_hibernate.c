@@ -930,7 +930,7 @@ static void stale_baseline_goes_first(struct provider_bench *bench) {
     provider_bench_drop_local(bench, N);
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .memory = 1});
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = "fork-" N, .memory = 1});
-    fake_host_fail_nth(bench->host, "snapshot rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    fake_host_fail_nth(bench->host, "snapshot rm", 1, (struct fake_fault){.kind = FAKE_HANG});
     ask_awake(bench);
     ck_assert(fake_host_has_snapshot(bench->host, N));
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");

@@ -498,6 +498,14 @@ static bool is_vm_in_doubt(const struct sim_daemon *daemon, const char *vm_name)
     return doubt && doubt->is_open && !was_seen_gone;
 }
 
+bool sim_is_apart_from_main(const struct sim_world *world, const struct sim_vm *vm) {
+    char main[32];
+
+    snprintf(main, sizeof main, "%s-0", vm->set);
+    return !cc_text_equal(cc_json_text(cc_json_member(sim_pod(world, main), "spec"), "nodeName"),
+                          cc_json_text(cc_json_member(sim_pod(world, vm->pod), "spec"), "nodeName"));
+}
+
 static void look_at_pod_delete(struct sim_daemon *daemon, const char *pod, const json_t *body) {
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_of_pod(world, pod);
@@ -506,6 +514,9 @@ static void look_at_pod_delete(struct sim_daemon *daemon, const char *pod, const
     if (vm && daemon->kind == SIM_OPERATOR && has_failed(sim_pod(world, pod)) &&
         (sim_ledger_is_live(world, vm->name) || (!world->has_registry && !is_main(vm))))
         sim_ledger_permit(world, vm, "its pod had failed");
+    /* Decision 52: without a registry only the main is brought back to the node that has its snapshot. */
+    if (vm && vm->is_sub_agent && !world->has_registry && sim_is_apart_from_main(world, vm))
+        sim_ledger_permit(world, vm, "it is made anew on the node of its main");
 
     if (!vm || is_pod_deleting(world, vm) || !is_of_now(world, pod, body))
         return;

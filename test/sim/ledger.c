@@ -309,7 +309,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     } else if (!image) {
         note_restore(world, vm, live, host);
     }
-    if (owed == 0 && !is_adopted)
+    if (owed == 0 && vm->is_sub_agent && !is_adopted)
         vm->birth = live->memory;
     else if (live->memory < vm->birth || is_adopted)
         vm->birth = 0; /* an older life goes on; when it began is forgotten */

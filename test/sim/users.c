@@ -177,7 +177,7 @@ bool sim_user_delete_set(struct sim_world *world, const char *name) {
 }
 
 /* What the owner of a pod gives up by its deletion, as it stands now. */
-static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const json_t *pod) {
+static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const json_t *pod, bool is_apart_from_main) {
     bool asleep = cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true");
 
     if (asleep && !sim_ledger_is_live(world, vm->name) && vm->value > 0 &&
@@ -188,7 +188,7 @@ static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const js
     if (sim_ledger_is_live(world, vm->name) || (vm->is_sub_agent && !asleep))
         sim_ledger_permit(world, vm, "its pod was deleted while awake");
     /* Without a registry only the main is brought back to the node that has its snapshot (decision 52). */
-    if (!world->has_registry && cc_text_equal(vm->pod + strlen(vm->set), "-tb"))
+    if (!world->has_registry && (is_apart_from_main || cc_text_equal(vm->pod + strlen(vm->set), "-tb")))
         sim_ledger_permit(world, vm, "its pod was deleted, and no registry has its snapshot");
 }
 
@@ -199,10 +199,11 @@ static bool delete_pod(struct sim_world *world, const char *name, bool by_force)
     char path[128];
 
     snprintf(path, sizeof path, PODS_PATH "/%s", name);
+    bool is_apart = vm && sim_is_apart_from_main(world, vm);
     bool done = send(world, "DELETE", path, NULL, options);
     if (!done || !vm || !pod)
         return done;
-    permit_deletion(world, vm, pod);
+    permit_deletion(world, vm, pod, is_apart);
     if (by_force)
         sim_ledger_disown(world, vm, cc_json_text(cc_json_member(pod, "spec"), "nodeName"));
     return true;

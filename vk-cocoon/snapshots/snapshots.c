@@ -187,7 +187,7 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
     rc = push_verified(snapshots, &options, &result, err);
     cc_semaphore_release(&snapshots->push_gate, 1);
     if (rc != 0)
-        return cc_err_wrap(err, "push snapshot %s:%s", vm_name, tag), rc;
+        return rc;
     snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
     cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
                 CC_KV("bytes", bytes));

@@ -192,8 +192,9 @@ static int remove_and_report(struct hibernate *work, bool was_cleared, struct cc
  */
 static bool is_withdrawn(struct hibernate *work) {
     const struct cc_object_meta *meta = &work->pod->base.meta;
+    struct cc_err why = {0};
 
-    cc_ignore(vk_pod_confirm(work->provider, work->entry, work->pod, NULL),
+    cc_ignore(vk_pod_confirm(work->provider, work->entry, work->pod, &why),
               "without an answer it is as it was asked for last");
     return vk_entry_is(work->entry, meta->uid) && work->entry->observed &&
            !cc_object_is_deleting(&work->entry->observed->base.meta) &&

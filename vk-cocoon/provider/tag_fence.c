@@ -20,7 +20,7 @@ int vk_pod_confirm(struct vk_provider *provider, struct vk_entry *entry, const s
     if (rc == 0)
         rc = cc_pod_decode(answer, &live, err);
     if (rc != 0 && rc != CC_NOT_FOUND)
-        return cc_err_wrap(err, "confirm that pod %s is still there", entry->key), rc;
+        return cc_err_wrap(err, "confirm that pod %s is still there", entry->key);
     bool is_same = rc == 0 && cc_text_equal(live->meta.uid, meta->uid);
 
     if (is_same)

@@ -79,7 +79,9 @@ static bool has_large_number(const uint8_t *data, size_t size) {
 static void check_whole(const uint8_t *data, size_t size, const struct outcome *list) {
     json_t *whole cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_err err = {0};
-    if (has_large_number(data, size))
+    /* That member is cut out unread (kube/trim), whatever is in it. */
+    static const char unread[] = "\"managedFields\":[";
+    if (has_large_number(data, size) || memmem(data, size, unread, sizeof unread - 1))
         return;
     int rc = cc_json_parse((const char *)data, size, SIZE_MAX, &whole, &err);
     if (rc != 0) {

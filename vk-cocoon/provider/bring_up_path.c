@@ -4,7 +4,9 @@
 #include "base/alloc.h"
 #include "base/text.h"
 
-#define CLOCK_SKEW_S 30 /* between the API server and this host */
+/* Between the API server and this host. Small, since a guest can boot elsewhere, sleep and come back within seconds:
+ * too much loses that sleep, too little only asks somebody to decide. */
+#define CLOCK_SKEW_S 2
 
 static const char *trimmed(const char *text, struct cc_arena *arena) {
     char *copy cc_cleanup(cc_free_p) = cc_text_trim(cc_text_or(text, ""));

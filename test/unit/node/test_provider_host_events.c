@@ -43,7 +43,7 @@ static void wakes_over_old_vm(struct provider_bench *bench, bool is_at_start) {
     if (!is_at_start)
         provider_bench_restart(bench);
     provider_bench_publish(bench, N, "hibernate", 80, "r/y:1", NULL, false);
-    provider_bench_sleep(60000);
+    provider_bench_sleep(5000); /* all that may be a matter of seconds */
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_RESTORE "=true");
     if (is_at_start)
         provider_bench_restart(bench);

@@ -211,8 +211,8 @@ void sim_check_fork(struct sim_daemon *daemon, const char *vm_name, const char *
     if (!main || !fork || fork->is_stray[daemon->index] || is_pod_deleting(world, fork) ||
         !fake_host_has_snapshot(world->hosts[daemon->index], snapshot))
         return;
-    /* The main that it was made for still runs here, though its pod was forced away. */
-    if (main->is_stray[daemon->index] && vm_on_host(daemon, main->name))
+    /* The main that it was made for was forced away from here, and none has come back since. */
+    if (main->is_stray[daemon->index])
         return;
     uint64_t baseline = fake_host_snapshot_memory(world->hosts[daemon->index], snapshot);
     if (baseline < main->birth)

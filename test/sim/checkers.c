@@ -481,10 +481,11 @@ static bool is_of_now(const struct sim_world *world, const char *pod, const json
 static bool is_falling_asleep(struct sim_world *world, const struct sim_vm *vm) {
     const json_t *pod = sim_pod(world, vm->pod);
 
-    /* A node that still calls it ready has not heard of the wish. */
+    /* A node that still calls it creating or ready has not heard of the wish. */
     return world->has_registry && vm->value > 0 && !sim_ledger_is_live(world, vm->name) &&
            cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true") &&
            !cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY) &&
+           !cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING) &&
            sim_ledger_tag_value(world, vm->name) >= vm->value;
 }
 

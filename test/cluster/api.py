@@ -1,7 +1,9 @@
 """The API server without a kubectl process for each question."""
 import http.client
 import json
+import select
 import ssl
+import threading
 
 from cluster import Mismatch
 
@@ -14,18 +16,26 @@ class Api:
         self.context.check_hostname = False  # the certificate itself is pinned
         self.port = int((directory / "apiserver.port").read_text())
         self.token = (directory / "tokens.csv").read_text().split(",")[0]
+        self.kept = threading.local()
+
+    def connect(self, timeout):
+        return http.client.HTTPSConnection("127.0.0.1", self.port, context=self.context, timeout=timeout)
 
     def call(self, method, path, body=None, content="application/json"):
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.context, timeout=20)
+        """Each thread keeps its connection: with a handshake for each look, tests that poll starve the server."""
+        if not hasattr(self.kept, "connection"):
+            self.kept.connection = self.connect(60)
+        connection = self.kept.connection
+        if connection.sock and select.select([connection.sock], [], [], 0)[0]:
+            connection.close()  # the server has hung up since; the request connects again
         try:
             connection.request(method, path, None if body is None else json.dumps(body),
                                {"Authorization": "Bearer " + self.token, "Content-Type": content})
             answer = connection.getresponse()
             text = answer.read()
-        except http.client.HTTPException as error:
-            raise OSError(str(error)) from error
-        finally:
+        except (http.client.HTTPException, OSError) as error:
             connection.close()
+            raise OSError(f"{method} {path}: {error}") from error
         return answer.status, json.loads(text) if text.startswith(b"{") else {"message": text.decode()}
 
     def must(self, method, path, body=None, content="application/json"):
@@ -46,32 +56,8 @@ class Api:
             raise Mismatch(f"GET {path}: {status} {answer.get('message')}")
         return answer
 
-
-class PersistentApi(Api):
-    """One connection for many requests; not for several threads."""
-
-    def __init__(self, directory):
-        super().__init__(directory)
-        self.connection = None
-
-    def call(self, method, path, body=None, content="application/json"):
-        for attempt in (1, 2):
-            self.connection = self.connection or http.client.HTTPSConnection("127.0.0.1", self.port, context=self.context,
-                                                                             timeout=60)
-            try:
-                self.connection.request(method, path, None if body is None else json.dumps(body),
-                                        {"Authorization": "Bearer " + self.token, "Content-Type": content})
-                answer = self.connection.getresponse()
-                text = answer.read()
-                return answer.status, json.loads(text) if text.startswith(b"{") else {"message": text.decode()}
-            except (http.client.HTTPException, OSError) as error:
-                self.connection.close()
-                self.connection = None
-                if attempt == 2 or method == "POST":
-                    raise OSError(str(error)) from error
-
     def watch(self, path):
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.context, timeout=3600)
+        connection = self.connect(3600)
         connection.request("GET", path, headers={"Authorization": "Bearer " + self.token})
         answer = connection.getresponse()
         while line := answer.readline():

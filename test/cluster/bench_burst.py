@@ -7,7 +7,7 @@ import signal
 import subprocess
 import time
 
-from api import PersistentApi
+from api import Api
 from bench import cpu_seconds, memory, row, run
 from cluster import Mismatch, enter_namespace, wait
 
@@ -47,7 +47,7 @@ def await_ready(api):
 
 
 def measure(cluster):
-    node, api = cluster.nodes[0], PersistentApi(cluster.dir / "kube")
+    node, api = cluster.nodes[0], Api(cluster.dir / "kube")
     pid = node.vk.pid
     subprocess.run(["ip", "route", "add", "local", f"{node.subnet}.0/24", "dev", "lo"], check=True)  # answers the probes
     wait("the service account", 30, lambda: api.get("/api/v1/namespaces/default/serviceaccounts/default"))

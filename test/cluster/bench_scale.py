@@ -17,7 +17,7 @@ import tempfile
 import threading
 import time
 
-from api import PersistentApi
+from api import Api
 from bench import cpu_seconds, memory, requests_by_verb
 from cluster import REPO, Cluster, Daemon, Mismatch, enter_namespace, free_ports, http_get, wait
 
@@ -71,7 +71,7 @@ class FakeNodes:
             threading.Thread(target=self.work, daemon=True).start()
 
     def watch(self):
-        api, path = PersistentApi(self.cluster.dir / "kube"), "/api/v1/namespaces/default/pods"
+        api, path = Api(self.cluster.dir / "kube"), "/api/v1/namespaces/default/pods"
         version = api.must("GET", path)["metadata"]["resourceVersion"]
         while True:
             for frame in self.frames_of(api, f"{path}?watch=true&timeoutSeconds=3600&resourceVersion={version}"):
@@ -90,7 +90,7 @@ class FakeNodes:
             time.sleep(0.5)
 
     def work(self):
-        api = PersistentApi(self.cluster.dir / "kube")
+        api = Api(self.cluster.dir / "kube")
         while True:
             name, is_unbound = self.queue.get()
             try:
@@ -247,7 +247,7 @@ def main():
     failed, recorder = None, None
     try:
         start(cluster)
-        api = PersistentApi(cluster.dir / "kube")
+        api = Api(cluster.dir / "kube")
         if os.environ.get("BENCH_PROFILE"):
             recorder = profile(cluster, os.environ["BENCH_PROFILE"])
         create(cluster, api)

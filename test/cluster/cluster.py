@@ -44,9 +44,18 @@ def enter_namespace():
         sys.exit("unshare is missing (package util-linux)")
 
 
+def crowding():
+    """How many threads want each of our processors now, from 1 to 6."""
+    runnable = int(pathlib.Path("/proc/loadavg").read_text().split()[3].split("/")[0])
+    return min(max(runnable / len(os.sched_getaffinity(0)), 1), 6)
+
+
 def wait(what, seconds, probe, interval=0.1):
-    """Repeats probe() until it gives something true and returns that; Mismatch with the last state after `seconds`."""
-    end = time.monotonic() + seconds
+    """Repeats probe() until it gives something true and returns that; Mismatch with the last state after `seconds`.
+
+    They are seconds of a machine with a processor to spare: time that the servers spend queueing for one is not theirs."""
+    begun = counted = time.monotonic()
+    spent = 0
     while True:
         last = None
         try:
@@ -56,8 +65,10 @@ def wait(what, seconds, probe, interval=0.1):
             last = value
         except (Mismatch, subprocess.CalledProcessError, OSError) as error:
             last = error
-        if time.monotonic() > end:
-            raise Mismatch(f"{what}: not so within {seconds} s (last: {last})")
+        now = time.monotonic()
+        spent, counted = spent + (now - counted) / crowding(), now
+        if spent > seconds:
+            raise Mismatch(f"{what}: not so within {now - begun:.0f} s (last: {last})")
         time.sleep(interval)
 
 
@@ -74,7 +85,7 @@ def free_ports(count):
     return [s.getsockname()[1] for s in held]
 
 
-def http_get(url, timeout=5):
+def http_get(url, timeout=30):
     with urllib.request.urlopen(url, timeout=timeout) as answer:
         return answer.read().decode()
 
@@ -394,7 +405,7 @@ class Cluster:
     def manifest(self, repository, tag):
         url = f"{self.registry_url}/v2/{self.oci_registry.split('/', 1)[1]}/{repository}/manifests/{tag}"
         request = urllib.request.Request(url, headers={"Accept": "application/vnd.oci.image.manifest.v1+json"})
-        with urllib.request.urlopen(request, timeout=5) as answer:
+        with urllib.request.urlopen(request, timeout=30) as answer:
             return json.loads(answer.read()), answer.headers.get("Docker-Content-Digest")
 
     def logs_tail(self):

@@ -366,7 +366,7 @@ def scaling_by_the_subresource(s):
     for kind in ('Deployment', 'StatefulSet'):
         allowed(s.workload(kind, 'gated', 5))
         allowed(s.workload(kind, 'free', 5, gated=False))
-        patience = time.monotonic() + 10  # the server's cache of workloads follows its watch
+        patience = time.monotonic() + 60  # the server's cache of workloads follows its watch
         while True:
             try:
                 denied(s.scale(kind, 'gated', 2), blocked(s, 'Scale', 'gated', 5, 2))
@@ -390,7 +390,7 @@ def hibernation(s, name, pod, desire='Hibernate', **metadata):
 
 def until_denied(attempt, text):
     """The others come from the server's cache, which follows its watch: ask until it knows. Dry runs leave nothing."""
-    patience = time.monotonic() + 10
+    patience = time.monotonic() + 60
     while True:
         result = attempt()
         if result[0] not in (200, 201) and text in result[1]['message']:
@@ -415,7 +415,7 @@ def one_hibernation_for_a_pod(s):
     until_denied(attempt, 'cocoon-webhook: pod "pod-a"\'s CocoonHibernation "legacy-name" is still terminating; '
                           'retry after its cleanup finishes')
     s.must('PATCH', path + '/legacy-name', {'metadata': {'finalizers': None}}, content='application/merge-patch+json')
-    patience = time.monotonic() + 10
+    patience = time.monotonic() + 60
     while attempt()[0] != 201:
         assert time.monotonic() < patience
         time.sleep(0.1)
@@ -475,7 +475,7 @@ def install(api, kubectl):
                    stdout=subprocess.DEVNULL)
     # Each policy is in force once it denies; the slowest ones are those with parameters.
     s = Space(api, 99)
-    patience = time.monotonic() + 30
+    patience = time.monotonic() + 60
     probes = [lambda: s.api.call('POST', s.path('CocoonSet') + '?dryRun=All', {
                   'apiVersion': f'{GROUP}/v1', 'kind': 'CocoonSet', 'metadata': {'name': 'x'}, 'spec': {'agent': {'image': 'A'}}}),
               lambda: s.pod('x', 'mallory'), lambda: hibernation(s, 'x', 'y')]

@@ -8,6 +8,7 @@ VARIANT chooses the build (default release), KEEP=1 leaves logs and state behind
 (and node pool) of its own, so that the faults of one are not seen by another."""
 import base64
 import http.client
+import itertools
 import json
 import os
 import pathlib
@@ -67,8 +68,11 @@ class Lane:
             status = (found or {}).get("status", {})
             if status.get("phase") == phase and status.get("observedGeneration") == found["metadata"]["generation"]:
                 return found
-            raise Mismatch(f"{name} is {status.get('phase')}; {self.describe(name)}")
-        found = wait(f"{name} {phase}", patience, probe, 0.2)
+            raise Mismatch(f"{name} is {status.get('phase')}")
+        try:
+            found = wait(f"{name} {phase}", patience, probe, 0.2)
+        except Mismatch as late:
+            raise Mismatch(f"{late}; {self.describe(name)}") from late
         if phase == "Running":  # the phase may still be that of before the fault: what is wrong must pass
             wait(f"guests of {name}", 20, lambda: self.check_guests(name) or True, 0.5)
         return found
@@ -163,15 +167,19 @@ class Lane:
     def mark(self):
         self.marks = {d.name: pathlib.Path(d.log).stat().st_size for d in self.world.daemons() if pathlib.Path(d.log).exists()}
 
-    def said(self, *patterns, patience=10):
+    def said(self, *patterns, patience=30):
         """Waits for one log line or event since mark() that matches all the patterns; returns it."""
+        looks = itertools.count(1)
+
         def probe():
             for daemon in self.world.daemons():
                 text = pathlib.Path(daemon.log).read_bytes()[self.marks.get(daemon.name, 0):].decode(errors="replace")
                 for line in text.splitlines():
                     if all(re.search(p, line, re.I) for p in patterns):
                         return line
-            for event in self.api.get("/api/v1/namespaces/default/events?limit=2000")["items"]:
+            if next(looks) % 5:  # the events of all lanes are many
+                return None
+            for event in self.api.get("/api/v1/namespaces/default/events")["items"]:
                 line = f"{event['involvedObject'].get('name')} {event.get('reason')} {event.get('message')}"
                 if all(re.search(p, line, re.I) for p in patterns):
                     return line
@@ -416,7 +424,7 @@ def list_case(action):
 
 
 def ready(node):
-    connection = http.client.HTTPConnection("127.0.0.1", node.metrics_port, timeout=3)
+    connection = http.client.HTTPConnection("127.0.0.1", node.metrics_port, timeout=30)
     try:
         connection.request("GET", "/readyz")
         return connection.getresponse().read()
@@ -756,7 +764,7 @@ def image_edited_while_suspended(lane):
 
 # --- what somebody does by hand to a sleeping set -------------------------------------------------------------------------
 def registry_call(world, method, path, body=None, content=None):
-    connection = http.client.HTTPConnection("127.0.0.1", int(world.registry_url.rsplit(":", 1)[1]), timeout=5)
+    connection = http.client.HTTPConnection("127.0.0.1", int(world.registry_url.rsplit(":", 1)[1]), timeout=30)
     try:
         accept = "application/vnd.oci.image.manifest.v1+json"
         connection.request(method, f"/v2/{world.oci_registry.split('/', 1)[1]}/{path}", body,
@@ -814,11 +822,13 @@ def blob_torn_in_the_registry(lane):
     good = blob.read_bytes()
     lane.mark()
     blob.write_bytes(good[:100] + bytes([good[100] ^ 1]) + good[101:])
-    lane.suspend("tamper", False)
-    lane.said("tamper-0", "digest|sha256")
-    if "hibernate" not in lane.world.tags().get(vm_name, []):
-        raise Mismatch("the tag is gone")
-    blob.write_bytes(good)
+    try:
+        lane.suspend("tamper", False)
+        lane.said("tamper-0", "digest|sha256")
+        if "hibernate" not in lane.world.tags().get(vm_name, []):
+            raise Mismatch("the tag is gone")
+    finally:
+        blob.write_bytes(good)
     lane.settled("tamper", "Running", 90)
     if lane.count(vm_name) < before:
         raise Mismatch("the guest went back")

@@ -705,7 +705,7 @@ MUTANTS = [
         "name": "stray-adopted-over-a-tag",
         "scenario": "stray",
         "why": "the VM of an earlier life is called ready, and the tag of the guest is dropped for it",
-        "edits": [(VK + "create.c", "    if (!vk_is_of_earlier_life(create->pod, vm))", "    if (vm)")],
+        "edits": [(VK + "strays.c", "    if (!vk_pod_is_untouched(pod))", "    if (pod)")],
     },
     {
         "name": "baseline-left",
@@ -725,9 +725,9 @@ MUTANTS = [
         "why": "the next try is a wake from a snapshot that never was",
         "edits": [(VK + "create.c",
                    "    vk_lifecycle_publish(provider, create->entry, create->pod, CC_STATE_FAILED, err->msg);\n"
-                   "    if (vk_entry_is(create->entry, uid_of(create)) && !create->entry->vm)",
+                   "    let_go(create);",
                    "    vk_lifecycle_publish(provider, create->entry, create->pod, CC_STATE_FAILED, err->msg);\n"
-                   "    if (!create->entry->key)")],
+                   "")],
     },
     {
         "name": "unknown-copy-boots-anew",

@@ -226,9 +226,10 @@ bool sim_user_delete_node(struct sim_world *world, const char *name) {
 
 void sim_user_remove_strays(struct sim_world *world) {
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
-        const json_t *pod = sim_pod(world, vm->pod);
+        const char *message =
+            json_string_value(cc_json_member(cc_json_member(sim_pod(world, vm->pod), "status"), "message"));
 
-        if (!strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), "remove the one that is not the guest"))
+        if (!message || !strstr(message, "remove the one that is not the guest"))
             continue;
         for (size_t i = 0; i < world->node_count; i++) {
             if (!vm->is_stray[i] || !fake_host_has_vm(world->hosts[i], vm->name))

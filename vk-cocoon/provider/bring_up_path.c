@@ -4,10 +4,6 @@
 #include "base/alloc.h"
 #include "base/text.h"
 
-/* Between the API server and this host. Small, since a guest can boot elsewhere, sleep and come back within seconds:
- * too much loses that sleep, too little only asks somebody to decide. */
-#define CLOCK_SKEW_S 2
-
 static const char *trimmed(const char *text, struct cc_arena *arena) {
     char *copy cc_cleanup(cc_free_p) = cc_text_trim(cc_text_or(text, ""));
 
@@ -31,13 +27,6 @@ bool vk_pod_has_run(const struct cc_pod *pod) {
 
     return cc_wall_is_set(pod->start_time) || cc_text_equal(state, CC_STATE_HIBERNATED) ||
            cc_text_equal(state, CC_STATE_HIBERNATING);
-}
-
-/* The node was cut off while the pod of that VM was deleted and made again. The clock of the host may have been set in
- * between; a pod that has run says more than any clock. */
-bool vk_is_of_earlier_life(const struct cc_pod *pod, const struct vk_vm *vm) {
-    return !vk_pod_has_run(pod) && cc_wall_is_set(vm->created) && cc_wall_is_set(pod->base.meta.creation) &&
-           pod->base.meta.creation.ns - vm->created.ns > CLOCK_SKEW_S * CC_NS_PER_S;
 }
 
 bool vk_needs_nic_drop(const struct cc_vm_spec *spec) {

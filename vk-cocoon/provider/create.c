@@ -19,13 +19,17 @@ static const char *uid_of(const struct create *create) {
 
 /* 5.6: the provisional entry goes, the intent stays, so that `failed` is flushed and the next delivery is a create
  * again. */
+static void let_go(const struct create *create) {
+    if (vk_entry_is(create->entry, uid_of(create)) && !create->entry->vm)
+        vk_entry_untrack(create->provider, create->entry);
+}
+
 static void fail(struct create *create, const char *reason, bool is_restore, const struct cc_err *err) {
     struct vk_provider *provider = create->provider;
 
     if (err->code == CC_CANCELED) {
         /* A stop of the daemon is no failure of the pod: nothing is written, the next start begins anew. */
-        if (vk_entry_is(create->entry, uid_of(create)) && !create->entry->vm)
-            vk_entry_untrack(provider, create->entry);
+        let_go(create);
         return;
     }
     if (is_restore)
@@ -34,8 +38,7 @@ static void fail(struct create *create, const char *reason, bool is_restore, con
     vk_event_warn(provider, create->pod, reason, "create: %s", err->msg);
     cc_log_warn("create failed", CC_KV("pod", create->entry->key), CC_KV("reason", reason), CC_KV("error", err->msg));
     vk_lifecycle_publish(provider, create->entry, create->pod, CC_STATE_FAILED, err->msg);
-    if (vk_entry_is(create->entry, uid_of(create)) && !create->entry->vm)
-        vk_entry_untrack(provider, create->entry);
+    let_go(create);
 }
 
 static const char *verdict_name(enum vk_verdict verdict) {
@@ -156,24 +159,19 @@ static void finish_ready(struct create *create, bool publishes_ready) {
 /* --- adoption (5.2)
  * ----------------------------------------------------------------------------------------------------- */
 
-/* When the guest was hibernated since that VM was left behind, its tag is the guest: adopting the VM would report
- * ready, and the operator would drop that tag. Both are kept until somebody decides. */
-static int check_age(struct create *create, const struct vk_vm *vm, struct cc_err *err) {
-    struct vk_evidence evidence;
+/* Told by the error alone, which becomes the pod's status and an event: strays.c says why. */
+static int check_stray(struct create *create, struct cc_err *err) {
+    const struct vk_intent *intent = &create->entry->intent;
 
-    if (!vk_is_of_earlier_life(create->pod, vm))
+    if (!create->spec.managed || vk_is_macos_guest(&create->spec) ||
+        (intent->present && cc_text_equal(intent->uid, uid_of(create))) ||
+        !vk_named_find(create->provider, create->spec.vm_name, false))
         return 0;
-    vk_evidence_lookup(create->provider, vm->name, &create->arena, &evidence);
-    if (evidence.kind == VK_EVIDENCE_NONE)
-        return 0;
-    if (evidence.kind == VK_EVIDENCE_UNAVAILABLE) {
-        *err = evidence.error;
-        return err->code;
-    }
-    return cc_err_set(err, CC_CONFLICT,
-                      "vm %s (%s) is older than its pod and there is a hibernated state of that name: remove the one "
-                      "that is not the guest",
-                      vm->name, vm->id);
+    int rc = vk_stray_check(create->provider, create->pod, err);
+
+    if (rc != 0 && rc != CC_CANCELED)
+        vk_count_lifecycle(create->provider, "create", "failed", "");
+    return rc;
 }
 
 /* The index may be old: what is adopted is what the host says now. *ret NULL = gone, go on with a fresh bring-up. */
@@ -190,11 +188,6 @@ static int current_record(struct create *create, const struct vk_vm *known, cons
     }
     if (rc != 0)
         return cc_err_wrap(err, "inspect vm %s before adoption", name);
-    rc = check_age(create, known, err);
-    if (rc != 0) {
-        vk_vm_unref(cc_take(*ret));
-        return rc;
-    }
     if (vk_vm_is_running(*ret))
         return 0;
     if (cc_text_equal((*ret)->state, "creating")) {
@@ -272,6 +265,12 @@ static int bring_up(struct create *create, struct cc_err *err) {
              err);
         return rc;
     }
+    /* The next daemon would take its VM for a stray. */
+    if ((asleep || work.is_restore) && vk_pod_is_untouched(create->pod) && !create->entry->intent.flushed) {
+        let_go(create);
+        return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not restored before its pod's lifecycle state is written",
+                          create->spec.vm_name);
+    }
     if (asleep)
         return settle_asleep(create, err);
     rc = vk_bring_up(create->provider, &work, &create->arena, err);
@@ -310,13 +309,15 @@ static int create_locked(struct create *create, struct cc_err *err) {
         vk_count_lifecycle(provider, "create", "ok", "adopted");
         return 0;
     }
+    rc = check_stray(create, err);
+    if (rc != 0)
+        return rc;
     vk_entry_track(provider, entry, create->pod);
     vk_lifecycle_publish(provider, entry, create->pod, CC_STATE_CREATING, "");
     /* The API server has no such pod any more: what was delivered is old (after an eviction or a final DELETE of our
      * own, for one), and a VM made for it would belong to nobody. */
     if (!entry->intent.present) {
-        if (vk_entry_is(entry, uid_of(create)) && !entry->vm)
-            vk_entry_untrack(provider, entry);
+        let_go(create);
         return cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
     }
     if (vk_is_macos_guest(&create->spec)) {

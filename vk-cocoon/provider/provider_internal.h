@@ -119,6 +119,7 @@ struct vk_named {
     bool suspect;           /* a clone or run of this name failed in a way that may have left a VM */
     struct cc_wall tried;   /* when the first of those began: a VM that was made since is theirs */
     bool watched;           /* a stale create is being watched */
+    bool condemned;         /* an orphan that is not to be adopted any more, and not removed yet */
 };
 
 struct vk_task {
@@ -359,10 +360,15 @@ bool vk_is_macos_guest(const struct cc_vm_spec *spec);
 /* This very pod has had a VM: its clone source is used up, and a hibernate tag is its own. A wake that a restart of the
  * daemon cut off is recognised by it; refused, a sub-agent would be rebuilt and forked anew, its memory lost. */
 bool vk_pod_has_run(const struct cc_pod *pod);
-/* The VM was made before the pod was: for an earlier pod of that name. */
-bool vk_is_of_earlier_life(const struct cc_pod *pod, const struct vk_vm *vm);
 /* cloud-hypervisor + windows: the NIC is dropped around a hibernate. */
 bool vk_needs_nic_drop(const struct cc_vm_spec *spec);
+
+/* strays.c */
+/* No node agent has written anything of this pod. */
+bool vk_pod_is_untouched(const struct cc_pod *pod);
+/* Before a VM is taken for this managed pod by its name. An error: it is, or may be, an earlier pod's while the guest
+ * sleeps; then the pod must get no lifecycle state. */
+CC_YIELDS int vk_stray_check(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err);
 
 /* wake_source.c, chapter 7 */
 /* The tag names what this node pushed before it made the copy: a registry restored from a backup, or a replica that

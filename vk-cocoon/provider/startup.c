@@ -6,6 +6,7 @@
 #include "obs/log.h"
 
 #define START_WAIT_MS 60000
+#define STRAY_LOOK_MS 2000 /* a registry that hangs must not keep the node away; CreatePod looks again */
 
 struct listed {
     const struct vk_vm *vm; /* reference; NULL = not adoptable */
@@ -145,7 +146,18 @@ static void take_unmanaged(struct startup *startup, const struct cc_pod *pod) {
 static bool has_not_run(const struct cc_pod *pod) {
     const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
 
-    return cc_text_is_empty(state) || cc_text_equal(state, CC_STATE_CREATING);
+    return cc_text_is_empty(state) || cc_text_equal(state, CC_STATE_CREATING) ||
+           (cc_text_equal(state, CC_STATE_FAILED) && !vk_pod_has_run(pod));
+}
+
+static bool may_be_stray(struct startup *startup, const struct cc_pod *pod) {
+    struct cc_err why = {0};
+    CC_DEADLINE_MS(STRAY_LOOK_MS);
+
+    if (vk_stray_check(startup->provider, pod, &why) == 0)
+        return false;
+    cc_log_warn("vm is not adopted by its name", CC_KV("pod", pod->base.meta.name), CC_KV("error", why.msg));
+    return true;
 }
 
 static void take_managed(struct startup *startup, const struct cc_pod *pod, const struct cc_vm_spec *spec) {
@@ -155,7 +167,7 @@ static void take_managed(struct startup *startup, const struct cc_pod *pod, cons
     struct listed *listed = find_vm(startup, by_name ? NULL : id, spec->vm_name);
     struct vk_entry *entry;
 
-    if (listed && by_name && vk_is_of_earlier_life(pod, listed->vm))
+    if (listed && by_name && may_be_stray(startup, pod))
         return; /* indexed as an orphan: CreatePod decides whether it may be adopted */
     /* Nothing of it has run yet, or its wake had only begun: CreatePod follows, which looks for its state (decision 48
      * is about a VM that was there). */

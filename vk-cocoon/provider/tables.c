@@ -263,7 +263,7 @@ struct vk_named *vk_named_find(const struct vk_provider *provider, const char *n
 void vk_named_prune(struct vk_provider *provider, const char *name) {
     struct vk_named *named = vk_named_find(provider, name, false);
 
-    if (!named || named->vm || named->suspect || named->watched)
+    if (!named || named->vm || named->suspect || named->watched || named->condemned)
         return;
     HASH_DEL(provider->named, named);
     free(named->name);

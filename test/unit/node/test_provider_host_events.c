@@ -43,18 +43,27 @@ static void wakes_over_old_vm(struct provider_bench *bench, bool is_at_start) {
     if (!is_at_start)
         provider_bench_restart(bench);
     provider_bench_publish(bench, N, "hibernate", 80, "r/y:1", NULL, false);
-    provider_bench_sleep(5000); /* all that may be a matter of seconds */
+    /* No time passes, as when the clock was set back meanwhile. */
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_RESTORE "=true");
     if (is_at_start)
         provider_bench_restart(bench);
-    for (int i = 0; i < 3; i++) {
-        cc_ignore(provider_bench_create(bench, "demo-0", NULL), "refusing is fine, the tag stays then");
+    for (int i = 0; i < 4; i++) {
+        struct cc_err err = {0};
+
+        if (i == 0)
+            provider_bench_break_registry(bench, CC_REGISTRY_GET_MANIFEST, 1);
+        ck_assert_int_ne(provider_bench_create(bench, "demo-0", &err), 0);
+        ck_assert_ptr_nonnull(strstr(err.msg, i == 0 ? "is unknown" : "remove the one that is not the guest"));
         provider_bench_sleep(20000);
+        if (i % 2)
+            provider_bench_restart(bench);
+        ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "");
+        ck_assert(fake_host_has_vm(bench->host, N));
     }
-    /* Ready makes the operator drop the tag. */
-    ck_assert_msg(strcmp(provider_bench_state(bench, "demo-0"), "ready") != 0 ||
-                      fake_host_vm_memory(bench->host, N) >= 80,
-                  "ready with memory %d of an earlier life", (int)fake_host_vm_memory(bench->host, N));
+    fake_host_lose_vm(bench->host, N, true);
+    provider_bench_drive(bench, 60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_uint_ge(fake_host_vm_memory(bench->host, N), 80);
 }
 
 static void node_is_back(struct provider_bench *bench) {
@@ -66,6 +75,35 @@ static void node_comes_back(struct provider_bench *bench) {
     wakes_over_old_vm(bench, true);
 }
 BENCH_TEST(startup__adopts_no_vm_of_an_earlier_life, node_comes_back)
+
+static void state_is_refused(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "hibernate", 80, "r/y:1", NULL, false);
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_RESTORE "=true");
+    fake_kube_fail(bench->server,
+                   &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS, .method = "PATCH", .count = -1, .status = 500});
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), CC_UNAVAILABLE);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    provider_bench_restart(bench);
+    fake_kube_heal(bench->server);
+    provider_bench_drive(bench, 60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_uint_ge(fake_host_vm_memory(bench->host, N), 80);
+}
+BENCH_TEST(create__restores_nothing_that_the_next_daemon_would_call_a_stray, state_is_refused)
+
+/* The copy is of an earlier pod, whose tag an edit of the image has dropped. */
+static void failed_create_shall_sleep(struct provider_bench *bench) {
+    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .memory = 80});
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
+    fake_host_fail_nth(bench->host, "vm run", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE "=true");
+    provider_bench_restart(bench);
+    provider_bench_drive(bench, 60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    ck_assert_uint_lt(fake_host_snapshot_memory(bench->host, N), 80);
+}
+BENCH_TEST(startup__pushes_no_copy_for_a_pod_that_never_ran, failed_create_shall_sleep)
 
 /* The host shuts down: its VMs are ended while the daemon still waits for a hibernate. No start works any more. */
 static void host_shuts_down(struct provider_bench *bench) {
@@ -91,6 +129,8 @@ int main(void) {
     tcase_add_test(tcase, startup__a_start_that_hangs_keeps_no_node_away);
     tcase_add_test(tcase, create__wakes_no_vm_of_an_earlier_life);
     tcase_add_test(tcase, startup__adopts_no_vm_of_an_earlier_life);
+    tcase_add_test(tcase, create__restores_nothing_that_the_next_daemon_would_call_a_stray);
+    tcase_add_test(tcase, startup__pushes_no_copy_for_a_pod_that_never_ran);
     tcase_add_test(tcase, stop__vms_that_go_down_with_the_host_are_kept);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

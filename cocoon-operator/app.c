@@ -1,7 +1,6 @@
 #include "app.h"
 
 #include <inttypes.h>
-#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -337,7 +336,7 @@ CC_YIELDS static void work(void *arg) {
             fail(app, "start failed", &err);
         return;
     }
-    malloc_trim(0);
+    cc_alloc_give_back();
     app->synced = true;
     cc_log_info("caches synced");
     if (app->options->leader_elect)

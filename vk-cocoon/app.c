@@ -460,13 +460,24 @@ static void watch_signals(void *arg) {
         cc_fiber_cancel(app->main_fiber);
 }
 
+/* What a burst of pods or a transfer needed belongs to the guests again. */
+static void give_memory_back(void *arg) {
+    enum { GIVE_BACK_MS = 15000 };
+    (void)arg;
+    while (cc_sleep_ms(GIVE_BACK_MS, NULL) == 0)
+        cc_alloc_give_back();
+}
+
 static void serve(struct app *app) {
     cc_log_info("starting", CC_KV("version", cc_version()), CC_KV("revision", cc_revision()),
                 CC_KV("built", cc_build_time()), CC_KV("node", app->options.node_name),
                 CC_KV("ip", app->options.node_ip), CC_KV("server", app->config->server));
     struct cc_fiber *signals = cc_fiber_start(app->loop, "signals", watch_signals, app);
     struct cc_fiber *starter = cc_fiber_start(app->loop, "start", start, app);
+    struct cc_fiber *memory = cc_fiber_start(app->loop, "memory", give_memory_back, NULL);
     cc_ignore(cc_event_wait(&app->ended, NULL), "nobody cancels before the first signal");
+    cc_fiber_cancel(memory);
+    cc_fiber_join(memory);
     cc_fiber_cancel(starter);
     cc_fiber_join(starter);
     stop_parts(app);

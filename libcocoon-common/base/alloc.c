@@ -64,3 +64,7 @@ void *cc_try_malloc(size_t bytes) {
 void cc_alloc_set_up(void) {
     mallopt(M_MXFAST, 0);
 }
+
+void cc_alloc_give_back(void) {
+    malloc_trim(0);
+}

@@ -23,6 +23,8 @@ void *cc_try_malloc(size_t bytes) CC_MUST_USE;
  * of each HTTP request are such pieces; without the bins a busy daemon spends an eighth less CPU (docs/performance.md).
  */
 void cc_alloc_set_up(void);
+/* Returns the free pages inside the heap to the kernel; by itself the C library does that only at the heap's end. */
+void cc_alloc_give_back(void);
 
 #define CC_NEW(type) ((type *)cc_xcalloc(1, sizeof(type)))
 

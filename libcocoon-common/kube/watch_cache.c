@@ -1,6 +1,5 @@
 #include "kube/watch_cache.h"
 
-#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
@@ -268,7 +267,7 @@ static int list(struct cc_cache *cache, struct cc_err *err) {
     cc_key_set_free(listing.kept);
     /* The pieces of a large list are spread over the heap: give the pages back. */
     if (listing.count >= TRIM_AFTER_OBJECTS)
-        malloc_trim(0);
+        cc_alloc_give_back();
     return rc;
 }
 

@@ -74,6 +74,7 @@ def measure(cluster):
     time.sleep(30)
     row("  then 30 s idle with probes: CPU", cpu_seconds(pid) - cpu, "s", 0.5)
     row("  the same: resident memory", memory(pid, "VmRSS"), "MiB", 24)
+    row("  the same: of that its own, not pages of libraries", memory(pid, "RssAnon"), "MiB")
     row("  the same: open files", open_files(pid), "")
     row("  the same: pods that are not ready", PODS - sum(map(is_ready, api.must("GET", PATH)["items"])), "", 0)
 

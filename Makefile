@@ -18,7 +18,7 @@ LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lhttp_parser -l
 	-Wl,--as-needed -lzstd -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
 
 ifeq ($(VARIANT),release)
-CFLAGS  += -O2 -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE
+CFLAGS  += -O2 -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE -fno-plt
 LDFLAGS += -pie -Wl,-z,relro,-z,now
 else ifeq ($(VARIANT),asan)
 CFLAGS  += -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -DCC_ASAN

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* Inside of a string its quotes are escaped, so that this text is always the beginning of a member. */
+/* Inside of a string its quotes are escaped, so that this text is always the end of a member's name. */
 static const char member[] = "\"managedFields\":[";
 #define MEMBER_LENGTH (sizeof member - 1)
 
@@ -33,6 +33,10 @@ size_t cc_kube_trim(char *text, size_t count) {
 
         if (!rest)
             break;
+        if (found > text && found[-1] == '\\') { /* a longer name with a quote in it */
+            from = rest;
+            continue;
+        }
         if (rest < end && *rest == ',')
             rest++;
         else if (found > text && found[-1] == ',')

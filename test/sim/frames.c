@@ -12,7 +12,6 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
-#include "kube/scan.h"
 #include "sim.h"
 
 #define TEXTS_KEPT 4096 /* a power of two; more than are on their way at once */
@@ -29,7 +28,6 @@ struct known {
 };
 struct sim_frames {
     struct known kept[TEXTS_KEPT];
-    bool is_splitting;
 };
 
 int __real_cc_json_parse(const char *bytes, size_t count, size_t limit, json_t **ret, struct cc_err *err);
@@ -58,28 +56,41 @@ static void drop(struct known *known) {
     *known = (struct known){0};
 }
 
-/* Puts an object together from its members. The daemons' scanner of lists finds them, those of a list without items,
- * and has each parsed, which ends in parse_known. False: the parser shall look at the whole. */
-static bool parse_members(const char *bytes, size_t count, json_t **ret) {
-    static const char begin[] = "{\"items\":null,";
-    struct cc_scan scan cc_cleanup(cc_scan_done);
-    enum cc_scan_event event;
-    json_t *item = NULL;
-    bool was_splitting = current->is_splitting;
+static int parse_known(const char *bytes, size_t count, size_t limit, json_t **ret, struct cc_err *err);
 
-    cc_scan_init(&scan, CC_SCAN_LIST, count);
-    current->is_splitting = true;
-    cc_scan_feed(&scan, begin, sizeof begin - 1);
-    int rc = cc_scan_next(&scan, &event, &item, NULL);
-    if (rc == 0) {
-        cc_scan_feed(&scan, bytes + 1, count - 1);
-        rc = cc_scan_next(&scan, &event, &item, NULL);
+/* The comma behind the value that begins here, or `end`. Whether it is a value at all is for the parser to say. */
+static const char *end_of_value(const char *at, const char *end) {
+    for (int depth = 0; at < end && (depth > 0 || *at != ','); at++) {
+        depth += (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
+        for (bool is_in_text = *at == '"'; is_in_text; is_in_text = at[-1] == '\\') {
+            at = memchr(at + 1, '"', (size_t)(end - at - 1));
+            if (!at)
+                return end;
+        }
     }
-    current->is_splitting = was_splitting;
-    json_decref(item);
-    if (rc != 0 || event != CC_SCAN_NEED || cc_scan_finish(&scan, NULL) != 0)
+    return at;
+}
+
+/* Puts an object together from its members, as the server writes them: no blanks, no escapes in their names. False: the
+ * parser shall look at the whole. */
+static bool parse_members(const char *bytes, size_t count, json_t **ret) {
+    json_t *object cc_cleanup(cc_json_decref_p) = json_object();
+    const char *at = bytes, *end = bytes + count - 1;
+
+    if (*at != '{' || *end != '}')
         return false;
-    *ret = json_incref((json_t *)cc_scan_head(&scan));
+    while (at < end) {
+        const char *name = at + 2, *quote = at[1] == '"' ? memchr(name, '"', (size_t)(end - name)) : NULL;
+        json_t *member;
+
+        if (!quote || quote[1] != ':' || memchr(name, '\\', (size_t)(quote - name)))
+            return false;
+        at = end_of_value(quote + 2, end);
+        if (parse_known(quote + 2, (size_t)(at - quote - 2), count, &member, NULL) != 0 ||
+            json_object_setn_new_nocheck(object, name, (size_t)(quote - name), member) != 0)
+            return false;
+    }
+    *ret = cc_take(object);
     return true;
 }
 
@@ -91,7 +102,7 @@ static int parse_known(const char *bytes, size_t count, size_t limit, json_t **r
         *ret = json_incref(known->tree);
         return 0;
     }
-    if (count < SPLIT_BYTES || bytes[0] != '{' || !parse_members(bytes, count, ret)) {
+    if (count < SPLIT_BYTES || !parse_members(bytes, count, ret)) {
         int rc = __real_cc_json_parse(bytes, count, limit, ret, err);
         if (rc != 0)
             return rc;
@@ -141,8 +152,6 @@ static bool is_item(const char *bytes, size_t count) {
 }
 
 int __wrap_cc_json_parse(const char *bytes, size_t count, size_t limit, json_t **ret, struct cc_err *err) {
-    if (current && current->is_splitting)
-        return parse_known(bytes, count, limit, ret, err);
     if (current && count <= limit) {
         if (is_frame(bytes, count) && parse_frame(bytes, count, limit, ret))
             return 0;

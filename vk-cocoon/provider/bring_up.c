@@ -312,7 +312,7 @@ static int run_image(struct vk_provider *provider, struct vk_bring_up *bring_up,
     if (!cc_text_is_empty(spec->image) &&
         vk_snapshots_ensure_run_image(provider->options.snapshots, spec->image, spec->force_pull, arena, &options.image,
                                       err) != 0)
-        return cc_err_wrap(err, "ensure image %s", spec->image);
+        return err->code;
     options.cpus = vk_cpus_of(bring_up->pod);
     options.memory = vk_memory_flag_of(bring_up->pod, arena);
     options.storage = vk_size_flag(spec->storage, arena);

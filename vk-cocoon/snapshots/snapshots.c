@@ -241,7 +241,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
     rc = vk_import_end(&import, rc, err);
     if (rc != 0)
-        return cc_err_wrap(err, "pull snapshot %s:%s as %s", pull->repository, pull->tag, pull->local), rc;
+        return cc_err_wrap(err, "import as %s", pull->local), rc;
     cc_log_info("snapshot pulled", CC_KV("repository", pull->repository), CC_KV("tag", pull->tag),
                 CC_KV("snapshot", pull->local));
     return 0;

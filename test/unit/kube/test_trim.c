@@ -20,6 +20,7 @@ static const struct {
     {"{\"a\":\"\\\"managedFields\\\":[1]\"}", "{\"a\":\"\\\"managedFields\\\":[1]\"}"},
     {"{\"managedFields\": [1]}", "{\"managedFields\": [1]}"},
     {"{\"f:managedFields\":[1]}", "{\"f:managedFields\":[1]}"},
+    {"{\"a\\\"managedFields\":[1]}", "{\"a\\\"managedFields\":[1]}"},
     /* Malformed: for the parser to say. */
     {"{\"managedFields\":[1", "{\"managedFields\":[1"},
     {"{\"managedFields\":[\"", "{\"managedFields\":[\""},

@@ -35,6 +35,7 @@ void vk_evidence_lookup(struct vk_provider *provider, const char *vm_name, struc
     const struct cc_registry *registry = vk_snapshots_registry(provider->options.snapshots);
 
     *ret = (struct vk_evidence){.kind = VK_EVIDENCE_NONE, .image = ""};
+    vm_name = cc_arena_strdup(arena, vm_name); /* it may be that of a tracked pod, which is replaced meanwhile */
     if (registry)
         lookup_registry(registry, vm_name, arena, ret);
     else

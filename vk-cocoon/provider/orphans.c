@@ -46,7 +46,7 @@ static void orphan_free(void *argument) {
     struct vk_named *named = vk_named_find(orphan->provider, orphan->vm->name, false);
 
     if (named)
-        named->condemned = false;
+        named->occupied = false;
     vk_named_prune(orphan->provider, orphan->vm->name);
     vk_vm_unref(orphan->vm);
     free(orphan);
@@ -91,7 +91,7 @@ static bool is_settled(struct orphan *orphan) {
         return rc == 0;
     }
     /* From here on nobody may adopt it. */
-    vk_named_find(provider, vm->name, true)->condemned = true;
+    vk_named_find(provider, vm->name, true)->occupied = true;
     vk_named_drop(provider, vm->name, vm->id);
     orphan->is_indexed = false;
     rc = vk_remove_seen(provider, vm->id, &err);

@@ -119,7 +119,7 @@ struct vk_named {
     bool suspect;           /* a clone or run of this name failed in a way that may have left a VM */
     struct cc_wall tried;   /* when the first of those began: a VM that was made since is theirs */
     bool watched;           /* a stale create is being watched */
-    bool condemned;         /* an orphan that is not to be adopted any more, and not removed yet */
+    bool occupied;          /* by a VM that is not to be adopted: its remove or its create has not ended */
 };
 
 struct vk_task {

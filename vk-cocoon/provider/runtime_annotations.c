@@ -118,8 +118,9 @@ bool vk_endpoint_clear(struct vk_provider *provider, struct vk_entry *entry) {
         vk_entry_annotate(entry, keys[i], NULL);
     }
     done = patch_persistently(provider, entry, pod->base.meta.uid, patch, "removal of vm id and ip");
-    if (done && vk_entry_is(entry, pod->base.meta.uid)) {
-        vk_text_replace(&entry->published_id, NULL);
+    if (vk_entry_is(entry, pod->base.meta.uid)) {
+        /* Without an answer it may have landed or not: the empty text is neither none nor the id of a VM. */
+        vk_text_replace(&entry->published_id, done || !entry->published_id ? NULL : "");
         vk_text_replace(&entry->published_ip, NULL);
     }
     cc_pod_unref(pod);

@@ -129,6 +129,7 @@ static void watch_run(void *argument) {
             return;
         delay_ms = delay_ms * 2 > LONGEST_DELAY_MS ? LONGEST_DELAY_MS : delay_ms * 2;
     }
+    vk_named_find(watch->provider, watch->name, true)->occupied = true;
     cc_log_error("stale create not resolved within its budget", CC_KV("vm", watch->name));
 }
 

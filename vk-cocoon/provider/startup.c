@@ -6,7 +6,9 @@
 #include "obs/log.h"
 
 #define START_WAIT_MS 60000
-#define STRAY_LOOK_MS 2000 /* a registry that hangs must not keep the node away; CreatePod looks again */
+#define STRAY_LOOKS_MS                                                                                                 \
+    10000 /* of all pods: a registry that hangs must not keep the node away; CreatePod looks again                     \
+           */
 
 struct listed {
     const struct vk_vm *vm; /* reference; NULL = not adoptable */
@@ -18,6 +20,7 @@ struct startup {
     const struct cc_object_list *pods;
     struct listed *vms;
     size_t vm_count;
+    struct cc_mono stray_looks_end;
 };
 
 static int check_classes(struct startup *startup, struct cc_err *err) {
@@ -152,7 +155,8 @@ static bool has_not_run(const struct cc_pod *pod) {
 
 static bool may_be_stray(struct startup *startup, const struct cc_pod *pod) {
     struct cc_err why = {0};
-    CC_DEADLINE_MS(STRAY_LOOK_MS);
+    int64_t left_ms = cc_mono_diff_ms(startup->stray_looks_end, cc_now_mono());
+    CC_DEADLINE_MS(left_ms > 0 ? left_ms : 1);
 
     if (vk_stray_check(startup->provider, pod, &why) == 0)
         return false;
@@ -382,6 +386,7 @@ static int run(struct startup *startup, struct cc_err *err) {
         rc = sweep(startup, err);
     if (rc != 0)
         return rc;
+    startup->stray_looks_end = cc_mono_add_ms(cc_now_mono(), STRAY_LOOKS_MS);
     for (size_t i = 0; i < startup->pods->count; i++)
         take_pod(startup, cc_pod_of(startup->pods->items[i]));
     rc = take_all_macos(startup, err);

@@ -27,7 +27,8 @@ static void settle_times(const struct vk_status_input *input, struct vk_status *
         ret->times.container_started = (struct cc_wall){0};
     else if (!cc_wall_is_set(before->container_started))
         ret->times.container_started = input->now;
-    if (input->has_vm && !cc_wall_is_set(before->start_time))
+    /* Also of a pod that was made asleep: after a wake that failed, nothing else says that the snapshot is its own. */
+    if ((input->has_vm || cc_text_equal(input->lifecycle, CC_STATE_HIBERNATED)) && !cc_wall_is_set(before->start_time))
         ret->times.start_time = input->now;
 }
 

@@ -13,7 +13,7 @@ bool vk_pod_is_untouched(const struct cc_pod *pod) {
            cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)) && !vk_pod_has_run(pod);
 }
 
-static int check_gone(struct vk_provider *provider, const char *name, struct cc_err *err) {
+static int check_vm(struct vk_provider *provider, const char *name, struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     const struct vk_vm *vm = NULL;
     int rc = runtime->ops->inspect(runtime->ctx, name, &vm, err);
@@ -23,7 +23,8 @@ static int check_gone(struct vk_provider *provider, const char *name, struct cc_
     if (cc_text_equal(vm->state, "creating")) {
         vk_stale_create_watch(provider, vm);
         rc = cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created for an earlier pod", name);
-    } else {
+    } else if (vk_snapshots_registry(provider->options.snapshots) || !vk_vm_is_running(vm)) {
+        /* Without a registry the state is a snapshot of this host, and a VM that runs has gone on from it. */
         rc = cc_err_set(err, CC_CONFLICT,
                         "vm %s (%s) is older than its pod and there is a hibernated state of that name: remove the one "
                         "that is not the guest",
@@ -46,5 +47,8 @@ int vk_stray_check(struct vk_provider *provider, const struct cc_pod *pod, struc
         *err = evidence.error;
         return err->code;
     }
-    return evidence.kind == VK_EVIDENCE_NONE ? 0 : check_gone(provider, name, err);
+    /* Who marked the pod has seen the tag: one 404 of a replica that is behind does not outweigh that. */
+    if (evidence.kind == VK_EVIDENCE_NONE && !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE))
+        return 0;
+    return check_vm(provider, name, err);
 }

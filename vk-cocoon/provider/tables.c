@@ -263,7 +263,7 @@ struct vk_named *vk_named_find(const struct vk_provider *provider, const char *n
 void vk_named_prune(struct vk_provider *provider, const char *name) {
     struct vk_named *named = vk_named_find(provider, name, false);
 
-    if (!named || named->vm || named->suspect || named->watched || named->condemned)
+    if (!named || named->vm || named->suspect || named->watched || named->occupied)
         return;
     HASH_DEL(provider->named, named);
     free(named->name);
@@ -283,7 +283,7 @@ void vk_named_put(struct vk_provider *provider, const struct vk_vm *vm) {
     const struct vk_vm *old = named->vm;
 
     named->vm = vk_vm_ref(vm);
-    named->suspect = false;
+    named->suspect = named->occupied = false;
     vk_vm_unref(old);
 }
 

@@ -76,6 +76,33 @@ static void node_comes_back(struct provider_bench *bench) {
 }
 BENCH_TEST(startup__adopts_no_vm_of_an_earlier_life, node_comes_back)
 
+static void tag_is_not_seen(struct provider_bench *bench) {
+    fake_host_add_vm(bench->host, &(struct fake_vm_spec){.name = N, .nics = 1, .memory = 50});
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_RESTORE "=true");
+    provider_bench_restart(bench);
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), CC_CONFLICT);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_RESTORE);
+    provider_bench_drive(bench, 60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_uint_ge(fake_host_vm_memory(bench->host, N), 50);
+}
+BENCH_TEST(create__takes_no_stray_for_a_marked_restore, tag_is_not_seen)
+
+static void made_asleep(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "hibernate", 80, "r/y:1", NULL, true);
+    provider_bench_make(bench, "demo-0", RUN_POD "," CC_KEY_HIBERNATE "=true");
+    provider_bench_sleep(5000);
+    ck_assert_int_eq(cc_registry_delete_tag(&bench->registry, N, "hibernate", &(struct cc_err){0}), 0);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), 0);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE "=true");
+    provider_bench_restart(bench);
+    provider_bench_drive(bench, 60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 80);
+}
+BENCH_TEST(startup__keeps_the_only_copy_of_a_pod_that_was_made_asleep, made_asleep)
+
 static void state_is_refused(struct provider_bench *bench) {
     provider_bench_publish(bench, N, "hibernate", 80, "r/y:1", NULL, false);
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_RESTORE "=true");
@@ -131,6 +158,8 @@ int main(void) {
     tcase_add_test(tcase, startup__adopts_no_vm_of_an_earlier_life);
     tcase_add_test(tcase, create__restores_nothing_that_the_next_daemon_would_call_a_stray);
     tcase_add_test(tcase, startup__pushes_no_copy_for_a_pod_that_never_ran);
+    tcase_add_test(tcase, create__takes_no_stray_for_a_marked_restore);
+    tcase_add_test(tcase, startup__keeps_the_only_copy_of_a_pod_that_was_made_asleep);
     tcase_add_test(tcase, stop__vms_that_go_down_with_the_host_are_kept);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

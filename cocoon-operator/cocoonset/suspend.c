@@ -55,6 +55,19 @@ static bool is_place_unknown(const struct op_pass *pass, const struct op_owned_p
     return !op_pass_registry(pass) && owned->kind == OP_POD_MAIN && cc_text_is_empty(owned->pod->node_name);
 }
 
+/* The record is durable before any hibernate annotation: an operator that restarts in between still knows every VM. One
+ * that the cache shows whole already may have been cut down by the leader before. */
+CC_YIELDS static int make_record_durable(struct op_pass *pass, struct cc_err *err) {
+    record_suspended(pass);
+    if (!cc_text_equal(cc_reclaim_encode(&pass->record, &pass->arena),
+                       op_pass_set_annotation(pass, CC_KEY_HIBERNATE_RECLAIM)))
+        return op_pass_write_record(pass, err);
+    for (size_t i = 0; i < pass->pods.count; i++)
+        if (!cc_pod_is_hibernating(pass->pods.items[i].pod) && !is_place_unknown(pass, &pass->pods.items[i]))
+            return op_pass_confirm_set(pass, err);
+    return 0;
+}
+
 /* *ret_open: every managed VM is asleep and its snapshot durable. A probe error leaves it shut. Without a registry the
  * report of the node is all there is (decision 52). */
 CC_YIELDS static int probe_gate(struct op_pass *pass, bool *ret_open, struct cc_err *err) {
@@ -154,10 +167,7 @@ int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struc
     bool releases = op_releases_seats(pass);
     if (releases && !op_has_seats(pass))
         return op_release_nothing(pass, ret, err);
-    /* The record is durable before any hibernate annotation: an operator that restarts in between still knows every VM.
-     */
-    record_suspended(pass);
-    int rc = op_pass_write_record(pass, err);
+    int rc = make_record_durable(pass, err);
     if (rc == 0)
         rc = note_node_of_main(pass, err);
     for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)

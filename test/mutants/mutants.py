@@ -49,10 +49,10 @@ MUTANTS = [
         "scenario": "sleep",
         "why": "an operator that dies in between no longer knows who sleeps",
         "edits": [(OP + "suspend.c",
-                   "    record_suspended(pass);\n    int rc = op_pass_write_record(pass, err);\n",
+                   "    int rc = make_record_durable(pass, err);\n",
                    "    int rc = 0;\n    for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)\n"
                    "        rc = op_pass_hibernate_pod(pass, &pass->pods.items[i], true, err);\n"
-                   "    record_suspended(pass);\n    if (rc == 0)\n        rc = op_pass_write_record(pass, err);\n")],
+                   "    if (rc == 0)\n        rc = make_record_durable(pass, err);\n")],
     },
     {
         "name": "names-not-stashed",

@@ -69,14 +69,42 @@ static void a_lost_answer_is_looked_up(void *arg) {
     ck_assert_int_eq(op_pass(&t), CC_OUTCOME_UNKNOWN);
     ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"), 0);
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"), 1);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"),
+                      2); /* the second: before the pod is asked */
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"), 1);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"), 3); /* its cached copy is still awake */
     fake_kube_hold_watches(t.api, false);
     op_test_end(&t);
 }
 START_TEST(failures__a_lost_answer_is_looked_up) {
     cc_test_run_virtual(a_lost_answer_is_looked_up, NULL);
+}
+END_TEST
+
+/* The leader before took the main out of the record when it made it anew, and this cache has not heard so. */
+static void a_cached_record_is_confirmed(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 3, SPEC(",'suspend':true"), NULL);
+    op_put_agent(&t, 0, P_LIVE);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_put_agent(&t, 0, P_LIVE);
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, "");
+    fake_kube_forget_requests(t.api);
+    ck_assert_int_eq(op_pass(&t), CC_CONFLICT);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/pods/"), 0);
+    fake_kube_hold_watches(t.api, false);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_ptr_nonnull(strstr(op_annotation(&t, "cocoonsets", "demo", CC_KEY_HIBERNATE_RECLAIM), "demo-0"));
+    ck_assert_str_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_HIBERNATE), "true");
+    op_test_end(&t);
+}
+START_TEST(failures__a_cached_record_is_confirmed) {
+    cc_test_run_virtual(a_cached_record_is_confirmed, NULL);
 }
 END_TEST
 
@@ -226,6 +254,7 @@ int main(void) {
 
     tcase_add_test(tcase, failures__are_told_when_it_helps);
     tcase_add_test(tcase, failures__a_lost_answer_is_looked_up);
+    tcase_add_test(tcase, failures__a_cached_record_is_confirmed);
     tcase_add_test(tcase, failures__a_spec_that_makes_no_sense);
     tcase_add_test(tcase, failures__a_collision_is_an_event);
     tcase_add_test(tcase, failures__a_registry_that_fails_is_an_event);

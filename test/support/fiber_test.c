@@ -1,5 +1,7 @@
 #include "support/fiber_test.h"
 
+#include <sched.h>
+#include <sys/mount.h>
 #include <check.h>
 #include <dirent.h>
 #include <stdlib.h>
@@ -93,6 +95,11 @@ void cc_test_run_virtual(cc_fiber_fn fn, void *arg) {
 
 void cc_test_run_seeded(uint64_t seed, cc_fiber_fn fn, void *arg) {
     run_and_free(cc_test_loop_seeded(seed), fn, arg);
+}
+
+bool cc_test_small_disk(const char *directory, const char *size) {
+    return unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0 &&
+           mount("tmpfs", directory, "tmpfs", 0, size) == 0;
 }
 
 bool cc_test_is_slow(void) {

@@ -38,6 +38,9 @@ void cc_test_run_on(struct cc_loop *loop, cc_fiber_fn fn, void *arg);
 /* True under valgrind (CC_SLOW_MACHINE=1): checks of real durations and of the kernel's own limits are left out there.
  */
 bool cc_test_is_slow(void);
+/* Mounts a disk ("size=4m") on the directory, in a mount namespace of this test's own; false where that is not allowed.
+ */
+bool cc_test_small_disk(const char *directory, const char *size);
 /* Step of exhaustive sweeps over call numbers: 1, or $CC_SWEEP_STEP where every instruction is slow (valgrind). */
 int cc_test_sweep_step(void);
 

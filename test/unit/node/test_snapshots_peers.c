@@ -6,10 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
+#include "aio/signal.h"
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
@@ -552,6 +554,22 @@ SCENE_TEST(peers__faults_leave_nothing) {
     ck_assert_uint_eq(entries_of(scene->staging), 0);
 }
 
+SCENE_TEST(peers__a_full_disk_leaves_nothing) {
+    char *guest cc_cleanup(cc_free_p) = memset(cc_xmalloc(5 * MIB), 1, 5 * MIB);
+    struct cc_err err = {0};
+    const char *directory;
+
+    cc_signal_setup(); /* the client hangs up on the server */
+    cc_ignore(mkdir(scene->staging, 0700), "it may be there");
+    if (!cc_test_small_disk(scene->staging, "size=2m"))
+        return;
+    write_file(scene, "memory-ranges", guest, 5 * MIB, 0, 0);
+    ck_assert_int_ne(restore(scene, ID, &directory, &err), 0);
+    ck_assert_msg(strstr(err.msg, "memory-ranges") && strstr(err.msg, "No space left"), "%s", err.msg);
+    ck_assert_uint_eq(entries_of(scene->staging), 0);
+    ck_assert_int_eq(umount(scene->staging), 0); /* nothing in it is open */
+}
+
 int main(void) {
     Suite *suite = suite_create("snapshots_peers");
     TCase *tests = tcase_create("all");
@@ -567,6 +585,7 @@ int main(void) {
     tcase_add_test(tests, peers__half_a_snapshot_is_refused);
     tcase_add_test(tests, peers__sweep);
     tcase_add_test(tests, peers__faults_leave_nothing);
+    tcase_add_test(tests, peers__a_full_disk_leaves_nothing);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

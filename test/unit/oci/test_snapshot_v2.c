@@ -1,7 +1,6 @@
 /* Snapshots of the v2 form: cut, compressed, or both; indexes; parallel pulls; cloud images. */
 #include <check.h>
 #include <errno.h>
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -573,20 +572,13 @@ FIBER_TEST(snapshot_v2__a_cut_export_ends_the_sending) {
 /* --- a full disk -----------------------------------------------------------------------------------------------------
  */
 
-/* A disk of some MiB in place of the spool, in a mount namespace of this test's own; false where that is not allowed.
- */
-static bool small_disk(const char *size) {
-    return unshare(CLONE_NEWNS) == 0 && mount("none", "/", "none", MS_REC | MS_PRIVATE, NULL) == 0 &&
-           mount("tmpfs", spool, "tmpfs", 0, size) == 0;
-}
-
 /* Pieces that find no room wait for one that is being sent; a file that needs more than there is fails, naming it, and
  * the tag stays; a pull goes on without the disk. */
 FIBER_TEST(snapshot_v2__a_disk_that_fills_up) {
     struct crowd crowd = {0};
     struct cc_snapshot_push_result result;
     struct cc_err err = {0};
-    if (!small_disk("size=4m"))
+    if (!cc_test_small_disk(spool, "size=4m"))
         return;
     large_archive(12);
     cc_memory_registry_set_hook(memory, count_crowd, &crowd);
@@ -604,7 +596,7 @@ FIBER_TEST(snapshot_v2__a_disk_that_fills_up) {
 FIBER_TEST(snapshot_v2__a_disk_that_fills_up_under_a_streamed_file) {
     struct cc_snapshot_push_result result;
     struct cc_err err = {0};
-    if (!small_disk("size=8m"))
+    if (!cc_test_small_disk(spool, "size=8m"))
         return;
     start_streaming();
     ck_assert_int_eq(push(0, 0, &result, &err), CC_IO);

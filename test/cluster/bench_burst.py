@@ -3,7 +3,6 @@ probes. The pods come bound and belong to no set, and the guests are cocoon-sim'
 scheduler nor boots set the pace."""
 import concurrent.futures
 import os
-import signal
 import subprocess
 import time
 
@@ -52,13 +51,10 @@ def measure(cluster):
     subprocess.run(["ip", "route", "add", "local", f"{node.subnet}.0/24", "dev", "lo"], check=True)  # answers the probes
     wait("the service account", 30, lambda: api.get("/api/v1/namespaces/default/serviceaccounts/default"))
     # The API server takes them one by one; the node agent is to meet them all in one moment.
-    node.vk.process.send_signal(signal.SIGSTOP)
-    try:
+    with node.vk.held():
         for number in range(PODS):
             api.must("POST", PATH, manifest(number, node))
         begin, cpu, files = time.monotonic(), cpu_seconds(pid), open_files(pid)
-    finally:
-        node.vk.process.send_signal(signal.SIGCONT)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         ready = pool.submit(await_ready, api)
         while not ready.done():  # the kernel keeps no high-water mark of descriptors

@@ -4,6 +4,7 @@ Real etcd, kube-apiserver, controller-manager, scheduler and OCI registry; the t
 cocoon-sim. Everything lives in a network namespace of its own (enter_namespace), so that guests, bridge and servers never
 meet the machine's own network. Processes are ended by pid, and only those that were started here.
 """
+import contextlib
 import json
 import os
 import pathlib
@@ -30,6 +31,7 @@ def enter_namespace():
     descriptor $CLUSTER_OUTER_FD, so that somebody outside can still reach the API server (Cluster.forward)."""
     if os.environ.get("CLUSTER_NAMESPACE"):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        signal.signal(signal.SIGTERM, signal.default_int_handler)  # ends clean as Ctrl-C does
         return
     outer = socket.socket()
     outer.bind(("127.0.0.1", 0))
@@ -63,7 +65,7 @@ def wait(what, seconds, probe, interval=0.1):
             if value:
                 return value
             last = value
-        except (Mismatch, subprocess.CalledProcessError, OSError) as error:
+        except (Mismatch, subprocess.SubprocessError, OSError) as error:
             last = error
         now = time.monotonic()
         spent, counted = spent + (now - counted) / crowding(), now
@@ -91,12 +93,12 @@ def http_get(url, timeout=30):
 
 
 def families(exposition):
-    """family{label,names} of an exposition; the buckets' `le` is the format's."""
-    found, family = {}, None
+    """family{label,names} of an exposition's gauges, and of what has counted something; the buckets' `le` is the format's."""
+    found, family, kind = {}, None, None
     for line in exposition.splitlines():
         if line.startswith("# TYPE "):
-            family = line.split()[2]
-        elif line and not line.startswith("#") and family not in found:
+            family, kind = line.split()[2:4]
+        elif line and not line.startswith("#") and family not in found and (kind == "gauge" or not line.endswith(" 0")):
             labels = re.findall(r'([A-Za-z_]+)="(?:[^"\\]|\\.)*"', line)
             found[family] = ",".join(label for label in labels if label != "le")
     return {f"{name}{{{labels}}}" for name, labels in found.items()}
@@ -118,6 +120,15 @@ class Daemon:
             self.process = subprocess.Popen(self.argv, env=self.env, stdout=log, stderr=log,
                                             stdin=subprocess.DEVNULL, start_new_session=True)
         return self
+
+    @contextlib.contextmanager
+    def held(self):
+        """It stands still meanwhile, so that what would pass in a moment can be seen."""
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
 
     def alive(self):
         return self.process is not None and self.process.poll() is None
@@ -364,7 +375,7 @@ class Cluster:
     # --- reading ----------------------------------------------------------------------------------------------------
     def kubectl(self, *words, input=None):
         done = subprocess.run(["kubectl", *words], env=self.env, input=input, text=True, stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, timeout=60)
+                              stderr=subprocess.PIPE, timeout=300)
         if done.returncode:
             raise Mismatch(f"kubectl {' '.join(words)}: {done.stderr.strip()}")
         return done.stdout

@@ -147,6 +147,9 @@ def main():
     except Mismatch as mismatch:
         failed = mismatch
         print(f"\nMISMATCH: {mismatch}\n{describe_failure(cluster)}", flush=True)
+    except BaseException:
+        cluster.stop()
+        raise
     try:
         statuses = cluster.stop(remove=False)
         if any(statuses.values()):

@@ -200,6 +200,8 @@ class Walk:
         before = self.pids()
         self.end_of_rights = [time.time()]
         self.helm("uninstall", "cocoon", "-n", "cocoon-system", "--wait", "--timeout", "120s")
+        wait("the daemons have ended", PATIENCE, lambda: not any(
+            p["status"].get("phase") == "Running" for n in ("cocoon-system", "cocoon-node") for p in m.pods(n).values()), 0.5)
         self.end_of_rights.append(time.time())
         expect("set", m.cocoonset("demo")["metadata"].get("deletionTimestamp"), None)
         expect("definitions", len([c for c in m.get("crd")["items"] if "cocoonstack" in c["metadata"]["name"]]), 2)

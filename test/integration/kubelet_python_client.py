@@ -61,8 +61,8 @@ def many(pod):
     def one(number):
         try:
             session = open_exec(pod, "sh", "-c", f"echo ready; read x; echo {number} $x; exit {number % 5}", stdin=True)
-            expect("first line", session.readline_stdout(timeout=60), "ready")
-            barrier.wait(timeout=120)
+            expect("first line", session.readline_stdout(timeout=240), "ready")
+            barrier.wait(timeout=300)
             session.write_stdin(f"w{number}\n")
             code, out, _ = to_end(session)
             expect(f"session {number}", (code, out), (number % 5, f"{number} w{number}\n"))

@@ -457,8 +457,9 @@ def install(api, kubectl):
         schema['properties']['spec'] = relaxed(schema['properties']['spec'])
         status, answer = api.call('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', crd)
         assert status == 201, answer
-    subprocess.run([kubectl, 'wait', '--for=condition=Established', '--timeout=30s', 'crd', '--all'], check=True,
-                   env=api.environment, stdout=subprocess.DEVNULL)
+    # kubectl gives up at once on a definition that has no conditions yet.
+    assert any(subprocess.call([kubectl, 'wait', '--for=condition=Established', '--timeout=10s', 'crd', '--all'],
+                               env=api.environment, stdout=subprocess.DEVNULL) == 0 for _ in range(30))
     before = [('cocoonsets', 'CocoonSet', {'name': 'old'}, {'agent': {'image': 'ubuntu@sha256:1'}}),
               ('cocoonhibernations', 'CocoonHibernation', {'name': 'legacy-name', 'finalizers': ['example.com/hold']},
                {'podRef': {'name': 'pod-a'}, 'desire': 'Hibernate'})]

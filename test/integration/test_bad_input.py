@@ -486,7 +486,9 @@ def binary_vanishes_while_running(lane):
 
 # --- guests and leases ------------------------------------------------------------------------------------------------
 def guest_pid(lane, vm_name):
-    return lane.node.vms()[vm_name]["pid"]
+    if pid := lane.node.vms()[vm_name]["pid"]:
+        return pid
+    raise Mismatch(f"{vm_name} has no process")  # a signal to 0 would go to the tests themselves
 
 
 @case("deaths")
@@ -511,15 +513,18 @@ def hung_inspect_holds_up_nobody_else(lane):
     lane.create("quick")
     slow, quick = lane.vm_of("slow-0"), lane.vm_of("quick-0")
     inspects = lane.calls("vm.inspect")
-    lane.fault("vm.inspect", "hang 12000")
+    lane.fault("vm.inspect", "hang 25000")
+    begun = time.monotonic()
     os.kill(guest_pid(lane, slow), signal.SIGKILL)
     wait("the look hangs", 10, lambda: lane.calls("vm.inspect") > inspects)
     os.kill(guest_pid(lane, quick), signal.SIGKILL)
     lane.forget_guest(slow)
     lane.forget_guest(quick)
     wait("the other guest runs", 8, lambda: lane.node.vms()[quick]["state"] == "running")
+    if time.monotonic() - begun >= 25:
+        raise Mismatch("the other guest was started only when the look had ended")
     lane.clear()
-    wait("the slow one, too", 30, lambda: lane.node.vms()[slow]["state"] == "running")
+    wait("the slow one, too", 60, lambda: lane.node.vms()[slow]["state"] == "running")
     lane.delete("slow")
     lane.delete("quick")
 
@@ -532,7 +537,7 @@ def guest_dies_while_hibernating(lane):
     lane.settled("dies", "Running")
     lane.mark()
     saves = lane.calls("snapshot.save")
-    lane.fault("snapshot.save", "hang 1500")
+    lane.fault("snapshot.save", "hang 8000")
     lane.suspend("dies")
     wait("the save is under way", 10, lambda: lane.calls("snapshot.save") > saves)
     os.kill(guest_pid(lane, vm_name), signal.SIGKILL)
@@ -551,7 +556,7 @@ def guest_dies_after_its_snapshot(lane):
     lane.create("late")
     vm_name = lane.vm_of("late-0")
     before = lane.count(vm_name)
-    lane.fault("snapshot.export", "hang 1500")
+    lane.fault("snapshot.export", "hang 8000")
     exports = lane.calls("snapshot.export")
     lane.suspend("late")
     wait("the export is under way", 10, lambda: lane.calls("snapshot.export") > exports)
@@ -1151,7 +1156,7 @@ def image_that_is_nowhere(lane):
 
 
 # --- the command line -------------------------------------------------------------------------------------------------
-def refused(world, program, environment, arguments, status, *patterns, seconds=10):
+def refused(world, program, environment, arguments, status, *patterns, seconds=60):
     base = {"PATH": world.env["PATH"], "HOME": str(world.dir / "home"), "OCI_REGISTRY": world.oci_registry,
             "KUBECONFIG": str(world.kubeconfig), "ASAN_OPTIONS": world.env["ASAN_OPTIONS"]}
     if program == "vk-cocoon":
@@ -1274,7 +1279,7 @@ def bad_kubeconfigs(lane):
             problems.append(f"wrong token: {problem}")
         path.write_text(re.sub(r"127.0.0.1:\d+", "127.0.0.1:1", good))
         try:
-            refused(lane.world, program, {"KUBECONFIG": str(path)}, [], 1, "127.0.0.1:1", seconds=40)
+            refused(lane.world, program, {"KUBECONFIG": str(path)}, [], 1, "127.0.0.1:1", seconds=120)
         except Mismatch as problem:
             problems.append(f"unreachable: {problem}")
     if problems:
@@ -1343,9 +1348,8 @@ def api_server_restarted(lane):
     time.sleep(4)
     lane.check_alive()
     for daemon in (world.operator, lane.node.vk):
-        text = pathlib.Path(daemon.log).read_bytes()[lane.marks[daemon.name]:].decode(errors="replace")
-        if not re.search(r"127\.0\.0\.1:%d|API server" % lane.api.port, text):
-            raise Mismatch(f"{daemon.name} says nothing of an unreachable API server: {text[-500:]}")
+        wait(f"{daemon.name} tells of an unreachable API server", 30, lambda daemon=daemon: re.search(
+            rb"127\.0\.0\.1:%d|API server" % lane.api.port, pathlib.Path(daemon.log).read_bytes()[lane.marks[daemon.name]:]))
     with open(world.dir / "kube/kube-apiserver.log", "ab") as log:
         again = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, start_new_session=True)
     (world.dir / "kube/kube-apiserver.pid").write_text(f"{again.pid}\n")

@@ -386,8 +386,9 @@ def install(api):
     for file in sorted((ROOT / 'charts/cocoon/crds').glob('*.yaml')):
         subprocess.run([f'{kubectl}/kubectl', 'apply', '--server-side', '-f', str(file)], check=True, env=api.environment,
                        stdout=subprocess.DEVNULL)
-    subprocess.run([f'{kubectl}/kubectl', 'wait', '--for=condition=Established', '--timeout=30s', 'crd', '--all'], check=True,
-                   env=api.environment, stdout=subprocess.DEVNULL)
+    # kubectl gives up at once on a definition that has no conditions yet.
+    assert any(subprocess.call([f'{kubectl}/kubectl', 'wait', '--for=condition=Established', '--timeout=10s', 'crd', '--all'],
+                               env=api.environment, stdout=subprocess.DEVNULL) == 0 for _ in range(30))
 
 
 def run(api, wanted):

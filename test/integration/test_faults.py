@@ -391,6 +391,9 @@ def main():
                     failed.append("never broken: " + ", ".join(missing))
     except Mismatch as mismatch:
         failed.append(str(mismatch))
+    except BaseException:
+        world.stop()
+        raise
     try:
         failed += [f"{name} ended with status {status}" for name, status in world.stop(remove=False).items() if status]
     except Mismatch as mismatch:

@@ -162,8 +162,9 @@ class Test:
         second = next(node for node in self.cluster.nodes if node is not first)
         before = self.counter(vm)
         for source, target in ((first, second), (second, first)):
-            self.cluster.patch("cocoonset", "move", {"spec": {"nodeName": target.name}}, NS)
-            self.wait_set("move", "Migrating")
+            with target.vk.held():
+                self.cluster.patch("cocoonset", "move", {"spec": {"nodeName": target.name}}, NS)
+                self.wait_set("move", "Migrating")
             self.wait_set("move", "Running")
             after = self.counter(vm)
             print(f"  migration {source.name} -> {self.where(vm).name}: counter {before} -> {after}")

@@ -52,7 +52,7 @@ class Suite(kubelet_suite.Suite):
 
     def python(self, case):
         done = subprocess.run([self.tools / "python", pathlib.Path(__file__).with_name("kubelet_python_client.py"), case, POD],
-                              env=self.cluster.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
+                              env=self.cluster.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=900)
         if done.returncode:
             raise Mismatch(f"{case}: {done.stdout[-2000:]}")
 

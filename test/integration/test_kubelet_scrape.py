@@ -43,7 +43,7 @@ class Suite(kubelet_suite.Suite):
                 {"job_name": "resource", "scheme": "https", "metrics_path": "/metrics/resource",
                  "tls_config": {"insecure_skip_verify": True}, "authorization": {"credentials_file": str(self.dir / "token")},
                  "static_configs": [{"targets": [f"{self.node.subnet}.1:{self.node.kubelet_port}"]}]}]
-        (self.dir / "prometheus.yml").write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": jobs}))
+        (self.dir / "prometheus.yml").write_text(json.dumps({"global": {"scrape_interval": "5s"}, "scrape_configs": jobs}))
         with open(self.dir / "prometheus.log", "wb") as log:
             server = subprocess.Popen([self.tools / "prometheus", f"--config.file={self.dir}/prometheus.yml",
                                        f"--storage.tsdb.path={self.dir}/data", f"--web.listen-address=127.0.0.1:{port}"],
@@ -94,11 +94,13 @@ class Suite(kubelet_suite.Suite):
         def busy():
             words = pathlib.Path("/proc/stat").read_text().split("\n")[0].split()[1:]
             return sum(int(words[i]) for i in (0, 1, 2, 5, 6, 7)) / 100
-        first, first_busy = cpu(), busy()
+        time.sleep(2.1)  # a sample is shared for 2 s
+        before_first, first, after_first = busy(), cpu(), busy()
         time.sleep(4)
-        second, second_busy = cpu(), busy()
-        if abs((second - first) - (second_busy - first_busy)) > 2.5:
-            raise Mismatch(f"CPU seconds: {second - first}, the machine says {second_busy - first_busy}")
+        before_second, second, after_second = busy(), cpu(), busy()
+        least, most = before_second - after_first, after_second - before_first
+        if not least - 2.5 <= second - first <= most + 2.5:
+            raise Mismatch(f"CPU seconds: {second - first}, the machine says {least} to {most}")
 
 
 if __name__ == "__main__":

@@ -96,8 +96,9 @@ class Snapshots(Test):
         target = self.other(source)
         restored = 'cocoon_vk_snapshot_peer_restore_total{result="ok"}'
         count = self.node_metric(target, restored)
-        self.cluster.patch("cocoonset", "travel", {"spec": {"nodeName": target.name}}, NS)
-        self.wait_set("travel", "Migrating")
+        with target.vk.held():
+            self.cluster.patch("cocoonset", "travel", {"spec": {"nodeName": target.name}}, NS)
+            self.wait_set("travel", "Migrating")
         self.wait_set("travel", "Running")
         expect("node", self.where(vm).name, target.name)
         after = self.counter(vm)

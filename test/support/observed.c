@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "base/alloc.h"
 
 /* One write on an append-only descriptor: tests run in forked children and in parallel. */
@@ -54,12 +55,14 @@ void cc_observed_metrics(const char *daemon, struct cc_metrics *metrics) {
     cc_metrics_write(metrics, &text);
     char *family cc_cleanup(cc_free_p) = cc_xstrdup("");
     char *rest = text.data;
+    bool is_gauge = false;
     for (char *line; (line = strsep(&rest, "\n"));) {
         if (strncmp(line, "# TYPE ", 7) == 0) {
             free(family);
             family = cc_xstrndup(line + 7, strcspn(line + 7, " "));
-        } else if (*family && *line && *line != '#') {
-            /* The first sample shows the labels: all series of a family have the same. */
+            is_gauge = cc_text_ends_with(line, " gauge");
+        } else if (*family && *line && *line != '#' && (is_gauge || !cc_text_ends_with(line, " 0"))) {
+            /* The first sample that has counted something shows the labels: all series of a family have the same. */
             const char *brace = line[strcspn(line, "{ ")] == '{' ? strchr(line, '{') + 1 : "";
             cc_buf_printf(&lines, "metric %s %s{", daemon, family);
             add_label_names(&lines, brace);

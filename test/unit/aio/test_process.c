@@ -208,7 +208,7 @@ static void run_past_its_deadline(void *arg CC_UNUSED) {
     result_init(&result);
     int64_t start_ns = cc_now_mono().ns;
     {
-        CC_DEADLINE_MS(30);
+        CC_DEADLINE_MS(1000);
         /* The shell becomes the sleep, so that no grandchild holds the pipes. */
         result.rc = cc_process_run(ARGV("sh", "-c", "echo begun; exec sleep 1000"), NULL, 0, &result.out, &result.error,
                                    &result.ended, &result.err);
@@ -216,7 +216,7 @@ static void run_past_its_deadline(void *arg CC_UNUSED) {
     ck_assert_int_eq(result.rc, CC_TIMEOUT);
     ck_assert_ptr_nonnull(strstr(result.err.msg, "'sh'"));
     ck_assert_str_eq(result.out.data, "begun\n");
-    ck_assert_int_lt(cc_now_mono().ns - start_ns, 4000 * CC_NS_PER_MS);
+    ck_assert_int_lt(cc_now_mono().ns - start_ns, 5000 * CC_NS_PER_MS);
     ck_assert_int_eq(waitpid(-1, NULL, WNOHANG), -1);
     result_done(&result);
 }

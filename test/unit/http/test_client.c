@@ -433,6 +433,8 @@ static void answer_odd_heads(void *ctx CC_UNUSED, const struct fake_http_request
     } else if (strstr(request->target, "trailer")) {
         reply->chunked = true;
         reply->trailers = "X-Sum: 1234\r\n";
+        reply->piece_bytes = 3;
+        reply->piece_delay_ms = 500;
         fake_http_set_text(reply, "final");
     } else if (strstr(request->target, "huge")) {
         for (int i = 0; i < 80; i++)
@@ -539,7 +541,7 @@ static void closed_while_idle(void *arg) {
     struct cc_http_request request = {.method = "POST", .url = scene->url, .body = "{}", .body_bytes = 2};
     for (int i = 0; i < 3; i++) {
         cc_http_response_close(open_ok(scene, &request));
-        ck_assert_int_eq(cc_sleep_ms(5, NULL), 0);
+        ck_assert_int_eq(cc_sleep_ms(200, NULL), 0);
     }
     ck_assert_int_eq(fake_http_connection_count(scene->server), 3);
     scene_close(scene);
@@ -573,13 +575,13 @@ static void gives_up(void *arg) {
     scene_open(scene, answer_never);
     struct cc_http_request request = {.method = "DELETE", .url = scene->url};
     {
-        CC_DEADLINE_MS(cc_test_is_slow() ? 2000 : 20);
+        CC_DEADLINE_MS(cc_test_is_slow() ? 2000 : 400);
         ck_assert_int_eq(open_fails(scene, &request, &err), CC_TIMEOUT);
     }
     ck_assert_ptr_nonnull(strstr(err.msg, "may have been sent"));
     ck_assert_uint_eq(cc_http_client_connections(scene->client), 0);
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "waits", open_until_ended, scene);
-    ck_assert_int_eq(cc_sleep_ms(cc_test_is_slow() ? 1000 : 10, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(cc_test_is_slow() ? 1000 : 200, NULL), 0);
     ck_assert_uint_eq(cc_http_client_connections(scene->client), 1);
     cc_fiber_cancel(fiber);
     cc_fiber_join(fiber);

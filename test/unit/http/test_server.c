@@ -553,7 +553,7 @@ static void slow_clients(struct cc_http_server *server, int port) {
 }
 
 START_TEST(server__slow_and_silent_clients) {
-    int64_t patience_ms = cc_test_is_slow() ? 1000 : 20;
+    int64_t patience_ms = cc_test_is_slow() ? 1000 : 400;
     run_server(slow_clients, (struct cc_http_server_limits){.header_read_ms = patience_ms, .idle_ms = patience_ms});
 }
 END_TEST

@@ -512,7 +512,7 @@ END_TEST
 /* Other guests wait for their turn behind it. */
 static void silent_export(void *arg) {
     struct vk_cocoon_cli *hurried =
-        vk_cocoon_cli_new(&(struct vk_cocoon_cli_options){.binary = binary, .silence_ms = 200});
+        vk_cocoon_cli_new(&(struct vk_cocoon_cli_options){.binary = binary, .silence_ms = 1000});
     struct vk_runtime port = vk_cocoon_cli_port(hurried);
     struct vk_transfer *transfer = NULL;
     struct cc_reader reader;
@@ -617,7 +617,7 @@ static void gives_up_a_save(void *arg) {
 
     (void)arg;
     write_script("trap 'echo resumed >$D/data; exit 1' TERM; while :; do sleep 0.05; done");
-    CC_DEADLINE_MS(300);
+    CC_DEADLINE_MS(1500);
     ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "n", "A1", &err), CC_TIMEOUT);
     ck_assert_str_eq(data(), "resumed\n");
 }

@@ -144,7 +144,7 @@ static void tells_guests_from_others(void *arg) {
         execl("/bin/sh", "sh", "-c", "sleep 20; :", "file=/vms/ab/disk.qcow2", (char *)NULL);
         _exit(1);
     }
-    ck_assert_int_eq(cc_sleep_ms(200, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(1500, NULL), 0);
     ck_assert_int_eq(recorded_pid(guest, "/vms/ab/disk.qcow2"), guest);
     ck_assert_int_eq(recorded_pid(guest, ""), guest);
     ck_assert_int_eq(recorded_pid(guest, "/vms/a/disk.qcow2"), 0);
@@ -229,7 +229,7 @@ static void ends_gently(void *arg) {
     (void)arg;
     write_script("trap 'echo cleaned >>$D/log; exit 1' TERM; while :; do sleep 0.05; done");
     {
-        CC_DEADLINE_MS(300);
+        CC_DEADLINE_MS(1500);
         ck_assert_int_eq(macos.ops->start(macos.ctx, "a", -1, &err), CC_TIMEOUT);
     }
     ck_assert_str_eq(calls(), "vm start a\ncleaned\n");
@@ -237,10 +237,10 @@ static void ends_gently(void *arg) {
 
     write_script("trap '' TERM; while :; do sleep 0.05; done");
     {
-        CC_DEADLINE_MS(300);
+        CC_DEADLINE_MS(1500);
         ck_assert_int_eq(macos.ops->remove(macos.ctx, "a", &err), CC_TIMEOUT);
     }
-    ck_assert_int_ge(cc_mono_diff_ms(cc_now_mono(), start), 900);
+    ck_assert_int_ge(cc_mono_diff_ms(cc_now_mono(), start), 2100);
 }
 START_TEST(macos_cli__ends_gently) {
     set_up();

@@ -311,6 +311,7 @@ static void exports(void *arg) {
     ck_assert(!cc_text_contains(text.data, "starting"));
     assert_has(text.data, "\ncocoon_vk_node_cpu_seconds_total 1\n");
     assert_has(text.data, "\ncocoon_vk_node_storage_total_bytes ");
+    cc_observed_metrics("node", metrics);
     /* A VM that is gone has no series. */
     vk_vm_unref(machine.world.vms[0]);
     machine.world.vms[0] = NULL;
@@ -322,7 +323,6 @@ static void exports(void *arg) {
     ck_assert(!cc_text_contains(text.data, "vk-A"));
     assert_has(text.data, "vk-C");
     cc_buf_done(&text);
-    cc_observed_metrics("node", metrics);
     machine_close(&machine);
     cc_metrics_free(metrics);
 }

@@ -348,6 +348,10 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     struct cc_err failure = {0};
     op_pass_init(&pass, controller, cc_cocoonset_of(set));
     rc = run_pass(&pass, ret, &failure);
+    if (rc == CC_CONFLICT && op_pass_is_overtaken(&pass)) {
+        rc = 0;
+        ret->requeue_after_ms = OP_REQUEUE_WRITE_MS;
+    }
     tell_failure(&pass, key, rc, &failure);
     op_pass_done(&pass);
     if (rc != 0 && err)

@@ -122,13 +122,19 @@ int op_pass_replace_set(struct op_pass *pass, const json_t *json, struct cc_err 
     return 0;
 }
 
+bool op_pass_is_overtaken(const struct op_pass *pass) {
+    return pass->set->base.meta.generation != pass->generation;
+}
+
 static int patch_set(struct op_pass *pass, const char *subresource, const json_t *patch, struct cc_err *err) {
     json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_kube_ref ref = set_ref(pass, subresource);
     int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
-    if (rc != 0)
-        return rc;
-    return op_pass_replace_set(pass, answer, err);
+    if (rc == 0)
+        rc = op_pass_replace_set(pass, answer, err);
+    if (rc == 0 && op_pass_is_overtaken(pass))
+        return cc_err_set(err, CC_CONFLICT, "the spec was edited meanwhile");
+    return rc;
 }
 
 int op_pass_annotate_set(struct op_pass *pass, const char *key, const char *value, struct cc_err *err) {
@@ -374,7 +380,7 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     const struct cc_cocoonset_status *present = &pass->set->status;
     struct cc_cocoonset_status wanted;
     /* The spec was edited under this pass: what it found out belongs to the old one. The edit brings the next pass. */
-    if (pass->set->base.meta.generation != pass->generation)
+    if (op_pass_is_overtaken(pass))
         return 0;
     op_status_compute(pass->set, &pass->pods, phase, cc_now_wall(), &pass->arena, &wanted);
     note_refusal(pass, &wanted);

@@ -72,6 +72,9 @@ const struct cc_object_list *op_pass_hibernations(struct op_pass *pass);
 
 /* Takes over a newer version of the set from JSON (an answer of the server). Reads no record. */
 CC_MUST_USE int op_pass_replace_set(struct op_pass *pass, const json_t *json, struct cc_err *err);
+/* Such an answer has brought another spec. The write that it answered is done, and yet ends the pass with CONFLICT: a
+ * pass that chose its way by one spec must not walk it by another. */
+bool op_pass_is_overtaken(const struct op_pass *pass);
 
 /* The VM of a pod that is to be created. One that sleeps keeps the name that its snapshot has, also when that is the
  * name of an older operator (contract/02 10.4): the record knows it. */

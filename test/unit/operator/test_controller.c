@@ -288,7 +288,8 @@ static void no_status_for_a_spec_unseen(void *arg) {
     op_put_agent(&t, 0, P_RUNS);
     op_settle();
     fake_kube_on_request(t.api, edit_under_the_pass, &t);
-    ck_assert_int_eq(op_pass(&t), CC_CONFLICT);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_int_gt(t.result.requeue_after_ms, 0);
     fake_kube_heal(t.api);
     ck_assert_ptr_null(fake_kube_text(t.api, "cocoonsets", "ns", "demo", "status/phase"));
     op_test_end(&t);

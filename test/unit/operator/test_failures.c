@@ -108,6 +108,31 @@ START_TEST(failures__a_cached_record_is_confirmed) {
 }
 END_TEST
 
+/* The answer to the write that ends a wake is the first news of the next suspend. */
+static void an_edit_ends_the_pass(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 3, SPEC(""), NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_annotate_set(&t, CC_KEY_HIBERNATED_ON_NODE, "n1");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_put_set(&t, 4, "{'agent':{'image':'" IMG "','replicas':2},'suspend':true}", NULL);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_int_gt(t.result.requeue_after_ms, 0);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "POST", "/pods"), 0);
+    ck_assert_str_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_HIBERNATE), "true");
+    fake_kube_hold_watches(t.api, false);
+    op_test_end(&t);
+}
+START_TEST(failures__an_edit_ends_the_pass) {
+    cc_test_run_virtual(an_edit_ends_the_pass, NULL);
+}
+END_TEST
+
 static void specs_that_make_no_sense(void *arg) {
     static const struct {
         const char *spec, *event;
@@ -254,6 +279,7 @@ int main(void) {
 
     tcase_add_test(tcase, failures__are_told_when_it_helps);
     tcase_add_test(tcase, failures__a_lost_answer_is_looked_up);
+    tcase_add_test(tcase, failures__an_edit_ends_the_pass);
     tcase_add_test(tcase, failures__a_cached_record_is_confirmed);
     tcase_add_test(tcase, failures__a_spec_that_makes_no_sense);
     tcase_add_test(tcase, failures__a_collision_is_an_event);

@@ -389,7 +389,8 @@ static void edited_before_the_restore(void *arg) {
     begin(&t, "Suspended", "node-a");
     op_put_tag(&t, VM_M, "hibernate", IMG);
     fake_kube_on_request(t.api, edit_under_the_pass, &t);
-    ck_assert_int_eq(op_pass(&t), CC_CONFLICT);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_int_gt(t.result.requeue_after_ms, 0);
     ck_assert(!op_has_pod(&t, "demo-0"));
     ck_assert_int_le(op_passes(&t, 5), 5);
     ck_assert_str_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_IMAGE), IMG2);

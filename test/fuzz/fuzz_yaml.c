@@ -16,7 +16,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         fuzz_require(!value && (rc == CC_LIMIT || rc == CC_PROTOCOL));
         return 0;
     }
-    char *text cc_cleanup(cc_free_p) = cc_json_dump(value);
+    /* Unescaped, U+0085, U+2028 and U+2029 would be line breaks to YAML 1.1, and be folded. */
+    char *text cc_cleanup(cc_free_p) = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
     fuzz_require(cc_json_parse(text, strlen(text), SIZE_MAX, &again, &err) == 0);
     fuzz_require(json_equal(value, again));
     json_decref(again);

@@ -29,6 +29,9 @@
 static void check_remove(struct sim_daemon *daemon, const char *name) {
     const json_t *pod = sim_pod(daemon->world, POD);
 
+    /* The successor of a pod that was forced away waits until that one's guest is gone (F14). */
+    if (sim_was_forced_on(daemon, POD) && cc_text_is_empty(sim_annotation(pod, CC_KEY_VM_ID)))
+        return;
     if (pod && !sim_is_deleting(pod) && cc_text_equal(sim_annotation(pod, CC_KEY_VM_NAME), name) &&
         cc_text_equal(cc_json_text(cc_json_member(pod, "spec"), "nodeName"), daemon->name))
         sim_violation(daemon->world, "h", "%s removes macOS guest %s, whose pod lives", daemon->name, name);
@@ -137,7 +140,9 @@ static void act(struct sim_world *world) {
         send(world, "DELETE", SET_PATH "/" SET, NULL, NULL);
         return;
     case 1:
-        if (sim_pod(world, POD))
+        if (sim_pod(world, POD) && world->has_force)
+            sim_user_force_pod(world, POD);
+        else if (sim_pod(world, POD))
             send(world, "DELETE", "/api/v1/namespaces/" SIM_NAMESPACE "/pods/" POD, NULL, NULL);
         return;
     case 2:
@@ -153,7 +158,7 @@ static void act(struct sim_world *world) {
 void sim_macos_run(void *arg) {
     struct sim_world *world = arg;
 
-    if (sim_random_below(&world->macos_random, ONE_RUN_IN) != 0 || world->has_force)
+    if (sim_random_below(&world->macos_random, ONE_RUN_IN) != 0)
         return;
     while (world->faults_on && !world->is_ended) {
         act(world);
@@ -178,11 +183,14 @@ void sim_macos_check_suspended(struct sim_world *world, const char *set, size_t 
         sim_violation(world, "c", "set " SET " is called Suspended, and its macOS guest cannot sleep");
 }
 
-static const char *where(const struct sim_world *world, const char *name) {
-    const char *node = NULL;
+static const char *where(const struct sim_world *world, const json_t *pod) {
+    const char *name = sim_annotation(pod, CC_KEY_VM_NAME), *node = NULL;
+    const char *bound = cc_json_text(cc_json_member(pod, "spec"), "nodeName");
 
     for (size_t i = 0; i < world->node_count; i++) {
         if (!fake_macos_has_guest(world->macos[i], name))
+            continue;
+        if (!cc_text_equal(bound, world->nodes[i].name) && sim_may_have_stray(&world->nodes[i], POD))
             continue;
         if (node || !fake_macos_is_up(world->macos[i], name))
             return "several nodes, or down";
@@ -196,7 +204,7 @@ static bool is_condition(const json_t *pod, const char *type, const char *member
 }
 
 static bool guest_rests(struct sim_world *world, const json_t *pod, char *buffer, size_t bytes) {
-    const char *node = where(world, sim_annotation(pod, CC_KEY_VM_NAME));
+    const char *node = where(world, pod);
 
     if (!is_condition(pod, "Ready", "status", "True") ||
         !cc_text_equal(node, cc_json_text(cc_json_member(pod, "spec"), "nodeName"))) {
@@ -213,7 +221,7 @@ bool sim_macos_rests(struct sim_world *world, char *buffer, size_t bytes) {
 
     if (!set) {
         for (size_t i = 0; i < world->node_count; i++) {
-            if (!pod && !fake_macos_guest_count(world->macos[i]))
+            if (!pod && (!fake_macos_guest_count(world->macos[i]) || sim_may_have_stray(&world->nodes[i], POD)))
                 continue;
             snprintf(buffer, bytes, "set %s is gone, and its pod or its guest on %s is not", SET, world->nodes[i].name);
             return false;

@@ -109,6 +109,7 @@ struct sim_daemon {
     int64_t slow_write_ms;    /* scenario: what it writes there takes effect after so long */
     int64_t restart_ms;       /* pause before the next start; 0 = drawn */
     unsigned starts;
+    json_t *forced; /* its keys: the pods that were deleted by force on this node; NULL = none */
     struct cc_fiber *supervisor;
     struct sim_doubt *doubts;
 
@@ -353,6 +354,9 @@ bool sim_user_patch_set(struct sim_world *world, const char *name, const char *s
 bool sim_user_delete_set(struct sim_world *world, const char *name);
 bool sim_user_delete_pod(struct sim_world *world, const char *name);
 bool sim_user_force_pod(struct sim_world *world, const char *name); /* at once, whatever its node is doing */
+bool sim_was_forced_on(const struct sim_daemon *node, const char *pod);
+/* An agent that ran all the time removes the VM of such a pod; one that began anew may never have heard of it. */
+bool sim_may_have_stray(const struct sim_daemon *node, const char *pod);
 bool sim_user_delete_node(struct sim_world *world, const char *name);
 /* Where a pod asks for it: the VM that a forced deletion has left is removed by hand (docs/node-operations.md). */
 void sim_user_remove_strays(struct sim_world *world);

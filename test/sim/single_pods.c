@@ -48,6 +48,12 @@ static bool create(struct sim_world *world, const struct single *single) {
     return sim_user_create_pod(world, text);
 }
 
+static bool remove_pod(struct sim_world *world, const struct single *single) {
+    bool by_force = world->has_force && sim_random_below(&world->singles_random, 2) == 0;
+
+    return by_force ? sim_user_force_pod(world, single->name) : sim_user_delete_pod(world, single->name);
+}
+
 static void act(struct sim_world *world) {
     /* The images to clone from are not in every run. */
     size_t count = CC_ARRAY_LENGTH(singles) - !world->has_clones;
@@ -59,13 +65,13 @@ static void act(struct sim_world *world) {
         return;
     world->user_errs = sim_random_below(&world->singles_random, MISTAKE_ONE_IN) == 0;
     world->result->tally.actions[action][0]++;
-    world->result->tally.actions[action][1] += pod ? sim_user_delete_pod(world, single->name) : create(world, single);
+    world->result->tally.actions[action][1] += pod ? remove_pod(world, single) : create(world, single);
 }
 
 void sim_singles_run(void *arg) {
     struct sim_world *world = arg;
 
-    if (sim_random_below(&world->singles_random, ONE_RUN_IN) != 0 || world->has_force)
+    if (sim_random_below(&world->singles_random, ONE_RUN_IN) != 0)
         return;
     while (world->faults_on && !world->is_ended) {
         act(world);
@@ -77,9 +83,12 @@ void sim_singles_run(void *arg) {
 /* --- what must hold -------------------------------------------------------------------------------------------------
  */
 
-static const char *node_with(const struct sim_world *world, const char *vm_name) {
+static const char *node_with(const struct sim_world *world, const struct single *single) {
+    const char *bound = cc_json_text(cc_json_member(sim_pod(world, single->name), "spec"), "nodeName");
+
     for (size_t i = 0; i < world->node_count; i++)
-        if (fake_host_has_vm(world->hosts[i], vm_name))
+        if (fake_host_has_vm(world->hosts[i], single->vm_name) &&
+            (cc_text_equal(bound, world->nodes[i].name) || !sim_may_have_stray(&world->nodes[i], single->name)))
             return world->nodes[i].name;
     return NULL;
 }
@@ -93,7 +102,7 @@ static bool is_as_asked(const struct single *single, const json_t *pod, const ch
 
 static bool rests(struct sim_world *world, const struct single *single, char *buffer, size_t bytes) {
     const json_t *pod = sim_pod(world, single->name);
-    const char *node = node_with(world, single->vm_name);
+    const char *node = node_with(world, single);
 
     if (!pod && (!node || !world->destroys_orphans))
         return true;

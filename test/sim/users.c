@@ -192,6 +192,24 @@ static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const js
         sim_ledger_permit(world, vm, "its pod was deleted, and no registry has its snapshot");
 }
 
+static void note_forced(struct sim_world *world, const char *pod, const char *node_name) {
+    for (struct sim_daemon *node = world->nodes; node < world->nodes + world->node_count; node++) {
+        if (!cc_text_equal(node->name, node_name))
+            continue;
+        if (!node->forced)
+            node->forced = json_object();
+        cc_json_set_new(node->forced, pod, json_true());
+    }
+}
+
+bool sim_was_forced_on(const struct sim_daemon *node, const char *pod) {
+    return json_object_get(node->forced, pod) != NULL;
+}
+
+bool sim_may_have_stray(const struct sim_daemon *node, const char *pod) {
+    return node->starts > 1 && sim_was_forced_on(node, pod);
+}
+
 static bool delete_pod(struct sim_world *world, const char *name, bool by_force) {
     struct sim_vm *vm = sim_ledger_of_pod(world, name);
     json_t *pod cc_cleanup(cc_json_decref_p) = json_incref((json_t *)sim_pod(world, name));
@@ -201,11 +219,14 @@ static bool delete_pod(struct sim_world *world, const char *name, bool by_force)
     snprintf(path, sizeof path, PODS_PATH "/%s", name);
     bool is_apart = vm && sim_is_apart_from_main(world, vm);
     bool done = send(world, "DELETE", path, NULL, options);
+    const char *node = cc_json_text(cc_json_member(pod, "spec"), "nodeName");
+    if (done && by_force)
+        note_forced(world, name, node);
     if (!done || !vm || !pod)
         return done;
     permit_deletion(world, vm, pod, is_apart);
     if (by_force)
-        sim_ledger_disown(world, vm, cc_json_text(cc_json_member(pod, "spec"), "nodeName"));
+        sim_ledger_disown(world, vm, node);
     return true;
 }
 

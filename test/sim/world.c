@@ -118,6 +118,7 @@ static void tear_down(struct sim_world *world) {
         rmdir(world->nodes[i].spool);
         fake_host_free(world->hosts[i]);
         fake_macos_free(world->macos[i]);
+        json_decref(world->nodes[i].forced);
     }
     rmdir(world->directory);
     fake_kube_free(world->api);

@@ -59,6 +59,12 @@ static json_t *resolve_plain(const char *text) {
     return json_string(text);
 }
 
+/* An escaped NUL would cut it short. */
+static bool is_text(const yaml_event_t *scalar) {
+    const char *text = (const char *)scalar->data.scalar.value;
+    return strlen(text) == scalar->data.scalar.length && cc_utf8_is_valid(text, scalar->data.scalar.length);
+}
+
 static int read_node(struct reader *reader, const yaml_event_t *event, int depth, json_t **ret);
 
 static int read_sequence(struct reader *reader, int depth, json_t **ret) {
@@ -94,16 +100,16 @@ static int read_mapping(struct reader *reader, int depth, json_t **ret) {
             *ret = cc_take(object);
             return 0;
         }
-        if (event.type != YAML_SCALAR_EVENT) {
+        if (event.type != YAML_SCALAR_EVENT || !is_text(&event)) {
             size_t line = event.start_mark.line;
             yaml_event_delete(&event);
-            return malformed(reader, line, "a key must be a plain text");
+            return malformed(reader, line, "a key must be a text in UTF-8 without NUL");
         }
         char *key cc_cleanup(cc_free_p) = cc_xstrdup((const char *)event.data.scalar.value);
         size_t line = event.start_mark.line;
         yaml_event_delete(&event);
-        if (!cc_utf8_is_valid(key, strlen(key)) || json_object_get(object, key))
-            return malformed(reader, line, "a key is given twice or is not UTF-8");
+        if (json_object_get(object, key))
+            return malformed(reader, line, "a key is given twice");
         json_t *value = NULL;
         rc = next_event(reader, &event);
         if (rc)
@@ -124,8 +130,8 @@ static int read_node(struct reader *reader, const yaml_event_t *event, int depth
     switch (event->type) {
     case YAML_SCALAR_EVENT: {
         const char *text = (const char *)event->data.scalar.value;
-        if (strlen(text) != event->data.scalar.length || !cc_utf8_is_valid(text, strlen(text)))
-            return malformed(reader, line, "a text holds bytes that are not UTF-8");
+        if (!is_text(event))
+            return malformed(reader, line, "a text holds NUL or bytes that are not UTF-8");
         bool plain = event->data.scalar.style == YAML_PLAIN_SCALAR_STYLE && event->data.scalar.plain_implicit;
         *ret = plain ? resolve_plain(text) : json_string(text);
         return 0;

@@ -130,10 +130,8 @@ END_TEST
 START_TEST(yaml__faults_name_the_line) {
     static const struct {
         const char *yaml, *part;
-    } rows[] = {{"a: 1\nb: [1\n", "line 3"},
-                {"a: &x 1\nb: *x\n", "aliases"},
-                {"a: 1\na: 2\n", "line 2"},
-                {"[a]: 1\n", "key"},
+    } rows[] = {{"a: 1\nb: [1\n", "line 3"}, {"a: &x 1\nb: *x\n", "aliases"}, {"a: 1\na: 2\n", "line 2"},
+                {"[a]: 1\n", "key"},         {"\"token\\0x\": 1\n", "NUL"},   {"a: \"b\\0c\"\n", "NUL"},
                 {"\tx: 1\n", "line 1"}};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
         struct cc_err err = {0};

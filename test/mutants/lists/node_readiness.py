@@ -1,0 +1,99 @@
+"""Mutants of how the node makes a guest reachable and reports it ready."""
+from edits import NO_LOOK_AT_THE_SILENT, VK
+
+MUTANTS = [
+    {
+        "name": "missed-exits-not-looked-for",
+        "scenario": "exit-missed",
+        "why": "a VM that stopped while no stream was open stays down for ever",
+        "edits": [NO_LOOK_AT_THE_SILENT,
+                  (VK + "exits.c",
+                   "    vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, stream->provider, NULL);",
+                   "    if (!stream->provider)\n"
+                   "        vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, "
+                   "stream->provider, NULL);")],
+    },
+    {
+        "name": "ready-before-its-status",
+        "scenario": "sleep",
+        "why": "the operator sees a pod ready which its service does not",
+        "edits": [(VK + "lifecycle.c",
+                   "    if (cc_text_equal(entry->intent.state, CC_STATE_READY) && !entry->intent.status_done &&\n"
+                   "        !push_ready_status(provider, entry, serial))\n        return false;\n"
+                   "    if (cc_mutex_lock",
+                   "    if (!provider && !push_ready_status(provider, entry, serial))\n        return false;\n"
+                   "    if (cc_mutex_lock")],
+    },
+    {
+        "name": "patch-without-a-uid",
+        "scenario": "sleep",
+        "why": "what is late is written into the next pod of that name",
+        "edits": [(VK + "lifecycle.c",
+                   "    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->intent.uid);",
+                   "    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(NULL);")],
+    },
+    {
+        "name": "failed-eviction-forgotten",
+        "scenario": "exit-unanswered",
+        "why": "a pod whose VM vanished while the API server was away stays for ever",
+        "edits": [NO_LOOK_AT_THE_SILENT,
+                  (VK + "evict.c",
+                   "CC_KV(\"pod\", entry->key), CC_KV(\"error\", err.msg));\n"
+                   "        vk_recheck_later(provider, entry);\n        return;\n    }\n    cc_log_warn(",
+                   "CC_KV(\"pod\", entry->key), CC_KV(\"error\", err.msg));\n        return;\n    }\n"
+                   "    cc_log_warn(")],
+    },
+    {
+        "name": "unknown-exit-not-rechecked",
+        "scenario": "exit-unknown",
+        "why": "a VM that stopped while nobody could say so stays down",
+        "edits": [NO_LOOK_AT_THE_SILENT,
+                  (VK + "exits.c",
+                   "        cc_metric_add(exit->provider->metrics.inspect_transient_fail, 1, NULL);\n"
+                   "        vk_recheck_later(exit->provider, exit->entry);",
+                   "        cc_metric_add(exit->provider->metrics.inspect_transient_fail, 1, NULL);")],
+    },
+    {
+        "name": "rebooted-vms-left-down",
+        "scenario": "reboot",
+        "why": "after a reboot of the host nobody starts its VMs",
+        # Who listens for exits also looks for those that nobody has announced.
+        "edits": [NO_LOOK_AT_THE_SILENT,
+                  (VK + "startup.c",
+                   "        rc = start_down(startup, err);\n    if (rc == 0)\n",
+                   "        rc = for_each(startup, has_vm, start_probe, err);\n    if (rc != 0)\n"
+                   "        rc = start_down(startup, err);\n    if (!startup)\n"),
+                  (VK + "exits.c",
+                   "    vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, stream->provider, NULL);",
+                   "    if (!stream->provider)\n"
+                   "        vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, stream->provider, "
+                   "NULL);")],
+    },
+    {
+        "name": "ready-over-the-wish-to-sleep",
+        "scenario": "ready-late",
+        "why": "somebody works in a guest that has been saved already",
+        "edits": [(VK + "ready_wait.c",
+                   "    return is_current && !vk_entry_wants_sleep(job->entry);",
+                   "    return is_current;")],
+    },
+    {
+        "name": "nic-record-not-renewed",
+        "scenario": "windows",
+        "why": "a guest whose NIC was given back is looked for at its old address",
+        # Before the guest is called ready its record is looked at once more.
+        "edits": [(VK + "nic_drop.c",
+                   "        if (vk_entry_has_vm(entry, uid, vm_id))\n"
+                   "            vk_entry_replace_vm(provider, entry, now);\n",
+                   ""),
+                  (VK + "nic_drop.c",
+                   "    if (rc == 0 && !lacks && vk_job_is_current(job) &&",
+                   "    if (rc == 0 && !lacks && !job->entry &&")],
+    },
+    {
+        "name": "silent-guest-not-looked-at",
+        "scenario": "exit-missed",
+        "why": "a VM that went down unseen stays down",
+        "edits": [NO_LOOK_AT_THE_SILENT],
+    },
+]

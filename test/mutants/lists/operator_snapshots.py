@@ -1,0 +1,80 @@
+"""Mutants of when the operator drops a snapshot or deletes a pod."""
+from edits import OP
+
+MUTANTS = [
+    {
+        "name": "tag-dropped-before-the-wake",
+        "scenario": "sleep",
+        "why": "the snapshot goes while its VM still sleeps",
+        "edits": [
+            (OP + "unsuspend.c", "if (!owned || !cc_pod_is_woken_at(owned->pod, record->generation))", "if (!owned)"),
+            (OP + "pass.c", "if (rc == 0 && present && awake)", "if (rc == 0 && present)"),
+            (OP + "pass.c", "*ret_gone = !present || awake;", "*ret_gone = true;"),
+        ],
+    },
+    {
+        "name": "reclaim-without-a-live-vm",
+        "scenario": "sleep",
+        "why": "'ready' alone is taken for a VM that lives",
+        "edits": [
+            ("libcocoon-common/meta/predicates.c",
+             "return !cc_pod_is_hibernating(pod) && cc_pod_vm_is_live(pod) && cc_text_equal(lifecycle.state, CC_STATE_READY) &&",
+             "return !cc_pod_is_hibernating(pod) &&"),
+            (OP + "pass.c", "if (rc == 0 && present && awake)", "if (rc == 0 && present)"),
+        ],
+    },
+    {
+        "name": "suspended-list-cleared-first",
+        "scenario": "deleted-asleep",
+        "why": "a VM whose pod goes before it wakes is owed nothing",
+        "edits": [(OP + "unsuspend.c", "    if (count == 0)\n        record->suspended = (struct cc_strlist){0};",
+                   "    record->suspended = (struct cc_strlist){0};\n    record->restore = (struct cc_strlist){0};")],
+    },
+    {
+        "name": "later-generation-asked",
+        "scenario": "sleep",
+        "why": "`>` for `>=`: what the node has answered is never enough",
+        "edits": [("libcocoon-common/meta/predicates.c", "lifecycle.observed_generation >= generation;",
+                   "lifecycle.observed_generation > generation;")],
+    },
+    {
+        "name": "set-not-confirmed",
+        "scenario": "edit-unseen",
+        "why": "a snapshot is dropped for an image that the set no longer asks for",
+        "edits": [(OP + "create.c", "    int rc = op_pass_confirm_set(pass, err);\n    if (rc == 0)\n        rc = find_live_pod(",
+                   "    int rc = 0;\n    if (rc == 0)\n        rc = find_live_pod(")],
+    },
+    {
+        "name": "image-rule-skipped-for-toolboxes",
+        "why": "the node refuses the pod over a tag of another image for ever",
+        "edits": [(OP + "create.c", ".managed = !cc_toolbox_is_static(toolbox),", ".managed = false,")],
+        "scenario": "image",
+    },
+    {
+        "name": "finalizer-removed-on-a-probe-error",
+        "scenario": "deleted-set",
+        "why": "the set goes, its tags stay",
+        "edits": [(OP + "deletion.c", "    rc = drop_tags(pass, &names, err);\n    if (rc == 0)\n        rc = remove_finalizer(",
+                   "    rc = drop_tags(pass, &names, err);\n    if (rc != CC_CANCELED)\n        rc = remove_finalizer(")],
+    },
+    {
+        "name": "stale-failure-believed",
+        "scenario": "exits",
+        "why": "a VM that came up again is rebuilt",
+        "edits": [(OP + "rebuild.c", "    if (rc == 0 && !is_bad)\n", "    if (rc == 0 && !is_bad && !matches)\n"),
+                  (OP + "rebuild.c", "int rc = op_pass_delete_pod_unchanged(pass, owned->pod, err);",
+                   "int rc = op_pass_delete_pod(pass, owned->pod, err);")],
+    },
+    {
+        "name": "record-forgotten-on-a-failed-tag-delete",
+        "why": "the tag stays, and nothing remembers that it is owed a reclaim",
+        "scenario": "sleep",
+        "edits": [(OP + "unsuspend.c", "        if (rc == 0 && gone)\n", "        if (rc != 0 || gone)\n")],
+    },
+    {
+        "name": "no-turns-at-a-vm",
+        "scenario": "slow-delete",
+        "why": "a slow deletion of a tag hits the snapshot of the next sleep",
+        "edits": [("cocoon-operator/pods/vm_locks.c", "(hash ^ (hash >> 32)) % OP_VM_LOCKS", "(hash ^ cc_random()) % OP_VM_LOCKS")],
+    },
+]

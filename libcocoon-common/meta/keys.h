@@ -40,6 +40,12 @@
 /* The one message with a meaning: of state `failed`, when nobody could tell whether the VM runs (decision 50). */
 #define CC_MESSAGE_VM_UNKNOWN "vm inspect did not resolve within budget"
 
+/* Prefix of the message of state `hibernating` while the node's push queue moves. The node changes the rest of the
+ * message at least once a minute for as long as that is so; a message that stays the same is no progress. */
+#define CC_MESSAGE_PROGRESS "in progress: "
+/* Written by the node: the latest loss of this pod's guest memory (meta/state_loss.h). */
+#define CC_KEY_STATE_LOSS "vm.cocoonstack.io/state-loss"
+
 #define CC_KEY_POST_CLONE_HINT "vm.cocoonstack.io/post-clone-hint"
 #define CC_KEY_POST_CLONE_STATE "vm.cocoonstack.io/post-clone-state"
 #define CC_KEY_POST_CLONE_ERRORS "vm.cocoonstack.io/post-clone-errors"

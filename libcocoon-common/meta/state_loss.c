@@ -1,0 +1,39 @@
+#include "meta/state_loss.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+
+#define CAUSE_BYTES_MAX 64
+
+const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_arena *arena) {
+    json_t *object cc_cleanup(cc_json_decref_p) = json_object();
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(loss->message, CC_STATE_LOSS_MESSAGE_BYTES);
+    char time[CC_RFC3339_BYTES];
+
+    cc_json_set_text(object, "time", cc_rfc3339_seconds(loss->time, time));
+    cc_json_set_text(object, "cause", loss->cause);
+    cc_json_set_text(object, "message", message);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(object);
+
+    return cc_arena_strdup(arena, text);
+}
+
+/* The cause becomes a metric label and a part of the set's status. */
+static bool is_word(const char *text) {
+    size_t letters = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
+
+    return letters > 0 && letters <= CAUSE_BYTES_MAX && text[letters] == '\0';
+}
+
+bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_state_loss *ret) {
+    json_t *object cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (cc_text_is_empty(text) || cc_json_parse(text, strlen(text), CC_STATE_LOSS_BYTES_MAX, &object, NULL) != 0)
+        return false;
+    ret->cause = cc_json_text_dup(object, "cause", arena);
+    ret->message = cc_json_text_dup(object, "message", arena);
+    return is_word(ret->cause) && cc_rfc3339_parse(cc_text_or(cc_json_text(object, "time"), ""), &ret->time);
+}

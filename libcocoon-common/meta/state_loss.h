@@ -1,0 +1,30 @@
+/* The pod annotation by which a node reports that a guest's memory was lost, so that the operator can show it on the
+ * set (decision 86). Pure. */
+#ifndef CC_META_STATE_LOSS_H
+#define CC_META_STATE_LOSS_H
+
+#include <stdbool.h>
+
+#include "base/arena.h"
+#include "base/time.h"
+
+#define CC_STATE_LOSS_BYTES_MAX 4096
+#define CC_STATE_LOSS_MESSAGE_BYTES 512
+
+#define CC_LOSS_VM_STOPPED "VMStopped"         /* the VM stopped unsaved, with its host or alone, and was cold-booted */
+#define CC_LOSS_VM_GONE "VMGone"               /* the VM vanished unsaved */
+#define CC_LOSS_OLDER_SNAPSHOT "OlderSnapshot" /* the VM went down unsaved, and an earlier snapshot stands in for it   \
+                                                */
+
+struct cc_state_loss {
+    struct cc_wall time; /* on the node's clock; identifies the loss */
+    const char *cause, *message;
+};
+
+/* {"time":"<RFC 3339>","cause":"...","message":"..."}, in the arena. The message is cut to its limit. */
+const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_arena *arena);
+/* False when the text is absent, malformed, longer than the limit, or its cause is not one word of up to 64 letters.
+ * The strings are in the arena. */
+bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_state_loss *ret);
+
+#endif

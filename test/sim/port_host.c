@@ -294,7 +294,8 @@ static int vm_reclaim(void *ctx, const char *id, enum vk_reclaim_outcome *ret, s
     return after_call(daemon_of(ctx), host_ops(ctx)->reclaim_stale_create(ctx, id, ret, err), err);
 }
 
-static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, struct cc_err *err) {
+static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                         struct cc_err *err) {
     struct sim_daemon *daemon = daemon_of(ctx);
     struct sim_vm *vm = sim_ledger_vm(daemon->world, snapshot);
 
@@ -305,7 +306,7 @@ static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, str
     vm_of(ctx, vm_id, name, sizeof name);
     if (vm && !daemon->is_dead)
         sim_check_save(daemon, name);
-    int rc = host_ops(ctx)->snapshot_save(ctx, snapshot, vm_id, err);
+    int rc = host_ops(ctx)->snapshot_save(ctx, snapshot, vm_id, description, err);
     if (rc == 0) /* it is there, and runs */
         sim_doubt_settle(daemon, "vm", name);
     return after_call(daemon, rc, err);

@@ -27,7 +27,7 @@ int vk_save_anew(struct vk_provider *provider, const char *name, const char *vm_
     int rc = id_of(runtime, name, &arena, &before, err);
 
     if (rc == 0)
-        rc = runtime->ops->snapshot_save(runtime->ctx, name, vm_id, err);
+        rc = runtime->ops->snapshot_save(runtime->ctx, name, vm_id, "", err);
     if (rc == 0)
         rc = id_of(runtime, name, &arena, &after, err);
     if (rc != 0)

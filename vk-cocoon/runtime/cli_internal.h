@@ -68,7 +68,8 @@ const char *vk_cli_shown_text(const struct cc_buf *text, struct cc_arena *arena)
 CC_YIELDS int vk_cli_vm_inspect(void *ctx, const char *id_or_name, const struct vk_vm **ret, struct cc_err *err);
 
 /* cli_snapshots.c */
-CC_YIELDS int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, struct cc_err *err);
+CC_YIELDS int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                   struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_record **ret,
                                       struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_remove(void *ctx, const char *snapshot, struct cc_err *err);

@@ -66,6 +66,7 @@ static int read_vm(const json_t *record, const struct vk_vm **ret, struct cc_err
     vm->hypervisor = cc_json_text_dup(record, "hypervisor", &vm->arena);
     vm->state = cc_json_text_dup(record, "state", &vm->arena);
     vm->image = cc_json_text_dup(config, "image", &vm->arena);
+    vm->started = cc_json_text_dup(record, "started_at", &vm->arena);
     vm->pid = cc_json_int(record, "pid", 0);
     if (vm->pid < 0 || vm->pid > INT32_MAX)
         vm->pid = 0;
@@ -185,6 +186,7 @@ int vk_snapshot_parse(const char *bytes, size_t count, struct vk_snapshot_record
     record->image_digest = cc_json_text_dup(root, "image_digest", &record->arena);
     record->image_type = cc_json_text_dup(root, "image_type", &record->arena);
     record->hypervisor = cc_json_text_dup(root, "hypervisor", &record->arena);
+    record->description = cc_json_text_dup(root, "description", &record->arena);
     record->created_unix_s = created_unix_s(root);
     *ret = record;
     return 0;

@@ -49,9 +49,11 @@ static int is_running(void *ctx, const char *vm_id, bool *ret, struct cc_err *er
     return rc;
 }
 
-int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, struct cc_err *err) {
+int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                         struct cc_err *err) {
     const struct vk_save_steps steps = {.save = save_once, .remove = remove_once, .is_running = is_running, .ctx = ctx};
 
+    cc_ignore(description, "no caller gives one");
     return vk_save_procedure(&steps, snapshot, vm_id, err);
 }
 

@@ -40,6 +40,9 @@ struct vk_vm {
     const char *ip;         /* static address of NIC 0, or what a lease gave (a cache) */
     const char *disk;       /* overlay of a macOS guest; "" otherwise: the path follows from the id */
     struct cc_wall created; /* unset when the record does not say */
+    /* started_at, verbatim. Every start and restore changes it and a stop does not, so it identifies one run of the VM.
+     * Compare it for equality only: the host's clock may be set back. */
+    const char *started;
 };
 struct vk_vm *vk_vm_new(void); /* empty, one reference; fill it before sharing */
 const struct vk_vm *vk_vm_ref(const struct vk_vm *vm);
@@ -58,7 +61,7 @@ void vk_vm_list_done(struct vk_vm_list *list);
 
 struct vk_snapshot_record {
     struct cc_arena arena;
-    const char *id, *name, *image, *image_digest, *image_type, *hypervisor;
+    const char *id, *name, *image, *image_digest, *image_type, *hypervisor, *description;
     int64_t created_unix_s; /* 0 unknown */
 };
 void vk_snapshot_record_free(struct vk_snapshot_record *record);
@@ -126,8 +129,22 @@ struct vk_runtime_ops {
                           struct cc_err *err);
     CC_YIELDS int (*reclaim_stale_create)(void *ctx, const char *id, enum vk_reclaim_outcome *ret, struct cc_err *err);
 
-    /* Whole save procedure of 06 2.4 (name taken: remove the holder, save once more). */
-    CC_YIELDS int (*snapshot_save)(void *ctx, const char *snapshot, const char *vm_id, struct cc_err *err);
+    /* Whole save procedure of 06 2.4 (name taken: remove the holder, save once more). The guest keeps running.
+     * description ("" = none) is stored with the snapshot. A save that has begun is never killed: after CANCELED or
+     * TIMEOUT it may still be running, see await_save. */
+    CC_YIELDS int (*snapshot_save)(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                   struct cc_err *err);
+    /* `vm hibernate`: like snapshot_save, but the VM stops at the instant of the snapshot and its record stays.
+     * CC_UNSUPPORTED, without effect, when the CLI or the VM's backend lacks the verb or a setting turns it off. After
+     * any other error the VM may be running or stopped. */
+    CC_YIELDS int (*hibernate)(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                               struct cc_err *err);
+    /* `vm restore`: resumes the VM in place from a snapshot that was taken of it. A running VM is set back to the
+     * snapshot, so the caller must know that it is stopped. Never killed, like a save. */
+    CC_YIELDS int (*restore)(void *ctx, const char *vm_id, const char *snapshot, struct cc_err *err);
+    /* Returns 0 when no save, hibernate or restore of this VM is running, including one that an earlier vk-cocoon
+     * process began. Until then an inspect says `running` of a VM that is about to stop, or the reverse. */
+    CC_YIELDS int (*await_save)(void *ctx, const char *vm_id, struct cc_err *err);
     CC_YIELDS int (*snapshot_inspect)(void *ctx, const char *snapshot, struct vk_snapshot_record **ret,
                                       struct cc_err *err);
     /* Absent = success. */

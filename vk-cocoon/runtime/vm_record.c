@@ -8,7 +8,7 @@ struct vk_vm *vk_vm_new(void) {
     struct vk_vm *vm = CC_NEW(struct vk_vm);
 
     vm->references = 1;
-    vm->id = vm->name = vm->hypervisor = vm->state = vm->image = vm->mac = vm->ip = vm->disk = "";
+    vm->id = vm->name = vm->hypervisor = vm->state = vm->image = vm->mac = vm->ip = vm->disk = vm->started = "";
     return vm;
 }
 
@@ -47,6 +47,7 @@ struct vk_vm *vk_vm_clone(const struct vk_vm *vm) {
     copy->image = copy_text(arena, vm->image);
     copy->pid = vm->pid;
     copy->created = vm->created;
+    copy->started = copy_text(arena, vm->started);
     copy->mac = copy_text(arena, vm->mac);
     copy->ip = copy_text(arena, vm->ip);
     copy->disk = copy_text(arena, vm->disk);

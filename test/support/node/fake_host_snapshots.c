@@ -6,12 +6,14 @@
 #include "base/text.h"
 #include "support/node/fake_host_internal.h"
 
-static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, struct cc_err *err) {
+static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                         struct cc_err *err) {
     struct fake_host *host = ctx;
     struct fake_call call;
     char line[2 * FAKE_TEXT_BYTES];
 
     snprintf(line, sizeof line, "snapshot save %s vm=%s", snapshot, fake_vm_shown(host, vm_id));
+    cc_ignore(description, "no caller gives one");
     int rc = fake_call_begin(host, &call, "snapshot save", line, err);
     if (rc != 0 || call.fault.kind == FAKE_SKIP)
         return rc;

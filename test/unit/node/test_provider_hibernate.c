@@ -1293,7 +1293,7 @@ BENCH_TEST(settle__own_copy_beside_an_old_tag, own_copy_beside_old_tag)
 static void cut_off_remove(struct provider_bench *bench) {
     make(bench, RUN_POD);
     struct vk_runtime runtime = fake_host_runtime(bench->host);
-    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, N, fake_host_vm_id(bench->host, N), NULL), 0);
+    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, N, fake_host_vm_id(bench->host, N), "", NULL), 0);
     ck_assert_int_eq(vk_snapshots_push(bench->snapshots, N, "hibernate", "r/y:1", NULL, NULL), 0);
     provider_bench_annotate(bench, "demo-0", SLEEP);
     provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID);

@@ -444,7 +444,7 @@ static void snapshots(void *arg) {
     write_script("case \"$1 $2\" in 'snapshot save') if [ ! -e $D/data ]; then touch $D/data; "
                  "echo 'snapshot name \"n\" already in use by ABC' >&2; exit 1; fi;; "
                  "'vm inspect') echo '" RUNNING "';; esac");
-    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "n", "A1", &err), 0);
+    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "n", "A1", "", &err), 0);
     ck_assert_str_eq(calls(), "snapshot save --name n A1\nvm inspect A1\nsnapshot rm ABC\nsnapshot save --name n A1\n");
 }
 
@@ -618,7 +618,7 @@ static void gives_up_a_save(void *arg) {
     (void)arg;
     write_script("trap 'echo resumed >$D/data; exit 1' TERM; while :; do sleep 0.05; done");
     CC_DEADLINE_MS(1500);
-    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "n", "A1", &err), CC_TIMEOUT);
+    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "n", "A1", "", &err), CC_TIMEOUT);
     ck_assert_str_eq(data(), "resumed\n");
 }
 

@@ -31,7 +31,7 @@ static void runs_and_clones(void *arg) {
     ck_assert_uint_eq(fake_host_vm_memory(host, "a"), 0);
     ck_assert_str_eq(fake_host_lease(host, vm->mac), "10.44.1.3");
     fake_host_set_vm_memory(host, "a", 41);
-    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "a", vm->id, &err), 0);
+    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "a", vm->id, "", &err), 0);
     ck_assert_int_eq(runtime.ops->remove(runtime.ctx, vm->id, &err), 0);
     ck_assert_int_eq(runtime.ops->remove(runtime.ctx, vm->id, &err), CC_NOT_FOUND);
     vk_vm_unref(vm);

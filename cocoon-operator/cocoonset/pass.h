@@ -48,6 +48,8 @@ struct op_pass {
     struct cc_mutex record_lock;     /* for writes of the record from concurrent creates (decision 11) */
     /* What the spec asks for and cannot have without a registry (decision 52); NULL = nothing. Shown by the status. */
     const char *refusal;
+    struct cc_loss_status *new_losses; /* found by this reconcile and not stored yet; in the arena */
+    size_t new_loss_count;
     bool hibernations_listed;
     struct cc_object_list hibernations; /* of the namespace; see op_pass_hibernations */
     const struct cc_object **retired;   /* replaced versions, released at the end */

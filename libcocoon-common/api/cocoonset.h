@@ -42,6 +42,13 @@ struct cc_toolbox_status {
     const char *name, *pod_name, *vm_name, *vm_id, *ip, *phase, *conn_type;
     int32_t vnc_port;
 };
+/* The latest loss of a guest's memory in one slot. */
+struct cc_loss_status {
+    const char *pod_name, *vm_name;
+    const char *vm_id; /* of the VM that was lost; "" = unknown */
+    const char *cause, *message;
+    struct cc_wall time; /* whole seconds */
+};
 struct cc_cocoonset_status {
     int64_t observed_generation;
     const char *phase;

@@ -12,39 +12,11 @@ import sys
 import tempfile
 
 from cluster import REPO, Mismatch, enter_namespace, http_get, wait
+from host import IMAGE, Host
 from real_guests import answers_ping, assets
 from scenario import expect
 
 PATIENCE = 60
-
-
-class Host:
-    def __init__(self, directory, number, sim):
-        self.root, self.sim, self.subnet = directory / f"host-{number}", sim, f"10.88.{number}"
-        self.env = dict(os.environ, COCOON_ROOT_DIR=str(self.root), COCOON_SIM_BRIDGE=f"qemu{number}",
-                        COCOON_SIM_SUBNET=self.subnet)
-
-    def run(self, *words, **options):
-        return subprocess.run([self.sim, *words], env=self.env, check=False, stderr=subprocess.PIPE, timeout=120,
-                              **{"stdout": subprocess.PIPE, **options})
-
-    def cocoon(self, *words):
-        done = self.run(*words)
-        if done.returncode:
-            raise Mismatch(f"cocoon {' '.join(words)}: {done.stderr.decode().strip()}")
-        return done.stdout.decode()
-
-    def ask(self, vm, *words):
-        return self.cocoon("vm", "exec", vm, "--", *words).strip()
-
-    def counter(self, vm):
-        return int(self.ask(vm, "counter"))
-
-    def record(self, vm):
-        return json.loads(self.cocoon("vm", "inspect", vm))
-
-    def vms(self):
-        return [vm["config"]["name"] for vm in json.loads(self.cocoon("vm", "list", "-o", "json"))]
 
 
 class Check:
@@ -62,8 +34,8 @@ class Check:
         return counter
 
     def boots_and_answers(self):
-        self.one.cocoon("image", "pull", "linux")
-        self.one.cocoon("vm", "run", "--name", "main", "linux")
+        self.one.cocoon("image", "pull", IMAGE)
+        self.one.cocoon("vm", "run", "--name", "main", IMAGE)
         wait("an answer to a ping", PATIENCE, lambda: answers_ping("10.88.1.10"))
         self.boot_id, self.seen = self.one.ask("main", "boot-id"), self.one.counter("main")
         if int(http_get("http://10.88.1.10:8080/")) < self.seen:
@@ -101,9 +73,18 @@ class Check:
             wait(f"{vm} answers", PATIENCE, lambda address=address: answers_ping(address))
             http_get(f"http://{address}:8080/")
 
+    def hibernates_and_is_restored(self):
+        self.seen = self.one.counter("main")
+        self.one.cocoon("vm", "hibernate", "--name", "stopped", "main")
+        expect("state", self.one.record("main")["state"], "stopped")
+        expect("a hibernated guest answers", answers_ping("10.88.1.10"), False)
+        self.one.cocoon("vm", "restore", "main", "stopped")
+        self.goes_on(self.one, "main")
+        wait("it answers at its old address", PATIENCE, lambda: answers_ping("10.88.1.10"))
+
     def goes_on_elsewhere(self):
         self.seen = self.one.counter("main")
-        self.one.cocoon("snapshot", "save", "--name", "moved", "main")
+        self.one.cocoon("vm", "hibernate", "--name", "moved", "main")
         self.one.cocoon("vm", "rm", "--force", "main")
         expect("the old address answers", answers_ping("10.88.1.10"), False)
         archive = self.one.root / "archive"
@@ -146,7 +127,7 @@ class Check:
         expect("taps", re.findall(r"^tap\S+", links, re.M), [])
 
     cases = [boots_and_answers, runs_commands_in_the_guest, tells_its_console, is_saved_and_runs_on, forks_beside_its_source,
-             goes_on_elsewhere, refuses_a_damaged_memory, is_silent_when_it_dies, leaves_nothing]
+             hibernates_and_is_restored, goes_on_elsewhere, refuses_a_damaged_memory, is_silent_when_it_dies, leaves_nothing]
 
 
 def main():

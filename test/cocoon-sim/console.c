@@ -156,6 +156,12 @@ static void *accept_all(void *arg) {
     return NULL;
 }
 
+void console_path(char path[PATH_BYTES], const json_t *vm) {
+    char directory[PATH_BYTES];
+    guest_dir(directory, vm);
+    path_of(path, "%s/console.sock", directory);
+}
+
 void console_start(const char *directory, const volatile uint64_t *counter) {
     /* The folder's path may be longer than the address of a socket. */
     int folder = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);

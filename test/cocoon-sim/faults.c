@@ -1,11 +1,21 @@
 /* The fault file: one fault a line, `VERB K ACTION [ARGUMENT]`; '#' begins a comment.
- *   VERB      vm.clone, snapshot.save, ... or * for any
- *   K         the k-th call of that verb since the state was made (1 = first), K+ = that one and all later, * = every
- * call ACTION    fail [TEXT]   print "Error: TEXT" and exit 1 before anything is done hang [MS]     sleep first
- * (default: an hour) lie [TEXT]    do it, then print "Error: TEXT" and exit 1 skip          say that it was done, and
- * do nothing die           end by SIGKILL half-way; a verb that only asks: before it prints anything garbage print
- * bytes that are no JSON, exit 0 noise         print log lines on stderr, then go on Calls are counted in
- * <root>/sim/calls, one file a verb; every call is a line of <root>/sim/call.log. */
+ *
+ * VERB is vm.clone, snapshot.save, ..., version, help (every --help), or * for any. K is the k-th call of that verb
+ * since the state was made (1 = first), K+ for that one and all later, or * for every call. ACTION is one of:
+ *
+ *   fail [TEXT]   print "Error: TEXT" and exit 1 before anything is done
+ *   hang [MS]     sleep first (default: an hour)
+ *   stall [MS]    sleep half-way, with the VM's lock held; a save has paused its guest by then
+ *   lie [TEXT]    do it, then print "Error: TEXT" and exit 1
+ *   skip          say that it was done, and do nothing
+ *   die [N]       end by SIGKILL half-way; a verb that only reads: before it prints anything. vm.hibernate has three
+ *                 such points: 1 paused, 2 snapshot complete, 3 guest ended
+ *   garbage       print bytes that are no JSON, exit 0
+ *   noise         print log lines on stderr, then go on
+ *   absent        an older CLI without this verb, also in its --help: `vm.hibernate * absent`
+ *   lacks FLAG    an older CLI without this flag, also in its --help: `vm.run * lacks --cpu-weight`
+ *
+ * Calls are counted in <root>/sim/calls, one file a verb; every call is a line of <root>/sim/call.log. */
 #include "sim.h"
 
 #include <errno.h>
@@ -20,7 +30,9 @@
 #include "base/alloc.h"
 #include "base/text.h"
 
-static bool die_in_the_middle;
+#define HOUR_MS INT64_C(3600000)
+
+static int64_t points_until_death, stall_ms;
 static char *lie_at_the_end;
 
 /* Appends a byte to the verb's file: its size is the count, and two processes never get the same. */
@@ -76,20 +88,28 @@ static void sleep_ms(int64_t ms) {
     nanosleep(&time, NULL);
 }
 
+static int64_t number_or(const char *argument, int64_t fallback) {
+    int64_t number = fallback;
+    if (*argument && !cc_parse_int64(argument, 0, INT32_MAX, &number))
+        die("fault file: \"%s\" is no number", argument);
+    return number;
+}
+
 static void apply(const char *action, const char *argument) {
+    if (strcmp(action, "absent") == 0 || strcmp(action, "lacks") == 0)
+        return; /* commands.c asks for these */
     if (strcmp(action, "fail") == 0)
         die("%s", *argument ? argument : "injected fault");
-    if (strcmp(action, "hang") == 0) {
-        int64_t ms = 3600 * 1000;
-        if (*argument && !cc_parse_int64(argument, 0, INT32_MAX, &ms))
-            die("fault file: hang \"%s\"", argument);
-        sleep_ms(ms);
-    } else if (strcmp(action, "lie") == 0)
+    if (strcmp(action, "hang") == 0)
+        sleep_ms(number_or(argument, HOUR_MS));
+    else if (strcmp(action, "stall") == 0)
+        stall_ms = number_or(argument, HOUR_MS);
+    else if (strcmp(action, "lie") == 0)
         lie_at_the_end = cc_xstrdup(*argument ? argument : "injected lie");
     else if (strcmp(action, "skip") == 0)
         exit(0);
     else if (strcmp(action, "die") == 0)
-        die_in_the_middle = true;
+        points_until_death = number_or(argument, 1);
     else if (strcmp(action, "garbage") == 0) {
         puts("{\"id\": \x01 not json");
         exit(0);
@@ -99,31 +119,60 @@ static void apply(const char *action, const char *argument) {
         die("fault file: unknown action \"%s\"", action);
 }
 
+struct fault {
+    char line[1024];
+    const char *verb, *count, *action, *argument; /* parts of line */
+};
+
+static FILE *open_faults(void) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/sim/faults", root_dir());
+    return fopen(env_or("COCOON_SIM_FAULTS", path), "re");
+}
+
+static bool next_fault(FILE *file, struct fault *fault) {
+    while (fgets(fault->line, sizeof fault->line, file)) {
+        char *rest = fault->line;
+        rest[strcspn(rest, "\n")] = '\0';
+        fault->verb = strsep(&rest, " ");
+        fault->count = strsep(&rest, " ");
+        fault->action = strsep(&rest, " ");
+        fault->argument = rest ? rest : "";
+        if (fault->action && *fault->verb != '#')
+            return true;
+    }
+    return false;
+}
+
 void fault_enter(const char *verb, int argc, char **argv) {
     long count = count_call(verb);
     log_call(verb, count, argc, argv);
-    char path[PATH_BYTES];
-    path_of(path, "%s/sim/faults", root_dir());
-    FILE *file = fopen(env_or("COCOON_SIM_FAULTS", path), "re");
+    FILE *file = open_faults();
     if (!file)
         return;
-    char line[1024];
-    while (fgets(line, sizeof line, file)) {
-        line[strcspn(line, "\n")] = '\0';
-        char *rest = line, *words[3];
-        size_t used = 0;
-        while (used < CC_ARRAY_LENGTH(words) && (words[used] = strsep(&rest, " ")))
-            used++;
-        if (used < CC_ARRAY_LENGTH(words) || *words[0] == '#')
-            continue;
-        if (concerns(words[0], words[1], verb, count))
-            apply(words[2], rest ? rest : "");
-    }
+    for (struct fault fault; next_fault(file, &fault);)
+        if (concerns(fault.verb, fault.count, verb, count))
+            apply(fault.action, fault.argument);
     fclose(file);
 }
 
+bool fault_is_set(const char *verb, const char *action, const char *argument) {
+    FILE *file = open_faults();
+    bool is_set = false;
+    if (!file)
+        return false;
+    for (struct fault fault; !is_set && next_fault(file, &fault);)
+        is_set = concerns(fault.verb, "*", verb, 0) && strcmp(fault.action, action) == 0 &&
+                 strcmp(fault.argument, argument) == 0;
+    fclose(file);
+    return is_set;
+}
+
 void fault_middle(void) {
-    if (die_in_the_middle)
+    if (stall_ms)
+        sleep_ms(stall_ms);
+    stall_ms = 0;
+    if (points_until_death && --points_until_death == 0)
         kill(getpid(), SIGKILL);
 }
 

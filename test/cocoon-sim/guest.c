@@ -137,6 +137,16 @@ static bool is_idle_wanted(void) {
     return cc_text_equal(env_or("COCOON_SIM_GUEST", ""), "idle");
 }
 
+void guest_write_devices(const json_t *vm) {
+    char directory[PATH_BYTES];
+    json_t *nics = json_object_get(vm, "network_configs");
+    json_t *devices cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:i},s:{s:b},s:O}", "cpus", "boot_vcpus", 2, "memory", "shared", false, "net", nics);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(devices);
+    guest_dir(directory, vm);
+    write_file(directory, "config.json", text, strlen(text), 0);
+}
+
 void guest_make_files(const json_t *vm, uint64_t counter) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
@@ -147,8 +157,7 @@ void guest_make_files(const json_t *vm, uint64_t counter) {
         qemu_forget_memory(vm);
     else
         make_memory(directory, counter);
-    static const char config[] = "{\"cpus\":{\"boot_vcpus\":2},\"memory\":{\"shared\":false}}";
-    write_file(directory, "config.json", config, sizeof config - 1, 0);
+    guest_write_devices(vm);
     static const char state[] = "{\"snapshots\":{}}";
     write_file(directory, "state.json", state, sizeof state - 1, 0);
     static const char sidecar[] = "{\"storage\":[{\"path\":\"cow.raw\",\"role\":\"cow\"}]}";
@@ -272,6 +281,13 @@ static pid_t start_idle(const json_t *vm) {
         close(fd);
     for (;;)
         pause();
+}
+
+void guest_plug_nic(const json_t *vm) {
+    if (qemu_is(vm))
+        die("net: a QEMU guest cannot be given a NIC while it runs");
+    if (!is_idle_wanted())
+        network_attach(vm, (pid_t)cc_json_int(vm, "pid", 0));
 }
 
 pid_t guest_start(json_t *vm) {

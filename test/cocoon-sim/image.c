@@ -48,7 +48,7 @@ int image_pull_in(const char *kind, struct arguments *arguments) {
     return 0;
 }
 
-static int image_import(struct arguments *arguments) {
+int image_import(struct arguments *arguments) {
     expect_words(arguments, 1, "image import NAME < IMAGE");
     struct cc_sha256 *hash = cc_sha256_new();
     char *chunk cc_cleanup(cc_free_p) = cc_xmalloc(1 << 16);
@@ -73,12 +73,10 @@ static int image_import(struct arguments *arguments) {
     return 0;
 }
 
-int image_main(const char *verb, struct arguments *arguments) {
-    if (strcmp(verb, "inspect") == 0)
-        return image_inspect_in("images", arguments);
-    if (strcmp(verb, "pull") == 0)
-        return image_pull_in("images", arguments);
-    if (strcmp(verb, "import") == 0)
-        return image_import(arguments);
-    die("unknown command \"image %s\"", verb);
+int image_inspect(struct arguments *arguments) {
+    return image_inspect_in("images", arguments);
+}
+
+int image_pull(struct arguments *arguments) {
+    return image_pull_in("images", arguments);
 }

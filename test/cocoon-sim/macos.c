@@ -34,14 +34,6 @@ static void save(json_t *guest) {
     store_unlock();
 }
 
-static int64_t take_number(struct arguments *arguments, const char *flag, int64_t min, int64_t max, int64_t fallback) {
-    const char *text = take_option(arguments, flag);
-    int64_t value = fallback;
-    if (text && !cc_parse_int64(text, min, max, &value))
-        die("invalid value \"%s\" for flag %s", text, flag);
-    return value;
-}
-
 /* A display needs a password, as the real one insists. */
 static int64_t take_vnc(struct arguments *arguments) {
     int64_t display = take_number(arguments, "--vnc", 0, 99, VNC_OFF);
@@ -82,7 +74,7 @@ static json_t *make_record(const char *name, const char *image, int64_t cpus, in
     return guest;
 }
 
-static int vm_run(struct arguments *arguments) {
+static int macos_run(struct arguments *arguments) {
     const char *name = take_option(arguments, "--name"), *net = take_option(arguments, "--net");
     int64_t cpus = take_number(arguments, "--cpus", 1, 256, 4);
     int64_t memory = take_number(arguments, "--memory", 1, INT32_MAX, 8192);
@@ -108,7 +100,7 @@ static int vm_run(struct arguments *arguments) {
     return 0;
 }
 
-static int vm_start(struct arguments *arguments) {
+static int macos_start(struct arguments *arguments) {
     int64_t vnc = take_vnc(arguments);
     expect_words(arguments, 1, "vm start [flags] NAME");
     json_t *guest cc_cleanup(cc_json_decref_p) = resolve(arguments->words[0]);
@@ -124,7 +116,7 @@ static int vm_start(struct arguments *arguments) {
     return 0;
 }
 
-static int vm_inspect(struct arguments *arguments) {
+static int macos_inspect(struct arguments *arguments) {
     expect_words(arguments, 1, "vm inspect NAME");
     json_t *guest cc_cleanup(cc_json_decref_p) = resolve(arguments->words[0]);
     json_object_del(guest, "sim");
@@ -134,7 +126,7 @@ static int vm_inspect(struct arguments *arguments) {
 }
 
 /* Of a guest that is not there: success. */
-static int vm_remove(struct arguments *arguments) {
+static int macos_remove(struct arguments *arguments) {
     expect_words(arguments, 1, "vm rm NAME");
     json_t *guest cc_cleanup(cc_json_decref_p) = find(arguments->words[0]);
     if (!guest)
@@ -160,10 +152,10 @@ int macos_main(int argc, char **argv) {
     static const struct {
         const char *verb;
         int (*run)(struct arguments *arguments);
-    } verbs[] = {{"macos.vm.run", vm_run},
-                 {"macos.vm.start", vm_start},
-                 {"macos.vm.inspect", vm_inspect},
-                 {"macos.vm.rm", vm_remove}};
+    } verbs[] = {{"macos.vm.run", macos_run},
+                 {"macos.vm.start", macos_start},
+                 {"macos.vm.inspect", macos_inspect},
+                 {"macos.vm.rm", macos_remove}};
     fault_enter(verb, arguments.count, arguments.words);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(verbs); i++)
         if (strcmp(verbs[i].verb, verb) == 0)

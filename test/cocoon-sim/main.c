@@ -1,10 +1,10 @@
 #include "sim.h"
 
 #include <errno.h>
+#include <regex.h>
 #include <signal.h>
 #include <string.h>
 
-#include "base/alloc.h"
 #include "base/text.h"
 
 static void remove_words(struct arguments *arguments, int at, int count) {
@@ -50,6 +50,23 @@ bool take_flag(struct arguments *arguments, const char *name) {
     return false;
 }
 
+int64_t take_number(struct arguments *arguments, const char *flag, int64_t min, int64_t max, int64_t fallback) {
+    const char *text = take_option(arguments, flag);
+    int64_t value = fallback;
+    if (text && !cc_parse_int64(text, min, max, &value))
+        die("invalid argument \"%s\" for \"%s\" flag: must be %lld-%lld", text, flag, (long long)min, (long long)max);
+    return value;
+}
+
+bool matches(const char *pattern, const char *text) {
+    regex_t compiled;
+    if (regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB))
+        die("regular expression %s", pattern);
+    bool is_match = regexec(&compiled, text, 0, NULL, 0) == 0;
+    regfree(&compiled);
+    return is_match;
+}
+
 void expect_words(const struct arguments *arguments, int count, const char *usage) {
     for (int i = 0; i < arguments->count; i++)
         if (arguments->words[i][0] == '-' && arguments->words[i][1])
@@ -66,16 +83,5 @@ int main(int argc, char **argv) {
         return network_daemon_main(argv[2]);
     if (cc_text_starts_with(program_invocation_short_name, "cocoon-macos"))
         return macos_main(argc - 1, argv + 1);
-    if (argc < 3)
-        die("usage: cocoon vm|snapshot|image VERB ...");
-    char *verb cc_cleanup(cc_free_p) = cc_xasprintf("%s.%s", argv[1], argv[2]);
-    fault_enter(verb, argc - 3, argv + 3);
-    struct arguments arguments = {argc - 3, argv + 3};
-    if (strcmp(argv[1], "vm") == 0)
-        return vm_main(argv[2], &arguments);
-    if (strcmp(argv[1], "snapshot") == 0)
-        return snapshot_main(argv[2], &arguments);
-    if (strcmp(argv[1], "image") == 0)
-        return image_main(argv[2], &arguments);
-    die("unknown command \"%s\"", argv[1]);
+    return commands_main(argc - 1, argv + 1);
 }

@@ -77,15 +77,16 @@ static void make_static(json_t *nic) {
     cc_json_set_new(nic, "network", network);
 }
 
-json_t *nics_new(int count, const char *vm_id, const char *network) {
-    json_t *nics = json_array();
-    for (int i = 0; i < count; i++) {
+void nics_resize(json_t *nics, size_t count, const char *vm_id, const char *network) {
+    while (json_array_size(nics) > count)
+        json_array_remove(nics, count);
+    for (size_t i = json_array_size(nics); i < count; i++) {
         unsigned char random[4];
         if (getrandom(random, sizeof random, 0) != sizeof random)
             die("no randomness");
         json_t *nic = json_object();
         char text[64];
-        snprintf(text, sizeof text, "tap%.8s-%d", vm_id, i);
+        snprintf(text, sizeof text, "tap%.8s-%zu", vm_id, i);
         cc_json_set_text(nic, "tap", text);
         snprintf(text, sizeof text, "02:c0:%02x:%02x:%02x:%02x", random[0], random[1], random[2], random[3]);
         cc_json_set_text(nic, "mac", text);
@@ -95,6 +96,11 @@ json_t *nics_new(int count, const char *vm_id, const char *network) {
             make_static(nic);
         json_array_append_new(nics, nic);
     }
+}
+
+json_t *nics_new(int count, const char *vm_id, const char *network) {
+    json_t *nics = json_array();
+    nics_resize(nics, (size_t)count, vm_id, network);
     return nics;
 }
 
@@ -126,8 +132,12 @@ int network_tap_open(const json_t *nic) {
     struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};
     int fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
     snprintf(request.ifr_name, sizeof request.ifr_name, "%s", cc_json_text(nic, "tap"));
-    if (fd < 0 || ioctl(fd, TUNSETIFF, &request))
-        die("tap %s: %s (needs CAP_NET_ADMIN)", request.ifr_name, strerror(errno));
+    /* The threads of a machine that was just killed may hold the tap a moment longer. */
+    for (int tries = 0; fd < 0 || ioctl(fd, TUNSETIFF, &request); tries++) {
+        if (errno != EBUSY || tries == 500)
+            die("tap %s: %s (needs CAP_NET_ADMIN)", request.ifr_name, strerror(errno));
+        usleep(10000);
+    }
     return fd;
 }
 

@@ -9,6 +9,7 @@
  *   COCOON_SIM_BRIDGE     bridge for the guests (default cocoon0); made when missing
  *   COCOON_SIM_SUBNET     first three octets of the guests' addresses (default 10.88.0)
  *   COCOON_SIM_LEASES     lease file (default <root>/net/leases.json)
+ *   COCOON_SIM_CPUS       cores of the host: no VM may have more vCPUs (default 256)
  *   COCOON_SIM_MEMORY_MIB guest memory (default 4)
  *   COCOON_SIM_GUEST      "qemu": Linux guests are real machines under emulation (qemu.c); else they are processes
  *                         "idle": they only sleep and have a lease but no network, so that a boot takes no time
@@ -42,6 +43,7 @@ void store_lock(void);
 void store_unlock(void);
 /* 26 characters A-Z2-7; caller frees. */
 char *new_id(void);
+/* RFC 3339 with nanoseconds; caller frees. */
 char *now_text(void);
 
 /* kind: "vms", "snapshots", "images". All returned objects are new references. */
@@ -56,6 +58,8 @@ json_t *store_resolve(const char *kind, const char *reference);
 /* --- faults.c --------------------------------------------------------------------------------------------------- */
 /* Counts the call of a verb ("vm.clone"), appends it to the call log, and applies what the fault file says for it. */
 void fault_enter(const char *verb, int argc, char **argv);
+/* Whether the fault file has this action with this argument for the verb, whatever the call number. */
+bool fault_is_set(const char *verb, const char *action, const char *argument);
 /* The half-way point of a verb that changes something: `die` faults end the process here by SIGKILL. */
 void fault_middle(void);
 /* The end: `lie` faults fail here although all was done. */
@@ -76,12 +80,19 @@ int guest_main(const char *directory);
 /* A Windows guest has a SAC on its console: `i` lists its networks, `i N IP MASK GATEWAY` sets one (contract/06 7).
  * They are lines "<number> <ip>" of the file sac.nets in its folder. */
 void console_make_nets(const char *directory, size_t nics);
+/* Writes config.json, the devices as a snapshot records them. */
+void guest_write_devices(const json_t *vm);
+/* Wires the first NIC to a running guest that had none. */
+void guest_plug_nic(const json_t *vm);
 /* Fresh memory and disk for a VM that boots, counter at `counter`. */
 void guest_make_files(const json_t *vm, uint64_t counter);
 
 /* console.c: serves <directory>/console.sock on threads of its own, for as long as the process lives. */
 void console_start(const char *directory, const volatile uint64_t *counter);
+/* Where the console of a running VM is. */
+void console_path(char path[PATH_BYTES], const json_t *vm);
 
+#define NICS_MAX 8
 void network_attach(const json_t *vm, pid_t pid);
 /* At once: a namespace whose last process died is torn down by the kernel some time later and answers until then. */
 void network_detach(const json_t *vm);
@@ -98,6 +109,7 @@ bool lease_release(const char *mac);
 int network_daemon_main(const char *socket_path);
 /* NICs of a network whose name begins with "static" have a static address (a `network` object), the others DHCP. */
 json_t *nics_new(int count, const char *vm_id, const char *network);
+void nics_resize(json_t *nics, size_t count, const char *vm_id, const char *network);
 
 /* --- qemu.c: a guest that is a real machine ----------------------------------------------------------------------- */
 bool qemu_is_wanted(const json_t *vm);
@@ -121,6 +133,38 @@ json_t *archive_import(int in, const char *directory);
 /* Copies every file of one directory into another, holes kept. */
 void copy_files(const char *from, const char *to);
 
+/* --- vm_record.c ------------------------------------------------------------------------------------------------- */
+const char *vm_name(const json_t *vm);
+/* New reference to what the outside sees: no private field; a running record whose process is dead is stale. */
+json_t *vm_shown(const json_t *vm);
+/* Prints it when output is "json". */
+void vm_print(const json_t *vm, const char *output);
+/* New reference; dies with prefix before its message when there is no such VM. */
+json_t *vm_resolve(const char *prefix, const char *reference);
+/* The operation lock of a VM, held until the process ends. Every verb that changes a VM holds it. False when another
+ * process has it and waits is false. */
+bool vm_lock(const char *id, bool waits);
+/* Waits for the lock, and gives the record as it is then. */
+json_t *vm_resolve_locked(const char *prefix, const char *reference);
+/* Reserves the name with a locked `creating` record; from here on a killed create leaves it behind. */
+json_t *vm_reserve(const char *name);
+void vm_save(json_t *vm, const char *state);
+/* Starts the guest from the files in its directory and records it as running since now. */
+void vm_boot(json_t *vm);
+void vm_mark_stopped(json_t *vm);
+/* Removes directory and record. */
+void vm_forget(const json_t *vm);
+
+/* --- snapshot.c -------------------------------------------------------------------------------------------------- */
+void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot);
+/* New reference; dies with verb before its message when the snapshot is absent or pending. */
+json_t *snapshot_finished(const char *verb, const char *reference);
+/* Pauses the guest of a locked VM, stores a snapshot and returns with the guest still paused. A taken name fails before
+ * the pause; a later failure resumes the guest. */
+void snapshot_capture(json_t *vm, const char *verb, const char *name, const char *description);
+/* Copies the settings that a clone takes from its snapshot, except those that it has already. */
+void settings_inherit(json_t *to, const json_t *from);
+
 /* --- verbs -------------------------------------------------------------------------------------------------------- */
 struct arguments {
     int count; /* words that are left */
@@ -129,12 +173,20 @@ struct arguments {
 /* Takes "--name value" or "--name=value" out of the arguments; NULL when absent. */
 const char *take_option(struct arguments *arguments, const char *name);
 bool take_flag(struct arguments *arguments, const char *name);
+int64_t take_number(struct arguments *arguments, const char *flag, int64_t min, int64_t max, int64_t fallback);
+const char *take_restore_mode(struct arguments *arguments);
+/* pattern: an extended regular expression. */
+bool matches(const char *pattern, const char *text);
 /* Exactly count words must be left, none of them an option. */
 void expect_words(const struct arguments *arguments, int count, const char *usage);
 
-int vm_main(const char *verb, struct arguments *arguments);
-int snapshot_main(const char *verb, struct arguments *arguments);
-int image_main(const char *verb, struct arguments *arguments);
+/* The words after `cocoon`. Refuses unknown verbs and flags; a verb sees every flag under its long name. */
+int commands_main(int argc, char **argv);
+typedef int verb_fn(struct arguments *arguments);
+verb_fn vm_run, vm_clone, vm_start, vm_stop, vm_hibernate, vm_restore, vm_remove, vm_net, vm_exec, vm_inspect, vm_list,
+    vm_logs, vm_status, vm_reclaim;
+verb_fn snapshot_save, snapshot_inspect, snapshot_list, snapshot_remove, snapshot_export, snapshot_import;
+verb_fn image_inspect, image_pull, image_import;
 /* The words after `cocoon-macos`: "vm run ...", contract/06 chapter 10. */
 int macos_main(int argc, char **argv);
 /* Presence and pull of the images of one CLI: "images", "macos-images". */

@@ -1,6 +1,6 @@
 #include "sim.h"
 
-#include <errno.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -9,11 +9,11 @@
 #include "base/json.h"
 #include "base/text.h"
 
-static void files_of(char path[PATH_BYTES], const json_t *snapshot) {
+void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot) {
     path_of(path, "%s/snapshot/localfile/%s", root_dir(), cc_json_text(snapshot, "id"));
 }
 
-static json_t *finished(const char *verb, const char *reference) {
+json_t *snapshot_finished(const char *verb, const char *reference) {
     json_t *snapshot = store_resolve("snapshots", reference);
     if (!snapshot || cc_json_bool(snapshot, "pending"))
         die("%s: snapshot not found", verb);
@@ -47,56 +47,96 @@ static void finish(json_t *snapshot) {
     store_unlock();
 }
 
-static int snapshot_save(struct arguments *arguments) {
-    const char *name = take_option(arguments, "--name");
-    expect_words(arguments, 1, "snapshot save --name NAME VM");
-    json_t *vm = store_resolve("vms", arguments->words[0]);
-    if (!vm)
-        die("save: vm %s: VM not found", arguments->words[0]);
-    if (!guest_is_alive(vm))
-        die("save: vm %s is not running", arguments->words[0]);
-    store_lock();
-    json_t *snapshot = reserve(name ? name : cc_json_text(vm, "id"), true);
-    store_unlock();
-    const json_t *config = json_object_get(vm, "config");
-    static const char *const members[] = {"image",   "image_digest", "image_type", "cpu",         "memory",
-                                          "storage", "network",      "windows",    "no_direct_io"};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(members); i++) {
-        json_t *value = json_object_get(config, members[i]);
-        if (value)
-            json_object_set(snapshot, members[i], value);
+void settings_inherit(json_t *to, const json_t *from) {
+    static const char *const settings[] = {
+        "cpu",          "memory",        "storage",   "queue_size",   "disk_queue_size", "image",
+        "image_digest", "image_type",    "network",   "no_direct_io", "no_watchdog",     "no_balloon",
+        "windows",      "shared_memory", "hugepages", "mergeable"};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(settings); i++) {
+        json_t *value = json_object_get(from, settings[i]);
+        if (value && !json_object_get(to, settings[i]))
+            json_object_set(to, settings[i], value);
     }
+}
+
+/* A snapshot has the whole configuration of its VM but the name, also the CPU policy that no clone inherits. */
+static void describe(json_t *snapshot, const json_t *vm, const char *description) {
+    const json_t *nics = json_object_get(vm, "network_configs");
+    json_object_update_missing(snapshot, json_object_get(vm, "config"));
     cc_json_set_text(snapshot, "hypervisor", cc_json_text(vm, "hypervisor"));
-    cc_json_set_int(snapshot, "nics", (int64_t)json_array_size(json_object_get(vm, "network_configs")));
+    if (!cc_text_is_empty(description))
+        cc_json_set_text(snapshot, "description", description);
+    if (json_array_size(nics) == 0)
+        return;
+    json_t *mtus = json_array();
+    for (size_t i = 0; i < json_array_size(nics); i++)
+        json_array_append_new(mtus, json_integer(1500));
+    cc_json_set_int(snapshot, "nics", (int64_t)json_array_size(nics));
+    cc_json_set_new(snapshot, "nic_mtus", mtus);
+}
+
+static void copy_guest(const json_t *vm, const json_t *snapshot) {
+    static const char *const of_the_host[] = {"console.log", "console.pty", "qemu.log"};
     char from[PATH_BYTES], to[PATH_BYTES];
     guest_dir(from, vm);
-    files_of(to, snapshot);
-    guest_pause(vm, true);
-    fault_middle();
+    snapshot_dir(to, snapshot);
+    guest_write_devices(vm);
     copy_files(from, to);
-    guest_pause(vm, false);
-    static const char *const logs[] = {"console.log", "qemu.log"};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(logs); i++) {
-        path_of(from, "%s/%s", to, logs[i]);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(of_the_host); i++) {
+        path_of(from, "%s/%s", to, of_the_host[i]);
         unlink(from);
     }
+}
+
+static const json_t *paused_vm;
+
+/* A capture that fails resumes its guest. */
+static void resume_at_exit(void) {
+    if (paused_vm)
+        guest_pause(paused_vm, false);
+}
+
+void snapshot_capture(json_t *vm, const char *verb, const char *name, const char *description) {
+    if (!guest_is_alive(vm))
+        die("%s: vm %s is not running", verb, cc_json_text(vm, "id"));
+    store_lock();
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(cc_text_or(name, cc_json_text(vm, "id")), true);
+    store_unlock();
+    describe(snapshot, vm, description);
+    signal(SIGTERM, SIG_IGN); /* only SIGKILL leaves a guest paused */
+    atexit(resume_at_exit);
+    guest_pause(vm, true);
+    paused_vm = vm;
+    fault_middle();
+    copy_guest(vm, snapshot);
+    if (!json_object_get(vm, "snapshot_ids"))
+        cc_json_set_new(vm, "snapshot_ids", json_object());
+    cc_json_set_new(json_object_get(vm, "snapshot_ids"), cc_json_text(snapshot, "id"), json_object());
+    vm_save(vm, "running");
     finish(snapshot);
+    paused_vm = NULL;
+}
+
+int snapshot_save(struct arguments *arguments) {
+    const char *name = take_option(arguments, "--name"), *description = take_option(arguments, "--description");
+    expect_words(arguments, 1, "snapshot save [flags] VM");
+    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("save: ", arguments->words[0]);
+    snapshot_capture(vm, "save", name, description);
+    guest_pause(vm, false);
     fault_leave();
-    json_decref(snapshot);
-    json_decref(vm);
     return 0;
 }
 
-static int snapshot_inspect(struct arguments *arguments) {
+int snapshot_inspect(struct arguments *arguments) {
     expect_words(arguments, 1, "snapshot inspect SNAPSHOT");
-    json_t *snapshot cc_cleanup(cc_json_decref_p) = finished("inspect", arguments->words[0]);
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = snapshot_finished("inspect", arguments->words[0]);
     fault_leave();
     print_json(snapshot);
     return 0;
 }
 
-static int snapshot_list(struct arguments *arguments) {
-    take_option(arguments, "-o");
+int snapshot_list(struct arguments *arguments) {
+    take_option(arguments, "--format");
     expect_words(arguments, 0, "snapshot list -o json");
     json_t *all cc_cleanup(cc_json_decref_p) = store_list("snapshots");
     for (size_t i = json_array_size(all); i-- > 0;)
@@ -107,13 +147,13 @@ static int snapshot_list(struct arguments *arguments) {
     return 0;
 }
 
-static int snapshot_remove(struct arguments *arguments) {
+int snapshot_remove(struct arguments *arguments) {
     expect_words(arguments, 1, "snapshot rm SNAPSHOT");
     json_t *snapshot cc_cleanup(cc_json_decref_p) = store_resolve("snapshots", arguments->words[0]);
     if (!snapshot)
         die("rm: resolve \"%s\": snapshot not found", arguments->words[0]);
     char path[PATH_BYTES];
-    files_of(path, snapshot);
+    snapshot_dir(path, snapshot);
     remove_tree(path);
     fault_middle();
     store_lock();
@@ -123,12 +163,12 @@ static int snapshot_remove(struct arguments *arguments) {
     return 0;
 }
 
-static int snapshot_export(struct arguments *arguments) {
-    take_option(arguments, "-o");
+int snapshot_export(struct arguments *arguments) {
+    take_option(arguments, "--output");
     expect_words(arguments, 1, "snapshot export SNAPSHOT -o -");
-    json_t *snapshot cc_cleanup(cc_json_decref_p) = finished("export", arguments->words[0]);
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = snapshot_finished("export", arguments->words[0]);
     char path[PATH_BYTES];
-    files_of(path, snapshot);
+    snapshot_dir(path, snapshot);
     json_t *config cc_cleanup(cc_json_decref_p) = json_copy(snapshot);
     json_object_del(config, "created_at");
     fault_middle();
@@ -137,14 +177,14 @@ static int snapshot_export(struct arguments *arguments) {
     return 0;
 }
 
-static int snapshot_import(struct arguments *arguments) {
-    const char *name = take_option(arguments, "--name");
+int snapshot_import(struct arguments *arguments) {
+    const char *name = take_option(arguments, "--name"), *description = take_option(arguments, "--description");
     expect_words(arguments, 0, "snapshot import --name NAME < ARCHIVE");
     store_lock();
     json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(name ? name : "imported", false);
     store_unlock();
     char path[PATH_BYTES];
-    files_of(path, snapshot);
+    snapshot_dir(path, snapshot);
     make_dirs(path);
     fault_middle();
     json_t *config cc_cleanup(cc_json_decref_p) = archive_import(dup(STDIN_FILENO), path);
@@ -155,19 +195,9 @@ static int snapshot_import(struct arguments *arguments) {
         if (strcmp(key, "id") != 0 && strcmp(key, "name") != 0)
             json_object_set(snapshot, key, value);
     }
+    if (!cc_text_is_empty(description))
+        cc_json_set_text(snapshot, "description", description);
     finish(snapshot);
     fault_leave();
     return 0;
-}
-
-int snapshot_main(const char *verb, struct arguments *arguments) {
-    static const struct {
-        const char *verb;
-        int (*run)(struct arguments *arguments);
-    } verbs[] = {{"save", snapshot_save}, {"inspect", snapshot_inspect}, {"list", snapshot_list},
-                 {"rm", snapshot_remove}, {"export", snapshot_export},   {"import", snapshot_import}};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(verbs); i++)
-        if (strcmp(verbs[i].verb, verb) == 0)
-            return verbs[i].run(arguments);
-    die("unknown command \"snapshot %s\"", verb);
 }

@@ -115,7 +115,7 @@ char *now_text(void) {
     gmtime_r(&now.tv_sec, &parts);
     char text[64];
     strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-    return cc_xasprintf("%s.%06ldZ", text, now.tv_nsec / 1000);
+    return cc_xasprintf("%s.%09ldZ", text, now.tv_nsec);
 }
 
 static void record_path(char path[PATH_BYTES], const char *kind, const char *id) {

@@ -1,0 +1,49 @@
+"""A VM host without a cluster: a folder, a bridge and cocoon-sim."""
+import json
+import os
+import subprocess
+
+from cluster import Mismatch
+
+IMAGE = "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"
+
+
+class Host:
+    def __init__(self, directory, number, sim):
+        self.root, self.sim, self.subnet = directory / f"host-{number}", sim, f"10.88.{number}"
+        self.env = dict(os.environ, COCOON_ROOT_DIR=str(self.root), COCOON_SIM_BRIDGE=f"host{number}",
+                        COCOON_SIM_SUBNET=self.subnet)
+
+    def run(self, *words, **options):
+        return subprocess.run([self.sim, *words], env=self.env, check=False, stderr=subprocess.PIPE, timeout=120,
+                              **{"stdout": subprocess.PIPE, **options})
+
+    def cocoon(self, *words):
+        done = self.run(*words)
+        if done.returncode:
+            raise Mismatch(f"cocoon {' '.join(words)}: {done.stderr.decode().strip()}")
+        return done.stdout.decode()
+
+    def ask(self, vm, *words):
+        return self.cocoon("vm", "exec", vm, "--", *words).strip()
+
+    def counter(self, vm):
+        return int(self.ask(vm, "counter"))
+
+    def record(self, vm):
+        return json.loads(self.cocoon("vm", "inspect", vm))
+
+    def vms(self):
+        return [vm["config"]["name"] for vm in json.loads(self.cocoon("vm", "list", "-o", "json"))]
+
+    def refusal(self, *words):
+        """The message of a call that must fail."""
+        done = self.run(*words)
+        if done.returncode != 1:
+            raise Mismatch(f"cocoon {' '.join(words)}: exit {done.returncode}, want 1")
+        return done.stderr.decode().strip().removeprefix("Error: ")
+
+    def faults(self, text):
+        """Replaces the fault file (test/cocoon-sim/faults.c)."""
+        (self.root / "sim").mkdir(parents=True, exist_ok=True)
+        (self.root / "sim/faults").write_text(text)

@@ -1,0 +1,65 @@
+/* `vm exec`, and the agent of a guest that is a process. */
+#include "sim.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+
+/* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
+static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    const char *command = count > 0 && words[0] ? words[0] : "";
+    if (qemu_is(vm) && strcmp(command, "sh") != 0 && strcmp(command, "cat") != 0 && strcmp(command, "hostname") != 0)
+        return qemu_command(vm, count, words);
+    if (strcmp(command, "counter") == 0)
+        return printf("%llu\n", (unsigned long long)guest_memory_word(vm, 0)), 0;
+    if (strcmp(command, "boot-id") == 0)
+        return printf("%016llx\n", (unsigned long long)guest_memory_word(vm, 1)), 0;
+    if (strcmp(command, "true") == 0 || strcmp(command, "powershell") == 0 || strcmp(command, "cmd") == 0)
+        return 0;
+    if (strcmp(command, "false") == 0)
+        return 1;
+    if (strcmp(command, "echo") == 0) {
+        for (int i = 1; i < count; i++)
+            printf("%s%s", i > 1 ? " " : "", words[i]);
+        return putchar('\n'), 0;
+    }
+    if (strcmp(command, "cat") == 0 && count == 1) {
+        char chunk[4096];
+        for (size_t got; has_stdin && (got = fread(chunk, 1, sizeof chunk, stdin)) > 0;)
+            fwrite(chunk, got, 1, stdout);
+        return 0;
+    }
+    if (strcmp(command, "hostname") == 0)
+        return printf("%s\n", vm_name(vm)), 0;
+    int64_t status;
+    if (strcmp(command, "exit") == 0 && count == 2 && cc_parse_int64(words[1], 0, 255, &status))
+        return (int)status;
+    if (strcmp(command, "sh") == 0 && count == 3 && strcmp(words[1], "-c") == 0) {
+        if (cc_text_contains(words[2], "/etc/hostname")) /* the post-clone fixup */
+            return 0;
+        char *rest = words[2], *inner[16];
+        int inner_count = 0;
+        while (inner_count < 16 && (inner[inner_count] = strsep(&rest, " ")))
+            inner_count++;
+        return guest_command(vm, inner_count, inner, has_stdin);
+    }
+    fprintf(stderr, "%s: command not found\n", command);
+    return 127;
+}
+
+int vm_exec(struct arguments *arguments) {
+    bool has_stdin = take_flag(arguments, "--interactive");
+    while (take_option(arguments, "--env"))
+        continue;
+    if (arguments->count < 3 || strcmp(arguments->words[1], "--") != 0)
+        die("usage: vm exec [-i] [-e K=V]... VM -- COMMAND...");
+    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("exec: ", arguments->words[0]);
+    if (!guest_is_alive(vm))
+        die("exec: vm %s is not running", arguments->words[0]);
+    fault_leave();
+    int status = guest_command(vm, arguments->count - 2, arguments->words + 2, has_stdin);
+    fflush(stdout);
+    return status;
+}

@@ -277,6 +277,8 @@ static int open_host(struct app *app, struct cc_err *err) {
     struct vk_cocoon_cli_options cli = {
         .binary = options->cocoon_binary,
         .restore_mode = options->restore_mode,
+        .root_directory = options->root_directory,
+        .saves_only = options->saves_only,
         .host_namespaces = options->host_namespaces ? &app->namespaces : NULL,
     };
     app->cli = vk_cocoon_cli_new(&cli);

@@ -212,6 +212,14 @@ static int read_restore_mode(const struct reader *reader, struct cc_err *err) {
     return vk_restore_mode_parse(text_of(reader, "VK_RESTORE_MODE", "mmap"), &options->restore_mode, err);
 }
 
+static int read_hibernate_method(const struct reader *reader, struct cc_err *err) {
+    const char *method = text_of(reader, "VK_HIBERNATE_METHOD", "auto");
+    reader->options->saves_only = cc_text_equal_fold(method, "save");
+    if (!reader->options->saves_only && !cc_text_equal_fold(method, "auto"))
+        return cc_err_set(err, CC_INVALID, "VK_HIBERNATE_METHOD=\"%s\": must be auto or save", method);
+    return CC_OK;
+}
+
 /* Decision 21: what the daemon does not know it leaves alone unless told otherwise. */
 static int read_orphan_policy(const struct reader *reader, struct cc_err *err) {
     char *policy cc_cleanup(cc_free_p) = cc_text_trim(vk_environment_text(reader->environment, "VK_ORPHAN_POLICY"));
@@ -305,6 +313,8 @@ int vk_options_read_rest(const struct vk_environment *environment, struct vk_opt
         rc = read_resources(&reader, err);
     if (!rc)
         rc = read_restore_mode(&reader, err);
+    if (!rc)
+        rc = read_hibernate_method(&reader, err);
     if (!rc)
         rc = read_orphan_policy(&reader, err);
     if (!rc)

@@ -1,6 +1,7 @@
 #include "aio/process.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -166,6 +167,41 @@ void cc_process_free(struct cc_process *process) {
             cc_fiber_spawn(cc_loop_current(), "reaper", reaper_main, process))
             return;
     }
+    process_release(process);
+}
+
+static void *reap_detached(void *arg) {
+    pid_t pid = *(pid_t *)arg;
+    free(arg);
+    while (waitpid(pid, NULL, 0) < 0 && errno == EINTR)
+        continue;
+    return NULL;
+}
+
+/* A thread, because a fiber would keep the loop, and so the program, from ending. Without one the child stays a zombie
+ * until the program ends. */
+static void reap_later(pid_t pid) {
+    pid_t *arg = CC_NEW(pid_t);
+    sigset_t all, before;
+    pthread_t thread;
+    *arg = pid;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    if (pthread_create(&thread, NULL, reap_detached, arg) == 0)
+        pthread_detach(thread);
+    else
+        free(arg);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+void cc_process_detach(struct cc_process *process) {
+    if (!process)
+        return;
+    cc_process_close_in(process);
+    cc_process_close_out(process);
+    cc_process_close_error(process);
+    if (!try_reap(process))
+        reap_later(process->pid);
     process_release(process);
 }
 

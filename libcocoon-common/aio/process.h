@@ -50,6 +50,8 @@ struct cc_exit {
 CC_YIELDS CC_MUST_USE int cc_process_wait(struct cc_process *process, struct cc_exit *ret, struct cc_err *err);
 /* Closes the pipes; a child that still runs is killed (SIGKILL) and reaped. NULL is fine. Ignores cancellation. */
 CC_YIELDS void cc_process_free(struct cc_process *process);
+/* The same, but a child that still runs is left to run; it is reaped when it ends. NULL is fine. */
+void cc_process_detach(struct cc_process *process);
 
 /* Runs to the end and collects output. out and error: initialised by the caller, their limits bound what is kept
  * (output beyond is read and dropped; `overflown` tells); error NULL = stderr goes into out too ("combined"). input may

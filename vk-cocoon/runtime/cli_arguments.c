@@ -65,6 +65,12 @@ int vk_restore_mode_parse(const char *text, const char **ret, struct cc_err *err
     return cc_err_set(err, CC_INVALID, "VK_RESTORE_MODE=\"%s\": must be copy, ondemand or mmap", text);
 }
 
+const char *vk_restore_mode_for(const char *backend, const char *os, const char *node_mode) {
+    if (is_firecracker(backend))
+        return "";
+    return is_windows(os) ? "copy" : node_mode;
+}
+
 int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *options, const char *restore_mode,
                        struct cc_err *err) {
     bool from_directory = !cc_text_is_empty(options->from_dir);
@@ -77,11 +83,9 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
         put(ret, "--no-direct-io");
     if (options->pull || from_directory)
         put(ret, "--pull");
-    if (!is_firecracker(options->backend)) {
-        put_text(ret, "--restore-mode", is_windows(options->os) ? "copy" : restore_mode);
-        if (options->nics >= 0)
-            put_number(ret, "--nics", options->nics);
-    }
+    put_text(ret, "--restore-mode", vk_restore_mode_for(options->backend, options->os, restore_mode));
+    if (!is_firecracker(options->backend) && options->nics >= 0)
+        put_number(ret, "--nics", options->nics);
     put_cpu(ret, &options->cpu);
     if (!from_directory)
         return put_positional(ret, "snapshot name", options->snapshot, err);
@@ -181,12 +185,42 @@ void vk_arguments_events(struct vk_arguments *ret) {
     put2(ret, "--format", "json");
 }
 
-int vk_arguments_snapshot_save(struct vk_arguments *ret, const char *snapshot, const char *vm_id, struct cc_err *err) {
-    put2(ret, "snapshot", "save");
-    put2(ret, "--name", snapshot);
+void vk_arguments_version(struct vk_arguments *ret) {
+    put(ret, "version");
+}
+
+void vk_arguments_help(struct vk_arguments *ret, const char *group, const char *verb) {
+    put2(ret, group, verb);
+    put(ret, "--help");
+}
+
+static int put_capture(struct vk_arguments *arguments, const char *snapshot, const char *vm_id, const char *description,
+                       struct cc_err *err) {
+    put2(arguments, "--name", snapshot);
+    put_text(arguments, "--description", description);
     if (cc_text_is_empty(snapshot))
         return cc_err_set(err, CC_INVALID, "snapshot name is empty");
-    return put_positional(ret, "VM id", vm_id, err);
+    return put_positional(arguments, "VM id", vm_id, err);
+}
+
+int vk_arguments_snapshot_save(struct vk_arguments *ret, const char *snapshot, const char *vm_id,
+                               const char *description, struct cc_err *err) {
+    put2(ret, "snapshot", "save");
+    return put_capture(ret, snapshot, vm_id, description, err);
+}
+
+int vk_arguments_hibernate(struct vk_arguments *ret, const char *snapshot, const char *vm_id, const char *description,
+                           struct cc_err *err) {
+    put2(ret, "vm", "hibernate");
+    return put_capture(ret, snapshot, vm_id, description, err);
+}
+
+int vk_arguments_restore(struct vk_arguments *ret, const char *vm_id, const char *snapshot, const char *mode,
+                         struct cc_err *err) {
+    put2(ret, "vm", "restore");
+    put_text(ret, "--restore-mode", mode);
+    int rc = put_positional(ret, "VM id", vm_id, err);
+    return rc == 0 ? put_positional(ret, "snapshot name", snapshot, err) : rc;
 }
 
 int vk_arguments_snapshot_inspect(struct vk_arguments *ret, const char *snapshot, struct cc_err *err) {

@@ -24,8 +24,10 @@ struct vk_arguments {
  * variable. */
 CC_MUST_USE int vk_restore_mode_parse(const char *text, const char **ret, struct cc_err *err);
 
-/* restore_mode: the node's (copy, ondemand, mmap; "" = no flag). OS windows always restores with copy; firecracker
- * takes neither --restore-mode nor --nics. */
+/* The value of --restore-mode, "" = no flag: node_mode, but copy for OS windows and none for firecracker. */
+const char *vk_restore_mode_for(const char *backend, const char *os, const char *node_mode);
+
+/* restore_mode: the node's (copy, ondemand, mmap; "" = no flag). firecracker does not take --nics. */
 CC_MUST_USE int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *options,
                                    const char *restore_mode, struct cc_err *err);
 /* An empty image stays an empty last word (07 5.5 F1). */
@@ -43,8 +45,16 @@ CC_MUST_USE int vk_arguments_logs(struct vk_arguments *ret, const char *id, int6
 CC_MUST_USE int vk_arguments_reclaim(struct vk_arguments *ret, const char *id, struct cc_err *err);
 void vk_arguments_events(struct vk_arguments *ret);
 
+void vk_arguments_version(struct vk_arguments *ret);
+void vk_arguments_help(struct vk_arguments *ret, const char *group, const char *verb);
+
+/* An empty description or mode gives no flag. */
 CC_MUST_USE int vk_arguments_snapshot_save(struct vk_arguments *ret, const char *snapshot, const char *vm_id,
-                                           struct cc_err *err);
+                                           const char *description, struct cc_err *err);
+CC_MUST_USE int vk_arguments_hibernate(struct vk_arguments *ret, const char *snapshot, const char *vm_id,
+                                       const char *description, struct cc_err *err);
+CC_MUST_USE int vk_arguments_restore(struct vk_arguments *ret, const char *vm_id, const char *snapshot,
+                                     const char *mode, struct cc_err *err);
 CC_MUST_USE int vk_arguments_snapshot_inspect(struct vk_arguments *ret, const char *snapshot, struct cc_err *err);
 CC_MUST_USE int vk_arguments_snapshot_remove(struct vk_arguments *ret, const char *snapshot, struct cc_err *err);
 void vk_arguments_snapshot_list(struct vk_arguments *ret);

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
+#include "runtime/cli_phrases.h"
 
 /* Room that the surrounding words take in an error message. */
 #define SLOW_SECONDS 60 /* the first word about a call that still runs; then after twice as long each time */
@@ -91,6 +92,17 @@ const char *vk_cli_call_text(const struct vk_cli_call *call) {
     return call->has_ended && text->data ? text->data : "";
 }
 
+bool vk_cli_fall_back_to_copy(const struct vk_cli_call *call, const char **mode) {
+    const char *error = vk_output_error(vk_cli_call_text(call));
+
+    if (!**mode || cc_text_equal(*mode, "copy") || !vk_output_says(error, VK_PHRASE_MODE_REFUSED))
+        return false;
+    cc_log_warn("the restore mode was refused, trying copy; set VK_RESTORE_MODE=copy or upgrade Cloud Hypervisor",
+                CC_KV("mode", *mode), CC_KV("vm", call->subject));
+    *mode = "copy";
+    return true;
+}
+
 static const char *separator(const struct vk_cli_call *call) {
     return call->subject[0] ? " " : "";
 }
@@ -121,12 +133,12 @@ static int run(struct vk_cocoon_cli *cli, struct vk_cli_call *call, bool combine
 
     if (rc != 0)
         return rc;
-    options.term_grace_ms = call->term_grace_ms;
     cc_log_debug("cocoon call", CC_KV("arguments", vk_arguments_text(&call->arguments)));
 
     struct slow slow = {.timer.fire = say_slow, .call = call, .loop = cc_loop_current(), .seconds = SLOW_SECONDS};
     cc_timer_start(slow.loop, &slow.timer, cc_mono_add_ms(cc_now_mono(), slow.seconds * 1000));
-    rc = cc_process_run_with(&options, NULL, 0, &call->out, combined ? NULL : &call->error, &exit, err);
+    rc = call->claim ? vk_cli_run_detached(call->claim, &options, &call->out, &exit, err)
+                     : cc_process_run_with(&options, NULL, 0, &call->out, combined ? NULL : &call->error, &exit, err);
     cc_timer_stop(slow.loop, &slow.timer);
     if (rc != 0)
         return vk_cli_start_failed(cli, call->verb, rc, err);

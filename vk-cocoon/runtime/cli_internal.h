@@ -11,7 +11,11 @@
 #define VK_CLI_ERROR_BYTES_MAX ((size_t)1024 * 1024)
 
 struct vk_cocoon_cli {
-    char *binary, *restore_mode;
+    char *binary, *restore_mode, *save_lock_path;
+    bool saves_only;
+    bool has_features;
+    struct vk_cli_features features; /* of the last check that succeeded */
+    struct vk_cli_claim *claims;
     int64_t ask_ms, silence_ms;
     struct cc_semaphore questions;                         /* free places */
     const struct vk_host_namespaces_options *host_options; /* NULL = stay here */
@@ -19,16 +23,23 @@ struct vk_cocoon_cli {
     bool is_watch_broken;                                  /* the last event stream has ended without an event */
 };
 
+/* The right to save, hibernate or restore one VM. Lives on its holder's stack; zero it before use. */
+struct vk_cli_claim {
+    struct vk_cocoon_cli *cli;
+    const char *vm_id; /* borrowed */
+    struct vk_cli_claim *next;
+};
+
 /* One finished call. Zero it before use; vk_cli_call_done. */
 struct vk_cli_call {
     struct cc_arena arena;
-    struct vk_arguments arguments; /* over arena: set by vk_cli_call_init */
-    const char *verb;              /* literal: "vm inspect" */
-    const char *subject;           /* VM, snapshot or image, "" when none; borrowed */
-    struct cc_buf out;             /* stdout, or both streams when combined */
-    struct cc_buf error;           /* stderr, unused when combined */
-    bool has_ended;                /* by itself: not killed, and not given up */
-    int64_t term_grace_ms;         /* > 0: between SIGTERM and SIGKILL when it is given up; set before the run */
+    struct vk_arguments arguments;    /* over arena: set by vk_cli_call_init */
+    const char *verb;                 /* literal: "vm inspect" */
+    const char *subject;              /* VM, snapshot or image, "" when none; borrowed */
+    struct cc_buf out;                /* stdout, or both streams when combined */
+    struct cc_buf error;              /* stderr, unused when combined */
+    bool has_ended;                   /* by itself: not killed, and not given up */
+    const struct vk_cli_claim *claim; /* set before a combined run: the child is never killed */
 };
 void vk_cli_call_init(struct vk_cli_call *call, const char *verb, const char *subject);
 void vk_cli_call_done(struct vk_cli_call *call);
@@ -48,6 +59,8 @@ CC_YIELDS CC_MUST_USE int vk_cli_ask_combined(struct vk_cocoon_cli *cli, struct 
 /* All that a failed call has printed on stderr (json) or at all (combined). "" when it was cut off: what it had said by
  * then is not its answer. */
 const char *vk_cli_call_text(const struct vk_cli_call *call);
+/* After a failed clone or restore: true, and *mode becomes copy, when the call's restore mode was refused. */
+bool vk_cli_fall_back_to_copy(const struct vk_cli_call *call, const char **mode);
 /* Wraps a parse error: names the program and the verb. */
 void vk_cli_garbage(const struct vk_cocoon_cli *cli, const struct vk_cli_call *call, struct cc_err *err);
 /* A child that could not be started. "Not found" would be read as the absence of a VM, so every cause becomes CC_IO,
@@ -67,9 +80,32 @@ const char *vk_cli_shown_text(const struct cc_buf *text, struct cc_arena *arena)
 /* cocoon_cli.c */
 CC_YIELDS int vk_cli_vm_inspect(void *ctx, const char *id_or_name, const struct vk_vm **ret, struct cc_err *err);
 
-/* cli_snapshots.c */
+/* cli_detached.c */
+CC_YIELDS int vk_cli_await_save(void *ctx, const char *vm_id, struct cc_err *err);
+/* Waits as vk_cli_await_save does. From then until vk_cli_claim_done, that call waits for the holder. */
+CC_YIELDS CC_MUST_USE int vk_cli_claim(struct vk_cocoon_cli *cli, const char *vm_id, struct vk_cli_claim *ret,
+                                       struct cc_err *err);
+void vk_cli_claim_done(struct vk_cli_claim *claim);
+/* Runs a child with the arguments and environment of options and appends both its streams to output, at most
+ * VK_CLI_ERROR_BYTES_MAX. After CANCELED or TIMEOUT the child may still be running. */
+CC_YIELDS CC_MUST_USE int vk_cli_run_detached(const struct vk_cli_claim *claim,
+                                              const struct cc_process_options *options, struct cc_buf *output,
+                                              struct cc_exit *ret, struct cc_err *err);
+
+/* cli_features.c: the result of the last check, or of a new one when there was none. An error leaves *ret alone. */
+CC_YIELDS CC_MUST_USE int vk_cli_features(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, struct cc_err *err);
+
+/* cli_save.c */
 CC_YIELDS int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
                                    struct cc_err *err);
+CC_YIELDS int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                               struct cc_err *err);
+CC_YIELDS int vk_cli_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc_err *err);
+
+/* cli_snapshots.c */
+/* One `snapshot rm`; what a failed one has printed is appended to output. */
+CC_YIELDS int vk_cli_snapshot_remove_once(struct vk_cocoon_cli *cli, const char *snapshot, struct cc_buf *output,
+                                          struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_record **ret,
                                       struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_remove(void *ctx, const char *snapshot, struct cc_err *err);

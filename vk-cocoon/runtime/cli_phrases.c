@@ -6,7 +6,7 @@
 #include "base/attributes.h"
 #include "base/text.h"
 
-#define PHRASES_PER_MEANING 2
+#define PHRASES_PER_MEANING 5
 
 static const char *const phrases[][PHRASES_PER_MEANING] = {
     [VK_PHRASE_VM_ABSENT] = {"vm not found", "no such vm"},
@@ -14,6 +14,9 @@ static const char *const phrases[][PHRASES_PER_MEANING] = {
     [VK_PHRASE_IMAGE_ABSENT] = {"not found in any backend", NULL},
     [VK_PHRASE_SNAPSHOT_NAME_TAKEN] = {"already exists", "already in use by"},
     [VK_PHRASE_SNAPSHOT_LOCKED] = {"is in use by an active", NULL},
+    [VK_PHRASE_NO_HIBERNATE] = {"does not support hibernate", NULL},
+    [VK_PHRASE_UNKNOWN_WORD] = {"unknown command", "unknown flag"},
+    [VK_PHRASE_MODE_REFUSED] = {"unknown variant", "restore-mode", "restore mode", "restore_mode", "userfaultfd"},
 };
 
 bool vk_output_says(const char *output, enum vk_phrase phrase) {
@@ -21,6 +24,14 @@ bool vk_output_says(const char *output, enum vk_phrase phrase) {
         if (phrases[phrase][i] && cc_text_contains_fold(output, phrases[phrase][i]))
             return true;
     return false;
+}
+
+const char *vk_output_error(const char *output) {
+    const char *error = output;
+
+    for (const char *at = output; (at = strstr(at, "\nError:")); at++)
+        error = at + 1;
+    return error;
 }
 
 /* The first word after `marker`, without one trailing ')'; NULL when there is none. */

@@ -15,9 +15,14 @@ enum vk_phrase {
     VK_PHRASE_IMAGE_ABSENT,
     VK_PHRASE_SNAPSHOT_NAME_TAKEN,
     VK_PHRASE_SNAPSHOT_LOCKED,
+    VK_PHRASE_NO_HIBERNATE,
+    VK_PHRASE_UNKNOWN_WORD, /* a verb or flag that this cocoon does not have */
+    VK_PHRASE_MODE_REFUSED, /* the restore mode, by cocoon or by the hypervisor */
 };
 /* Substring match, ASCII case-insensitive. */
 bool vk_output_says(const char *output, enum vk_phrase phrase);
+/* From the last line that starts with "Error:" to the end, without the log lines before it; all when there is none. */
+const char *vk_output_error(const char *output);
 /* Who holds the name after a failed save: the id that the output names, else the snapshot's own name (06 2.4 step 3).
  */
 const char *vk_snapshot_holder(const char *output, const char *snapshot, struct cc_arena *arena);

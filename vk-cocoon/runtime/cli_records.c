@@ -67,6 +67,8 @@ static int read_vm(const json_t *record, const struct vk_vm **ret, struct cc_err
     vm->state = cc_json_text_dup(record, "state", &vm->arena);
     vm->image = cc_json_text_dup(config, "image", &vm->arena);
     vm->started = cc_json_text_dup(record, "started_at", &vm->arena);
+    vm->console = cc_json_text_dup(record, "console_path", &vm->arena);
+    vm->is_windows = json_is_true(cc_json_member(config, "windows"));
     vm->pid = cc_json_int(record, "pid", 0);
     if (vm->pid < 0 || vm->pid > INT32_MAX)
         vm->pid = 0;

@@ -6,8 +6,10 @@
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
 #include "runtime/cli_records.h"
+#include "runtime/save_lock.h"
 
 #define BINARY_DEFAULT "/usr/local/bin/cocoon"
+#define ROOT_DEFAULT "/var/lib/cocoon"
 #define EXEC_DISCARDED_BYTES ((size_t)4096)
 #define ASK_MS 60000
 #define QUESTIONS_MAX 16 /* at once */
@@ -18,6 +20,8 @@ struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *opti
 
     cli->binary = cc_xstrdup(cc_text_or(options->binary, BINARY_DEFAULT));
     cli->restore_mode = cc_xstrdup(cc_text_or(options->restore_mode, ""));
+    cli->save_lock_path = cc_xasprintf("%s/%s", cc_text_or(options->root_directory, ROOT_DEFAULT), VK_SAVE_LOCK_NAME);
+    cli->saves_only = options->saves_only;
     cli->ask_ms = options->ask_ms > 0 ? options->ask_ms : ASK_MS;
     cli->silence_ms = options->silence_ms > 0 ? options->silence_ms : SILENCE_MS;
     cli->host_options = options->host_namespaces;
@@ -31,6 +35,7 @@ void vk_cocoon_cli_free(struct vk_cocoon_cli *cli) {
     vk_host_namespaces_close(cli->host);
     free(cli->binary);
     free(cli->restore_mode);
+    free(cli->save_lock_path);
     free(cli);
 }
 
@@ -71,15 +76,20 @@ int vk_cli_vm_inspect(void *ctx, const char *id_or_name, const struct vk_vm **re
 
 static int vm_clone(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret, struct cc_err *err) {
     struct vk_cocoon_cli *cli = ctx;
-    struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+    const char *mode = vk_restore_mode_for(options->backend, options->os, cli->restore_mode);
 
-    vk_cli_call_init(&call, "vm clone", options->name);
-    int rc = vk_arguments_clone(&call.arguments, options, cli->restore_mode, err);
-    if (rc == 0)
-        rc = vk_cli_run_json(cli, &call, VK_RECORD_BYTES_MAX, err);
-    if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, ret, err)) != 0)
-        vk_cli_garbage(cli, &call, err);
-    return rc;
+    for (;;) {
+        struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+
+        vk_cli_call_init(&call, "vm clone", options->name);
+        int rc = vk_arguments_clone(&call.arguments, options, mode, err);
+        if (rc == 0)
+            rc = vk_cli_run_json(cli, &call, VK_RECORD_BYTES_MAX, err);
+        if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, ret, err)) != 0)
+            vk_cli_garbage(cli, &call, err);
+        if (rc != CC_IO || !vk_cli_fall_back_to_copy(&call, &mode))
+            return rc;
+    }
 }
 
 /* cocoon prints the record from before the start when its own look after it fails (06 2.3): look once ourselves. The VM
@@ -127,6 +137,8 @@ static int vm_start(void *ctx, const char *id, struct cc_err *err) {
 
     vk_cli_call_init(&call, "vm start", id);
     int rc = vk_arguments_vm_start(&call.arguments, id, err);
+    if (rc == 0)
+        rc = vk_cli_await_save(ctx, id, err);
     return rc == 0 ? vk_cli_run_combined(ctx, &call, err) : rc;
 }
 
@@ -135,6 +147,8 @@ static int vm_remove(void *ctx, const char *id, struct cc_err *err) {
 
     vk_cli_call_init(&call, "vm rm", id);
     int rc = vk_arguments_vm_remove(&call.arguments, id, err);
+    if (rc == 0)
+        rc = vk_cli_await_save(ctx, id, err);
     if (rc == 0)
         rc = vk_cli_run_combined(ctx, &call, err);
     if (rc == CC_IO && vk_output_says(vk_cli_call_text(&call), VK_PHRASE_VM_ABSENT)) {
@@ -240,6 +254,9 @@ static const struct vk_runtime_ops cli_ops = {
     .exec = vm_exec,
     .reclaim_stale_create = vm_reclaim,
     .snapshot_save = vk_cli_snapshot_save,
+    .hibernate = vk_cli_hibernate,
+    .restore = vk_cli_restore,
+    .await_save = vk_cli_await_save,
     .snapshot_inspect = vk_cli_snapshot_inspect,
     .snapshot_remove = vk_cli_snapshot_remove,
     .snapshot_list = vk_cli_snapshot_list,

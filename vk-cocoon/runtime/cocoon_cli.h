@@ -3,15 +3,18 @@
 #define VK_RUNTIME_COCOON_CLI_H
 
 #include "aio/process.h"
+#include "runtime/cli_help.h"
 #include "runtime/host_namespaces.h"
 #include "runtime/runtime.h"
 
 struct vk_cocoon_cli;
 struct vk_cocoon_cli_options {
-    const char *binary;       /* VK_COCOON_BIN; borrowed */
-    const char *restore_mode; /* VK_RESTORE_MODE: copy, ondemand, mmap; borrowed */
-    int64_t ask_ms;           /* how long a question may take that cocoon answers from its records; 0 = 60 s */
-    int64_t silence_ms;       /* how long an export may send nothing before it is given up; 0 = 10 min */
+    const char *binary;         /* VK_COCOON_BIN; borrowed */
+    const char *restore_mode;   /* VK_RESTORE_MODE: copy, ondemand, mmap; borrowed */
+    const char *root_directory; /* COCOON_ROOT_DIR, which must exist; NULL = /var/lib/cocoon; borrowed */
+    bool saves_only;            /* VK_HIBERNATE_METHOD=save: hibernate gives CC_UNSUPPORTED */
+    int64_t ask_ms;             /* how long a question may take that cocoon answers from its records; 0 = 60 s */
+    int64_t silence_ms;         /* how long an export may send nothing before it is given up; 0 = 10 min */
     /* VK_HOST_NAMESPACES (decision 77); NULL = children stay where we are. Borrowed until free. When the namespaces
      * cannot be opened, every call fails with that error. */
     const struct vk_host_namespaces_options *host_namespaces;
@@ -19,6 +22,18 @@ struct vk_cocoon_cli_options {
 struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *options);
 void vk_cocoon_cli_free(struct vk_cocoon_cli *cli);
 struct vk_runtime vk_cocoon_cli_port(struct vk_cocoon_cli *cli);
+
+#define VK_CLI_MISSING_BYTES 640
+struct vk_cli_features {
+    char version[VK_CLI_VERSION_BYTES];
+    char missing[VK_CLI_MISSING_BYTES]; /* required verbs and flags that it lacks, for a message; "" = none */
+    bool has_hibernate;                 /* and `vm restore` */
+    bool has_save_description, has_restore_mode;
+};
+/* Reads `cocoon version` and the help texts; later calls of the port follow the result. An error means that cocoon
+ * could not be asked, and leaves *ret alone. */
+CC_YIELDS CC_MUST_USE int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret,
+                                              struct cc_err *err);
 
 /* For the kubelet API: a guest command with its streams as pipes (06 6.1). The caller reads both outputs, waits and
  * frees; the exit is translated by vk_exec_code_of. INVALID, before anything is spawned, for an empty VM id or command.

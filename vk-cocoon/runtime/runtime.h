@@ -2,7 +2,8 @@
  * contract/06 chapters 1-6). A simulated host implements the same calls.
  *
  * "Not found" is only what the host positively says (06 2.6): CC_NOT_FOUND. Every other failure of an inspect is
- * inconclusive and means: the thing may be there. All calls yield and end with the scope's deadline or cancellation. */
+ * inconclusive and means: the thing may be there. All calls yield and end with the scope's deadline or cancellation.
+ * snapshot_save, hibernate, restore, start and remove begin with await_save. */
 #ifndef VK_RUNTIME_RUNTIME_H
 #define VK_RUNTIME_RUNTIME_H
 
@@ -43,6 +44,8 @@ struct vk_vm {
     /* started_at, verbatim. Every start and restore changes it and a stop does not, so it identifies one run of the VM.
      * Compare it for equality only: the host's clock may be set back. */
     const char *started;
+    const char *console; /* path of the console, a PTY or a socket, as the host names it */
+    bool is_windows;
 };
 struct vk_vm *vk_vm_new(void); /* empty, one reference; fill it before sharing */
 const struct vk_vm *vk_vm_ref(const struct vk_vm *vm);

@@ -19,7 +19,24 @@ static int save_once(const struct vk_save_steps *steps, const char *snapshot, co
     return rc;
 }
 
-static int remove_holder(const struct vk_save_steps *steps, const char *holder, struct cc_err *err) {
+/* err holds the refusal that stands when the VM is not seen running. */
+static int require_running(const struct vk_save_steps *steps, const char *snapshot, const char *vm_id,
+                           struct cc_err *err) {
+    struct cc_err why = {0};
+    bool running = false;
+    int rc = steps->is_running(steps->ctx, vm_id, &running, &why);
+
+    if (rc == CC_CANCELED || rc == CC_TIMEOUT) {
+        *err = why;
+        return rc;
+    }
+    if (rc != 0 || !running)
+        return cc_err_wrap(err, "snapshot %s is kept, vm %s is not known to be running", snapshot, vm_id);
+    return 0;
+}
+
+static int remove_holder(const struct vk_save_steps *steps, const char *snapshot, const char *vm_id, const char *holder,
+                         struct cc_err *err) {
     struct cc_mono give_up = cc_mono_add_ms(cc_now_mono(), VK_SAVE_HELD_BUDGET_MS);
     struct cc_buf output cc_cleanup(cc_buf_done) = {0};
 
@@ -27,23 +44,28 @@ static int remove_holder(const struct vk_save_steps *steps, const char *holder, 
     for (;;) {
         cc_buf_clear(&output);
 
-        int rc = steps->remove(steps->ctx, holder, &output, err);
+        /* Before each try: the VM may stop while the holder is locked. */
+        int rc = require_running(steps, snapshot, vm_id, err);
+        if (rc != 0)
+            return rc;
+        rc = steps->remove(steps->ctx, holder, &output, err);
         /* Gone meanwhile is what we wanted. */
         if (rc == 0 || (rc == CC_IO && vk_output_says(output.data, VK_PHRASE_SNAPSHOT_ABSENT)))
             return 0;
         if (rc != CC_IO || !vk_output_says(output.data, VK_PHRASE_SNAPSHOT_LOCKED) ||
             !cc_mono_is_before(cc_now_mono(), give_up))
-            return rc;
+            return cc_err_wrap(err, "remove the holder of snapshot name %s", snapshot), rc;
+        struct cc_err refusal = *err;
         rc = cc_sleep_ms(VK_SAVE_HELD_RETRY_MS, err);
         if (rc != 0)
             return rc;
+        *err = refusal;
     }
 }
 
 int vk_save_procedure(const struct vk_save_steps *steps, const char *snapshot, const char *vm_id, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *holder;
-    bool running = false;
     struct cc_err own;
     int rc;
 
@@ -52,18 +74,9 @@ int vk_save_procedure(const struct vk_save_steps *steps, const char *snapshot, c
     rc = save_once(steps, snapshot, vm_id, &arena, &holder, err);
     if (rc == 0 || !holder)
         return rc;
-
-    struct cc_err why = {0};
-    int looked = steps->is_running(steps->ctx, vm_id, &running, &why);
-    if (looked == CC_CANCELED || looked == CC_TIMEOUT) {
-        *err = why;
-        return looked;
-    }
-    if (looked != 0 || !running)
-        return cc_err_wrap(err, "snapshot %s is kept, vm %s is not known to be running", snapshot, vm_id);
-    cc_log_info("snapshot name is taken, removing its holder", CC_KV("snapshot", snapshot), CC_KV("holder", holder));
-    rc = remove_holder(steps, holder, err);
+    rc = remove_holder(steps, snapshot, vm_id, holder, err);
     if (rc != 0)
-        return cc_err_wrap(err, "remove the holder of snapshot name %s", snapshot);
+        return rc;
+    cc_log_info("snapshot name was taken, its holder is removed", CC_KV("snapshot", snapshot), CC_KV("holder", holder));
     return save_once(steps, snapshot, vm_id, &arena, &holder, err);
 }

@@ -24,8 +24,8 @@ struct vk_save_steps {
 /* Saves; a taken name is freed (its holder removed, waiting up to 30 s for a held lock) and the save is tried once
  * more.
  *
- * The holder may be the only copy of a dead VM's state, so it is removed only when the VM is seen running: it is then
- * about to be captured anew. Otherwise the first refusal stands. */
+ * The holder may be the only copy of a dead VM's state, so it is removed only when the VM is seen running just before
+ * each try: it is then about to be captured again. Otherwise the last refusal stands. */
 CC_YIELDS CC_MUST_USE int vk_save_procedure(const struct vk_save_steps *steps, const char *snapshot, const char *vm_id,
                                             struct cc_err *err);
 

@@ -9,6 +9,7 @@ struct vk_vm *vk_vm_new(void) {
 
     vm->references = 1;
     vm->id = vm->name = vm->hypervisor = vm->state = vm->image = vm->mac = vm->ip = vm->disk = vm->started = "";
+    vm->console = "";
     return vm;
 }
 
@@ -48,6 +49,8 @@ struct vk_vm *vk_vm_clone(const struct vk_vm *vm) {
     copy->pid = vm->pid;
     copy->created = vm->created;
     copy->started = copy_text(arena, vm->started);
+    copy->console = copy_text(arena, vm->console);
+    copy->is_windows = vm->is_windows;
     copy->mac = copy_text(arena, vm->mac);
     copy->ip = copy_text(arena, vm->ip);
     copy->disk = copy_text(arena, vm->disk);

@@ -189,7 +189,7 @@ START_TEST(arguments__snapshot_and_image_calls) {
     ck_assert_str_eq(WORDS(vk_arguments_image_pull(&words, "ref", false, &err)), "image pull ref");
     ck_assert_str_eq(WORDS(vk_arguments_image_inspect(&words, "sha256:1", &err)), "image inspect sha256:1");
     ck_assert_str_eq(WORDS(vk_arguments_image_import(&words, "r:t", &err)), "image import r:t");
-    ck_assert_str_eq(WORDS(vk_arguments_snapshot_save(&words, "n", "id", &err)), "snapshot save --name n id");
+    ck_assert_str_eq(WORDS(vk_arguments_snapshot_save(&words, "n", "id", "", &err)), "snapshot save --name n id");
     ck_assert_str_eq(WORDS(vk_arguments_snapshot_inspect(&words, "n", &err)), "snapshot inspect n");
     ck_assert_str_eq(WORDS(vk_arguments_snapshot_remove(&words, "n", &err)), "snapshot rm n");
     ck_assert_str_eq(WORDS(vk_arguments_snapshot_import(&words, "n", &err)), "snapshot import --name n");

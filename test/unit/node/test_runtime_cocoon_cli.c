@@ -19,6 +19,7 @@
 #include "obs/log.h"
 #include "provider/provider_internal.h"
 #include "runtime/cocoon_cli.h"
+#include "runtime/save_lock.h"
 #include "support/fiber_test.h"
 #include "support/vectors.h"
 
@@ -31,7 +32,8 @@ static void set_up(void) {
     ck_assert_ptr_nonnull(mkdtemp(directory));
     snprintf(binary, sizeof binary, "%s/cocoon", directory);
     snprintf(log_path, sizeof log_path, "%s/log", directory);
-    cli = vk_cocoon_cli_new(&(struct vk_cocoon_cli_options){.binary = binary, .restore_mode = "mmap"});
+    cli = vk_cocoon_cli_new(
+        &(struct vk_cocoon_cli_options){.binary = binary, .restore_mode = "mmap", .root_directory = directory});
     runtime = vk_cocoon_cli_port(cli);
     cc_log_set_level(CC_LOG_ERROR);
 }
@@ -43,6 +45,8 @@ static void tear_down(void) {
     unlink(binary);
     unlink(log_path);
     snprintf(path, sizeof path, "%s/data", directory);
+    unlink(path);
+    snprintf(path, sizeof path, "%s/%s", directory, VK_SAVE_LOCK_NAME);
     unlink(path);
     rmdir(directory);
 }
@@ -610,23 +614,6 @@ START_TEST(cli__import) {
 }
 END_TEST
 
-/* cocoon stops the guest while it captures it, and lets it go on at its own end. Killed, it would leave the guest
- * standing: on every restart of the daemon in the middle of a hibernate or fork. */
-static void gives_up_a_save(void *arg) {
-    struct cc_err err;
-
-    (void)arg;
-    write_script("trap 'echo resumed >$D/data; exit 1' TERM; while :; do sleep 0.05; done");
-    CC_DEADLINE_MS(1500);
-    ck_assert_int_eq(runtime.ops->snapshot_save(runtime.ctx, "n", "A1", "", &err), CC_TIMEOUT);
-    ck_assert_str_eq(data(), "resumed\n");
-}
-
-START_TEST(cli__save_that_is_given_up_lets_the_guest_go_on) {
-    cc_test_run(gives_up_a_save, NULL);
-}
-END_TEST
-
 /* contract/05 chapter 9, hazard: an importer that saw the end of a cut stream would take it for a whole one. It writes
  * its mark only after the end of its input. */
 static void abandons_import(void *arg) {
@@ -967,7 +954,6 @@ int main(void) {
     tcase_add_test(cases, cli__export);
     tcase_add_test(cases, cli__silent_export_is_given_up);
     tcase_add_test(cases, cli__import);
-    tcase_add_test(cases, cli__save_that_is_given_up_lets_the_guest_go_on);
     tcase_add_test(cases, cli__abandoned_import_registers_nothing);
     tcase_add_test(cases, cli__children_that_serve_only_us_die_with_us);
     tcase_add_test(cases, cli__watch);

@@ -15,6 +15,7 @@ struct script {
     const char *removes[4]; /* the same for rm; "*" = fails so for ever */
     int looked;             /* result of the inspect */
     bool running;
+    size_t stops_after_removes; /* 0 = never */
     size_t save_count, remove_count;
     char log[4096];
     int rc;
@@ -57,7 +58,7 @@ static int script_running(void *ctx, const char *vm_id, bool *ret, struct cc_err
     (void)vm_id;
     if (script->looked != 0)
         return cc_err_set(err, (enum cc_code)script->looked, "look failed");
-    *ret = script->running;
+    *ret = script->running && (script->stops_after_removes == 0 || script->remove_count < script->stops_after_removes);
     return 0;
 }
 
@@ -169,6 +170,15 @@ START_TEST(save__keeps_the_holder_of_a_vm_that_is_not_seen_running) {
 }
 END_TEST
 
+START_TEST(save__keeps_the_holder_of_a_vm_that_stops_between_two_tries) {
+    struct script script = {.saves = {"already in use by ABC"}, .removes = {LOCKED}, .stops_after_removes = 1};
+
+    play(&script);
+    ck_assert_int_eq(script.rc, CC_IO);
+    ck_assert_str_eq(script.log, "save n\nrm ABC\n");
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("runtime_save_procedure");
     TCase *cases = tcase_create("save");
@@ -179,6 +189,7 @@ int main(void) {
     tcase_add_test(cases, save__other_failures_of_rm_end_it);
     tcase_add_test(cases, save__second_refusal_is_final);
     tcase_add_test(cases, save__keeps_the_holder_of_a_vm_that_is_not_seen_running);
+    tcase_add_test(cases, save__keeps_the_holder_of_a_vm_that_stops_between_two_tries);
     suite_add_tcase(suite, cases);
 
     SRunner *runner = srunner_create(suite);

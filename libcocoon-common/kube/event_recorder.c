@@ -197,14 +197,14 @@ static void send_event(const struct sending *sending) {
 static void correlate_and_send(struct cc_event_recorder *recorder, const struct event *event) {
     struct cc_event_verdict verdict;
     char *new_name cc_cleanup(cc_free_p) = event_name(recorder, event);
-    char *spam_key cc_cleanup(cc_free_p) = cc_xasprintf(
-        "%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s", recorder->component, recorder->host, event->api_version,
-        event->kind, event->namespace, event->name, event->uid, type_text(event->type));
-    char *group_key cc_cleanup(cc_free_p) = cc_xasprintf("%s\x1f%s", spam_key, event->reason);
+    char *key cc_cleanup(cc_free_p) = cc_xasprintf(
+        "%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s\x1f%s", recorder->component, recorder->host, event->api_version,
+        event->kind, event->namespace, event->name, event->uid, type_text(event->type), event->reason);
 
-    cc_event_cache_add(recorder->cache, spam_key, group_key, event->message, new_name, event->at, &verdict);
+    /* Each reason has its own budget, so that repeats of one never suppress another (decision 90). */
+    cc_event_cache_add(recorder->cache, key, key, event->message, new_name, event->at, &verdict);
     if (verdict.drop) {
-        cc_log_debug("event over its object's budget", CC_KV("object", event->name), CC_KV("reason", event->reason));
+        cc_log_debug("event dropped by the rate limit", CC_KV("object", event->name), CC_KV("reason", event->reason));
         return;
     }
     char *combined cc_cleanup(cc_free_p) = cc_xasprintf(CC_EVENT_COMBINED_PREFIX "%s", event->message);

@@ -237,6 +237,25 @@ FIBER_TEST(recorder__makes_text_publishable_and_names_valid) {
     world_close(&w);
 }
 
+/* Decision 90. */
+FIBER_TEST(recorder__repeats_of_one_reason_do_not_suppress_another) {
+    struct world w;
+
+    world_open(&w);
+    for (int i = 0; i < 60; i++) {
+        cc_event_record(w.recorder, &demo, CC_EVENT_WARNING, "PostCloneExecAttemptFailed", "attempt %d", i);
+        ck_assert_int_eq(cc_sleep_ms(3000, NULL), 0);
+    }
+    ck_assert_uint_eq(fake_kube_requests(w.fake, NULL, NULL), 25);
+    fake_kube_forget_requests(w.fake);
+    cc_event_record(w.recorder, &demo, CC_EVENT_WARNING, "PostCloneExecExhausted", "no more attempts");
+    ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
+    ck_assert_uint_eq(fake_kube_requests(w.fake, "POST", NULL), 1);
+    ck_assert_str_eq(cc_json_text(fake_kube_request_at(w.fake, "POST", NULL, 0)->body, "reason"),
+                     "PostCloneExecExhausted");
+    world_close(&w);
+}
+
 int main(void) {
     Suite *suite = suite_create("kube/event_recorder");
     TCase *tcase = tcase_create("event_recorder");
@@ -248,6 +267,7 @@ int main(void) {
     tcase_add_test(tcase, recorder__never_waits_and_drops_beyond_its_queue);
     tcase_add_test(tcase, recorder__sends_what_is_queued_at_the_end);
     tcase_add_test(tcase, recorder__makes_text_publishable_and_names_valid);
+    tcase_add_test(tcase, recorder__repeats_of_one_reason_do_not_suppress_another);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

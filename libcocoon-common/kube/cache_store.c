@@ -238,6 +238,11 @@ void cc_cache_store_mark_observed(struct cc_cache_store *store, const char *key)
         entry->observed = true;
 }
 
+void cc_cache_store_forget_observed(struct cc_cache_store *store) {
+    for (struct entry *entry = store->entries; entry; entry = entry->hh.next)
+        entry->observed = false;
+}
+
 bool cc_cache_store_is_stale(const struct cc_cache_store *store, const char *key, const char *uid,
                              const char *resource_version) {
     const struct entry *entry = find_entry(store, key);

@@ -50,6 +50,7 @@ void cc_cache_store_by_index(const struct cc_cache_store *store, size_t index, c
 
 /* The entry came from an own write: older events of the same uid are stale until a newer one replaces it. */
 void cc_cache_store_mark_observed(struct cc_cache_store *store, const char *key);
+void cc_cache_store_forget_observed(struct cc_cache_store *store); /* of all entries */
 bool cc_cache_store_is_stale(const struct cc_cache_store *store, const char *key, const char *uid,
                              const char *resource_version);
 

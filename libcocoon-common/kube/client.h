@@ -16,7 +16,7 @@
 
 #define CC_KUBE_CALL_MS 30000 /* one non-watch call, retries included */
 /* One object. The store takes 1.5 MiB, of which the server writes '<', '>', '&' and control characters as six bytes
- * each; and one object beyond our limit would fail the list of all. */
+ * each. Lists and watches deliver a placeholder (CC_OBJECT_UNREADABLE) for a larger one. */
 #define CC_KUBE_OBJECT_BYTES_MAX (16 * 1024 * 1024)
 #define CC_KUBE_LIST_PAGE 500                /* decision 61 */
 #define CC_KUBE_LIST_PAGES_MAX 10000         /* of one list; more is LIMIT */

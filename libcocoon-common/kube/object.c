@@ -74,6 +74,8 @@ int cc_object_meta_decode(const json_t *json, struct cc_arena *arena, struct cc_
     size_t i;
     json_t *item;
 
+    if (cc_json_text(json, CC_OBJECT_UNREADABLE))
+        return cc_err_set(err, CC_INVALID, "%s", cc_json_text(json, CC_OBJECT_UNREADABLE));
     if (!json_is_object(metadata))
         return cc_err_set(err, CC_INVALID, "metadata: missing or not an object");
     if (cc_text_is_empty(name))

@@ -58,7 +58,12 @@ struct cc_kube_resource {
     int (*decode)(const json_t *json, struct cc_object **ret, struct cc_err *err);
 };
 
-/* Fills meta from json.metadata; texts go into the arena. INVALID when metadata.name is missing. */
+/* Top-level field of the placeholder that lists and watches deliver for an object that exists but cannot be read. Its
+ * value is the reason. Every decoder refuses such an object. */
+#define CC_OBJECT_UNREADABLE "cocoonstack.io/unreadable"
+
+/* Fills meta from json.metadata; texts go into the arena. INVALID when metadata.name is missing, or for a placeholder
+ * (CC_OBJECT_UNREADABLE). */
 CC_MUST_USE int cc_object_meta_decode(const json_t *json, struct cc_arena *arena, struct cc_object_meta *ret,
                                       struct cc_err *err);
 /* The owner reference with controller: true, NULL when there is none. */

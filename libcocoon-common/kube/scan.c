@@ -6,7 +6,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/json.h"
-#include "kube/trim.h"
+#include "kube/parse.h"
 
 enum state {
     STREAM_VALUE,   /* between values of a stream */
@@ -64,7 +64,7 @@ static int value_begin(struct cc_scan *scan, struct cc_err *err) {
         return malformed(err, "a value", byte);
     cc_buf_clear(&scan->value);
     scan->depth = 0;
-    scan->in_string = scan->escaped = false;
+    scan->in_string = scan->escaped = scan->oversized = false;
     scan->scalar = byte != '{' && byte != '[' && byte != '"';
     return 0;
 }
@@ -94,12 +94,12 @@ static bool skip_scalar(struct cc_scan *scan) {
     return false;
 }
 
-/* A text, an object or an array. True: it has ended. Stops where it is too deep. */
+/* A text, an object or an array. True: it has ended. */
 static bool skip_enclosed(struct cc_scan *scan) {
     const char *at = scan->next, *end = scan->end;
     bool has_ended = false;
 
-    while (at < end && !has_ended && scan->depth <= CC_JSON_DEPTH_MAX) {
+    while (at < end && !has_ended) {
         if (!scan->in_string) {
             char byte = *at++;
 
@@ -114,21 +114,27 @@ static bool skip_enclosed(struct cc_scan *scan) {
     return has_ended;
 }
 
-/* Copies up to the end of the value. *ret_complete: it has ended. */
+static bool is_in_object_item(const struct cc_scan *scan) {
+    return (scan->state == STREAM_INSIDE || scan->state == LIST_ITEM_INSIDE) && scan->value.data[0] == '{';
+}
+
+/* Copies up to the end of the value; of an oversized item only its beginning. *ret_complete: it has ended. */
 static int value_read(struct cc_scan *scan, bool *ret_complete, struct cc_err *err) {
     const char *start = scan->next;
 
     *ret_complete = scan->scalar ? skip_scalar(scan) : skip_enclosed(scan);
-    if (scan->depth > CC_JSON_DEPTH_MAX)
-        return cc_err_set(err, CC_PROTOCOL, "JSON nested deeper than %d levels", CC_JSON_DEPTH_MAX);
-    if (cc_buf_append(&scan->value, start, (size_t)(scan->next - start)))
+    size_t count = (size_t)(scan->next - start), space = scan->value.limit - scan->value.len;
+    scan->oversized = scan->oversized || count > space;
+    cc_buf_append(&scan->value, start, count > space ? space : count);
+    if (scan->oversized && !is_in_object_item(scan))
         return cc_err_set(err, CC_LIMIT, "a JSON value of more than %zu bytes", scan->value.limit);
     return 0;
 }
 
 static int value_parse(struct cc_scan *scan, json_t **ret, struct cc_err *err) {
-    size_t count = cc_kube_trim(scan->value.data, scan->value.len);
-    int rc = cc_json_parse(scan->value.data, count, scan->value.limit, ret, err);
+    int rc = scan->oversized
+                 ? cc_kube_parse_oversized(scan->value.data, scan->value.len, scan->mode == CC_SCAN_STREAM, ret, err)
+                 : cc_kube_parse(scan->value.data, scan->value.len, ret, err);
 
     /* One large object must not keep its room for the life of a watch. */
     if (scan->value.capacity > 64 * 1024) {

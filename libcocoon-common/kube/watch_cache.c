@@ -31,12 +31,17 @@ struct cc_cache {
     size_t handler_count;
     struct cc_cache_store *store;
     struct cc_fiber *fiber;
+    struct cc_fiber *canceled; /* the previous fiber, from cc_cache_relist until it has ended */
     struct cc_kube_backoff backoff;
     char *resource_version; /* where the next watch starts; NULL = list first */
     bool synced;
     bool expired; /* the last watch ended so, and no event has come since */
     bool missing; /* the resource path answers 404 */
     struct cc_mono missing_since;
+    bool failing; /* no list or watch has worked since failing_since */
+    struct cc_mono failing_since;
+    bool watching; /* a stream is open */
+    struct cc_mono watching_since;
     struct cc_event settled; /* synced, or given up on a missing resource */
 };
 
@@ -67,6 +72,7 @@ void cc_cache_free(struct cc_cache *cache) {
     if (!cache)
         return;
     cc_fiber_join_p(&cache->fiber);
+    cc_fiber_join_p(&cache->canceled);
     cc_cache_store_free(cache->store);
     free(cache->resource_version);
     free(cache);
@@ -95,7 +101,8 @@ static void remove_object(struct cc_cache *cache, const char *key, const struct 
 }
 
 static bool same_version(const struct cc_object *a, const struct cc_object *b) {
-    return cc_text_equal(a->meta.uid, b->meta.uid) && cc_text_equal(a->meta.resource_version, b->meta.resource_version);
+    return cc_text_equal(a->meta.resource_version, b->meta.resource_version) &&
+           a->meta.generation == b->meta.generation;
 }
 
 /* Puts an object that passed the filter into the store. */
@@ -107,10 +114,10 @@ static void put_object(struct cc_cache *cache, const char *key, const struct cc_
         remove_object(cache, key, NULL);
         cc_object_unref(cc_take(old));
     }
-    if (!old || !same_version(old, object)) {
-        cc_cache_store_put(cache->store, key, object);
+    /* Stored even when the version is the same: after a restore of etcd it may have been issued twice. */
+    cc_cache_store_put(cache->store, key, object);
+    if (!old || !same_version(old, object))
         notify(cache, old, object);
-    }
     cc_object_unref(old);
 }
 
@@ -167,16 +174,6 @@ struct listing {
     size_t count;
 };
 
-/* The answer to a relist is mostly what is known already: then nothing is decoded. */
-static const struct cc_object *known(const struct cc_cache *cache, const char *key, const json_t *json) {
-    const struct cc_object *object = cc_cache_store_find(cache->store, key);
-
-    if (!object || *version_of_json(json) == '\0' || !cc_text_equal(object->meta.uid, uid_of_json(json)) ||
-        !cc_text_equal(object->meta.resource_version, version_of_json(json)))
-        return NULL;
-    return cc_object_ref(object);
-}
-
 /* An object of that name that was deleted meanwhile is none: only its successor is listed. */
 static bool is_known_earlier(const struct cc_cache *cache, const char *key, const json_t *json) {
     const struct cc_object *old = cc_cache_store_find(cache->store, key);
@@ -187,13 +184,11 @@ static bool is_known_earlier(const struct cc_cache *cache, const char *key, cons
 static int list_item(void *ctx, const json_t *json, struct cc_err *err) {
     struct listing *listing = ctx;
     char *key cc_cleanup(cc_free_p) = key_of_json(json);
-    const struct cc_object *object = known(listing->cache, key, json);
+    const struct cc_object *object = decode(listing->cache, key, json);
 
     (void)err;
     listing->count++;
     cc_key_set_add(listing->names, key);
-    if (!object)
-        object = decode(listing->cache, key, json);
     if (object && is_kept(listing->cache, object))
         cc_cache_store_put(listing->seen, key, object);
     if (!object && is_known_earlier(listing->cache, key, json))
@@ -251,6 +246,10 @@ static int list(struct cc_cache *cache, struct cc_err *err) {
     struct listing listing = {
         .cache = cache, .seen = cc_cache_store_new(), .names = cc_key_set_new(), .kept = cc_key_set_new()};
     char *version = NULL;
+
+    /* The list includes every write that was observed before it began. If it has an older version of one, versions
+     * went backwards, and the list is right (decision 89). */
+    cc_cache_store_forget_observed(cache->store);
     int rc =
         cc_kube_list(cache->options.kube, &cache->options.selection, list_item, list_restart, &listing, &version, err);
 
@@ -258,7 +257,7 @@ static int list(struct cc_cache *cache, struct cc_err *err) {
         replace(cache, &listing);
         free(cache->resource_version);
         cache->resource_version = version;
-        cache->missing = false;
+        cache->missing = cache->failing = false;
         cache->synced = true;
         cc_event_set(&cache->settled);
     }
@@ -333,25 +332,42 @@ static int watch_events(struct cc_cache *cache, struct cc_watch *watch, size_t *
     }
 }
 
+static bool has_lasting_watch(const struct cc_cache *cache) {
+    return cache->watching && cc_mono_diff_ms(cc_loop_now_mono(cache->loop), cache->watching_since) >= SHORT_WATCH_MS;
+}
+
 /* One stream from the last version on. 0 = it ended and may be taken up again at once. */
 static int watch(struct cc_cache *cache, struct cc_err *err) {
+    char *from cc_cleanup(cc_free_p) = cc_xstrdup(cache->resource_version);
     struct cc_watch *stream = NULL;
-    struct cc_mono start = cc_now_mono();
     size_t events = 0;
-    int rc = cc_kube_watch_open(cache->options.kube, &cache->options.selection, cache->resource_version, &stream, err);
+    int rc = cc_kube_watch_open(cache->options.kube, &cache->options.selection, from, &stream, err);
 
     if (rc)
         return rc;
+    cache->watching = true;
+    cache->watching_since = cc_now_mono();
     rc = watch_events(cache, stream, &events, err);
     cc_kube_watch_close(stream);
+    /* A short stream that only repeats the version that it began with has brought nothing. */
+    bool has_worked = has_lasting_watch(cache) || !cc_text_equal(from, cache->resource_version);
+    cache->watching = false;
+    if (has_worked)
+        cache->failing = false;
     if (rc == 0 || events > 0)
         cache->expired = false;
     /* What the stream itself reports (C4.10) it would report again from the same version. */
     if (rc && rc != CC_GONE && rc != CC_THROTTLED && err->status != 0)
         return cc_kube_recode(err, CC_PROTOCOL);
-    if (rc == 0 && events == 0 && cc_mono_diff_ms(cc_now_mono(), start) < SHORT_WATCH_MS)
+    if (rc == 0 && !has_worked)
         return cc_err_set(err, CC_UNAVAILABLE, "the watch of %s ended at once",
                           cache->options.selection.resource->plural);
+    /* A connection that delivered events before it broke is no reason to back off (decision 89). */
+    if (rc == CC_UNAVAILABLE && has_worked && events > 0) {
+        cc_log_debug("watch interrupted, reconnecting", CC_KV("kind", cache->options.selection.resource->kind),
+                     CC_KV("error", err->msg));
+        return 0;
+    }
     return rc;
 }
 
@@ -399,6 +415,9 @@ static void run(void *arg) {
             cache->expired = true;
             continue;
         }
+        if (!cache->failing)
+            cache->failing_since = cc_now_mono();
+        cache->failing = true;
         int64_t wait_ms = wait_after(cache, &err);
         cc_log_warn(listing ? "list failed, trying again" : "watch failed, trying again",
                     CC_KV("kind", cache->options.selection.resource->kind), CC_KV("error", err.msg));
@@ -407,12 +426,35 @@ static void run(void *arg) {
     }
 }
 
-void cc_cache_start(struct cc_cache *cache) {
+static struct cc_fiber *start_fiber(struct cc_cache *cache, cc_fiber_fn fn) {
     char *name cc_cleanup(cc_free_p) = cc_xasprintf("cache %s", cache->options.selection.resource->plural);
 
+    return cc_fiber_start(cache->loop, name, fn, cache);
+}
+
+void cc_cache_start(struct cc_cache *cache) {
     cc_assert(!cache->fiber);
-    cache->fiber = cc_fiber_start(cache->loop, name, run, cache);
+    cache->fiber = start_fiber(cache, run);
     cc_assert(cache->fiber);
+}
+
+static void run_from_list(void *arg) {
+    struct cc_cache *cache = arg;
+
+    cc_fiber_join_p(&cache->canceled);
+    free(cc_take(cache->resource_version));
+    run(cache);
+}
+
+void cc_cache_relist(struct cc_cache *cache) {
+    bool is_list_due = cache->canceled || !cache->resource_version;
+    struct cc_fiber *next = is_list_due ? NULL : start_fiber(cache, run_from_list);
+
+    if (!next)
+        return;
+    cc_fiber_cancel(cache->fiber);
+    cache->canceled = cache->fiber;
+    cache->fiber = next;
 }
 
 /* --- reading
@@ -420,6 +462,13 @@ void cc_cache_start(struct cc_cache *cache) {
 
 bool cc_cache_is_synced(const struct cc_cache *cache) {
     return cache->synced;
+}
+
+bool cc_cache_is_current(const struct cc_cache *cache) {
+    if (!cache->synced)
+        return false;
+    return !cache->failing || has_lasting_watch(cache) ||
+           cc_mono_diff_ms(cc_loop_now_mono(cache->loop), cache->failing_since) < CC_CACHE_FAILING_MS;
 }
 
 int cc_cache_wait_synced(struct cc_cache *cache, struct cc_err *err) {

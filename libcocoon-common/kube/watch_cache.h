@@ -11,6 +11,9 @@
 #include "kube/client.h"
 #include "kube/object.h"
 
+/* Longer than a restart of an API server takes, so that one does not show in readiness. */
+#define CC_CACHE_FAILING_MS 60000
+
 /* Called on the cache's fiber after the store has changed; must not yield. old NULL = added, new NULL = deleted.
  * initial: part of the first list. Both are borrowed (take a reference to keep). */
 typedef CC_NO_YIELD void (*cc_cache_handler)(void *ctx, const struct cc_object *old_object,
@@ -35,12 +38,18 @@ size_t cc_cache_add_index(struct cc_cache *cache, cc_cache_index index);
 /* Starts the fiber that lists and watches until cc_cache_free. A malformed object fails only itself: one log line per
  * object and resourceVersion (F08). Back-off 800 ms doubling to 30 s with jitter, reset after 2 min (C4.13). */
 void cc_cache_start(struct cc_cache *cache);
+/* Ends the watch and lists again, for a caller whose live read returned an older version than the cache had before that
+ * read: etcd was restored, and the server may never tell the watch. Does not wait. Does nothing while a list is due, or
+ * at the limit of fibers. */
+void cc_cache_relist(struct cc_cache *cache);
 /* Cancels and waits for that fiber; releases the objects. NULL is fine. */
 CC_YIELDS void cc_cache_free(struct cc_cache *cache);
 
 /* True once the first list has been delivered to the handlers whole. */
 bool cc_cache_is_synced(const struct cc_cache *cache);
-/* Waits for it. NOT_FOUND after 2 min of 404 on the resource path (CRD missing). */
+/* For readiness: synced, and lists and watches have not been failing for CC_CACHE_FAILING_MS. */
+bool cc_cache_is_current(const struct cc_cache *cache);
+/* Waits for the first list. NOT_FOUND after 2 min of 404 on the resource path (CRD missing). */
 CC_YIELDS CC_MUST_USE int cc_cache_wait_synced(struct cc_cache *cache, struct cc_err *err);
 
 /* A new reference (caller cc_object_unref), NULL when absent. */

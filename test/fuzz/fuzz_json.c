@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "base/json_repair.h"
 #include "base/text.h"
 #include "fuzz/fuzz.h"
 
@@ -35,12 +36,30 @@ static void check_dump(const json_t *value, char *(*dump)(const json_t *value)) 
     fuzz_require(strcmp(text, second) == 0);
 }
 
+/* A repair leaves an acceptable document alone, and any beginning of one can be closed. */
+static void check_repair(const char *bytes, size_t size, bool is_accepted) {
+    struct cc_buf whole cc_cleanup(cc_buf_done), prefix cc_cleanup(cc_buf_done);
+    json_t *value cc_cleanup(cc_json_decref_p) = NULL, *closed cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_err err = {0};
+
+    cc_json_repair(bytes, size, &whole);
+    cc_json_repair_prefix(bytes, size / 2, &prefix);
+    fuzz_require(!whole.overflown && !prefix.overflown);
+    if (is_accepted) {
+        fuzz_require(whole.len == size && memcmp(whole.data, bytes, size) == 0);
+        fuzz_require(prefix.len == 0 || cc_json_parse(prefix.data, prefix.len, SIZE_MAX, &closed, &err) == 0);
+    } else if (cc_json_parse(whole.data, whole.len, SIZE_MAX, &value, &err) == 0) {
+        fuzz_require(depth_of(value) <= CC_JSON_DEPTH_MAX && cc_utf8_is_valid(whole.data, whole.len));
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     json_t *value cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_err err = {0};
     int rc = cc_json_parse((const char *)data, size, LIMIT, &value, &err);
     fuzz_require_error(rc, &err);
     fuzz_require((rc == CC_LIMIT) == (size > LIMIT));
+    check_repair((const char *)data, size, rc == 0);
     if (rc != 0) {
         fuzz_require(!value && (rc == CC_LIMIT || rc == CC_PROTOCOL));
         return 0;

@@ -5,10 +5,12 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "base/json_repair.h"
 #include "fuzz/fuzz.h"
 #include "kube/scan.h"
 
 #define ITEM_BYTES_MAX ((size_t)64 * 1024)
+#define SMALL_ITEM_BYTES_MAX 100 /* so that short inputs have oversized items */
 
 struct outcome {
     json_t *items; /* array */
@@ -37,12 +39,12 @@ static int pull(struct cc_scan *scan, json_t *items, struct cc_err *err) {
 }
 
 /* piece 0: of random size. */
-static void run(const uint8_t *data, size_t size, enum cc_scan_mode mode, size_t piece, struct fuzz_dice *dice,
-                struct outcome *ret) {
+static void run(const uint8_t *data, size_t size, enum cc_scan_mode mode, size_t limit, size_t piece,
+                struct fuzz_dice *dice, struct outcome *ret) {
     struct cc_scan scan cc_cleanup(cc_scan_done);
     struct cc_err err = {0};
     *ret = (struct outcome){.items = json_array()};
-    cc_scan_init(&scan, mode, ITEM_BYTES_MAX);
+    cc_scan_init(&scan, mode, limit);
     for (size_t at = 0; at < size && ret->rc == 0;) {
         size_t want = piece > 0 ? piece : fuzz_roll(dice, 30), step = want < size - at ? want : size - at;
         /* Of its own, so that a look at bytes beyond the piece or at a freed one is seen. */
@@ -84,8 +86,15 @@ static void check_whole(const uint8_t *data, size_t size, const struct outcome *
     if (has_large_number(data, size) || memmem(data, size, unread, sizeof unread - 1))
         return;
     int rc = cc_json_parse((const char *)data, size, SIZE_MAX, &whole, &err);
+    if (size > ITEM_BYTES_MAX || (rc != 0 && strstr(err.msg, "deeper")))
+        return;
     if (rc != 0) {
-        fuzz_require(list->rc != 0 || strstr(err.msg, "deeper"));
+        struct cc_buf repaired cc_cleanup(cc_buf_done);
+        cc_json_repair((const char *)data, size, &repaired);
+        rc = cc_json_parse(repaired.data, repaired.len, SIZE_MAX, &whole, &err);
+    }
+    if (rc != 0) {
+        fuzz_require(list->rc != 0);
         return;
     }
     json_t *items = json_object_get(whole, "items");
@@ -95,7 +104,8 @@ static void check_whole(const uint8_t *data, size_t size, const struct outcome *
         json_object_del(whole, "items");
         fuzz_require(json_equal(whole, list->head));
     } else if (json_is_array(items) && list->rc == CC_PROTOCOL) {
-        fuzz_require(strstr(list->why, "twice") || strstr(list->why, "not an array"));
+        fuzz_require(strstr(list->why, "twice") || strstr(list->why, "not an array") ||
+                     strstr(list->why, "name with a NUL"));
     }
 }
 
@@ -104,13 +114,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_dice dice = fuzz_dice_of(data, size);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(modes); i++) {
         struct outcome whole, other;
-        run(data, size, modes[i], SIZE_MAX, &dice, &whole);
-        run(data, size, modes[i], 1, &dice, &other);
+        run(data, size, modes[i], ITEM_BYTES_MAX, SIZE_MAX, &dice, &whole);
+        run(data, size, modes[i], ITEM_BYTES_MAX, 1, &dice, &other);
         check_same(&whole, &other);
-        run(data, size, modes[i], 0, &dice, &other);
+        run(data, size, modes[i], ITEM_BYTES_MAX, 0, &dice, &other);
         check_same(&whole, &other);
         if (modes[i] == CC_SCAN_LIST)
             check_whole(data, size, &whole);
+        outcome_done(&whole);
+        run(data, size, modes[i], SMALL_ITEM_BYTES_MAX, SIZE_MAX, &dice, &whole);
+        run(data, size, modes[i], SMALL_ITEM_BYTES_MAX, 0, &dice, &other);
+        check_same(&whole, &other);
         outcome_done(&whole);
     }
     return 0;

@@ -437,12 +437,28 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
     return rc;
 }
 
+void fake_kube_rewrite(struct fake_kube *kube, const char *from, const char *to) {
+    cc_assert(!from || strlen(from) == strlen(to));
+    kube->rewrite_from = from;
+    kube->rewrite_to = to;
+}
+
+static void rewrite(const struct fake_kube *kube, char *bytes, size_t count) {
+    const char *end = bytes + count;
+    size_t length = strlen(kube->rewrite_from);
+
+    for (char *at = bytes; (at = memmem(at, (size_t)(end - at), kube->rewrite_from, length)); at += length)
+        memcpy(at, kube->rewrite_to, length);
+}
+
 static size_t give(const struct fake_kube *kube, const char *bytes, size_t available, void *to, size_t capacity) {
     size_t count = available < capacity ? available : capacity;
 
     if (kube->chunk_bytes > 0 && count > kube->chunk_bytes)
         count = kube->chunk_bytes;
     memcpy(to, bytes, count);
+    if (kube->rewrite_from)
+        rewrite(kube, to, count);
     return count;
 }
 
@@ -467,7 +483,7 @@ static int watch_read(struct fake_stream *stream, void *bytes, size_t capacity, 
     for (;;) {
         bool over = false;
 
-        if (!stream->ended)
+        if (!stream->ended && !stream->is_silent)
             fake_stream_fill(stream);
         if (stream->out.len > 0) {
             *ret_count = give(stream->kube, stream->out.data, stream->out.len, bytes, capacity);

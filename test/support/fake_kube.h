@@ -86,6 +86,12 @@ void fake_kube_end_watches(struct fake_kube *kube, const char *plural, int statu
 void fake_kube_inject(struct fake_kube *kube, const char *plural, const char *bytes);
 /* Forgets the history: older resourceVersions and continue tokens answer 410. */
 void fake_kube_compact(struct fake_kube *kube);
+/* A copy of all objects and of the version counter, as a backup of etcd. fake_kube_restore puts it back and frees it:
+ * versions go backwards. Open watches end with `status` as in fake_kube_end_watches; with -1 they stay open and deliver
+ * nothing more, as a watch does that waits for a version of the future. */
+struct fake_kube_backup;
+struct fake_kube_backup *fake_kube_backup(const struct fake_kube *kube);
+void fake_kube_restore(struct fake_kube *kube, struct fake_kube_backup *take_backup, int status);
 size_t fake_kube_watch_count(const struct fake_kube *kube, const char *plural); /* open streams; NULL = all */
 
 /* --- faults ------------------------------------------------------------------------------------------------------- */
@@ -121,6 +127,9 @@ void fake_kube_on_request(struct fake_kube *kube,
                           CC_YIELDS void (*hook)(void *ctx, const char *method, const char *path), void *ctx);
 /* Every request of the port first sleeps that long. */
 void fake_kube_set_latency(struct fake_kube *kube, int64_t ms);
+/* Replaces `from` by `to` in every response, for bytes that jansson cannot hold. Both have the same length and are
+ * borrowed; an occurrence that two reads split is not replaced. NULL ends it. */
+void fake_kube_rewrite(struct fake_kube *kube, const char *from, const char *to);
 /* Largest piece that one read gives; 0 = as much as fits. */
 void fake_kube_set_chunk(struct fake_kube *kube, size_t bytes);
 

@@ -48,7 +48,7 @@ struct fake_stream {
     char *namespace, *label_selector, *field_selector;
     size_t position; /* next entry of the history */
     struct cc_buf out;
-    bool ended, wants_bookmarks;
+    bool ended, wants_bookmarks, is_silent;
     size_t steps; /* held events that may pass */
     struct cc_mono end;
     struct cc_event changed;
@@ -89,6 +89,7 @@ struct fake_kube {
     void *hook_ctx;
     int64_t latency_ms;
     size_t chunk_bytes;
+    const char *rewrite_from, *rewrite_to;
     struct fake_kube_request_log *log;
     size_t log_count, log_capacity;
     struct fake_schemas *schemas;

@@ -412,6 +412,44 @@ void fake_kube_compact(struct fake_kube *kube) {
     }
 }
 
+struct fake_kube_backup {
+    int64_t resource_version;
+    size_t count;
+    struct fake_object *objects[];
+};
+
+struct fake_kube_backup *fake_kube_backup(const struct fake_kube *kube) {
+    struct fake_kube_backup *backup = cc_xcalloc(1, sizeof *backup + kube->object_count * sizeof *backup->objects);
+
+    backup->resource_version = kube->resource_version;
+    for (; backup->count < kube->object_count; backup->count++) {
+        const struct fake_object *object = kube->objects[backup->count];
+        struct fake_object *copy = CC_NEW(struct fake_object);
+
+        *copy = (struct fake_object){object->resource, cc_xstrdup(object->namespace), cc_xstrdup(object->name),
+                                     json_incref(object->json), fake_text_ref(object->text)};
+        backup->objects[backup->count] = copy;
+    }
+    return backup;
+}
+
+void fake_kube_restore(struct fake_kube *kube, struct fake_kube_backup *take_backup, int status) {
+    for (struct fake_stream *stream = kube->streams; stream; stream = stream->next) {
+        stream->is_silent = true;
+        stream->position = 0;
+    }
+    if (status >= 0)
+        fake_kube_end_watches(kube, NULL, status);
+    kube->resource_version = take_backup->resource_version;
+    fake_store_done(kube);
+    kube->objects = NULL;
+    kube->history = NULL;
+    kube->object_count = kube->object_capacity = kube->history_count = kube->history_capacity = 0;
+    for (size_t i = 0; i < take_backup->count; i++)
+        insert(kube, take_backup->objects[i]);
+    free(take_backup);
+}
+
 int64_t fake_kube_resource_version(const struct fake_kube *kube) {
     return kube->resource_version;
 }

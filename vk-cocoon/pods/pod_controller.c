@@ -506,6 +506,10 @@ bool vk_pod_controller_is_running(const struct vk_pod_controller *controller) {
     return controller->fiber && !controller->is_stopping;
 }
 
+bool vk_pod_controller_is_current(const struct vk_pod_controller *controller) {
+    return cc_cache_is_current(controller->cache);
+}
+
 bool vk_pod_controller_drain(struct vk_pod_controller *controller, int64_t grace_ms) {
     const struct vk_pod_provider *provider = &controller->options.provider;
     controller->is_stopping = true;

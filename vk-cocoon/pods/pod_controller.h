@@ -46,6 +46,8 @@ CC_YIELDS CC_MUST_USE int vk_pod_controller_sync(struct vk_pod_controller *contr
 /* Starts the workers. */
 void vk_pod_controller_start(struct vk_pod_controller *controller);
 bool vk_pod_controller_is_running(const struct vk_pod_controller *controller);
+/* False before the first list, and while the pods cannot be listed or watched (cc_cache_is_current). */
+bool vk_pod_controller_is_current(const struct vk_pod_controller *controller);
 /* Takes no further work and waits, at most grace_ms, for operations that run (the provider's background ones included).
  * True when all have ended. */
 CC_YIELDS bool vk_pod_controller_drain(struct vk_pod_controller *controller, int64_t grace_ms);

@@ -122,13 +122,48 @@ START_TEST(scan__refuses_what_is_malformed) {
 END_TEST
 
 START_TEST(scan__bounds_the_depth) {
-    char text[512] = "";
+    char text[512] = "", wanted[512] = "";
 
-    for (int i = 0; i < 200; i++)
-        strcat(text, "[");
+    memset(text, '[', 200);
+    memset(text + 200, ']', 200);
+    memcpy(text + 400, "{}", 2);
+    memset(wanted, '[', 64);
+    memcpy(wanted + 64, "null", 4);
+    memset(wanted + 68, ']', 64);
+    memcpy(wanted + 132, "|{}|", 4);
     struct outcome outcome = run(CC_SCAN_STREAM, text, 1000, 10);
-    ck_assert_int_eq(outcome.code, CC_PROTOCOL);
-    ck_assert_ptr_nonnull(strstr(outcome.err.msg, "64"));
+    ck_assert_int_eq(outcome.code, 0);
+    ck_assert_str_eq(outcome.items, wanted);
+}
+END_TEST
+
+START_TEST(scan__repairs_only_what_jansson_refuses) {
+    struct outcome outcome = run(CC_SCAN_STREAM,
+                                 "{\"a\\u0000b\" :\"c\\u0000\",\"\\\\u0000\":\"\\ud83d\\ude00\\ud83d\xc3\xa9\xc3\","
+                                 "\"n\":[7,-1e999,\"1e999\"]}",
+                                 1000, 5);
+
+    ck_assert_int_eq(outcome.code, 0);
+    ck_assert_str_eq(outcome.items, "{\"a\uFFFDb\":\"c\\u0000\",\"\\\\u0000\":\"\U0001F600\uFFFD\u00e9\uFFFD\","
+                                    "\"n\":[7,-1e308,\"1e999\"]}|");
+}
+END_TEST
+
+START_TEST(scan__gives_a_placeholder_for_an_oversized_item) {
+    static const char list[] =
+        "{\"items\":[{\"metadata\":{\"name\":\"a\",\"namespace\":\"n\",\"uid\":\"u\",\"resourceVersion\":\"7\"},"
+        "\"spec\":[1,\"0123456789,0123456789]0123456789}0123456789\"]},{\"b\":1}]}";
+
+    for (size_t piece = 1; piece < sizeof list; piece++) {
+        struct outcome outcome = run(CC_SCAN_LIST, list, 100, piece);
+
+        ck_assert_int_eq(outcome.code, 0);
+        ck_assert_str_eq(outcome.items,
+                         "{\"metadata\":{\"name\":\"a\",\"uid\":\"u\",\"resourceVersion\":\"7\",\"namespace\":\"n\"},"
+                         "\"cocoonstack.io/unreadable\":\"the object is larger than 100 bytes\"}|{\"b\":1}|");
+        /* Cut before its version, it could be any object: the list proves no deletion and must fail. */
+        ck_assert_int_eq(run(CC_SCAN_LIST, list, 60, piece).code, CC_LIMIT);
+    }
 }
 END_TEST
 
@@ -160,6 +195,8 @@ int main(void) {
     tcase_add_test(tcase, scan__cuts_the_same_whatever_the_pieces);
     tcase_add_test(tcase, scan__refuses_what_is_malformed);
     tcase_add_test(tcase, scan__bounds_the_depth);
+    tcase_add_test(tcase, scan__repairs_only_what_jansson_refuses);
+    tcase_add_test(tcase, scan__gives_a_placeholder_for_an_oversized_item);
     tcase_add_test(tcase, scan__bounds_the_head);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

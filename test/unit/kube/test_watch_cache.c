@@ -533,10 +533,259 @@ FIBER_TEST(cache__backs_off_from_watches_that_end_at_once) {
     world_close(&w);
 }
 
+static void put_with_text(struct world *w, const char *name, int size, const char *text) {
+    json_t *widget = json_pack("{s:s,s:s,s:{s:s,s:s},s:{s:i,s:s}}", "apiVersion", widget_resource.api_version, "kind",
+                               "Widget", "metadata", "namespace", "ns", "name", name, "spec", "size", size, "x", text);
+
+    fake_kube_put(w->fake, widget);
+    json_decref(widget);
+}
+
+#define TEN(text) text text text text text text text text text text
+
+/* What Go reads and jansson refuses: the object is read in a list, in a watch and by itself. */
+FIBER_TEST(cache__reads_objects_that_jansson_refuses) {
+    static const char *const values[] = {
+        "{\"a\\u0000b\":\"c\"}",
+        "\"\\ud800\"",
+        "\"\\udc00\\ud800x\"",
+        "{\"\xff\":\"\xc3\"}",
+        "1e999",
+        "-1.5E+999",
+        TEN(TEN("[")) TEN(TEN("]")),
+        TEN(TEN("{\"\":")) "1" TEN(TEN("}")),
+    };
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(values); i++) {
+        char *filler cc_cleanup(cc_free_p) = cc_xcalloc(1, strlen(values[i]) - 1);
+        char *quoted cc_cleanup(cc_free_p) = cc_xasprintf("\"%s\"", (char *)memset(filler, '#', strlen(values[i]) - 2));
+        struct cc_kube_ref ref = {.resource = &widget_resource, .namespace = "ns", .name = "b"};
+        json_t *live cc_cleanup(cc_json_decref_p) = NULL;
+        struct world w;
+
+        CC_DEADLINE_MS(120000);
+        world_open(&w);
+        fake_kube_rewrite(w.fake, quoted, values[i]);
+        widget_put(w.fake, "a", 1, NULL);
+        put_with_text(&w, "b", 2, filler);
+        widget_put(w.fake, "c", 3, NULL);
+        world_start(&w);
+        put_with_text(&w, "b", 4, filler);
+        settle();
+        ck_assert_int_eq(cc_kube_get(&w.kube, &ref, &live, NULL), 0);
+        ck_assert_int_eq(cc_json_int(cc_json_member(live, "spec"), "size", 0), 4);
+        fake_kube_drop(w.fake, "widgets", "ns", "b");
+        settle();
+        check_seen(&w, "+a=1! +b=2! +c=3! ~b=2>4 -b=4 ");
+        ck_assert_uint_eq(fake_kube_requests(w.fake, "LIST", NULL), 1);
+        world_close(&w);
+    }
+}
+
+static void put_oversized(struct world *w, const char *name) {
+    char *text cc_cleanup(cc_free_p) = cc_xcalloc(1, CC_KUBE_OBJECT_BYTES_MAX + 2048);
+
+    put_with_text(w, name, 9, memset(text, 'x', CC_KUBE_OBJECT_BYTES_MAX + 2047));
+}
+
+FIBER_TEST(cache__an_object_beyond_the_size_limit_is_not_a_deleted_one) {
+    struct world w;
+
+    world_open(&w);
+    widget_put(w.fake, "a", 1, NULL);
+    world_start(&w);
+    put_oversized(&w, "a");
+    widget_put(w.fake, "b", 2, NULL);
+    settle();
+    check_seen(&w, "+a=1! +b=2 ");
+    ck_assert_int_eq(w.errors, 1);
+    fake_kube_hold_watches(w.fake, true);
+    widget_put(w.fake, "c", 3, NULL);
+    fake_kube_end_watches(w.fake, NULL, 410);
+    settle();
+    check_seen(&w, "+c=3 ");
+    ck_assert_uint_eq(cc_cache_count(w.cache), 3);
+    world_close(&w);
+}
+
+/* An own write: the server has it, and the cache is told of the response. */
+static void write_and_observe(struct world *w, const char *name, int size) {
+    struct cc_object *written = NULL;
+
+    widget_put(w->fake, name, size, NULL);
+    ck_assert_int_eq(widget_decode(fake_kube_get(w->fake, "widgets", "ns", name), &written, NULL), 0);
+    cc_cache_observe(w->cache, written);
+    cc_object_unref(written);
+}
+
+static int64_t cached_size(const struct world *w, const char *name) {
+    const struct cc_object *object = cc_cache_get(w->cache, "ns", name);
+    int64_t size = widget_of(object)->size;
+
+    cc_object_unref(object);
+    return size;
+}
+
+/* Decision 89: etcd is restored from a backup. */
+FIBER_TEST(cache__equals_the_list_when_versions_went_backwards) {
+    struct world w;
+
+    world_open(&w);
+    widget_put(w.fake, "a", 1, NULL);
+    world_start(&w);
+    struct fake_kube_backup *backup = fake_kube_backup(w.fake);
+    for (int i = 0; i < 700; i++)
+        fake_kube_put_pod(w.fake, "ns", "other", NULL, NULL, NULL);
+    write_and_observe(&w, "a", 0);
+    settle();
+    fake_kube_restore(w.fake, backup, 410);
+    settle();
+    widget_put(w.fake, "a", 5, NULL);
+    settle();
+    check_seen(&w, "+a=1! ~a=1>0 ~a=0>1 ~a=1>5 ");
+    world_close(&w);
+}
+
+FIBER_TEST(cache__equals_the_list_when_a_version_was_issued_twice) {
+    struct world w;
+
+    world_open(&w);
+    widget_put(w.fake, "a", 1, NULL);
+    world_start(&w);
+    struct fake_kube_backup *backup = fake_kube_backup(w.fake);
+    widget_put(w.fake, "a", 2, NULL);
+    settle();
+    fake_kube_restore(w.fake, backup, 410);
+    widget_put(w.fake, "a", 3, NULL);
+    settle();
+    ck_assert_int_eq(cached_size(&w, "a"), 3);
+    world_close(&w);
+}
+
+static void write_before_second_page(void *ctx, const char *method CC_UNUSED, const char *path) {
+    if (strstr(path, "continue="))
+        write_and_observe(ctx, "a", 2);
+}
+
+FIBER_TEST(cache__keeps_an_own_write_that_overtook_the_list) {
+    struct world w;
+
+    world_open(&w);
+    w.max_size = 10;
+    widget_put(w.fake, "a", 1, NULL);
+    for (int i = 0; i < CC_KUBE_LIST_PAGE; i++) {
+        char *name cc_cleanup(cc_free_p) = cc_xasprintf("filler-%d", i);
+        widget_put(w.fake, name, 20, NULL);
+    }
+    world_start(&w);
+    fake_kube_on_request(w.fake, write_before_second_page, &w);
+    fake_kube_end_watches(w.fake, NULL, 410);
+    settle();
+    check_seen(&w, "+a=1! ~a=1>2 ");
+    world_close(&w);
+}
+
+/* The stream breaks in the middle of a frame. */
+static void cut_watch(struct world *w) {
+    fake_kube_inject(w->fake, "widgets", "{\"type\":");
+    fake_kube_end_watches(w->fake, NULL, 0);
+    settle();
+}
+
+/* Decision 89. */
+FIBER_TEST(cache__reconnects_at_once_after_a_watch_that_delivered) {
+    struct world w;
+
+    world_open(&w);
+    world_start(&w);
+    for (int i = 1; i <= 6; i++) {
+        widget_put(w.fake, "a", i, NULL);
+        ck_assert_int_eq(cc_sleep_ms(1500, NULL), 0);
+        cut_watch(&w);
+        ck_assert_uint_eq(fake_kube_watch_count(w.fake, NULL), 1);
+    }
+    ck_assert_uint_eq(fake_kube_requests(w.fake, "LIST", NULL), 1);
+    world_close(&w);
+}
+
+/* A proxy that repeats one frame and cuts the connection must not cause a loop without pauses. */
+FIBER_TEST(cache__backs_off_from_short_watches_that_do_not_advance) {
+    struct world w;
+
+    world_open(&w);
+    widget_put(w.fake, "a", 1, NULL);
+    world_start(&w);
+    for (int i = 0; i < 500; i++) {
+        fake_kube_bookmark(w.fake, NULL);
+        cut_watch(&w);
+    }
+    ck_assert_uint_le(fake_kube_requests(w.fake, "WATCH", NULL), 4);
+    world_close(&w);
+}
+
+/* The API server does not refuse a watch from a version that it has not reached: it sends nothing. */
+FIBER_TEST(cache__lists_again_on_request) {
+    struct world w;
+
+    world_open(&w);
+    widget_put(w.fake, "a", 1, NULL);
+    world_start(&w);
+    struct fake_kube_backup *backup = fake_kube_backup(w.fake);
+    write_and_observe(&w, "a", 2);
+    settle();
+    fake_kube_restore(w.fake, backup, -1);
+    settle();
+    check_seen(&w, "+a=1! ~a=1>2 ");
+    cc_cache_relist(w.cache);
+    cc_cache_relist(w.cache);
+    settle();
+    widget_put(w.fake, "b", 3, NULL);
+    settle();
+    check_seen(&w, "~a=2>1 +b=3 ");
+    ck_assert_uint_eq(fake_kube_requests(w.fake, "LIST", NULL), 2);
+    ck_assert_uint_eq(fake_kube_watch_count(w.fake, NULL), 1);
+    cc_cache_relist(w.cache);
+    world_close(&w);
+}
+
+FIBER_TEST(cache__is_not_current_while_it_cannot_sync) {
+    static const struct {
+        struct fake_kube_fault fault;
+        int end_status;
+    } rows[] = {
+        {{.kind = FAKE_KUBE_REFUSE, .count = -1}, 0},
+        {{.kind = FAKE_KUBE_STATUS, .method = "WATCH", .status = 403, .count = -1}, 0},
+        {{.kind = FAKE_KUBE_CUT_BODY, .method = "LIST", .count = -1}, 410},
+        {{.kind = FAKE_KUBE_HANG, .count = -1}, 410},
+    };
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct world w;
+
+        world_open(&w);
+        ck_assert(!cc_cache_is_current(w.cache));
+        world_start(&w);
+        ck_assert_int_eq(cc_sleep_ms(3600000, NULL), 0);
+        ck_assert(cc_cache_is_current(w.cache));
+        fake_kube_fail(w.fake, &rows[i].fault);
+        fake_kube_end_watches(w.fake, NULL, rows[i].end_status);
+        ck_assert_int_eq(cc_sleep_ms(CC_CACHE_FAILING_MS - 1000, NULL), 0);
+        ck_assert(cc_cache_is_current(w.cache));
+        ck_assert_int_eq(cc_sleep_ms(CC_KUBE_CALL_MS + 2000, NULL), 0);
+        ck_assert_msg(!cc_cache_is_current(w.cache) && cc_cache_is_synced(w.cache), "row %zu", i);
+        /* A quiet watch is enough to recover. */
+        fake_kube_heal(w.fake);
+        ck_assert_int_eq(cc_sleep_ms(100000, NULL), 0);
+        ck_assert_msg(cc_cache_is_current(w.cache), "row %zu", i);
+        world_close(&w);
+    }
+}
+
 int main(void) {
     Suite *suite = suite_create("kube/watch_cache");
     TCase *tcase = tcase_create("watch_cache");
 
+    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, cache__follows_the_server);
     tcase_add_test(tcase, cache__goes_on_from_a_bookmark);
     tcase_add_test(tcase, cache__lists_again_after_an_error_frame);
@@ -555,6 +804,15 @@ int main(void) {
     tcase_add_test(tcase, cache__gives_up_waiting_for_a_missing_crd);
     tcase_add_test(tcase, cache__notices_a_watch_that_never_ends);
     tcase_add_test(tcase, cache__backs_off_from_watches_that_end_at_once);
+    tcase_add_test(tcase, cache__reads_objects_that_jansson_refuses);
+    tcase_add_test(tcase, cache__an_object_beyond_the_size_limit_is_not_a_deleted_one);
+    tcase_add_test(tcase, cache__equals_the_list_when_versions_went_backwards);
+    tcase_add_test(tcase, cache__equals_the_list_when_a_version_was_issued_twice);
+    tcase_add_test(tcase, cache__keeps_an_own_write_that_overtook_the_list);
+    tcase_add_test(tcase, cache__reconnects_at_once_after_a_watch_that_delivered);
+    tcase_add_test(tcase, cache__backs_off_from_short_watches_that_do_not_advance);
+    tcase_add_test(tcase, cache__lists_again_on_request);
+    tcase_add_test(tcase, cache__is_not_current_while_it_cannot_sync);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -934,6 +934,52 @@ IN_FIBER(pod_list__lists_live_and_reports_failures) {
     tear_down(&world);
 }
 
+/* The pod must be in the list: its VM would be taken for an orphan otherwise. */
+IN_FIBER(pod_list__has_a_pod_with_nul_in_a_map_key) {
+    struct world world;
+    set_up(&world);
+    put_demo(&world, "", NULL);
+    put_pod(&world, "other");
+    fake_kube_touch(world.server, "pods", "ns", "demo-0",
+                    "{'spec':{'volumes':[{'csi':{'volumeAttributes':{'a######b':'c'}}}]}}");
+    fake_kube_rewrite(world.server, "######", "\\u0000");
+    struct cc_object_list list;
+    size_t malformed = 99;
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_uint_eq(list.count, 2);
+    ck_assert_uint_eq(malformed, 0);
+    cc_object_list_done(&list);
+    started(&world);
+    sleep_ms(1000);
+    ck_assert_uint_eq(count_calls(&world, CREATE), 2);
+    tear_down(&world);
+}
+
+IN_FIBER(pod_list__counts_an_unreadable_pod_and_its_vm_is_kept) {
+    struct world world;
+    set_up(&world);
+    put_demo(&world, "", NULL);
+    struct cc_object_list list;
+    size_t malformed = 0;
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    track(world.provider, cc_pod_of(list.items[0]));
+    cc_object_list_done(&list);
+    char *text cc_cleanup(cc_free_p) = cc_xcalloc(1, CC_KUBE_OBJECT_BYTES_MAX + 1);
+    json_t *pod cc_cleanup(cc_json_decref_p) = json_deep_copy(fake_kube_get(world.server, "pods", "ns", "demo-0"));
+    cc_json_set_text(pod, "filler", memset(text, 'x', CC_KUBE_OBJECT_BYTES_MAX));
+    fake_kube_put(world.server, pod);
+    put_pod(&world, "other");
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &malformed, NULL), CC_OK);
+    ck_assert_uint_eq(list.count, 1);
+    ck_assert_uint_eq(malformed, 1);
+    cc_object_list_done(&list);
+    started(&world);
+    sleep_ms(10);
+    ck_assert_uint_eq(count_calls(&world, CREATE), 1);
+    ck_assert_uint_eq(count_calls(&world, DELETE), 0);
+    tear_down(&world);
+}
+
 /* Hundreds of expected failures would hide an unexpected one. */
 static void drop_log(void *ctx CC_UNUSED, enum cc_log_level level CC_UNUSED, const char *message CC_UNUSED,
                      const struct cc_log_field *fields CC_UNUSED, size_t count CC_UNUSED) {}
@@ -975,6 +1021,8 @@ int main(void) {
     tcase_add_test(tests, pods__drain_ends_with_its_grace_and_the_rest_is_cancelled);
     tcase_add_test(tests, pods__drain_waits_for_background_work_of_the_provider);
     tcase_add_test(tests, pod_list__lists_live_and_reports_failures);
+    tcase_add_test(tests, pod_list__has_a_pod_with_nul_in_a_map_key);
+    tcase_add_test(tests, pod_list__counts_an_unreadable_pod_and_its_vm_is_kept);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -67,7 +67,30 @@ static int compare_leases(const void *a, const void *b) {
     return left->order < right->order ? -1 : 1;
 }
 
-/* Sorted, and of equal MACs the last one only. */
+/* By address; of equal addresses, the one that counts is last. */
+static int compare_addresses(const void *a, const void *b) {
+    const struct lease *left = a, *right = b;
+    int order = strcmp(left->ip, right->ip);
+
+    if (order != 0)
+        return order;
+    if (left->expiry.ns != right->expiry.ns)
+        return left->expiry.ns < right->expiry.ns ? -1 : 1;
+    return left->order < right->order ? -1 : 1;
+}
+
+/* An address that two MACs hold was given out again: the later expiry has it, and the other one has no lease. */
+static size_t drop_reassigned(struct lease *leases, size_t count) {
+    size_t kept = 0;
+
+    qsort(leases, count, sizeof *leases, compare_addresses);
+    for (size_t i = 0; i < count; i++)
+        if (i + 1 == count || strcmp(leases[i].ip, leases[i + 1].ip) != 0)
+            leases[kept++] = leases[i];
+    return kept;
+}
+
+/* Sorted by MAC; of equal MACs the last one only, and one for each address. */
 static size_t settle(struct lease *leases, size_t count) {
     size_t kept = 0;
 
@@ -75,6 +98,8 @@ static size_t settle(struct lease *leases, size_t count) {
     for (size_t i = 0; i < count; i++)
         if (i + 1 == count || strcmp(leases[i].mac, leases[i + 1].mac) != 0)
             leases[kept++] = leases[i];
+    kept = drop_reassigned(leases, kept);
+    qsort(leases, kept, sizeof *leases, compare_leases);
     return kept;
 }
 
@@ -106,7 +131,7 @@ static int parse(const struct cc_buf *text, struct cc_arena *arena, struct lease
             return cc_err_set(err, CC_PROTOCOL, "entry %zu is not an object", i);
         /* One bad entry fails only itself. */
         if (!cc_rfc3339_parse(cc_text_or(cc_json_text(entry, "expiry"), ""), &lease->expiry) ||
-            inet_pton(AF_INET, ip, &address) != 1)
+            inet_pton(AF_INET, ip, &address) != 1 || cc_text_is_empty(cc_json_text(entry, "mac")))
             continue;
         lease->mac = lower_copy(arena, cc_text_or(cc_json_text(entry, "mac"), ""));
         lease->ip = cc_arena_strdup(arena, ip);

@@ -154,6 +154,24 @@ START_TEST(lease__other_mac_does_not_count) {
 }
 END_TEST
 
+#define LEASE(mac, ip, year) "{\"mac\":\"" mac "\",\"ip\":\"" ip "\",\"expiry\":\"" year "-01-01T00:00:00Z\"}"
+
+START_TEST(lease__one_address_has_one_holder) {
+    put("[" LEASE("b", "10.0.0.1", "2098") "," LEASE("a", "10.0.0.1", "2097") "," LEASE("c", "10.0.0.1", "2096") "]");
+    ck_assert_str_eq(lookup("a"), "");
+    ck_assert_str_eq(lookup("b"), "10.0.0.1");
+    ck_assert_str_eq(lookup("c"), "");
+    put("[" LEASE("b", "10.0.0.1", "2098") "," LEASE("a", "10.0.0.1", "2098") "]");
+    ck_assert_str_eq(lookup("a"), "10.0.0.1");
+    ck_assert_str_eq(lookup("b"), "");
+    /* Neither an entry that its own MAC has replaced nor one without a MAC takes an address away. */
+    put("[" LEASE("a", "10.0.0.2", "2097") "," LEASE("b", "10.0.0.2", "2099") "," LEASE(
+        "b", "10.0.0.1", "2098") "," LEASE("", "10.0.0.2", "2099") "]");
+    ck_assert_str_eq(lookup("a"), "10.0.0.2");
+    ck_assert_str_eq(lookup("b"), "10.0.0.1");
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("network_lease_file");
     TCase *cases = tcase_create("lease");
@@ -164,6 +182,7 @@ int main(void) {
     tcase_add_test(cases, lease__one_bad_entry_fails_only_itself);
     tcase_add_test(cases, lease__expires_while_cached);
     tcase_add_test(cases, lease__later_entry_wins);
+    tcase_add_test(cases, lease__one_address_has_one_holder);
     tcase_add_test(cases, lease__same_size_other_time_is_read_again);
     tcase_add_test(cases, lease__bad_file_is_an_error);
     tcase_add_test(cases, lease__other_mac_does_not_count);

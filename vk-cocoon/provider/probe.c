@@ -15,6 +15,7 @@
 
 struct outcome {
     bool ready, gone;
+    bool has_no_address; /* needs no confirmation: the one that it had may be another pod's by now */
     char message[sizeof(((struct vk_probe *)NULL)->message)];
 };
 
@@ -64,7 +65,8 @@ static bool probe_once(struct vk_provider *provider, struct vk_entry *entry, str
     }
     bool is_macos = vk_vm_is_macos(entry->vm);
     const char *unmet = is_macos ? vk_macos_unmet(provider, entry) : NULL;
-    const char *port = vk_entry_annotation(entry, CC_KEY_PROBE_PORT);
+    /* A copy: an update replaces the pod while the probe waits. */
+    char *port cc_cleanup(cc_free_p) = cc_xstrdup(vk_entry_annotation(entry, CC_KEY_PROBE_PORT));
 
     snprintf(ip, sizeof ip, "%s", vk_address_of(provider, entry));
     if (unmet) {
@@ -75,6 +77,7 @@ static bool probe_once(struct vk_provider *provider, struct vk_entry *entry, str
         if (err.code == CC_CANCELED)
             return false;
     } else {
+        ret->has_no_address = true;
         snprintf(ret->message, sizeof ret->message,
                  is_macos ? "waiting for guest dhcp lease" : "waiting for dhcp lease");
     }
@@ -92,7 +95,7 @@ static bool judge(struct vk_probe *probe, const struct outcome *outcome) {
         probe->interval_ns = READY_INTERVAL_NS;
     } else {
         probe->failures++;
-        if (was_ready && !outcome->gone && probe->failures < FAILURES_TO_FLIP)
+        if (was_ready && !outcome->gone && !outcome->has_no_address && probe->failures < FAILURES_TO_FLIP)
             return false; /* nobody sees a result that is not confirmed (08 6) */
         probe->ready = false;
         probe->interval_ns = was_ready || probe->interval_ns == 0 ? FIRST_INTERVAL_NS : probe->interval_ns * 3 / 2;

@@ -182,5 +182,6 @@ struct vk_network vk_host_network_port(struct vk_host_network *network) {
         .ctx = network,
         .has_leases = network->leases != NULL,
         .has_release = network->control != NULL,
+        .skips_ping = !network->can_ping,
     };
 }

@@ -29,6 +29,7 @@ struct vk_network {
     void *ctx;
     bool has_leases;  /* false: no lease file configured */
     bool has_release; /* false: VK_COCOON_NET_CONTROL_SOCKET is "none" (decision 73) */
+    bool skips_ping;  /* true: no raw socket, so ping succeeds without asking the guest */
 };
 
 #endif

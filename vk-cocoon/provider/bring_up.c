@@ -380,39 +380,19 @@ int vk_bring_up_accept(struct vk_provider *provider, struct vk_entry *entry, str
         return cc_err_set(err, CC_CONFLICT, "pod %s was superseded while vm %s was made", entry->key, spec->vm_name);
     }
     vk_entry_bind(provider, entry, bring_up->vm);
+    entry->setup = vk_setup_of_new(bring_up);
     vk_endpoint_publish(provider, entry);
     return 0;
 }
 
-static void start_ready_wait(struct vk_provider *provider, struct vk_entry *entry, const char *op, bool is_wake) {
-    vk_task_start(provider, "ready wait", false, vk_ready_wait_run, vk_job_new(provider, entry, op, is_wake),
-                  vk_job_free);
-}
-
 bool vk_bring_up_finish(struct vk_provider *provider, struct vk_entry *entry, const struct vk_bring_up *bring_up,
                         const char *op) {
-    switch (bring_up->path) {
-    case VK_PATH_UNMANAGED:
+    if (bring_up->path == VK_PATH_UNMANAGED)
         return true;
-    case VK_PATH_RUN:
-        if (!entry->vm || !vk_static_address_applies(provider, &bring_up->spec, entry->vm))
-            return true;
-        vk_task_start(provider, "static address", false, vk_static_address_run, vk_job_new(provider, entry, op, false),
-                      vk_job_free);
-        return false;
-    case VK_PATH_RESTORE:
-        if (vk_needs_nic_drop(&bring_up->spec))
-            start_ready_wait(provider, entry, op, true);
-        else
-            vk_post_clone_start(provider, entry, op, true, "");
-        return false;
-    case VK_PATH_FROM_DIR:
-    case VK_PATH_FORK:
-        vk_post_clone_start(provider, entry, op, false, "");
-        return false;
-    case VK_PATH_CLONE:
-        vk_post_clone_start(provider, entry, op, false, bring_up->source_image);
-        return false;
-    }
+    if (bring_up->path == VK_PATH_RUN && entry->setup == VK_SETUP_NONE &&
+        (!entry->vm || !vk_static_address_applies(provider, &bring_up->spec, entry->vm)))
+        return true;
+    vk_ready_start(provider, entry, op, bring_up->path == VK_PATH_RESTORE,
+                   bring_up->path == VK_PATH_CLONE ? bring_up->source_image : "");
     return false;
 }

@@ -228,7 +228,7 @@ static int adopt(struct create *create, bool *ret_done, struct cc_err *err) {
     vk_vm_unref(vm);
     vk_endpoint_publish(provider, entry);
     vk_probe_start(provider, entry);
-    finish_ready(create, true);
+    finish_ready(create, vk_entry_is(entry, uid_of(create)) && vk_ready_adopted(provider, entry));
     vk_count_lifecycle(provider, "create", "ok", "adopted");
     *ret_done = true;
     return 0;

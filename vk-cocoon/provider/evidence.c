@@ -10,8 +10,7 @@ static void lookup_registry(const struct cc_registry *registry, const char *vm_n
 
     if (cc_registry_base_image(registry, vm_name, CC_TAG_HIBERNATE, arena, &is_found, &ret->image, &ret->error) != 0) {
         ret->kind = VK_EVIDENCE_UNAVAILABLE;
-        cc_ignore(cc_err_wrap(&ret->error, "hibernate tag of %s is unknown, refusing fresh boot", vm_name),
-                  "the code is kept");
+        cc_ignore(cc_err_wrap(&ret->error, "hibernate tag of %s " VK_MESSAGE_NO_EVIDENCE, vm_name), "the code is kept");
         return;
     }
     ret->kind = is_found ? VK_EVIDENCE_FOUND : VK_EVIDENCE_NONE;
@@ -25,7 +24,7 @@ static void lookup_local(const struct vk_runtime *runtime, const char *vm_name, 
         ret->kind = VK_EVIDENCE_FOUND;
     } else if (rc != CC_NOT_FOUND) {
         ret->kind = VK_EVIDENCE_UNAVAILABLE;
-        cc_ignore(cc_err_wrap(&ret->error, "local snapshot of %s is unknown, refusing fresh boot", vm_name),
+        cc_ignore(cc_err_wrap(&ret->error, "local snapshot of %s " VK_MESSAGE_NO_EVIDENCE, vm_name),
                   "the code is kept");
     }
 }

@@ -1,5 +1,5 @@
 /* Guest fixup after a clone: contract/07 8.1-8.3, contract/06 6.4. */
-#include "provider/provider_internal.h"
+#include "provider/ready.h"
 
 #include <ctype.h>
 #include <unistd.h>
@@ -16,18 +16,6 @@
 
 /* --- the command: pure
  * ---------------------------------------------------------------------------------------------------- */
-
-bool vk_post_clone_is_needed(const struct cc_vm_spec *spec, const struct vk_vm *vm) {
-    if (!spec->managed || vk_is_macos_guest(spec))
-        return false;
-    if (cc_text_equal(spec->os, "windows") || cc_text_equal(spec->backend, "firecracker"))
-        return true;
-    for (size_t i = 0; i < vm->nic_count; i++) {
-        if (vm->nics[i].is_static)
-            return true;
-    }
-    return false;
-}
 
 const char *vk_post_clone_kind(const struct cc_vm_spec *spec) {
     if (cc_text_equal(spec->os, "windows"))
@@ -79,7 +67,7 @@ static const char *linux_script(const struct cc_vm_spec *spec, const struct vk_v
     cc_buf_init(&script, SCRIPT_BYTES_MAX); /* VK_NICS_MAX files fit many times */
     cc_buf_printf(&script, "echo 3 > /proc/sys/vm/drop_caches\necho %s > /etc/hostname\n",
                   shell_safe(spec->vm_name, arena));
-    for (size_t i = 0; i < vm->nic_count && cc_text_equal(spec->backend, "firecracker"); i++)
+    for (size_t i = 0; i < vm->nic_count && vk_is_firecracker(spec, vm); i++)
         cc_buf_printf(&script,
                       "ip link set dev eth%zu down && ip link set dev eth%zu address %s && ip link set dev eth%zu up\n",
                       i, i, shell_safe(vm->nics[i].mac, arena), i);
@@ -126,8 +114,8 @@ void vk_post_clone_command(const struct cc_vm_spec *spec, const struct vk_vm *vm
  * ------------------------------------------------------------------------------------------------------------ */
 
 struct fixup {
+    struct vk_readiness *run;
     struct vk_job *job;
-    const char *source_image;
     struct cc_vm_spec spec; /* texts of pod */
     const struct cc_pod *pod;
     const struct vk_vm *vm;
@@ -142,7 +130,8 @@ struct fixup {
 static bool is_cloud_image(const struct fixup *fixup) {
     char *overlay cc_cleanup(cc_free_p) = NULL;
 
-    if (cc_text_starts_with(fixup->source_image, "http://") || cc_text_starts_with(fixup->source_image, "https://"))
+    if (cc_text_starts_with(fixup->run->source_image, "http://") ||
+        cc_text_starts_with(fixup->run->source_image, "https://"))
         return true;
     overlay = cc_xasprintf("%s/run/cloudhypervisor/%s/overlay.qcow2", fixup->job->provider->options.root_directory,
                            fixup->vm->id);
@@ -160,7 +149,7 @@ static int attempt(struct fixup *fixup, struct cc_err *err) {
     return exit_code == 0 ? 0 : cc_err_set(err, CC_IO, "command exited with code %d", exit_code);
 }
 
-/* 0 = fixed; TIMEOUT = budget spent; CANCELED = stop; GONE = the pod or its VM is another one now. */
+/* 0 = fixed; TIMEOUT = budget spent; CANCELED = stop; GONE = the run may not write, or its one recheck failed. */
 static int run_attempts(struct fixup *fixup) {
     struct cc_mono end = cc_mono_add_ms(cc_now_mono(), BUDGET_MS);
 
@@ -173,7 +162,7 @@ static int run_attempts(struct fixup *fixup) {
         rc = attempt(fixup, &err);
         if (rc == 0 || cc_fiber_is_canceled())
             return rc == 0 ? 0 : CC_CANCELED;
-        if (!vk_job_is_current(fixup->job))
+        if (fixup->run->failure || !vk_ready_may_write(fixup->run))
             return CC_GONE;
         cc_buf_printf(&fixup->errors, "%sattempt %u: %s", fixup->errors.len > 0 ? "\n" : "", fixup->attempts, err.msg);
         vk_event_warn(fixup->job->provider, fixup->pod, "PostCloneExecAttemptFailed", "attempt %u: %s", fixup->attempts,
@@ -183,7 +172,7 @@ static int run_attempts(struct fixup *fixup) {
         rc = cc_sleep_ms(PAUSE_MS, NULL);
         if (rc != 0)
             return rc;
-        if (!vk_job_is_current(fixup->job))
+        if (!vk_ready_may_write(fixup->run))
             return CC_GONE;
     }
 }
@@ -197,11 +186,11 @@ static void exhausted(struct fixup *fixup) {
 
     vk_count2(provider->metrics.post_clone, vk_post_clone_kind(&fixup->spec), "failed");
     cc_metric_observe(provider->metrics.post_clone_attempts, fixup->attempts, (const char *[]){"failed"});
-    if (job->is_wake)
+    if (job->is_wake && !fixup->run->has_failed)
         vk_count1(provider->metrics.wake, "failed");
-    vk_post_clone_mark(provider, job->entry, job->uid, "failed", hint, errors);
+    vk_post_clone_mark(provider, job->entry, VK_SETUP_FAILED, hint, errors);
     vk_event_warn(provider, fixup->pod, "PostCloneExecExhausted", "%s", message);
-    vk_lifecycle_publish(provider, job->entry, fixup->pod, CC_STATE_FAILED, message);
+    vk_ready_fail(fixup->run, message);
 }
 
 static bool fix(struct fixup *fixup) {
@@ -211,69 +200,40 @@ static bool fix(struct fixup *fixup) {
 
     vk_post_clone_command(&fixup->spec, fixup->vm, is_cloud_image(fixup), &fixup->arena, &fixup->argv, &fixup->argc,
                           &fixup->hint);
-    vk_post_clone_mark(provider, job->entry, job->uid, "running", NULL, NULL);
+    if (!fixup->run->failure)
+        vk_post_clone_mark(provider, job->entry, VK_SETUP_PENDING, NULL, NULL);
     rc = run_attempts(fixup);
-    if (!vk_job_is_current(job) || (rc != 0 && rc != CC_TIMEOUT))
-        return false;
-    if (rc == CC_TIMEOUT) {
+    if (rc == CC_TIMEOUT && vk_ready_may_write(fixup->run))
         exhausted(fixup);
+    if (rc != 0 || !vk_job_is_current(job))
         return false;
-    }
     vk_count2(provider->metrics.post_clone, vk_post_clone_kind(&fixup->spec), "ok");
     cc_metric_observe(provider->metrics.post_clone_attempts, fixup->attempts, (const char *[]){"ok"});
-    vk_post_clone_mark(provider, job->entry, job->uid, "done", NULL, NULL);
+    vk_post_clone_mark(provider, job->entry, VK_SETUP_DONE, NULL, NULL);
     if (!vk_job_is_current(job))
         return false;
-    if (!cc_text_equal(vk_entry_state(job->entry), CC_STATE_FAILED))
-        vk_event_normal(provider, fixup->pod, "PostCloneSucceeded", "kind=%s attempts=%u",
-                        vk_post_clone_kind(&fixup->spec), fixup->attempts);
+    vk_event_normal(provider, fixup->pod, "PostCloneSucceeded", "kind=%s attempts=%u", vk_post_clone_kind(&fixup->spec),
+                    fixup->attempts);
     return true;
 }
 
-void vk_post_clone(struct vk_job *job, const char *source_image) {
-    struct fixup fixup = {.job = job, .source_image = source_image};
+bool vk_post_clone(struct vk_readiness *run) {
+    struct vk_entry *entry = run->job->entry;
+    struct fixup fixup = {.run = run, .job = run->job};
     bool is_fixed;
 
-    if (!vk_job_is_current(job) || !job->entry->vm)
-        return;
-    fixup.pod = cc_pod_ref(job->entry->pod);
-    fixup.vm = vk_vm_ref(job->entry->vm);
+    /* A guest that never needs the script is marked failed when its static address could not be set. */
+    if ((entry->setup != VK_SETUP_PENDING && entry->setup != VK_SETUP_FAILED) ||
+        !vk_post_clone_applies(entry->pod, entry->vm))
+        return true;
+    fixup.pod = cc_pod_ref(entry->pod);
+    fixup.vm = vk_vm_ref(entry->vm);
     cc_vm_spec_parse(&fixup.pod->base.meta.annotations, &fixup.spec);
     cc_buf_init(&fixup.errors, SCRIPT_BYTES_MAX);
-    /* A guest that was booted fresh has its own network (8.1). */
-    is_fixed =
-        cc_text_equal_fold(fixup.spec.mode, "run") || !vk_post_clone_is_needed(&fixup.spec, fixup.vm) || fix(&fixup);
+    is_fixed = fix(&fixup);
     cc_pod_unref(fixup.pod);
     vk_vm_unref(fixup.vm);
     cc_buf_done(&fixup.errors);
     cc_arena_done(&fixup.arena);
-    if (is_fixed && vk_static_address_set(job))
-        vk_ready_wait(job);
-}
-
-struct start {
-    struct vk_job *job;
-    char *source_image;
-};
-
-static void start_free(void *argument) {
-    struct start *start = argument;
-
-    vk_job_free(start->job);
-    free(start->source_image);
-    free(start);
-}
-
-static void start_run(void *argument) {
-    struct start *start = argument;
-
-    vk_post_clone(start->job, start->source_image);
-}
-
-void vk_post_clone_start(struct vk_provider *provider, struct vk_entry *entry, const char *op, bool is_wake,
-                         const char *source_image) {
-    struct start *start = CC_NEW(struct start);
-
-    *start = (struct start){vk_job_new(provider, entry, op, is_wake), cc_xstrdup(source_image)};
-    vk_task_start(provider, "post-clone fixup", false, start_run, start, start_free);
+    return is_fixed;
 }

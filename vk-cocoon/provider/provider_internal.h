@@ -32,6 +32,9 @@
 #define VK_SETTLE_WRITES_MS 10000 /* writes that a cancelled operation still owes */
 #define VK_LIFECYCLE_MESSAGE_BYTES 4096
 #define VK_EVENT_MESSAGE_BYTES 512
+/* Parts of lifecycle messages by which a restarted agent recognises a failure that it has to check again. */
+#define VK_MESSAGE_NO_LEASE "dhcp lease not observed"
+#define VK_MESSAGE_NO_EVIDENCE "is unknown, refusing fresh boot"
 
 /* --- tables --------------------------------------------------------------------------------------------------------
  */
@@ -68,6 +71,15 @@ struct vk_retry {
     struct cc_mono due;
 };
 
+/* The post-clone setup of the pod's VM. The last three are the values of its post-clone-state annotation. */
+enum vk_setup {
+    VK_SETUP_NONE,    /* not needed */
+    VK_SETUP_UNKNOWN, /* the VM was found, and may have been booted, cloned or woken */
+    VK_SETUP_PENDING,
+    VK_SETUP_FAILED,
+    VK_SETUP_DONE,
+};
+
 /* Everything known about one pod key. Lives while anything of it is set or somebody holds a pin. */
 struct vk_entry {
     UT_hash_handle hh;
@@ -82,8 +94,9 @@ struct vk_entry {
     /* What the pod's runtime annotations say at the API server as far as we know; NULL = unknown or absent. */
     char *published_id, *published_ip;
     int published_vnc;
-    bool endpoint_hidden; /* cleared on purpose while the VM still lives: nobody publishes it again */
-    char *post_clone_state;
+    bool endpoint_hidden;  /* cleared on purpose while the VM still lives: nobody publishes it again */
+    enum vk_setup setup;   /* of vm; outlasts the removal of its annotation by a hibernate that is then rolled back */
+    unsigned ready_serial; /* of the latest run towards ready: ready.c */
 
     bool deleting;           /* delete fence */
     const char *resumed;     /* op that holds the pod after a restart, NULL = none */
@@ -261,8 +274,9 @@ CC_YIELDS void vk_endpoint_publish(struct vk_provider *provider, struct vk_entry
 CC_YIELDS bool vk_endpoint_clear(struct vk_provider *provider, struct vk_entry *entry);
 /* Patches only a difference. */
 CC_YIELDS void vk_endpoint_sync(struct vk_provider *provider, struct vk_entry *entry);
-CC_YIELDS void vk_post_clone_mark(struct vk_provider *provider, struct vk_entry *entry, const char *uid,
-                                  const char *state, const char *hint, const char *errors);
+/* Sets entry->setup of the pod's present VM and publishes it. hint, errors: NULL = unchanged; DONE removes both. */
+CC_YIELDS void vk_post_clone_mark(struct vk_provider *provider, struct vk_entry *entry, enum vk_setup setup,
+                                  const char *hint, const char *errors);
 /* One PATCH of the pod's annotations with its uid. */
 CC_YIELDS CC_MUST_USE int vk_annotations_patch(struct vk_provider *provider, const struct vk_entry *entry,
                                                const json_t *patch, struct cc_err *err);
@@ -428,29 +442,41 @@ CC_YIELDS CC_MUST_USE int vk_bring_up_accept(struct vk_provider *provider, struc
 bool vk_bring_up_finish(struct vk_provider *provider, struct vk_entry *entry, const struct vk_bring_up *bring_up,
                         const char *op);
 
-/* post_clone.c, 8.1-8.3; pure parts first */
+/* setup_state.c, 8.1: pure. */
+const char *vk_setup_mark(enum vk_setup setup); /* its annotation; NULL = none */
+/* By the pod or by the VM: one that was adopted may differ from its pod. */
+bool vk_is_firecracker(const struct cc_vm_spec *spec, const struct vk_vm *vm);
+/* A clone of this kind of guest needs the script. */
 bool vk_post_clone_is_needed(const struct cc_vm_spec *spec, const struct vk_vm *vm);
+/* The same, and this pod can have such a clone. */
+bool vk_post_clone_applies(const struct cc_pod *pod, const struct vk_vm *vm);
+enum vk_setup vk_setup_of_new(const struct vk_bring_up *bring_up);
+/* Of a VM that this process did not make for this pod. */
+enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm);
+/* The pod is `failed` because a step towards ready ran out of time. */
+bool vk_ready_has_failed(const struct cc_pod *pod);
+
+/* post_clone.c, 8.2: pure. */
 const char *vk_post_clone_kind(const struct cc_vm_spec *spec);
 /* argv in arena (count in ret_argc) and the hint text. */
 void vk_post_clone_command(const struct cc_vm_spec *spec, const struct vk_vm *vm, bool is_cloud_image,
                            struct cc_arena *arena, const char *const **ret_argv, size_t *ret_argc,
                            const char **ret_hint);
-/* The runner in the calling fiber, then the IP wait and ready. source_image "" = unknown. */
-CC_YIELDS void vk_post_clone(struct vk_job *job, const char *source_image);
-void vk_post_clone_start(struct vk_provider *provider, struct vk_entry *entry, const char *op, bool is_wake,
-                         const char *source_image);
-/* ready_wait.c, 8.5 */
-CC_YIELDS void vk_ready_wait(struct vk_job *job);
-CC_YIELDS void vk_ready_wait_run(void *job);
+
+/* ready.c, chapter 8: setup, static addresses, lease, then `ready`. After `failed` it keeps checking, so it may run for
+ * as long as the VM is the pod's. */
+/* For a VM that was just made, in the background. source_image "" = unknown. */
+void vk_ready_start(struct vk_provider *provider, struct vk_entry *entry, const char *op, bool is_wake,
+                    const char *source_image);
+/* For a VM that was found or runs again, in the calling fiber, which must not hold the pod. job: a vk_job, borrowed.
+ * The pod is `creating`, or vk_ready_has_failed. */
+CC_YIELDS void vk_ready_resume(void *job);
+/* For a VM that a create adopted. True: nothing is missing and the caller publishes ready. Else in the background. */
+bool vk_ready_adopted(struct vk_provider *provider, struct vk_entry *entry);
 
 /* static_address.c, 8.4 */
 bool vk_static_address_applies(const struct vk_provider *provider, const struct cc_vm_spec *spec,
                                const struct vk_vm *vm);
-/* Gives a windows guest its static addresses over its console. True: done, or none to give. False: failed, which was
- * published, or the job is not current any more. */
-CC_YIELDS bool vk_static_address_set(struct vk_job *job);
-/* As a job of its own, then the wait for ready. */
-CC_YIELDS void vk_static_address_run(void *job);
 
 /* --- macOS guests (17)
  * ---------------------------------------------------------------------------------------------------------- */

@@ -5,9 +5,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 
-#define CLASSIFY_FIRST_DELAY_MS 1000
-#define CLASSIFY_LONGEST_DELAY_MS 30000
-#define CLASSIFY_BUDGET_MS ((int64_t)30 * 60 * 1000)
+#define HOLD_POLL_MS 200
 
 /* --- the choice: pure
  * ---------------------------------------------------------------------------------------------------- */
@@ -15,7 +13,7 @@
 enum vk_resume vk_resume_choose(const struct cc_pod *pod, const struct vk_vm *vm) {
     const struct cc_strmap *annotations = &pod->base.meta.annotations;
     const char *state = cc_strmap_text(annotations, CC_KEY_LIFECYCLE_STATE);
-    const char *mark = cc_strmap_text(annotations, CC_KEY_POST_CLONE_STATE);
+    enum vk_setup setup = vk_setup_of_found(pod, vm);
     struct cc_vm_spec spec;
 
     cc_vm_spec_parse(annotations, &spec);
@@ -24,29 +22,14 @@ enum vk_resume vk_resume_choose(const struct cc_pod *pod, const struct vk_vm *vm
         return VK_RESUME_NONE;
     if (cc_flag_is_set(annotations, CC_KEY_HIBERNATE))
         return VK_RESUME_HIBERNATE;
-    /* The wish to sleep was withdrawn while the daemon was away and the VM still lives: back to ready. */
-    if (cc_text_equal(state, CC_STATE_HIBERNATING) || cc_text_equal(state, CC_STATE_HIBERNATED))
-        return VK_RESUME_READY_WAIT;
-    /* So was that of a hibernate that failed, unless the failure was of a fixup. A pin or a CocoonHibernation that was
-     * taken back raises no generation of the set. */
-    if (cc_text_equal(state, CC_STATE_FAILED) && (cc_text_is_empty(mark) || cc_text_equal(mark, "done")) &&
-        cc_strmap_has(annotations, CC_KEY_GENERATION) &&
-        cc_generation_of(annotations, CC_KEY_LIFECYCLE_GENERATION) <= cc_generation_of(annotations, CC_KEY_GENERATION))
-        return VK_RESUME_READY_WAIT;
-    /* No state at all is unfinished too: a VM adopted by name whose pod never got `creating` written, since the daemon
-     * or the API server went away first. Nobody else would ever make it ready. */
-    if (!cc_text_equal(state, CC_STATE_CREATING) && !cc_text_is_empty(state))
-        return VK_RESUME_NONE;
-    if (cc_text_equal(mark, "failed"))
-        return VK_RESUME_NONE;
-    if (cc_text_equal(mark, "running"))
+    /* Also under `ready`, which is then that of an earlier VM. */
+    if (setup == VK_SETUP_PENDING || setup == VK_SETUP_FAILED)
         return VK_RESUME_POST_CLONE;
-    if (cc_text_equal(mark, "done"))
-        return VK_RESUME_READY_WAIT;
-    if (vk_needs_nic_drop(&spec))
-        return VK_RESUME_CLASSIFY;
-    return vk_post_clone_is_needed(&spec, vm) && !cc_text_equal_fold(spec.mode, "run") ? VK_RESUME_POST_CLONE
-                                                                                       : VK_RESUME_READY_WAIT;
+    /* Every other state is unfinished: `hibernating` or `failed` after a hibernate that was cancelled meanwhile, or
+     * none at all when the agent stopped before it wrote `creating`. */
+    if (cc_text_equal(state, CC_STATE_READY))
+        return VK_RESUME_NONE;
+    return setup == VK_SETUP_UNKNOWN && vk_needs_nic_drop(&spec) ? VK_RESUME_CLASSIFY : VK_RESUME_READY_WAIT;
 }
 
 const char *vk_resume_name(enum vk_resume resume) {
@@ -120,79 +103,38 @@ static void resume_hibernate(struct resumption *resumption) {
     vk_refresh(provider, entry);
 }
 
-/* A windows clone that may be a fresh one (fixup) or a restore (none): only the evidence tells. */
-static void resume_classify(struct resumption *resumption) {
-    struct vk_job *job = resumption->job;
-    struct vk_provider *provider = job->provider;
-    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), CLASSIFY_BUDGET_MS);
-    int64_t delay_ms = CLASSIFY_FIRST_DELAY_MS;
-    struct vk_evidence evidence = {.kind = VK_EVIDENCE_UNAVAILABLE};
-    struct cc_arena arena = {0};
+/* The way to ready may take for ever, so it has a fiber of its own, and the pod is held only at its beginning. */
+static void resume_ready(struct vk_job *job) {
+    struct vk_entry *entry = job->entry;
+    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), VK_IP_WAIT_MS);
 
-    for (;;) {
-        {
-            CC_DEADLINE_MS(cc_mono_diff_ms(end, cc_now_mono()) + 1);
-            vk_evidence_lookup(provider, vk_entry_annotation(job->entry, CC_KEY_VM_NAME), &arena, &evidence);
-        }
-        if (evidence.kind != VK_EVIDENCE_UNAVAILABLE || cc_fiber_is_canceled() || !vk_job_is_current(job) ||
-            !cc_mono_is_before(cc_now_mono(), end) || cc_sleep_ms(delay_ms, NULL) != 0)
-            break;
-        delay_ms = delay_ms * 2 > CLASSIFY_LONGEST_DELAY_MS ? CLASSIFY_LONGEST_DELAY_MS : delay_ms * 2;
-    }
-    cc_arena_done(&arena);
-    if (cc_fiber_is_canceled() || !vk_job_is_current(job))
+    if (!vk_job_is_current(job))
         return;
-    switch (evidence.kind) {
-    case VK_EVIDENCE_FOUND:
-        job->is_wake = true;
-        vk_ready_wait(job);
-        return;
-    case VK_EVIDENCE_NONE:
-        vk_post_clone(job, "");
-        return;
-    case VK_EVIDENCE_UNAVAILABLE:
-        break;
-    }
-    const struct cc_pod *pod = cc_pod_ref(job->entry->pod);
+    const struct cc_pod *pod = cc_pod_ref(entry->pod);
 
-    vk_event_warn(provider, pod, "ResumeClassifyFailed", "reconcile: %s", evidence.error.msg);
-    vk_lifecycle_publish(provider, job->entry, pod, CC_STATE_FAILED, evidence.error.msg);
+    if (vk_ready_has_failed(pod))
+        vk_lifecycle_echo(job->provider, entry);
+    else if (!cc_text_equal(vk_entry_state(entry), CC_STATE_CREATING))
+        vk_lifecycle_publish(job->provider, entry, pod, CC_STATE_CREATING, "");
     cc_pod_unref(pod);
-}
-
-static void resume_ready_wait(struct vk_job *job) {
-    /* After a withdrawn hibernate the state is still of that; ready must follow creating. */
-    if (vk_job_is_current(job) && !cc_text_equal(vk_entry_state(job->entry), CC_STATE_CREATING)) {
-        const struct cc_pod *pod = cc_pod_ref(job->entry->pod);
-
-        vk_lifecycle_publish(job->provider, job->entry, pod, CC_STATE_CREATING, "");
-        cc_pod_unref(pod);
+    if (!vk_job_is_current(job))
+        return;
+    vk_task_start(job->provider, "ready wait", false, vk_ready_resume, vk_job_new(job->provider, entry, job->op, false),
+                  vk_job_free);
+    while (vk_job_is_current(job) && cc_text_equal(vk_entry_state(entry), CC_STATE_CREATING) &&
+           cc_mono_is_before(cc_now_mono(), end)) {
+        if (cc_sleep_ms(HOLD_POLL_MS, NULL) != 0)
+            return;
     }
-    vk_nic_make_sure(job);
-    /* The mark `done` is written before the addresses are set (14.3). */
-    if (vk_static_address_set(job))
-        vk_ready_wait(job);
 }
 
 static void resume_run(void *argument) {
     struct resumption *resumption = argument;
 
-    switch (resumption->resume) {
-    case VK_RESUME_HIBERNATE:
+    if (resumption->resume == VK_RESUME_HIBERNATE)
         resume_hibernate(resumption);
-        return;
-    case VK_RESUME_POST_CLONE:
-        vk_post_clone(resumption->job, "");
-        return;
-    case VK_RESUME_READY_WAIT:
-        resume_ready_wait(resumption->job);
-        return;
-    case VK_RESUME_CLASSIFY:
-        resume_classify(resumption);
-        return;
-    case VK_RESUME_NONE:
-        return;
-    }
+    else
+        resume_ready(resumption->job);
 }
 
 static void start(struct vk_provider *provider, struct vk_entry *entry, enum vk_resume resume, bool had_id) {

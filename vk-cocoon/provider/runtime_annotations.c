@@ -66,6 +66,9 @@ static void publish(struct vk_provider *provider, struct vk_entry *entry, const 
     /* An unknown address is written as the empty text, so that an old one does not stay. */
     cc_patch_annotation(patch, CC_KEY_VM_ID, vm->id);
     cc_patch_annotation(patch, CC_KEY_IP, address);
+    /* In one patch with the id, so that after a crash it is never that of another VM. */
+    cc_patch_annotation(patch, CC_KEY_POST_CLONE_STATE, vk_setup_mark(entry->setup));
+    vk_entry_annotate(entry, CC_KEY_POST_CLONE_STATE, vk_setup_mark(entry->setup));
     add_vnc_port(entry, patch, &arena);
     vk_entry_annotate(entry, CC_KEY_VM_ID, vm->id);
     vk_entry_annotate(entry, CC_KEY_IP, address);
@@ -112,7 +115,6 @@ bool vk_endpoint_clear(struct vk_provider *provider, struct vk_entry *entry) {
     pod = cc_pod_ref(entry->pod);
     patch = cc_patch_annotations(pod->base.meta.uid);
     entry->endpoint_hidden = true;
-    vk_text_replace(&entry->post_clone_state, NULL);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++) {
         cc_patch_annotation(patch, keys[i], NULL);
         vk_entry_annotate(entry, keys[i], NULL);
@@ -127,20 +129,25 @@ bool vk_endpoint_clear(struct vk_provider *provider, struct vk_entry *entry) {
     return done;
 }
 
-void vk_post_clone_mark(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *state,
-                        const char *hint, const char *errors) {
-    json_t *patch cc_cleanup(cc_json_decref_p) = NULL;
+void vk_post_clone_mark(struct vk_provider *provider, struct vk_entry *entry, enum vk_setup setup, const char *hint,
+                        const char *errors) {
+    const char *mark = vk_setup_mark(setup);
 
-    /* A failed fixup stays failed until hibernate or wake clears it (8.3). */
-    if (!vk_entry_is(entry, uid) || cc_text_equal(entry->post_clone_state, "failed"))
+    entry->setup = setup;
+    /* A hidden endpoint gets its mark back together with its id. */
+    if (entry->endpoint_hidden || cc_text_equal(vk_entry_annotation(entry, CC_KEY_POST_CLONE_STATE), mark))
         return;
-    vk_text_replace(&entry->post_clone_state, state);
-    vk_entry_annotate(entry, CC_KEY_POST_CLONE_STATE, state);
-    patch = cc_patch_annotations(uid);
-    cc_patch_annotation(patch, CC_KEY_POST_CLONE_STATE, state);
-    if (hint)
+    char *uid cc_cleanup(cc_free_p) = cc_xstrdup(entry->pod->base.meta.uid);
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(uid);
+
+    vk_entry_annotate(entry, CC_KEY_POST_CLONE_STATE, mark);
+    cc_patch_annotation(patch, CC_KEY_POST_CLONE_STATE, mark);
+    if (hint || setup == VK_SETUP_DONE)
         cc_patch_annotation(patch, CC_KEY_POST_CLONE_HINT, hint);
-    if (errors)
+    if (errors || setup == VK_SETUP_DONE)
         cc_patch_annotation(patch, CC_KEY_POST_CLONE_ERRORS, errors);
-    cc_ignore(patch_persistently(provider, entry, uid, patch, "post-clone state"), "logged there");
+    /* The empty text is the id of no VM, so vk_endpoint_sync writes id and mark again. */
+    if (!patch_persistently(provider, entry, uid, patch, "post-clone state") && vk_entry_is(entry, uid) &&
+        !entry->endpoint_hidden)
+        vk_text_replace(&entry->published_id, "");
 }

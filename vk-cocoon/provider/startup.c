@@ -100,7 +100,6 @@ static struct vk_entry *track(struct startup *startup, const struct cc_pod *pod)
     const struct cc_object_meta *meta = &pod->base.meta;
     struct vk_entry *entry = vk_entry_take(startup->provider, meta->namespace, meta->name);
     const char *id = cc_pod_annotation(pod, CC_KEY_VM_ID);
-    const char *mark = cc_pod_annotation(pod, CC_KEY_POST_CLONE_STATE);
     struct cc_vm_runtime runtime;
 
     vk_entry_track(startup->provider, entry, pod);
@@ -110,7 +109,6 @@ static struct vk_entry *track(struct startup *startup, const struct cc_pod *pod)
     vk_text_replace(&entry->published_ip, cc_pod_annotation(pod, CC_KEY_IP));
     cc_vm_runtime_parse(&pod->base.meta.annotations, &runtime);
     entry->published_vnc = runtime.vnc_port;
-    vk_text_replace(&entry->post_clone_state, cc_text_is_empty(mark) ? NULL : mark);
     return entry;
 }
 
@@ -141,6 +139,9 @@ static void take_unmanaged(struct startup *startup, const struct cc_pod *pod) {
     vm->state = "running";
     vk_entry_bind(startup->provider, entry, vm);
     vk_vm_unref(vm);
+    if (cc_text_equal(vk_entry_state(entry), CC_STATE_FAILED))
+        cc_ignore(vk_lifecycle_stage(entry, pod->base.meta.uid, 0, CC_STATE_CREATING, ""),
+                  "ready cannot follow failed");
     if (!cc_text_equal(vk_entry_state(entry), CC_STATE_READY))
         vk_lifecycle_publish(startup->provider, entry, pod, CC_STATE_READY, "");
     vk_entry_unpin(startup->provider, entry);

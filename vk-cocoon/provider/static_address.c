@@ -1,5 +1,5 @@
 /* Static addresses of a windows guest, given over its serial console: contract/07 8.4, contract/06 chapter 7. */
-#include "provider/provider_internal.h"
+#include "provider/ready.h"
 
 #include "base/alloc.h"
 #include "base/text.h"
@@ -10,6 +10,7 @@
 #define PAUSE_MS 2000
 
 struct pass {
+    struct vk_readiness *run;
     struct vk_job *job;
     const struct cc_pod *pod;
     const struct vk_vm *vm;
@@ -31,7 +32,12 @@ bool vk_static_address_applies(const struct vk_provider *provider, const struct 
 }
 
 static bool is_over(const struct pass *pass) {
-    return cc_fiber_is_canceled() || !vk_job_is_current(pass->job);
+    return !vk_ready_may_write(pass->run);
+}
+
+static void warn(const struct pass *pass, const char *reason) {
+    if (!pass->run->failure && !is_over(pass))
+        vk_event_warn(pass->job->provider, pass->pod, reason, "%s", pass->err->msg);
 }
 
 static int list_nets(struct pass *pass) {
@@ -46,7 +52,7 @@ static int list_nets(struct pass *pass) {
 static int enumerate(struct pass *pass) {
     size_t found = 0;
 
-    for (int attempt = 0; attempt < LIST_ATTEMPTS; attempt++) {
+    for (int attempt = 0; attempt < (pass->run->failure ? 1 : LIST_ATTEMPTS); attempt++) {
         if (attempt > 0 && cc_sleep_ms(PAUSE_MS, pass->err) != 0)
             return CC_CANCELED;
         if (is_over(pass))
@@ -61,7 +67,7 @@ static int enumerate(struct pass *pass) {
         return CC_CANCELED;
     cc_ignore(cc_err_set(pass->err, CC_TIMEOUT, "sac enum exhausted: found %zu need %zu", found, pass->vm->nic_count),
               "the code is kept");
-    vk_event_warn(pass->job->provider, pass->pod, "PostCloneSACEnumFailed", "%s", pass->err->msg);
+    warn(pass, "PostCloneSACEnumFailed");
     return CC_TIMEOUT;
 }
 
@@ -80,7 +86,7 @@ static int set_one(struct pass *pass, const struct vk_nic *nic, unsigned number)
             return rc;
         if (rc != 0) {
             cc_err_wrap(pass->err, "net %u", number);
-            vk_event_warn(pass->job->provider, pass->pod, "PostCloneSACSetFailed", "%s", pass->err->msg);
+            warn(pass, "PostCloneSACSetFailed");
             return rc;
         }
         if (list_nets(pass) == 0 && vk_sac_nets_have(pass->nets, number, nic->ip))
@@ -91,7 +97,7 @@ static int set_one(struct pass *pass, const struct vk_nic *nic, unsigned number)
     cc_ignore(
         cc_err_set(pass->err, CC_TIMEOUT, "sac verify exhausted: net %u ip %s did not take effect", number, nic->ip),
         "the code is kept");
-    vk_event_warn(pass->job->provider, pass->pod, "PostCloneSACVerifyFailed", "%s", pass->err->msg);
+    warn(pass, "PostCloneSACVerifyFailed");
     return CC_TIMEOUT;
 }
 
@@ -110,15 +116,14 @@ static int set_all(struct pass *pass) {
     return rc;
 }
 
-static int run(struct pass *pass) {
+static int open_and_set(struct pass *pass) {
     struct vk_provider *provider = pass->job->provider;
     char *path cc_cleanup(cc_free_p) =
         cc_xasprintf("%s/run/cloudhypervisor/%s/console.sock", provider->options.root_directory, pass->vm->id);
     int rc = vk_sac_open(&provider->options.console, path, &pass->sac, pass->err);
 
     if (rc != 0) {
-        if (!is_over(pass))
-            vk_event_warn(provider, pass->pod, "PostCloneSACDialFailed", "%s", pass->err->msg);
+        warn(pass, "PostCloneSACDialFailed");
         return rc;
     }
     rc = set_all(pass);
@@ -131,20 +136,18 @@ static void publish_failure(struct pass *pass) {
     char *message cc_cleanup(cc_free_p) = cc_xasprintf("%s: %s", job->op, pass->err->msg);
 
     vk_count2(job->provider->metrics.post_clone, "sac", "failed");
-    vk_post_clone_mark(job->provider, job->entry, job->uid, "failed", NULL, NULL);
+    vk_post_clone_mark(job->provider, job->entry, VK_SETUP_FAILED, NULL, NULL);
     vk_event_warn(job->provider, pass->pod, "WindowsStaticIPFailed", "%s", message);
-    if (vk_job_is_current(job))
-        vk_lifecycle_publish(job->provider, job->entry, pass->pod, CC_STATE_FAILED, message);
+    vk_ready_fail(pass->run, message);
 }
 
-bool vk_static_address_set(struct vk_job *job) {
+bool vk_static_address_set(struct vk_readiness *run) {
+    struct vk_job *job = run->job;
     struct cc_err err = {0};
-    struct pass pass = {.job = job, .err = &err};
+    struct pass pass = {.run = run, .job = job, .err = &err};
     struct cc_vm_spec spec;
     int rc;
 
-    if (!vk_job_is_current(job) || !job->entry->vm)
-        return false;
     cc_vm_spec_parse(&job->entry->pod->base.meta.annotations, &spec);
     if (!vk_static_address_applies(job->provider, &spec, job->entry->vm))
         return true;
@@ -152,8 +155,8 @@ bool vk_static_address_set(struct vk_job *job) {
     pass.vm = vk_vm_ref(job->entry->vm);
     pass.nets = CC_NEW(struct vk_sac_nets);
     cc_buf_init(&pass.reply, VK_SAC_REPLY_BYTES_MAX);
-    rc = run(&pass);
-    if (rc != 0 && !is_over(&pass))
+    rc = open_and_set(&pass);
+    if (rc != 0 && !run->failure && !is_over(&pass))
         publish_failure(&pass);
     else if (rc == 0)
         vk_count2(job->provider->metrics.post_clone, "sac", "ok");
@@ -162,11 +165,4 @@ bool vk_static_address_set(struct vk_job *job) {
     cc_pod_unref(pass.pod);
     vk_vm_unref(pass.vm);
     return rc == 0 && vk_job_is_current(job);
-}
-
-void vk_static_address_run(void *argument) {
-    struct vk_job *job = argument;
-
-    if (vk_static_address_set(job))
-        vk_ready_wait(job);
 }

@@ -57,7 +57,6 @@ static void forget_incarnation(struct vk_entry *entry) {
     entry->pod = entry->observed = NULL;
     vk_text_replace(&entry->published_id, NULL);
     vk_text_replace(&entry->published_ip, NULL);
-    vk_text_replace(&entry->post_clone_state, NULL);
     entry->endpoint_hidden = entry->remove_owed = entry->hibernate_failed = entry->inspect_timed_out = false;
     entry->wait_abandoned = entry->unjudged = entry->local_removal_owed = entry->remove_begun = false;
     entry->has_own_copy = false;
@@ -173,6 +172,8 @@ void vk_entry_bind(struct vk_provider *provider, struct vk_entry *entry, const s
     const struct vk_vm *old = entry->vm;
 
     entry->vm = vk_vm_ref(vm);
+    if (entry->pod && (!old || !cc_text_equal(old->id, vm->id)))
+        entry->setup = vk_setup_of_found(entry->pod, vm);
     if (!old || !cc_text_equal(old->id, vm->id))
         entry->has_own_copy = false;
     if (old && !cc_text_equal(old->id, vm->id))
@@ -193,6 +194,7 @@ void vk_entry_forget_vm(struct vk_provider *provider, struct vk_entry *entry) {
     if (!vm)
         return;
     entry->vm = NULL;
+    entry->setup = VK_SETUP_NONE;
     entry->remove_owed = false;
     entry->restarted = false;
     vk_named_drop(provider, vm->name, vm->id);

@@ -73,9 +73,7 @@ MUTANTS = [
         "name": "ready-over-the-wish-to-sleep",
         "scenario": "ready-late",
         "why": "somebody works in a guest that has been saved already",
-        "edits": [(VK + "ready_wait.c",
-                   "    return is_current && !vk_entry_wants_sleep(job->entry);",
-                   "    return is_current;")],
+        "edits": [(VK + "ready.c", "    return !vk_entry_wants_sleep(entry);", "    return true;")],
     },
     {
         "name": "nic-record-not-renewed",

@@ -17,8 +17,8 @@ MUTANTS = [
         "why": "a registry that cannot be asked boots a sleeping guest anew",
         "edits": [(VK + "evidence.c",
                    "        ret->kind = VK_EVIDENCE_UNAVAILABLE;\n"
-                   "        cc_ignore(cc_err_wrap(&ret->error, \"hibernate tag of %s is unknown, refusing fresh boot\", vm_name),\n"
-                   "                  \"the code is kept\");\n        return;",
+                   "        cc_ignore(cc_err_wrap(&ret->error, \"hibernate tag of %s \" VK_MESSAGE_NO_EVIDENCE, vm_name),"
+                   " \"the code is kept\");\n        return;",
                    "        ret->kind = VK_EVIDENCE_NONE;\n        return;"),
                   # A wake that was cut off is refused for its local snapshot as well (decision 49).
                   (VK + "create.c", "    if (!vk_pod_has_run(create->pod) || cc_text_equal(state, CC_STATE_READY) ||",
@@ -106,12 +106,9 @@ MUTANTS = [
         "scenario": "sleep",
         "why": "a VM that came up while its daemon died is never called ready",
         "edits": [(VK + "resume.c",
-                   "VK_RESUME_POST_CLONE\n"
-                   "                                                                                 "
-                   "      : VK_RESUME_READY_WAIT;",
-                   "VK_RESUME_POST_CLONE\n"
-                   "                                                                                 "
-                   "      : VK_RESUME_NONE;")],
+                   "VK_RESUME_CLASSIFY : VK_RESUME_READY_WAIT;",
+                   "VK_RESUME_CLASSIFY\n"
+                   "        : cc_text_equal(state, CC_STATE_CREATING) ? VK_RESUME_NONE : VK_RESUME_READY_WAIT;")],
     },
     {
         "name": "untagged-copy-is-stale",
@@ -133,7 +130,7 @@ MUTANTS = [
         "name": "nic-not-made-sure",
         "scenario": "windows",
         "why": "a guest whose daemon died while it had no NIC is called ready without one",
-        "edits": [("vk-cocoon/provider/resume.c", "    vk_nic_make_sure(job);\n", "")],
+        "edits": [("vk-cocoon/provider/ready.c", "    vk_nic_make_sure(job);\n", "")],
     },
     {
         "name": "wake-not-announced",
@@ -284,7 +281,8 @@ MUTANTS = [
         "name": "failure-outlives-its-wish",
         "scenario": "taken-back-away",
         "why": "a guest that runs stays failed since its daemon was away when the wish went",
-        "edits": [(VK + "resume.c", "    if (cc_text_equal(state, CC_STATE_FAILED) && (cc", "    if (!state && (cc")],
+        "edits": [(VK + "resume.c", "    if (cc_text_equal(state, CC_STATE_READY))",
+                   "    if (cc_text_equal(state, CC_STATE_READY) || cc_text_equal(state, CC_STATE_FAILED))")],
     },
     {
         "name": "failed-resume-is-final",
@@ -297,8 +295,8 @@ MUTANTS = [
         "scenario": "unwritten",
         "why": "a VM that was adopted by name is never called ready",
         "edits": [(VK + "resume.c",
-                   "!cc_text_equal(state, CC_STATE_CREATING) && !cc_text_is_empty(state)",
-                   "!cc_text_equal(state, CC_STATE_CREATING)")],
+                   "    if (cc_text_equal(state, CC_STATE_READY))",
+                   "    if (cc_text_equal(state, CC_STATE_READY) || cc_text_is_empty(state))")],
     },
     {
         "name": "hidden-id-told-at-startup",

@@ -106,6 +106,9 @@ static void add_nics(struct fake_host *host, struct vk_vm *record, size_t count,
             .ip = "",
             .gateway = "",
         };
+        if (i == 0 && cc_text_is_empty(static_ip) && host->has_static_nics)
+            static_ip = cc_arena_printf(&record->arena, "10.%u.%u.%u", 100 + host->number % 100,
+                                        host->next_mac / 250 % 256, host->next_mac % 250 + 2);
         if (i == 0 && !cc_text_is_empty(static_ip)) {
             nics[i].is_static = true;
             nics[i].ip = cc_arena_strdup(&record->arena, static_ip);

@@ -92,6 +92,13 @@ void fake_host_add_directory(struct fake_host *host, const char *path, uint64_t 
 
 /* --- leases and probes -------------------------------------------------------------------------------------------- */
 
+/* True: a Linux clone on firecracker or with a static NIC keeps its source's network configuration, as on a real host.
+ * It gets no lease and does not answer at its own address until the post-clone script has succeeded in it. */
+void fake_host_require_setup(struct fake_host *host, bool on);
+bool fake_host_vm_lacks_setup(const struct fake_host *host, const char *id_or_name);
+void fake_host_set_up_guest(struct fake_host *host, const char *id_or_name); /* as by hand, on its console */
+/* True: NIC 0 of each new VM has a static address of its own. */
+void fake_host_set_static_nics(struct fake_host *host, bool on);
 /* False: new NICs get no lease until fake_host_set_lease. */
 void fake_host_set_auto_lease(struct fake_host *host, bool on);
 void fake_host_set_lease(struct fake_host *host, const char *mac, const char *ip); /* ip NULL = no lease */

@@ -13,6 +13,7 @@ struct fake_vm {
     char network[FAKE_TEXT_BYTES];
     uint64_t memory;
     bool answers, has_reclaim;
+    bool lacks_setup; /* its guest still has the network configuration of its clone source */
     enum vk_reclaim_outcome reclaim;
     struct fake_vm *next;
 };
@@ -61,7 +62,7 @@ struct fake_host {
     struct fake_image *images;
     struct fake_directory *directories;
     struct fake_lease *leases;
-    bool auto_lease, leases_broken;
+    bool auto_lease, leases_broken, requires_setup, has_static_nics;
     int closed_ports[16];
     size_t closed_port_count;
     char banner[64];
@@ -116,6 +117,10 @@ struct fake_snapshot *fake_snapshot_create(struct fake_host *host, const struct 
 void fake_snapshot_drop(struct fake_host *host, struct fake_snapshot *snapshot);
 const struct fake_image *fake_image_find(const struct fake_host *host, const char *name_or_digest);
 void fake_announce(struct fake_host *host, enum vk_event_type type, const struct vk_vm *vm);
+
+/* fake_host_guest.c: the VM was made by a clone; a command succeeded in it. */
+void fake_guest_cloned(const struct fake_host *host, struct fake_vm *vm, const char *os);
+void fake_guest_ran(struct fake_vm *vm, const char *const *argv, size_t argc);
 
 /* fake_host_archive.c: the tar form of contract/05 chapter 5. */
 void fake_archive_write(const struct fake_host *host, const struct fake_snapshot *snapshot, struct cc_buf *into);

@@ -53,6 +53,14 @@ void fake_host_on_answers(struct fake_host *host, bool (*answers)(void *ctx, con
     host->answers_ctx = ctx;
 }
 
+/* A guest that still uses the MAC of its clone source asks for no lease under its own. */
+static bool is_unused(const struct fake_host *host, const char *mac) {
+    for (const struct fake_vm *vm = host->vms; vm; vm = vm->next)
+        if (vm->lacks_setup && cc_text_equal_fold(vm->record->mac, mac))
+            return true;
+    return false;
+}
+
 static int network_lease(void *ctx, const char *mac, struct cc_arena *arena, const char **ret_ip, struct cc_err *err) {
     struct fake_host *host = ctx;
     int rc = fake_call_now(host, "lease", err);
@@ -60,7 +68,7 @@ static int network_lease(void *ctx, const char *mac, struct cc_arena *arena, con
     if (rc == 0 && host->leases_broken)
         rc = cc_err_set(err, CC_PROTOCOL, "lease file leases.json: not a JSON array");
     if (rc == 0)
-        *ret_ip = cc_arena_strdup(arena, fake_host_lease(host, mac));
+        *ret_ip = cc_arena_strdup(arena, is_unused(host, mac) ? "" : fake_host_lease(host, mac));
     return rc;
 }
 
@@ -84,7 +92,7 @@ static bool answers(const struct fake_host *host, const char *ip) {
     if (host->answers && host->answers(host->answers_ctx, ip))
         return true;
     for (const struct fake_vm *vm = host->vms; vm; vm = vm->next) {
-        if (!vm->answers || !vk_vm_is_running(vm->record))
+        if (!vm->answers || vm->lacks_setup || !vk_vm_is_running(vm->record))
             continue;
         for (size_t i = 0; i < vm->record->nic_count; i++) {
             const struct vk_nic *nic = &vm->record->nics[i];

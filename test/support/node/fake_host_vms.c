@@ -139,6 +139,7 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
     struct fake_vm *vm = fake_vm_create(host, options->name, cc_text_or(source.hypervisor, options->backend),
                                         source.image, "running", nics, NULL);
     vm->memory = source.memory;
+    fake_guest_cloned(host, vm, options->os);
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);
 }
@@ -249,10 +250,12 @@ int fake_vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf
     if (rc != 0)
         return rc;
     /* cocoon's own failures are exit code 1 as well (06 6.1). */
-    const struct fake_vm *vm = fake_vm_find(host, options->vm_id);
+    struct fake_vm *vm = fake_vm_find(host, options->vm_id);
     int code = 1;
     if (vm && vk_vm_is_running(vm->record))
         code = host->exec ? host->exec(host->exec_ctx, vm->record->name, options->argv, options->argc, output) : 0;
+    if (code == 0)
+        fake_guest_ran(vm, options->argv, options->argc);
     rc = fake_call_end(host, &call, err);
     if (rc == 0)
         *ret_exit_code = code;

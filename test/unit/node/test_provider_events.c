@@ -39,6 +39,7 @@ static void registry_stays_silent(struct provider_bench *bench) {
 
     fake_host_add_vm(bench->host, &(struct fake_vm_spec){.name = N, .nics = 1, .memory = 77});
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), "10.44.1.50");
+    fake_host_set_vm_answers(bench->host, N, false);
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, WINDOWS_POD "," CC_KEY_LIFECYCLE_STATE "=creating");
     snprintf(id, sizeof id, CC_KEY_VM_ID "=%s", fake_host_vm_id(bench->host, N));
     provider_bench_annotate(bench, "demo-0", id);

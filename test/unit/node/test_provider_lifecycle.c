@@ -192,6 +192,7 @@ static void publish_firecracker(struct provider_bench *bench, const char *image)
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){
                                             .name = "r/y:1", .hypervisor = "firecracker", .image = image, .nics = 1});
     fake_host_on_exec(bench->host, guest, NULL);
+    fake_host_require_setup(bench->host, true);
 }
 
 static void fixup_succeeds_at_the_third(struct provider_bench *bench) {
@@ -222,10 +223,11 @@ static void fixup_is_exhausted(struct provider_bench *bench) {
         strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_POST_CLONE_ERRORS), "\nattempt 2: "));
     ck_assert(provider_bench_has_event(bench, "Warning PostCloneExecExhausted: create: attempt 1: "));
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
-    failures_left = 0; /* repaired by hand */
-    provider_bench_sleep(120000);
-    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
     ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "False");
+    failures_left = 0; /* repaired by hand, which the node notices (decision 93) */
+    provider_bench_sleep(120000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True");
 }
 
 START_TEST(post_clone__runner) {

@@ -457,19 +457,20 @@ static void resumes_wait(struct provider_bench *bench) {
                         1);
 }
 
-static void resumes_nothing(struct provider_bench *bench) {
+/* Decision 93: a setup that failed is tried again. */
+static void resumes_failed_fixup(struct provider_bench *bench) {
     add_vm(bench, NULL, "10.44.1.9");
     put(bench, CLONE_POD "," CREATING ",vm.cocoonstack.io/post-clone-state=failed");
     restart(bench);
     provider_bench_sleep(60000);
-    ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec"), 0);
-    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "creating");
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec"), 1);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
 }
 
 START_TEST(resume__by_the_mark) {
     provider_bench_run(NULL, resumes_fixup);
     provider_bench_run(NULL, resumes_wait);
-    provider_bench_run(NULL, resumes_nothing);
+    provider_bench_run(NULL, resumes_failed_fixup);
     CC_VECTOR("07-S5");
 }
 END_TEST

@@ -91,8 +91,11 @@ END_TEST
  */
 
 static void expect_failure(struct provider_bench *bench, const char *event) {
+    fake_host_set_vm_answers(bench->host, N, false); /* it does not have its address */
     resume_with(bench, CLONE, "done");
-    provider_bench_sleep(200000);
+    for (int second = 0; second < 200 && !cc_text_equal(provider_bench_state(bench, "demo-0"), "failed"); second++)
+        provider_bench_sleep(1000);
+    provider_bench_sleep(5000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
     ck_assert_msg(provider_bench_has_event(bench, event), "%s in %s", event, bench->events.data);
     ck_assert(provider_bench_has_event(bench, "Warning WindowsStaticIPFailed: reconcile: "));
@@ -138,34 +141,27 @@ END_TEST
 /* --- fresh runs ----------------------------------------------------------------------------------------------------
  */
 
-static void start_pass(struct provider_bench *bench) {
-    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
-    struct vk_entry *entry = vk_entry_find(bench->provider, "ns", "demo-0");
-    struct vk_bring_up work = {.pod = pod, .path = VK_PATH_RUN};
-
-    cc_vm_spec_parse(&pod->base.meta.annotations, &work.spec);
-    vk_lifecycle_publish(bench->provider, entry, pod, CC_STATE_CREATING, "");
-    ck_assert(!vk_bring_up_finish(bench->provider, entry, &work, "create")); /* the pass gives ready */
-    cc_pod_unref(pod);
+static void run_static(struct provider_bench *bench) {
+    fake_host_set_static_nics(bench->host, true);
+    bench->console.net_count = 1;
+    provider_bench_make(bench, "demo-0", RUN);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "creating"); /* the pass gives ready */
 }
 
 static void run_unreachable(struct provider_bench *bench) {
-    add_static_vm(bench, 1);
     bench->console.refuses_dials = true;
-    resume_with(bench, RUN, "failed"); /* tracked, and nothing is resumed */
-    start_pass(bench);
+    run_static(bench);
+    fake_host_set_vm_answers(bench->host, N, false);
     provider_bench_sleep(200000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
     ck_assert(provider_bench_has_event(bench, "Warning WindowsStaticIPFailed: create: "));
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec"), 0);
 }
 static void run_reachable(struct provider_bench *bench) {
-    add_static_vm(bench, 1);
-    resume_with(bench, RUN, "failed");
-    start_pass(bench);
+    run_static(bench);
     provider_bench_sleep(20000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
-    ck_assert_str_eq(bench->console.ips[0], IP);
+    ck_assert_str_eq(bench->console.ips[0], "10.101.0.3");
 }
 static void run_by_dhcp(struct provider_bench *bench) {
     provider_bench_make(bench, "demo-0", RUN);

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/deletion.h"
+#include "cocoonset/discard.h"
 #include "cocoonset/leaving.h"
 #include "cocoonset/main_agent.h"
 #include "cocoonset/migrate.h"
@@ -26,6 +27,18 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 
+/* The controller, with the state that no step reads. */
+struct controller {
+    struct op_cocoonset shared; /* first: a pointer to it is a pointer to the whole */
+    /* Its keys: UIDs of sets that the watch has shown with the finalizer of `--cascade=orphan`. The garbage collector
+     * may remove that finalizer before a reconcile reads the set. This memory only ever prevents a deletion. */
+    json_t *orphaned_sets;
+};
+
+static json_t *orphaned_sets(struct op_cocoonset *controller) {
+    return ((struct controller *)controller)->orphaned_sets;
+}
+
 /* --- watches: contract/03 part E -------------------------------------------------------------------------------- */
 
 static void enqueue(struct op_cocoonset *controller, const char *namespace, const char *name, bool initial) {
@@ -37,6 +50,10 @@ static void enqueue(struct op_cocoonset *controller, const char *namespace, cons
 
 CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_cocoonset *controller = (struct op_cocoonset *)ctx;
+    if (before && (!after || !cc_text_equal(before->meta.uid, after->meta.uid)))
+        json_object_del(orphaned_sets(controller), before->meta.uid);
+    if (after && op_is_being_orphaned(&after->meta))
+        cc_json_set_new(orphaned_sets(controller), after->meta.uid, json_true());
     if (before && after && !op_set_update_is_relevant(cc_cocoonset_of(before), cc_cocoonset_of(after)))
         return;
     const struct cc_object *object = after ? after : before;
@@ -44,32 +61,10 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
         enqueue(controller, object->meta.namespace, object->meta.name, initial);
 }
 
-static void note_woken(struct op_cocoonset *controller, const struct cc_object *before, const struct cc_object *after) {
-    bool is_awake = after && cc_text_equal(cc_pod_annotation(cc_pod_of(after), CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
-    if (before && (!after || is_awake))
-        op_woken_forget(controller->woken, before->meta.uid);
-    else if (before && cc_pod_is_hibernating(cc_pod_of(before)) && !cc_pod_is_hibernating(cc_pod_of(after)))
-        op_woken_note(controller->woken, after->meta.uid);
-}
-
-/* The last word of its node was that the VM sleeps, whatever the pod was asked for since: a host that is down wakes
- * nobody, and its pods go at once when its Node is deleted. */
-static void note_left_asleep(struct op_cocoonset *controller, const struct cc_object *before,
-                             const struct cc_object *after) {
-    const struct cc_pod *pod = cc_pod_of(after ? after : before);
-    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
-    if (!cc_text_equal(cc_strmap_text(&pod->base.meta.labels, CC_KEY_ROLE), CC_ROLE_SUB_AGENT))
-        return;
-    if (after)
-        op_woken_forget(controller->left_asleep, vm_name);
-    else if (cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
-        op_woken_note(controller->left_asleep, vm_name);
-}
-
 CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_cocoonset *controller = (struct op_cocoonset *)ctx;
-    note_woken(controller, before, after);
-    note_left_asleep(controller, before, after);
+    if (before && !after)
+        op_woken_forget(controller->woken, before->meta.uid);
     if (before && after && !op_pod_update_is_relevant(cc_pod_of(before), cc_pod_of(after)))
         return;
     const char *old_set = before ? op_pod_set_name(cc_pod_of(before)) : NULL;
@@ -113,12 +108,13 @@ CC_NO_YIELD static const char *index_by_namespace(const struct cc_object *object
 
 struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_cocoonset_options *options) {
     cc_assert(options->workers >= 1);
-    struct op_cocoonset *controller = CC_NEW(struct op_cocoonset);
+    struct controller *whole = CC_NEW(struct controller);
+    struct op_cocoonset *controller = &whole->shared;
+    whole->orphaned_sets = json_object();
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
     controller->woken = op_woken_new();
-    controller->left_asleep = op_woken_new();
     op_cocoonset_metrics_init(&controller->metrics, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonset", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
@@ -136,7 +132,7 @@ void op_cocoonset_free(struct op_cocoonset *controller) {
     cc_work_queue_free(controller->queue);
     op_failures_free(controller->failures);
     op_woken_free(controller->woken);
-    op_woken_free(controller->left_asleep);
+    json_decref(orphaned_sets(controller));
     free(controller);
 }
 
@@ -278,6 +274,8 @@ CC_YIELDS static int run_set(struct op_pass *pass, struct cc_reconcile_result *r
 }
 
 CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
+    if (json_object_get(orphaned_sets(pass->controller), pass->set->base.meta.uid))
+        return op_step_orphan(pass, err);
     if (cc_object_is_deleting(&pass->set->base.meta))
         return op_step_delete(pass, ret, err);
     bool ends = false;
@@ -288,6 +286,8 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
     rc = catch_up(pass, &ends, ret, err);
     if (rc == 0 && !ends)
         rc = stamp_generation(pass, err);
+    if (rc == 0 && !ends)
+        rc = op_step_discard(pass, &ends, ret, err);
     if (rc == 0 && !ends)
         rc = op_take_care_of_leaving(pass, err);
     if (rc != 0 || ends)

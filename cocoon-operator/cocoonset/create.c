@@ -64,7 +64,7 @@ CC_YIELDS static int find_live_pod(struct op_pass *pass, const char *pod_name, b
 int op_drop_stale_snapshot(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret_exists,
                            struct cc_err *err) {
     bool exists = false;
-    /* It is stale by the image that the spec names, or by the record. */
+    /* The decision is in the set: the image of its spec, or the `discard` list of its record. */
     int rc = op_pass_confirm_set(pass, err);
     if (rc == 0)
         rc = find_live_pod(pass, pod_name, &exists, err);
@@ -89,14 +89,26 @@ CC_YIELDS static int forget(struct op_pass *pass, const struct blueprint *bluepr
     return op_pass_forget(pass, &forgotten, err);
 }
 
-/* The image rule. *ret: what is left to restore from. */
+/* Drops the tag, then forgets the VM. Both precede the next pod, so the decision cannot reach a later snapshot. */
+CC_YIELDS static int discard(struct op_pass *pass, const struct blueprint *blueprint, enum op_snapshot_state *ret,
+                             struct cc_err *err) {
+    bool exists = false;
+    int rc = op_drop_stale_snapshot(pass, blueprint->pod_name, blueprint->vm_name, &exists, err);
+    if (rc != 0)
+        return rc;
+    *ret = exists ? OP_SNAPSHOT_IN_USE : OP_SNAPSHOT_ABSENT;
+    return exists ? 0 : forget(pass, blueprint, err);
+}
+
+/* The image rule, after a discard that the record lists. *ret: what is left to restore from. */
 CC_YIELDS static int apply_image_rule(struct op_pass *pass, const struct blueprint *blueprint,
                                       enum op_snapshot_state *ret, struct cc_err *err) {
     json_t *annotations = annotations_of(blueprint->pod);
     const char *pod_image = cc_text_or(cc_json_text(annotations, CC_KEY_IMAGE), "");
     const char *recorded_image = "";
     bool found = false;
-    bool exists = false;
+    if (cc_strlist_has(&pass->record.discard, blueprint->vm_name))
+        return discard(pass, blueprint, ret, err);
     int rc = cc_registry_base_image(op_pass_registry(pass), blueprint->vm_name, CC_TAG_HIBERNATE, &pass->arena, &found,
                                     &recorded_image, err);
     if (rc != 0)
@@ -104,15 +116,11 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, const struct bluepri
     *ret = found ? OP_SNAPSHOT_USABLE : OP_SNAPSHOT_ABSENT;
     if (!found || !op_image_conflicts(recorded_image, pod_image))
         return 0;
-    rc = op_drop_stale_snapshot(pass, blueprint->pod_name, blueprint->vm_name, &exists, err);
-    if (rc != 0)
-        return rc;
-    *ret = exists ? OP_SNAPSHOT_IN_USE : OP_SNAPSHOT_ABSENT;
-    if (exists)
-        return 0;
-    cc_log_info("snapshot of another image dropped, the pod boots fresh", CC_KV("pod", blueprint->pod_name),
-                CC_KV("snapshot", recorded_image), CC_KV("image", pod_image));
-    return forget(pass, blueprint, err);
+    rc = discard(pass, blueprint, ret, err);
+    if (rc == 0 && *ret == OP_SNAPSHOT_ABSENT)
+        cc_log_info("snapshot of another image dropped, the pod boots fresh", CC_KV("pod", blueprint->pod_name),
+                    CC_KV("snapshot", recorded_image), CC_KV("image", pod_image));
+    return rc;
 }
 
 /* The pod comes up from a snapshot that nobody may own any more by then: its CocoonHibernation can go meanwhile
@@ -141,9 +149,10 @@ CC_YIELDS static int settle_snapshot(struct op_pass *pass, const struct blueprin
     if (rc != 0)
         return rc;
     *ret_exists = state == OP_SNAPSHOT_IN_USE;
-    /* A node restores a main and a toolbox by the evidence of the tag, but refuses to fork over one. That of a slot
-     * whose sleep the record has given up is gone by now; any other is memory that nobody has given up. */
+    /* A tag that is still there is memory that no user has given up. A node refuses to fork over it, and cold-boots an
+     * unmarked main or toolbox should the registry deny the tag for a moment. */
     *ret_restore = state == OP_SNAPSHOT_USABLE && (blueprint->force_restore || forks(blueprint) ||
+                                                   cc_strlist_has(&pass->record.vms, blueprint->vm_name) ||
                                                    op_wants_restore(pass, blueprint->pod_name, blueprint->vm_name));
     /* A snapshot that was recorded and is not there boots fresh. Should it turn up again, since the registry had lost
      * its disk, it is not this new life that may have it dropped. */
@@ -160,9 +169,12 @@ CC_YIELDS static int settle_snapshot(struct op_pass *pass, const struct blueprin
  * (decision 52, contract/07 5.3). */
 CC_YIELDS static int settle_without_registry(struct op_pass *pass, const struct blueprint *blueprint, bool *ret_restore,
                                              struct cc_err *err) {
-    *ret_restore = forks(blueprint) && cc_strlist_has(&pass->record.restore, blueprint->vm_name);
     /* Where the main sleeps stands in the set alone, and on any other node it would boot fresh. */
-    return op_pass_confirm_set(pass, err);
+    int rc = op_pass_confirm_set(pass, err);
+    if (rc == 0 && cc_strlist_has(&pass->record.discard, blueprint->vm_name))
+        rc = forget(pass, blueprint, err);
+    *ret_restore = forks(blueprint) && cc_strlist_has(&pass->record.restore, blueprint->vm_name);
+    return rc;
 }
 
 /* The POST. */

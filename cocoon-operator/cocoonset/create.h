@@ -21,9 +21,9 @@ CC_YIELDS CC_MUST_USE int op_create_toolbox(struct op_pass *pass, const struct c
                                             enum op_create_outcome *ret, struct cc_err *err);
 
 enum op_snapshot_state {
-    OP_SNAPSHOT_ABSENT, /* no tag, or it was of another image and has been dropped: the pod boots fresh */
+    OP_SNAPSHOT_ABSENT, /* no tag, or it was discarded or of another image and is dropped: a cold boot */
     OP_SNAPSHOT_USABLE, /* the main can be restored from it */
-    OP_SNAPSHOT_IN_USE, /* of another image, but the old pod is still there: wait */
+    OP_SNAPSHOT_IN_USE, /* to be dropped, but the old pod is still there: wait */
 };
 /* The image rule for the main, and whether a snapshot is left. */
 CC_YIELDS CC_MUST_USE int op_settle_main_snapshot(struct op_pass *pass, enum op_snapshot_state *ret,
@@ -39,8 +39,9 @@ bool op_wants_restore(struct op_pass *pass, const char *pod_name, const char *vm
 /* Pure: does this image conflict with the one recorded on the tag? */
 bool op_image_conflicts(const char *recorded_image, const char *pod_image);
 
-/* Drops a VM's snapshot so that its next pod boots fresh. The pod is looked for at the API server first, past the
- * cache: its VM may be asleep on that very tag. *ret_exists true = there is one and nothing was dropped. */
+/* Drops a VM's snapshot so that its next pod boots fresh; only for a decision that is stored in the set. The pod is
+ * looked for at the API server first, past the cache: its VM may be asleep on that very tag. *ret_exists true = there
+ * is one and nothing was dropped. */
 CC_YIELDS CC_MUST_USE int op_drop_stale_snapshot(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                                  bool *ret_exists, struct cc_err *err);
 

@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/keep_latest.h"
 #include "cocoonset/live_pods.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
@@ -61,9 +62,6 @@ CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *own
 
 CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
-    /* The garbage collector is about to take them from the set: whoever deletes it so wants the VMs to live on. */
-    if (cc_strlist_has(&pass->set->base.meta.finalizers, OP_FINALIZER_ORPHAN))
-        return 0;
     for (size_t i = 0; i < pass->pods.count; i++) {
         /* A longer grace period, as a user may have asked for, is cut to the pod's own by our DELETE. */
         if (is_on_its_way(&pass->pods.items[i].pod->base.meta))
@@ -98,10 +96,27 @@ CC_YIELDS static int read_live_set(struct op_pass *pass, bool *ret_gone, struct 
     return rc;
 }
 
+bool op_is_being_orphaned(const struct cc_object_meta *meta) {
+    return cc_object_is_deleting(meta) && cc_strlist_has(&meta->finalizers, OP_FINALIZER_ORPHAN);
+}
+
+/* The garbage collector finished while no operator was watching. The status lists only pods that the set owned, so one
+ * of them without an owner shows what kind of deletion this is. */
+static bool was_orphaned(const struct cc_cocoonset *set, const struct cc_strlist *ownerless_vms) {
+    for (size_t i = 0; i < set->status.agent_count; i++)
+        if (cc_strlist_has(ownerless_vms, cc_text_or(set->status.agents[i].vm_name, "")))
+            return true;
+    for (size_t i = 0; i < set->status.toolbox_count; i++)
+        if (cc_strlist_has(ownerless_vms, cc_text_or(set->status.toolboxes[i].vm_name, "")))
+            return true;
+    return false;
+}
+
 /* A node may still be pushing to the very tag. */
-CC_YIELDS static int any_live_pod(struct op_pass *pass, bool *ret, struct cc_err *err) {
+CC_YIELDS static int any_live_pod(struct op_pass *pass, bool *ret, struct cc_strlist *ret_ownerless_vms,
+                                  struct cc_err *err) {
     struct op_pods live;
-    int rc = op_list_live_pods(pass, &live, err);
+    int rc = op_list_labelled_pods(pass, &live, ret_ownerless_vms, err);
     *ret = live.count > 0;
     op_pods_done(&live);
     return rc;
@@ -160,7 +175,20 @@ static bool is_ours(const struct op_pass *pass, const struct cc_strlist *others,
            !cc_strlist_has(others, vm_name);
 }
 
-/* A tag that cannot be dropped keeps the finalizer and the stash; `:latest` is best effort. */
+/* A hibernated VM has no guest for its node to save at the pod's deletion, so its snapshot becomes `:latest` first. A
+ * crash in between leaves both tags on one manifest, and the next reconcile continues from there (decision 87). */
+CC_YIELDS static int drop_hibernate_tag(const struct cc_registry *registry, const char *vm_name, bool keeps_latest,
+                                        struct cc_err *err) {
+    bool present = false;
+    int rc = cc_registry_has_tag(registry, vm_name, CC_TAG_HIBERNATE, &present, err);
+    if (rc == 0 && present && keeps_latest)
+        rc = op_keep_as_latest(registry, vm_name, err);
+    if (rc == 0 && present)
+        rc = cc_registry_delete_tag(registry, vm_name, CC_TAG_HIBERNATE, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:%s", vm_name, CC_TAG_HIBERNATE);
+}
+
+/* A tag that cannot be dropped keeps the finalizer and the stash; dropping `:latest` is best effort. */
 CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
     struct cc_strlist others;
@@ -171,10 +199,11 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
             cc_log_warn("snapshots kept: the VM of that name is not this set's", CC_KV("vm", vm_name));
             continue;
         }
-        int rc = cc_registry_delete_tag_if_present(registry, vm_name, CC_TAG_HIBERNATE, NULL, err);
+        bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
+        int rc = drop_hibernate_tag(registry, vm_name, keeps_latest, err);
         if (rc != 0)
-            return cc_err_wrap(err, "drop %s:%s", vm_name, CC_TAG_HIBERNATE);
-        if (cc_should_keep_latest(pass->set, vm_name))
+            return rc;
+        if (keeps_latest)
             continue;
         struct cc_err failure = {0};
         rc = cc_registry_delete_tag_if_present(registry, vm_name, CC_TAG_LATEST, NULL, &failure);
@@ -206,9 +235,16 @@ CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) 
     return 0;
 }
 
+int op_step_orphan(struct op_pass *pass, struct cc_err *err) {
+    int rc = remove_finalizer(pass, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "delete with --cascade=orphan");
+}
+
 int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     if (!cc_strlist_has(&pass->set->base.meta.finalizers, CC_FINALIZER_SET))
         return 0; /* our part is done; others may still hold the object */
+    if (op_is_being_orphaned(&pass->set->base.meta))
+        return op_step_orphan(pass, err);
     op_pass_list_pods(pass, true);
     struct cc_strlist names;
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
@@ -222,18 +258,23 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     }
     bool gone = false;
     bool pods_left = false;
+    struct cc_strlist ownerless_vms = {0};
     rc = read_live_set(pass, &gone, err);
     if (rc == 0 && !gone)
-        rc = any_live_pod(pass, &pods_left, err);
+        rc = any_live_pod(pass, &pods_left, &ownerless_vms, err);
     if (rc != 0)
         return cc_err_wrap(err, "delete");
     if (gone)
         return 0;
+    if (op_is_being_orphaned(&pass->set->base.meta) || (!pods_left && was_orphaned(pass->set, &ownerless_vms)))
+        return op_step_orphan(pass, err);
     if (pods_left) {
         ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
         return 0;
     }
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
+    for (size_t i = 0; i < ownerless_vms.count; i++)
+        cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
     rc = drop_tags(pass, &names, err);
     if (rc == 0)
         rc = remove_finalizer(pass, err);

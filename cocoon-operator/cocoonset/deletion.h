@@ -1,4 +1,4 @@
-/* Step 2: a set that is being deleted. contract/03, decisions 41 and 81. */
+/* Step 2: a set that is being deleted. contract/03, decisions 41, 81 and 87. */
 #ifndef OP_COCOONSET_DELETION_H
 #define OP_COCOONSET_DELETION_H
 
@@ -10,5 +10,10 @@ void op_deletion_names(const struct cc_cocoonset *set, const struct cc_reclaim_r
                        const struct op_pods *pods, struct cc_arena *arena, struct cc_strlist *ret);
 
 CC_YIELDS CC_MUST_USE int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err);
+
+/* The set is being deleted with `--cascade=orphan`, and the garbage collector has not finished. Pure. */
+bool op_is_being_orphaned(const struct cc_object_meta *meta);
+/* Removes our finalizer and nothing else: no pod and no snapshot is deleted. */
+CC_YIELDS CC_MUST_USE int op_step_orphan(struct op_pass *pass, struct cc_err *err);
 
 #endif

@@ -5,7 +5,7 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
-#include "pods/woken.h"
+#include "pods/live.h"
 
 static void add(struct op_pass *pass, struct cc_strlist *names, const char *vm_name) {
     if (!cc_text_is_empty(vm_name) && !cc_strlist_has(&pass->record.vms, vm_name))
@@ -17,14 +17,14 @@ static void owe_restore(struct op_pass *pass, const char *vm_name) {
     cc_strlist_add_unique(&pass->record.restore, &pass->arena, vm_name);
 }
 
-/* A slot's next pod starts anew unless it is owed a restore; main and toolboxes are restored wherever a tag is. */
+/* Older operators drop the tag of a sub-agent that `restore` does not list; main and toolboxes they restore anyway. */
 static bool needs_restore_owed(const struct op_pass *pass, const struct op_owned_pod *owned) {
     struct cc_lifecycle lifecycle;
     const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
     cc_lifecycle_parse(&owned->pod->base.meta.annotations, &lifecycle);
     return owned->kind == OP_POD_SUB_AGENT && owned->slot <= pass->set->agent.replicas &&
            cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) && !cc_strlist_has(&pass->record.suspended, vm_name) &&
-           !cc_strlist_has(&pass->record.restore, vm_name);
+           !cc_strlist_has(&pass->record.restore, vm_name) && !cc_strlist_has(&pass->record.discard, vm_name);
 }
 
 /* No status lists a pod that is being deleted, nor does a spec need to ask for it again. */
@@ -57,20 +57,14 @@ static bool is_slot_of_spec(const struct op_pass *pass, const char *vm_name) {
     return slot > 0 && slot <= pass->set->agent.replicas;
 }
 
-/* No pod is there, and the tag would be dropped as that of an older sleep. */
-static bool is_slot_asleep(const struct op_pass *pass, const char *vm_name) {
-    return is_slot_of_spec(pass, vm_name) && !op_pods_find_vm(&pass->pods, vm_name) &&
-           cc_strlist_has(&pass->record.vms, vm_name) && !cc_strlist_has(&pass->record.suspended, vm_name);
-}
-
-/* Their pods are gone at once, as those of a deleted Node. No wake was tried, so nobody has given the memory up. */
-static void add_left_asleep(struct op_pass *pass) {
-    struct op_woken *left = pass->controller->left_asleep;
-    for (size_t i = 0; i < pass->record.vms.count; i++) {
-        const char *vm_name = pass->record.vms.items[i];
-        if (!is_slot_of_spec(pass, vm_name))
-            op_woken_forget(left, vm_name); /* should it return, it starts anew */
-        else if (op_woken_left_ms(left, vm_name) > 0 && is_slot_asleep(pass, vm_name))
+/* A recorded sub-agent whose pod has vanished, with its Node for example. Its next pod is restored in any case; listing
+ * it makes an older operator do the same after a downgrade. */
+static void add_vanished(struct op_pass *pass) {
+    const struct cc_reclaim_record *record = &pass->record;
+    for (size_t i = 0; i < record->vms.count; i++) {
+        const char *vm_name = record->vms.items[i];
+        if (!op_pods_find_vm(&pass->pods, vm_name) && is_slot_of_spec(pass, vm_name) &&
+            !cc_strlist_has(&record->suspended, vm_name) && !cc_strlist_has(&record->discard, vm_name))
             owe_restore(pass, vm_name);
     }
 }
@@ -98,7 +92,7 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
 
 /* Of pods that are there: being woken, and the record does not know. */
 static bool is_waking(const struct op_pass *pass, const struct cc_pod *pod) {
-    return cc_pod_is_managed(pod) && !cc_pod_is_hibernating(pod) && !cc_pod_vm_is_live(pod) &&
+    return cc_pod_is_managed(pod) && !cc_pod_is_hibernating(pod) && !op_pod_is_awake(pod) &&
            !cc_strlist_has(&pass->record.vms, cc_pod_annotation(pod, CC_KEY_VM_NAME));
 }
 
@@ -109,7 +103,7 @@ static void take_over(struct op_pass *pass) {
         if (!cc_object_is_deleting(&listed->items[i]->meta) || cc_text_is_empty(vm_name))
             continue;
         const struct op_owned_pod *owned = op_pods_find_vm(&pass->pods, vm_name);
-        if (is_slot_asleep(pass, vm_name) || (owned && is_waking(pass, owned->pod) && is_slot_of_spec(pass, vm_name)))
+        if (owned && is_waking(pass, owned->pod) && is_slot_of_spec(pass, vm_name))
             owe_restore(pass, cc_arena_strdup(&pass->arena, vm_name));
         else if (owned && is_waking(pass, owned->pod))
             cc_strlist_add_unique(&pass->record.vms, &pass->arena, cc_arena_strdup(&pass->arena, vm_name));
@@ -117,11 +111,11 @@ static void take_over(struct op_pass *pass) {
 }
 
 /* Only then can a CocoonHibernation that is going leave something: a settled pass lists none. */
-static bool is_anything_missing(const struct op_pass *pass) {
-    size_t live = 0;
+static bool is_any_pod_down(const struct op_pass *pass) {
     for (size_t i = 0; i < pass->pods.count; i++)
-        live += cc_pod_vm_is_live(pass->pods.items[i].pod) || cc_pod_is_hibernating(pass->pods.items[i].pod);
-    return live < pass->pods.count || pass->pods.sub_agent_count < (size_t)pass->set->agent.replicas;
+        if (!op_pod_is_awake(pass->pods.items[i].pod) && !cc_pod_is_hibernating(pass->pods.items[i].pod))
+            return true;
+    return false;
 }
 
 int op_take_care_of_leaving(struct op_pass *pass, struct cc_err *err) {
@@ -130,9 +124,9 @@ int op_take_care_of_leaving(struct op_pass *pass, struct cc_err *err) {
         return 0;
     size_t recorded = pass->record.vms.count + pass->record.restore.count;
     add_sleepers_on_their_way(pass, &names);
-    add_left_asleep(pass);
+    add_vanished(pass);
     add_unwanted(pass, &names);
-    if (is_anything_missing(pass))
+    if (is_any_pod_down(pass))
         take_over(pass);
     int rc = 0;
     if (pass->record.vms.count + pass->record.restore.count != recorded)

@@ -11,9 +11,9 @@
  * - A pod that somebody deletes while a CocoonHibernation has it asleep: a sub-agent of the spec is owed a restore, any
  *   other VM is stashed, so that the deletion of the set finds its tag (contract/03 step 2).
  * - A VM that the status still names although its pod is gone and the spec asks for it no more: stashed.
- * - A VM of a CocoonHibernation that is being deleted: one that it was waking is recorded, so that step 10 drops the
- * tag once it lives; one whose slot has no pod, and whose tag would be dropped as stale, is owed a restore. The
- *   CocoonHibernation waits for that. */
+ * - A recorded sub-agent of the spec that has no pod and is not to be discarded: listed for restore.
+ * - A VM that a CocoonHibernation was waking when it was deleted: recorded, so that step 10 drops the tag once the VM
+ *   runs. The CocoonHibernation waits for that. */
 CC_YIELDS CC_MUST_USE int op_take_care_of_leaving(struct op_pass *pass, struct cc_err *err);
 
 #endif

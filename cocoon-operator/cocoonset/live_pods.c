@@ -32,8 +32,23 @@ static void forget(void *ctx) {
     listing->count = 0;
 }
 
+static void add_ownerless(struct op_pass *pass, const struct listing *listing, struct cc_strlist *ret) {
+    for (size_t i = 0; i < listing->count; i++) {
+        const char *vm_name = cc_pod_annotation(cc_pod_of(listing->items[i]), CC_KEY_VM_NAME);
+        if (!cc_object_controller(&listing->items[i]->meta) && !cc_text_is_empty(vm_name))
+            cc_strlist_add(ret, &pass->arena, vm_name);
+    }
+}
+
 int op_list_live_pods(struct op_pass *pass, struct op_pods *ret, struct cc_err *err) {
+    struct cc_strlist ownerless;
+    return op_list_labelled_pods(pass, ret, &ownerless, err);
+}
+
+int op_list_labelled_pods(struct op_pass *pass, struct op_pods *ret, struct cc_strlist *ret_ownerless_vms,
+                          struct cc_err *err) {
     *ret = (struct op_pods){0};
+    *ret_ownerless_vms = (struct cc_strlist){0};
     /* A name that is no label value is on no pod, and the server would refuse the question. */
     if (!cc_name_is_label_value(op_pass_set_name(pass)))
         return 0;
@@ -44,8 +59,10 @@ int op_list_live_pods(struct op_pass *pass, struct op_pods *ret, struct cc_err *
     };
     struct listing listing = {0};
     int rc = cc_kube_list(pass->controller->options.kube, &selection, take, forget, &listing, NULL, err);
-    if (rc == 0)
+    if (rc == 0) {
         op_classify(pass->set, listing.items, listing.count, true, &pass->arena, ret);
+        add_ownerless(pass, &listing, ret_ownerless_vms);
+    }
     forget(&listing);
     free(listing.items);
     return rc;

@@ -2,10 +2,11 @@
 
 #include "base/text.h"
 #include "meta/keys.h"
+#include "meta/state_loss.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "pods/woken.h"
+#include "oci/reference.h"
 
 bool op_rebuild_entry_blocks(const struct cc_rebuild_entry *entry, int64_t generation) {
     return entry && entry->parked && entry->generation == generation;
@@ -30,13 +31,20 @@ static bool is_failure_outdated(const struct cc_pod *pod, int64_t generation) {
     return !cc_pod_is_failed(pod) && observed > 0 && observed < generation;
 }
 
-/* The guest may well be fine. One that is asked to sleep, by a CocoonHibernation, has failed at that: its VM lives, or
- * its snapshot is all there is of it. And of one whose host does not answer its node looks after itself (decision 50).
- */
+/* The node has reported that the VM vanished unsaved, and the pod has had no VM since. */
+static bool is_guest_reported_gone(const struct cc_pod *pod) {
+    struct cc_arena arena = {0};
+    struct cc_state_loss loss;
+    bool is_gone = cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+                   cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && loss.time.ns >= pod->start_time.ns;
+    cc_arena_done(&arena);
+    return is_gone && !cc_pod_is_hibernating(pod) && cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID));
+}
+
+/* Deleting the pod would remove its VM and its local snapshot, while the node keeps retrying and reports `ready` once
+ * the cause has gone (decisions 93 and 96). */
 static bool may_be_alive(const struct cc_pod *pod) {
-    return !cc_pod_is_failed(pod) &&
-           (cc_pod_is_hibernating(pod) ||
-            cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_VM_UNKNOWN));
+    return cc_pod_may_hold_guest(pod) && !is_guest_reported_gone(pod);
 }
 
 /* Of a pod that matches its spec. */
@@ -203,13 +211,30 @@ CC_YIELDS static int park(struct op_pass *pass, struct op_owned_pod *owned, stru
     return 0;
 }
 
-/* A pod that matches its spec is not replaced while its node may still wake it: its next life would begin without the
- * memory of this one. */
-static void wait_for_wake(const struct op_pass *pass, const struct cc_pod *pod, struct op_rebuild_decision *decision) {
-    int64_t left_ms = cc_pod_is_failed(pod) ? 0 : op_woken_left_ms(pass->controller->woken, pod->base.meta.uid);
-    if (left_ms > 0 && (decision->action == OP_REBUILD_UNPARK || decision->action == OP_REBUILD_DELETE ||
-                        decision->action == OP_REBUILD_PARK))
-        *decision = (struct op_rebuild_decision){.action = OP_REBUILD_WAIT, .wait_ms = left_ms};
+/* A pod does not always show that it failed to restore a snapshot: an older operator creates it unmarked, and another
+ * node agent may report no start time. Without a registry the record is the only evidence. */
+CC_YIELDS static int has_snapshot(struct op_pass *pass, const struct cc_pod *pod, bool *ret, struct cc_err *err) {
+    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
+    *ret = false;
+    if (cc_pod_is_failed(pod) || !cc_pod_is_managed(pod) || cc_text_is_empty(vm_name))
+        return 0;
+    if (op_pass_registry(pass))
+        return cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, ret, err);
+    *ret = cc_strlist_has(&pass->record.vms, vm_name) && !is_guest_reported_gone(pod);
+    return 0;
+}
+
+/* A failed pod that matches its spec is left to its node while it has a snapshot to restore. */
+CC_YIELDS static int keep_for_snapshot(struct op_pass *pass, const struct cc_pod *pod,
+                                       struct op_rebuild_decision *decision, struct cc_err *err) {
+    bool is_present = false;
+    if (decision->action == OP_REBUILD_NOTHING || decision->action == OP_REBUILD_LEAVE_PARKED ||
+        decision->action == OP_REBUILD_WAIT)
+        return 0;
+    int rc = has_snapshot(pass, pod, &is_present, err);
+    if (rc == 0 && is_present)
+        *decision = (struct op_rebuild_decision){.action = OP_REBUILD_NOTHING};
+    return rc == 0 ? 0 : cc_err_wrap(err, "probe the snapshot of pod %s", pod->base.meta.name);
 }
 
 int op_rebuild_triage(struct op_pass *pass, struct op_owned_pod *owned, bool matches, struct op_rebuild_result *ret,
@@ -219,12 +244,10 @@ int op_rebuild_triage(struct op_pass *pass, struct op_owned_pod *owned, bool mat
     const char *pod_name = owned->pod->base.meta.name;
     struct op_rebuild_decision decision = op_rebuild_decide(owned->pod, matches, cc_rebuild_find(&history, pod_name),
                                                             pass->set->base.meta.generation, cc_now_wall());
-    if (matches)
-        wait_for_wake(pass, owned->pod, &decision);
     struct op_rebuild_result result = {0};
     bool is_bad = true;
-    int rc = 0;
-    if (matches && (decision.action == OP_REBUILD_DELETE || decision.action == OP_REBUILD_UNPARK))
+    int rc = matches ? keep_for_snapshot(pass, owned->pod, &decision, err) : 0;
+    if (rc == 0 && matches && (decision.action == OP_REBUILD_DELETE || decision.action == OP_REBUILD_UNPARK))
         rc = is_failed_live(pass, owned, &is_bad, err);
     if (rc == 0 && !is_bad)
         decision.action = OP_REBUILD_NOTHING; /* the watch brings the rest */

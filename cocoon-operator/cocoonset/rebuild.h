@@ -8,7 +8,7 @@
 #include "cocoonset/pass.h"
 
 enum op_rebuild_action {
-    OP_REBUILD_NOTHING,      /* healthy */
+    OP_REBUILD_NOTHING,      /* healthy, or failed and left to its node */
     OP_REBUILD_LEAVE_PARKED, /* parked at this generation */
     OP_REBUILD_UNPARK,       /* parked at another one: delete with a fresh budget, not counted */
     OP_REBUILD_WAIT,         /* in backoff: wait_ms */

@@ -8,11 +8,11 @@
 bool op_pod_is_awake(const struct cc_pod *pod) {
     struct cc_lifecycle lifecycle;
     cc_lifecycle_parse(&pod->base.meta.annotations, &lifecycle);
-    /* A hibernation that is under way goes on to its end, whatever the annotation says by now: the tag that it has
-     * pushed is then all there is. */
+    /* A hibernation that is under way runs to its end, whatever the annotation says by now: the tag that it has pushed
+     * is then the only copy. After a failure the VM may be stopped although the pod still shows it running. */
     return cc_pod_vm_is_live(pod) && !cc_pod_is_hibernating(pod) &&
            !cc_text_equal(lifecycle.state, CC_STATE_HIBERNATING) &&
-           !cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED);
+           !cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) && !cc_text_equal(lifecycle.state, CC_STATE_FAILED);
 }
 
 int op_read_live_pod(const struct cc_kube *kube, const char *namespace, const char *name, const struct cc_pod **ret,

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "kube/client.h"
 
-/* The VM runs and is not on its way to sleep: it does not need its tag any more. Pure. */
+/* The VM runs, is not being hibernated and has not failed: it no longer needs its tag. Pure. */
 bool op_pod_is_awake(const struct cc_pod *pod);
 /* The pod as the server has it now; *ret NULL when there is none, else a new reference. */
 CC_YIELDS CC_MUST_USE int op_read_live_pod(const struct cc_kube *kube, const char *namespace, const char *name,

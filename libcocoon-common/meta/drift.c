@@ -59,8 +59,9 @@ static bool scheduling_matches(const struct cc_cocoonset *set, const struct cc_p
 
     if (!cc_text_equal(cc_pod_pool(pod), cc_text_or(set->node_pool, CC_DEFAULT_POOL)))
         return differs(ret_reason, "nodePool");
-    /* A live pod from before the class existed is adopted; its next recreate brings the selector. */
-    if (!*class && !cc_pod_is_terminal(pod))
+    /* A pod from before the class existed is adopted; its next recreate brings the selector. Lifecycle `failed` does
+     * not end that while the pod may hold a guest (decision 93). */
+    if (!*class && (!cc_pod_is_terminal(pod) || cc_pod_may_hold_guest(pod)))
         return true;
     if (!cc_text_equal(class, set->snapshot_class))
         return differs(ret_reason, "snapshotCompatibilityClass");

@@ -30,6 +30,8 @@
 #define CC_KEY_HIBERNATE "vm.cocoonstack.io/hibernate"
 #define CC_KEY_RESTORE "vm.cocoonstack.io/restore-from-hibernate"
 #define CC_KEY_KEEP_SNAPSHOT "vm.cocoonstack.io/keep-snapshot-on-delete"
+/* Written by a user on a pod of a set that has no VM: drop its snapshot and recreate the pod. */
+#define CC_KEY_DISCARD_SNAPSHOT "vm.cocoonstack.io/discard-snapshot"
 #define CC_KEY_CLONE_FROM_DIR "vm.cocoonstack.io/clone-from-dir"
 /* The literal key is not known (contract/02 section 20): nobody reads it yet (decision 35). */
 #define CC_KEY_SNAPSHOT_ANNOTATIONS "vm.cocoonstack.io/snapshot-annotations"

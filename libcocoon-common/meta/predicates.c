@@ -41,6 +41,18 @@ bool cc_pod_vm_is_live(const struct cc_pod *pod) {
     return cc_pod_container_is_running(pod) && *cc_strmap_text(annotations_of(pod), CC_KEY_VM_ID);
 }
 
+bool cc_pod_may_hold_guest(const struct cc_pod *pod) {
+    const struct cc_strmap *annotations = annotations_of(pod);
+    bool is_vm_unknown = cc_text_equal(cc_strmap_text(annotations, CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_VM_UNKNOWN);
+
+    if (cc_pod_is_failed(pod))
+        return false;
+    /* A node sets the start time with the pod's first VM and keeps it through hibernation: it is the only trace that a
+     * failed wake leaves on the pod. */
+    return *cc_strmap_text(annotations, CC_KEY_VM_ID) || is_vm_unknown || cc_pod_is_hibernating(pod) ||
+           cc_flag_is_set(annotations, CC_KEY_RESTORE) || cc_wall_is_set(pod->start_time);
+}
+
 bool cc_pod_is_hibernating(const struct cc_pod *pod) {
     return cc_flag_is_set(annotations_of(pod), CC_KEY_HIBERNATE);
 }

@@ -88,7 +88,8 @@ bool cc_reclaim_parse(const char *text, struct cc_arena *arena, struct cc_reclai
     bool is_whole = object && (!generation || json_is_integer(generation)) &&
                     read_names(object, "vms", arena, &record.vms) &&
                     read_names(object, "restore", arena, &record.restore) &&
-                    read_names(object, "suspended", arena, &record.suspended);
+                    read_names(object, "suspended", arena, &record.suspended) &&
+                    read_names(object, "discard", arena, &record.discard);
     if (is_whole)
         *ret = record;
     json_decref(object);
@@ -125,6 +126,7 @@ const char *cc_reclaim_encode(const struct cc_reclaim_record *record, struct cc_
     set_names(object, "vms", &record->vms, true);
     set_names(object, "restore", &record->restore, false);
     set_names(object, "suspended", &record->suspended, false);
+    set_names(object, "discard", &record->discard, false);
     return dump_into(object, arena);
 }
 
@@ -145,6 +147,7 @@ bool cc_reclaim_forget(struct cc_reclaim_record *record, const char *vm_name) {
         return false;
     cc_strlist_remove(&record->restore, vm_name);
     cc_strlist_remove(&record->suspended, vm_name);
+    cc_strlist_remove(&record->discard, vm_name);
     return true;
 }
 

@@ -15,6 +15,9 @@
 struct cc_reclaim_record {
     int64_t generation;
     struct cc_strlist vms, restore, suspended;
+    /* VMs of `vms` whose snapshot a user has given up: it is dropped before their next pod is created. Older operators
+     * ignore this field and omit it when they rewrite the record; the snapshot is then kept. */
+    struct cc_strlist discard;
 };
 /* Absent, empty or malformed text: an empty record. False when it was malformed. */
 bool cc_reclaim_parse(const char *text, struct cc_arena *arena, struct cc_reclaim_record *ret);

@@ -77,6 +77,9 @@ bool cc_pod_is_lifecycle_failed(const struct cc_pod *pod);
 bool cc_pod_is_terminal(const struct cc_pod *pod); /* either of the two */
 bool cc_pod_container_is_running(const struct cc_pod *pod);
 bool cc_pod_vm_is_live(const struct cc_pod *pod);
+/* The node may hold a guest for this pod, as a VM or as a snapshot, whatever the lifecycle state says. False for a pod
+ * in phase Failed and for one that never had a VM and is not meant to restore one. */
+bool cc_pod_may_hold_guest(const struct cc_pod *pod);
 bool cc_pod_is_hibernating(const struct cc_pod *pod); /* asked */
 bool cc_pod_is_managed(const struct cc_pod *pod);
 bool cc_pod_is_woken_at(const struct cc_pod *pod, int64_t generation);

@@ -263,6 +263,16 @@ START_TEST(drift__snapshot_class) {
     json_object_set_new(pod, "status", api_json("{'phase':'Running'}"));
     annotate(pod, CC_KEY_LIFECYCLE_STATE, "failed");
     ck_assert_pstr_eq(drift(SPEC, MAIN, pod), "snapshotCompatibilityClass");
+    /* Decision 93: not while the pod may hold a guest. */
+    static const char *const GUEST_KEYS[] = {CC_KEY_VM_ID, CC_KEY_HIBERNATE, CC_KEY_RESTORE};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(GUEST_KEYS); i++) {
+        json_t *holder = json_deep_copy(pod);
+        annotate(holder, GUEST_KEYS[i], "true");
+        ck_assert_pstr_eq(drift(SPEC, MAIN, holder), NULL);
+        json_decref(holder);
+    }
+    json_object_set_new(pod, "status", api_json("{'phase':'Pending','startTime':'2026-08-30T12:00:00Z'}"));
+    ck_assert_pstr_eq(drift(SPEC, MAIN, pod), NULL);
     json_decref(pod);
     CC_VECTOR("02-21.7.10");
     ck_assert_pstr_eq(drift_between(SPEC, "{'agent':{}}", MAIN), "snapshotCompatibilityClass");

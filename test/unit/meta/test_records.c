@@ -21,6 +21,12 @@ START_TEST(reclaim__encodes_byte_stable) {
     ck_assert_str_eq(record.restore.items[0], "b");
     ck_assert_str_eq(cc_reclaim_encode(&record, &arena), TEXT);
 
+    static const char *const DISCARDS = "{\"generation\":3,\"vms\":[\"a\",\"b\"],\"discard\":[\"b\"]}";
+    ck_assert(cc_reclaim_parse(DISCARDS, &arena, &record));
+    ck_assert_str_eq(cc_reclaim_encode(&record, &arena), DISCARDS);
+    ck_assert(cc_reclaim_forget(&record, "b"));
+    ck_assert_str_eq(cc_reclaim_encode(&record, &arena), "{\"generation\":3,\"vms\":[\"a\"]}");
+
     record = (struct cc_reclaim_record){0};
     cc_strlist_add(&record.vms, &arena, "z");
     cc_strlist_add(&record.vms, &arena, "a");

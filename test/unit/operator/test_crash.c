@@ -365,7 +365,9 @@ static void delete_asleep(void *arg) {
                       NULL);
     drive(w, NULL);
     ck_assert_uint_eq(fake_kube_count(w->t.api, "pods"), 0);
-    ck_assert_uint_eq(cc_memory_registry_tag_count(w->t.store), 0);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(w->t.store), 3);
+    ck_assert(op_has_tag(&w->t, VM_M, "latest") && op_has_tag(&w->t, VM_S1, "latest") &&
+              op_has_tag(&w->t, VM_TB, "latest"));
     end(w);
 }
 

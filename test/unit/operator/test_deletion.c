@@ -352,7 +352,6 @@ static void orphans_live_on(void *arg) {
     cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-08-30T12:00:00Z");
     op_put(&t, set);
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_int_eq(t.result.requeue_after_ms, 5000);
     for (int slot = 0; slot < 2; slot++) {
         json_t *pod = op_copy(&t, "pods", slot ? "demo-1" : "demo-0");
         json_object_del(json_object_get(pod, "metadata"), "ownerReferences");

@@ -116,7 +116,10 @@ END_TEST
 
 #define RECORD_S1 "{\"generation\":2,\"vms\":[\"" VM_S1 "\"]}"
 
-static void slots_that_are_not_owed_boot_fresh(void *arg) {
+#define RECORD_S1_RESTORE "{\"generation\":2,\"vms\":[\"" VM_S1 "\"],\"restore\":[\"" VM_S1 "\"]}"
+
+/* Decision 87 changes the vector: a slot that `restore` does not list keeps its tag too. */
+static void recorded_slots_are_restored(void *arg) {
     struct op_test t;
 
     (void)arg;
@@ -133,16 +136,16 @@ static void slots_that_are_not_owed_boot_fresh(void *arg) {
         ck_assert_int_eq(op_pass(&t), i == 2 ? CC_UNAVAILABLE : 0);
         ck_assert_int_eq(op_has_pod(&t, "demo-1"), i != 2);
         if (i != 2)
-            ck_assert_int_eq(op_is_flagged(&t, "demo-1", CC_KEY_RESTORE), i == 1);
-        ck_assert_int_eq(op_has_tag(&t, VM_S1, "hibernate"), i != 0);
-        ck_assert_pstr_eq(record_of(&t), i == 0 ? NULL : RECORD_S1);
+            ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_RESTORE));
+        ck_assert(op_has_tag(&t, VM_S1, "hibernate"));
+        ck_assert_pstr_eq(record_of(&t), RECORD_S1_RESTORE);
         op_test_end(&t);
     }
     CC_VECTOR("03-104");
 }
 
-START_TEST(sub_agents__slots_that_are_not_owed_boot_fresh) {
-    cc_test_run_virtual(slots_that_are_not_owed_boot_fresh, NULL);
+START_TEST(sub_agents__recorded_slots_are_restored) {
+    cc_test_run_virtual(recorded_slots_are_restored, NULL);
 }
 END_TEST
 
@@ -166,6 +169,7 @@ static void a_returning_slot_boots_fresh(void *arg) {
     ck_assert_ptr_nonnull(strstr(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), vm));
     ck_assert_str_eq(record_of(&t), record);
     op_drop_pod(&t, "demo-2");
+    ck_assert_int_eq(op_pass(&t), 0); /* stores the decision to discard (decision 87) */
     op_edit_spec(&t, 3, SPEC("2"));
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(op_has_pod(&t, "demo-2"));
@@ -243,7 +247,7 @@ static void failed_pods_are_rebuilt(void *arg) {
     op_put_set(&t, 1, "{'agent':{'image':'" IMG "','replicas':2},'toolboxes':[{'name':'tb','image':'t'}]}", NULL);
     op_put_agent(&t, 0, P_RUNS);
     op_put_agent(&t, 1, P_FAILED);
-    op_put_agent(&t, 2, P_LIVE | P_STATE_FAILED);
+    op_put_agent(&t, 2, P_STATE_FAILED); /* decision 93 changes the vector: with a VM it would be kept */
     op_put_toolbox(&t, 0, P_FAILED);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_int_eq(t.result.requeue_after_ms, 1000);
@@ -283,11 +287,10 @@ static void a_failed_sleep_costs_no_vm(void *arg) {
         ck_assert_int_eq(op_pass(&t), 0);
         ck_assert(!op_is_flagged(&t, "demo-1", CC_KEY_HIBERNATE));
         ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
-        /* A node that has nothing better to say has given the VM up. */
-        ck_assert_int_gt(t.result.requeue_after_ms, 0);
-        ck_assert_int_eq(cc_sleep_ms(t.result.requeue_after_ms, NULL), 0);
+        /* However long its node takes to report `ready` (decision 93). */
+        ck_assert_int_eq(cc_sleep_ms(3600000, NULL), 0);
         ck_assert_int_eq(op_pass(&t), 0);
-        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/demo-1"), 1);
+        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
         op_test_end(&t);
     }
 }
@@ -501,6 +504,9 @@ static void forgets_are_written_once(void *arg) {
         cc_buf_printf(&record, "%s\"%s\"", slot > 1 ? "," : "", vm_of_slot(slot, &arena));
         op_put_tag(&t, vm_of_slot(slot, &arena), "hibernate", IMG);
     }
+    cc_buf_puts(&record, "],\"discard\":[");
+    for (int32_t slot = 1; slot <= 5; slot++)
+        cc_buf_printf(&record, "%s\"%s\"", slot > 1 ? "," : "", vm_of_slot(slot, &arena));
     cc_buf_puts(&record, "]}");
     op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, record.data);
     op_settle();
@@ -622,14 +628,14 @@ START_TEST(sub_agents__a_sleeper_that_is_deleted_returns) {
 }
 END_TEST
 
-/* As above, but nobody saw the pod go: a CocoonHibernation that acted on the VM keeps its tag. */
+/* As above, but the slot was scaled away meanwhile: a CocoonHibernation that acted on the VM keeps its tag. */
 static void a_tag_that_a_hibernation_made_is_not_stale(void *arg) {
     struct op_test t;
 
     (void)arg;
     for (int active = 0; active < 2; active++) {
         op_test_begin(&t, true);
-        op_put_set(&t, 1, SPEC("1"), NULL);
+        op_put_set(&t, 1, SPEC("0"), NULL);
         op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, RECORD_S1);
         op_put_agent(&t, 0, P_RUNS);
         op_put_tag(&t, VM_S1, "hibernate", IMG);
@@ -637,6 +643,8 @@ static void a_tag_that_a_hibernation_made_is_not_stale(void *arg) {
         json_t *cr = op_copy(&t, "cocoonhibernations", "demo-1");
         cc_json_set_text(json_object_get(cr, "status"), "vmName", VM_S1);
         op_put(&t, cr);
+        ck_assert_int_eq(op_pass(&t), 0);
+        op_edit_spec(&t, 2, SPEC("1"));
         ck_assert_int_eq(op_pass(&t), 0);
         ck_assert_int_eq(op_is_flagged(&t, "demo-1", CC_KEY_RESTORE), !active);
         ck_assert_int_eq(op_has_tag(&t, VM_S1, "hibernate"), !active);
@@ -656,7 +664,7 @@ int main(void) {
     tcase_add_test(tests, sub_agents__scales_up);
     tcase_add_test(tests, sub_agents__eight_creates_in_flight);
     tcase_add_test(tests, sub_agents__owed_slots_come_back_restored);
-    tcase_add_test(tests, sub_agents__slots_that_are_not_owed_boot_fresh);
+    tcase_add_test(tests, sub_agents__recorded_slots_are_restored);
     tcase_add_test(tests, sub_agents__a_returning_slot_boots_fresh);
     tcase_add_test(tests, sub_agents__an_owed_slot_stays_recorded_until_woken);
     tcase_add_test(tests, sub_agents__names_are_stashed_before_the_delete);

@@ -128,7 +128,8 @@ static void image_edits(void *arg) {
             ck_assert_int_eq(op_pass(&t), 0);
         }
         ck_assert(op_has_pod(&t, "demo-tb"));
-        ck_assert(!op_is_flagged(&t, "demo-tb", CC_KEY_RESTORE));
+        /* Decision 96 changes the vector: a recorded snapshot that is kept is restored by a marked pod. */
+        ck_assert_int_eq(op_is_flagged(&t, "demo-tb", CC_KEY_RESTORE), i == 2);
         ck_assert_int_eq(op_has_tag(&t, VM_TB, "hibernate"), i == 2);
         ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM), i == 2 ? RECORD_TB : NULL);
         op_test_end(&t);

@@ -1,0 +1,222 @@
+/* What the deletion of a set leaves in the registry: decision 87. */
+#include "op_restart.h"
+
+#include "oci/media_types.h"
+
+#define ASLEEP "'suspend':true,'agent':{'image':'" IMG "','replicas':1}"
+#define RECORD "{\"generation\":0,\"vms\":[\"" VM_M "\",\"" VM_S1 "\"],\"suspended\":[\"" VM_M "\",\"" VM_S1 "\"]}"
+
+/* A suspended set without pods. */
+static void begin(struct op_test *t, const char *policy) {
+    char *spec cc_cleanup(cc_free_p) = cc_xasprintf("{'snapshotPolicy':'%s'," ASLEEP "}", policy);
+
+    op_test_begin(t, true);
+    op_put_set(t, 2, spec, NULL);
+    op_annotate_set(t, CC_KEY_HIBERNATE_RECLAIM, RECORD);
+    op_put_tag(t, VM_M, "hibernate", IMG);
+    op_put_tag(t, VM_S1, "hibernate", IMG);
+}
+
+static void mark_deleted(struct op_test *t, bool has_orphan_finalizer) {
+    json_t *set = op_copy(t, "cocoonsets", "demo");
+    json_t *metadata = json_object_get(set, "metadata");
+
+    cc_json_set_new(metadata, "finalizers",
+                    has_orphan_finalizer ? json_pack("[ss]", CC_FINALIZER_SET, "orphan")
+                                         : json_pack("[s]", CC_FINALIZER_SET));
+    cc_json_set_text(metadata, "deletionTimestamp", "2026-08-30T12:00:00Z");
+    op_put(t, set);
+}
+
+static bool is_held(const struct op_test *t) {
+    const json_t *set = fake_kube_get(t->api, "cocoonsets", "ns", "demo");
+
+    return cc_text_equal(json_string_value(json_array_get(cc_json_path(set, "metadata", "finalizers", NULL), 0)),
+                         CC_FINALIZER_SET);
+}
+
+static char *digest_of(const struct op_test *t, const char *vm, const char *tag) {
+    return cc_xstrdup(cc_text_or(cc_memory_registry_tag(t->store, vm, tag), ""));
+}
+
+static void by_policy(void *arg) {
+    static const char *const policies[] = {"always", "main-only", "never"};
+
+    (void)arg;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(policies); i++) {
+        struct op_test t;
+
+        begin(&t, policies[i]);
+        char *main cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
+        mark_deleted(&t, false);
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert(!is_held(&t));
+        ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), i < 2 ? main : NULL);
+        ck_assert(op_has_tag(&t, VM_S1, "latest") == (i == 0));
+        ck_assert(!op_has_tag(&t, VM_M, "hibernate") && !op_has_tag(&t, VM_S1, "hibernate"));
+        op_test_end(&t);
+    }
+}
+
+START_TEST(latest__by_policy) {
+    cc_test_run_virtual(by_policy, NULL);
+}
+END_TEST
+
+static int die_after(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
+                     struct cc_err *err) {
+    int *calls_left = ctx;
+
+    (void)op;
+    (void)repository;
+    (void)reference;
+    return (*calls_left)-- > 0 ? 0 : cc_err_set(err, CC_UNAVAILABLE, "the operator has died");
+}
+
+/* Goal: one of the two tags names the snapshot at every moment. Method: the operator dies before each registry call in
+ * turn, on a registry that deletes tags and on one where the shared digest needs a tombstone. */
+static void crashes(void *arg) {
+    bool refuses_tag_delete = *(const bool *)arg;
+    bool has_crashed = true;
+    bool saw_both = false;
+
+    for (int calls = 0; has_crashed; calls++) {
+        struct op_test t;
+        int calls_left = calls;
+
+        begin(&t, "main-only");
+        cc_memory_registry_manner(t.store)->refuse_tag_delete = refuses_tag_delete;
+        char *digest cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
+        mark_deleted(&t, false);
+        cc_memory_registry_set_hook(t.store, die_after, &calls_left);
+        has_crashed = op_pass(&t) != 0;
+        bool is_hibernate = cc_text_equal(cc_memory_registry_tag(t.store, VM_M, "hibernate"), digest);
+        bool is_latest = cc_text_equal(cc_memory_registry_tag(t.store, VM_M, "latest"), digest);
+        ck_assert_msg(is_hibernate || is_latest, "lost after %d calls", calls);
+        saw_both |= is_hibernate && is_latest;
+        cc_memory_registry_heal(t.store);
+        op_restart_sets(&t);
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert(!is_held(&t) && !op_has_tag(&t, VM_M, "hibernate"));
+        ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), digest);
+        ck_assert_ptr_nonnull(cc_memory_registry_manifest(t.store, VM_M, digest, NULL));
+        op_test_end(&t);
+    }
+    ck_assert(saw_both);
+}
+
+START_TEST(latest__survives_a_crash_at_every_call) {
+    for (int i = 0; i < 2; i++)
+        cc_test_run_virtual(crashes, &(bool){i == 1});
+}
+END_TEST
+
+static int forget_latest(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
+                         struct cc_err *err) {
+    (void)op;
+    (void)reference;
+    (void)err;
+    cc_memory_registry_drop_tag(((struct op_test *)ctx)->store, repository, "latest");
+    return 0;
+}
+
+/* Goal: a registry that refuses the tag, or accepts and forgets it, holds the deletion; the error names the way out. */
+static void unverified(void *arg) {
+    (void)arg;
+    for (int forgets = 0; forgets < 2; forgets++) {
+        struct op_test t;
+
+        begin(&t, "always");
+        mark_deleted(&t, false);
+        if (forgets)
+            cc_memory_registry_set_hook(t.store, forget_latest, &t);
+        else
+            cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_DENIED, 403, NULL, false);
+        ck_assert_int_ne(op_pass(&t), 0);
+        ck_assert(is_held(&t) && op_has_tag(&t, VM_M, "hibernate"));
+        ck_assert_ptr_nonnull(strstr(t.err.msg, "snapshotPolicy: never"));
+        op_edit_spec(&t, 3, "{'snapshotPolicy':'never'," ASLEEP "}");
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert(!is_held(&t) && !op_has_tag(&t, VM_M, "hibernate"));
+        op_test_end(&t);
+    }
+}
+
+START_TEST(latest__is_verified_first) {
+    cc_test_run_virtual(unverified, NULL);
+}
+END_TEST
+
+static void put_latest_of(struct op_test *t, const char *vm, const char *created) {
+    char *manifest cc_cleanup(cc_free_p) =
+        cc_xasprintf("{\"schemaVersion\":2,\"annotations\":{\"" CC_ANNOTATION_CREATED "\":\"%s\"}}", created);
+
+    cc_memory_registry_put_tag(t->store, vm, "latest", manifest);
+}
+
+/* Goal: the newer snapshot ends up as `:latest`. Method: the harness's snapshots are of 2026-09-01T08:30:00Z. */
+static void newer_wins(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin(&t, "always");
+    put_latest_of(&t, VM_M, "2026-09-01T08:29:59Z");
+    put_latest_of(&t, VM_S1, "2026-09-01T08:30:01Z");
+    char *main cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
+    char *sub_agent cc_cleanup(cc_free_p) = digest_of(&t, VM_S1, "latest");
+    mark_deleted(&t, false);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), main);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_S1, "latest"), sub_agent);
+    ck_assert(!op_has_tag(&t, VM_S1, "hibernate"));
+    op_test_end(&t);
+}
+
+START_TEST(latest__the_newer_snapshot_wins) {
+    cc_test_run_virtual(newer_wins, NULL);
+}
+END_TEST
+
+enum orphan_view { FINALIZER_PRESENT, FINALIZER_WATCHED, FINALIZER_ONLY_LIVE, POD_DISOWNED };
+
+static void orphaned(void *arg) {
+    enum orphan_view view = *(const enum orphan_view *)arg;
+    struct op_test t;
+
+    begin(&t, "never");
+    op_put_tag(&t, VM_M, "latest", IMG);
+    if (view == POD_DISOWNED) {
+        op_put_agent(&t, 0, P_SLEEPS);
+        ck_assert_int_eq(op_pass(&t), 0);
+        json_t *pod = op_copy(&t, "pods", "demo-0");
+        json_object_del(json_object_get(pod, "metadata"), "ownerReferences");
+        op_put(&t, pod);
+    }
+    mark_deleted(&t, view == FINALIZER_PRESENT || view == FINALIZER_WATCHED);
+    op_settle();
+    if (view == FINALIZER_WATCHED)
+        mark_deleted(&t, false);
+    else
+        op_restart_sets(&t);
+    if (view == FINALIZER_ONLY_LIVE) {
+        op_annotate_set(&t, CC_KEY_DELETE_VM_NAMES, VM_M "," VM_S1);
+        op_settle();
+        fake_kube_hold_watches(t.api, true);
+        mark_deleted(&t, true);
+    }
+    ck_assert_int_eq(op_pass(&t), 0);
+    fake_kube_hold_watches(t.api, false);
+    ck_assert(!is_held(&t));
+    ck_assert_msg(cc_memory_registry_tag_count(t.store) == 3, "view %d", (int)view);
+    op_test_end(&t);
+}
+
+/* Goal: `--cascade=orphan` deletes no snapshot, also of VMs that have no pod, however the operator learns of it. */
+START_TEST(orphan__deletes_no_snapshot) {
+    for (enum orphan_view view = FINALIZER_PRESENT; view <= POD_DISOWNED; view++)
+        cc_test_run_virtual(orphaned, &view);
+}
+END_TEST
+
+OP_SUITE_MAIN("keep_latest", latest__by_policy, latest__survives_a_crash_at_every_call, latest__is_verified_first,
+              latest__the_newer_snapshot_wins, orphan__deletes_no_snapshot)

@@ -106,11 +106,15 @@ static bool is_main(const struct sim_vm *vm) {
     return cc_text_equal(vm->pod + strlen(vm->set), "-0");
 }
 
+static bool is_kept_by_policy(const char *policy, const struct sim_vm *vm) {
+    return cc_text_equal(policy, "always") || (cc_text_equal(policy, "main-only") && is_main(vm));
+}
+
 /* Decision 57: what its policy wants kept of a guest whose pod is deleted is in the registry before the guest goes. */
 static void look_at_policy(struct sim_daemon *daemon, const struct sim_vm *vm, const struct fake_vm *live) {
     struct sim_world *world = daemon->world;
     const char *policy = sim_annotation(sim_pod(world, vm->pod), CC_KEY_SNAPSHOT_POLICY);
-    bool is_wanted = cc_text_equal(policy, "always") || (cc_text_equal(policy, "main-only") && is_main(vm));
+    bool is_wanted = is_kept_by_policy(policy, vm);
 
     if (world->has_registry && is_wanted && vk_vm_is_running(live->record) && !vm->is_down_late &&
         sim_ledger_latest_value(world, vm->name) < live->memory && sim_ledger_tag_value(world, vm->name) < live->memory)
@@ -277,20 +281,19 @@ bool sim_is_stashed(const json_t *set, const struct sim_vm *vm) {
     return stashed;
 }
 
-static bool is_owed_restore(const json_t *set, const struct sim_vm *vm) {
-    struct cc_reclaim_record record = {0};
-    struct cc_arena arena = {0};
+/* Deleting a set gives up its guests, but not the `:latest` snapshots that its policy promises. */
+static void check_kept_as_latest(struct sim_daemon *daemon, const json_t *set, const struct sim_vm *vm,
+                                 uint64_t value) {
+    const char *policy = cc_json_text(cc_json_member(set, "spec"), "snapshotPolicy");
 
-    cc_reclaim_parse(sim_annotation(set, CC_KEY_HIBERNATE_RECLAIM), &arena, &record);
-    bool owed = cc_strlist_has(&record.restore, vm->name) || cc_strlist_has(&record.suspended, vm->name);
-    cc_arena_done(&arena);
-    return owed;
+    if (daemon->kind == SIM_OPERATOR && is_kept_by_policy(policy, vm) &&
+        sim_ledger_latest_value(daemon->world, vm->name) < value && !is_vm_as_new(daemon->world, vm->name, value))
+        sim_violation(daemon->world, "c", "%s deletes the :hibernate tag of %s (memory %llu) before :latest has it",
+                      daemon->name, vm->name, (unsigned long long)value);
 }
 
-static bool is_slot_absent(const struct sim_world *world, const struct sim_vm *vm) {
-    return !sim_pod(world, vm->pod);
-}
-
+/* A tag may go when a VM holds its memory, or when a user or the death of a host has given that memory up. No role and
+ * no number of failed wakes is an exception. */
 void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, const char *reference) {
     struct sim_world *world = daemon->world;
     const char *digest = cc_memory_registry_tag(world->store, repository, CC_TAG_HIBERNATE);
@@ -300,7 +303,9 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
     if (value == 0 || (strcmp(reference, CC_TAG_HIBERNATE) != 0 && !cc_text_equal(reference, digest)))
         return;
     const json_t *set = sim_set(world, vm->set);
-    if (!set || cc_json_text(cc_json_member(set, "metadata"), "deletionTimestamp"))
+    if (sim_is_deleting(set))
+        check_kept_as_latest(daemon, set, vm, value);
+    if (!set || sim_is_deleting(set))
         return;
     if (is_vm_as_new(world, vm->name, value))
         return;
@@ -311,10 +316,6 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
     /* What may be lost by now may also be lost with its tag: the daemon decided when its pod was still awake. */
     if (is_image_other(world, set, vm) || vm->may_lose)
         return;
-    if (vm->is_sub_agent && is_slot_absent(world, vm) && !is_owed_restore(set, vm) && !vm->owes_restore) {
-        sim_ledger_permit(world, vm, "its slot is made anew, and no restore is owed");
-        return;
-    }
     sim_violation(world, "c",
                   "%s deletes the :hibernate tag of %s (memory %llu), which nothing else holds in its place",
                   daemon->name, vm->name, (unsigned long long)value);
@@ -440,11 +441,6 @@ static void look_at_hint(struct sim_daemon *daemon, const char *path, const json
         sim_violation(world, "c", "%s forgets where pod %s slept, before it is awake", daemon->name, pod);
 }
 
-static bool has_failed(const json_t *pod) {
-    return cc_text_equal(cc_json_text(cc_json_member(pod, "status"), "phase"), "Failed") ||
-           cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED);
-}
-
 static bool is_asleep(const json_t *pod) {
     return cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true") &&
            cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
@@ -455,13 +451,14 @@ static bool is_set_going_on(const struct sim_world *world, const struct sim_vm *
     return set && !sim_is_deleting(set);
 }
 
-/* It is awake and stays so, and nothing has happened after which it may start anew. */
+/* It runs and is meant to, also if its node reports a failure, and nothing has happened that permits a cold boot. */
 static bool is_in_use(const struct sim_world *world, const struct sim_vm *vm) {
     const json_t *pod = sim_pod(world, vm->pod);
+    const char *state = sim_annotation(pod, CC_KEY_LIFECYCLE_STATE);
 
     return !vm->may_lose && !vm->is_forfeit && sim_ledger_is_live(world, vm->name) &&
            cc_text_is_empty(sim_annotation(pod, CC_KEY_HIBERNATE)) &&
-           cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
+           (cc_text_equal(state, CC_STATE_READY) || cc_text_equal(state, CC_STATE_FAILED));
 }
 
 static bool is_met(const json_t *body, const json_t *metadata, const char *member) {
@@ -511,10 +508,6 @@ static void look_at_pod_delete(struct sim_daemon *daemon, const char *pod, const
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_of_pod(world, pod);
 
-    /* A failed pod is rebuilt (contract/03 11-13), whatever still lives under it: it is only lost when awake. */
-    if (vm && daemon->kind == SIM_OPERATOR && has_failed(sim_pod(world, pod)) &&
-        (sim_ledger_is_live(world, vm->name) || (!world->has_registry && !is_main(vm))))
-        sim_ledger_permit(world, vm, "its pod had failed");
     /* Decision 52: without a registry only the main is brought back to the node that has its snapshot. */
     if (vm && vm->is_sub_agent && !world->has_registry && sim_is_apart_from_main(world, vm))
         sim_ledger_permit(world, vm, "it is made anew on the node of its main");

@@ -242,13 +242,26 @@ static bool has_no_seat(const json_t *pod) {
     return cc_text_equal(sim_condition(pod, "PodScheduled", "reason"), "Unschedulable");
 }
 
+/* Parking is for pods that never came up. One whose guest is still to be restored has not come as far as it can. */
+static bool is_any_guest_parked(const struct sim_world *world, const char *set) {
+    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+        const json_t *pod = sim_pod(world, vm->pod);
+        if (strcmp(vm->set, set) == 0 && vm->value > 0 && !vm->may_lose && !vm->may_drift &&
+            *sim_annotation(pod, CC_KEY_DEAD_LETTER) &&
+            cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED))
+            return true;
+    }
+    return false;
+}
+
 /* Visible in status, and as far as it can come: a parked pod, no room for one, nothing left to suspend or wake. */
 static bool is_excused(struct look *look, const json_t *set, const char *name, bool suspended) {
     char static_pod[64];
 
     if (look->world->options->scenario) /* one fault explains none of these */
         return false;
-    if (strstr(sim_annotation(set, CC_KEY_REBUILD_HISTORY), "\"parked\":true"))
+    if (strstr(sim_annotation(set, CC_KEY_REBUILD_HISTORY), "\"parked\":true") &&
+        !is_any_guest_parked(look->world, name))
         return true;
     snprintf(static_pod, sizeof static_pod, "%s-st", name);
     if (has_no_seat(sim_pod(look->world, static_pod)))

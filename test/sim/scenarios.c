@@ -64,7 +64,6 @@ uint64_t story_memory(const struct sim_world *world, const char *pod) {
 void story_expect_memory(struct sim_world *world, const char *pod, uint64_t at_least) {
     const struct sim_vm *vm = sim_ledger_of_pod(world, pod);
 
-    /* A sub-agent or toolbox that failed to fall asleep is made anew. */
     if (vm->birth > at_least && !vm->was_permitted)
         sim_violation(world, "a", "vm %s began anew with memory %llu, and had %llu before", vm->name,
                       (unsigned long long)vm->birth, (unsigned long long)at_least);
@@ -292,6 +291,11 @@ const struct sim_scenario sim_scenarios[] = {
     {"baseline-stuck", "the baseline of a main that was lost cannot be removed", 1, story_baseline_stuck},
     {"remove-half-done-twice", "a remove stops half-way, and so does the next daemon", 1, story_remove_half_done_twice},
     {"clone", "a family that is cloned from an image sleeps, wakes, moves, and gets another image", 2, story_clone},
+    {"vanished-restart", "the operator restarts after the pods of hibernated guests have vanished", 2,
+     story_vanished_over_a_restart},
+    {"wake-fails", "wakes fail for 20 minutes, and then the guests resume", 1, story_wake_fails_for_long},
+    {"discarded", "a user discards a snapshot that cannot be restored", 1, story_discarded},
+    {"kept-latest", "a suspended set is deleted, and its snapshots stay as :latest", 1, story_kept_as_latest},
     {"old-running", "taken over from an older operator: running", 2, story_takeover_running},
     {"old-suspending", "taken over on the way to sleep, without a record", 2, story_takeover_suspending},
     {"old-suspended", "taken over asleep, without a record", 2, story_takeover_suspended},

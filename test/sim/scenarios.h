@@ -98,6 +98,12 @@ CC_YIELDS void story_late_rollback(struct sim_world *world);
 CC_YIELDS void story_stray(struct sim_world *world);
 CC_YIELDS void story_sleepers_of_a_lost_node(struct sim_world *world);
 
+/* scenarios_snapshots.c */
+CC_YIELDS void story_vanished_over_a_restart(struct sim_world *world);
+CC_YIELDS void story_wake_fails_for_long(struct sim_world *world);
+CC_YIELDS void story_discarded(struct sim_world *world);
+CC_YIELDS void story_kept_as_latest(struct sim_world *world);
+
 /* scenarios_takeover.c: an older operator ran until the set was in that phase. */
 CC_YIELDS void story_takeover_running(struct sim_world *world);
 CC_YIELDS void story_takeover_suspending(struct sim_world *world);

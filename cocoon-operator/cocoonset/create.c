@@ -3,6 +3,8 @@
 #include "api/cocoonhibernation.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/discard.h"
+#include "cocoonset/losses.h"
 #include "meta/keys.h"
 #include "meta/pod_factory.h"
 #include "meta/vm_name.h"
@@ -89,15 +91,24 @@ CC_YIELDS static int forget(struct op_pass *pass, const struct blueprint *bluepr
     return op_pass_forget(pass, &forgotten, err);
 }
 
-/* Drops the tag, then forgets the VM. Both precede the next pod, so the decision cannot reach a later snapshot. */
-CC_YIELDS static int discard(struct op_pass *pass, const struct blueprint *blueprint, enum op_snapshot_state *ret,
-                             struct cc_err *err) {
+/* Drops the tag, then forgets the VM. Both precede the next pod, so the decision cannot reach a later snapshot.
+ * other_image: that of the snapshot, when the image rule drops it; NULL when the record lists it under `discard`. */
+CC_YIELDS static int discard(struct op_pass *pass, const struct blueprint *blueprint, const char *other_image,
+                             enum op_snapshot_state *ret, struct cc_err *err) {
     bool exists = false;
     int rc = op_drop_stale_snapshot(pass, blueprint->pod_name, blueprint->vm_name, &exists, err);
     if (rc != 0)
         return rc;
     *ret = exists ? OP_SNAPSHOT_IN_USE : OP_SNAPSHOT_ABSENT;
-    return exists ? 0 : forget(pass, blueprint, err);
+    if (exists)
+        return 0;
+    if (other_image)
+        op_loss_record(pass, blueprint->pod_name, blueprint->vm_name, OP_LOSS_IMAGE_CHANGED,
+                       "its snapshot was of image %s and was deleted, because the spec names %s", other_image,
+                       cc_text_or(cc_json_text(annotations_of(blueprint->pod), CC_KEY_IMAGE), ""));
+    else
+        op_discard_report(pass, blueprint->pod_name, blueprint->vm_name);
+    return forget(pass, blueprint, err);
 }
 
 /* The image rule, after a discard that the record lists. *ret: what is left to restore from. */
@@ -108,7 +119,7 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, const struct bluepri
     const char *recorded_image = "";
     bool found = false;
     if (cc_strlist_has(&pass->record.discard, blueprint->vm_name))
-        return discard(pass, blueprint, ret, err);
+        return discard(pass, blueprint, NULL, ret, err);
     int rc = cc_registry_base_image(op_pass_registry(pass), blueprint->vm_name, CC_TAG_HIBERNATE, &pass->arena, &found,
                                     &recorded_image, err);
     if (rc != 0)
@@ -116,7 +127,7 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, const struct bluepri
     *ret = found ? OP_SNAPSHOT_USABLE : OP_SNAPSHOT_ABSENT;
     if (!found || !op_image_conflicts(recorded_image, pod_image))
         return 0;
-    rc = discard(pass, blueprint, ret, err);
+    rc = discard(pass, blueprint, recorded_image, ret, err);
     if (rc == 0 && *ret == OP_SNAPSHOT_ABSENT)
         cc_log_info("snapshot of another image dropped, the pod boots fresh", CC_KV("pod", blueprint->pod_name),
                     CC_KV("snapshot", recorded_image), CC_KV("image", pod_image));

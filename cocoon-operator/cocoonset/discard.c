@@ -2,6 +2,7 @@
 
 #include "api/cocoonhibernation.h"
 #include "base/text.h"
+#include "cocoonset/losses.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
@@ -95,6 +96,12 @@ static void report_failed_wake(struct op_pass *pass, const struct cc_pod *pod) {
                   "start a new VM, run %s`kubectl annotate pod -n %s %s %s=true`. Cause: %s",
                   pod->base.meta.name, local, op_pass_namespace(pass), pod->base.meta.name, CC_KEY_DISCARD_SNAPSHOT,
                   cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE));
+}
+
+void op_discard_report(struct op_pass *pass, const char *pod_name, const char *vm_name) {
+    op_loss_record(pass, pod_name, vm_name, OP_LOSS_SNAPSHOT_DISCARDED,
+                   "its snapshot was deleted on request: by annotation %s, or by an earlier scale-down",
+                   CC_KEY_DISCARD_SNAPSHOT);
 }
 
 int op_step_discard(struct op_pass *pass, bool *ret_ends, struct cc_reconcile_result *ret, struct cc_err *err) {

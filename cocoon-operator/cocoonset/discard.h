@@ -7,6 +7,7 @@
 
 #define OP_EVENT_RESTORE_FAILED "RestoreFailed"
 #define OP_EVENT_DISCARD_IGNORED "DiscardIgnored"
+#define OP_LOSS_SNAPSHOT_DISCARDED "SnapshotDiscarded" /* a cause, as those of losses.h */
 
 /* - A pod without a VM that carries CC_KEY_DISCARD_SNAPSHOT: its VM is listed, then the pod is deleted and *ret_ends is
  *   set. On a pod that has a VM the annotation is removed, with a Warning.
@@ -18,5 +19,7 @@
  * Makes no request when none of these applies. */
 CC_YIELDS CC_MUST_USE int op_step_discard(struct op_pass *pass, bool *ret_ends, struct cc_reconcile_result *ret,
                                           struct cc_err *err);
+/* Shows on the set that a listed tag has been dropped (decision 86). Does not yield. */
+void op_discard_report(struct op_pass *pass, const char *pod_name, const char *vm_name);
 
 #endif

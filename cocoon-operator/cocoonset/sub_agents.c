@@ -1,6 +1,7 @@
 #include "cocoonset/sub_agents.h"
 
 #include "cocoonset/create.h"
+#include "cocoonset/discard.h"
 #include "cocoonset/rebuild.h"
 #include "meta/drift.h"
 #include "meta/keys.h"
@@ -62,8 +63,10 @@ CC_YIELDS static int drop_discarded_tags(struct op_pass *pass, int32_t *slots, s
         bool exists = false;
         if (cc_strlist_has(&pass->record.discard, vm_name)) {
             rc = op_drop_stale_snapshot(pass, pod_name, vm_name, &exists, err);
-            if (rc == 0 && !exists)
+            if (rc == 0 && !exists) {
                 cc_strlist_add(&dropped, &pass->arena, vm_name);
+                op_discard_report(pass, pod_name, vm_name);
+            }
         }
         if (!exists)
             slots[kept++] = slots[i];

@@ -61,6 +61,9 @@ void story_wake_fails_for_long(struct sim_world *world) {
     sim_sleep(world, FAILING_MS / 2);
     sim_daemon_kill(&world->operators[0], "to forget when the wakes began");
     sim_sleep(world, FAILING_MS / 2);
+    for (size_t i = 1; i < POD_COUNT; i++)
+        if (*sim_annotation(sim_pod(world, PODS[i]), CC_KEY_DEAD_LETTER))
+            sim_violation(world, "c", "pod %s was rebuilt and parked because its wake failed", PODS[i]);
     fake_host_clear_faults(world->hosts[0]);
     expect_all_resumed(world, memory);
 }

@@ -184,8 +184,9 @@ static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const js
         sim_ledger_tag_value(world, vm->name) >= vm->value &&
         cc_json_bool(cc_json_member(sim_set(world, vm->set), "spec"), "suspend"))
         vm->owes_restore = true;
-    /* Awake is what has a VM; a sub-agent that is on its way back from sleep is forked anew (mission, step 10). */
-    if (sim_ledger_is_live(world, vm->name) || (vm->is_sub_agent && !asleep))
+    /* Awake is what has a VM. Without a registry a sub-agent's local snapshot goes with a pod that is not hibernated.
+     */
+    if (sim_ledger_is_live(world, vm->name) || (vm->is_sub_agent && !asleep && !world->has_registry))
         sim_ledger_permit(world, vm, "its pod was deleted while awake");
     /* Without a registry only the main is brought back to the node that has its snapshot (decision 52). */
     if (!world->has_registry && (is_apart_from_main || cc_text_equal(vm->pod + strlen(vm->set), "-tb")))

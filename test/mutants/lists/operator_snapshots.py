@@ -72,6 +72,48 @@ MUTANTS = [
         "edits": [(OP + "unsuspend.c", "        if (rc == 0 && gone)\n", "        if (rc != 0 || gone)\n")],
     },
     {
+        "name": "unlisted-snapshot-discarded",
+        "scenario": "vanished-restart",
+        "why": "a sub-agent whose pod vanished unseen loses its tag, although no user asked for that",
+        "edits": [(OP + "discard.c", "return slot > 0 && slot > pass->set->agent.replicas &&", "return slot > 0 &&")],
+    },
+    {
+        "name": "failed-wake-rebuilt",
+        "scenario": "wake-fails",
+        "why": "a pod whose wake fails uses up its rebuilds and is parked over its guest",
+        "edits": [(OP + "rebuild.c", "return cc_pod_may_hold_guest(pod) && !is_guest_reported_gone(pod);",
+                   "return cc_pod_vm_is_live(pod) || cc_pod_is_hibernating(pod);"),
+                  (OP + "rebuild.c", "    if (rc == 0 && is_present)\n", "    if (rc != 0 && is_present)\n")],
+    },
+    {
+        "name": "failed-wake-discarded",
+        "scenario": "wake-fails",
+        "why": "a failed wake is taken for a request to discard the snapshot",
+        "edits": [(OP + "discard.c", "return cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT);",
+                   "return cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT) ||\n"
+                   "           (cc_pod_is_lifecycle_failed(pod) && !cc_pod_is_hibernating(pod) &&\n"
+                   "            !*cc_pod_annotation(pod, CC_KEY_VM_ID));")],
+    },
+    {
+        "name": "discard-not-stored",
+        "scenario": "discarded",
+        "why": "the request disappears with its pod, and the snapshot comes back",
+        "edits": [(OP + "discard.c", "    rc = op_pass_write_record(pass, err);\n    if (rc == 0)\n", "    if (rc == 0)\n")],
+    },
+    {
+        "name": "hibernate-dropped-without-latest",
+        "scenario": "kept-latest",
+        "why": "a hibernated VM leaves no :latest behind, whatever its snapshotPolicy says",
+        "edits": [(OP + "deletion.c", "        rc = op_keep_as_latest(registry, vm_name, err);", "        rc = 0;")],
+    },
+    {
+        "name": "latest-failure-ignored",
+        "scenario": "kept-latest",
+        "why": ":hibernate goes although :latest could not be written",
+        "edits": [(OP + "deletion.c", "    if (rc == 0 && present)\n        rc = cc_registry_delete_tag(",
+                   "    if (rc != CC_CANCELED && present)\n        rc = cc_registry_delete_tag(")],
+    },
+    {
         "name": "no-turns-at-a-vm",
         "scenario": "slow-delete",
         "why": "a slow deletion of a tag hits the snapshot of the next sleep",

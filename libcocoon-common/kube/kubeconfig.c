@@ -29,7 +29,9 @@ static int read_yaml(const char *path, json_t **ret, struct cc_err *err) {
     int rc = cc_file_read(path, &text, err);
     if (rc)
         return rc;
-    rc = cc_yaml_parse(text.data, text.len, &root, err);
+    /* kubectl reads YAML 1.1, in which `yes` is true. */
+    static const char *const boolean_keys[] = {"insecure-skip-tls-verify", "provideClusterInfo", NULL};
+    rc = cc_yaml_parse_with_booleans(text.data, text.len, boolean_keys, &root, err);
     if (rc) {
         cc_err_wrap(err, "kubeconfig %s", path);
         return rc;

@@ -1,7 +1,9 @@
 #include "oci/reference.h"
 
 #include <string.h>
+#include <strings.h>
 
+#include "base/alloc.h"
 #include "base/codec.h"
 #include "base/text.h"
 #include "http/url.h"
@@ -47,15 +49,25 @@ static int refuse_base(struct cc_err *err, const char *text, const char *why) {
                       why);
 }
 
+/* Without what a paste from a shell or from Helm's notation adds: blanks, oci:// and trailing slashes. */
+static const char *clean_base(const char *text, struct cc_arena *arena) {
+    static const char scheme[] = "oci://";
+    char *trimmed cc_cleanup(cc_free_p) = cc_text_trim(text);
+    const char *start = trimmed + (strncasecmp(trimmed, scheme, strlen(scheme)) == 0 ? strlen(scheme) : 0);
+    size_t bytes = strlen(start);
+    while (bytes > 0 && start[bytes - 1] == '/')
+        bytes--;
+    return cc_arena_strndup(arena, start, bytes);
+}
+
 int cc_registry_base_parse(const char *text, struct cc_arena *arena, struct cc_registry_base *ret, struct cc_err *err) {
     if (cc_text_is_empty(text))
         return cc_err_set(err, CC_INVALID, "OCI_REGISTRY must be set");
-    if (strstr(text, "://"))
+    const char *base = clean_base(text, arena);
+    if (strstr(base, "://"))
         return refuse_base(err, text, "has a scheme");
-    if (cc_text_ends_with(text, "/"))
-        return refuse_base(err, text, "ends with a slash");
-    const char *host = cc_arena_strndup(arena, text, strcspn(text, "/"));
-    const char *path = text[strlen(host)] == '/' ? text + strlen(host) + 1 : "";
+    const char *host = cc_arena_strndup(arena, base, strcspn(base, "/"));
+    const char *path = base[strlen(host)] == '/' ? base + strlen(host) + 1 : "";
     /* contract/05 11.1: a first component of another form would mean a repository at Docker Hub. */
     if (!strpbrk(host, ".:") && strcmp(host, "localhost") != 0)
         return refuse_base(err, text, "the first component is no host");

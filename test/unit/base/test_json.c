@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/buf.h"
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/yaml.h"
@@ -113,6 +114,10 @@ START_TEST(yaml__becomes_json) {
         {"a: '1'\nb: \"true\"\nc: 1.5\nd: ~\ne:\n", "{\"a\":\"1\",\"b\":\"true\",\"c\":1.5,\"d\":null,\"e\":null}"},
         {"t: |\n  one\n  two\nv: v1.2.3\nx: 0x1f\n", "{\"t\":\"one\\ntwo\\n\",\"v\":\"v1.2.3\",\"x\":\"0x1f\"}"},
         {"- a: 1\n- b: 2\n", "[{\"a\":1},{\"b\":2}]"},
+        {"a: &x [1]\nb: *x\nc: &x 2\nd: *x\n", "{\"a\":[1],\"b\":[1],\"c\":2,\"d\":2}"},
+        {"- &x {a: 1, b: 1}\n- {a: 3, <<: [{b: 2, c: 2}, *x], c: 3}\n",
+         "[{\"a\":1,\"b\":1},{\"a\":3,\"c\":3,\"b\":2}]"},
+        {"'<<': {a: yes}\n", "{\"<<\":{\"a\":\"yes\"}}"},
         {"", "null"},
         {"# only a comment\n", "null"},
         {"---\na: 1\n---\nb: 2\n", "{\"a\":1}"},
@@ -130,8 +135,9 @@ END_TEST
 START_TEST(yaml__faults_name_the_line) {
     static const struct {
         const char *yaml, *part;
-    } rows[] = {{"a: 1\nb: [1\n", "line 3"}, {"a: &x 1\nb: *x\n", "aliases"}, {"a: 1\na: 2\n", "line 2"},
-                {"[a]: 1\n", "key"},         {"\"token\\0x\": 1\n", "NUL"},   {"a: \"b\\0c\"\n", "NUL"},
+    } rows[] = {{"a: 1\nb: [1\n", "line 3"}, {"a: 1\nb: *x\n", "line 2: an alias"}, {"a: &x [*x]\n", "an alias"},
+                {"<<: 1\n", "merge"},        {"<<: [{}, []]\n", "merge"},           {"a: 1\na: 2\n", "line 2"},
+                {"[a]: 1\n", "key"},         {"\"token\\0x\": 1\n", "NUL"},         {"a: \"b\\0c\"\n", "NUL"},
                 {"\tx: 1\n", "line 1"}};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
         struct cc_err err = {0};
@@ -213,6 +219,29 @@ START_TEST(json__strmap_is_sorted_and_cheap) {
 }
 END_TEST
 
+START_TEST(yaml__aliases_are_bounded_in_size_and_depth) {
+    static const struct {
+        int aliases;
+        const char *part;
+    } rows[] = {{9, "aliases expand"}, {1, "deeper"}};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct cc_buf text cc_cleanup(cc_buf_done);
+        struct cc_err err = {0};
+        cc_buf_init(&text, 100000);
+        cc_buf_puts(&text, "- &a0 x\n");
+        for (int level = 1; level < 100; level++) {
+            cc_buf_printf(&text, "- &a%d [", level);
+            for (int k = 0; k < rows[i].aliases; k++)
+                cc_buf_printf(&text, "*a%d, ", level - 1);
+            cc_buf_puts(&text, "]\n");
+        }
+        ck_assert_ptr_null(yaml_as_json(text.data, &err));
+        ck_assert_int_eq(err.code, CC_LIMIT);
+        ck_assert_msg(strstr(err.msg, rows[i].part) != NULL, "%s", err.msg);
+    }
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("json");
     TCase *tests = tcase_create("json");
@@ -225,6 +254,7 @@ int main(void) {
     tcase_add_test(tests, codec__base64);
     tcase_add_test(tests, codec__digests);
     tcase_add_test(tests, json__strmap_is_sorted_and_cheap);
+    tcase_add_test(tests, yaml__aliases_are_bounded_in_size_and_depth);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

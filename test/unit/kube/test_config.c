@@ -467,6 +467,31 @@ START_TEST(config__in_cluster) {
 }
 END_TEST
 
+/* kubectl reads YAML 1.1. A name such as `no` stays a string all the same. */
+START_TEST(config__yaml_1_1_booleans_and_merge_keys) {
+    static const char *const words[] = {"yes", "On", "y", "NO", "off", "N"};
+    struct world w;
+
+    world_open(&w);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(words); i++) {
+        char text[512];
+
+        snprintf(text, sizeof text,
+                 "shared: &shared {server: 'https://other', insecure-skip-tls-verify: %s}\n"
+                 "current-context: no\ncontexts: [{name: no, context: {cluster: &k y, user: u}}]\n"
+                 "users: [{name: u, user: {token: t}}]\n"
+                 "clusters:\n- name: *k\n  cluster:\n    <<: *shared\n    server: https://k\n",
+                 words[i]);
+        write_file(&w, ".kube/config", text);
+        struct cc_kube_config *config = load(&w);
+        ck_assert_str_eq(config->server, "https://k:443");
+        ck_assert(config->insecure == (i < 3));
+        cc_kube_config_free(config);
+    }
+    world_close(&w);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("kube/config");
     TCase *tcase = tcase_create("config");
@@ -480,6 +505,7 @@ int main(void) {
     tcase_add_test(tcase, config__reads_proxies_and_impersonation);
     tcase_add_test(tcase, config__refuses_clearly);
     tcase_add_test(tcase, config__in_cluster);
+    tcase_add_test(tcase, config__yaml_1_1_booleans_and_merge_keys);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -87,8 +87,9 @@ START_TEST(reference__base) {
     };
     static const char *const bad[] = {
         "https://reg.example/p",
-        "reg.example/",
-        "reg.example/p/",
+        "oci://",
+        "oci://oci://reg.example",
+        " ",
         "registry/p",
         "none",
         "reg.example//p",
@@ -138,6 +139,21 @@ START_TEST(reference__characters) {
 }
 END_TEST
 
+START_TEST(reference__base_as_people_paste_it) {
+    static const char *const texts[] = {"reg.example/p/", " reg.example/p\r\n", "oci://reg.example/p",
+                                        "\tOCI://reg.example/p// "};
+    struct cc_registry_base base;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(texts); i++) {
+        ck_assert_msg(cc_registry_base_parse(texts[i], &arena, &base, NULL) == 0, "%s", texts[i]);
+        ck_assert_str_eq(base.host, "reg.example");
+        ck_assert_str_eq(base.path, "p");
+    }
+    ck_assert_int_eq(cc_registry_base_parse("localhost:5000/", &arena, &base, NULL), 0);
+    ck_assert_str_eq(base.host, "localhost:5000");
+    ck_assert_str_eq(base.path, "");
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("reference");
     TCase *tests = tcase_create("all");
@@ -147,6 +163,7 @@ int main(void) {
     tcase_add_test(tests, reference__local_names);
     tcase_add_test(tests, reference__base);
     tcase_add_test(tests, reference__characters);
+    tcase_add_test(tests, reference__base_as_people_paste_it);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

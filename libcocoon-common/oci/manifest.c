@@ -23,7 +23,7 @@ const char *cc_artifact_kind_name(enum cc_artifact_kind kind) {
 }
 
 static int wrong_type(struct cc_err *err, const char *what) {
-    return cc_err_set(err, CC_PROTOCOL, "manifest: %s has the wrong JSON type", what);
+    return cc_err_set(err, CC_PROTOCOL, "%s has the wrong JSON type", what);
 }
 
 /* Absent and null read as "". */
@@ -58,12 +58,17 @@ static int take_descriptor(const json_t *object, struct cc_arena *arena, struct 
         return wrong_type(err, "descriptor");
     const json_t *size = cc_json_member(object, "size");
     if (size && !json_is_integer(size))
-        return wrong_type(err, "size");
+        return cc_err_set(err, CC_PROTOCOL, "size is not a 64-bit integer");
     ret->size = cc_json_int(object, "size", 0);
     int rc = take_text(object, "mediaType", arena, &ret->media_type, err);
     if (rc == 0)
         rc = take_text(object, "digest", arena, &ret->digest, err);
     return rc ? rc : take_annotations(object, arena, &ret->annotations, err);
+}
+
+static const char *name_of_layer(const json_t *layer) {
+    const char *title = cc_json_text(cc_json_member(layer, "annotations"), CC_ANNOTATION_TITLE);
+    return cc_text_or(title, cc_text_or(cc_json_text(layer, "digest"), "unnamed"));
 }
 
 static int take_layers(const json_t *root, struct cc_manifest *manifest, struct cc_err *err) {
@@ -76,8 +81,10 @@ static int take_layers(const json_t *root, struct cc_manifest *manifest, struct 
     manifest->layers = CC_ARENA_ARRAY(&manifest->arena, struct cc_descriptor, manifest->layer_count + 1);
     for (size_t i = 0; i < manifest->layer_count; i++) {
         int rc = take_descriptor(json_array_get(layers, i), &manifest->arena, &manifest->layers[i], err);
-        if (rc)
+        if (rc) {
+            cc_err_wrap(err, "layer %zu (%.100s)", i, name_of_layer(json_array_get(layers, i)));
             return rc;
+        }
     }
     return 0;
 }
@@ -89,8 +96,11 @@ static int take_manifest(const json_t *root, struct cc_manifest *manifest, struc
     int rc = take_text(root, "mediaType", &manifest->arena, &manifest->media_type, err);
     if (rc == 0)
         rc = take_text(root, "artifactType", &manifest->arena, &manifest->artifact_type, err);
-    if (rc == 0 && cc_json_member(root, "config"))
+    if (rc == 0 && cc_json_member(root, "config")) {
         rc = take_descriptor(cc_json_member(root, "config"), &manifest->arena, &manifest->config, err);
+        if (rc)
+            cc_err_wrap(err, "config");
+    }
     if (rc == 0)
         rc = take_layers(root, manifest, err);
     return rc ? rc : take_annotations(root, &manifest->arena, &manifest->annotations, err);
@@ -106,8 +116,10 @@ int cc_manifest_parse(const char *bytes, size_t count, struct cc_manifest **ret,
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = CC_NEW(struct cc_manifest);
     cc_arena_init(&manifest->arena);
     rc = take_manifest(root, manifest, err);
-    if (rc)
+    if (rc) {
+        cc_err_wrap(err, "manifest");
         return rc;
+    }
     *ret = cc_take(manifest);
     return 0;
 }

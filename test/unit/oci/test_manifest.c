@@ -106,12 +106,34 @@ START_TEST(manifest__reads_members) {
 }
 END_TEST
 
+START_TEST(manifest__an_error_names_the_descriptor) {
+    static const struct {
+        const char *json, *part;
+    } rows[] = {
+        {"{\"layers\":[{},{\"size\":18446744073709551615,\"annotations\":{\"org.opencontainers.image.title\":\"mem\"}}]"
+         "}",
+         "layer 1 (mem): size is not a 64-bit integer"},
+        {"{\"layers\":[{\"size\":\"1\",\"digest\":\"sha256:ab\"}]}", "layer 0 (sha256:ab): size"},
+        {"{\"layers\":[{},{},7]}", "layer 2 (unnamed): "},
+        {"{\"layers\":[{\"mediaType\":1}]}", "layer 0 (unnamed): mediaType"},
+        {"{\"config\":{\"size\":1.5}}", "manifest: config: size"},
+    };
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct cc_manifest *manifest = NULL;
+        struct cc_err err = {0};
+        ck_assert_int_eq(cc_manifest_parse(rows[i].json, strlen(rows[i].json), &manifest, &err), CC_PROTOCOL);
+        ck_assert_msg(strstr(err.msg, rows[i].part) != NULL, "%s", err.msg);
+    }
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("manifest");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, manifest__classifies);
     tcase_add_test(tests, manifest__refuses_what_is_none);
     tcase_add_test(tests, manifest__reads_members);
+    tcase_add_test(tests, manifest__an_error_names_the_descriptor);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

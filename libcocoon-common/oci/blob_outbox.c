@@ -81,8 +81,8 @@ static CC_YIELDS int stream(struct parcel *parcel, struct cc_err *err) {
     outbox->following++;
     int rc = outbox->registry->ops->stream_blob(outbox->registry->ctx, outbox->repository, parcel->size, &body,
                                                 digest_of, err);
-    /* What broke is sent again from the spool, whole, as soon as it is. */
-    bool is_final = rc == 0 || rc == CC_EXISTS || rc == CC_CANCELED;
+    /* What broke is sent again from the spool, whole, as soon as it is. What was too large would be so again. */
+    bool is_final = rc == 0 || rc == CC_EXISTS || rc == CC_CANCELED || (err && err->status == CC_REGISTRY_TOO_LARGE);
     if (!is_final) {
         rc = wait_for_seal(parcel->spool, err);
         outbox->following--;

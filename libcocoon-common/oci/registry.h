@@ -21,6 +21,7 @@
 /* A blob transfer in which nothing moves for so long is given up (TIMEOUT); a registry that has all of a large blob may
  * take longer to say so. */
 #define CC_REGISTRY_STALL_MS 300000
+#define CC_REGISTRY_TOO_LARGE 413 /* err->status of an upload that no retry will get through */
 #define CC_MANIFEST_BYTES_MAX ((size_t)100 * 1024 * 1024)
 
 struct cc_manifest_bytes {

@@ -244,7 +244,7 @@ int cc_registry_status_error(struct cc_http_response *response, const char *what
             err->retry_after_ms = seconds * 1000;
     }
     if (ret_temporary) {
-        *ret_temporary = list.any && list.all_temporary;
+        *ret_temporary = list.any && list.all_temporary && status != CC_REGISTRY_TOO_LARGE;
         for (size_t i = 0; i < CC_ARRAY_LENGTH(temporary) && !list.any; i++)
             *ret_temporary = *ret_temporary || temporary[i] == status;
     }

@@ -97,6 +97,12 @@ static int rewind_body(void *ctx) {
 static CC_YIELDS int unexpected(struct upload *upload, struct cc_http_response *response, const char *what,
                                 struct cc_err *err) {
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    /* The remedy comes first: a long response cuts the end of the message off. */
+    if (cc_http_status(response) == CC_REGISTRY_TOO_LARGE)
+        what = cc_arena_printf(&upload->session->arena,
+                               "%s of %" PRId64 " bytes (too large: set SNAPSHOT_CHUNK_SIZE_MIB below the limit of "
+                               "the registry or its proxy)",
+                               what, upload->size);
     return cc_registry_status_error(response, what, false, &upload->temporary, err);
 }
 
@@ -290,6 +296,10 @@ static CC_YIELDS int put_manifest_once(struct cc_registry_session *session, stru
     int status = cc_http_status(response);
     if (status == 200 || status == 201 || status == 202)
         return 0;
+    if (status == CC_REGISTRY_TOO_LARGE)
+        what = cc_arena_printf(&session->arena,
+                               "%s of %zu bytes (too large: raise SNAPSHOT_CHUNK_SIZE_MIB for fewer layers)", what,
+                               fetch->body_bytes);
     return cc_registry_status_error(response, what, false, ret_temporary, err);
 }
 

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/alloc.h"
+#include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "oci/go_json.h"
@@ -172,6 +174,46 @@ static void put_members(struct cc_go_json *json, const struct cc_snapshot_config
         cc_go_json_raw(json, NAME(WINDOWS), "true");
 }
 
+/* --- the whole config object: the CLI has settings that this code does not know ---------------------------------- */
+
+static int take_engine(const json_t *object, struct cc_arena *arena, struct cc_snapshot_config *config,
+                       struct cc_err *err) {
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(object);
+    if (strlen(text) > CC_SNAPSHOT_ENGINE_BYTES_MAX)
+        return cc_err_set(err, CC_LIMIT, "the config object has %zu bytes, at most %zu are accepted", strlen(text),
+                          CC_SNAPSHOT_ENGINE_BYTES_MAX);
+    config->engine = cc_arena_strdup(arena, text);
+    return 0;
+}
+
+static void put_engine(struct cc_go_json *json, const char *key, const struct cc_snapshot_config *config) {
+    json_t *object cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = cc_json_parse(config->engine, strlen(config->engine), SIZE_MAX, &object, NULL);
+    cc_assert(rc == 0);
+    cc_json_set_text(object, "name", config->name ? config->name : "");
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(object);
+    cc_go_json_raw(json, key, text);
+}
+
+static void put_known_fields(struct cc_go_json *json, const char *key, const struct cc_snapshot_config *config) {
+    cc_go_json_open(json, key, '{');
+    cc_go_json_text(json, spellings[ID][ENVELOPE], config->snapshot_id);
+    cc_go_json_text(json, "name", config->name);
+    put_members(json, config, ENVELOPE);
+    cc_go_json_close(json, '}');
+}
+
+static bool known_fields_reproduce(const struct cc_snapshot_config *config, const json_t *object) {
+    struct cc_buf text cc_cleanup(cc_buf_done);
+    json_t *known cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_go_json json;
+    cc_buf_init(&text, CC_SNAPSHOT_ENGINE_BYTES_MAX);
+    cc_go_json_init(&json, &text, false);
+    put_known_fields(&json, NULL, config);
+    return !text.overflown && cc_json_parse(text.data, text.len, text.limit, &known, NULL) == 0 &&
+           json_equal(known, object);
+}
+
 /* --- envelope
  * ------------------------------------------------------------------------------------------------------------ */
 
@@ -190,8 +232,16 @@ static int take_envelope(const json_t *root, struct cc_arena *arena, struct cc_s
     if (rc)
         return rc;
     config.name = cc_json_text_dup(object, "name", arena);
-    *ret = config;
-    return 0;
+    size_t i;
+    json_t *file;
+    json_array_foreach (cc_json_member(root, "files"), i, file) {
+        if (json_is_string(file))
+            cc_strlist_add(&config.listed_files, arena, json_string_value(file));
+    }
+    rc = known_fields_reproduce(&config, object) ? 0 : take_engine(object, arena, &config, err);
+    if (rc == 0)
+        *ret = config;
+    return rc;
 }
 
 int cc_snapshot_envelope_parse(const char *bytes, size_t count, struct cc_arena *arena, struct cc_snapshot_config *ret,
@@ -210,11 +260,16 @@ void cc_snapshot_envelope_encode(const struct cc_snapshot_config *config, struct
     cc_go_json_init(&json, into, true);
     cc_go_json_open(&json, NULL, '{');
     cc_go_json_int(&json, "version", 1);
-    cc_go_json_open(&json, "config", '{');
-    cc_go_json_text(&json, spellings[ID][ENVELOPE], config->snapshot_id);
-    cc_go_json_text(&json, "name", config->name);
-    put_members(&json, config, ENVELOPE);
-    cc_go_json_close(&json, '}');
+    if (config->engine)
+        put_engine(&json, "config", config);
+    else
+        put_known_fields(&json, "config", config);
+    if (config->listed_files.count > 0) {
+        cc_go_json_open(&json, "files", '[');
+        for (size_t i = 0; i < config->listed_files.count; i++)
+            cc_go_json_text(&json, NULL, config->listed_files.items[i]);
+        cc_go_json_close(&json, ']');
+    }
     cc_go_json_close(&json, '}');
     cc_ignore(cc_buf_putc(into, '\n'), "the buffer remembers that it has overflown");
 }
@@ -309,6 +364,8 @@ int cc_snapshot_config_parse(const char *bytes, size_t count, struct cc_arena *a
         rc = take_members(root, CONFIG_BLOB, arena, &config, err);
     if (rc == 0)
         rc = take_files(root, arena, &config, err);
+    if (rc == 0 && json_is_object(cc_json_member(root, "engine")))
+        rc = take_engine(cc_json_member(root, "engine"), arena, &config, err);
     if (rc) {
         cc_err_wrap(err, "snapshot config");
         return rc;
@@ -344,6 +401,8 @@ void cc_snapshot_config_encode(struct cc_snapshot_config *config, struct cc_buf 
     cc_go_json_text(&json, "schemaVersion", config->schema_version);
     cc_go_json_text(&json, spellings[ID][CONFIG_BLOB], config->snapshot_id);
     put_members(&json, config, CONFIG_BLOB);
+    if (config->engine)
+        cc_go_json_raw(&json, "engine", config->engine);
     if (config->file_count > 0) {
         cc_go_json_open(&json, "files", '{');
         for (size_t i = 0; i < config->file_count; i++)

@@ -16,6 +16,7 @@
 
 #define CC_SNAPSHOT_ENVELOPE "snapshot.json"
 #define CC_SNAPSHOT_ENVELOPE_BYTES_MAX ((size_t)16 * 1024 * 1024)
+#define CC_SNAPSHOT_ENGINE_BYTES_MAX ((size_t)1024 * 1024) /* the config object as compact JSON */
 #define CC_SNAPSHOT_FILES_MAX 10000
 #define CC_SNAPSHOT_MODE_DEFAULT 0640
 
@@ -42,14 +43,20 @@ struct cc_snapshot_config {
     struct cc_snapshot_file *files; /* sorted by name; the config blob's only */
     size_t file_count;
     const char *created_at; /* the config blob's only */
+    /* The envelope's whole config object as compact JSON; NULL when the fields above reproduce it. When set, it is what
+     * an envelope gets, with `name` replaced. Numbers keep their value as 64-bit integers or doubles. */
+    const char *engine;
+    struct cc_strlist listed_files; /* the envelope's only: an import fails when one of them is missing */
 };
 
-/* PROTOCOL when malformed, of another version than 1, or without an object `config`. */
+/* PROTOCOL when malformed, of another version than 1, or without an object `config`. LIMIT beyond
+ * CC_SNAPSHOT_ENGINE_BYTES_MAX. */
 CC_MUST_USE int cc_snapshot_envelope_parse(const char *bytes, size_t count, struct cc_arena *arena,
                                            struct cc_snapshot_config *ret, struct cc_err *err);
 /* With a line end. */
 void cc_snapshot_envelope_encode(const struct cc_snapshot_config *config, struct cc_buf *into);
-/* Foreign members are ignored. PROTOCOL when malformed, also a sparseMap without sparseSize. */
+/* Foreign members are ignored. PROTOCOL when malformed, also a sparseMap without sparseSize. LIMIT
+ * beyond CC_SNAPSHOT_ENGINE_BYTES_MAX. */
 CC_MUST_USE int cc_snapshot_config_parse(const char *bytes, size_t count, struct cc_arena *arena,
                                          struct cc_snapshot_config *ret, struct cc_err *err);
 /* Compact, no line end. Sorts `files`. */

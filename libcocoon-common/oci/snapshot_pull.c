@@ -71,10 +71,13 @@ static CC_YIELDS int write_padding(const struct pull *pull, int64_t size, struct
 static CC_YIELDS int write_envelope(const struct pull *pull, struct cc_err *err) {
     struct cc_buf header cc_cleanup(cc_buf_done);
     struct cc_buf body cc_cleanup(cc_buf_done);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_snapshot_config config = *pull->config;
     cc_buf_init(&header, HEADER_BYTES_MAX);
     cc_buf_init(&body, CC_SNAPSHOT_ENVELOPE_BYTES_MAX);
     config.name = pull->options->repository;
+    for (size_t i = 0; i < pull->plan.file_count; i++)
+        cc_strlist_add(&config.listed_files, &arena, pull->plan.files[i].name);
     cc_snapshot_envelope_encode(&config, &body);
     int rc = cc_buf_check(&body, CC_SNAPSHOT_ENVELOPE, err);
     const struct cc_tar_entry entry = {

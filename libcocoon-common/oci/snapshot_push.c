@@ -93,7 +93,7 @@ static void add_file(struct push *push, const struct cc_tar_entry *entry) {
         .sparse_map = cc_arena_strdup(&push->arena, entry->sparse_map),
         .sparse_size = entry->sparse_size,
         /* The plain v1 writer never records it (contract/05 4). */
-        .size = cc_push_plan_is_v2(&push->plan) ? entry->size : 0,
+        .size = cc_push_plan_is_v2(&push->plan) || push->present.plan.is_v2 ? entry->size : 0,
     };
 }
 
@@ -212,10 +212,27 @@ static CC_YIELDS int take_file_data(struct push *push, const char *data, size_t 
 /* --- entries
  * ----------------------------------------------------------------------------------------------------------- */
 
+/* Without a chunk size a file is spooled whole. One that does not fit is cut after all: the CLI exports a fragmented
+ * disk at its full size, and the push would fail on every retry. */
+static CC_YIELDS int plan_file(struct push *push, int64_t size, struct cc_entry_plan *ret, struct cc_err *err) {
+    const char *directory = push->options->spool_directory;
+    struct cc_push_plan plan = push->plan;
+    if (plan.chunk_bytes == 0 && size > CC_FALLBACK_CHUNK_BYTES && !cc_spool_has_space(directory, size)) {
+        /* Earlier files give their space back first. */
+        int rc = cc_outbox_wait(&push->outbox, err);
+        if (rc)
+            return rc;
+        cc_outbox_make_room(&push->outbox);
+        if (!cc_spool_has_space(directory, size))
+            plan.chunk_bytes = cc_fallback_chunk_bytes(size);
+    }
+    return cc_entry_plan_make(&plan, size, ret, err);
+}
+
 static CC_YIELDS int begin_file(struct push *push, const struct cc_tar_entry *entry, struct cc_err *err) {
     struct present *present = &push->present;
     *present = (struct present){.left = entry->size};
-    int rc = cc_entry_plan_make(&push->plan, entry->size, &present->plan, err);
+    int rc = plan_file(push, entry->size, &present->plan, err);
     if (rc)
         return rc;
     add_file(push, entry);
@@ -345,6 +362,19 @@ static CC_YIELDS int send_config(struct push *push, const struct cc_buf *config,
                                          (int64_t)config->len, &body, rewind_document, force, err);
 }
 
+/* An archive that is cut between two entries looks complete. `files` is sorted. */
+static int check_listed_files(const struct cc_snapshot_config *config, struct cc_err *err) {
+    for (size_t i = 0; i < config->listed_files.count; i++) {
+        const char *name = config->listed_files.items[i];
+        if (strcmp(name, CC_SNAPSHOT_ENVELOPE) != 0 && !cc_snapshot_config_file(config, name))
+            return cc_err_set(err, CC_PROTOCOL,
+                              "export archive is incomplete: file \"%.100s\" is listed in " CC_SNAPSHOT_ENVELOPE
+                              " but missing",
+                              name);
+    }
+    return 0;
+}
+
 static int make_config(struct push *push, struct cc_wall now, struct cc_buf *into, struct cc_err *err) {
     char created[CC_RFC3339_BYTES], digest[CC_DIGEST_BYTES];
     struct cc_snapshot_file *files = push->config.files;
@@ -365,7 +395,7 @@ static int make_config(struct push *push, struct cc_wall now, struct cc_buf *int
                                                    .digest = cc_arena_strdup(&push->arena, digest),
                                                    .size = (int64_t)into->len};
     push->config.created_at = "";
-    return rc;
+    return rc ? rc : check_listed_files(&push->config, err);
 }
 
 static int make_manifest(struct push *push, struct cc_wall now, struct cc_buf *into, struct cc_err *err) {

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
@@ -13,6 +14,11 @@
 #include "base/file.h"
 
 #define CLOSE_START_MS 1000 /* once a worker has begun it is waited for */
+
+bool cc_spool_has_space(const char *directory, int64_t bytes) {
+    struct statvfs status;
+    return statvfs(directory, &status) != 0 || (uint64_t)status.f_bavail * status.f_frsize >= (uint64_t)bytes;
+}
 
 int cc_spool_open(struct cc_spool *spool, const char *directory, struct cc_err *err) {
     int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);

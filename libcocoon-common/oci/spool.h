@@ -34,6 +34,8 @@ struct cc_spool {
     struct cc_event grown;        /* set when there is more to read, or it was sealed */
     int64_t read;                 /* position of the reader; 0 after a rewind: nobody wanted the content */
 };
+/* False when the file system of the directory is known to have less than `bytes` free. Small and local: blocks. */
+bool cc_spool_has_space(const char *directory, int64_t bytes);
 /* IO, DENIED, NOT_FOUND (directory). Small and local: blocks. is_unhashed and make_room stay as the caller set them. */
 CC_MUST_USE int cc_spool_open(struct cc_spool *spool, const char *directory, struct cc_err *err);
 /* Appends; returns while the work is under way. bytes: borrowed until the next call of cc_spool_write, _wait or _seal,

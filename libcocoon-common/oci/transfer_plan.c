@@ -57,6 +57,11 @@ int cc_entry_plan_make(const struct cc_push_plan *plan, int64_t size, struct cc_
     return 0;
 }
 
+int64_t cc_fallback_chunk_bytes(int64_t size) {
+    int64_t bytes = size / CC_FALLBACK_CHUNKS_MAX + 1;
+    return bytes > CC_FALLBACK_CHUNK_BYTES ? bytes : CC_FALLBACK_CHUNK_BYTES;
+}
+
 int64_t cc_decoded_piece_bytes(int64_t size, size_t pieces) {
     return pieces <= 1 || size <= 0 ? size : (size - 1) / (int64_t)(pieces - 1) + 1;
 }

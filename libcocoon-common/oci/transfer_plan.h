@@ -17,6 +17,8 @@
 #define CC_CHUNK_MIB_MAX 4096
 #define CC_COMPRESSED_BYTES_MIN INT64_C(1048576) /* smaller entries stay as they are */
 #define CC_PIECES_MAX ((size_t)1048576)          /* of one file, and layers of a manifest */
+#define CC_FALLBACK_CHUNK_BYTES INT64_C(33554432)
+#define CC_FALLBACK_CHUNKS_MAX 2048 /* of one file: under 1 MiB of a manifest, of which registries take 4 */
 #define CC_PREFETCH_PIECE_BYTES_MAX (INT64_C(1) << 30)
 
 /* The knobs as a user sets them; 0 and less: off for the first two, the default for the others. */
@@ -43,6 +45,9 @@ struct cc_entry_plan {
 /* size: of the packed entry. LIMIT: more than CC_PIECES_MAX pieces. */
 CC_MUST_USE int cc_entry_plan_make(const struct cc_push_plan *plan, int64_t size, struct cc_entry_plan *ret,
                                    struct cc_err *err);
+
+/* Chunk size for a file of `size` bytes that was to be sent whole but does not fit into the spool. */
+int64_t cc_fallback_chunk_bytes(int64_t size);
 
 /* Upper bound of one piece of a compressed file of `size` bytes in `pieces` pieces, once decoded. */
 int64_t cc_decoded_piece_bytes(int64_t size, size_t pieces);

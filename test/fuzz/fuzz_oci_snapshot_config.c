@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "fuzz/fuzz.h"
 #include "oci/snapshot_config.h"
 
@@ -45,10 +46,18 @@ static void check_config(const char *bytes, size_t count) {
         cc_snapshot_config_encode(&config, &text);
         fuzz_require(!text.overflown && cc_snapshot_config_parse(text.data, text.len, &arena, &again, &err) == 0);
         fuzz_require(same_texts(&config, &again) && same_files(&config, &again));
+        fuzz_require(fuzz_same_text(config.engine, again.engine));
         cc_snapshot_config_encode(&again, &second);
         fuzz_require(strcmp(text.data, second.data) == 0);
     }
     cc_arena_done(&arena);
+}
+
+static json_t *nameless_config(const char *envelope, size_t count) {
+    json_t *root cc_cleanup(cc_json_decref_p) = NULL;
+    fuzz_require(cc_json_parse(envelope, count, SIZE_MAX, &root, NULL) == 0);
+    json_object_del(cc_json_member(root, "config"), "name");
+    return json_incref(cc_json_member(root, "config"));
 }
 
 static void check_envelope(const char *bytes, size_t count) {
@@ -64,6 +73,10 @@ static void check_envelope(const char *bytes, size_t count) {
         cc_snapshot_envelope_encode(&config, &text);
         fuzz_require(cc_snapshot_envelope_parse(text.data, text.len, &arena, &again, &err) == 0);
         fuzz_require(same_texts(&config, &again) && fuzz_same_text(config.name, again.name));
+        fuzz_require(cc_strlist_equal(&config.listed_files, &again.listed_files));
+        json_t *before cc_cleanup(cc_json_decref_p) = nameless_config(bytes, count);
+        json_t *after cc_cleanup(cc_json_decref_p) = nameless_config(text.data, text.len);
+        fuzz_require(json_equal(before, after));
     }
     cc_arena_done(&arena);
 }

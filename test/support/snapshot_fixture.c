@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/time.h"
 #include "oci/tar.h"
 
 const char fixture_envelope[] = "{\n"
@@ -41,6 +42,22 @@ void fixture_add_entry(struct cc_buf *into, const char *name, const void *body, 
     if (rc == 0)
         rc = cc_buf_append(into, zeros, cc_tar_padding(entry.size));
     cc_assert(rc == 0);
+}
+
+void fixture_expect_pulled_envelope(struct cc_buf *archive) {
+    static const char files[] = ",\n  \"files\": [\n    \"config.json\",\n    \"memory-ranges\",\n"
+                                "    \"overlay.qcow2\",\n    \"state.json\"\n  ]\n}\n";
+    size_t kept = strlen(fixture_envelope) - strlen("\n}\n");
+    const struct cc_tar_entry entry = {
+        .name = "snapshot.json", .is_regular = true, .mode = 0644, .size = (int64_t)(kept + strlen(files))};
+    struct cc_buf head cc_cleanup(cc_buf_done);
+
+    cc_buf_init(&head, 3 * CC_TAR_BLOCK_BYTES); /* both envelopes take two blocks */
+    cc_assert(cc_tar_write_header(&head, &entry, FIXTURE_CREATED_NS / CC_NS_PER_S, NULL) == 0);
+    cc_buf_append(&head, fixture_envelope, kept);
+    cc_buf_puts(&head, files);
+    cc_assert(!head.overflown);
+    memcpy(archive->data, head.data, head.len);
 }
 
 void fixture_archive(struct cc_buf *into) {

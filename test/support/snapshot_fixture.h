@@ -13,6 +13,9 @@
 
 /* snapshot.json as `cocoon snapshot export` writes it, name vk-demo-web-0. */
 extern const char fixture_envelope[];
+/* Replaces the envelope of an archive of the four example files by the one that a pull makes: mode 0644, the time
+ * FIXTURE_CREATED_NS, and the file list. */
+void fixture_expect_pulled_envelope(struct cc_buf *archive);
 /* The archive, envelope first. `into` is initialised by the caller. */
 void fixture_archive(struct cc_buf *into);
 /* An entry with its body and padding. mode 0640 unless the name is memory-ranges (0600). */

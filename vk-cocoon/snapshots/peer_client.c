@@ -369,6 +369,10 @@ static int write_envelope(const struct transfer *transfer, struct cc_err *err) {
 
     cc_buf_init(&text, CC_SNAPSHOT_ENVELOPE_BYTES_MAX);
     config.name = transfer->request->vm_name;
+    config.listed_files = (struct cc_strlist){0};
+    for (size_t i = 0; i < transfer->plan->file_count; i++)
+        if (strcmp(transfer->plan->files[i].name, CC_SNAPSHOT_ENVELOPE) != 0)
+            cc_strlist_add(&config.listed_files, &arena, transfer->plan->files[i].name);
     cc_snapshot_envelope_encode(&config, &text);
     int rc = cc_buf_check(&text, CC_SNAPSHOT_ENVELOPE, err);
     if (rc == 0)

@@ -12,6 +12,7 @@ static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *con
 
     record->id = cc_arena_strdup(&record->arena, config->snapshot_id);
     record->name = cc_arena_strdup(&record->arena, vm_name);
+    record->description = cc_arena_strdup(&record->arena, config->description);
     record->image = cc_arena_strdup(&record->arena, config->image);
     record->image_digest = cc_arena_strdup(&record->arena, config->image_digest);
     record->image_type = cc_arena_strdup(&record->arena, config->image_type);

@@ -417,6 +417,8 @@ SCENE_TEST(peers__restore) {
     ck_assert_ptr_nonnull(strstr(text, "\"version\": 1"));
     ck_assert_ptr_nonnull(strstr(text, "\"id\": \"" ID "\""));
     ck_assert_ptr_nonnull(strstr(text, "\"name\": \"" VM "\""));
+    ck_assert_ptr_nonnull(strstr(text, "\"files\": [\n    \"empty\",\n    \"hole\",\n    \"memory-ranges\",\n"));
+    ck_assert_ptr_null(strstr(text, "snapshot.json"));
     free(text);
     ck_assert_int_eq(stat(scene->staging, &status), 0);
     ck_assert_uint_eq(status.st_mode & 0777, 0750);
@@ -570,6 +572,23 @@ SCENE_TEST(peers__a_full_disk_leaves_nothing) {
     ck_assert_int_eq(umount(scene->staging), 0); /* nothing in it is open */
 }
 
+SCENE_TEST(peers__restore_has_the_whole_config_object) {
+    static const char blob[] = "{\"snapshotId\":\"" ID "\",\"description\":\"d\",\"engine\":{\"id\":\"" ID
+                               "\",\"name\":\"other\",\"description\":\"d\",\"nic_mtus\":[1460]}}";
+    struct cc_snapshot_config config;
+    const struct vk_peer_request request = {
+        .base_url = scene->base_url, .vm_name = VM, .config = &config, .staging_root = scene->staging};
+    const char *directory;
+    size_t count;
+
+    write_file(scene, "state.json", "{}", 2, 0, 0);
+    ck_assert_int_eq(cc_snapshot_config_parse(blob, strlen(blob), &scene->arena, &config, NULL), 0);
+    ck_assert_int_eq(vk_peer_client_restore(scene->client, &request, &scene->arena, &directory, NULL), 0);
+    char *text cc_cleanup(cc_free_p) = read_text(directory, "snapshot.json", &count);
+    ck_assert_msg(strstr(text, "{\"id\":\"" ID "\",\"name\":\"" VM "\",\"description\":\"d\",\"nic_mtus\":[1460]}"),
+                  "%s", text);
+}
+
 int main(void) {
     Suite *suite = suite_create("snapshots_peers");
     TCase *tests = tcase_create("all");
@@ -586,6 +605,7 @@ int main(void) {
     tcase_add_test(tests, peers__sweep);
     tcase_add_test(tests, peers__faults_leave_nothing);
     tcase_add_test(tests, peers__a_full_disk_leaves_nothing);
+    tcase_add_test(tests, peers__restore_has_the_whole_config_object);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

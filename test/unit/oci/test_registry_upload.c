@@ -90,6 +90,48 @@ START_TEST(registry_upload__the_time_grows_with_the_blob) {
 }
 END_TEST
 
+/* With an error code that is otherwise worth a retry. */
+static void answer_too_large(void *ctx, const struct fake_http_request *request, struct fake_http_reply *reply) {
+    bool is_refused = strcmp(request->method, "PATCH") == 0 || strstr(request->target, "/manifests/");
+    *(int *)ctx += is_refused;
+    reply->status = is_refused ? 413 : strcmp(request->method, "GET") == 0 ? 200 : 202;
+    fake_http_add_header(reply, "Location", "/v2/vm/blobs/uploads/u");
+    if (is_refused)
+        fake_http_set_text(reply, "{\"errors\":[{\"code\":\"BLOB_UPLOAD_INVALID\",\"message\":\"%600s\"}]}", "large");
+}
+
+static int rewind_one(void *ctx) {
+    *(bool *)ctx = false;
+    return 0;
+}
+
+static void upload_too_large(void *arg CC_UNUSED) {
+    int refused = 0;
+    struct fake_http *server = fake_http_start(&(struct fake_http_script){.handle = answer_too_large, .ctx = &refused});
+    struct cc_http_registry *registry;
+    char host[64], digest[CC_DIGEST_BYTES];
+    bool was_read = false;
+    struct cc_err blob = {0}, manifest = {0};
+    snprintf(host, sizeof host, "127.0.0.1:%d", fake_http_port(server));
+    const struct cc_http_registry_options options = {.base = {host, ""}};
+    ck_assert_int_eq(cc_http_registry_new(cc_loop_current(), &options, &registry, NULL), 0);
+    struct cc_registry port = cc_http_registry_port(registry);
+    const struct cc_reader body = {read_one, &was_read};
+    cc_digest_of("x", 1, digest);
+    ck_assert_int_eq(port.ops->put_blob(port.ctx, "vm", digest, 1, &body, rewind_one, true, &blob), CC_INVALID);
+    ck_assert_int_eq(port.ops->put_manifest(port.ctx, "vm", "a", "x/y", "{}", 2, &manifest), CC_INVALID);
+    cc_http_registry_free(registry);
+    fake_http_stop(server);
+    ck_assert_int_eq(refused, 2);
+    ck_assert_msg(strstr(blob.msg, "SNAPSHOT_CHUNK_SIZE_MIB below") && strstr(blob.msg, "413"), "%s", blob.msg);
+    ck_assert_msg(strstr(manifest.msg, "raise SNAPSHOT_CHUNK_SIZE_MIB") != NULL, "%s", manifest.msg);
+}
+
+START_TEST(registry_upload__413_is_final_and_names_the_setting) {
+    cc_test_run(upload_too_large, NULL);
+}
+END_TEST
+
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
     Suite *suite = suite_create("registry_upload");
@@ -97,6 +139,7 @@ int main(void) {
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, registry_upload__a_registry_may_take_its_time_over_a_whole_blob, 0, 2);
     tcase_add_test(tests, registry_upload__the_time_grows_with_the_blob);
+    tcase_add_test(tests, registry_upload__413_is_final_and_names_the_setting);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

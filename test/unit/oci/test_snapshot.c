@@ -12,6 +12,7 @@
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "oci/media_types.h"
+#include "base/json.h"
 #include "oci/snapshot_config.h"
 #include "oci/tar.h"
 #include "oci/tombstone.h"
@@ -405,12 +406,8 @@ FIBER_TEST(snapshot__pull_gives_the_archive_back) {
     int rc = pull(&out, &err);
     ck_assert_msg(rc == 0, "%s", err.msg);
     ck_assert_uint_eq(out.len, 7680);
-    /* contract/05 15.1. In the second of the export all is equal to it but the envelope's mode (0644). */
-    struct cc_buf head cc_cleanup(cc_buf_done);
-    const struct cc_tar_entry envelope = {.name = "snapshot.json", .is_regular = true, .mode = 0644, .size = 553};
-    cc_buf_init(&head, 100000);
-    ck_assert_int_eq(cc_tar_write_header(&head, &envelope, FIXTURE_CREATED_NS / CC_NS_PER_S, NULL), 0);
-    memcpy(archive.data, head.data, head.len);
+    /* contract/05 15.1. In the second of the export all is equal to it but the envelope's mode and file list. */
+    fixture_expect_pulled_envelope(&archive);
     ck_assert(memcmp(out.data, archive.data, out.len) == 0);
     /* One writer made both, so the places are held to the example itself. */
     ck_assert_str_eq(out.data + 1536, "config.json");
@@ -577,6 +574,66 @@ FIBER_TEST(snapshot__pull_detects_altered_bytes) {
     CC_VECTOR("05-16.38");
 }
 
+static void archive_with(const char *envelope) {
+    cc_buf_clear(&archive);
+    fixture_add_entry(&archive, "snapshot.json", envelope, strlen(envelope), NULL, 0);
+    fixture_add_entry(&archive, "memory-ranges", "m", 1, NULL, 0);
+    fixture_add_entry(&archive, "cow.raw", "c", 1, NULL, 0);
+    cc_tar_write_end(&archive);
+}
+
+static json_t *parsed(const char *text) {
+    json_t *json = NULL;
+    ck_assert_int_eq(cc_json_parse(text, strlen(text), SIZE_MAX, &json, NULL), 0);
+    return json;
+}
+
+FIBER_TEST(snapshot__the_config_object_comes_back_unchanged_but_for_its_name) {
+    static const char envelope[] =
+        "{\"version\":1,\"config\":{\"id\":\"S1\",\"name\":\"other\",\"description\":\"<kept>\",\"cpu\":2,\"nics\":0,"
+        "\"queue_size\":1024,\"no_direct_io\":true,\"nic_mtus\":[1460,9000],\"later\":{\"a\":[null,0.5,\"\\u0000\"]},"
+        "\"memory\":9007199254740993},\"files\":[\"cow.raw\",\"memory-ranges\",\"snapshot.json\"]}";
+    json_t *wanted cc_cleanup(cc_json_decref_p) = parsed(envelope);
+    struct cc_buf out cc_cleanup(cc_buf_done);
+    cc_buf_init(&out, 100000);
+    archive_with(envelope);
+    push_ok();
+    ck_assert_int_eq(pull(&out, NULL), 0);
+    json_t *pulled cc_cleanup(cc_json_decref_p) = parsed(out.data + CC_TAR_BLOCK_BYTES);
+    cc_json_set_text(cc_json_member(wanted, "config"), "name", REPO);
+    cc_json_set_new(wanted, "files", parsed("[\"memory-ranges\",\"cow.raw\"]"));
+    ck_assert_msg(json_equal(pulled, wanted), "%s", out.data + CC_TAR_BLOCK_BYTES);
+
+    /* A reader that does not know `engine` finds the fields where they always were. */
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_snapshot_identity identity;
+    struct cc_snapshot_config config;
+    ck_assert_int_eq(cc_snapshot_describe(&port, REPO, "hibernate", &arena, &identity, &config, NULL), 0);
+    ck_assert_str_eq(config.snapshot_id, "S1");
+    ck_assert_str_eq(config.description, "<kept>");
+    ck_assert_int_eq(config.cpu, 2);
+}
+
+FIBER_TEST(snapshot__an_export_that_lacks_a_listed_file_is_not_committed) {
+    struct exporter exporter = exporter_of();
+    struct cc_snapshot_push_result result;
+    struct cc_err err = {0};
+    archive_with("{\"version\":1,\"config\":{\"id\":\"S1\"},\"files\":[\"cow.raw\",\"state.json\"]}");
+    ck_assert_int_eq(push(&exporter, false, &result, &err), CC_PROTOCOL);
+    ck_assert_msg(strstr(err.msg, "state.json") != NULL, "%s", err.msg);
+    ck_assert_ptr_null(cc_memory_registry_tag(memory, REPO, "hibernate"));
+}
+
+FIBER_TEST(snapshot__the_config_object_is_bounded) {
+    struct exporter exporter = exporter_of();
+    struct cc_snapshot_push_result result;
+    struct cc_err err = {0};
+    char *envelope cc_cleanup(cc_free_p) = cc_xasprintf("{\"config\":{\"x\":\"%*s\"}}", 1024 * 1024, "");
+    archive_with(envelope);
+    ck_assert_int_eq(push(&exporter, false, &result, &err), CC_LIMIT);
+    ck_assert_ptr_null(cc_memory_registry_tag(memory, REPO, "hibernate"));
+}
+
 int main(void) {
     Suite *suite = suite_create("snapshot");
     TCase *tests = tcase_create("all");
@@ -598,6 +655,9 @@ int main(void) {
     tcase_add_test(tests, snapshot__pull_refusals);
     tcase_add_test(tests, snapshot__pull_configs);
     tcase_add_test(tests, snapshot__pull_detects_altered_bytes);
+    tcase_add_test(tests, snapshot__the_config_object_comes_back_unchanged_but_for_its_name);
+    tcase_add_test(tests, snapshot__an_export_that_lacks_a_listed_file_is_not_committed);
+    tcase_add_test(tests, snapshot__the_config_object_is_bounded);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

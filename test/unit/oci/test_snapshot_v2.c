@@ -135,7 +135,7 @@ static int pull(bool is_parallel, struct cc_buf *into, struct cc_err *err) {
     return cc_snapshot_pull_with(&port, &options, &sink, err);
 }
 
-/* Both ways of a pull give the archive, but for times and the envelope's mode. */
+/* Both ways of a pull give the archive, but for times and the envelope's mode and file list. */
 static void check_pulls(void) {
     struct cc_buf out cc_cleanup(cc_buf_done);
     struct cc_err err = {0};
@@ -153,6 +153,8 @@ static void check_pulls(void) {
             size_t m = 0, n = 0;
             ck_assert_int_eq(cc_tar_reader_next(ours, &a, &x, &m, &err), 0);
             ck_assert_int_eq(cc_tar_reader_next(theirs, &b, &y, &n, &err), 0);
+            if (a == CC_TAR_DATA && b == a && strcmp(cc_tar_reader_entry(ours)->name, "snapshot.json") == 0)
+                m = n = strlen(fixture_envelope) - strlen("\n}\n"); /* the file list follows */
             ck_assert(a == b && m == n && (m == 0 || memcmp(x, y, m) == 0));
             if (a != CC_TAR_ENTRY)
                 continue;
@@ -167,14 +169,11 @@ static void check_pulls(void) {
 /* --- push -----------------------------------------------------------------------------------------------------------
  */
 
-/* A pull in the second of the export has its times too: all bytes are equal, once the envelope has the mode 0644. */
+/* A pull in the second of the export has its times too: all bytes are equal, but the envelope's mode and file list. */
 static void check_whole_pulls(void) {
-    struct cc_buf out cc_cleanup(cc_buf_done), head cc_cleanup(cc_buf_done);
-    const struct cc_tar_entry envelope = {.name = "snapshot.json", .is_regular = true, .mode = 0644, .size = 553};
+    struct cc_buf out cc_cleanup(cc_buf_done);
     cc_buf_init(&out, 64 * MIB);
-    cc_buf_init(&head, MIB);
-    ck_assert_int_eq(cc_tar_write_header(&head, &envelope, FIXTURE_CREATED_NS / CC_NS_PER_S, NULL), 0);
-    memcpy(archive.data, head.data, head.len);
+    fixture_expect_pulled_envelope(&archive);
     for (int parallel = 0; parallel < 2; parallel++) {
         ck_assert_int_eq(pull(parallel, &out, NULL), 0);
         ck_assert_uint_eq(out.len, ARCHIVE_BYTES);
@@ -592,6 +591,36 @@ FIBER_TEST(snapshot_v2__a_disk_that_fills_up) {
     ck_assert_int_eq(umount(spool), 0); /* nothing in it is open */
 }
 
+/* The CLI exports a fragmented disk at its full size, which no check before the save can foresee. */
+FIBER_TEST(snapshot_v2__a_file_larger_than_the_spool_is_cut_into_chunks) {
+    if (!cc_test_small_disk(spool, "size=33m"))
+        return;
+    large_archive(34);
+    struct pushed pushed cc_cleanup(pushed_done) = push_ok(0, 0);
+    ck_assert_str_eq(pushed.manifest->artifact_type, CC_TYPE_SNAPSHOT_V2);
+    ck_assert_uint_eq(pushed.manifest->layer_count, 2);
+    check_pulls();
+    ck_assert_int_eq(umount(spool), 0);
+}
+
+static int refuse_as_too_large(void *ctx CC_UNUSED, const char *repository CC_UNUSED, int64_t size CC_UNUSED,
+                               const struct cc_reader *body CC_UNUSED, const char *(*digest)(void *ctx)CC_UNUSED,
+                               struct cc_err *err) {
+    cc_err_set(err, CC_INVALID, "the registry answered 413");
+    err->status = 413;
+    return CC_INVALID;
+}
+
+FIBER_TEST(snapshot_v2__a_streamed_file_that_is_too_large_is_not_sent_again) {
+    struct cc_snapshot_push_result result;
+    struct cc_err err = {0};
+    start_streaming();
+    streaming.ops.stream_blob = refuse_as_too_large;
+    ck_assert_int_eq(push(0, 0, &result, &err), CC_INVALID);
+    ck_assert_int_eq(err.status, 413);
+    ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_BLOB), 0);
+}
+
 /* Nor does a file that is sent meanwhile wait for itself. */
 FIBER_TEST(snapshot_v2__a_disk_that_fills_up_under_a_streamed_file) {
     struct cc_snapshot_push_result result;
@@ -906,6 +935,8 @@ int main(void) {
     tcase_add_test(tests, snapshot_v2__a_broken_export_ends_the_sending);
     tcase_add_test(tests, snapshot_v2__a_cut_export_ends_the_sending);
     tcase_add_test(tests, snapshot_v2__a_disk_that_fills_up);
+    tcase_add_test(tests, snapshot_v2__a_file_larger_than_the_spool_is_cut_into_chunks);
+    tcase_add_test(tests, snapshot_v2__a_streamed_file_that_is_too_large_is_not_sent_again);
     tcase_add_test(tests, snapshot_v2__a_disk_that_fills_up_under_a_streamed_file);
     tcase_add_test(tests, snapshot_v2__refusals);
     tcase_add_test(tests, snapshot_v2__foreign_frames);

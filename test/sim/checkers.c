@@ -504,10 +504,23 @@ bool sim_is_apart_from_main(const struct sim_world *world, const struct sim_vm *
                           cc_json_text(cc_json_member(sim_pod(world, vm->pod), "spec"), "nodeName"));
 }
 
+/* The CLI made a VM but reported an error, so the pod never showed a VM or an address and no user has reached it. Not
+ * so with a snapshot: that VM is a guest from before. */
+static bool is_failed_first_boot(struct sim_world *world, const struct sim_vm *vm) {
+    const json_t *pod = sim_pod(world, vm->pod);
+
+    return cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED) &&
+           !*sim_annotation(pod, CC_KEY_VM_ID) && !cc_json_text(cc_json_member(pod, "status"), "startTime") &&
+           !is_main(vm) && sim_ledger_is_live(world, vm->name) &&
+           (world->has_registry ? sim_ledger_tag_value(world, vm->name) : sim_ledger_local_value(world, vm->name)) == 0;
+}
+
 static void look_at_pod_delete(struct sim_daemon *daemon, const char *pod, const json_t *body) {
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_of_pod(world, pod);
 
+    if (vm && daemon->kind == SIM_OPERATOR && is_failed_first_boot(world, vm))
+        sim_ledger_permit(world, vm, "its first boot was reported as failed");
     /* Decision 52: without a registry only the main is brought back to the node that has its snapshot. */
     if (vm && vm->is_sub_agent && !world->has_registry && sim_is_apart_from_main(world, vm))
         sim_ledger_permit(world, vm, "it is made anew on the node of its main");

@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "base/version.h"
+#include "cli_check.h"
 #include "http/server.h"
 #include "http/url.h"
 #include "kube/config.h"
@@ -51,6 +52,7 @@ struct app {
     struct cc_registry registry;
     struct vk_host_namespaces_options namespaces;
     struct vk_cocoon_cli *cli;
+    struct vk_cli_check cli_check;
     struct vk_macos_cli *macos;
     struct vk_host_network *network;
     struct vk_peers *peers;
@@ -163,6 +165,7 @@ static int compute_capacity(struct app *app, struct vk_capacity *ret, struct cc_
 static bool is_ready(void *ctx, const char **ret_reason) {
     const struct app *app = ctx;
     *ret_reason = app->is_stopping                                             ? "stopping"
+                  : !vk_cli_check_has_passed(&app->cli_check)                  ? app->cli_check.status.problem
                   : !app->node || !vk_node_controller_is_registered(app->node) ? "node not registered"
                   : !app->pods || !vk_pod_controller_is_running(app->pods)     ? "pods not synced"
                                                                                : NULL;
@@ -279,9 +282,12 @@ static int open_host(struct app *app, struct cc_err *err) {
         .restore_mode = options->restore_mode,
         .root_directory = options->root_directory,
         .saves_only = options->saves_only,
+        .default_network = options->default_network,
         .host_namespaces = options->host_namespaces ? &app->namespaces : NULL,
     };
     app->cli = vk_cocoon_cli_new(&cli);
+    app->cli_check =
+        (struct vk_cli_check){.cli = app->cli, .binary = options->cocoon_binary, .saves_only = options->saves_only};
     app->kubelet_parts.cli = app->cli;
     app->macos = vk_macos_cli_new(&(struct vk_macos_cli_options){
         .binary = options->cocoon_macos_binary,
@@ -344,7 +350,8 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .cpu_class = options->snapshot_cpu_class,
                      .provider_id = options->provider_id,
                      .version = cc_version(),
-                     .kubelet_port = options->kubelet_port},
+                     .kubelet_port = options->kubelet_port,
+                     .runtime = &app->cli_check.status},
         .capacity = *capacity,
         .storage = read_storage,
         .held_bytes = held_bytes,
@@ -382,6 +389,21 @@ static int reconcile_startup(struct app *app, struct cc_err *err) {
     return rc ? cc_err_wrap(err, "startup reconcile") : CC_OK;
 }
 
+/* With a cocoon that is too old only the Node is kept, to say so. No pod and no VM is touched until it is replaced. */
+static int await_cli(struct app *app, struct cc_err *err) {
+    struct vk_cli_check *check = &app->cli_check;
+    vk_cli_check_run(check);
+    if (vk_cli_check_has_passed(check))
+        return CC_OK;
+    check->status.is_starting = true;
+    int rc = vk_node_controller_register(app->node, err);
+    if (!rc)
+        vk_node_controller_start(app->node);
+    while (!rc && !vk_cli_check_has_passed(check))
+        rc = vk_cli_check_next(check, err);
+    return rc;
+}
+
 static int start_parts(struct app *app, struct cc_err *err) {
     struct vk_capacity capacity;
     int rc = vk_host_lock_take(app->options.root_directory, &app->lock_fd, err);
@@ -402,9 +424,13 @@ static int start_parts(struct app *app, struct cc_err *err) {
     /* Before any of its pods is touched: they would be another agent's (decision 69). */
     rc = vk_node_controller_check_name(app->node, err);
     if (!rc)
-        rc = reconcile_startup(app, err);
+        rc = await_cli(app, err);
     if (!rc)
-        rc = vk_node_controller_register(app->node, err);
+        rc = reconcile_startup(app, err);
+    if (rc)
+        return rc;
+    app->cli_check.status.is_starting = false;
+    rc = vk_node_controller_register(app->node, err);
     if (rc)
         return rc;
     vk_node_controller_start(app->node);
@@ -422,8 +448,12 @@ static int start_parts(struct app *app, struct cc_err *err) {
 static void start(void *arg) {
     struct app *app = arg;
     struct cc_err err = {0};
-    if (start_parts(app, &err) && !cc_fiber_is_canceled())
+    int rc = start_parts(app, &err);
+    if (rc && !cc_fiber_is_canceled())
         fail(app, "start failed", &err);
+    /* cocoon may be replaced at any time. */
+    while (!rc)
+        rc = vk_cli_check_next(&app->cli_check, &err);
 }
 
 /* --- stop --------------------------------------------------------------------------------------------------------- */

@@ -288,6 +288,7 @@ static void read_paths(const struct reader *reader) {
     options->control_socket = text_of(reader, "VK_COCOON_NET_CONTROL_SOCKET", "/run/cocoon-net/control.sock");
     if (cc_text_equal(options->control_socket, "none"))
         options->control_socket = NULL;
+    options->default_network = text_of(reader, "VK_DEFAULT_NETWORK", "");
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);
     options->serving_request = read_bool(reader, "VK_SERVING_CSR", false);
 }

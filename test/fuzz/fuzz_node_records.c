@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "fuzz/fuzz.h"
 #include "network/mac.h"
+#include "runtime/cli_help.h"
 #include "runtime/cli_phrases.h"
 #include "runtime/cli_records.h"
 
@@ -21,7 +22,7 @@ static void check_id(const char *id) {
 }
 
 static void check_vm(const struct vk_vm *vm) {
-    const char *const texts[] = {vm->id, vm->name, vm->hypervisor, vm->state, vm->image, vm->mac, vm->ip};
+    const char *const texts[] = {vm->id, vm->name, vm->hypervisor, vm->state, vm->image, vm->mac, vm->ip, vm->console};
     struct cc_arena arena = {0};
     struct cc_strlist macs = {0};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(texts); i++)
@@ -111,6 +112,15 @@ static void check_phrases(const char *text) {
     cc_arena_done(&arena);
 }
 
+static void check_help(const char *text) {
+    char version[VK_CLI_VERSION_BYTES];
+    vk_version_parse(text, version);
+    fuzz_require(*version && cc_utf8_is_valid(version, strlen(version)) && !strpbrk(version, " \t\r\n"));
+    fuzz_require(!vk_help_has_verb(text, "vm run") || (strstr(text, "Usage:") && strstr(text, "vm run")));
+    fuzz_require(!vk_help_has_flag(text, "--name") || (strstr(text, "Flags:") && strstr(text, "--name")));
+    fuzz_require(cc_text_ends_with(text, vk_output_error(text)));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input input = fuzz_input_of(data, size);
     size_t count;
@@ -118,5 +128,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     check_vms(text, count);
     check_snapshots(text, count);
     check_phrases(text);
+    check_help(text);
     return 0;
 }

@@ -89,6 +89,33 @@ class Suite(kubelet_suite.Suite):
         self.node.vk.start()
         wait("exec works again", 30, lambda: self.exec("true").returncode == 0)
 
+    def condition(self, name):
+        return next(c for c in self.cluster.get("node", self.node.name)["status"]["conditions"] if c["type"] == name)
+
+    def test_1b_restart_with_a_cocoon_that_is_too_old(self):
+        """The Node says why, no VM is asked for or touched, and a newer cocoon needs no restart."""
+        def state():
+            return ({name: vm["pid"] for name, vm in self.node.vms().items()},
+                    {name: (pod["metadata"]["uid"], pod["status"]["phase"]) for name, pod in self.cluster.pods().items()})
+        before, log = state(), self.node.root / "sim/call.log"
+        expect("exit status of vk-cocoon", self.node.vk.stop(), 0)
+        self.node.faults("vm.run * lacks --cpu-weight\nvm.hibernate * absent\n")
+        start = len(log.read_text().splitlines())
+        self.node.vk.start()
+        wait("the Node names the flag", 30, lambda: "lacks `vm run --cpu-weight`;" in self.condition("Ready")["message"])
+        expect("Ready", self.condition("Ready")["status"], "False")
+        expect("calls", [line for line in log.read_text().splitlines()[start:] if "help" not in line and "version" not in line], [])
+        self.node.faults("vm.hibernate * absent\n")
+        wait("the Node is Ready", 40, lambda: self.cluster.node_is_ready(self.node.name), 0.2)
+        expect("hibernate", self.condition("VMHibernateAvailable")["reason"], "CocoonLacksHibernate")
+        expect("VMs and pods", state(), before)
+        expect("exit status of vk-cocoon", self.node.vk.stop(), 0)
+        self.node.faults("")
+        self.node.vk.start()
+        wait("the Node has vm hibernate", 30, lambda: self.condition("VMHibernateAvailable")["status"] == "True")
+        wait("the pods are Ready", 60, lambda: all(c["status"] == "True" for pod in self.cluster.pods().values()
+                                                   for c in pod["status"]["conditions"] if c["type"] == "Ready"), 0.2)
+
     def test_2_hibernations_finish(self):
         """One signal: what is under way goes on to its end."""
         self.suspend_slowly(3000)

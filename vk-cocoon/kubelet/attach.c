@@ -1,17 +1,13 @@
 #include "kubelet/attach.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
-#include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 
 #include "aio/fiber.h"
 #include "aio/io.h"
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "kubelet/console.h"
 #include "kubelet/session.h"
 #include "kubelet/spdy_link.h"
 #include "obs/log.h"
@@ -22,52 +18,30 @@ struct attach_job {
     const char *root_directory;
     struct vk_session_wants wants;
     struct vk_session *session;
-    int fd;           /* the console */
-    bool is_stopping; /* the agent */
+    struct cc_fiber *waiter; /* waits for the console: cancelling it cuts no frame to the client */
+    int fd;                  /* the console */
+    bool is_stopping;        /* the agent */
 };
 
 /* --- the console ----------------------------------------------------------------------------------------------------
  */
 
-/* The VM's folder, whose path may be longer than a socket's address may be. */
-static int open_folder(const struct attach_job *job, int *ret, struct cc_err *err) {
+/* cocoon is asked each time: a PTY changes with every start of the VM, and its number is used again. */
+static int open_console(struct attach_job *job, struct cc_err *err) {
     const struct vk_session_target *target = job->target;
     const struct vk_vm *vm = job->host->ops->vm(job->host->ctx, target->namespace, target->pod);
     if (!vm)
         return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", target->namespace, target->pod);
-    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/run/cloudhypervisor/%s", job->root_directory, vm->id);
+    char *usual cc_cleanup(cc_free_p) =
+        cc_xasprintf("%s/run/cloudhypervisor/%s/console.sock", job->root_directory, vm->id);
+    char *named cc_cleanup(cc_free_p) = NULL;
+    struct cc_err cause = {0};
+    int asked = job->host->ops->console(job->host->ctx, vm->id, &named, &cause);
     vk_vm_unref(vm);
-    *ret = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (*ret >= 0)
-        return 0;
-    return errno == ENOENT ? cc_err_set(err, CC_NOT_FOUND, "the VM has no console")
-                           : cc_err_errno(err, errno, "%s", path);
-}
-
-static int connect_console(const struct attach_job *job, const struct sockaddr_un *address, struct cc_err *err) {
-    CC_DEADLINE_MS(VK_ATTACH_CONNECT_MS);
-    for (;;) {
-        if (connect(job->fd, (const struct sockaddr *)address, sizeof *address) == 0)
-            return 0;
-        if (errno == ENOENT)
-            return cc_err_set(err, CC_NOT_FOUND, "the VM has no console");
-        if (errno != EAGAIN)
-            return cc_err_errno(err, errno, "the guest's console");
-        int rc = cc_sleep_ms(100, err); /* the listener's queue is full */
-        if (rc != 0)
-            return rc;
-    }
-}
-
-static int open_console(struct attach_job *job, struct cc_err *err) {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    int folder cc_cleanup(cc_fd_close_p) = -1;
-    int rc = open_folder(job, &folder, err);
-    if (rc != 0)
-        return rc;
-    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/console.sock", folder);
-    job->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    return job->fd < 0 ? cc_err_errno(err, errno, "socket") : connect_console(job, &address, err);
+    int rc = vk_attach_open_console(cc_text_or(named, usual), &job->fd, err);
+    if (rc == CC_NOT_FOUND && asked != 0 && asked != CC_NOT_FOUND)
+        return cc_err_set(err, CC_IO, "find the console: %s", cause.msg);
+    return rc;
 }
 
 static void write_console(void *arg) {
@@ -82,9 +56,13 @@ static void write_console(void *arg) {
 
 static int read_console(struct attach_job *job, struct cc_err *err) {
     char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(VK_LINK_READ_BYTES);
-    for (;;) {
+    while (!job->is_stopping) {
         size_t count = 0;
+        job->waiter = cc_fiber_current();
         int rc = cc_io_read(job->fd, bytes, VK_LINK_READ_BYTES, &count, err);
+        job->waiter = NULL;
+        if (rc == CC_IO && err->status == EIO) /* a PTY whose hypervisor has ended */
+            return 0;
         if (rc != 0 || count == 0)
             return rc;
         rc = vk_session_send(job->session, VK_STDOUT, bytes, count, err);
@@ -93,6 +71,7 @@ static int read_console(struct attach_job *job, struct cc_err *err) {
             return rc;
         }
     }
+    return 0;
 }
 
 static int copy(struct attach_job *job, struct cc_err *err) {
@@ -121,7 +100,9 @@ static void work(void *arg) {
     struct cc_err err = {0};
     if (vk_session_wait_ready(job->session, NULL) != 0)
         return; /* the client never opened its streams: it is closed */
+    job->waiter = cc_fiber_current();
     int rc = open_console(job, &err);
+    job->waiter = NULL;
     if (rc == 0)
         rc = copy(job, &err);
     if (vk_session_is_gone(job->session) || (cc_fiber_is_canceled() && !job->is_stopping))
@@ -134,8 +115,7 @@ static void work(void *arg) {
 static void stop(void *arg) {
     struct attach_job *job = arg;
     job->is_stopping = true;
-    if (job->fd >= 0)
-        shutdown(job->fd, SHUT_RDWR);
+    cc_fiber_cancel(job->waiter);
 }
 
 static void audit(const struct attach_job *job, const struct cc_http_server_request *request) {

@@ -8,8 +8,6 @@
 #include "kubelet/exec.h"
 #include "kubelet/host.h"
 
-#define VK_ATTACH_CONNECT_MS 5000
-
 /* What the console says goes to stdout, stdin to the console; the end of stdin ends nothing. root_directory:
  * COCOON_ROOT_DIR. */
 CC_YIELDS void vk_attach_serve(const struct vk_kubelet_host *host, const char *root_directory,

@@ -33,8 +33,17 @@ static int vm_logs(void *ctx, const char *id, int64_t lines, struct cc_buf *into
     return vk_cocoon_cli_logs(parts->cli, id, lines, into, err);
 }
 
+static int console_of(void *ctx, const char *id, char **ret, struct cc_err *err) {
+    const struct vk_kubelet_parts *parts = ctx;
+    return vk_cocoon_cli_console(parts->cli, id, ret, err);
+}
+
 struct vk_kubelet_host vk_kubelet_host_of(struct vk_kubelet_parts *parts) {
-    static const struct vk_kubelet_host_ops ops = {
-        .all_pods = all_pods, .pod = pod_of, .vm = vm_of, .exec_start = exec_start, .vm_logs = vm_logs};
+    static const struct vk_kubelet_host_ops ops = {.all_pods = all_pods,
+                                                   .pod = pod_of,
+                                                   .vm = vm_of,
+                                                   .exec_start = exec_start,
+                                                   .vm_logs = vm_logs,
+                                                   .console = console_of};
     return (struct vk_kubelet_host){.ops = &ops, .ctx = parts};
 }

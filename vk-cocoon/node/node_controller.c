@@ -232,6 +232,8 @@ static void run_lease(void *arg) {
 }
 
 void vk_node_controller_start(struct vk_node_controller *controller) {
+    if (controller->status_fiber)
+        return;
     controller->status_fiber = cc_fiber_start(controller->loop, "node status", run_status, controller);
     controller->lease_fiber = cc_fiber_start(controller->loop, "node lease", run_lease, controller);
 }

@@ -43,7 +43,7 @@ CC_YIELDS CC_MUST_USE int vk_node_controller_check_name(struct vk_node_controlle
 /* Creates the Node, or adopts one of ours: labels and status, never its spec. Any error is fatal for the daemon; a Node
  * without label type=virtual-kubelet is EXISTS, is not touched, and the message names VK_NODE_NAME. */
 CC_YIELDS CC_MUST_USE int vk_node_controller_register(struct vk_node_controller *controller, struct cc_err *err);
-/* After registration: the 10 s check, the 60 s status write and the Lease. */
+/* After registration: the 10 s check, the 60 s status write and the Lease. A second call does nothing. */
 void vk_node_controller_start(struct vk_node_controller *controller);
 /* One comparison with the server (what the fiber does every 10 s); heartbeat: write the conditions in any case. */
 CC_YIELDS CC_MUST_USE int vk_node_controller_check(struct vk_node_controller *controller, bool heartbeat,

@@ -13,10 +13,17 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-static const struct {
+#define CONDITIONS_MAX 6
+
+struct condition {
     const char *type, *status, *reason, *message;
-} conditions[] = {
-    {"Ready", "True", "KubeletReady", "vk-cocoon is ready"},
+};
+struct conditions {
+    struct condition items[CONDITIONS_MAX];
+    size_t count;
+};
+
+static const struct condition fixed_conditions[] = {
     {"DiskPressure", "False", "KubeletHasNoDiskPressure", "vk-cocoon has no disk pressure"},
     {"MemoryPressure", "False", "KubeletHasSufficientMemory", "vk-cocoon has sufficient memory"},
     {"PIDPressure", "False", "KubeletHasSufficientPID", "vk-cocoon has sufficient PID available"},
@@ -45,26 +52,45 @@ static json_t *find_by_type(const json_t *array, const char *type) {
     return NULL;
 }
 
-static bool condition_agrees(const json_t *have, size_t i) {
-    return have && cc_text_equal(cc_json_text(have, "status"), conditions[i].status) &&
-           cc_text_equal(cc_json_text(have, "reason"), conditions[i].reason) &&
-           cc_text_equal(cc_json_text(have, "message"), conditions[i].message);
+static struct condition ready_condition(const struct vk_node_runtime *runtime) {
+    if (runtime && *runtime->problem)
+        return (struct condition){"Ready", "False", "CocoonTooOld", runtime->problem};
+    if (runtime && runtime->is_starting)
+        return (struct condition){"Ready", "False", "KubeletNotReady", "vk-cocoon is starting"};
+    return (struct condition){"Ready", "True", "KubeletReady", "vk-cocoon is ready"};
+}
+
+static struct conditions wanted_conditions(const struct vk_node_runtime *runtime) {
+    struct conditions wanted = {.items = {ready_condition(runtime)}, .count = 1};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(fixed_conditions); i++)
+        wanted.items[wanted.count++] = fixed_conditions[i];
+    if (runtime && runtime->hibernate.status)
+        wanted.items[wanted.count++] = (struct condition){"VMHibernateAvailable", runtime->hibernate.status,
+                                                          runtime->hibernate.reason, runtime->hibernate.message};
+    return wanted;
+}
+
+static bool condition_agrees(const json_t *have, const struct condition *wanted) {
+    return have && cc_text_equal(cc_json_text(have, "status"), wanted->status) &&
+           cc_text_equal(cc_json_text(have, "reason"), wanted->reason) &&
+           cc_text_equal(cc_json_text(have, "message"), wanted->message);
 }
 
 /* have: the server's conditions, NULL when there is no Node yet. */
-static json_t *build_conditions(const json_t *have, struct cc_wall now) {
+static json_t *build_conditions(const struct vk_node_identity *identity, const json_t *have, struct cc_wall now) {
+    const struct conditions all = wanted_conditions(identity->runtime);
     char buffer[CC_RFC3339_BYTES];
     const char *text = cc_rfc3339_seconds(now, buffer);
     json_t *array = json_array();
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(conditions); i++) {
-        const json_t *old = find_by_type(have, conditions[i].type);
+    for (const struct condition *wanted = all.items; wanted < all.items + all.count; wanted++) {
+        const json_t *old = find_by_type(have, wanted->type);
         const char *since = cc_json_text(old, "lastTransitionTime");
-        bool is_same = old && since && cc_text_equal(cc_json_text(old, "status"), conditions[i].status);
+        bool is_same = old && since && cc_text_equal(cc_json_text(old, "status"), wanted->status);
         json_t *condition = json_object();
-        cc_json_set_text(condition, "type", conditions[i].type);
-        cc_json_set_text(condition, "status", conditions[i].status);
-        cc_json_set_text(condition, "reason", conditions[i].reason);
-        cc_json_set_text(condition, "message", conditions[i].message);
+        cc_json_set_text(condition, "type", wanted->type);
+        cc_json_set_text(condition, "status", wanted->status);
+        cc_json_set_text(condition, "reason", wanted->reason);
+        cc_json_set_text(condition, "message", wanted->message);
         cc_json_set_text(condition, "lastHeartbeatTime", text);
         cc_json_set_text(condition, "lastTransitionTime", is_same ? since : text);
         cc_json_append_new(array, condition);
@@ -108,6 +134,8 @@ static json_t *build_resources(const struct vk_capacity *capacity, bool allocata
 static json_t *build_node_info(const struct vk_node_identity *identity) {
     json_t *info = json_object();
     cc_json_set_text(info, "kubeletVersion", identity->version);
+    if (identity->runtime)
+        cc_json_set_text_nonempty(info, "containerRuntimeVersion", identity->runtime->version);
     return info;
 }
 
@@ -133,7 +161,7 @@ json_t *vk_node_build(const struct vk_node_identity *identity, const struct vk_c
     cc_json_set_new(status, "daemonEndpoints", build_endpoints(identity));
     cc_json_set_new(status, "capacity", build_resources(capacity, false));
     cc_json_set_new(status, "allocatable", build_resources(capacity, true));
-    cc_json_set_new(status, "conditions", build_conditions(NULL, now));
+    cc_json_set_new(status, "conditions", build_conditions(identity, NULL, now));
 
     json_t *node = json_object();
     cc_json_set_text(node, "apiVersion", "v1");
@@ -201,11 +229,18 @@ static bool addresses_agree(const struct vk_node_identity *identity, const json_
            cc_text_equal(cc_json_text(find_by_type(have, "Hostname"), "address"), identity->name);
 }
 
-static bool conditions_agree(const json_t *have) {
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(conditions); i++)
-        if (!condition_agrees(find_by_type(have, conditions[i].type), i))
+static bool conditions_agree(const struct vk_node_identity *identity, const json_t *have) {
+    const struct conditions wanted = wanted_conditions(identity->runtime);
+    for (size_t i = 0; i < wanted.count; i++)
+        if (!condition_agrees(find_by_type(have, wanted.items[i].type), &wanted.items[i]))
             return false;
     return true;
+}
+
+static bool node_info_agrees(const struct vk_node_identity *identity, const json_t *have) {
+    const char *runtime = identity->runtime ? identity->runtime->version : "";
+    return cc_text_equal(cc_json_text(have, "kubeletVersion"), identity->version) &&
+           (!*runtime || cc_text_equal(cc_json_text(have, "containerRuntimeVersion"), runtime));
 }
 
 static void set_if_any(json_t *object, const char *key, json_t *take_value) {
@@ -233,18 +268,18 @@ json_t *vk_node_status_patch(const struct vk_node_identity *identity, const stru
     if (cc_json_int(cc_json_path(have, "daemonEndpoints", "kubeletEndpoint", NULL), "Port", 0) !=
         identity->kubelet_port)
         cc_json_set_new(status, "daemonEndpoints", build_endpoints(identity));
-    if (!cc_text_equal(cc_json_text(cc_json_member(have, "nodeInfo"), "kubeletVersion"), identity->version))
+    if (!node_info_agrees(identity, cc_json_member(have, "nodeInfo")))
         cc_json_set_new(status, "nodeInfo", build_node_info(identity));
     set_if_any(status, "capacity", difference_of_resources(capacity, false, cc_json_member(have, "capacity")));
     set_if_any(status, "allocatable", difference_of_resources(capacity, true, cc_json_member(have, "allocatable")));
 
     json_t *labels = difference_of_labels(identity, node);
     const json_t *have_conditions = cc_json_member(have, "conditions");
-    if (!heartbeat && !labels && !json_object_size(status) && conditions_agree(have_conditions)) {
+    if (!heartbeat && !labels && !json_object_size(status) && conditions_agree(identity, have_conditions)) {
         json_decref(status);
         return NULL;
     }
-    cc_json_set_new(status, "conditions", build_conditions(have_conditions, now));
+    cc_json_set_new(status, "conditions", build_conditions(identity, have_conditions, now));
 
     json_t *patch = new_patch(node, labels);
     cc_json_set_new(patch, "status", status);

@@ -1,7 +1,7 @@
 /* The Node object of this daemon as JSON, and the difference to what the API server has. Pure. contract/08 2.1-2.3.
  *
- * Only what is ours is written: five conditions, two addresses, capacity and allocatable of our resources, the kubelet
- * port, the version, and our labels. Everything else on the Node belongs to others and survives. */
+ * Only what is ours is written: our conditions, two addresses, capacity and allocatable of our resources, the kubelet
+ * port, the versions, and our labels. Everything else on the Node belongs to others and survives. */
 #ifndef VK_NODE_NODE_OBJECT_H
 #define VK_NODE_NODE_OBJECT_H
 
@@ -11,6 +11,20 @@
 #include "base/time.h"
 #include "node/capacity.h"
 
+#define VK_NODE_PROBLEM_BYTES 1024
+
+struct vk_node_condition {
+    const char *status, *reason, *message; /* literals */
+};
+
+/* What the Node says about the host's cocoon CLI. */
+struct vk_node_runtime {
+    char version[80];                    /* nodeInfo.containerRuntimeVersion; "" = not written */
+    char problem[VK_NODE_PROBLEM_BYTES]; /* why the Node is not Ready; "" = none */
+    bool is_starting;                    /* not Ready either: the pods of the Node are not reconciled yet */
+    struct vk_node_condition hibernate;  /* condition VMHibernateAvailable; status NULL = not written */
+};
+
 struct vk_node_identity {
     const char *name; /* VK_NODE_NAME */
     const char *ip;   /* InternalIP */
@@ -19,6 +33,7 @@ struct vk_node_identity {
     const char *provider_id; /* "" = none; written at creation only */
     const char *version;     /* nodeInfo.kubeletVersion */
     int kubelet_port;
+    const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

@@ -9,8 +9,8 @@
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
 
-/* Room that the surrounding words take in an error message. */
 #define SLOW_SECONDS 60 /* the first word about a call that still runs; then after twice as long each time */
+/* Less the room that the surrounding words take in an error message. */
 #define MESSAGE_TEXT_BYTES (CC_ERR_MESSAGE_BYTES - 140)
 
 void vk_cli_call_init(struct vk_cli_call *call, const char *verb, const char *subject) {
@@ -68,9 +68,21 @@ const char *vk_cli_exit_text(const struct cc_exit *exit, struct cc_arena *arena)
     return cc_arena_printf(arena, "signal: SIG%s", name ? name : "UNKNOWN");
 }
 
+/* A NUL would hide what follows it, which is where the error is. */
+static void replace_nuls(char *text, size_t bytes) {
+    for (size_t i = 0; i < bytes; i++)
+        if (text[i] == '\0')
+            text[i] = ' ';
+}
+
 const char *vk_cli_shown_text(const struct cc_buf *text, struct cc_arena *arena) {
     static const char blanks[] = " \t\r\n";
-    const char *start = text->data ? text->data + strspn(text->data, blanks) : "";
+    char *copy = CC_ARENA_ARRAY(arena, char, text->len + 1);
+
+    if (text->len > 0)
+        memcpy(copy, text->data, text->len);
+    replace_nuls(copy, text->len);
+    const char *start = copy + strspn(copy, blanks);
     size_t bytes = strlen(start);
 
     while (bytes > 0 && strchr(blanks, start[bytes - 1]))
@@ -146,7 +158,8 @@ static int run(struct vk_cocoon_cli *cli, struct vk_cli_call *call, bool combine
     if (call->has_ended && exit.status == 0)
         return 0;
 
-    const struct cc_buf *shown = combined ? &call->out : &call->error;
+    struct cc_buf *shown = combined ? &call->out : &call->error;
+    replace_nuls(shown->data, shown->len);
     rc = cc_err_set(err, CC_IO, "cocoon %s%s%s: %s (%s: %s)", call->verb, separator(call), call->subject,
                     vk_cli_exit_text(&exit, &call->arena), combined ? "output" : "stderr",
                     vk_cli_shown_text(shown, &call->arena));

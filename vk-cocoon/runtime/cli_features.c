@@ -39,6 +39,8 @@ static int read_help(struct vk_cocoon_cli *cli, const char *group, const char *v
     const char *text = vk_cli_call_text(&call);
     if (rc != 0 && !(rc == CC_IO && vk_output_says(text, VK_PHRASE_UNKNOWN_WORD)))
         return rc;
+    if (rc == 0 && !cc_text_contains(text, "Usage:"))
+        return cc_err_set(err, CC_PROTOCOL, "cocoon %s --help: %s printed no usage", name, cli->binary);
     *ret = rc == 0 && vk_help_has_verb(text, name) ? cc_arena_strdup(arena, text) : "";
     return 0;
 }

@@ -11,7 +11,7 @@
 #define VK_CLI_ERROR_BYTES_MAX ((size_t)1024 * 1024)
 
 struct vk_cocoon_cli {
-    char *binary, *restore_mode, *save_lock_path;
+    char *binary, *restore_mode, *default_network, *save_lock_path;
     bool saves_only;
     bool has_features;
     struct vk_cli_features features; /* of the last check that succeeded */

@@ -14,6 +14,7 @@ static const char *const phrases[][PHRASES_PER_MEANING] = {
     [VK_PHRASE_IMAGE_ABSENT] = {"not found in any backend", NULL},
     [VK_PHRASE_SNAPSHOT_NAME_TAKEN] = {"already exists", "already in use by"},
     [VK_PHRASE_SNAPSHOT_LOCKED] = {"is in use by an active", NULL},
+    [VK_PHRASE_NO_DHCP_NETWORK] = {"conflist \"" VK_DHCP_NETWORK "\" not found", NULL},
     [VK_PHRASE_NO_HIBERNATE] = {"does not support hibernate", NULL},
     [VK_PHRASE_UNKNOWN_WORD] = {"unknown command", "unknown flag"},
     [VK_PHRASE_MODE_REFUSED] = {"unknown variant", "restore-mode", "restore mode", "restore_mode", "userfaultfd"},

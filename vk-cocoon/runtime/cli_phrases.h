@@ -9,12 +9,15 @@
 
 #include "base/arena.h"
 
+#define VK_DHCP_NETWORK "cocoon-dhcp" /* the name of the CNI configuration that cocoon-net writes */
+
 enum vk_phrase {
     VK_PHRASE_VM_ABSENT,
     VK_PHRASE_SNAPSHOT_ABSENT,
     VK_PHRASE_IMAGE_ABSENT,
     VK_PHRASE_SNAPSHOT_NAME_TAKEN,
     VK_PHRASE_SNAPSHOT_LOCKED,
+    VK_PHRASE_NO_DHCP_NETWORK,
     VK_PHRASE_NO_HIBERNATE,
     VK_PHRASE_UNKNOWN_WORD, /* a verb or flag that this cocoon does not have */
     VK_PHRASE_MODE_REFUSED, /* the restore mode, by cocoon or by the hypervisor */

@@ -77,13 +77,11 @@ int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, con
 
 int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description, struct cc_err *err) {
     struct vk_cocoon_cli *cli = ctx;
-    struct vk_cli_features features;
+    struct vk_cli_features features = {.has_hibernate = true};
 
     if (cli->saves_only)
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: VK_HIBERNATE_METHOD is save", vm_id);
-    int rc = vk_cli_features(cli, &features, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "hibernate vm %s", vm_id), rc;
+    cc_ignore(vk_cli_features(cli, &features, NULL), "a cocoon without the verb refuses the call");
     if (!features.has_hibernate)
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: cocoon %s lacks `vm hibernate` or `vm restore`", vm_id,
                           features.version);

@@ -6,6 +6,7 @@
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
 #include "runtime/cli_records.h"
+#include "runtime/resources.h"
 #include "runtime/save_lock.h"
 
 #define BINARY_DEFAULT "/usr/local/bin/cocoon"
@@ -21,6 +22,7 @@ struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *opti
     cli->binary = cc_xstrdup(cc_text_or(options->binary, BINARY_DEFAULT));
     cli->restore_mode = cc_xstrdup(cc_text_or(options->restore_mode, ""));
     cli->save_lock_path = cc_xasprintf("%s/%s", cc_text_or(options->root_directory, ROOT_DEFAULT), VK_SAVE_LOCK_NAME);
+    cli->default_network = cc_xstrdup(cc_text_or(options->default_network, ""));
     cli->saves_only = options->saves_only;
     cli->ask_ms = options->ask_ms > 0 ? options->ask_ms : ASK_MS;
     cli->silence_ms = options->silence_ms > 0 ? options->silence_ms : SILENCE_MS;
@@ -35,6 +37,7 @@ void vk_cocoon_cli_free(struct vk_cocoon_cli *cli) {
     vk_host_namespaces_close(cli->host);
     free(cli->binary);
     free(cli->restore_mode);
+    free(cli->default_network);
     free(cli->save_lock_path);
     free(cli);
 }
@@ -110,17 +113,37 @@ static int look_again(struct vk_cocoon_cli *cli, const struct vk_vm **vm, struct
     return 0;
 }
 
+/* A clone needs none of this: cocoon records the network in the snapshot, and the clone inherits it. */
+static int run_on_network(struct vk_cocoon_cli *cli, struct vk_run_options options, const struct vk_vm **ret,
+                          struct cc_err *err) {
+    bool is_guess = cc_text_is_empty(options.network) && cc_text_equal(cli->default_network, "auto");
+
+    options.network = is_guess ? VK_DHCP_NETWORK : cc_text_or(options.network, cli->default_network);
+    for (;; is_guess = false, options.network = "") {
+        struct vk_cli_call call cc_cleanup(vk_cli_call_done);
+
+        vk_cli_call_init(&call, "vm run", options.name);
+        int rc = vk_arguments_run(&call.arguments, &options, err);
+        if (rc == 0)
+            rc = vk_cli_run_json(cli, &call, VK_RECORD_BYTES_MAX, err);
+        if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, ret, err)) != 0)
+            vk_cli_garbage(cli, &call, err);
+        if (rc != CC_IO || !is_guess || !vk_output_says(vk_cli_call_text(&call), VK_PHRASE_NO_DHCP_NETWORK))
+            return rc;
+        cc_log_warn("the host has no network " VK_DHCP_NETWORK
+                    ", so the guest joins the first CNI configuration, which "
+                    "may be the pod network; set VK_DEFAULT_NETWORK",
+                    CC_KV("vm", options.name));
+    }
+}
+
 static int vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err) {
     struct vk_cocoon_cli *cli = ctx;
-    struct vk_cli_call call cc_cleanup(vk_cli_call_done);
     const struct vk_vm *vm = NULL;
+    int rc = vk_run_sizes_check(options, err);
 
-    vk_cli_call_init(&call, "vm run", options->name);
-    int rc = vk_arguments_run(&call.arguments, options, err);
     if (rc == 0)
-        rc = vk_cli_run_json(cli, &call, VK_RECORD_BYTES_MAX, err);
-    if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, &vm, err)) != 0)
-        vk_cli_garbage(cli, &call, err);
+        rc = run_on_network(cli, *options, &vm, err);
     if (rc == 0 && (!vk_vm_is_running(vm) || vm->pid == 0))
         rc = look_again(cli, &vm, err);
     if (rc == 0)
@@ -228,6 +251,21 @@ int vk_cocoon_cli_exec_start(struct vk_cocoon_cli *cli, const struct vk_exec_opt
     process.out = process.error = CC_STDIO_PIPE;
     rc = cc_process_start(&process, ret, err);
     return rc == 0 ? 0 : vk_cli_start_failed(cli, call.verb, rc, err);
+}
+
+int vk_cocoon_cli_console(struct vk_cocoon_cli *cli, const char *id, char **ret, struct cc_err *err) {
+    const struct vk_vm *vm = NULL;
+    int rc = vk_cli_vm_inspect(cli, id, &vm, err);
+
+    if (rc != 0)
+        return rc;
+    /* The number of a stopped VM's PTY may belong to another terminal by now. */
+    const char *path = vk_vm_is_running(vm) ? vm->console : "";
+    /* A container has a /dev of its own. Sockets are below COCOON_ROOT_DIR, which it shares with the host. */
+    *ret = cli->host_options && cc_text_starts_with(path, "/dev/") ? vk_host_path(cli->host_options, path)
+                                                                   : cc_xstrdup(path);
+    vk_vm_unref(vm);
+    return 0;
 }
 
 int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines, struct cc_buf *into,

@@ -13,8 +13,11 @@ struct vk_cocoon_cli_options {
     const char *restore_mode;   /* VK_RESTORE_MODE: copy, ondemand, mmap; borrowed */
     const char *root_directory; /* COCOON_ROOT_DIR, which must exist; NULL = /var/lib/cocoon; borrowed */
     bool saves_only;            /* VK_HIBERNATE_METHOD=save: hibernate gives CC_UNSUPPORTED */
-    int64_t ask_ms;             /* how long a question may take that cocoon answers from its records; 0 = 60 s */
-    int64_t silence_ms;         /* how long an export may send nothing before it is given up; 0 = 10 min */
+    /* VK_DEFAULT_NETWORK, for a run that names none: a CNI configuration; "auto" = cocoon-net's where the host has it;
+     * NULL or "" = cocoon's choice. Borrowed. */
+    const char *default_network;
+    int64_t ask_ms;     /* how long a question may take that cocoon answers from its records; 0 = 60 s */
+    int64_t silence_ms; /* how long an export may send nothing before it is given up; 0 = 10 min */
     /* VK_HOST_NAMESPACES (decision 77); NULL = children stay where we are. Borrowed until free. When the namespaces
      * cannot be opened, every call fails with that error. */
     const struct vk_host_namespaces_options *host_namespaces;
@@ -42,6 +45,10 @@ CC_YIELDS CC_MUST_USE int vk_cocoon_cli_exec_start(struct vk_cocoon_cli *cli, co
                                                    bool with_stdin, struct cc_process **ret, struct cc_err *err);
 /* Exit status, or 128 + signal (decision 45). */
 int vk_exec_code_of(const struct cc_exit *exit);
+/* Asks cocoon where the VM's console is now. *ret: a path for this process, the caller's to free; "" = cocoon names
+ * none. */
+CC_YIELDS CC_MUST_USE int vk_cocoon_cli_console(struct vk_cocoon_cli *cli, const char *id, char **ret,
+                                                struct cc_err *err);
 /* The VMM's log, not the guest's (06 6.5); lines <= 0: 200. Appends; more than the buffer takes is LIMIT. */
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines,
                                              struct cc_buf *into, struct cc_err *err);

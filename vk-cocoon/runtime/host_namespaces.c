@@ -57,9 +57,17 @@ static char **make_environment(void) {
     return copy;
 }
 
+static const char *directory_of(const struct vk_host_namespaces_options *options) {
+    return cc_text_or(options->namespaces_directory, "/proc/1/ns");
+}
+
+char *vk_host_path(const struct vk_host_namespaces_options *options, const char *path) {
+    return cc_xasprintf("%s/../root%s", directory_of(options), path);
+}
+
 int vk_host_namespaces_open(const struct vk_host_namespaces_options *options, struct vk_host_namespaces **ret,
                             struct cc_err *err) {
-    const char *directory = cc_text_or(options->namespaces_directory, "/proc/1/ns");
+    const char *directory = directory_of(options);
     struct vk_host_namespaces *host = CC_NEW(struct vk_host_namespaces);
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(namespaces); i++)

@@ -18,6 +18,9 @@ CC_MUST_USE int vk_host_namespaces_open(const struct vk_host_namespaces_options 
                                         struct vk_host_namespaces **ret, struct cc_err *err);
 void vk_host_namespaces_close(struct vk_host_namespaces *host); /* NULL is fine */
 
+/* An absolute path of the host, as this process reaches it. The caller frees it. */
+char *vk_host_path(const struct vk_host_namespaces_options *options, const char *path);
+
 /* For cc_process_options.env: this process's environment, in which the files of registry credentials and roots that
  * only the container has are named so that the host finds them. Borrowed. */
 const char *const *vk_host_namespaces_environment(const struct vk_host_namespaces *host);

@@ -189,7 +189,8 @@ static int call_run(struct vk_macos_cli *cli, struct call *call, struct cc_err *
     struct cc_buf both cc_cleanup(cc_buf_done) = {0};
 
     cc_buf_init(&both, VK_MACOS_RECORD_BYTES_MAX + VK_CLI_ERROR_BYTES_MAX + 2);
-    cc_buf_puts(&both, text_of(call, &call->arena));
+    cc_buf_append(&both, call->out.data, call->out.len);
+    cc_buf_append(&both, call->error.data, call->error.len);
     rc = cc_err_set(err, CC_IO, "cocoon-macos %s %s: %s (output: %s)", call->verb, call->subject,
                     vk_cli_exit_text(&exit, &call->arena), vk_cli_shown_text(&both, &call->arena));
     hide_password(cli, err);

@@ -5,6 +5,8 @@
 #include "base/quantity.h"
 #include "base/text.h"
 
+#define MEMORY_MIN_BYTES (INT64_C(512) << 20)
+#define STORAGE_MIN_BYTES (INT64_C(10) << 30)
 #define CPU_PERIOD_US 100000
 #define CPU_QUOTA_MIN_US 1000
 /* Limits of the kernel's shares and of cgroup v2 weights (06 2.8). */
@@ -89,4 +91,24 @@ const char *vk_size_flag(const char *text, struct cc_arena *arena) {
         !cc_quantity_is_zero(&quantity))
         flag = cc_arena_printf(arena, "%lld", (long long)cc_quantity_units(&quantity));
     return flag;
+}
+
+/* A flag that is no number of bytes is cocoon's to judge. */
+static bool is_below(const char *flag, int64_t minimum) {
+    int64_t bytes;
+
+    return cc_parse_int64(cc_text_or(flag, ""), 1, minimum - 1, &bytes);
+}
+
+int vk_run_sizes_check(const struct vk_run_options *options, struct cc_err *err) {
+    if (is_below(options->memory, MEMORY_MIN_BYTES))
+        return cc_err_set(err, CC_INVALID,
+                          "memory of %s bytes is below cocoon's minimum: set resources.requests.memory (without a "
+                          "request, the limit) to at least 512Mi",
+                          options->memory);
+    if (is_below(options->storage, STORAGE_MIN_BYTES))
+        return cc_err_set(err, CC_INVALID,
+                          "storage of %s bytes is below cocoon's minimum: set storage to at least 10Gi (10G is less)",
+                          options->storage);
+    return 0;
 }

@@ -12,5 +12,7 @@ const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena);
 /* Size text to flag text: trimmed; "" = absent; a quantity > 0 becomes plain bytes (rounded up), anything else
  * unchanged. */
 const char *vk_size_flag(const char *text, struct cc_arena *arena);
+/* INVALID, with the remedy, for memory below 512Mi or storage below 10Gi, which cocoon refuses. */
+CC_MUST_USE int vk_run_sizes_check(const struct vk_run_options *options, struct cc_err *err);
 
 #endif

@@ -13,6 +13,7 @@
 static const char answers[] =
     "[ $1 = version ] && { printf 'Version:        v0.6.1\\nGit hash:       abc\\n'; exit; }\n"
     "if [ \"$3\" = --help ]; then\n"
+    "  case \"$LACKS\" in *' help '*) exit;; esac\n"
     "  case \"$LACKS\" in *\" $2 \"*) printf 'Usage:\\n  cocoon %s [command]\\n' $1; exit;; esac\n"
     "  printf 'Does it\\n\\nUsage:\\n  cocoon %s %s [flags] VM\\n\\nFlags:\\n' $1 $2\n"
     "  printf '  -e, --env stringArray\\n  -i, --interactive\\n  -o, --output string\\n'\n"

@@ -7,7 +7,7 @@ void cocoon_script_set_up(void);
 void cocoon_script_tear_down(void);
 
 /* Replaces the script "cocoon" and empties the log. lacks: verbs and flags that its help leaves out, with blanks
- * between them. body: shell text for the other calls; $D is the directory. */
+ * between them, or "help" for no text at all. body: shell text for the other calls; $D is the directory. */
 void cocoon_script_write(const char *lacks, const char *body);
 
 /* Results are valid until the tear-down. */

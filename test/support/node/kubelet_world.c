@@ -174,13 +174,25 @@ static int host_logs(void *ctx, const char *id, int64_t lines, struct cc_buf *in
     return cc_buf_puts(into, last_lines(world->log_text, lines));
 }
 
+static int host_console(void *ctx, const char *id, char **ret, struct cc_err *err) {
+    const struct kubelet_world *world = ctx;
+    (void)id;
+    (void)err;
+    *ret = cc_xstrdup(cc_text_or(world->console, ""));
+    return 0;
+}
+
 /* --- life -----------------------------------------------------------------------------------------------------------
  */
 
 void kubelet_world_open(struct kubelet_world *world) {
     static const struct cc_kube_transport_ops kube_ops = {.open = kube_open, .read = kube_read, .close = kube_close};
-    static const struct vk_kubelet_host_ops host_ops = {
-        .all_pods = host_list, .pod = host_get, .vm = host_vm, .exec_start = host_exec, .vm_logs = host_logs};
+    static const struct vk_kubelet_host_ops host_ops = {.all_pods = host_list,
+                                                        .pod = host_get,
+                                                        .vm = host_vm,
+                                                        .exec_start = host_exec,
+                                                        .vm_logs = host_logs,
+                                                        .console = host_console};
     *world = (struct kubelet_world){.kube = {.transport = {&kube_ops, world}}, .host = {&host_ops, world}};
 }
 

@@ -27,6 +27,7 @@ struct kubelet_world {
     struct cc_object *pods[4];
     struct vk_vm *vms[4]; /* NULL = that pod has none */
     size_t pod_count;
+    const char *console;  /* its path, as the CLI names it; NULL = none */
     const char *log_text; /* what the CLI answers */
     int64_t log_lines;    /* asked for last */
     size_t log_calls;

@@ -3,6 +3,7 @@
 #include "kubelet/kubelet.h"
 
 #include <check.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -500,24 +501,27 @@ static void client_streams(struct client *client, const char *const *types, cons
 }
 
 /* Reads until the stream has ended. */
-static void client_read(struct client *client, uint32_t until) {
+static void client_step(struct client *client) {
     uint8_t bytes[4096];
-    CC_DEADLINE_MS(20000);
-    while (!client->ended[until]) {
-        size_t count = 0, used;
-        ck_assert_int_eq(cc_io_read(client->fd, bytes, sizeof bytes, &count, NULL), 0);
-        ck_assert_uint_gt(count, 0);
-        for (size_t at = 0; at < count; at += used) {
-            struct cc_spdy_event event;
-            ck_assert_int_eq(cc_spdy_feed(client->spdy, bytes + at, count - at, &used, &event, NULL), 0);
-            if (event.type != CC_SPDY_DATA)
-                continue;
-            ck_assert_uint_lt(event.stream, CC_ARRAY_LENGTH(client->data));
-            ck_assert(!client->ended[event.stream]);
-            cc_buf_append(&client->data[event.stream], event.bytes, event.count);
-            client->ended[event.stream] = event.is_final;
-        }
+    size_t count = 0, used;
+    ck_assert_int_eq(cc_io_read(client->fd, bytes, sizeof bytes, &count, NULL), 0);
+    ck_assert_uint_gt(count, 0);
+    for (size_t at = 0; at < count; at += used) {
+        struct cc_spdy_event event;
+        ck_assert_int_eq(cc_spdy_feed(client->spdy, bytes + at, count - at, &used, &event, NULL), 0);
+        if (event.type != CC_SPDY_DATA)
+            continue;
+        ck_assert_uint_lt(event.stream, CC_ARRAY_LENGTH(client->data));
+        ck_assert(!client->ended[event.stream]);
+        cc_buf_append(&client->data[event.stream], event.bytes, event.count);
+        client->ended[event.stream] = event.is_final;
     }
+}
+
+static void client_read(struct client *client, uint32_t until) {
+    CC_DEADLINE_MS(20000);
+    while (!client->ended[until])
+        client_step(client);
 }
 
 static void client_close(struct client *client) {
@@ -880,6 +884,44 @@ START_TEST(kubelet__attaches) {
 }
 END_TEST
 
+static void attaches_to_a_pty(void *arg) {
+    (void)arg;
+    struct scene scene;
+    struct client client;
+    char bytes[64] = "", path[64];
+    size_t count = 0;
+    static const char *const streams[] = {"error", "stdin", "stdout", NULL};
+    int guest = posix_openpt(O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
+    CC_DEADLINE_MS(20000);
+    ck_assert(guest >= 0 && unlockpt(guest) == 0 && ptsname_r(guest, path, sizeof path) == 0);
+    open_scene(&scene);
+    scene.world.console = path;
+    client_open_route(&client, &scene, "attach", "input=1&output=1", V4);
+    client_streams(&client, streams, "login\n");
+    ck_assert_int_eq(cc_io_read(guest, bytes, sizeof bytes - 1, &count, NULL), 0);
+    ck_assert_str_eq(bytes, "login\n");
+    /* No line editing: a prompt arrives without a line end. */
+    ck_assert_int_eq(cc_io_write_all(guest, "password: ", 10, NULL), 0);
+    while (!cc_text_equal(client.data[5].data, "password: "))
+        client_step(&client);
+    close(guest);
+    client_read(&client, 1);
+    ck_assert_str_eq(client.data[1].data, "{\"metadata\":{},\"status\":\"Success\"}");
+    client_close(&client);
+
+    scene.world.console = "/dev/null";
+    client_open_route(&client, &scene, "attach", "input=1&output=1", V4);
+    client_streams(&client, streams, NULL);
+    client_read(&client, 1);
+    ck_assert(cc_text_contains(client.data[1].data, "neither a socket nor a PTY"));
+    client_close(&client);
+    close_scene(&scene);
+}
+START_TEST(kubelet__attaches_to_a_pty) {
+    cc_test_run(attaches_to_a_pty, NULL);
+}
+END_TEST
+
 /* --- exec over WebSocket
  * ------------------------------------------------------------------------------------------------ */
 
@@ -993,6 +1035,7 @@ int main(void) {
     tcase_add_loop_test(all, kubelet__exec_canceled, 0, 2);
     tcase_add_test(all, kubelet__exec_websocket);
     tcase_add_test(all, kubelet__attaches);
+    tcase_add_test(all, kubelet__attaches_to_a_pty);
     tcase_add_test(all, kubelet__exec_abandoned);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);

@@ -174,6 +174,7 @@ START_TEST(options__first_fault_is_reported_in_the_order_of_the_contract) {
     expect_identity_error(VARIABLES("VK_NODE_NAME", "X", "VK_SNAPSHOT_CPU_CLASS", "-"), "VK_SNAPSHOT_CPU_CLASS");
     expect_rest_error(VARIABLES("VK_NODE_CPU", "x", "VK_RESTORE_MODE", "x", "VK_ORPHAN_POLICY", "x"), "VK_NODE_CPU");
     expect_rest_error(VARIABLES("VK_RESTORE_MODE", "x", "VK_ORPHAN_POLICY", "x"), "VK_RESTORE_MODE");
+    expect_rest_error(VARIABLES("VK_HIBERNATE_METHOD", "x", "VK_ORPHAN_POLICY", "x"), "VK_HIBERNATE_METHOD");
     expect_rest_error(VARIABLES("VK_ORPHAN_POLICY", "x"), "VK_ORPHAN_POLICY");
 }
 END_TEST

@@ -140,8 +140,9 @@ static void is_unsupported(void *arg) {
 
     /* A check that fails is no reason to let the guest run on after its snapshot. */
     open_cli(false);
-    unlink(cocoon_script_path("cocoon"));
-    ck_assert_int_eq(hibernate(&err), CC_IO);
+    cocoon_script_write("help", "exit 0");
+    ck_assert_int_eq(hibernate(&err), 0);
+    ck_assert_str_eq(calls(), "vm hibernate --name n --description d A1\n");
 }
 
 START_TEST(save__hibernate_is_unsupported) {

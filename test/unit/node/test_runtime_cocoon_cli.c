@@ -208,6 +208,51 @@ static void brings_up(void *arg) {
     vk_vm_unref(vm);
 }
 
+static void prints_nul(void *arg) {
+    const struct vk_clone_options clone = {.name = "a", .snapshot = "s", .nics = -1};
+    const struct vk_vm *vm = NULL;
+    struct cc_err err;
+
+    (void)arg;
+    write_script("printf 'start\\377\\376\\000\\200end' >&2; exit 1");
+    ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &clone, &vm, &err), CC_IO);
+    ck_assert_ptr_nonnull(strstr(err.msg, "start"));
+    ck_assert_ptr_nonnull(strstr(err.msg, "end)"));
+    ck_assert_int_eq(inspect("printf '\\000\\nError: VM not found' >&2; exit 1", &err), CC_NOT_FOUND);
+}
+
+START_TEST(cli__text_after_nul_is_kept) {
+    cc_test_run(prints_nul, NULL);
+}
+END_TEST
+
+static int run_sized(const char *memory, const char *storage, struct cc_err *err) {
+    const struct vk_run_options run = {.name = "a", .image = "i", .memory = memory, .storage = storage};
+    const struct vk_vm *vm = NULL;
+    int rc = runtime.ops->run(runtime.ctx, &run, &vm, err);
+
+    vk_vm_unref(vm);
+    return rc;
+}
+
+static void runs_small(void *arg) {
+    struct cc_err err;
+
+    (void)arg;
+    write_script("echo '" RUNNING "'");
+    ck_assert_int_eq(run_sized("536870911", "", &err), CC_INVALID);
+    ck_assert_ptr_nonnull(strstr(err.msg, "at least 512Mi"));
+    ck_assert_int_eq(run_sized("", "10737418239", &err), CC_INVALID);
+    ck_assert_ptr_nonnull(strstr(err.msg, "at least 10Gi"));
+    ck_assert_str_eq(calls(), "");
+    ck_assert_int_eq(run_sized("536870912", "10737418240", &err), 0);
+}
+
+START_TEST(cli__sizes_below_the_minimum_are_refused) {
+    cc_test_run(runs_small, NULL);
+}
+END_TEST
+
 START_TEST(cli__bring_up) {
     cc_test_run(brings_up, NULL);
 }
@@ -944,6 +989,8 @@ int main(void) {
     tcase_add_test(cases, cli__call_that_is_cut_off_says_nothing);
     tcase_add_test(cases, cli__messages_survive_noise);
     tcase_add_test(cases, cli__bring_up);
+    tcase_add_test(cases, cli__text_after_nul_is_kept);
+    tcase_add_test(cases, cli__sizes_below_the_minimum_are_refused);
     tcase_add_test(cases, cli__changes_of_a_vm);
     tcase_add_test(cases, cli__questions_end);
     tcase_add_test(cases, cli__questions_are_asked_a_few_at_a_time);

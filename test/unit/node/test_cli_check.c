@@ -1,0 +1,201 @@
+/* Goal: the Node says what the installed cocoon lacks, and calls adapt to the host: its networks and its consoles.
+ * Method: a shell script plays cocoon. */
+#include <check.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cli_check.h"
+#include "obs/log.h"
+#include "support/fiber_test.h"
+#include "support/node/cocoon_script.h"
+
+#define RECORD(fields) "echo '{\"id\":\"A1\",\"pid\":7," fields "}'"
+#define RUNNING "\"state\":\"running\""
+
+static struct vk_cocoon_cli *cli;
+static json_t *node;
+
+static void open_cli(const char *default_network) {
+    vk_cocoon_cli_free(cli);
+    cli = vk_cocoon_cli_new(
+        &(struct vk_cocoon_cli_options){.binary = cocoon_script_path("cocoon"), .default_network = default_network});
+}
+
+static void set_up(void) {
+    cocoon_script_set_up();
+    open_cli("");
+    cc_log_set_level(CC_LOG_ERROR);
+}
+
+static void tear_down(void) {
+    json_decref(cc_take(node));
+    vk_cocoon_cli_free(cc_take(cli));
+    cocoon_script_tear_down();
+}
+
+START_TEST(check__reads_the_help_format) {
+    static const char verb[] =
+        "Start it, unlike vm stop\n\nUsage:\n  cocoon vm run [flags] IMAGE\n\nAliases:\n  run, r\n\n"
+        "Flags:\n      --bridge string    excludes --network\n      --cpu-weight int   weight\n"
+        "  -o, --output string    format\n\nGlobal Flags:\n      --root-dir string   root\n";
+    static const char group[] = "Usage:\n  cocoon vm [command]\n\nAvailable Commands:\n  run   like vm run\n";
+    char version[VK_CLI_VERSION_BYTES];
+
+    ck_assert(vk_help_has_verb(verb, "vm run"));
+    ck_assert(!vk_help_has_verb(verb, "vm ru") && !vk_help_has_verb(verb, "vm stop"));
+    ck_assert(!vk_help_has_verb(group, "vm run"));
+    ck_assert(vk_help_has_flag(verb, "--cpu-weight") && vk_help_has_flag(verb, "-o") &&
+              vk_help_has_flag(verb, "--output"));
+    ck_assert(!vk_help_has_flag(verb, "--cpu") && !vk_help_has_flag(verb, "--network"));
+    vk_version_parse("noise\nVersion:        v0.7.7\nGolang version: go1.26\n", version);
+    ck_assert_str_eq(version, "v0.7.7");
+    vk_version_parse("Version: \xff", version);
+    ck_assert_str_eq(version, "unknown");
+}
+END_TEST
+
+/* Checks, and brings the Node's status up to date as the controller does. Returns whether that took a write. */
+static bool publish(struct vk_cli_check *check, const char *lacks) {
+    const struct vk_node_identity identity = {
+        .name = "n", .ip = "10.0.0.1", .pool = "p", .cpu_class = "", .version = "v1", .runtime = &check->status};
+    const struct vk_capacity capacity = {0};
+
+    cocoon_script_write(lacks, "exit 1");
+    vk_cli_check_run(check);
+    ck_assert_str_eq(cocoon_script_read("log"), "");
+    if (!node)
+        node = vk_node_build(&identity, &capacity, cc_now_wall());
+    json_t *patch cc_cleanup(cc_json_decref_p) = vk_node_status_patch(&identity, &capacity, node, false, cc_now_wall());
+    if (patch)
+        ck_assert_int_eq(json_object_update_recursive(node, patch), 0);
+    return patch != NULL;
+}
+
+static const char *condition(const char *type, const char *field) {
+    size_t index;
+    const json_t *item;
+
+    json_array_foreach (cc_json_path(node, "status", "conditions", NULL), index, item)
+        if (cc_text_equal(cc_json_text(item, "type"), type))
+            return cc_json_text(item, field);
+    return "";
+}
+
+static void checks(void *arg) {
+    struct vk_cli_check check = {.cli = cli, .binary = "/bin/cocoon"};
+
+    (void)arg;
+    publish(&check, "help");
+    ck_assert_str_eq(condition("Ready", "status"), "True");
+    ck_assert_str_eq(condition("VMHibernateAvailable", "status"), "Unknown");
+
+    ck_assert(publish(&check, "net --cpu-weight"));
+    ck_assert(!vk_cli_check_has_passed(&check));
+    ck_assert_str_eq(condition("Ready", "status"), "False");
+    ck_assert_str_eq(
+        condition("Ready", "message"),
+        "cocoon v0.6.1 (/bin/cocoon) lacks `vm run --cpu-weight`, `vm clone --cpu-weight`, `vm net`; install "
+        "a newer cocoon on this host, it is detected without a restart");
+    ck_assert_str_eq(cc_json_text(cc_json_path(node, "status", "nodeInfo", NULL), "containerRuntimeVersion"),
+                     "cocoon://v0.6.1");
+    ck_assert(!publish(&check, "help"));
+
+    check.status.is_starting = true;
+    ck_assert(publish(&check, "hibernate"));
+    ck_assert(vk_cli_check_has_passed(&check));
+    ck_assert_str_eq(condition("Ready", "status"), "False");
+    check.status.is_starting = false;
+    ck_assert(publish(&check, "hibernate"));
+    ck_assert_str_eq(condition("Ready", "status"), "True");
+    ck_assert_str_eq(condition("VMHibernateAvailable", "reason"), "CocoonLacksHibernate");
+
+    ck_assert(publish(&check, ""));
+    ck_assert_str_eq(condition("VMHibernateAvailable", "status"), "True");
+    ck_assert(!publish(&check, "help"));
+    check.saves_only = true;
+    ck_assert(publish(&check, ""));
+    ck_assert_str_eq(condition("VMHibernateAvailable", "reason"), "DisabledBySetting");
+}
+
+START_TEST(check__node_says_what_cocoon_lacks) {
+    cc_test_run(checks, NULL);
+}
+END_TEST
+
+#define RUN "vm run --output json --name a "
+#define NO_NETWORKS "[ $6 = a -a $7 = --network ] && { echo \"Error: conflist \\\"$8\\\" not found\" >&2; exit 1; }; "
+
+static void expect_run(const char *default_network, const char *network, const char *script, int rc,
+                       const char *calls) {
+    const struct vk_run_options options = {.name = "a", .image = "i", .network = network};
+    const struct vk_vm *vm = NULL;
+
+    open_cli(default_network);
+    cocoon_script_write("", script);
+    struct vk_runtime runtime = vk_cocoon_cli_port(cli);
+    ck_assert_int_eq(runtime.ops->run(runtime.ctx, &options, &vm, NULL), rc);
+    vk_vm_unref(vm);
+    ck_assert_str_eq(cocoon_script_read("log"), calls);
+}
+
+static void chooses_the_network(void *arg) {
+    (void)arg;
+    expect_run("", "", RECORD(RUNNING), 0, RUN "i\n");
+    expect_run("vms", "", RECORD(RUNNING), 0, RUN "--network vms i\n");
+    expect_run("vms", "own", RECORD(RUNNING), 0, RUN "--network own i\n");
+    expect_run("auto", "", RECORD(RUNNING), 0, RUN "--network cocoon-dhcp i\n");
+    expect_run("auto", "", NO_NETWORKS RECORD(RUNNING), 0, RUN "--network cocoon-dhcp i\n" RUN "i\n");
+    /* A network that was asked for by name is never replaced: it may be what isolates the guest. */
+    expect_run("cocoon-dhcp", "", NO_NETWORKS RECORD(RUNNING), CC_IO, RUN "--network cocoon-dhcp i\n");
+    expect_run("auto", "cocoon-dhcp", NO_NETWORKS RECORD(RUNNING), CC_IO, RUN "--network cocoon-dhcp i\n");
+    expect_run("auto", "", "exit 1", CC_IO, RUN "--network cocoon-dhcp i\n");
+}
+
+START_TEST(check__default_network) {
+    cc_test_run(chooses_the_network, NULL);
+}
+END_TEST
+
+static void expect_console(const char *script, const char *wanted) {
+    char *path cc_cleanup(cc_free_p) = NULL;
+
+    cocoon_script_write("", script);
+    ck_assert_int_eq(vk_cocoon_cli_console(cli, "A1", &path, NULL), 0);
+    ck_assert_str_eq(path, wanted);
+}
+
+static void finds_the_console(void *arg) {
+    char *through_init cc_cleanup(cc_free_p) = vk_host_path(&(struct vk_host_namespaces_options){0}, "/dev/pts/3");
+
+    (void)arg;
+    expect_console(RECORD(RUNNING ",\"console_path\":\"/dev/pts/3\""), "/dev/pts/3");
+    expect_console(RECORD(RUNNING), "");
+    expect_console(RECORD("\"state\":\"stopped\",\"console_path\":\"/dev/pts/3\""), "");
+    ck_assert_str_eq(through_init, "/proc/1/ns/../root/dev/pts/3");
+}
+
+START_TEST(check__console_path) {
+    cc_test_run(finds_the_console, NULL);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("cli_check");
+    TCase *cases = tcase_create("check");
+
+    tcase_set_timeout(cases, 60);
+    tcase_add_checked_fixture(cases, set_up, tear_down);
+    tcase_add_test(cases, check__reads_the_help_format);
+    tcase_add_test(cases, check__node_says_what_cocoon_lacks);
+    tcase_add_test(cases, check__default_network);
+    tcase_add_test(cases, check__console_path);
+    suite_add_tcase(suite, cases);
+
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed ? 1 : 0;
+}

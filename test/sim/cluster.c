@@ -228,7 +228,9 @@ void sim_cluster_run(void *arg) {
             seen = world->api->history_count;
             sim_for_each_pod(world, collect_garbage);
             sim_for_each_pod(world, schedule);
+            sim_guests_check(world);
         }
+        sim_guests_tick(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);
         if (tick % (GROW_MS / TICK_MS) == 0)

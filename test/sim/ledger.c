@@ -120,7 +120,7 @@ static uint64_t read_manifest(struct sim_world *world, const char *repository, c
         return 0;
     json_array_foreach (cc_json_member(manifest, "layers"), index, layer) {
         const char *title = cc_json_text(cc_json_member(layer, "annotations"), "org.opencontainers.image.title");
-        if (!cc_text_equal(title, "memory-ranges"))
+        if (!cc_text_equal(title, "memory-ranges") && !cc_text_equal(title, "mem")) /* firecracker's name */
             continue;
         return number_after(cc_memory_registry_blob(world->store, repository, cc_json_text(layer, "digest"), NULL),
                             "memory=");

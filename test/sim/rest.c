@@ -113,7 +113,7 @@ static bool is_awake(struct look *look, const struct sim_vm *vm, const json_t *p
      * another address. */
     if (fake_host_vm_nics(host, vm->name) == 0)
         return not_yet(look, "vm %s is awake without a NIC", vm->name);
-    if (!cc_text_equal(fake_host_lease(host, fake_host_vm_mac(host, vm->name, 0)), sim_annotation(pod, CC_KEY_IP)))
+    if (!cc_text_equal(fake_host_vm_address(host, vm->name), sim_annotation(pod, CC_KEY_IP)))
         return not_yet(look, "pod %s tells the address %s, which is not that of its vm", vm->pod,
                        sim_annotation(pod, CC_KEY_IP));
     if (has_tag(look->world, vm->name) && !vm->has_late_tag)

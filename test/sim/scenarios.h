@@ -92,6 +92,11 @@ CC_YIELDS void story_remove_half_done_twice(struct sim_world *world);
 CC_YIELDS void story_clone_family(struct sim_world *world, int replicas, bool has_toolbox); /* and settles */
 CC_YIELDS void story_clone(struct sim_world *world);
 
+/* scenarios_network.c */
+CC_YIELDS void story_firecracker(struct sim_world *world);
+CC_YIELDS void story_static_nics(struct sim_world *world);
+CC_YIELDS void story_network_late(struct sim_world *world);
+
 /* scenarios_forced.c */
 CC_YIELDS void story_late_push(struct sim_world *world);
 CC_YIELDS void story_late_rollback(struct sim_world *world);

@@ -200,6 +200,12 @@ CC_YIELDS static void ready_before_its_status(struct sim_world *world) {
     patch_pod(node_of(world, MAIN_VM), MAIN_VM, "{'metadata':{'annotations':{'" CC_KEY_LIFECYCLE_STATE "':'ready'}}}");
 }
 
+CC_YIELDS static void ready_without_its_setup(struct sim_world *world) {
+    one_main(world);
+    fake_vm_find(story_host_of(world, MAIN_VM), vm_of(world, MAIN_VM)->name)->lacks_setup = true;
+    sim_guests_check(world);
+}
+
 CC_YIELDS static void sleeper_given_up(struct sim_world *world) {
     one_main_asleep(world);
     delete_pod(node_of(world, MAIN_VM), MAIN_VM);
@@ -396,6 +402,7 @@ static const struct {
     {"c", {"the tag of a sleeper is deleted", "deletes the :hibernate tag", 2, tag_of_a_sleeper}},
     {"c", {"a pod is asked to sleep without a record", "which no reclaim record lists", 2, asked_without_a_record}},
     {"c", {"a pod is called ready before its status", "before its status", 2, ready_before_its_status}},
+    {"c", {"a pod is ready without its setup", "lacks its post-clone setup", 2, ready_without_its_setup}},
     {"c", {"a node agent gives up the pod of a sleeper", "whose guest sleeps", 2, sleeper_given_up}},
     {"c", {"a set is called Suspended while a guest is awake", "Suspended while", 2, suspended_while_awake}},
     {"d", {"a VM without an owner at rest", "without an owner", 2, vm_without_an_owner}},

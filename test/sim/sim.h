@@ -264,6 +264,17 @@ struct sim_value { /* memory of a manifest's snapshot, by digest */
     uint64_t value;
 };
 
+/* guest_network.c */
+struct sim_guests {
+    struct sim_random random;
+    bool on_firecracker, has_probe_port; /* of the agents of sets; firecracker only in mode run */
+    bool are_late;                       /* leases and guest agents, sometimes, while faults are on */
+    int64_t agents_down_until_ms;
+};
+void sim_guests_build(struct sim_world *world); /* once the hosts are there */
+void sim_guests_tick(struct sim_world *world);
+void sim_guests_check(struct sim_world *world); /* after pods have changed */
+
 struct sim_world {
     const struct sim_options *options;
     struct sim_result *result;
@@ -279,6 +290,7 @@ struct sim_world {
     uint64_t bases[SIM_BASES]; /* their memory; 0 = not there */
     struct fake_host *hosts[SIM_NODES_MAX];
     struct fake_macos *macos[SIM_NODES_MAX];
+    struct sim_guests guests;
     int64_t disk_full_until_ms[SIM_NODES_MAX], down_until_ms[SIM_NODES_MAX];
     size_t node_count, operator_count;
     struct sim_daemon nodes[SIM_NODES_MAX], operators[SIM_OPERATORS_MAX];

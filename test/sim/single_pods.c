@@ -29,7 +29,7 @@ static const struct single singles[] = {
      .vm_name = "vk-ns-single-be2c11",
      .annotations = "'cocoonset.cocoonstack.io/managed':'true','cocoonset.cocoonstack.io/mode':'run',"
                     "'cocoonset.cocoonstack.io/os':'linux','vm.cocoonstack.io/backend':'cloud-hypervisor',"
-                    "'cocoonset.cocoonstack.io/image':'r/y:1'"},
+                    "'cocoonset.cocoonstack.io/image':'r/y:1','" CC_KEY_PROBE_PORT "':'2222'"},
     {.name = "mismatch",
      .vm_name = "vk-ns-mismatch-07d4e8",
      .annotations = "'cocoonset.cocoonstack.io/managed':'true','cocoonset.cocoonstack.io/mode':'clone',"

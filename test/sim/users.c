@@ -99,13 +99,16 @@ static bool send(struct sim_world *world, const char *method, const char *path, 
 }
 
 /* What the CRD's defaults fill in is written out. */
-static char *vm_text(const char *image, const char *os) {
-    return cc_xasprintf("'image':'%s','mode':'%s','os':'%s','backend':'cloud-hypervisor'", image,
-                        sim_is_base(image) ? "clone" : "run", os);
+static char *vm_text(const char *image, const char *os, const struct sim_guests *guests) {
+    bool is_firecracker = guests->on_firecracker && !sim_is_base(image) && cc_text_equal(os, "linux");
+
+    return cc_xasprintf("'image':'%s','mode':'%s','os':'%s','backend':'%s'%s", image,
+                        sim_is_base(image) ? "clone" : "run", os, is_firecracker ? "firecracker" : "cloud-hypervisor",
+                        guests->has_probe_port ? ",'probePort':2222" : "");
 }
 
 char *sim_toolboxes_text(bool managed, bool is_static, const char *image) {
-    char *vm cc_cleanup(cc_free_p) = vm_text(image, "linux");
+    char *vm cc_cleanup(cc_free_p) = vm_text(image, "linux", &(struct sim_guests){0});
     char *first cc_cleanup(cc_free_p) = managed ? cc_xasprintf("{'name':'tb',%s}", vm) : cc_xstrdup("");
 
     return cc_xasprintf("[%s%s%s]", first, managed && is_static ? "," : "",
@@ -137,7 +140,7 @@ static void forfeit_unwanted(struct sim_world *world, const char *name, const ch
 
 bool sim_user_create_set(struct sim_world *world, const char *name, const struct sim_set_spec *spec) {
     static const char *const policies[] = {"always", "main-only", "never"};
-    char *vm cc_cleanup(cc_free_p) = vm_text(spec->image, cc_text_or(spec->os, "linux"));
+    char *vm cc_cleanup(cc_free_p) = vm_text(spec->image, cc_text_or(spec->os, "linux"), &world->guests);
     char *boxes cc_cleanup(cc_free_p) = sim_toolboxes_text(spec->has_toolbox, spec->has_static, spec->image);
     char *pin cc_cleanup(cc_free_p) = spec->node ? cc_xasprintf("'nodeName':'%s',", spec->node) : cc_xstrdup("");
     const char *any_policy = policies[sim_random_below(&world->users_random, 3)];

@@ -109,6 +109,7 @@ static void build(struct sim_world *world) {
         fake_macos_add_image(world->macos[i], "m:1");
         sim_daemon_init(world, &world->nodes[i], SIM_NODE, i);
     }
+    sim_guests_build(world);
     for (size_t i = 0; i < world->operator_count; i++)
         sim_daemon_init(world, &world->operators[i], SIM_OPERATOR, i);
 }

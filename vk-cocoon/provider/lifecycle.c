@@ -74,11 +74,14 @@ bool vk_lifecycle_stage(struct vk_entry *entry, const char *uid, int64_t generat
 static int write_intent(struct vk_provider *provider, struct vk_entry *entry, struct cc_err *err) {
     struct cc_lifecycle lifecycle = lifecycle_of(&entry->intent);
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->intent.uid);
+    uint64_t serial = entry->intent.serial;
     int rc;
 
     cc_lifecycle_patch(&lifecycle, patch);
     rc = vk_annotations_patch(provider, entry, patch, err);
-    if (rc != CC_INVALID || err->uid_mismatch || cc_text_is_empty(entry->intent.message))
+    /* An intent that was staged meanwhile has a message that nobody refused, and a flush of its own. */
+    if (rc != CC_INVALID || err->uid_mismatch || entry->intent.serial != serial ||
+        cc_text_is_empty(entry->intent.message))
         return rc;
     cc_log_warn("lifecycle message refused, publishing the state without it", CC_KV("pod", entry->key),
                 CC_KV("error", err->msg));

@@ -157,7 +157,7 @@ void vk_ready_resume(void *argument) {
     struct vk_entry *entry = job->entry;
     struct vk_readiness run = {.job = job, .source_image = ""};
 
-    if (!vk_job_is_current(job) || !entry->vm)
+    if (!vk_job_is_current(job) || !*job->vm_id)
         return;
     run.serial = ++entry->ready_serial;
     run.has_failed = vk_ready_has_failed(entry->pod);
@@ -184,7 +184,7 @@ static void start_run(void *argument) {
     struct start *start = argument;
     struct vk_job *job = start->job;
 
-    if (vk_job_is_current(job) && job->entry->vm)
+    if (vk_job_is_current(job) && *job->vm_id)
         run_steps(&(struct vk_readiness){
             .job = job, .source_image = start->source_image, .serial = ++job->entry->ready_serial});
 }

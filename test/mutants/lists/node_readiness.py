@@ -89,6 +89,26 @@ MUTANTS = [
                    "    if (rc == 0 && !lacks && !job->entry &&")],
     },
     {
+        "name": "no-setup-after-a-fork",
+        "scenario": "firecracker",
+        "why": "a sub-agent keeps the MAC and the address of its main",
+        "edits": [(VK + "setup_state.c",
+                   "    if (bring_up->path != VK_PATH_RUN)\n",
+                   "    if (bring_up->path != VK_PATH_RUN && bring_up->path != VK_PATH_FORK)\n")],
+    },
+    {
+        "name": "setup-forgotten-at-a-restart",
+        "scenario": "static-nics",
+        "why": "a clone whose agent restarted is reported ready at an address that it does not have",
+        "edits": [(VK + "tables.c", "entry->setup = vk_setup_of_found(entry->pod, vm);", "entry->setup = VK_SETUP_NONE;")],
+    },
+    {
+        "name": "failed-guest-not-rechecked",
+        "scenario": "network-late",
+        "why": "a guest whose lease came late stays failed",
+        "edits": [(VK + "ready.c", "!run->failure || !recheck(run, step)", "run->job || !recheck(run, step)")],
+    },
+    {
         "name": "silent-guest-not-looked-at",
         "scenario": "exit-missed",
         "why": "a VM that went down unseen stays down",

@@ -99,6 +99,10 @@ bool fake_host_vm_lacks_setup(const struct fake_host *host, const char *id_or_na
 void fake_host_set_up_guest(struct fake_host *host, const char *id_or_name); /* as by hand, on its console */
 /* True: NIC 0 of each new VM has a static address of its own. */
 void fake_host_set_static_nics(struct fake_host *host, bool on);
+/* Of NIC 0: its static address, else its lease; "" when it has none. */
+const char *fake_host_vm_address(const struct fake_host *host, const char *id_or_name);
+/* A lease that is given from now on appears in the lease file only after so long. */
+void fake_host_delay_leases(struct fake_host *host, int64_t ms);
 /* False: new NICs get no lease until fake_host_set_lease. */
 void fake_host_set_auto_lease(struct fake_host *host, bool on);
 void fake_host_set_lease(struct fake_host *host, const char *mac, const char *ip); /* ip NULL = no lease */

@@ -35,6 +35,7 @@ struct fake_directory {
 };
 struct fake_lease {
     char mac[32], ip[64];
+    struct cc_mono appears; /* 0 = at once */
     struct fake_lease *next;
 };
 struct fake_planned {
@@ -63,6 +64,7 @@ struct fake_host {
     struct fake_directory *directories;
     struct fake_lease *leases;
     bool auto_lease, leases_broken, requires_setup, has_static_nics;
+    int64_t lease_delay_ms;
     int closed_ports[16];
     size_t closed_port_count;
     char banner[64];

@@ -23,12 +23,26 @@ void fake_host_set_lease(struct fake_host *host, const char *mac, const char *ip
         host->leases = lease;
     }
     snprintf(lease->ip, sizeof lease->ip, "%s", ip ? ip : "");
+    lease->appears =
+        host->lease_delay_ms > 0 ? cc_mono_add_ms(cc_now_mono(), host->lease_delay_ms) : (struct cc_mono){0};
+}
+
+void fake_host_delay_leases(struct fake_host *host, int64_t ms) {
+    host->lease_delay_ms = ms;
 }
 
 const char *fake_host_lease(const struct fake_host *host, const char *mac) {
     const struct fake_lease *lease = find_lease(host, mac);
 
-    return lease ? lease->ip : "";
+    return lease && (lease->appears.ns == 0 || !cc_mono_is_before(cc_now_mono(), lease->appears)) ? lease->ip : "";
+}
+
+const char *fake_host_vm_address(const struct fake_host *host, const char *id_or_name) {
+    const struct fake_vm *vm = fake_vm_find(host, id_or_name);
+
+    if (!vm || vm->record->nic_count == 0)
+        return "";
+    return vm->record->nics[0].is_static ? vm->record->ip : fake_host_lease(host, vm->record->mac);
 }
 
 void fake_host_set_auto_lease(struct fake_host *host, bool on) {

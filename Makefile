@@ -242,7 +242,7 @@ faults: deps ## every state machine with one request in five broken, on real ser
 # --- tests -------------------------------------------------------------------------------------------------------------
 check: deps ## builds release and asan, unit tests in both, tree rules, integration tests on real servers
 	@hack/check
-lint: ## gcc and clang without warnings, clang-tidy, format, spelling, yields
+lint: ## gcc and clang without warnings, clang-tidy, format, spelling, ruff, mypy, shellcheck, yields
 	@hack/deps lint
 	@hack/lint
 valgrind: deps ## the unit tests under valgrind
@@ -285,7 +285,11 @@ sim-conformance: ## the simulated API server against a real one: same operations
 	@test/sim/conformance $(SIMULATOR) $(if $(TRACE),--trace)
 sim-mutants: ## builds deliberate faults into the daemons; the simulator must catch each one. ONLY=name limits it
 	@test/mutants/run $(ONLY)
-.PHONY: sim sim-check sim-conformance sim-crash-points sim-determinism sim-mutants
+sim-mutants-check: ## every mutant still applies and compiles; none is run. ONLY=name limits it
+	@test/mutants/run --check $(ONLY)
+sim-mutants-sample: ## SAMPLE mutants (12), chosen by BASE=seed
+	@test/mutants/run --sample $(or $(SAMPLE),12) --seed $(or $(BASE),1)
+.PHONY: sim sim-check sim-conformance sim-crash-points sim-determinism sim-mutants sim-mutants-check sim-mutants-sample
 .PHONY: bench format unit-build
 format: ## formats every C file
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
@@ -329,4 +333,4 @@ install: all ## into DESTDIR and PREFIX: programs, man pages, completions, the s
 clean: ## removes build/
 	rm -rf build
 help: ## this list
-	@grep -hE '^[a-z-]+:.*## ' $(firstword $(MAKEFILE_LIST)) | sort | awk -F ':.*## ' '{printf "  %-16s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(firstword $(MAKEFILE_LIST)) | sort | awk -F ':.*## ' '{printf "  %-16s %s\n", $$1, $$2}'

@@ -681,6 +681,22 @@ def suspended_while_the_daemon_is_down(lane):
 
 
 @case("restarts")
+def a_foreign_pod_with_nul_in_a_map_key(lane):
+    """The API server accepts it and jansson does not. Both daemons watch it, and the agent lists it at its start."""
+    lane.api.must("POST", PODS, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "foreign-nul"}, "spec": {
+        "nodeName": lane.node.name, "containers": [{"name": "c", "image": "x"}],
+        "volumes": [{"name": "v", "csi": {"driver": "example.com", "volumeAttributes": {"a\0b": "c"}}}]}})
+    try:
+        lane.create("beside")
+        lane.node.vk.stop()
+        lane.node.vk.start()
+        lane.suspend("beside", True, "Suspended")
+        lane.delete("beside")
+    finally:
+        lane.api.must("DELETE", f"{PODS}/foreign-nul", {"kind": "DeleteOptions", "apiVersion": "v1", "gracePeriodSeconds": 0})
+
+
+@case("restarts")
 def killed_in_a_hung_save(lane):
     lane.create("hung")
     vm_name = lane.vm_of("hung-0")

@@ -81,7 +81,12 @@ node:
   reservePercent: 20          # what allocatable leaves of CPU, memory and storage
   orphanPolicy: alert         # alert, keep, destroy
   restoreMode: mmap           # mmap, copy, ondemand
-  # Paths of the host.
+  # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
+  hibernateMethod: auto
+  # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
+  # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
+  defaultNetwork: auto
+  # Paths of the host. rootDirectory must be the same on all of them.
   cocoonBinary: /usr/local/bin/cocoon
   rootDirectory: /var/lib/cocoon
   networkRunDirectory: /run/cocoon-net

@@ -205,6 +205,53 @@ def an_invalid_set_can_still_be_annotated(s):
                M2('spec.agent', 'ubuntu@sha256:1'))
 
 
+def little_memory(path):
+    return f'{path}.resources: the memory request (without one, the limit) must be at least 512Mi when mode is run'
+
+
+def little_storage(path):
+    return f'{path}.storage must be at least 10Gi when mode is run'
+
+
+def sized(request=None, limit=None, **more):
+    resources = {kind: {'memory': size} for kind, size in (('requests', request), ('limits', limit)) if size is not None}
+    return {'image': 'i', 'mode': 'run', 'resources': resources, **more}
+
+
+@case()
+def sizes_that_cocoon_refuses(s):
+    for agent in (sized('511Mi'), sized(None, '512M'), sized('256Mi', '4Gi'), sized('0', '1Mi'), sized(536870911)):
+        denied_set(s.set(agent), little_memory('spec.agent'))
+    denied_set(s.set(sized(storage='10G')), little_storage('spec.agent'))
+    denied_set(s.set({'image': 'i'}, [{'name': 'a', 'image': 'i'}, sized('1Mi', name='b', storage=1, mode='')]),
+               little_memory('spec.toolboxes[1]'), little_storage('spec.toolboxes[1]'))
+    for agent in (sized(), sized('512Mi', storage='10Gi'), sized('0.5Gi', storage='0'), sized(None, 536870912),
+                  sized('1Mi', storage='1Gi', mode='clone'), sized('1Mi', storage='1Gi', mode=''), sized('1Mi', os='macos')):
+        allowed(s.set(agent))
+    allowed(s.set({'image': 'i'}, [sized('1Gi', '2Gi', name=f't{n}', storage='20Gi') for n in range(256)]))
+
+
+@case()
+def a_set_that_is_too_small_stays_editable(s):
+    """The set was there before the policies (see install)."""
+    path = f'/apis/{GROUP}/v1/namespaces/default/cocoonsets/small'
+
+    def edit(**spec):
+        return s.api.call('PATCH', path, {'spec': spec}, content='application/merge-patch+json')
+    allowed(edit(suspend=True))
+    allowed(edit(agent={'replicas': 2, 'resources': {'requests': {'memory': '0.25Gi'}}}))
+    denied_set(edit(agent={'storage': '6Gi'}), little_storage('spec.agent'))
+    allowed(edit(agent={'storage': '10Gi'}))
+    allowed(edit(toolboxes=[sized(name='new'), *SMALL['toolboxes']]))
+    denied_set(edit(toolboxes=[sized('128Mi', name='new'), *SMALL['toolboxes']]), little_memory('spec.toolboxes[0]'))
+    denied_set(edit(toolboxes=[sized('128Mi', name='cloned')]), little_memory('spec.toolboxes[0]'))
+    s.must('DELETE', path)
+
+
+SMALL = {'agent': sized('256Mi', storage='5Gi'),
+         'toolboxes': [sized('128Mi', name='cloned', mode='clone'), *(sized('128Mi', name=f't{n}') for n in range(64))]}
+
+
 @case('01-10.7.8')
 def a_static_toolbox_that_becomes_a_vm(s):
     name = 'x' * 40
@@ -461,6 +508,7 @@ def install(api, kubectl):
     assert any(subprocess.call([kubectl, 'wait', '--for=condition=Established', '--timeout=10s', 'crd', '--all'],
                                env=api.environment, stdout=subprocess.DEVNULL) == 0 for _ in range(30))
     before = [('cocoonsets', 'CocoonSet', {'name': 'old'}, {'agent': {'image': 'ubuntu@sha256:1'}}),
+              ('cocoonsets', 'CocoonSet', {'name': 'small'}, SMALL),
               ('cocoonhibernations', 'CocoonHibernation', {'name': 'legacy-name', 'finalizers': ['example.com/hold']},
                {'podRef': {'name': 'pod-a'}, 'desire': 'Hibernate'})]
     for plural, kind, metadata, spec in before:

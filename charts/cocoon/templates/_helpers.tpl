@@ -166,3 +166,30 @@ namespaceSelector:
   string(size(variables.prefix) + size({{ $suffix }}) + 7) + ' characters); maximum is ' +
   ({{ $t }}.os == 'macos' ? '63' : '46 to reserve the hibernate import suffix')] : [])
 {{- end }}
+{{/* CEL: the bytes of a quantity of t, 0.0 where it is absent or malformed. The argument is its path, e.g. "storage".
+     A long exponent is not parsed, since that takes time. */}}
+{{- define "cocoon.cel.bytes" -}}
+{{- $path := "t" -}}
+({{ range splitList "." . }}{{ $path = printf "%s.%s" $path . }}has({{ $path }}) && {{ end -}}
+!string({{ $path }}).matches('[eE][-+]?[0-9]{3}') && isQuantity(string({{ $path }})) ?
+ quantity(string({{ $path }})).asApproximateFloat() : 0.0)
+{{- end }}
+{{/* CEL: what `cocoon vm run` is given for t, in bytes; 0.0 where it is given nothing. The argument is the mode that an
+     absent one means. */}}
+{{- define "cocoon.cel.sizes" -}}
+((has(t.mode) && t.mode != '' ? t.mode : '{{ . }}') != 'run' || (has(t.os) && t.os == 'macos') ?
+ {'memory': 0.0, 'storage': 0.0} :
+ {'memory': [{{ include "cocoon.cel.bytes" "resources.requests.memory" }}].map(request,
+   request > 0.0 ? request : {{ include "cocoon.cel.bytes" "resources.limits.memory" }})[0],
+  'storage': {{ include "cocoon.cel.bytes" "storage" }}})
+{{- end }}
+{{/* CEL: the sizes that cocoon refuses, unless they were stored already. Arguments: the path, the sizes, and a list with
+     the sizes before this write, if any. */}}
+{{- define "cocoon.cel.tooSmall" -}}
+{{- $path := index . 0 -}}{{- $before := index . 2 -}}
+[{{ index . 1 }}].map(now,
+(now.memory > 0.0 && now.memory < 536870912.0 && !{{ $before }}.exists(b, b.memory == now.memory) ?
+ [{{ $path }} + '.resources: the memory request (without one, the limit) must be at least 512Mi when mode is run'] : []) +
+(now.storage > 0.0 && now.storage < 10737418240.0 && !{{ $before }}.exists(b, b.storage == now.storage) ?
+ [{{ $path }} + '.storage must be at least 10Gi when mode is run'] : []))[0]
+{{- end }}

@@ -85,11 +85,27 @@ spec:
         (variables.agentItem.backend == '' ? 'cloud-hypervisor' : variables.agentItem.backend) + '"'] : []) +
       {{- include "cocoon.cel.M" "run" | nindent 6 }})
       )[0].join('; ')).filter(m, m != '')
+  # A set that was stored with a size below cocoon's minimum stays editable while that size stays.
+  - {name: oldSpec, expression: "request.operation == 'UPDATE' && has(oldObject.spec) ? oldObject.spec : {}"}
+  - {name: oldAgents, expression: "has(variables.oldSpec.agent) ? [variables.oldSpec.agent] : []"}
+  - {name: oldToolboxes, expression: "has(variables.oldSpec.toolboxes) ? variables.oldSpec.toolboxes : []"}
+  - name: agentSizeViolations
+    expression: >-
+      {{- $sizes := include "cocoon.cel.sizes" "clone" }}
+      {{- include "cocoon.cel.tooSmall" (list "'spec.agent'" (printf "[variables.agent].map(t, %s)[0]" $sizes)
+          (printf "variables.oldAgents.map(t, %s)" $sizes)) | nindent 6 }}
+  - name: toolboxSizeViolations
+    expression: >-
+      variables.indexes.map(i,
+      {{- $sizes = include "cocoon.cel.sizes" "run" }}
+      {{- include "cocoon.cel.tooSmall" (list "variables.items[i].p" (printf "[variables.toolboxes[i]].map(t, %s)[0]" $sizes)
+          (printf "variables.oldToolboxes.filter(t, has(t.name) && t.name == variables.names[i]).map(t, %s)" $sizes)) | nindent 6 }}
+      .join('; ')).filter(m, m != '')
   - {name: snapshotPolicy, expression: "has(variables.spec.snapshotPolicy) ? string(variables.spec.snapshotPolicy) : ''"}
   - {name: hibernatePolicy, expression: "has(variables.spec.hibernatePolicy) ? string(variables.spec.hibernatePolicy) : ''"}
   - name: violations
     expression: >-
-      variables.agentViolations + variables.toolboxViolations +
+      variables.agentViolations + variables.toolboxViolations + variables.agentSizeViolations + variables.toolboxSizeViolations +
       (variables.snapshotPolicy in ['', 'always', 'main-only', 'never'] ? [] :
        ['spec.snapshotPolicy must be always, main-only, or never, got "' + variables.snapshotPolicy + '"']) +
       (variables.hibernatePolicy in ['', 'retain', 'release'] ? [] :

@@ -74,6 +74,12 @@ spec:
         - {name: VK_RESERVE_PERCENT, value: {{ $n.reservePercent | quote }}}
         - {name: VK_ORPHAN_POLICY, value: {{ $n.orphanPolicy | quote }}}
         - {name: VK_RESTORE_MODE, value: {{ $n.restoreMode | quote }}}
+        {{- with $n.hibernateMethod }}
+        - {name: VK_HIBERNATE_METHOD, value: {{ . | quote }}}
+        {{- end }}
+        {{- with $n.defaultNetwork }}
+        - {name: VK_DEFAULT_NETWORK, value: {{ . | quote }}}
+        {{- end }}
         - {name: VK_COCOON_BIN, value: {{ $n.cocoonBinary | quote }}}
         - {name: COCOON_ROOT_DIR, value: {{ $n.rootDirectory | quote }}}
         - {name: COCOON_RUN_DIR, value: "{{ $n.rootDirectory }}/run"}

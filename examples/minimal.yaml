@@ -3,4 +3,4 @@ apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: minimal}
 spec:
-  agent: {mode: run, image: "ubuntu:24.04"}
+  agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}

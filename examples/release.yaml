@@ -1,7 +1,7 @@
-# Gives its seat on the node free while it sleeps; for sets of a main agent alone.
+# Frees its node capacity while it is suspended; for sets of a main agent alone.
 apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: release}
 spec:
   hibernatePolicy: release
-  agent: {mode: run, image: "ubuntu:24.04", probePort: 22}
+  agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", probePort: 22}

@@ -7,8 +7,8 @@ spec:
   snapshotPolicy: main-only
   agent:
     mode: run
-    image: ubuntu:24.04
+    image: ghcr.io/cocoonstack/cocoon/ubuntu:24.04
     replicas: 2
     resources: {requests: {cpu: "1", memory: 1Gi}, limits: {cpu: "2", memory: 1Gi}}
   toolboxes:
-  - {name: shell, image: "toolbox:v1", resources: {limits: {cpu: 1, memory: 512Mi}}}
+  - {name: shell, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", resources: {limits: {cpu: 1, memory: 512Mi}}}

@@ -138,6 +138,7 @@ struct fake_vm *fake_vm_create(struct fake_host *host, const char *name, const c
     record->state = cc_arena_strdup(&record->arena, cc_text_or(state, "running"));
     record->pid = vk_vm_is_running(record) ? 1000 + host->next_id : 0;
     record->created = cc_now_wall();
+    record->started = cc_arena_printf(&record->arena, "start-%u", host->next_id);
     add_nics(host, record, nics, static_ip);
     vm->record = record;
     vm->answers = true;
@@ -170,6 +171,8 @@ void fake_vm_set_state(struct fake_host *host, struct fake_vm *vm, const char *s
 
     record->state = cc_arena_strdup(&record->arena, state);
     record->pid = vk_vm_is_running(record) ? 1000 + ++host->next_id : 0;
+    if (vk_vm_is_running(record))
+        record->started = cc_arena_printf(&record->arena, "start-%u", host->next_id);
     replace_record(vm, record);
     if (announce)
         fake_announce(host, VK_EVENT_MODIFIED, vm->record);

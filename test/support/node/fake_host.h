@@ -24,6 +24,9 @@ struct fake_host *fake_host_new(unsigned number);
 void fake_host_free(struct fake_host *host); /* no call may be running; NULL is fine */
 struct vk_runtime fake_host_runtime(struct fake_host *host);
 struct vk_network fake_host_network(struct fake_host *host);
+/* Whether its CLI has `vm hibernate` (default: no). They are logged as "vm hibernate <snapshot> vm=<name>" and
+ * "vm restore <name> snapshot=<snapshot>". The memory of a hibernated VM is 0 until it is restored. */
+void fake_host_set_can_hibernate(struct fake_host *host, bool can);
 
 /* --- virtual machines --------------------------------------------------------------------------------------------- */
 
@@ -132,13 +135,15 @@ size_t fake_host_calls(const struct fake_host *host, const char *prefix);
 
 /* --- faults ------------------------------------------------------------------------------------------------------- */
 
+#define FAKE_DETACHED_MS 25000
 enum fake_fault_kind {
     FAKE_OK,
     FAKE_FAIL,       /* no effect, error */
     FAKE_FAIL_AFTER, /* took effect, error */
     FAKE_HANG,       /* no effect, waits until cancelled or the deadline */
     FAKE_HANG_AFTER, /* took effect, then waits so */
-    FAKE_SKIP,       /* "snapshot save" and "vm rm" only: no effect, success */
+    FAKE_SKIP,       /* saves, "vm restore" and "vm rm" only: no effect, success */
+    FAKE_DETACH,     /* "vm hibernate" only: error, and takes effect FAKE_DETACHED_MS later */
     FAKE_DELAY,      /* only sleeps delay_ms first, then works */
     FAKE_CUT,        /* export: the stream ends in the middle and the verdict is a failure; import: the verdict is */
 };

@@ -14,11 +14,13 @@ struct fake_vm {
     uint64_t memory;
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
+    bool is_saving;   /* by a CLI process that has outlived its caller */
     enum vk_reclaim_outcome reclaim;
     struct fake_vm *next;
 };
 struct fake_snapshot {
     char id[32], name[FAKE_TEXT_BYTES], hypervisor[64], image[FAKE_TEXT_BYTES], image_digest[128], image_type[32];
+    char description[FAKE_TEXT_BYTES], vm_id[32], mac[32]; /* of a save on this host */
     size_t nics;
     uint64_t memory;
     int64_t created_unix_s;
@@ -72,6 +74,7 @@ struct fake_host {
     void *answers_ctx;
     char neighbour[64];
     size_t memory_padding;
+    bool can_hibernate;
 
     struct cc_buf log;
     struct fake_verb verbs[FAKE_VERBS_MAX];
@@ -129,6 +132,14 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
 /* Fills what the archive says; false when it is malformed, cut inside an entry, or has no snapshot.json. An archive cut
  * at an entry boundary passes, as with an older cocoon (05 chapter 9, hazard): memory is then 0. */
 bool fake_archive_read(const struct cc_buf *archive, struct fake_snapshot *ret, const char **ret_why);
+
+/* fake_host_saves.c */
+CC_YIELDS int fake_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                 struct cc_err *err);
+CC_YIELDS int fake_vm_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                                struct cc_err *err);
+CC_YIELDS int fake_vm_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc_err *err);
+CC_YIELDS int fake_await_save(void *ctx, const char *vm_id, struct cc_err *err);
 
 /* fake_host_transfer.c */
 CC_YIELDS int fake_snapshot_export(void *ctx, const char *snapshot, struct vk_transfer **ret,

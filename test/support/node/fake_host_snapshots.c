@@ -6,36 +6,6 @@
 #include "base/text.h"
 #include "support/node/fake_host_internal.h"
 
-static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
-                         struct cc_err *err) {
-    struct fake_host *host = ctx;
-    struct fake_call call;
-    char line[2 * FAKE_TEXT_BYTES];
-
-    snprintf(line, sizeof line, "snapshot save %s vm=%s", snapshot, fake_vm_shown(host, vm_id));
-    cc_ignore(description, "no caller gives one");
-    int rc = fake_call_begin(host, &call, "snapshot save", line, err);
-    if (rc != 0 || call.fault.kind == FAKE_SKIP)
-        return rc;
-
-    const struct fake_vm *vm = fake_vm_find(host, vm_id);
-    if (!vm || !vk_vm_is_running(vm->record))
-        return cc_err_set(err, CC_IO, "exit status 1 (output: Error: vm %s: not running)", vm_id);
-    /* The adapter's procedure: a taken name is removed first. */
-    struct fake_snapshot *taken = fake_snapshot_find(host, snapshot);
-    if (taken)
-        fake_snapshot_drop(host, taken);
-    const struct fake_image *image = fake_image_find(host, vm->record->image);
-    fake_snapshot_create(host, &(struct fake_snapshot_spec){.name = snapshot,
-                                                            .hypervisor = vm->record->hypervisor,
-                                                            .image = vm->record->image,
-                                                            .image_digest = image ? image->digest : "",
-                                                            .nics = vm->record->nic_count,
-                                                            .memory = vm->memory,
-                                                            .created_unix_s = cc_now_wall().ns / CC_NS_PER_S});
-    return fake_call_end(host, &call, err);
-}
-
 static int snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_record **ret, struct cc_err *err) {
     struct fake_host *host = ctx;
     struct fake_call call;
@@ -56,6 +26,7 @@ static int snapshot_inspect(void *ctx, const char *snapshot, struct vk_snapshot_
     record->image_digest = cc_arena_strdup(&record->arena, found->image_digest);
     record->image_type = cc_arena_strdup(&record->arena, found->image_type);
     record->hypervisor = cc_arena_strdup(&record->arena, found->hypervisor);
+    record->description = cc_arena_strdup(&record->arena, found->description);
     record->created_unix_s = found->created_unix_s;
     *ret = record;
     return 0;
@@ -130,7 +101,10 @@ static const struct vk_runtime_ops runtime_ops = {
     .resize_nics = fake_vm_resize_nics,
     .exec = fake_vm_exec,
     .reclaim_stale_create = fake_vm_reclaim,
-    .snapshot_save = snapshot_save,
+    .snapshot_save = fake_snapshot_save,
+    .hibernate = fake_vm_hibernate,
+    .restore = fake_vm_restore,
+    .await_save = fake_await_save,
     .snapshot_inspect = snapshot_inspect,
     .snapshot_remove = snapshot_remove,
     .snapshot_list = snapshot_list,

@@ -53,6 +53,13 @@ int cc_semaphore_acquire(struct cc_semaphore *semaphore, size_t count, struct cc
     return 0;
 }
 
+bool cc_semaphore_try_acquire(struct cc_semaphore *semaphore, size_t count) {
+    if (semaphore->waiting.first || semaphore->free < count)
+        return false;
+    semaphore->free -= count;
+    return true;
+}
+
 void cc_semaphore_release(struct cc_semaphore *semaphore, size_t count) {
     semaphore->free += count;
     cc_waitlist_pass_on(&semaphore->waiting, semaphore_has_room, semaphore);

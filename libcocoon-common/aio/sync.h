@@ -30,6 +30,7 @@ struct cc_semaphore {
 };
 void cc_semaphore_init(struct cc_semaphore *semaphore, size_t count);
 CC_YIELDS CC_MUST_USE int cc_semaphore_acquire(struct cc_semaphore *semaphore, size_t count, struct cc_err *err);
+bool cc_semaphore_try_acquire(struct cc_semaphore *semaphore, size_t count); /* false also while others wait */
 void cc_semaphore_release(struct cc_semaphore *semaphore, size_t count);
 
 /* Level-triggered: stays set until cleared; all waiters pass while it is set. Zeroed storage is an unset event. */

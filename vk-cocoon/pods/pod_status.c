@@ -18,6 +18,7 @@ static const char *const own_keys[] = {
     CC_KEY_POST_CLONE_HINT,
     CC_KEY_POST_CLONE_STATE,
     CC_KEY_POST_CLONE_ERRORS,
+    CC_KEY_STATE_LOSS,
 };
 
 static bool is_own_key(const char *key) {

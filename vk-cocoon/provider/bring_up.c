@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/save.h"
 #include "runtime/resources.h"
 
 /* --- making it
@@ -12,9 +13,10 @@
 
 /* One that went down meanwhile is started, as an adoption does; its name is taken, so that no second try could make
  * another. Not for a restore: it may be what a remove left over, and the snapshot is the guest. */
-static int start_suspect(struct vk_provider *provider, const char *name, const struct vk_vm **ret, struct cc_err *err) {
+static int start_suspect(struct vk_provider *provider, const char *name, const char *id, const struct vk_vm **ret,
+                         struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
-    int rc = runtime->ops->start(runtime->ctx, name, err);
+    int rc = vk_guest_start(provider, name, id, err);
 
     if (rc == 0)
         rc = runtime->ops->inspect(runtime->ctx, name, ret, err);
@@ -71,8 +73,9 @@ static int look_for_suspect(struct vk_provider *provider, struct vk_bring_up *br
         take_leftover(provider, bring_up, vm);
         return 0;
     }
+    rc = start_suspect(provider, name, vm->id, &bring_up->vm, err);
     vk_vm_unref(vm);
-    return start_suspect(provider, name, &bring_up->vm, err);
+    return rc;
 }
 
 static void suspect(struct vk_provider *provider, const char *name, struct cc_wall began) {

@@ -4,6 +4,8 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/loss.h"
+#include "provider/save.h"
 
 struct create {
     struct vk_provider *provider;
@@ -179,8 +181,10 @@ static int current_record(struct create *create, const struct vk_vm *known, cons
                           struct cc_err *err) {
     const struct vk_runtime *runtime = &create->provider->options.runtime;
     const char *name = create->spec.vm_name;
-    int rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
+    int rc = runtime->ops->await_save(runtime->ctx, known->id, err);
 
+    if (rc == 0)
+        rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
     if (rc == CC_NOT_FOUND) {
         *ret = NULL;
         vk_named_drop(create->provider, name, known->id);
@@ -196,7 +200,7 @@ static int current_record(struct create *create, const struct vk_vm *known, cons
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created", name);
     }
     vk_vm_unref(cc_take(*ret));
-    rc = runtime->ops->start(runtime->ctx, known->id, err);
+    rc = vk_guest_start(create->provider, name, known->id, err);
     if (rc == 0)
         rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "start vm %s before adoption", name);
@@ -253,12 +257,34 @@ static int settle_asleep(struct create *create, struct cc_err *err) {
     return 0;
 }
 
+/* The pod carries the id of a VM that vanished while no vk-cocoon process watched. If a hibernate had stopped it, its
+ * snapshot is the guest and goes to the tag, from which this create restores. Anything else is a loss. */
+static int account_for_vanished(struct create *create, struct cc_err *err) {
+    struct vk_provider *provider = create->provider;
+    const char *id = cc_pod_annotation(create->pod, CC_KEY_VM_ID);
+    enum vk_save save = VK_SAVE_NONE;
+
+    if (!create->spec.managed || cc_text_is_empty(id))
+        return 0;
+    if (!cc_text_equal(cc_pod_annotation(create->pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY) &&
+        vk_save_inspect(provider, create->spec.vm_name, id, NULL, &save, err) != 0)
+        return err->code;
+    if (save == VK_SAVE_FINAL)
+        return vk_snapshots_registry(provider->options.snapshots)
+                   ? vk_tag_push(provider, create->entry, create->pod, err)
+                   : 0;
+    vk_loss_report_gone(provider, create->entry, id);
+    return 0;
+}
+
 static int bring_up(struct create *create, struct cc_err *err) {
     struct vk_bring_up work = {.pod = create->pod, .spec = create->spec};
     struct cc_mono start = cc_now_mono();
     bool asleep = false;
-    int rc = decide_restore(create, &work.is_restore, &asleep, err);
+    int rc = account_for_vanished(create, err);
 
+    if (rc == 0)
+        rc = decide_restore(create, &work.is_restore, &asleep, err);
     if (rc != 0) {
         /* A marked restore that is refused is a failed wake (decision 30). */
         fail(create, "HibernateEvidenceFailed", cc_flag_is_set(&create->pod->base.meta.annotations, CC_KEY_RESTORE),

@@ -6,6 +6,8 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/push_queue.h"
+#include "provider/save.h"
 
 struct deletion {
     struct vk_provider *provider;
@@ -60,46 +62,90 @@ static int find_vm(struct deletion *deletion, struct cc_err *err) {
     return 0;
 }
 
-static int save_and_push(struct deletion *deletion, struct cc_err *err) {
-    struct vk_provider *provider = deletion->provider;
-    struct vk_provider_metrics *metrics = &provider->metrics;
-    const char *name = deletion->spec.vm_name, *namespace = deletion->entry->namespace;
+static int save(struct deletion *deletion, struct cc_err *err) {
+    struct vk_provider_metrics *metrics = &deletion->provider->metrics;
     struct cc_mono start = cc_now_mono();
-    int rc = vk_save_anew(provider, name, deletion->vm->id, err);
+    int rc = vk_save_take(deletion->provider, deletion->entry, deletion->pod, deletion->vm->id, err);
 
     vk_count1(metrics->snapshot_save, rc == 0 ? "ok" : "failed");
     if (rc != 0)
-        return cc_err_wrap(err, "snapshot vm %s before delete", name);
-    vk_observe_since(metrics->save_seconds, start, namespace);
-    start = cc_now_mono();
-    rc = vk_snapshots_push(provider->options.snapshots, name, CC_TAG_LATEST, deletion->spec.image, NULL, err);
-    vk_count1(metrics->snapshot_push, rc == 0 ? "ok" : "failed");
+        return cc_err_wrap(err, "snapshot vm %s before delete", deletion->spec.vm_name);
+    vk_observe_since(metrics->save_seconds, start, deletion->entry->namespace);
+    return 0;
+}
+
+static int push(struct deletion *deletion, struct cc_err *err) {
+    struct vk_provider *provider = deletion->provider;
+    const char *name = deletion->spec.vm_name;
+    struct cc_mono start = cc_now_mono();
+    int rc =
+        vk_snapshots_push_in_slot(provider->options.snapshots, name, CC_TAG_LATEST, deletion->spec.image, NULL, err);
+
+    vk_count1(provider->metrics.snapshot_push, rc == 0 ? "ok" : "failed");
     if (rc != 0)
         return cc_err_wrap(err, "push snapshot of vm %s before delete", name);
-    vk_observe_since(metrics->push_seconds, start, namespace);
+    vk_observe_since(provider->metrics.push_seconds, start, deletion->entry->namespace);
     return 0;
+}
+
+/* As in a hibernate, the guest is stopped only when its push can begin, and runs again when the push fails. is_saved:
+ * an earlier attempt has stopped it. */
+static int save_and_push(struct deletion *deletion, bool is_saved, struct cc_err *err) {
+    struct vk_provider *provider = deletion->provider;
+    struct vk_entry *entry = deletion->entry;
+    const char *name = deletion->spec.vm_name;
+    struct cc_err why = {0};
+    int rc = vk_push_slot_wait(provider, entry, err);
+
+    entry->unjudged = is_saved;
+    if (rc == 0)
+        rc = vk_push_check_registry(provider, name, CC_TAG_LATEST, err);
+    if (rc == 0 && !is_saved)
+        rc = save(deletion, err);
+    if (rc == 0)
+        rc = push(deletion, err);
+    vk_push_slot_release(provider, entry);
+    if (rc != 0 && entry->unjudged && !entry->remove_owed &&
+        vk_save_roll_back(provider, entry, name, deletion->vm->id, &why) != 0)
+        cc_log_error("vm not resumed after a failed save, its snapshot is kept", CC_KV("vm", name),
+                     CC_KV("error", why.msg));
+    return rc;
+}
+
+/* The guest was asked to hibernate and is stopped at its snapshot: its next pod resumes from the tag, so the push is
+ * finished first. The tag of a pod that was deleted by force is not ours any more; then only the local copy stays. */
+static int finish_hibernate_push(struct deletion *deletion, struct cc_err *err) {
+    int rc = vk_pod_confirm_persistently(deletion->provider, deletion->entry, deletion->pod, err);
+
+    if (rc == CC_CONFLICT)
+        return 0;
+    if (rc == 0)
+        rc = vk_tag_push(deletion->provider, deletion->entry, deletion->pod, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "push snapshot of hibernating vm %s before delete", deletion->spec.vm_name);
 }
 
 /* Step 6. A failure blocks the delete: the VM stays and is tried again (decision 57). */
 static int snapshot_by_policy(struct deletion *deletion, struct cc_err *err) {
     struct vk_provider *provider = deletion->provider;
-    const struct vk_runtime *runtime = &provider->options.runtime;
     const struct cc_vm_spec *spec = &deletion->spec;
-    const struct vk_vm *now = NULL;
-    bool is_running;
-    int rc;
+    struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
+    bool is_wanted = cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(deletion->pod, spec->vm_name));
+    bool is_hibernating =
+        cc_flag_is_set(&deletion->pod->base.meta.annotations, CC_KEY_HIBERNATE) && !deletion->entry->remove_owed;
+    int rc = 0;
 
-    if (!cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(deletion->pod, spec->vm_name)) ||
-        !vk_snapshots_registry(provider->options.snapshots) || cc_text_is_empty(spec->vm_name))
+    if (!(is_wanted || is_hibernating) || !vk_snapshots_registry(provider->options.snapshots) ||
+        cc_text_is_empty(spec->vm_name))
         return 0;
-    rc = runtime->ops->inspect(runtime->ctx, deletion->vm->id, &now, err);
-    if (rc == CC_NOT_FOUND)
-        return 0; /* nothing left to save; the remove says the same (decision 28) */
-    if (rc != 0)
-        return cc_err_wrap(err, "inspect vm %s before delete", spec->vm_name);
-    is_running = vk_vm_is_running(now);
-    vk_vm_unref(now);
-    return is_running ? save_and_push(deletion, err) : 0;
+    if (vk_guest_inspect(provider, spec->vm_name, deletion->vm->id, &guest, err) != 0)
+        return cc_err_wrap(err, "before delete");
+    /* Of a VM that is gone or down without a snapshot nothing is left to save (decision 28). A remove begins only after
+     * the pushes. */
+    bool is_saved = vk_guest_is_saved(&guest) && !deletion->entry->remove_begun;
+
+    if (is_saved && is_hibernating)
+        rc = finish_hibernate_push(deletion, err);
+    return rc == 0 && is_wanted && (is_saved || guest.is_running) ? save_and_push(deletion, is_saved, err) : rc;
 }
 
 static int remove_vm(struct deletion *deletion, struct cc_err *err) {
@@ -162,8 +208,11 @@ static bool is_only_copy(struct deletion *deletion) {
     if (!vk_snapshots_registry(deletion->provider->options.snapshots))
         return (asleep || cc_role_of_pod(deletion->pod, deletion->spec.vm_name) != CC_ROLE_IS_SUB_AGENT) &&
                !set_is_going(deletion);
+    /* A resume that never got a VM may have failed for want of the tag. */
     if (!asleep)
-        return false;
+        return !deletion->vm && cc_text_is_empty(cc_pod_annotation(deletion->pod, CC_KEY_VM_ID)) &&
+               (cc_text_equal(state, CC_STATE_CREATING) || cc_text_equal(state, CC_STATE_FAILED)) &&
+               !set_is_going(deletion);
     /* A hibernate that never reported may have saved without a push; the reclaimer judges by the tag later. */
     return !cc_text_equal(state, CC_STATE_HIBERNATED);
 }
@@ -291,6 +340,11 @@ int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, s
     }
     if (entry->deleting) {
         rc = cc_err_set(err, CC_UNAVAILABLE, "delete operation still in flight for pod %s", entry->key);
+        goto out;
+    }
+    /* A hibernate that was requested before the delete comes first, as it would if it had not had to wait. */
+    if (entry->is_queued && entry->vm && cc_flag_is_set(&meta->annotations, CC_KEY_HIBERNATE)) {
+        rc = cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key);
         goto out;
     }
     entry->deleting = true;

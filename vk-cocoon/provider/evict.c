@@ -4,7 +4,10 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/loss.h"
 
+#define REASON "VMGone"
+#define MESSAGE "vm no longer exists"
 #define DELETE_ATTEMPTS 2
 #define DELETE_PAUSE_MS 200
 #define FIRST_DELAY_MS 1000
@@ -29,20 +32,11 @@ static int delete_pod(struct vk_provider *provider, const struct cc_pod *pod, st
 }
 
 static void evict_fenced(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
-                         const struct vk_vm *vm, bool remove_first, const char *reason, const char *message) {
+                         const struct vk_vm *vm) {
     struct cc_err err = {0};
     int rc;
 
-    if (remove_first) {
-        rc = vk_remove_seen(provider, vm->id, &err);
-        if (rc != 0 && rc != CC_NOT_FOUND) {
-            /* Evicting now would orphan a VM that may live. */
-            cc_log_error("vm not removed, its pod is kept", CC_KV("pod", entry->key), CC_KV("vm", vm->id),
-                         CC_KV("error", err.msg));
-            vk_recheck_later(provider, entry);
-            return;
-        }
-    }
+    vk_loss_report_gone(provider, entry, vm->id);
     vk_leases_release(provider, vm);
     rc = delete_pod(provider, pod, &err);
     if (rc == CC_CANCELED)
@@ -57,13 +51,12 @@ static void evict_fenced(struct vk_provider *provider, struct vk_entry *entry, c
         vk_recheck_later(provider, entry);
         return;
     }
-    cc_log_warn("pod evicted", CC_KV("pod", entry->key), CC_KV("reason", reason), CC_KV("message", message));
+    cc_log_warn("pod evicted", CC_KV("pod", entry->key), CC_KV("reason", REASON), CC_KV("message", MESSAGE));
     vk_entry_forget(provider, entry);
-    vk_status_push_terminal(provider, pod, "Failed", reason, message, 1);
+    vk_status_push_terminal(provider, pod, "Failed", REASON, MESSAGE, 1);
 }
 
-void vk_evict(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *vm_id,
-              bool remove_first, const char *reason, const char *message) {
+void vk_evict(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *vm_id) {
     const struct cc_pod *pod;
     const struct vk_vm *vm;
 
@@ -72,7 +65,7 @@ void vk_evict(struct vk_provider *provider, struct vk_entry *entry, const char *
     entry->deleting = true;
     pod = cc_pod_ref(entry->pod);
     vm = vk_vm_ref(entry->vm);
-    evict_fenced(provider, entry, pod, vm, remove_first, reason, message);
+    evict_fenced(provider, entry, pod, vm);
     entry->deleting = false;
     cc_pod_unref(pod);
     vk_vm_unref(vm);
@@ -132,7 +125,7 @@ static bool look(struct recheck *recheck) {
     }
     if (rc == CC_NOT_FOUND) {
         if (!is_meant_to_go(job->entry))
-            vk_evict(provider, job->entry, job->uid, job->vm_id, false, "VMGone", "vm no longer exists");
+            vk_evict(provider, job->entry, job->uid, job->vm_id);
         return !vk_job_is_current(job); /* the API server did not take it: go on asking */
     }
     if (rc != 0)

@@ -6,11 +6,13 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/loss.h"
+#include "provider/save.h"
 
 #define INSPECT_ATTEMPTS 2
 #define INSPECT_PAUSE_MS 200
 #define RESTART_COOLDOWN_MS 30000
-#define START_BUDGET_MS 300000 /* what kubernetes gives a node that is away before it deletes its pods */
+#define START_BUDGET_MS 300000 /* until the pod is shown as failed */
 #define START_FIRST_DELAY_MS 5000
 #define START_LONGEST_DELAY_MS 60000
 #define STREAM_PAUSE_MS 2000
@@ -35,8 +37,10 @@ static bool is_ours(const struct exit_case *exit) {
 
 static int inspect(const struct exit_case *exit, const struct vk_vm **ret) {
     const struct vk_runtime *runtime = &exit->provider->options.runtime;
-    int rc = 0;
+    int rc = runtime->ops->await_save(runtime->ctx, exit->vm_id, NULL);
 
+    if (rc != 0)
+        return rc;
     for (int attempt = 0; attempt < INSPECT_ATTEMPTS; attempt++) {
         if (attempt > 0 && cc_sleep_ms(INSPECT_PAUSE_MS, NULL) != 0)
             return CC_CANCELED;
@@ -47,25 +51,26 @@ static int inspect(const struct exit_case *exit, const struct vk_vm **ret) {
     return rc;
 }
 
-static void evict(const struct exit_case *exit, bool remove_first, const char *reason, const char *message) {
-    vk_evict(exit->provider, exit->entry, exit->uid, exit->vm_id, remove_first, reason, message);
+static void evict(const struct exit_case *exit) {
+    vk_evict(exit->provider, exit->entry, exit->uid, exit->vm_id);
 }
 
-/* pid and NICs may be new; a leased address stays known while the MAC does. */
-static void take_record(const struct exit_case *exit, const struct vk_vm *now) {
-    struct vk_vm *copy = vk_vm_clone(now);
-    const struct vk_vm *before = exit->entry->vm;
+/* The VM's disk is its user's work, so a VM that does not start is kept. The pod says why, and the start is tried again
+ * until it works or the pod is deleted. */
+static void report_start_failed(const struct exit_case *exit, const struct cc_err *err) {
+    const struct cc_pod *pod = cc_pod_ref(exit->entry->pod);
+    char *message cc_cleanup(cc_free_p) =
+        cc_xasprintf("vm does not start and is kept with its disk; delete the pod to discard it: %s", err->msg);
 
-    if (cc_text_is_empty(copy->ip) && cc_text_equal(copy->mac, before->mac))
-        copy->ip = cc_arena_strdup(&copy->arena, before->ip);
-    vk_entry_replace_vm(exit->provider, exit->entry, copy);
-    vk_vm_unref(copy);
-    vk_refresh(exit->provider, exit->entry);
+    vk_event_warn(exit->provider, pod, "RestartFailed", "%s", message);
+    vk_lifecycle_publish(exit->provider, exit->entry, pod, CC_STATE_FAILED, message);
+    exit->entry->inspect_timed_out = true;
+    vk_recheck_later(exit->provider, exit->entry);
+    cc_pod_unref(pod);
 }
 
-/* A start that failed may have found the VM running, or gone: only "down" gives it up, and its disk with it. So that is
- * tried for a while first: after a reboot the host's network may not be there yet, and a full disk may have room again.
- * False: to be tried again. */
+/* A start that failed may have found the VM running, or gone. One that is down is tried for a while: after a reboot the
+ * host's network may not be there yet, and a full disk may have free space again. False: to be tried again. */
 static bool is_settled(const struct exit_case *exit, bool is_last_try, const struct cc_err *err) {
     const struct vk_vm *vm = NULL;
     int rc = inspect(exit, &vm);
@@ -75,11 +80,11 @@ static bool is_settled(const struct exit_case *exit, bool is_last_try, const str
     if (rc == CC_CANCELED || !is_ours(exit) || is_running)
         return true;
     if (rc == CC_NOT_FOUND)
-        evict(exit, false, "VMGone", "vm no longer exists");
+        evict(exit);
     else if (rc != 0)
         vk_recheck_later(exit->provider, exit->entry);
     else if (is_last_try)
-        evict(exit, true, "RestartFailed", err->msg);
+        report_start_failed(exit, err);
     else
         return false;
     return true;
@@ -111,45 +116,73 @@ static bool start(const struct exit_case *exit) {
     }
 }
 
-static void restart(const struct exit_case *exit) {
+/* A VM that keeps stopping is started at most once in a cooldown. False: it is no longer ours to start. */
+static bool wait_for_cooldown(const struct exit_case *exit) {
+    struct vk_entry *entry = exit->entry;
+    struct cc_mono end = cc_mono_add_ms(entry->last_restart, RESTART_COOLDOWN_MS);
+
+    if (!entry->restarted || !cc_text_equal(entry->restarted_id, exit->vm_id) || !cc_mono_is_before(cc_now_mono(), end))
+        return true;
+    vk_event_warn(exit->provider, entry->pod, "RestartCooldown", "vm stopped again within %d s, its start is delayed",
+                  RESTART_COOLDOWN_MS / 1000);
+    return cc_sleep_until(end, NULL) == 0 && is_ours(exit);
+}
+
+static void restart(const struct exit_case *exit, const struct vk_vm *stopped) {
     const struct vk_runtime *runtime = &exit->provider->options.runtime;
     struct vk_entry *entry = exit->entry;
     const struct vk_vm *vm = NULL;
 
-    if (entry->restarted && cc_text_equal(entry->restarted_id, exit->vm_id) &&
-        cc_mono_diff_ms(cc_now_mono(), entry->last_restart) < RESTART_COOLDOWN_MS) {
-        evict(exit, true, "RestartCooldown", "restart cooldown not elapsed");
+    vk_loss_report_stop(exit->provider, entry, stopped);
+    if (!is_ours(exit) || !wait_for_cooldown(exit))
         return;
-    }
-    entry->restarted = true;
-    vk_text_replace(&entry->restarted_id, exit->vm_id);
     cc_log_warn("vm stopped, starting it", CC_KV("pod", entry->key), CC_KV("vm", exit->vm_id));
     if (!start(exit))
         return;
-    if (runtime->ops->inspect(runtime->ctx, exit->vm_id, &vm, NULL) == 0 && is_ours(exit))
-        take_record(exit, vm);
+    entry->restarted = true;
+    vk_text_replace(&entry->restarted_id, exit->vm_id);
+    if (runtime->ops->inspect(runtime->ctx, exit->vm_id, &vm, NULL) == 0 && is_ours(exit)) {
+        vk_entry_refresh_vm(exit->provider, entry, vm);
+        vk_refresh(exit->provider, entry);
+    }
     vk_vm_unref(vm);
+    if (is_ours(exit) && entry->inspect_timed_out)
+        vk_ready_again(exit->provider, entry, "reconcile");
+}
+
+/* A hibernate of an earlier vk-cocoon process stopped the VM. A restore sets a running guest back, so it is left to an
+ * operation that holds the pod: the delete of a terminating pod, else an update. */
+static void hand_over(const struct exit_case *exit) {
+    const struct cc_pod *observed = exit->entry->observed;
+
+    exit->entry->unjudged = true;
+    if (!observed || !cc_object_is_deleting(&observed->base.meta))
+        vk_settle_dispatch(exit->provider, exit->entry);
 }
 
 static void handle(const struct exit_case *exit) {
-    const struct vk_vm *vm = NULL;
-    bool is_running;
+    struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     int rc;
 
     if (!is_ours(exit))
         return;
-    rc = inspect(exit, &vm);
-    is_running = rc == 0 && vk_vm_is_running(vm);
-    vk_vm_unref(vm);
-    if (rc == CC_CANCELED || !is_ours(exit) || is_running)
+    rc = inspect(exit, &guest.vm);
+    if (rc == 0 && vk_vm_is_running(guest.vm))
+        return;
+    if (rc == 0)
+        rc = vk_save_inspect(exit->provider, guest.vm->name, exit->vm_id, guest.vm->started, &guest.save,
+                             &(struct cc_err){0});
+    if (rc == CC_CANCELED || !is_ours(exit))
         return;
     if (rc == CC_NOT_FOUND) {
-        evict(exit, false, "VMGone", "vm no longer exists");
+        evict(exit);
     } else if (rc != 0) {
         cc_metric_add(exit->provider->metrics.inspect_transient_fail, 1, NULL);
         vk_recheck_later(exit->provider, exit->entry);
+    } else if (vk_guest_is_saved(&guest)) {
+        hand_over(exit);
     } else {
-        restart(exit);
+        restart(exit, guest.vm);
     }
 }
 

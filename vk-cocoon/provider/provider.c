@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "provider/provider_internal.h"
+#include "provider/push_queue.h"
 
 #define STATUS_RECHECK_PAUSE_MS 5000
 
@@ -60,6 +61,7 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "lifecycle flush", false, vk_lifecycle_loop, provider, NULL);
     vk_task_start(provider, "status drift", false, vk_drift_loop, provider, NULL);
     vk_task_start(provider, "owed retries", false, vk_retry_loop, provider, NULL);
+    vk_task_start(provider, "push progress", false, vk_push_progress_loop, provider, NULL);
     vk_task_start(provider, "snapshot reclaimer", false, vk_reclaim_loop, provider, NULL);
 }
 

@@ -102,12 +102,15 @@ struct vk_entry {
     const char *resumed;     /* op that holds the pod after a restart, NULL = none */
     bool remove_owed;        /* decision 47: snapshot durable, id cleared, `vm rm` unanswered */
     bool hibernate_failed;   /* lifecycle failed because a hibernate failed; the VM lives */
-    bool inspect_timed_out;  /* decision 50: lifecycle failed because nobody knows the VM's state */
+    bool inspect_timed_out;  /* lifecycle failed because the VM's state is unknown, or it does not start */
     bool wait_abandoned;     /* the wait for ready ended because the pod was asked to sleep */
     bool local_removal_owed; /* the VM was removed by a delete, its local snapshots could not be */
-    bool has_own_copy;       /* the local snapshot was saved from this VM, or from the one that is gone since */
+    bool ran_after_save;     /* the VM, or the one that is gone since, was restored after its last save */
     bool remove_begun;       /* by a delete, which goes on with it: what is left of the VM is never started */
-    bool unjudged; /* found down and without a published id: perhaps its remove after a hibernate was cut off */
+    /* A hibernate may have stopped the VM, or begun to remove it. Only an operation that holds the pod decides whether
+     * it is restored, removed or started; the exit handler leaves it alone. */
+    bool unjudged;
+    bool is_queued, holds_push_slot; /* push_queue.c */
     bool recheck_running;
     int vnc_port;              /* claimed for this key, 0 = none; outlives a failed create (17.3) */
     struct cc_mono macos_look; /* when the record of a macOS guest may be looked at again */
@@ -191,6 +194,8 @@ void vk_entry_observe(struct vk_entry *entry, const struct cc_pod *pod);
 void vk_entry_bind(struct vk_provider *provider, struct vk_entry *entry, const struct vk_vm *vm);
 /* Same VM, newer record. */
 void vk_entry_replace_vm(struct vk_provider *provider, struct vk_entry *entry, const struct vk_vm *vm);
+/* The same after a start or restore: a leased address stays known while the MAC is the same. */
+void vk_entry_refresh_vm(struct vk_provider *provider, struct vk_entry *entry, const struct vk_vm *vm);
 void vk_entry_forget_vm(struct vk_provider *provider, struct vk_entry *entry);
 void vk_entry_forget(struct vk_provider *provider, struct vk_entry *entry);
 /* Drops the pod but keeps the lifecycle intent (5.6). */
@@ -542,39 +547,49 @@ CC_YIELDS void vk_update_failed(struct vk_provider *provider, struct vk_entry *e
 /* The VM lives and is wanted awake: creating, then the wait for its address and ready. */
 CC_YIELDS void vk_ready_again(struct vk_provider *provider, struct vk_entry *entry, const char *op);
 
-/* save.c: saves the VM under that name and makes sure that a new snapshot is there; PROTOCOL when it is not. */
-CC_YIELDS CC_MUST_USE int vk_save_anew(struct vk_provider *provider, const char *name, const char *vm_id,
-                                       struct cc_err *err);
 /* remove.c: `vm rm`, and PROTOCOL when the VM is there all the same. NOT_FOUND as the runtime says it. */
 CC_YIELDS CC_MUST_USE int vk_remove_seen(struct vk_provider *provider, const char *vm_id, struct cc_err *err);
 /* tag_fence.c, decision 41. Reads the pod past the cache, once, and lets the entry observe it. CONFLICT: it is gone, or
  * another one has its name. Any other error: not known. */
 CC_YIELDS CC_MUST_USE int vk_pod_confirm(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
                                          struct cc_err *err);
+/* The same with up to VK_WRITE_ATTEMPTS requests. */
+CC_YIELDS CC_MUST_USE int vk_pod_confirm_persistently(struct vk_provider *provider, struct vk_entry *entry,
+                                                      const struct cc_pod *pod, struct cc_err *err);
 /* Pushes the local snapshot of the pod's VM to its :hibernate tag. An error, and the tag untouched, unless the pod is
- * confirmed. */
+ * confirmed. Waits for a push slot unless the entry holds one, and releases it. */
 CC_YIELDS CC_MUST_USE int vk_tag_push(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
                                       struct cc_err *err);
 /* Deletes that tag, under the same condition. 0 without a registry. */
 CC_YIELDS CC_MUST_USE int vk_tag_drop(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
                                       struct cc_err *err);
-/* hibernate.c, 13.2. 0, or the failure with its event reason. */
-CC_YIELDS CC_MUST_USE int vk_hibernate(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason,
-                                       struct cc_err *err);
+/* hibernate.c, 13.2. 0, or the failure with its event reason. After 0 the VM is still there when the hibernate was
+ * cancelled or is queued. is_saved: the VM is stopped and its local snapshot is pushed as it is. */
+CC_YIELDS CC_MUST_USE int vk_hibernate(struct vk_provider *provider, struct vk_entry *entry, bool is_saved,
+                                       const char **ret_reason, struct cc_err *err);
 /* Decision 47: the remove that is still owed, and the rest of the hibernate. */
 CC_YIELDS CC_MUST_USE int vk_hibernate_finish(struct vk_provider *provider, struct vk_entry *entry,
                                               const char **ret_reason, struct cc_err *err);
-/* Decision 48. *ret_final: the answer is known and trying again is useless. */
+/* hibernate_recovery.c. Hibernation is requested and no VM is tracked (decision 48). *ret_final: the answer is known
+ * and trying again is useless. */
 CC_YIELDS CC_MUST_USE int vk_hibernate_settle(struct vk_provider *provider, struct vk_entry *entry, bool *ret_final,
                                               const char **ret_reason, struct cc_err *err);
-/* Before an owed or resumed hibernate: makes sure that the VM runs, or finds that only the remove is missing
- * (*ret_finish). had_id: the id annotation was there. */
+/* The step at which a retried or resumed hibernate continues. */
+enum vk_hibernate_from { VK_HIBERNATE_FROM_SAVE, VK_HIBERNATE_FROM_PUSH, VK_HIBERNATE_FROM_REMOVE };
+/* Finds that step. For FROM_SAVE the VM runs afterwards, or is gone and forgotten. had_id: the id annotation was there.
+ * always_start: also a running VM gets `vm start`. */
 CC_YIELDS CC_MUST_USE int vk_hibernate_prepare(struct vk_provider *provider, struct vk_entry *entry, bool had_id,
-                                               bool always_start, bool *ret_finish, struct cc_err *err);
-/* A VM that is down and whose id nobody knows: *ret_finish when its snapshot is durable, so that only its remove is
- * missing. Any error: not known. */
-CC_YIELDS CC_MUST_USE int vk_hibernate_judge_down(struct vk_provider *provider, struct vk_entry *entry,
-                                                  bool *ret_finish, struct cc_err *err);
+                                               bool always_start, enum vk_hibernate_from *ret, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_hibernate_from(struct vk_provider *provider, struct vk_entry *entry,
+                                            enum vk_hibernate_from from, const char **ret_reason, struct cc_err *err);
+/* For entry->unjudged when the pod is to run: restores a VM that a hibernate stopped, or sets entry->remove_owed when
+ * the guest is to resume from its durable snapshot. A VM that is down for another reason is left to the exit handler.
+ */
+CC_YIELDS CC_MUST_USE int vk_hibernate_undo(struct vk_provider *provider, struct vk_entry *entry,
+                                            const char **ret_reason, struct cc_err *err);
+/* After a cancelled hibernate whose VM runs: ends a pause and removes the snapshot that it left. Best effort; the
+ * caller holds the work lock or is the pod's resumed operation. */
+CC_YIELDS void vk_hibernate_clean_up(struct vk_provider *provider, struct vk_entry *entry);
 /* nic_drop.c */
 CC_YIELDS CC_MUST_USE int vk_nic_drop(struct vk_provider *provider, const struct cc_pod *pod, const char *vm_id,
                                       struct cc_err *err);
@@ -591,6 +606,8 @@ CC_YIELDS CC_MUST_USE int vk_wake(struct vk_provider *provider, struct vk_entry 
 /* retry.c. The delay after a failure: 15 s, then twice the last one, up to 5 min. last_ms 0 = the first. */
 int64_t vk_retry_delay_ms(int64_t last_ms);
 void vk_retry_owe(struct vk_provider *provider, struct vk_entry *entry);
+/* The pod is busy: try again in a moment, without a longer delay after the next failure. */
+void vk_retry_soon(struct vk_provider *provider, struct vk_entry *entry);
 void vk_retry_clear(struct vk_entry *entry);
 CC_YIELDS void vk_retry_loop(void *provider);
 
@@ -617,9 +634,8 @@ CC_YIELDS void vk_exits_loop(void *provider);
  * to doubt it: the stream of events may be silent for other reasons than that nothing happens. */
 void vk_exit_suspected(struct vk_provider *provider, struct vk_entry *entry);
 CC_YIELDS void vk_vm_gone(struct vk_provider *provider, struct vk_entry *entry);
-/* evict.c, 15.3. remove_first: `vm rm` before. */
-CC_YIELDS void vk_evict(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *vm_id,
-                        bool remove_first, const char *reason, const char *message);
+/* evict.c, 15.3: deletes the pod of a VM that the host says is gone. */
+CC_YIELDS void vk_evict(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *vm_id);
 void vk_recheck_later(struct vk_provider *provider, struct vk_entry *entry);
 
 /* reclaimer.c, chapter 16 */

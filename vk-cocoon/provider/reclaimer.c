@@ -2,7 +2,9 @@
 #include "provider/provider_internal.h"
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
+#include "meta/records.h"
 #include "obs/log.h"
 #include "oci/reference.h"
 
@@ -109,17 +111,34 @@ static int look_at_pod(void *ctx, const json_t *item, struct cc_err *err) {
     return 0;
 }
 
-/* A pod whose restore fails for want of the tag is tracked by nobody between its tries, and may be on another node. One
- * that has its VM needs no copy. */
+static int look_at_set(void *ctx, const json_t *item, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const json_t *annotations = cc_json_path(item, "metadata", "annotations", NULL);
+    struct sleeper *sleeper = ctx;
+    struct cc_reclaim_record record;
+
+    cc_ignore(err, "a record that cannot be read lists nothing");
+    cc_reclaim_parse(cc_text_or(cc_json_text(annotations, CC_KEY_HIBERNATE_RECLAIM), ""), &arena, &record);
+    sleeper->is_found = sleeper->is_found || cc_strlist_has(&record.vms, sleeper->vm_name);
+    return 0;
+}
+
+/* Time alone deletes nothing: the copy stays while a pod or a set may still resume from it. A pod whose restore fails
+ * for want of the tag is tracked by nobody between its tries, and may be on another node; one that has its VM needs no
+ * copy. A released set has no pod, only its record. */
 static bool is_awaited(struct vk_provider *provider, const char *vm_name) {
-    struct cc_kube_selection selection = {.resource = &cc_pod_resource, .namespace = ""};
+    struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = ""};
+    struct cc_kube_selection sets = {.resource = &cc_cocoonset_resource, .namespace = ""};
     struct sleeper sleeper = {.vm_name = vm_name};
     struct cc_err err = {0};
+    int rc = cc_kube_list(provider->options.kube, &pods, look_at_pod, NULL, &sleeper, NULL, &err);
 
-    if (cc_kube_list(provider->options.kube, &selection, look_at_pod, NULL, &sleeper, NULL, &err) == 0)
-        return sleeper.is_found;
-    cc_log_debug("local snapshot kept, its pod is unknown", CC_KV("snapshot", vm_name), CC_KV("error", err.msg));
-    return true;
+    if (rc == 0 && !sleeper.is_found)
+        rc = cc_kube_list(provider->options.kube, &sets, look_at_set, NULL, &sleeper, NULL, &err);
+    if (rc != 0)
+        cc_log_warn("local snapshot without a tag kept: pods and CocoonSets could not be listed",
+                    CC_KV("snapshot", vm_name), CC_KV("error", err.msg));
+    return rc != 0 || sleeper.is_found;
 }
 
 /* Only what the registry positively says makes a copy superfluous. */

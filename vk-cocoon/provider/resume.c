@@ -70,9 +70,9 @@ static void resume_hibernate(struct resumption *resumption) {
     struct vk_provider *provider = job->provider;
     struct vk_entry *entry = job->entry;
     const char *reason = "ResumeStartFailed";
-    bool is_finish = false;
+    enum vk_hibernate_from from;
     struct cc_err err = {0};
-    int rc = vk_hibernate_prepare(provider, entry, resumption->had_id, true, &is_finish, &err);
+    int rc = vk_hibernate_prepare(provider, entry, resumption->had_id, true, &from, &err);
 
     if (rc != 0 && rc != CC_CANCELED && vk_job_is_current(job)) {
         const struct cc_pod *pod = cc_pod_ref(entry->pod);
@@ -91,25 +91,30 @@ static void resume_hibernate(struct resumption *resumption) {
         vk_update_dispatch(provider, entry, false); /* it vanished: decision 48 */
         return;
     }
-    if (!is_finish) {
+    if (from != VK_HIBERNATE_FROM_REMOVE) {
         entry->endpoint_hidden = false;
         vk_endpoint_sync(provider, entry);
     }
-    rc = is_finish ? vk_hibernate_finish(provider, entry, &reason, &err) : vk_hibernate(provider, entry, &reason, &err);
+    rc = vk_hibernate_from(provider, entry, from, &reason, &err);
     if (rc != 0)
         vk_update_failed(provider, entry, job->uid, reason, false, &err);
-    else if (vk_entry_is(entry, job->uid) && entry->vm)
-        vk_update_dispatch(provider, entry, false); /* spared, since it came up again */
+    else if (vk_entry_is(entry, job->uid) && entry->vm && !(entry->is_queued && vk_entry_wants_sleep(entry)))
+        vk_update_dispatch(provider, entry, false); /* cancelled, or it came up again */
     vk_refresh(provider, entry);
 }
 
 /* The way to ready may take for ever, so it has a fiber of its own, and the pod is held only at its beginning. */
 static void resume_ready(struct vk_job *job) {
     struct vk_entry *entry = job->entry;
-    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), VK_IP_WAIT_MS);
 
-    if (!vk_job_is_current(job))
+    /* The `vm hibernate` of the last process may still be running, and stop the VM. */
+    if (vk_job_is_current(job) && cc_text_equal(vk_entry_state(entry), CC_STATE_HIBERNATING)) {
+        vk_hibernate_clean_up(job->provider, entry);
+        vk_vm_gone(job->provider, entry);
+    }
+    if (!vk_job_is_current(job) || entry->unjudged)
         return;
+    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), VK_IP_WAIT_MS);
     const struct cc_pod *pod = cc_pod_ref(entry->pod);
 
     if (vk_ready_has_failed(pod))

@@ -22,6 +22,15 @@ void vk_retry_owe(struct vk_provider *provider, struct vk_entry *entry) {
     cc_event_set(&provider->retry_changed);
 }
 
+void vk_retry_soon(struct vk_provider *provider, struct vk_entry *entry) {
+    /* Whoever is busy may just have failed and scheduled the next attempt. */
+    if (entry->retry.owed)
+        return;
+    entry->retry.owed = true;
+    entry->retry.due = cc_mono_add_ms(cc_now_mono(), BUSY_DELAY_MS);
+    cc_event_set(&provider->retry_changed);
+}
+
 void vk_retry_clear(struct vk_entry *entry) {
     entry->retry = (struct vk_retry){0};
 }
@@ -34,12 +43,7 @@ static void run_retry(void *argument) {
     if (!vk_entry_is(entry, job->uid))
         return;
     if (entry->deleting || entry->resumed || !cc_mutex_try_lock(&entry->work)) {
-        /* Busy: it stays owed, unless whoever is busy has just failed and owes the next try. */
-        if (!entry->retry.owed) {
-            entry->retry.owed = true;
-            entry->retry.due = cc_mono_add_ms(cc_now_mono(), BUSY_DELAY_MS);
-            cc_event_set(&provider->retry_changed);
-        }
+        vk_retry_soon(provider, entry);
         return;
     }
     cc_log_info("retrying a failed update", CC_KV("pod", entry->key));

@@ -59,7 +59,7 @@ static void forget_incarnation(struct vk_entry *entry) {
     vk_text_replace(&entry->published_ip, NULL);
     entry->endpoint_hidden = entry->remove_owed = entry->hibernate_failed = entry->inspect_timed_out = false;
     entry->wait_abandoned = entry->unjudged = entry->local_removal_owed = entry->remove_begun = false;
-    entry->has_own_copy = false;
+    entry->ran_after_save = false;
     entry->published_vnc = 0;
     entry->status = (struct vk_status_memory){0};
     vk_retry_clear(entry);
@@ -99,6 +99,7 @@ static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_IP,
                                        CC_KEY_VNC_PORT,
                                        CC_KEY_POST_CLONE_STATE,
+                                       CC_KEY_STATE_LOSS,
                                        CC_KEY_LIFECYCLE_STATE,
                                        CC_KEY_LIFECYCLE_GENERATION,
                                        CC_KEY_LIFECYCLE_MESSAGE};
@@ -175,7 +176,7 @@ void vk_entry_bind(struct vk_provider *provider, struct vk_entry *entry, const s
     if (entry->pod && (!old || !cc_text_equal(old->id, vm->id)))
         entry->setup = vk_setup_of_found(entry->pod, vm);
     if (!old || !cc_text_equal(old->id, vm->id))
-        entry->has_own_copy = false;
+        entry->ran_after_save = false;
     if (old && !cc_text_equal(old->id, vm->id))
         vk_named_drop(provider, old->name, old->id);
     vk_vm_unref(old);
@@ -188,6 +189,15 @@ void vk_entry_replace_vm(struct vk_provider *provider, struct vk_entry *entry, c
     vk_entry_bind(provider, entry, vm);
 }
 
+void vk_entry_refresh_vm(struct vk_provider *provider, struct vk_entry *entry, const struct vk_vm *vm) {
+    struct vk_vm *copy = vk_vm_clone(vm);
+
+    if (cc_text_is_empty(copy->ip) && cc_text_equal(copy->mac, entry->vm->mac))
+        copy->ip = cc_arena_strdup(&copy->arena, entry->vm->ip);
+    vk_entry_replace_vm(provider, entry, copy);
+    vk_vm_unref(copy);
+}
+
 void vk_entry_forget_vm(struct vk_provider *provider, struct vk_entry *entry) {
     const struct vk_vm *vm = entry->vm;
 
@@ -195,7 +205,7 @@ void vk_entry_forget_vm(struct vk_provider *provider, struct vk_entry *entry) {
         return;
     entry->vm = NULL;
     entry->setup = VK_SETUP_NONE;
-    entry->remove_owed = false;
+    entry->remove_owed = entry->unjudged = false;
     entry->restarted = false;
     vk_named_drop(provider, vm->name, vm->id);
     vk_vm_unref(vm);

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "oci/reference.h"
+#include "provider/push_queue.h"
 
 int vk_pod_confirm(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod, struct cc_err *err) {
     const struct cc_object_meta *meta = &pod->base.meta;
@@ -37,12 +38,10 @@ struct owner {
     const struct cc_pod *pod;
 };
 
-/* More than once: a push of many gigabytes hangs on it. */
-CC_YIELDS static int confirm_owner(void *ctx, struct cc_err *err) {
-    const struct owner *owner = ctx;
-
+int vk_pod_confirm_persistently(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
+                                struct cc_err *err) {
     for (int attempt = 1;; attempt++) {
-        int rc = vk_pod_confirm(owner->provider, owner->entry, owner->pod, err);
+        int rc = vk_pod_confirm(provider, entry, pod, err);
 
         if (rc == 0 || rc == CC_CONFLICT || attempt == VK_WRITE_ATTEMPTS)
             return rc;
@@ -52,13 +51,25 @@ CC_YIELDS static int confirm_owner(void *ctx, struct cc_err *err) {
     }
 }
 
+/* More than once: a push of many gigabytes hangs on it. */
+CC_YIELDS static int confirm_owner(void *ctx, struct cc_err *err) {
+    const struct owner *owner = ctx;
+
+    return vk_pod_confirm_persistently(owner->provider, owner->entry, owner->pod, err);
+}
+
 int vk_tag_push(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod, struct cc_err *err) {
     struct owner owner = {provider, entry, pod};
     struct cc_push_fence fence = {confirm_owner, &owner};
     struct cc_vm_spec spec;
+    int rc = vk_push_slot_wait(provider, entry, err);
 
     cc_vm_spec_parse(&pod->base.meta.annotations, &spec);
-    return vk_snapshots_push(provider->options.snapshots, spec.vm_name, CC_TAG_HIBERNATE, spec.image, &fence, err);
+    if (rc == 0)
+        rc = vk_snapshots_push_in_slot(provider->options.snapshots, spec.vm_name, CC_TAG_HIBERNATE, spec.image, &fence,
+                                       err);
+    vk_push_slot_release(provider, entry);
+    return rc;
 }
 
 int vk_tag_drop(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod, struct cc_err *err) {

@@ -85,37 +85,40 @@ void vk_ready_again(struct vk_provider *provider, struct vk_entry *entry, const 
 
 static int hibernate(struct vk_provider *provider, struct vk_entry *entry, bool is_retry, const char **ret_reason,
                      struct cc_err *err) {
-    bool is_finish = false;
+    enum vk_hibernate_from from = VK_HIBERNATE_FROM_SAVE;
 
     if (is_retry || entry->unjudged) {
         /* An earlier try failed: perhaps because the VM went down meanwhile. */
         bool had_id = !cc_text_is_empty(vk_entry_annotation(entry, CC_KEY_VM_ID));
-        int rc = vk_hibernate_prepare(provider, entry, had_id, false, &is_finish, err);
+        int rc = vk_hibernate_prepare(provider, entry, had_id, false, &from, err);
 
         *ret_reason = "HibernateSnapshotFailed";
         if (rc != 0)
             return rc;
-        entry->unjudged = false;
         if (!entry->vm)
             return 0; /* gone: the next look at the pod settles it */
     }
-    return is_finish ? vk_hibernate_finish(provider, entry, ret_reason, err)
-                     : vk_hibernate(provider, entry, ret_reason, err);
+    return vk_hibernate_from(provider, entry, from, ret_reason, err);
 }
 
-/* Started or removed: the one would boot it anew over its snapshot, the other would lose it. */
-static int judge(struct vk_provider *provider, struct vk_entry *entry, struct cc_err *err) {
-    char *uid cc_cleanup(cc_free_p) = cc_xstrdup(entry->pod->base.meta.uid);
-    bool is_remove_missing;
-    int rc = vk_hibernate_judge_down(provider, entry, &is_remove_missing, err);
+/* The hibernate was cancelled and its VM is still there. */
+static void recover(struct vk_provider *provider, struct vk_entry *entry, const char *op) {
+    vk_hibernate_clean_up(provider, entry);
+    if (entry->pod && entry->vm)
+        vk_ready_again(provider, entry, op);
+}
 
-    if (rc != 0 || !vk_entry_is(entry, uid) || !entry->vm)
-        return rc;
-    entry->unjudged = false;
-    entry->remove_owed = is_remove_missing;
-    if (!is_remove_missing)
-        vk_ready_again(provider, entry, "reconcile");
-    return 0;
+/* A start would cold-boot the VM over its snapshot, and a remove could lose it: find out why it is down first. */
+static int judge(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason, struct cc_err *err) {
+    int rc = vk_hibernate_undo(provider, entry, ret_reason, err);
+
+    if (rc == 0 && entry->pod && entry->vm && !entry->remove_owed)
+        recover(provider, entry, "reconcile");
+    return rc;
+}
+
+static bool is_waiting_for_slot(const struct vk_entry *entry) {
+    return entry->is_queued && entry->vm && vk_entry_wants_sleep(entry);
 }
 
 /* One action; *ret_more: the pod may ask for another one now. */
@@ -128,7 +131,7 @@ static int act(struct vk_provider *provider, struct vk_entry *entry, enum vk_act
     switch (action) {
     case VK_ACTION_HIBERNATE:
         rc = hibernate(provider, entry, is_retry, ret_reason, err);
-        *ret_more = rc == 0;
+        *ret_more = rc == 0 && !is_waiting_for_slot(entry);
         return rc;
     case VK_ACTION_REMOVE:
         rc = vk_hibernate_finish(provider, entry, ret_reason, err);
@@ -141,10 +144,10 @@ static int act(struct vk_provider *provider, struct vk_entry *entry, enum vk_act
     case VK_ACTION_WAKE:
         return vk_wake(provider, entry, ret_reason, err);
     case VK_ACTION_RECOVER:
-        vk_ready_again(provider, entry, "update");
+        recover(provider, entry, "update");
         return 0;
     case VK_ACTION_JUDGE:
-        rc = judge(provider, entry, err);
+        rc = judge(provider, entry, ret_reason, err);
         *ret_more = rc == 0;
         return rc;
     case VK_ACTION_NONE:
@@ -178,6 +181,9 @@ void vk_update_dispatch(struct vk_provider *provider, struct vk_entry *entry, bo
         vk_update_failed(provider, entry, uid, reason, is_final, &err);
         return;
     }
+    /* Neither a success nor a failure yet: the delay of earlier failures stays. */
+    if (is_waiting_for_slot(entry))
+        return;
     vk_retry_clear(entry);
     vk_count_lifecycle(provider, "update", "ok", "");
     vk_refresh(provider, entry);
@@ -198,6 +204,7 @@ static bool is_own_key(const char *key) {
                                        CC_KEY_POST_CLONE_HINT,
                                        CC_KEY_POST_CLONE_STATE,
                                        CC_KEY_POST_CLONE_ERRORS,
+                                       CC_KEY_STATE_LOSS,
                                        CC_KEY_RESTORE};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++) {
@@ -246,7 +253,7 @@ static int update_locked(struct vk_provider *provider, struct vk_entry *entry, c
     cc_vm_spec_parse(&pod->base.meta.annotations, &spec);
     if (vk_is_macos_guest(&spec))
         return vk_macos_update(provider, entry, err);
-    if (!cc_pod_is_managed(pod) || (is_echo && entry->retry.owed)) {
+    if (!cc_pod_is_managed(pod) || (is_echo && (entry->retry.owed || is_waiting_for_slot(entry)))) {
         vk_lifecycle_echo(provider, entry);
         vk_count_lifecycle(provider, "update", "skipped", "noop");
         return 0;

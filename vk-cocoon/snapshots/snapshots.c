@@ -84,7 +84,17 @@ int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes
 struct push {
     struct vk_snapshots *snapshots;
     struct vk_transfer *transfer;
+    struct cc_reader archive;
 };
+
+static int read_export(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
+    struct push *push = ctx;
+    int rc = push->archive.read(push->archive.ctx, bytes, capacity, ret_count, err);
+
+    if (rc == 0)
+        push->snapshots->progress.bytes += *ret_count;
+    return rc;
+}
 
 static int finish_export(void *ctx, struct cc_err *err) {
     struct push *push = ctx;
@@ -98,8 +108,8 @@ static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_pu
                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &snapshots->runtime;
     struct push push = {.snapshots = snapshots};
-    struct cc_reader archive;
-    int rc = runtime->ops->snapshot_export(runtime->ctx, options->repository, &push.transfer, &archive, err);
+    const struct cc_reader archive = {read_export, &push};
+    int rc = runtime->ops->snapshot_export(runtime->ctx, options->repository, &push.transfer, &push.archive, err);
 
     if (rc != 0)
         return rc;
@@ -165,8 +175,37 @@ static int push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push
     return rc;
 }
 
+bool vk_snapshots_slot_try(struct vk_snapshots *snapshots) {
+    return cc_semaphore_try_acquire(&snapshots->push_gate, 1);
+}
+
+int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, struct cc_err *err) {
+    int rc = cc_semaphore_acquire(&snapshots->push_gate, 1, err);
+
+    return rc == 0 ? 0 : (cc_err_wrap(err, "wait for the push gate"), rc);
+}
+
+void vk_snapshots_slot_release(struct vk_snapshots *snapshots) {
+    cc_semaphore_release(&snapshots->push_gate, 1);
+}
+
+struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {
+    return snapshots->progress;
+}
+
 int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag, const char *base_image,
                       const struct cc_push_fence *fence, struct cc_err *err) {
+    int rc = vk_snapshots_slot_acquire(snapshots, err);
+
+    if (rc != 0)
+        return cc_err_wrap(err, "push snapshot %s", vm_name), rc;
+    rc = vk_snapshots_push_in_slot(snapshots, vm_name, tag, base_image, fence, err);
+    vk_snapshots_slot_release(snapshots);
+    return rc;
+}
+
+int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
+                              const char *base_image, const struct cc_push_fence *fence, struct cc_err *err) {
     struct cc_snapshot_push_options options = {
         .repository = vm_name,
         .tag = tag,
@@ -181,13 +220,10 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
 
     if (!snapshots->has_registry)
         return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
-    int rc = cc_semaphore_acquire(&snapshots->push_gate, 1, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "push snapshot %s: wait for the push gate", vm_name), rc;
-    rc = push_verified(snapshots, &options, &result, err);
-    cc_semaphore_release(&snapshots->push_gate, 1);
+    int rc = push_verified(snapshots, &options, &result, err);
     if (rc != 0)
         return rc;
+    snapshots->progress.pushes++;
     snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
     cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
                 CC_KV("bytes", bytes));

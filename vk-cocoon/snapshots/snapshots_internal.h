@@ -22,6 +22,7 @@ struct vk_snapshots {
     int64_t pull_budget_mib;
     struct vk_peer_port peers;
     struct cc_semaphore push_gate, pull_gate, peer_gate;
+    struct vk_push_progress progress;
     struct cc_flights *pulls; /* key: local name */
     struct vk_pull *running;  /* at most one of a local name; snapshots.c */
     struct cc_event pull_ended;

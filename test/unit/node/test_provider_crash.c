@@ -28,7 +28,7 @@ struct scenario {
 
 static const struct scenario *scenario;
 static size_t die_at;
-static bool die_after;
+static bool die_after, can_hibernate;
 static size_t calls_seen;
 
 /* --- the operation in a fiber of its own, as a pod worker runs it
@@ -70,6 +70,7 @@ static void run_until_crash(struct provider_bench *bench) {
 static void body(struct provider_bench *bench) {
     struct cc_err err = {0};
 
+    fake_host_set_can_hibernate(bench->host, can_hibernate);
     scenario->prepare(bench, scenario);
     run_until_crash(bench);
     provider_bench_stop(bench);
@@ -121,7 +122,7 @@ static void prepare_delete_of_main(struct provider_bench *bench, const struct sc
 static void prepare_delete_of_half_asleep(struct provider_bench *bench, const struct scenario *self) {
     make(bench, self);
     fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
-    fake_host_fail_nth(bench->host, "vm inspect", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    fake_host_fail_nth(bench->host, "vm inspect", 2, (struct fake_fault){.kind = FAKE_FAIL}); /* after the remove */
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", SLEEP, NULL), 0);
     ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->remove_owed);
     fake_host_set_vm_memory(bench->host, N, 0);
@@ -193,7 +194,7 @@ static void is_kept_locally(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 77);
 }
 
-static void sweep(const struct scenario *which, const struct provider_bench_options *given) {
+static void sweep_one_cli(const struct scenario *which, const struct provider_bench_options *given) {
     struct provider_bench_options shuffled = given ? *given : (struct provider_bench_options){0};
     const struct provider_bench_options *options = &shuffled;
     size_t calls;
@@ -216,6 +217,14 @@ static void sweep(const struct scenario *which, const struct provider_bench_opti
                 fprintf(stderr, "%s: crash %s call %zu of %zu\n", which->name, after ? "after" : "before", at, calls);
             provider_bench_run(options, body);
         }
+    }
+}
+
+/* With `snapshot save`, then with `vm hibernate`. */
+static void sweep(const struct scenario *which, const struct provider_bench_options *given) {
+    for (int i = 0; i < 2; i++) {
+        can_hibernate = i == 1;
+        sweep_one_cli(which, given);
     }
 }
 

@@ -356,7 +356,7 @@ static void remove_owed_registry_less(struct provider_bench *bench) {
     make(bench, RUN_POD);
     own_by_living_set(bench);
     fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
-    fake_host_fail_nth(bench->host, "vm inspect", 1, (struct fake_fault){.kind = FAKE_FAIL}); /* nobody knows */
+    fake_host_fail_nth(bench->host, "vm inspect", 2, (struct fake_fault){.kind = FAKE_FAIL}); /* after the remove */
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->remove_owed);
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);

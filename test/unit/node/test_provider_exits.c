@@ -205,11 +205,12 @@ static void cooldown(struct provider_bench *bench) {
     provider_bench_sleep(10000);
     fake_host_set_vm_state(bench->host, N, "stopped", true);
     provider_bench_sleep(1000);
-    ck_assert_ptr_eq(strstr(fake_host_log(bench->host), "vm start " N "\nvm rm " N "\nrelease "),
-                     fake_host_log(bench->host));
-    ck_assert_str_eq(provider_bench_status(bench, "demo-0", "containerStatuses/0/state/terminated/reason"),
-                     "RestartCooldown");
-    ck_assert_uint_eq(deletes(bench), 1);
+    ck_assert_str_eq(fake_host_log(bench->host), "vm start " N "\n");
+    ck_assert(provider_bench_has_event(bench, "Warning RestartCooldown"));
+    provider_bench_sleep(20000);
+    ck_assert_str_eq(fake_host_log(bench->host), "vm start " N "\nvm start " N "\n");
+    ck_assert_uint_eq(deletes(bench), 0);
+    /* Decision 97: the start is delayed, and the VM is kept with its disk. */
     CC_VECTOR("07-V3");
     CC_VECTOR("06-51");
 }
@@ -234,40 +235,22 @@ static void no_start(struct provider_bench *bench) {
     fake_host_fail_always(bench->host, "vm start", (struct fake_fault){.kind = FAKE_FAIL, .message = "no kernel"});
     fake_host_set_vm_state(bench->host, N, "stopped", true);
     provider_bench_sleep(7 * 60 * 1000);
-    ck_assert_uint_eq(fake_host_calls(bench->host, "vm rm"), 1);
-    ck_assert_uint_eq(deletes(bench), 1);
-    ck_assert_str_eq(provider_bench_status(bench, "demo-0", "containerStatuses/0/state/terminated/reason"),
-                     "RestartFailed");
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm rm"), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "release"), 0);
+    ck_assert_uint_eq(deletes(bench), 0);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    ck_assert(provider_bench_has_event(bench, "Warning RestartFailed: vm does not start and is kept with its disk"));
+    fake_host_clear_faults(bench->host);
+    provider_bench_sleep(70000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_uint_eq(provider_bench_count_events(bench, "Warning GuestMemoryLost"), 1);
+    CC_VECTOR("06-56"); /* decision 97: no remove is tried */
 }
 START_TEST(exit__failed_start_is_tried_again) {
     provider_bench_run(NULL, late_start);
     provider_bench_run(NULL, no_start);
 }
 END_TEST
-
-static void stay_unremoved(struct provider_bench *bench, enum fake_fault_kind remove) {
-    make(bench);
-    fake_host_fail_always(bench->host, "vm start", (struct fake_fault){.kind = FAKE_FAIL, .message = "no kernel"});
-    fake_host_fail_always(bench->host, "vm rm", (struct fake_fault){.kind = remove});
-    fake_host_set_vm_state(bench->host, N, "stopped", true);
-    provider_bench_sleep(7 * 60 * 1000);
-    ck_assert_uint_ge(fake_host_calls(bench->host, "vm rm"), 1);
-    ck_assert(is_tracked(bench)); /* evicting would orphan a VM that may live */
-    ck_assert_uint_eq(deletes(bench), 0);
-    ck_assert_uint_eq(fake_host_calls(bench->host, "release"), 0);
-}
-
-static void failed_remove(struct provider_bench *bench) {
-    stay_unremoved(bench, FAKE_FAIL);
-    CC_VECTOR("06-56");
-}
-BENCH_TEST(exit__failed_remove_keeps_the_pod, failed_remove)
-
-/* Seed 7000595: the CLI says that it is removed, and it is not. */
-static void pretended_remove(struct provider_bench *bench) {
-    stay_unremoved(bench, FAKE_SKIP);
-}
-BENCH_TEST(exit__pretended_remove_keeps_the_pod, pretended_remove)
 
 static void start_that_worked(struct provider_bench *bench) {
     make(bench);
@@ -513,8 +496,6 @@ int main(void) {
     tcase_add_test(tcase, exit__deleted_but_unknown_is_rechecked);
     tcase_add_test(tcase, exit__restart_cooldown);
     tcase_add_test(tcase, exit__failed_start_is_tried_again);
-    tcase_add_test(tcase, exit__failed_remove_keeps_the_pod);
-    tcase_add_test(tcase, exit__pretended_remove_keeps_the_pod);
     tcase_add_test(tcase, exit__start_that_did_work_is_no_failure);
     tcase_add_test(tcase, evict__until_the_api_server_answers);
     tcase_add_test(tcase, evict__never_hits_a_successor);

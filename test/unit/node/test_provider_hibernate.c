@@ -409,7 +409,7 @@ BENCH_TEST(hibernate__remove_that_did_nothing, remove_skipped)
 static void remove_skipped_unseen(struct provider_bench *bench) {
     make(bench, RUN_POD);
     fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_SKIP});
-    fake_host_fail_nth(bench->host, "vm inspect", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    fake_host_fail_nth(bench->host, "vm inspect", 2, (struct fake_fault){.kind = FAKE_FAIL}); /* after the remove */
     ask_sleep(bench);
     ck_assert_uint_eq(fake_host_calls(bench->host, "release"), 0);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
@@ -831,15 +831,26 @@ static void withdrawn_unheard(struct provider_bench *bench) {
 }
 BENCH_TEST(hibernate__withdrawn_and_not_heard_of, withdrawn_unheard)
 
+static void update_demo(void *bench) {
+    ck_assert_int_eq(provider_bench_update(bench, "demo-0", NULL), 0);
+}
+
+/* The hibernate is cancelled during its push, whose read-back will fail. The caller joins the update. */
+static struct cc_fiber *cancel_amid_an_unconfirmed_push(struct provider_bench *bench) {
+    make(bench, RUN_POD);
+    fake_host_set_latency(bench->host, "snapshot export", 1000);
+    provider_bench_annotate(bench, "demo-0", SLEEP);
+    struct cc_fiber *update = cc_fiber_start(bench->loop, "update", update_demo, bench);
+
+    provider_bench_sleep(500);
+    provider_bench_break_registry(bench, CC_REGISTRY_HAS_MANIFEST, 1);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    return update;
+}
+
 /* The tag is written, and nobody can say so. Who took the wish back found none before (seed 1798138601512). */
 static void withdrawn_amid_a_push(struct provider_bench *bench) {
-    make(bench, RUN_POD);
-    provider_bench_break_registry(bench, CC_REGISTRY_HAS_MANIFEST, 1);
-    provider_bench_annotate(bench, "demo-0", SLEEP);
-    const struct cc_pod *old = provider_bench_pod(bench, "demo-0");
-    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
-    ck_assert_int_eq(vk_provider_update(bench->provider, old, NULL), 0);
-    cc_pod_unref(old);
+    cc_fiber_join(cancel_amid_an_unconfirmed_push(bench));
     ck_assert_uint_ge(cc_memory_registry_calls(bench->store, CC_REGISTRY_PUT_MANIFEST), 1);
     ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "hibernate"));
     provider_bench_sleep(16000);
@@ -849,14 +860,10 @@ BENCH_TEST(hibernate__withdrawn_amid_a_push, withdrawn_amid_a_push)
 
 /* The same, and the VM has vanished meanwhile: its tag is all that is left of the guest (seed 1798141046969). */
 static void vanished_amid_a_push(struct provider_bench *bench) {
-    make(bench, RUN_POD);
-    provider_bench_break_registry(bench, CC_REGISTRY_HAS_MANIFEST, 1);
-    provider_bench_annotate(bench, "demo-0", SLEEP);
-    const struct cc_pod *old = provider_bench_pod(bench, "demo-0");
-    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    struct cc_fiber *update = cancel_amid_an_unconfirmed_push(bench);
+
     fake_host_fail_always(bench->host, "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
-    ck_assert_int_eq(vk_provider_update(bench->provider, old, NULL), 0);
-    cc_pod_unref(old);
+    cc_fiber_join(update);
     ck_assert_ptr_nonnull(cc_memory_registry_tag(bench->store, N, "hibernate"));
 }
 BENCH_TEST(hibernate__vanished_amid_a_push, vanished_amid_a_push)

@@ -609,10 +609,11 @@ static void rebooted_and_broken(struct provider_bench *bench) {
     ck_assert_int_eq(provider_bench_start(bench, NULL), 0); /* the node registers meanwhile */
     ck_assert_uint_eq(fake_host_vm_count(bench->host), 1);
     provider_bench_sleep(7 * 60 * 1000);
-    ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
-    ck_assert_uint_eq(fake_kube_requests(bench->server, "DELETE", "/pods/demo-0"), 1);
+    ck_assert_uint_eq(fake_host_vm_count(bench->host), 1);
+    ck_assert_uint_eq(fake_kube_requests(bench->server, "DELETE", "/pods/demo-0"), 0);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
 }
-BENCH_TEST(startup__failed_start_evicts, rebooted_and_broken)
+BENCH_TEST(startup__failed_start_keeps_the_vm, rebooted_and_broken)
 
 /* F14 b: found terminating at start. */
 static void terminating(struct provider_bench *bench) {
@@ -666,7 +667,7 @@ int main(void) {
     tcase_add_test(tcase, startup__rebooted_host);
     tcase_add_test(tcase, startup__nic_of_a_cut_off_hibernate_is_given_back);
     tcase_add_test(tcase, startup__wake_without_its_tag_boots_nothing_anew);
-    tcase_add_test(tcase, startup__failed_start_evicts);
+    tcase_add_test(tcase, startup__failed_start_keeps_the_vm);
     tcase_add_test(tcase, startup__terminating_pod_keeps_its_vm_until_deleted);
     tcase_add_test(tcase, startup__unmanaged);
     suite_add_tcase(suite, tcase);

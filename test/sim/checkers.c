@@ -414,11 +414,6 @@ static void look_at_pod_patch(struct sim_daemon *daemon, const char *pod, const 
         !is_over(sim_pod(daemon->world, pod)) && !is_pod_deleting(daemon->world, vm) &&
         !is_called_running(sim_pod(daemon->world, pod)))
         sim_violation(daemon->world, "c", "%s calls pod %s ready before its status says so", daemon->name, pod);
-    /* The guest is in use again. Nobody gets into a pod that is being deleted, though `ready` may still be told of it.
-     */
-    if (vm && !is_another && !is_pod_deleting(daemon->world, vm) &&
-        cc_text_equal(cc_json_text(annotations, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY))
-        vm->is_quiesced = false;
 }
 
 /* Where the warm copy of a released main is, is forgotten once that main lives, or has nothing to wake from. */

@@ -126,7 +126,7 @@ static bool is_fit(const struct sim_world *world, const json_t *pod, const char 
         return false;
     if (required && !cc_text_equal(affinity_host(json_array_get(required, 0)), name))
         return false;
-    return seats_taken(world, name) < SIM_SEATS;
+    return seats_taken(world, name) < SIM_SEATS + world->extra_seats;
 }
 
 static const char *choose_node(struct sim_world *world, const json_t *pod) {

@@ -30,12 +30,6 @@ void sim_daemon_kill(struct sim_daemon *daemon, const char *why) {
     daemon->is_dead = true;
     cc_event_set(&daemon->ended);
     cc_event_set(&daemon->killed);
-    if (daemon->kind != SIM_NODE)
-        return;
-    /* What was saved by the dead daemon is old for its successor: guests work on. */
-    for (struct sim_vm *vm = daemon->world->vms; vm; vm = vm->next)
-        if (sim_ledger_guest_on(daemon->world, daemon->index, vm))
-            vm->is_quiesced = false;
 }
 
 void sim_daemon_stop(struct sim_daemon *daemon) {

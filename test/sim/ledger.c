@@ -205,6 +205,16 @@ bool sim_ledger_is_live(const struct sim_world *world, const char *vm_name) {
     return false;
 }
 
+bool sim_ledger_has_published_vm(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod) {
+    for (size_t i = 0; i < world->node_count; i++) {
+        const struct fake_vm *guest = sim_ledger_guest_on(world, i, vm);
+
+        if (guest && cc_text_equal(guest->record->id, sim_annotation(pod, CC_KEY_VM_ID)))
+            return true;
+    }
+    return false;
+}
+
 void sim_ledger_disown(struct sim_world *world, struct sim_vm *vm, const char *node) {
     for (size_t i = 0; i < world->node_count; i++) {
         if (!cc_text_equal(world->nodes[i].name, node))
@@ -324,7 +334,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     vm->may_lose_asleep = vm->is_forfeit || (vm->may_lose_asleep && is_outdated);
     vm->may_lose = vm->may_lose_asleep || vm->may_drift || is_pod_leaving(world, vm) ||
                    (is_adopted && !vk_vm_is_running(live->record));
-    vm->is_asleep = vm->is_quiesced = vm->owes_restore = vm->is_down_late = false;
+    vm->is_asleep = vm->owes_restore = vm->is_down_late = false;
 }
 
 /* More than one of a name on one host must never be. */
@@ -376,8 +386,9 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
             note_birth(world, vm, live, i, was_stray);
         /* Whatever works in it from now on would pass for the newest state. */
         if (live->memory == 0 && vk_vm_is_running(live->record) && !vm->may_lose && !vm->is_forfeit)
-            sim_violation(world, "a", "vm %s was started after its remove had begun, and its memory %llu is owed",
-                          vm->name, (unsigned long long)vm->value);
+            sim_violation(world, "a",
+                          "vm %s was cold-booted after its hibernate or remove, and its memory %llu is owed", vm->name,
+                          (unsigned long long)vm->value);
         vm->is_down_late = vm->is_down_late || (!vk_vm_is_running(live->record) && is_pod_leaving(world, vm));
         newer(&best, live->memory);
         running += running_on(world, i, vm->name);
@@ -404,7 +415,7 @@ void sim_ledger_observe(struct sim_world *world) {
 
 void sim_ledger_grow(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
-        for (size_t i = 0; i < world->node_count && !vm->is_quiesced; i++) {
+        for (size_t i = 0; i < world->node_count; i++) {
             struct fake_vm *live = sim_ledger_guest_on(world, i, vm);
 
             if (!live || !vk_vm_is_running(live->record) || !cc_text_equal(vm->ids[i], live->record->id))

@@ -22,7 +22,8 @@ static bool is_verb(const char *verb, const char *wanted) {
 static bool changes_host(const char *verb) {
     static const char *const verbs[] = {
         "vm clone",      "vm run",      "vm start",        "vm rm",      "vm net",  "vm reconcile-stale-create",
-        "snapshot save", "snapshot rm", "snapshot import", "image pull", "release", "image import"};
+        "snapshot save", "snapshot rm", "snapshot import", "image pull", "release", "image import",
+        "vm hibernate",  "vm restore"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(verbs); i++)
         if (is_verb(verb, verbs[i]))
             return true;
@@ -67,8 +68,8 @@ static void half_create(struct sim_world *world, size_t index, const char *line)
 }
 
 static bool needs_disk(const char *verb) {
-    return is_verb(verb, "snapshot save") || is_verb(verb, "snapshot import") || is_verb(verb, "vm clone") ||
-           is_verb(verb, "vm run") || is_verb(verb, "image pull");
+    return is_verb(verb, "snapshot save") || is_verb(verb, "vm hibernate") || is_verb(verb, "snapshot import") ||
+           is_verb(verb, "vm clone") || is_verb(verb, "vm run") || is_verb(verb, "image pull");
 }
 
 static bool is_cut(struct sim_world *world, const char *verb) {
@@ -76,10 +77,10 @@ static bool is_cut(struct sim_world *world, const char *verb) {
            sim_fault_hits(world, SIM_CLI_CUT, true);
 }
 
-/* Calls of which something is left when their process dies with the daemon. */
+/* Calls of which something is left when the daemon dies: a hibernate runs to its end, the others stop half-way. */
 static bool can_stop_half(const char *verb) {
     return is_verb(verb, "vm rm") || is_verb(verb, "vm run") || is_verb(verb, "vm clone") ||
-           is_verb(verb, "snapshot import");
+           is_verb(verb, "snapshot import") || is_verb(verb, "vm hibernate");
 }
 
 static void leave_half(struct sim_daemon *daemon, const char *verb, const char *line) {
@@ -117,7 +118,9 @@ static struct fake_fault half_done(struct sim_daemon *daemon, const char *verb, 
         half_create(world, daemon->index, line);
         return failure(FAKE_FAIL, CC_IO, "exit status 1 (output: Error: create: interrupted)");
     }
-    if ((is_verb(verb, "vm rm") || is_verb(verb, "snapshot save")) && sim_fault_hits(world, SIM_CLI_PRETENDS, true))
+    if ((is_verb(verb, "vm rm") || is_verb(verb, "snapshot save") || is_verb(verb, "vm hibernate") ||
+         is_verb(verb, "vm restore")) &&
+        sim_fault_hits(world, SIM_CLI_PRETENDS, true))
         return failure(FAKE_SKIP, 0, NULL);
     if (is_cut(world, verb))
         return failure(FAKE_CUT, CC_IO, "signal: killed");
@@ -140,6 +143,8 @@ static struct fake_fault of_way(struct sim_passage *passage, const char *verb, c
         return canceled(FAKE_FAIL);
     case SIM_WAY_KILL_AFTER:
         sim_daemon_kill(daemon, "after a call");
+        if (is_verb(verb, "vm hibernate") && world->faults_on && sim_random_below(&world->faults_random, 2) == 0)
+            return canceled(FAKE_DETACH);
         return canceled(FAKE_FAIL_AFTER);
     case SIM_WAY_REFUSED:
         fault.kind = FAKE_FAIL;
@@ -153,6 +158,8 @@ static struct fake_fault of_way(struct sim_passage *passage, const char *verb, c
     case SIM_WAY_HALF:
         leave_half(daemon, verb, line);
         sim_daemon_kill(daemon, "amid a call");
+        if (is_verb(verb, "vm hibernate"))
+            return canceled(FAKE_DETACH);
         return canceled(is_verb(verb, "snapshot import") ? FAKE_CUT : FAKE_FAIL);
     case SIM_WAY_DONE:
     case SIM_WAY_COUNT:
@@ -251,6 +258,11 @@ static int vm_inspect(void *ctx, const char *id_or_name, const struct vk_vm **re
     return rc;
 }
 
+/* A daemon that was killed does not wait: its successor must meet the hibernate that is still running. */
+static int await_save(void *ctx, const char *vm_id, struct cc_err *err) {
+    return daemon_of(ctx)->is_dead ? sim_port_canceled(err) : host_ops(ctx)->await_save(ctx, vm_id, err);
+}
+
 static int vm_remove(void *ctx, const char *id, struct cc_err *err) {
     struct sim_daemon *daemon = daemon_of(ctx);
     char name[128];
@@ -258,12 +270,20 @@ static int vm_remove(void *ctx, const char *id, struct cc_err *err) {
     vm_of(ctx, id, name, sizeof name);
     if (!daemon->is_dead)
         sim_check_vm_remove(daemon, name);
-    int rc = host_ops(ctx)->remove(ctx, id, err);
-    /* It was spared: nobody knows for how long, and it works on meanwhile. */
-    struct sim_vm *vm = sim_ledger_vm(daemon->world, name);
-    if (vm && sim_ledger_guest_on(daemon->world, daemon->index, vm))
-        vm->is_quiesced = false;
-    return after_call(daemon, rc, err);
+    int rc = await_save(ctx, id, err);
+
+    return after_call(daemon, rc != 0 ? rc : host_ops(ctx)->remove(ctx, id, err), err);
+}
+
+/* Like the remove, it queues behind a hibernate that is still running. */
+static int vm_start(void *ctx, const char *id, struct cc_err *err) {
+    int rc = await_save(ctx, id, err);
+
+    return after_call(daemon_of(ctx), rc != 0 ? rc : host_ops(ctx)->start(ctx, id, err), err);
+}
+
+static int vm_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc_err *err) {
+    return after_call(daemon_of(ctx), host_ops(ctx)->restore(ctx, vm_id, snapshot, err), err);
 }
 
 static int vm_clone(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret, struct cc_err *err) {
@@ -294,20 +314,16 @@ static int vm_reclaim(void *ctx, const char *id, enum vk_reclaim_outcome *ret, s
     return after_call(daemon_of(ctx), host_ops(ctx)->reclaim_stale_create(ctx, id, ret, err), err);
 }
 
-static int snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
-                         struct cc_err *err) {
+static int vm_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description,
+                        struct cc_err *err) {
     struct sim_daemon *daemon = daemon_of(ctx);
-    struct sim_vm *vm = sim_ledger_vm(daemon->world, snapshot);
-
-    /* Until the daemon says that the VM is ready again, nobody works in it: what is saved now is the newest. */
-    if (vm && !daemon->is_dead && !vm->is_stray[daemon->index])
-        vm->is_quiesced = true;
     char name[128];
+
     vm_of(ctx, vm_id, name, sizeof name);
-    if (vm && !daemon->is_dead)
+    if (!daemon->is_dead)
         sim_check_save(daemon, name);
-    int rc = host_ops(ctx)->snapshot_save(ctx, snapshot, vm_id, description, err);
-    if (rc == 0) /* it is there, and runs */
+    int rc = host_ops(ctx)->hibernate(ctx, snapshot, vm_id, description, err);
+    if (rc == 0) /* it is there */
         sim_doubt_settle(daemon, "vm", name);
     return after_call(daemon, rc, err);
 }
@@ -327,9 +343,13 @@ void sim_host_port(struct sim_daemon *daemon) {
     daemon->runtime_ops.clone = vm_clone;
     daemon->runtime_ops.run = vm_run;
     daemon->runtime_ops.reclaim_stale_create = vm_reclaim;
-    daemon->runtime_ops.snapshot_save = snapshot_save;
+    daemon->runtime_ops.await_save = await_save;
+    daemon->runtime_ops.start = vm_start;
+    daemon->runtime_ops.hibernate = vm_hibernate;
+    daemon->runtime_ops.restore = vm_restore;
     daemon->runtime_ops.transfer_finish = transfer_finish;
     daemon->runtime.ops = &daemon->runtime_ops;
     daemon->network = fake_host_network(host);
+    fake_host_set_can_hibernate(host, true);
     fake_host_on_call(host, decide, daemon);
 }

@@ -31,6 +31,17 @@ uint64_t story_memory(const struct sim_world *world, const char *pod);
 /* The manifest that the :hibernate tag of a VM names, NULL when there is none; the caller frees it. */
 char *story_tagged_manifest(const struct sim_world *world, const char *vm_name);
 
+/* The first host: its node agent is killed and its VMs stop. */
+void story_reboot_host(struct sim_world *world);
+
+/* scenarios_saves.c */
+CC_YIELDS void story_push_refused(struct sim_world *world);
+CC_YIELDS void story_reboot_amid_push(struct sim_world *world);
+CC_YIELDS void story_restore_refused(struct sim_world *world);
+CC_YIELDS void story_delete_saves(struct sim_world *world);
+CC_YIELDS void story_push_queue(struct sim_world *world);
+CC_YIELDS void story_push_stuck(struct sim_world *world);
+
 /* scenarios_moves.c */
 CC_YIELDS void story_release(struct sim_world *world);
 CC_YIELDS void story_migrate(struct sim_world *world);

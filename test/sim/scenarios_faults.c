@@ -76,7 +76,7 @@ void story_remove_unknown(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The remove is refused for a while: each time the guest is spared it is the pod's again, and no tag describes it. */
+/* The remove is refused for a while: the snapshot is the guest, and the pod is not called hibernated yet. */
 void story_remove_refused(struct sim_world *world) {
     alone(world);
     struct fake_host *host = story_host_of(world, "a-0");
@@ -86,10 +86,10 @@ void story_remove_refused(struct sim_world *world) {
     fake_host_fail_always(host, "vm rm", fails);
     story_suspend(world, true);
     sim_sleep(world, 5000);
-    if (world->options->crash_call == 0 && sim_ledger_tag_value(world, vm->name) > 0)
-        sim_violation(world, "c", "tag :hibernate of %s is there, and its guest was spared", vm->name);
-    if (world->options->crash_call == 0 && cc_text_is_empty(sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID)))
-        sim_violation(world, "f", "pod a-0 does not say which VM is its own, and its guest was spared");
+    if (world->options->crash_call == 0 && sim_ledger_tag_value(world, vm->name) < vm->value)
+        sim_violation(world, "c", "tag :hibernate of %s is gone, and its guest is stopped", vm->name);
+    if (cc_text_equal(sim_annotation(sim_pod(world, "a-0"), CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
+        sim_violation(world, "f", "pod a-0 is called hibernated, and its VM is still there");
     fake_host_clear_faults(host);
     story_settle(world);
     story_suspend(world, false);
@@ -125,7 +125,7 @@ void story_pretended(struct sim_world *world) {
     sleep_and_wake(world);
     sim_sleep(world, WORK_MS);
     uint64_t memory = story_memory(world, "a-0");
-    fake_host_fail_nth(story_host_of(world, "a-0"), "snapshot save", 1, pretends);
+    fake_host_fail_nth(story_host_of(world, "a-0"), "vm hibernate", 1, pretends);
     sleep_and_wake(world);
     fake_host_fail_nth(story_host_of(world, "a-0"), "vm rm", 1, pretends);
     sleep_and_wake(world);
@@ -199,20 +199,24 @@ void story_windows(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* It stops, cannot be started again, and its remove fails at first: its pod stays as long as it is there. */
+/* It stops and cannot be started for a long time: it is kept with its disk, and runs again when it can. */
 void story_exit_for_good(struct sim_world *world) {
     alone(world);
     struct fake_host *host = story_host_of(world, "a-0");
     struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+    char id[64];
 
-    if (fake_host_has_vm(host, vm->name)) {
+    snprintf(id, sizeof id, "%s", fake_host_vm_id(host, vm->name));
+    if (*id) {
         fake_host_fail_always(host, "vm start", fails);
-        fake_host_fail_nth(host, "vm rm", 1, fails);
         sim_ledger_permit_awake(world, vm, "its VM stopped");
         fake_host_set_vm_state(host, vm->name, "stopped", true);
     }
-    story_settle(world);
+    sim_sleep(world, 7 * 60 * 1000);
     fake_host_clear_faults(host);
+    story_settle(world);
+    if (*id && !fake_host_has_vm(host, id))
+        sim_violation(world, "a", "vm %s was removed with its disk because it did not start", vm->name);
     story_delete_set(world);
 }
 
@@ -294,7 +298,7 @@ void story_wake_amid_move(struct sim_world *world) {
 
     alone(world);
     uint64_t memory = story_memory(world, "a-0");
-    fake_host_set_latency(story_host_of(world, "a-0"), "snapshot save", SAVE_MS);
+    fake_host_set_latency(story_host_of(world, "a-0"), "vm hibernate", SAVE_MS);
     story_pin_away_from(world, story_node_of(world, "a-0"));
     story_await_state(world, "a-0", CC_STATE_HIBERNATING);
     leader->slow_registry_ms = SLOW_REGISTRY_MS;

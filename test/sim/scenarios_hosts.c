@@ -61,7 +61,7 @@ void story_exit_amid_sleep(struct sim_world *world) {
     story_delete_set(world);
 }
 
-static void reboot(struct sim_world *world) {
+void story_reboot_host(struct sim_world *world) {
     world->nodes[0].restart_ms = 5000;
     sim_daemon_kill(&world->nodes[0], "by a reboot");
     for (struct fake_vm *vm = world->hosts[0]->vms; vm; vm = vm->next) {
@@ -74,11 +74,11 @@ static void reboot(struct sim_world *world) {
 
 void story_reboot(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.replicas = 1, .has_toolbox = true});
-    reboot(world);
+    story_reboot_host(world);
     story_settle(world);
     story_suspend(world, true);
     story_settle(world);
-    reboot(world);
+    story_reboot_host(world);
     sim_sleep(world, 10000);
     story_suspend(world, false);
     story_settle(world);

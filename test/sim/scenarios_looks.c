@@ -154,7 +154,7 @@ void story_taken_back_away(struct sim_world *world) {
         struct fake_host *host = story_host_of(world, "a-0");
         struct sim_daemon *node = &world->nodes[story_index_of(world, "a-0")];
 
-        fake_host_set_latency(host, "snapshot save", SAVE_MS);
+        fake_host_set_latency(host, "vm hibernate", SAVE_MS);
         node->is_unpushed = round == 1;
         story_suspend(world, true);
         story_await_state(world, "a-0", round == 1 ? CC_STATE_FAILED : CC_STATE_HIBERNATING);
@@ -168,7 +168,7 @@ void story_taken_back_away(struct sim_world *world) {
         story_suspend(world, false);
         sim_sleep(world, AWAY_MS);
         fake_host_clear_faults(host);
-        fake_host_set_latency(host, "snapshot save", 0);
+        fake_host_set_latency(host, "vm hibernate", 0);
         story_settle(world);
     }
     story_expect_memory(world, "a-0", memory);
@@ -182,14 +182,14 @@ void story_ready_late(struct sim_world *world) {
     const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
 
     fall_asleep(world);
-    size_t clones = fake_host_calls(host, "vm clone"), saves = fake_host_calls(host, "snapshot save");
+    size_t clones = fake_host_calls(host, "vm clone"), saves = fake_host_calls(host, "vm hibernate");
     fake_host_set_auto_lease(host, false);
     story_suspend(world, false);
     story_await_call(world, host, "vm clone", clones);
     sim_sleep(world, 2000);
     fake_host_set_latency(host, "snapshot export", 2 * SAVE_MS);
     story_suspend(world, true);
-    story_await_call(world, host, "snapshot save", saves);
+    story_await_call(world, host, "vm hibernate", saves);
     sim_sleep(world, 500);
     if (fake_host_has_vm(host, vm_name))
         fake_host_set_lease(host, fake_host_vm_mac(host, vm_name, 0), "10.44.9.9");

@@ -185,7 +185,6 @@ struct sim_vm {
     bool is_forfeit;              /* its slot or set is gone: nothing of it is owed any more */
     char why[48];
     bool is_of_any_image;         /* it began as a clone of a baseline, or was adopted */
-    bool is_quiesced;             /* saved, and not ready again since: nobody works in it */
     bool owes_restore;            /* its pod was deleted while it slept in a suspended set */
     bool is_down_late;            /* it was down while its pod was being deleted: nothing of it can be saved */
     char kept_uid[40];            /* of the pod that was flagged to keep its snapshot before it was deleted */
@@ -221,6 +220,8 @@ uint64_t sim_ledger_tag_value(struct sim_world *world, const char *vm_name);
 uint64_t sim_ledger_latest_value(struct sim_world *world, const char *vm_name); /* the same behind its :latest tag */
 uint64_t sim_ledger_local_value(struct sim_world *world, const char *vm_name);  /* the newest of all hosts */
 bool sim_ledger_is_live(const struct sim_world *world, const char *vm_name);
+/* The VM whose id the pod carries is on a host, running or not. */
+bool sim_ledger_has_published_vm(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
 void sim_ledger_free(struct sim_world *world);
 
 /* --- checkers ------------------------------------------------------------------------------------------------------
@@ -286,6 +287,7 @@ struct sim_world {
     struct fake_kube *api;
     struct cc_memory_registry *store;
     bool has_registry, destroys_orphans, has_clones;
+    size_t extra_seats;        /* scenario: of each node */
     bool has_force;            /* pods are deleted by force, and Nodes that are cut off */
     uint64_t bases[SIM_BASES]; /* their memory; 0 = not there */
     struct fake_host *hosts[SIM_NODES_MAX];

@@ -187,6 +187,9 @@ static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const js
         sim_ledger_tag_value(world, vm->name) >= vm->value &&
         cc_json_bool(cc_json_member(sim_set(world, vm->set), "spec"), "suspend"))
         vm->owes_restore = true;
+    /* Its VM is stopped for a hibernate that is not complete, and runs again if the push fails. */
+    if (sim_ledger_has_published_vm(world, vm, pod))
+        sim_ledger_permit(world, vm, "its pod was deleted before it had hibernated");
     /* Awake is what has a VM. Without a registry a sub-agent's local snapshot goes with a pod that is not hibernated.
      */
     if (sim_ledger_is_live(world, vm->name) || (vm->is_sub_agent && !asleep && !world->has_registry))

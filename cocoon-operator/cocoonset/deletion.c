@@ -13,6 +13,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "pods/live.h"
 
 #define OP_POD_GRACE_S 1             /* of the pods that we create (contract/02 16.1) */
 #define DELETE_ATTEMPTS 5            /* on a pod that is written to meanwhile */
@@ -60,13 +61,35 @@ CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *own
     return rc;
 }
 
+/* The node is about to save this running VM as `:latest`; a tag left from its last wake must not replace that later. A
+ * registry that refuses deletions for good does not keep the VM running. */
+CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
+    struct cc_err failure = {0};
+    bool gone = false;
+    if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || !cc_strlist_has(&pass->record.vms, vm_name) ||
+        !cc_should_keep_latest(pass->set, vm_name))
+        return 0;
+    int rc = op_pass_drop_tag_of_woken(pass, pod, &gone, &failure);
+    if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {
+        if (err)
+            *err = failure;
+        return rc;
+    }
+    if (rc != 0)
+        cc_log_warn("tag of a running VM not dropped", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
+    /* The stash has the name. Left in the record, it would be probed again on every reconcile. */
+    const char *names[] = {vm_name};
+    return gone ? op_pass_forget(pass, &(struct cc_strlist){.items = names, .count = 1, .capacity = 1}, err) : 0;
+}
+
 CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
     for (size_t i = 0; i < pass->pods.count; i++) {
+        int rc = reclaim_if_running(pass, pass->pods.items[i].pod, err);
         /* A longer grace period, as a user may have asked for, is cut to the pod's own by our DELETE. */
-        if (is_on_its_way(&pass->pods.items[i].pod->base.meta))
-            continue;
-        int rc = delete_owned(pass, &pass->pods.items[i], err);
+        if (rc == 0 && !is_on_its_way(&pass->pods.items[i].pod->base.meta))
+            rc = delete_owned(pass, &pass->pods.items[i], err);
         if (rc != 0)
             return rc;
     }
@@ -177,12 +200,13 @@ static bool is_ours(const struct op_pass *pass, const struct cc_strlist *others,
 
 /* A hibernated VM has no guest for its node to save at the pod's deletion, so its snapshot becomes `:latest` first. A
  * crash in between leaves both tags on one manifest, and the next reconcile continues from there (decision 87). */
-CC_YIELDS static int drop_hibernate_tag(const struct cc_registry *registry, const char *vm_name, bool keeps_latest,
+CC_YIELDS static int drop_hibernate_tag(struct op_pass *pass, const char *vm_name, bool keeps_latest,
                                         struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
     bool present = false;
     int rc = cc_registry_has_tag(registry, vm_name, CC_TAG_HIBERNATE, &present, err);
     if (rc == 0 && present && keeps_latest)
-        rc = op_keep_as_latest(registry, vm_name, err);
+        rc = op_keep_as_latest(registry, vm_name, pass->set->base.meta.deletion, err);
     if (rc == 0 && present)
         rc = cc_registry_delete_tag(registry, vm_name, CC_TAG_HIBERNATE, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:%s", vm_name, CC_TAG_HIBERNATE);
@@ -200,7 +224,7 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
             continue;
         }
         bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
-        int rc = drop_hibernate_tag(registry, vm_name, keeps_latest, err);
+        int rc = drop_hibernate_tag(pass, vm_name, keeps_latest, err);
         if (rc != 0)
             return rc;
         if (keeps_latest)

@@ -34,10 +34,14 @@ CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm
     return 0;
 }
 
-/* The VM ran again before its `:hibernate` tag was reclaimed, and its node saved it when the pod was deleted. */
-static bool is_superseded(const struct tagged *hibernate, const struct tagged *latest) {
+/* The VM ran on after a wake whose tag was never reclaimed, and its node saved it for this deletion. The times come
+ * from three clocks, so only a clear distance counts; a `:latest` from long before the deletion is that of another VM.
+ */
+static bool is_superseded(const struct tagged *hibernate, const struct tagged *latest, struct cc_wall deleted) {
+    int64_t margin_ns = (int64_t)OP_CLOCK_MARGIN_MS * CC_NS_PER_MS;
     return cc_wall_is_set(hibernate->pushed) && cc_wall_is_set(latest->pushed) &&
-           latest->pushed.ns > hibernate->pushed.ns;
+           latest->pushed.ns / 2 - hibernate->pushed.ns / 2 > margin_ns / 2 && /* halved against overflow */
+           latest->pushed.ns >= deleted.ns - margin_ns;
 }
 
 CC_YIELDS static int put_latest(const struct cc_registry *registry, const char *vm_name, const struct tagged *source,
@@ -56,14 +60,15 @@ CC_YIELDS static int put_latest(const struct cc_registry *registry, const char *
     return rc;
 }
 
-int op_keep_as_latest(const struct cc_registry *registry, const char *vm_name, struct cc_err *err) {
+int op_keep_as_latest(const struct cc_registry *registry, const char *vm_name, struct cc_wall deleted,
+                      struct cc_err *err) {
     struct tagged hibernate cc_cleanup(tagged_done) = {0};
     struct tagged latest cc_cleanup(tagged_done) = {0};
     int rc = read_tag(registry, vm_name, CC_TAG_HIBERNATE, &hibernate, err);
     if (rc == 0 && hibernate.is_present)
         rc = read_tag(registry, vm_name, CC_TAG_LATEST, &latest, err);
     if (rc == 0 && hibernate.is_present && !cc_text_equal(hibernate.digest, latest.digest) &&
-        !is_superseded(&hibernate, &latest))
+        !is_superseded(&hibernate, &latest, deleted))
         rc = put_latest(registry, vm_name, &hibernate, err);
     if (rc != 0)
         return cc_err_wrap(err, "tag it :%s first (this needs push access; spec.snapshotPolicy: never discards it)",

@@ -24,7 +24,7 @@ static void mark_deleted(struct op_test *t, bool has_orphan_finalizer) {
     cc_json_set_new(metadata, "finalizers",
                     has_orphan_finalizer ? json_pack("[ss]", CC_FINALIZER_SET, "orphan")
                                          : json_pack("[s]", CC_FINALIZER_SET));
-    cc_json_set_text(metadata, "deletionTimestamp", "2026-08-30T12:00:00Z");
+    cc_json_set_text(metadata, "deletionTimestamp", "2026-09-02T12:00:00Z");
     op_put(t, set);
 }
 
@@ -154,26 +154,58 @@ static void put_latest_of(struct op_test *t, const char *vm, const char *created
     cc_memory_registry_put_tag(t->store, vm, "latest", manifest);
 }
 
-/* Goal: the newer snapshot ends up as `:latest`. Method: the harness's snapshots are of 2026-09-01T08:30:00Z. */
+/* Goal: `:latest` stays only when it is clearly a later save of this deletion. Method: the harness's snapshots are of
+ * 2026-09-01T08:30:00Z, and the set is deleted on the next day. */
 static void newer_wins(void *arg) {
+    static const struct {
+        const char *created;
+        bool stays;
+    } rows[] = {{"2026-09-01T08:29:59Z", false}, /* of an earlier pod */
+                {"2026-09-01T08:31:00Z", false}, /* the same, by a clock that is ahead */
+                {"2026-09-01T20:00:00Z", false}, /* of a force-deleted pod whose node came back */
+                {"2026-09-02T11:59:00Z", true},
+                {"2026-09-02T12:00:20Z", true}};
+
+    (void)arg;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct op_test t;
+
+        begin(&t, "always");
+        put_latest_of(&t, VM_M, rows[i].created);
+        char *wanted cc_cleanup(cc_free_p) = digest_of(&t, VM_M, rows[i].stays ? "latest" : "hibernate");
+        mark_deleted(&t, false);
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), wanted);
+        ck_assert(!op_has_tag(&t, VM_M, "hibernate"));
+        op_test_end(&t);
+    }
+}
+
+/* Goal: the tag of a VM that has just resumed does not replace what its node saves, whatever the clocks say. */
+static void running_vm_wins(void *arg) {
     struct op_test t;
 
     (void)arg;
     begin(&t, "always");
-    put_latest_of(&t, VM_M, "2026-09-01T08:29:59Z");
-    put_latest_of(&t, VM_S1, "2026-09-01T08:30:01Z");
-    char *main cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
-    char *sub_agent cc_cleanup(cc_free_p) = digest_of(&t, VM_S1, "latest");
+    op_put_agent(&t, 0, P_RUNS);
     mark_deleted(&t, false);
+    op_registry_down(&t);
+    ck_assert_int_ne(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    cc_memory_registry_heal(t.store);
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), main);
-    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_S1, "latest"), sub_agent);
-    ck_assert(!op_has_tag(&t, VM_S1, "hibernate"));
+    put_latest_of(&t, VM_M, "2026-09-01T08:29:00Z");
+    char *saved cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "latest");
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(!is_held(&t));
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), saved);
     op_test_end(&t);
 }
 
 START_TEST(latest__the_newer_snapshot_wins) {
     cc_test_run_virtual(newer_wins, NULL);
+    cc_test_run_virtual(running_vm_wins, NULL);
 }
 END_TEST
 

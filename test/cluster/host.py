@@ -5,7 +5,21 @@ import subprocess
 
 from cluster import Mismatch
 
-IMAGE = "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"
+
+def setup_script(nic):
+    """What gives a clone the address of its static NIC."""
+    return ("echo clone > /etc/hostname\n"
+            f"printf '[Match]\\nMACAddress={nic['mac']}\\n\\n[Network]\\nAddress={nic['network']['ip']}/24\\n'"
+            " > /etc/systemd/network/10-eth0.network\nsystemctl restart systemd-networkd")
+
+
+def write_conflists(root):
+    """The networks of a host that also runs a kubelet, whose own conflist comes first."""
+    folder = root / "cni/net.d"
+    folder.mkdir(parents=True)
+    for number, name, ipam in ((10, "pod-network", {"type": "host-local"}), (30, "cocoon-dhcp", {})):
+        (folder / f"{number}-{name}.conflist").write_text(
+            json.dumps({"cniVersion": "1.0.0", "name": name, "plugins": [{"type": "bridge", "ipam": ipam}]}))
 
 
 class Host:

@@ -150,13 +150,17 @@ void archive_export(FILE *out, const json_t *config, const char *directory) {
     json_t *envelope cc_cleanup(cc_json_decref_p) = json_object();
     cc_json_set_int(envelope, "version", 1);
     cc_json_set_new(envelope, "config", json_incref((json_t *)config));
+    struct dirent **entries;
+    int count = scandir(directory, &entries, only_files, alphasort);
+    json_t *files = json_array();
+    for (int i = 0; i < count; i++)
+        json_array_append_new(files, json_string(entries[i]->d_name));
+    cc_json_set_new(envelope, "files", files);
     char *text cc_cleanup(cc_free_p) = json_dumps(envelope, JSON_INDENT(2));
     char *line cc_cleanup(cc_free_p) = cc_xasprintf("%s\n", text);
     put_header(out, "snapshot.json", 0644, strlen(line), '0');
     put(out, line, strlen(line));
     put_padding(out, strlen(line));
-    struct dirent **entries;
-    int count = scandir(directory, &entries, only_files, alphasort);
     for (int i = 0; i < count; i++) {
         export_file(out, directory, entries[i]->d_name);
         free(entries[i]);
@@ -292,9 +296,20 @@ static uint64_t octal(const char *text, size_t count) {
     return value;
 }
 
+/* An archive that was cut between two files is still a tar: only the envelope's list tells. */
+static void expect_files(const json_t *files, const char *directory) {
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        const char *name = cc_text_or(json_string_value(json_array_get(files, i)), "");
+        char path[PATH_BYTES];
+        path_of(path, "%s/%s", directory, name);
+        if (access(path, F_OK))
+            die("import: snapshot.json lists %s, which the archive lacks", name);
+    }
+}
+
 json_t *archive_import(int in, const char *directory) {
     struct input input = {.file = gzdopen(in, "rb")};
-    json_t *config = NULL;
+    json_t *config = NULL, *files cc_cleanup(cc_json_decref_p) = NULL;
     struct pax pax = {NULL, -1, -1};
     struct header header;
     while (get(&input, &header, sizeof header) && header.name[0]) {
@@ -318,6 +333,7 @@ json_t *archive_import(int in, const char *directory) {
             if (version != 1)
                 die("import: unsupported snapshot archive version %lld", (long long)version);
             config = json_incref(json_object_get(envelope, "config"));
+            files = json_incref(json_object_get(envelope, "files"));
         } else if (regular)
             import_file(&input, directory, name, (unsigned)octal(header.mode, sizeof header.mode), size, &pax);
         else
@@ -332,6 +348,7 @@ json_t *archive_import(int in, const char *directory) {
     gzclose(input.file);
     if (!config)
         die("import: snapshot.json not found in the archive");
+    expect_files(files, directory);
     return config;
 }
 

@@ -1,7 +1,7 @@
 /* The guest: a process in a network namespace of its own. Its memory is the file `memory-ranges` of the VM's directory,
  * mapped shared; the first eight bytes are a counter that it raises fifty times a second, the next eight a number drawn
  * at its boot, so that a guest that was booted anew is told from one that goes on. Port 22 sends an SSH banner, port
- * 8080 answers HTTP with the counter. */
+ * 8080 answers HTTP with the counter, and /state with counter and boot id. */
 #include "sim.h"
 
 #include <arpa/inet.h>
@@ -25,6 +25,8 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+
+#define TICK_MS 20
 
 void guest_dir(char path[PATH_BYTES], const json_t *vm) {
     const char *hypervisor = cc_json_text(vm, "hypervisor");
@@ -71,24 +73,22 @@ void guest_kill(const json_t *vm) {
         usleep(10000);
 }
 
+bool guest_is_paused(const json_t *vm) {
+    char path[64];
+    struct cc_buf stat cc_cleanup(cc_buf_done);
+    snprintf(path, sizeof path, "/proc/%lld/stat", (long long)cc_json_int(vm, "pid", 0));
+    cc_buf_init(&stat, 4096);
+    const char *at = cc_file_read(path, &stat, NULL) == 0 ? strrchr(stat.data, ')') : NULL;
+    return at && (at[2] == 'T' || at[2] == 't');
+}
+
 void guest_pause(const json_t *vm, bool pause) {
     if (qemu_is(vm))
         return pause ? qemu_capture(vm) : qemu_go_on(vm);
-    pid_t pid = (pid_t)cc_json_int(vm, "pid", 0);
-    kill(pid, pause ? SIGSTOP : SIGCONT);
+    kill((pid_t)cc_json_int(vm, "pid", 0), pause ? SIGSTOP : SIGCONT);
     /* SIGSTOP takes effect asynchronously: wait until the kernel shows it, so that the copy is of one moment. */
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    for (int tries = 0; pause && tries < 500; tries++) {
-        struct cc_buf stat cc_cleanup(cc_buf_done);
-        cc_buf_init(&stat, 4096);
-        if (cc_file_read(path, &stat, NULL) == 0) {
-            const char *at = strrchr(stat.data, ')');
-            if (at && (at[2] == 'T' || at[2] == 't'))
-                return;
-        }
+    while (pause && !guest_is_paused(vm) && guest_is_alive(vm))
         usleep(1000);
-    }
 }
 
 uint64_t guest_memory_word(const json_t *vm, size_t index) {
@@ -133,7 +133,7 @@ static void make_memory(const char *directory, uint64_t counter) {
     free(memory);
 }
 
-static bool is_idle_wanted(void) {
+bool guest_is_idle_wanted(void) {
     return cc_text_equal(env_or("COCOON_SIM_GUEST", ""), "idle");
 }
 
@@ -151,13 +151,14 @@ void guest_make_files(const json_t *vm, uint64_t counter) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
     make_dirs(directory);
-    if (is_idle_wanted())
+    if (guest_is_idle_wanted())
         return;
     if (qemu_is_wanted(vm))
         qemu_forget_memory(vm);
     else
         make_memory(directory, counter);
     guest_write_devices(vm);
+    console_make_nets(vm);
     static const char state[] = "{\"snapshots\":{}}";
     write_file(directory, "state.json", state, sizeof state - 1, 0);
     static const char sidecar[] = "{\"storage\":[{\"path\":\"cow.raw\",\"role\":\"cow\"}]}";
@@ -176,21 +177,27 @@ static int listen_on(int port) {
     return fd;
 }
 
-static void answer(int listener, bool http, uint64_t counter) {
+static void answer(int listener, bool http, const volatile uint64_t *memory) {
     int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
     if (fd < 0)
         return;
-    char request[1024];
+    char request[1024] = "", boot_id[32] = "";
     struct timeval limit = {1, 0};
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    char *text cc_cleanup(cc_free_p) =
-        http ? cc_xasprintf("HTTP/1.0 200 OK\r\nConnection: close\r\n\r\n%llu\n", (unsigned long long)counter)
-             : cc_xstrdup("SSH-2.0-cocoon-sim\r\n");
-    if (http && read(fd, request, sizeof request) < 0)
-        return (void)close(fd);
-    if (send(fd, text, strlen(text), MSG_NOSIGNAL) < 0)
-        return (void)close(fd);
+    if (!http)
+        dprintf(fd, "SSH-2.0-cocoon-sim\r\n");
+    else if (read(fd, request, sizeof request - 1) >= 0) {
+        if (cc_text_starts_with(request, "GET /state "))
+            snprintf(boot_id, sizeof boot_id, " %016llx", (unsigned long long)memory[1]);
+        dprintf(fd, "HTTP/1.0 200 OK\r\nConnection: close\r\n\r\n%llu%s\n", (unsigned long long)memory[0], boot_id);
+    }
     close(fd);
+}
+
+static int64_t now_ms(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 int guest_main(const char *directory) {
@@ -206,14 +213,16 @@ int guest_main(const char *directory) {
     signal(SIGPIPE, SIG_IGN);
     console_start(directory, memory);
     struct pollfd sockets[] = {{.fd = listen_on(22), .events = POLLIN}, {.fd = listen_on(8080), .events = POLLIN}};
-    for (;;) {
-        if (poll(sockets, CC_ARRAY_LENGTH(sockets), 20) > 0) {
+    for (int64_t next = now_ms() + TICK_MS;;) {
+        int64_t left = next - now_ms();
+        if (left <= 0) {
+            memory[0]++;
+            next = now_ms() + TICK_MS;
+        } else if (poll(sockets, CC_ARRAY_LENGTH(sockets), (int)left) > 0) {
             for (size_t i = 0; i < CC_ARRAY_LENGTH(sockets); i++)
                 if (sockets[i].revents)
-                    answer(sockets[i].fd, i == 1, memory[0]);
-            continue;
+                    answer(sockets[i].fd, i == 1, memory);
         }
-        memory[0]++;
     }
 }
 
@@ -242,6 +251,7 @@ CC_NORETURN static void become_guest(const char *directory, int ready, int go) {
 static pid_t start_process(const json_t *vm) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
+    console_prepare(vm);
     int ready[2], go[2];
     if (pipe2(ready, O_CLOEXEC) || pipe2(go, O_CLOEXEC))
         die("pipe: %s", strerror(errno));
@@ -263,6 +273,8 @@ static pid_t start_process(const json_t *vm) {
         die("launch: %s", strerror(errno));
     close(ready[0]);
     close(go[1]);
+    while (!console_path(directory, vm) && start_ticks(pid))
+        usleep(1000);
     return pid;
 }
 
@@ -286,13 +298,13 @@ static pid_t start_idle(const json_t *vm) {
 void guest_plug_nic(const json_t *vm) {
     if (qemu_is(vm))
         die("net: a QEMU guest cannot be given a NIC while it runs");
-    if (!is_idle_wanted())
+    if (!guest_is_idle_wanted())
         network_attach(vm, (pid_t)cc_json_int(vm, "pid", 0));
 }
 
 pid_t guest_start(json_t *vm) {
     bool is_machine = qemu_is_wanted(vm);
-    pid_t pid = is_machine ? qemu_start(vm) : is_idle_wanted() ? start_idle(vm) : start_process(vm);
+    pid_t pid = is_machine ? qemu_start(vm) : guest_is_idle_wanted() ? start_idle(vm) : start_process(vm);
     json_t *private = json_object();
     cc_json_set_int(private, "start_ticks", start_ticks(pid));
     if (is_machine)

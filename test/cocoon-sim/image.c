@@ -33,19 +33,45 @@ int image_inspect_in(const char *kind, struct arguments *arguments) {
     return 0;
 }
 
-/* There is no outside: every reference can be had, unless its name says otherwise. */
+/* Of container images only those that are built for cocoon have a kernel. A URL is a cloud image. */
+static bool is_bootable(const char *ref) {
+    return matches("^(https?://|ghcr\\.io/cocoonstack/cocoon/)", ref);
+}
+
+static void store_pulled(const char *kind, const char *ref) {
+    char digest[CC_DIGEST_BYTES];
+    cc_digest_of(ref, strlen(ref), digest);
+    store_image(kind, ref, matches("^https?://", ref) ? "cloudimg" : "oci", digest, 1 << 20);
+}
+
+/* Nothing is fetched: every reference exists, unless its name says otherwise. */
 int image_pull_in(const char *kind, struct arguments *arguments) {
     take_flag(arguments, "--force");
     expect_words(arguments, 1, "image pull [--force] REF");
     const char *ref = arguments->words[0];
     if (cc_text_contains(ref, "missing"))
         die("pull %s: MANIFEST_UNKNOWN: manifest unknown", ref);
+    if (cc_text_equal(kind, "images") && !is_bootable(ref))
+        die("pull %s: image %s missing boot files (vmlinuz/initrd.img)", ref, ref);
     fault_middle();
-    char digest[CC_DIGEST_BYTES];
-    cc_digest_of(ref, strlen(ref), digest);
-    store_image(kind, ref, cc_text_starts_with(ref, "http") ? "cloudimg" : "oci", digest, 1 << 20);
+    store_pulled(kind, ref);
     fault_leave();
     return 0;
+}
+
+static bool is_present(const char *digest) {
+    json_t *image cc_cleanup(cc_json_decref_p) = store_resolve("images", digest);
+    return image != NULL;
+}
+
+void image_expect_base(const json_t *snapshot, bool pulls) {
+    const char *ref = cc_text_or(cc_json_text(snapshot, "image"), ""), *digest = cc_json_text(snapshot, "image_digest");
+    if (!digest || is_present(digest))
+        return;
+    if (pulls && is_bootable(ref))
+        store_pulled("images", ref);
+    if (!is_present(digest))
+        die("clone VM: verify base files: base layer of %s (%s): no such file or directory", ref, digest);
 }
 
 int image_import(struct arguments *arguments) {

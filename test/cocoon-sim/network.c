@@ -92,7 +92,7 @@ void nics_resize(json_t *nics, size_t count, const char *vm_id, const char *netw
         cc_json_set_text(nic, "mac", text);
         cc_json_set_int(nic, "num_queues", 2);
         cc_json_set_int(nic, "queue_size", 256);
-        if (cc_text_starts_with(cc_text_or(network, ""), "static"))
+        if (conflist_is_static(network))
             make_static(nic);
         json_array_append_new(nics, nic);
     }
@@ -104,28 +104,36 @@ json_t *nics_new(int count, const char *vm_id, const char *network) {
     return nics;
 }
 
+bool network_set_address(pid_t pid, const char *ip) {
+    char *address cc_cleanup(cc_free_p) = cc_xasprintf("%s/24", ip);
+    return IP(pid, "-4", "addr", "flush", "dev", "eth0") == 0 && IP(pid, "addr", "add", address, "dev", "eth0") == 0;
+}
+
+void network_forget_neighbour(const char *ip) {
+    if (ip)
+        IP(0, "neigh", "flush", "to", ip, "dev", bridge());
+}
+
 void network_attach(const json_t *vm, pid_t pid) {
     const json_t *nic = json_array_get(json_object_get(vm, "network_configs"), 0);
     IP(pid, "link", "set", "lo", "up");
     if (!nic)
         return;
     const char *mac = cc_json_text(nic, "mac");
-    char *ip cc_cleanup(cc_free_p) = lease_grant(mac);
+    char *ip cc_cleanup(cc_free_p) = guest_address(vm), *own cc_cleanup(cc_free_p) = lease_grant(mac);
     store_lock();
     ensure_bridge();
     store_unlock();
     char host_end[16], namespace_pid[16], address[64];
     snprintf(host_end, sizeof host_end, "v%.10s", cc_json_text(vm, "id"));
     snprintf(namespace_pid, sizeof namespace_pid, "%d", (int)pid);
-    snprintf(address, sizeof address, "%s/24", ip);
+    snprintf(address, sizeof address, "%s/24", cc_text_or(ip, ""));
     if (IP(0, "link", "add", host_end, "type", "veth", "peer", "name", "eth0", "address", mac, "netns",
            namespace_pid) ||
-        IP(0, "link", "set", host_end, "master", bridge(), "up") || IP(pid, "addr", "add", address, "dev", "eth0") ||
-        IP(pid, "link", "set", "eth0", "up"))
+        IP(0, "link", "set", host_end, "master", bridge(), "up") ||
+        (ip && IP(pid, "addr", "add", address, "dev", "eth0")) || IP(pid, "link", "set", "eth0", "up"))
         die("network of %s could not be made (needs CAP_NET_ADMIN)", cc_json_text(vm, "id"));
-    /* The address may have been another guest's a moment ago. A real guest announces itself; here the host forgets, or
-     * it would look for the old MAC until its entry expires (45 s). */
-    IP(0, "neigh", "flush", "to", ip, "dev", bridge());
+    network_forget_neighbour(own);
 }
 
 int network_tap_open(const json_t *nic) {
@@ -147,7 +155,7 @@ void network_tap_join(const json_t *nic, const char *ip) {
     store_unlock();
     if (IP(0, "link", "set", cc_json_text(nic, "tap"), "master", bridge(), "up"))
         die("tap %s cannot be put on bridge %s", cc_json_text(nic, "tap"), bridge());
-    IP(0, "neigh", "flush", "to", ip, "dev", bridge());
+    network_forget_neighbour(ip);
 }
 
 char *network_gateway(void) {

@@ -255,8 +255,16 @@ static int wait_monitor(const json_t *vm, pid_t pid) {
     fail_launch(vm, pid, "the machine does not start");
 }
 
-/* A clone has the address of whom its memory was taken from, until it is told its own. It is off the bridge until then.
- */
+bool qemu_set_address(const json_t *vm, const char *ip) {
+    const json_t *nic = json_array_get(json_object_get(vm, "network_configs"), 0);
+    char *gateway cc_cleanup(cc_free_p) = network_gateway();
+    char *command cc_cleanup(cc_free_p) = cc_xasprintf("network %s %s %s", cc_json_text(nic, "mac"), ip, gateway);
+    char *text cc_cleanup(cc_free_p) = cc_xmalloc(ANSWER_BYTES);
+    return agent_call(vm, command, text) == 0;
+}
+
+/* The real CLI replaces the NIC of a clone, and the guest then asks by DHCP. This guest can do neither, so it is told
+ * its MAC and the address of guest_address(), and is off the bridge until then. */
 static void settle_restored(const json_t *vm, pid_t pid, int monitor, const char *ip) {
     char status[64] = "";
     for (int step = 0; step < LAUNCH_STEPS; step++) {
@@ -269,13 +277,7 @@ static void settle_restored(const json_t *vm, pid_t pid, int monitor, const char
     if ((!cc_text_equal(status, "running") && !cc_text_equal(status, "paused")) || !monitor_do(monitor, "cont", NULL))
         fail_launch(vm, pid, "the memory cannot be restored");
     qemu_forget_memory(vm);
-    if (!ip)
-        return;
-    const json_t *nic = json_array_get(json_object_get(vm, "network_configs"), 0);
-    char *gateway cc_cleanup(cc_free_p) = network_gateway();
-    char *command cc_cleanup(cc_free_p) = cc_xasprintf("network %s %s %s", cc_json_text(nic, "mac"), ip, gateway);
-    char *text cc_cleanup(cc_free_p) = cc_xmalloc(ANSWER_BYTES);
-    if (agent_call(vm, command, text) != 0)
+    if (ip && !qemu_set_address(vm, ip))
         fail_launch(vm, pid, "the guest does not take its address");
 }
 
@@ -284,7 +286,7 @@ pid_t qemu_start(const json_t *vm) {
     char memory[PATH_BYTES];
     memory_path(memory, vm);
     bool is_restored = access(memory, F_OK) == 0;
-    char *ip cc_cleanup(cc_free_p) = nic ? lease_grant(cc_json_text(nic, "mac")) : NULL;
+    char *ip cc_cleanup(cc_free_p) = guest_address(vm);
     int tap = nic ? network_tap_open(nic) : -1;
     pid_t pid = fork();
     if (pid < 0)

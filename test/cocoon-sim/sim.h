@@ -72,6 +72,9 @@ pid_t guest_start(json_t *vm);
 bool guest_is_alive(const json_t *vm);
 void guest_kill(const json_t *vm);
 void guest_pause(const json_t *vm, bool pause);
+/* Of a guest that is a process. */
+bool guest_is_paused(const json_t *vm);
+bool guest_is_idle_wanted(void);
 void guest_dir(char path[PATH_BYTES], const json_t *vm);
 /* Word 0: the counter. Word 1: drawn at boot. */
 uint64_t guest_memory_word(const json_t *vm, size_t index);
@@ -79,7 +82,7 @@ uint64_t guest_memory_word(const json_t *vm, size_t index);
 int guest_main(const char *directory);
 /* A Windows guest has a SAC on its console: `i` lists its networks, `i N IP MASK GATEWAY` sets one (contract/06 7).
  * They are lines "<number> <ip>" of the file sac.nets in its folder. */
-void console_make_nets(const char *directory, size_t nics);
+void console_make_nets(const json_t *vm);
 /* Writes config.json, the devices as a snapshot records them. */
 void guest_write_devices(const json_t *vm);
 /* Wires the first NIC to a running guest that had none. */
@@ -87,13 +90,20 @@ void guest_plug_nic(const json_t *vm);
 /* Fresh memory and disk for a VM that boots, counter at `counter`. */
 void guest_make_files(const json_t *vm, uint64_t counter);
 
-/* console.c: serves <directory>/console.sock on threads of its own, for as long as the process lives. */
+/* console.c: serves the console on threads of its own, for as long as the process lives. */
 void console_start(const char *directory, const volatile uint64_t *counter);
-/* Where the console of a running VM is. */
-void console_path(char path[PATH_BYTES], const json_t *vm);
+/* Before a guest process starts: removes its earlier console and chooses between PTY and socket. */
+void console_prepare(const json_t *vm);
+/* Where the console of a running VM is; false when it has none. */
+bool console_path(char path[PATH_BYTES], const json_t *vm);
 
 #define NICS_MAX 8
 void network_attach(const json_t *vm, pid_t pid);
+/* Replaces the address of eth0 in the network namespace of pid (0: this process's). */
+bool network_set_address(pid_t pid, const char *ip);
+/* The address may have been another guest's a moment ago. A real guest announces itself; here the host forgets, or it
+ * would look for the old MAC until its entry expires (45 s). NULL is allowed. */
+void network_forget_neighbour(const char *ip);
 /* At once: a namespace whose last process died is torn down by the kernel some time later and answers until then. */
 void network_detach(const json_t *vm);
 /* The tap of a NIC, made by this call; it is there for as long as somebody holds the descriptor (close-on-exec). */
@@ -107,9 +117,20 @@ char *lease_grant(const char *mac);
 bool lease_release(const char *mac);
 /* `cocoon-sim net-daemon SOCKET`: the control socket of cocoon-net (contract/06 9.2). */
 int network_daemon_main(const char *socket_path);
-/* NICs of a network whose name begins with "static" have a static address (a `network` object), the others DHCP. */
+/* NICs of a static network have their address in a `network` object, the others use DHCP. */
 json_t *nics_new(int count, const char *vm_id, const char *network);
 void nics_resize(json_t *nics, size_t count, const char *vm_id, const char *network);
+
+/* --- conflist.c, guest_address.c --------------------------------------------------------------------------------- */
+/* The name of a network of the host, of the first one when name is empty; dies when there is no such network. */
+const char *conflist_resolve(const char *name);
+bool conflist_is_static(const char *name);
+/* The address with which the guest comes up, NULL for none; grants the lease of its first NIC. Caller frees. */
+char *guest_address(const json_t *vm);
+/* Writes it on the disk in the VM's directory. */
+void guest_address_store(const char *directory, const char *address);
+/* Does what the post-clone script does to the network of a running guest; returns its exit status. */
+int guest_address_set_up(const json_t *vm, const char *script);
 
 /* --- qemu.c: a guest that is a real machine ----------------------------------------------------------------------- */
 bool qemu_is_wanted(const json_t *vm);
@@ -122,6 +143,7 @@ void qemu_capture(const json_t *vm);
 /* The guest runs again, and its written memory, a past one now, is removed. */
 void qemu_go_on(const json_t *vm);
 void qemu_forget_memory(const json_t *vm);
+bool qemu_set_address(const json_t *vm, const char *ip);
 /* Runs one line in the guest, prints what it says and returns its exit status. */
 int qemu_command(const json_t *vm, int count, char **words);
 
@@ -192,6 +214,8 @@ int macos_main(int argc, char **argv);
 /* Presence and pull of the images of one CLI: "images", "macos-images". */
 int image_inspect_in(const char *kind, struct arguments *arguments);
 int image_pull_in(const char *kind, struct arguments *arguments);
+/* A snapshot does not contain its base image: dies unless the host has it, or pulls is set and it can be pulled. */
+void image_expect_base(const json_t *snapshot, bool pulls);
 
 /* Prints indented JSON and a line end. */
 void print_json(const json_t *value);

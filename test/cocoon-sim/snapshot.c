@@ -9,6 +9,8 @@
 #include "base/json.h"
 #include "base/text.h"
 
+#define NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._:/-]{0,62}$"
+
 void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot) {
     path_of(path, "%s/snapshot/localfile/%s", root_dir(), cc_json_text(snapshot, "id"));
 }
@@ -22,6 +24,8 @@ json_t *snapshot_finished(const char *verb, const char *reference) {
 
 /* A pending record reserves the name: a killed save or import leaves it behind. The host is locked by the caller. */
 static json_t *reserve(const char *name, bool is_save) {
+    if (!matches(NAME_PATTERN, name))
+        die("snapshot name \"%s\" is invalid: must match %s (max 63 chars)", name, NAME_PATTERN);
     json_t *taken = store_resolve("snapshots", name);
     if (taken && cc_text_equal(cc_json_text(taken, "name"), name)) {
         const char *id = cc_json_text(taken, "id");

@@ -101,6 +101,7 @@ int vm_net(struct arguments *arguments) {
         network_detach(vm);
     else if (had_none)
         guest_plug_nic(vm);
+    console_make_nets(vm);
     vm_save(vm, "running");
     fault_leave();
     return 0;

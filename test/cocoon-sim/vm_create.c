@@ -81,8 +81,8 @@ static void validate(const json_t *config) {
 /* Validates, then reserves the name: a refused request leaves no record. */
 static json_t *create(json_t *config, const char *hypervisor, int64_t nics) {
     validate(config);
-    if (!json_object_get(config, "network"))
-        cc_json_set_text(config, "network", "cocoon-dhcp");
+    if (nics > 0)
+        cc_json_set_text(config, "network", conflist_resolve(cc_json_text(config, "network")));
     json_t *vm = vm_reserve(cc_json_text(config, "name"));
     fault_middle();
     cc_json_set_text(vm, "hypervisor", hypervisor);
@@ -113,6 +113,11 @@ int vm_run(struct arguments *arguments) {
     json_t *image cc_cleanup(cc_json_decref_p) = store_resolve("images", arguments->words[0]);
     if (!image)
         die("image \"%s\": not found in any backend", arguments->words[0]);
+    bool has_kernel = cc_text_equal(cc_json_text(image, "type"), "oci");
+    if (firecracker && !has_kernel)
+        die("--fc requires OCI images (direct kernel boot)");
+    if (cc_json_bool(config, "windows") && has_kernel)
+        die("--windows requires cloudimg (UEFI boot), got OCI direct boot image");
     cc_json_set_text(config, "image", arguments->words[0]);
     cc_json_set_text(config, "image_digest", cc_json_text(image, "id"));
     cc_json_set_text(config, "image_type", cc_json_text(image, "type"));
@@ -154,7 +159,7 @@ int vm_clone(struct arguments *arguments) {
     const char *from_dir = take_option(arguments, "--from-dir"), *mode = take_restore_mode(arguments),
                *output = take_option(arguments, "--output");
     int64_t nics = take_number(arguments, "--nics", 0, NICS_MAX, -1);
-    take_flag(arguments, "--pull");
+    bool pulls = take_flag(arguments, "--pull");
     expect_words(arguments, from_dir ? 0 : 1, "vm clone [flags] SNAPSHOT | --from-dir DIR");
     char files[PATH_BYTES], directory[PATH_BYTES];
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(from_dir, arguments, files);
@@ -162,6 +167,7 @@ int vm_clone(struct arguments *arguments) {
     if (cc_text_equal(hypervisor, "firecracker") && (nics >= 0 || mode))
         die("clone: firecracker does not take --nics or --restore-mode");
     settings_inherit(config, snapshot);
+    image_expect_base(snapshot, pulls);
     json_t *vm cc_cleanup(cc_json_decref_p) =
         create(config, hypervisor, nics >= 0 ? nics : cc_json_int(snapshot, "nics", 0));
     guest_dir(directory, vm);
@@ -171,6 +177,7 @@ int vm_clone(struct arguments *arguments) {
         path_of(files, "%s/snapshot.json", directory);
         unlink(files);
     }
+    console_make_nets(vm);
     vm_boot(vm);
     fault_leave();
     vm_print(vm, output);

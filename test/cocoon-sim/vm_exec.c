@@ -2,10 +2,13 @@
 #include "sim.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+
+#define PAUSED_MS 10000
 
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
 static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
@@ -37,8 +40,8 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
     if (strcmp(command, "exit") == 0 && count == 2 && cc_parse_int64(words[1], 0, 255, &status))
         return (int)status;
     if (strcmp(command, "sh") == 0 && count == 3 && strcmp(words[1], "-c") == 0) {
-        if (cc_text_contains(words[2], "/etc/hostname")) /* the post-clone fixup */
-            return 0;
+        if (cc_text_contains(words[2], "/etc/hostname")) /* the post-clone setup */
+            return guest_address_set_up(vm, words[2]);
         char *rest = words[2], *inner[16];
         int inner_count = 0;
         while (inner_count < 16 && (inner[inner_count] = strsep(&rest, " ")))
@@ -56,6 +59,12 @@ int vm_exec(struct arguments *arguments) {
     if (arguments->count < 3 || strcmp(arguments->words[1], "--") != 0)
         die("usage: vm exec [-i] [-e K=V]... VM -- COMMAND...");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("exec: ", arguments->words[0]);
+    /* A paused guest answers when it is resumed. */
+    for (int waited_ms = 0; guest_is_alive(vm) && guest_is_paused(vm); waited_ms += 10) {
+        if (waited_ms >= PAUSED_MS)
+            die("exec: the agent of vm %s does not answer", arguments->words[0]);
+        usleep(10000);
+    }
     if (!guest_is_alive(vm))
         die("exec: vm %s is not running", arguments->words[0]);
     fault_leave();

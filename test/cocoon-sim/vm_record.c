@@ -23,8 +23,8 @@ json_t *vm_shown(const json_t *vm) {
         cc_json_set_text(copy, "state", "stopped (stale)");
     if (cc_text_equal(cc_json_text(copy, "state"), "running")) {
         char path[PATH_BYTES];
-        console_path(path, vm);
-        cc_json_set_text(copy, "console_path", path);
+        if (console_path(path, vm))
+            cc_json_set_text(copy, "console_path", path);
     } else
         cc_json_set_int(copy, "pid", 0);
     json_object_del(copy, "sim");
@@ -97,11 +97,6 @@ json_t *vm_reserve(const char *name) {
 }
 
 void vm_boot(json_t *vm) {
-    if (cc_json_bool(cc_json_member(vm, "config"), "windows")) {
-        char directory[PATH_BYTES];
-        guest_dir(directory, vm);
-        console_make_nets(directory, json_array_size(json_object_get(vm, "network_configs")));
-    }
     guest_start(vm);
     char *now cc_cleanup(cc_free_p) = now_text();
     cc_json_set_text(vm, "started_at", now);

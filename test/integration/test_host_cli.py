@@ -1,18 +1,21 @@
 #!/usr/bin/env python3
 """cocoon-sim does and refuses what the real cocoon CLI does and refuses. Every other test on real servers relies on that.
 No cluster; each case has a host of its own. Ends with `N passed, M failed`."""
+import io
 import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import REPO, Mismatch, enter_namespace, http_get, wait  # noqa: E402
-from host import IMAGE, Host  # noqa: E402
+from cluster import IMAGE, REPO, Mismatch, enter_namespace, http_get, wait  # noqa: E402
+from host import Host, setup_script, write_conflists  # noqa: E402
 from scenario import expect  # noqa: E402
 
 PATIENCE = 20
@@ -45,7 +48,6 @@ def is_paused(host):
 
 def hibernate_stops_the_guest_and_restore_resumes_it(host):
     boot_id, before, last = boot(host), host.record("main"), counter_at(f"{host.subnet}.10")
-    contains("console_path", before["console_path"], "/")
     expect("nanoseconds in started_at", bool(re.fullmatch(r"[-\d]{10}T[:\d]{8}\.\d{9}Z", before["started_at"])), True)
     expect("output", host.cocoon("vm", "hibernate", "--name", "s", "--description", "two words", "main"), "")
     stopped = host.record("main")
@@ -129,10 +131,75 @@ def help_shows_what_an_older_cli_lacks(host):
     expect("message", host.refusal("vm", "run", "--cpu-weight", "1", IMAGE), "unknown flag: --cpu-weight")
 
 
+def run_refuses_what_cannot_boot(host):
+    host.env["COCOON_SIM_CPUS"] = "4"
+    for flags, message in ((["--memory", str((512 << 20) - 1)], "--memory must be at least 512M, got 536870911"),
+                           (["--storage", "10000000000"], "--storage must be at least 10G, got 10000000000"),
+                           (["--cpu", "5"], "requested 5 vCPUs exceeds host cores (4)"),
+                           (["--name", "a/b"], 'vm name "a/b" is invalid'),
+                           (["--name", "a" * 64], "(max 63 chars)"),
+                           (["--network", "other"], 'conflist "other" not found (available: cocoon-dhcp, static0)'),
+                           (["--windows"], "--windows requires cloudimg"),
+                           (["--gpus", "1"], "unknown flag: --gpus")):
+        contains(flags[0], host.refusal("vm", "run", *flags, IMAGE), message)
+    contains("a container image", host.refusal("image", "pull", "ubuntu:24.04"), "missing boot files (vmlinuz/initrd.img)")
+    expect("VMs", host.vms(), [])
+    boot(host, "--cpu", "4", "--memory", "512M", "--storage", "10G")
+    contains("a long name", host.refusal("vm", "hibernate", "--name", "s" * 64, "main"), "(max 63 chars)")
+
+
+def the_default_network_is_the_first_conflist(host):
+    write_conflists(host.root)
+    boot(host)
+    record = host.record("main")
+    expect("network", (record["config"]["network"], "network" in record["network_configs"][0]), ("pod-network", True))
+
+
+def a_snapshot_has_the_settings_and_not_the_base_image(host):
+    boot(host, "--queue-size", "256", "--disk-queue-size", "128", "--no-direct-io", "--no-balloon")
+    host.cocoon("snapshot", "save", "--name", "s", "main")
+    archive = host.run("snapshot", "export", "s", "-o", "-").stdout
+    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+        config = json.load(files.extractfile("snapshot.json"))["config"]
+        cut = archive[:files.getmember("state.json").offset]
+    contains("a cut archive", host.run("snapshot", "import", "--name", "cut", input=cut).stderr.decode(), "lists state.json")
+    settings = {"queue_size": 256, "disk_queue_size": 128, "no_direct_io": True, "no_balloon": True}
+    expect("snapshot.json", config, config | settings | {"nic_mtus": [1500]})
+    shutil.rmtree(host.root / "sim/images")
+    contains("without the base image", host.refusal("vm", "clone", "--name", "clone", "s"), "verify base files")
+    host.cocoon("vm", "clone", "--pull", "--name", "clone", "s")
+    config = host.record("clone")["config"]
+    expect("the clone", config, config | settings)
+
+
+def a_clone_keeps_a_static_address_until_it_is_set_up(host):
+    boot(host, "--network", "static0")
+    host.cocoon("vm", "hibernate", "--name", "s", "main")
+    host.cocoon("vm", "clone", "--name", "clone", "s")
+    nic = host.record("clone")["network_configs"][0]
+    expect("address in the record", nic["network"]["ip"], f"{host.subnet}.11")
+    counter_at(f"{host.subnet}.10")
+    host.ask("clone", "sh", "-c", setup_script(nic))
+    counter_at(f"{host.subnet}.11")
+
+
+def the_console_is_a_pty_or_a_socket(host):
+    boot(host)
+    with open(os.open(host.record("main")["console_path"], os.O_RDWR | os.O_NOCTTY), "r+b", buffering=0) as console:
+        console.write(b"hello\n")
+        expect("the PTY", (console.isatty(), console.readline(), console.readline()),
+               (True, b"cocoon-sim console\r\n", b"console: hello\r\n"))
+    host.cocoon("vm", "run", "--name", "firecracker", "--fc", IMAGE)
+    record = host.record("firecracker")
+    expect("the socket", record["console_path"], f"{host.root}/run/firecracker/{record['id']}/console.sock")
+
+
 CASES = [hibernate_stops_the_guest_and_restore_resumes_it, start_cold_boots_a_hibernated_vm,
          a_taken_name_fails_before_the_pause, restore_wants_the_own_snapshot_and_the_same_nics,
          a_killed_hibernate_leaves_what_it_had_reached, a_verb_waits_for_the_lock_of_its_vm,
-         help_shows_what_an_older_cli_lacks]
+         help_shows_what_an_older_cli_lacks, run_refuses_what_cannot_boot, the_default_network_is_the_first_conflist,
+         a_snapshot_has_the_settings_and_not_the_base_image, a_clone_keeps_a_static_address_until_it_is_set_up,
+         the_console_is_a_pty_or_a_socket]
 
 
 def main():

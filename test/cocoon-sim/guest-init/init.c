@@ -1,8 +1,9 @@
 /* The one program of a real guest: process 1 of a Linux that QEMU runs for cocoon-sim (../qemu.c, hack/qemu-guest).
  *
  * It counts fifty times a second in its own memory, so that a guest that goes on is told from one that was booted anew,
- * and it answers as a VM of cocoon does: TCP 22 sends an SSH banner, TCP 8080 speaks HTTP and tells the counter, the
- * first serial port is its console, the second one its agent (what `vm exec` talks to). Pings are the kernel's matter.
+ * and it answers as a VM of cocoon does: TCP 22 sends an SSH banner, TCP 8080 speaks HTTP and tells the counter (at
+ * /state: and the boot id), the first serial port is its console, the second one its agent (what `vm exec` talks to).
+ * Pings are the kernel's matter.
  *
  * The address comes from the host: at boot by the kernel's command line (guest_mac, guest_address, guest_gateway, which
  * the kernel passes on as environment), after a restore by the agent's command `network`, because what wakes is a clone
@@ -207,7 +208,7 @@ static int listen_on(uint16_t port) {
 
 static void answer_caller(int listener, bool is_http) {
     int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
-    char request[LINE_BYTES];
+    char request[LINE_BYTES] = "", boot_id[32] = "";
     struct timeval limit = {1, 0};
     if (fd < 0)
         return;
@@ -215,8 +216,11 @@ static void answer_caller(int listener, bool is_http) {
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
     if (!is_http)
         say(fd, "SSH-2.0-cocoon-guest\r\n");
-    else if (read(fd, request, sizeof request) >= 0)
-        say(fd, "HTTP/1.0 200 OK\r\nConnection: close\r\n\r\n%llu\n", (unsigned long long)guest.counter);
+    else if (read(fd, request, sizeof request - 1) >= 0) {
+        if (strncmp(request, "GET /state ", strlen("GET /state ")) == 0)
+            snprintf(boot_id, sizeof boot_id, " %016llx", (unsigned long long)guest.boot_id);
+        say(fd, "HTTP/1.0 200 OK\r\nConnection: close\r\n\r\n%llu%s\n", (unsigned long long)guest.counter, boot_id);
+    }
     close(fd);
 }
 

@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 
-from cluster import REPO, Cluster, Mismatch, enter_namespace, http_get, wait
+from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Mismatch, enter_namespace, http_get, wait
 
 SETS = int(os.environ.get("BENCH_SETS", "100"))
 rows, missed = [], 0
@@ -75,8 +75,8 @@ def idle(daemons, ports, seconds):
 def manifest(number):
     return {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
             "metadata": {"name": f"bench-{number}", "namespace": "default"},
-            "spec": {"agent": {"image": "ubuntu:24.04", "mode": "run"},
-                     "toolboxes": [{"name": "tb", "image": "toolbox:v1", "mode": "run"}]}}
+            "spec": {"agent": {"image": IMAGE, "mode": "run"},
+                     "toolboxes": [{"name": "tb", "image": TOOLBOX_IMAGE, "mode": "run"}]}}
 
 
 def measure(cluster):

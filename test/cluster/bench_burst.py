@@ -8,7 +8,7 @@ import time
 
 from api import Api
 from bench import cpu_seconds, memory, row, run
-from cluster import Mismatch, enter_namespace, wait
+from cluster import IMAGE, Mismatch, enter_namespace, wait
 
 PODS = 200
 PATH = "/api/v1/namespaces/default/pods"
@@ -19,10 +19,10 @@ PATIENCE = 300
 def manifest(number, node):
     return {"apiVersion": "v1", "kind": "Pod",
             "metadata": {"name": f"burst-{number}", "annotations": {
-                SET + "image": "ubuntu:24.04", SET + "managed": "true", SET + "mode": "run", SET + "os": "linux",
+                SET + "image": IMAGE, SET + "managed": "true", SET + "mode": "run", SET + "os": "linux",
                 SET + "snapshot-policy": "never", VM + "name": f"vk-default-burst-{number}"}},
             "spec": {"nodeName": node.name, "tolerations": [{"operator": "Exists"}],
-                     "containers": [{"name": "agent", "image": "ubuntu:24.04"}]}}
+                     "containers": [{"name": "agent", "image": IMAGE}]}}
 
 
 def open_files(pid):

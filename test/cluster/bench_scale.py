@@ -19,7 +19,7 @@ import time
 
 from api import Api
 from bench import cpu_seconds, memory, requests_by_verb
-from cluster import REPO, Cluster, Daemon, Mismatch, enter_namespace, free_ports, http_get, wait
+from cluster import IMAGE, TOOLBOX_IMAGE, REPO, Cluster, Daemon, Mismatch, enter_namespace, free_ports, http_get, wait
 
 SETS = int(os.environ.get("BENCH_SCALE_SETS", "1000"))
 PODS_OF_A_SET = 5
@@ -118,9 +118,9 @@ class FakeNodes:
 
 def manifest(number):
     return {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": f"bench-{number}"},
-            "spec": {"agent": {"replicas": 2, "image": "ubuntu:24.04", "mode": "run",
+            "spec": {"agent": {"replicas": 2, "image": IMAGE, "mode": "run",
                                "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}},
-                     "toolboxes": [{"name": "ta", "image": "toolbox:v1"}, {"name": "tb", "image": "toolbox:v1"}]}}
+                     "toolboxes": [{"name": "ta", "image": TOOLBOX_IMAGE}, {"name": "tb", "image": TOOLBOX_IMAGE}]}}
 
 
 def phases(api):

@@ -20,10 +20,17 @@ import urllib.error
 import urllib.request
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
+# Images with a kernel: a plain container image does not boot.
+IMAGE = "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"
+TOOLBOX_IMAGE = "ghcr.io/cocoonstack/cocoon/ubuntu:22.04"
 
 
 class Mismatch(Exception):
     """Something that was read back is not what it must be."""
+
+
+class StateLost(Mismatch):
+    """A guest has lost memory. No waiting makes up for that."""
 
 
 def enter_namespace():
@@ -65,6 +72,8 @@ def wait(what, seconds, probe, interval=0.1):
             if value:
                 return value
             last = value
+        except StateLost:
+            raise
         except (Mismatch, subprocess.SubprocessError, OSError) as error:
             last = error
         now = time.monotonic()
@@ -102,6 +111,12 @@ def families(exposition):
             labels = re.findall(r'([A-Za-z_]+)="(?:[^"\\]|\\.)*"', line)
             found[family] = ",".join(label for label in labels if label != "le")
     return {f"{name}{{{labels}}}" for name, labels in found.items()}
+
+
+def signal_all(pids, number):
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
 class Daemon:
@@ -205,6 +220,49 @@ class Node:
         """name -> record of every VM that the host knows."""
         return {vm["config"]["name"]: vm for vm in json.loads(self.cocoon("vm", "list", "-o", "json"))}
 
+    def records(self, kind):
+        """The stored records of "vms" or "snapshots", without a call of the CLI: no fault applies, and a VM whose process
+        is dead is still `running`."""
+        found = []
+        for path in (self.root / "sim" / kind).glob("*.json"):
+            with contextlib.suppress(FileNotFoundError):  # removed meanwhile
+                found.append(json.loads(path.read_text()))
+        return found
+
+    def calls(self, verb):
+        """How often the CLI was called with this verb: "vm.hibernate"."""
+        path = self.root / "sim/calls" / verb
+        return path.stat().st_size if path.exists() else 0
+
+    def processes(self):
+        """Pids of the node agent and of all that it started, detached calls and guests included: they have this host's
+        root folder in their environment. Without cocoon-net and the test's own calls."""
+        found, mark = set(), f"\0COCOON_ROOT_DIR={self.root}\0".encode()
+        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+            with contextlib.suppress(OSError):  # it has ended, or is another user's
+                if mark in b"\0" + pathlib.Path(f"/proc/{pid}/environ").read_bytes():
+                    parent = int(pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[1])
+                    if parent != os.getpid() or pid == self.vk.pid:
+                        found.add(pid)
+        return found
+
+    def power_off(self):
+        """The host goes down: agent, CLI calls and guests end, files stay. All are frozen first, so that none sees
+        another one end."""
+        self.vk.process.send_signal(signal.SIGSTOP)
+        frozen = set()
+        while more := self.processes() - frozen:
+            signal_all(more, signal.SIGSTOP)
+            frozen |= more
+        signal_all(frozen, signal.SIGKILL)
+        self.vk.kill()
+
+        def are_gone():
+            left = self.processes()  # one that was in the middle of an exec had no environment to be found by
+            signal_all(left, signal.SIGKILL)
+            return not left
+        wait(f"the processes of {self.name} have ended", 20, are_gone, 0.01)
+
     def guest_pids(self):
         """The simulated guests of this host as the kernel knows them, whatever the records say."""
         found, start = [], f"cocoon-sim\0guest\0{self.root}/".encode()
@@ -295,6 +353,14 @@ class Cluster:
         wait("the operator's /readyz", 20, lambda: http_get(f"http://127.0.0.1:{self.health_port}/readyz"))
         for node in self.nodes:
             wait(f"node {node.name} Ready", 30, lambda node=node: self.node_is_ready(node.name))
+
+    def add_node(self, **environment):
+        node = Node(self, len(self.nodes) + 1)
+        node.vk.env.update(environment)
+        self.nodes.append(node)
+        node.start()
+        wait(f"node {node.name} Ready", 30, lambda: self.node_is_ready(node.name))
+        return node
 
     def forward(self):
         """Makes the API server reachable from outside of the namespace; returns the path of a kubeconfig for it."""

@@ -98,10 +98,11 @@ def main():
         cluster.start_daemons()
         patience = int(os.environ.get("DEMO_PATIENCE", "180" if real else "60"))
         scenario = (RealGuests if real else Scenario)(cluster, say, patience)
-        for name, stage in scenario.stages:
-            if kept and name in ("scale up", "delete"):
-                break
-            stage()
+        with scenario.watch.running():
+            for name, stage in scenario.stages:
+                if kept and name in ("scale up", "delete"):
+                    break
+                stage()
         for daemon in [cluster.operator] + [node.vk for node in cluster.nodes]:
             if not daemon.alive():
                 raise Mismatch(f"{daemon.name} ended by itself with status {daemon.process.returncode}")

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """make qemu-check: cocoon-sim with real guests (test/cocoon-sim/qemu.c), without a cluster: two hosts, each a folder and a
 bridge. Ends with `N passed, M failed`; no guest and no tap is left."""
+import contextlib
 import json
 import os
 import pathlib
@@ -10,9 +11,11 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 
-from cluster import REPO, Mismatch, enter_namespace, http_get, wait
-from host import IMAGE, Host
+from cluster import IMAGE, REPO, Mismatch, enter_namespace, http_get, wait
+from guest_watch import ask
+from host import Host, setup_script
 from real_guests import answers_ping, assets
 from scenario import expect
 
@@ -32,6 +35,16 @@ class Check:
         if counter < self.seen:
             raise Mismatch(f"{vm} went back: {counter} after {self.seen}")
         return counter
+
+    def hibernate(self, snapshot):
+        """Reads the guest for as long as it answers."""
+        self.seen = self.one.counter("main")
+        with subprocess.Popen([self.one.sim, "vm", "hibernate", "--name", snapshot, "main"], env=self.one.env) as call:
+            while call.poll() is None:
+                with contextlib.suppress(OSError, ValueError):
+                    self.seen = ask("10.88.1.10", 0.5)[0]
+                time.sleep(0.02)
+        expect("exit status of vm hibernate", call.returncode, 0)
 
     def boots_and_answers(self):
         self.one.cocoon("image", "pull", IMAGE)
@@ -74,8 +87,7 @@ class Check:
             http_get(f"http://{address}:8080/")
 
     def hibernates_and_is_restored(self):
-        self.seen = self.one.counter("main")
-        self.one.cocoon("vm", "hibernate", "--name", "stopped", "main")
+        self.hibernate("stopped")
         expect("state", self.one.record("main")["state"], "stopped")
         expect("a hibernated guest answers", answers_ping("10.88.1.10"), False)
         self.one.cocoon("vm", "restore", "main", "stopped")
@@ -83,8 +95,7 @@ class Check:
         wait("it answers at its old address", PATIENCE, lambda: answers_ping("10.88.1.10"))
 
     def goes_on_elsewhere(self):
-        self.seen = self.one.counter("main")
-        self.one.cocoon("vm", "hibernate", "--name", "moved", "main")
+        self.hibernate("moved")
         self.one.cocoon("vm", "rm", "--force", "main")
         expect("the old address answers", answers_ping("10.88.1.10"), False)
         archive = self.one.root / "archive"
@@ -92,7 +103,7 @@ class Check:
             expect("export", self.one.run("snapshot", "export", "moved", "-o", "-", stdout=out).returncode, 0)
         with open(archive, "rb") as source:
             expect("import", self.two.run("snapshot", "import", "--name", "moved", stdin=source).returncode, 0)
-        self.two.cocoon("vm", "clone", "--name", "main", "moved")
+        self.two.cocoon("vm", "clone", "--pull", "--name", "main", "moved")
         self.seen = self.goes_on(self.two, "main")
         wait("the new address answers", PATIENCE, lambda: answers_ping("10.88.2.10"))
         expect("console after the wake", bool(re.search(r"guest: address 10\.88\.2\.10, counter \d+",
@@ -111,6 +122,16 @@ class Check:
     def record_id(self, vm):
         return self.two.record(vm)["id"]
 
+    def keeps_a_static_address_until_it_is_set_up(self):
+        self.two.cocoon("snapshot", "save", "--name", "source", "main")
+        self.two.cocoon("vm", "clone", "--network", "static0", "--name", "static", "source")
+        nic = self.two.record("static")["network_configs"][0]
+        expect("address of the clone", self.two.ask("static", "address"), "10.88.2.10")
+        self.two.ask("static", "sh", "-c", setup_script(nic))
+        expect("address after the setup", self.two.ask("static", "address"), nic["network"]["ip"])
+        wait("it answers there", PATIENCE, lambda: answers_ping(nic["network"]["ip"]))
+        self.two.cocoon("vm", "rm", "--force", "static")
+
     def is_silent_when_it_dies(self):
         os.kill(self.two.record("main")["pid"], 9)
         wait("the VM is stale", PATIENCE, lambda: self.two.record("main")["state"] == "stopped (stale)")
@@ -127,7 +148,8 @@ class Check:
         expect("taps", re.findall(r"^tap\S+", links, re.M), [])
 
     cases = [boots_and_answers, runs_commands_in_the_guest, tells_its_console, is_saved_and_runs_on, forks_beside_its_source,
-             hibernates_and_is_restored, goes_on_elsewhere, refuses_a_damaged_memory, is_silent_when_it_dies, leaves_nothing]
+             hibernates_and_is_restored, goes_on_elsewhere, refuses_a_damaged_memory,
+             keeps_a_static_address_until_it_is_set_up, is_silent_when_it_dies, leaves_nothing]
 
 
 def main():

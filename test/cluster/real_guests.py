@@ -6,12 +6,14 @@ import socket
 import subprocess
 import sys
 
-from cluster import REPO, Mismatch, http_get, wait
+from cluster import IMAGE, REPO, Mismatch, wait
+from guest_watch import ask
 from scenario import NAMESPACE, SET, Scenario, expect
 
 TITLE = "org.opencontainers.image.title"
 MEMORY_LAYER = "memory-ranges"
 MEMORY_BYTES_MIN = 32 << 20  # a Linux that has booted has touched more than that
+SLOW_PUSH_SECONDS = 20
 
 
 def assets():
@@ -45,6 +47,7 @@ class RealGuests(Scenario):
     def __init__(self, cluster, say=print, patience=120):
         super().__init__(cluster, say, patience)
         self.replicas, self.toolboxes = 0, []
+        self.watch.timeout = 1  # an emulated guest is slow
         self.places = {}  # VM name -> (node name, address) where it was last seen awake
         self.stages = [("create", self.create), ("talk", self.talk), ("release", self.release),
                        ("wake elsewhere", self.wake_elsewhere), ("fork", self.fork), ("suspend", self.suspend),
@@ -59,19 +62,14 @@ class RealGuests(Scenario):
             found[name] = (vm, vms[vm][0], pod["status"]["podIP"])
         return found
 
-    def counter_over_http(self, address):
-        """Through the guest's own network card; None while it does not answer."""
-        try:
-            return int(http_get(f"http://{address}:8080/", timeout=5))
-        except (OSError, ValueError):
-            return None
-
     def check_answers(self, vm, address):
+        """Through the guest's own network card."""
         wait(f"{vm} answers pings on {address}", 30, lambda: answers_ping(address))
-        counter = wait(f"{vm} answers HTTP on {address}", 30, lambda: self.counter_over_http(address))
-        if counter < self.low_water[vm]:
-            raise Mismatch(f"guest {vm} went back: it says {counter} after {self.low_water[vm]}")
-        self.low_water[vm] = counter
+        readings = self.watch.history(vm).readings
+        wait(f"{vm} answers HTTP on {address}", 30, lambda: self.watch.history(vm).readings > readings)
+        self.watch.check()
+        counter = self.watch.history(vm).highest
+        expect(f"boot id at {address}", ask(address, 30)[1], self.boot_id(vm))
         expect(f"SSH banner of {vm}", first_line(socket.create_connection((address, 22), timeout=10)), "SSH-2.0-cocoon-guest")
         return counter
 
@@ -93,20 +91,20 @@ class RealGuests(Scenario):
         lines = [line for line in self.cluster.kubectl("-n", NAMESPACE, "logs", pod).splitlines() if text in line]
         return lines[-1] if lines else None
 
+    def boot_id(self, vm):
+        return self.watch.history(vm).boot_id
+
     def note_places(self):
         self.places = {vm: (node.name, address) for vm, node, address in self.addresses().values()}
 
-    def patch(self, **spec):
-        self.cluster.patch("cocoonset", SET, {"spec": spec}, NAMESPACE)
-
-    def tell_move(self, pod, before):
+    def tell_move(self, pod):
         """A guest that was asleep is the one that it was, where it is now."""
         vm, node, address = self.addresses()[pod]
         old_node, old_address = self.places[vm]
-        counter = self.check_answers(vm, address)
+        self.check_answers(vm, address)
         line = wait(f"kubectl logs {pod}", 30, lambda: self.logged(pod, f"guest: address {address},"))
-        self.say(f"  {pod}: {old_node} -> {node.name}, {old_address} -> {address}, counter {before[vm]} -> {counter},"
-                 f" boot id still {self.boot_ids[vm]}")
+        self.say(f"  {pod}: {old_node} -> {node.name}, {old_address} -> {address}")
+        self.tell_resume(vm)
         self.say(f"    it answers pings, SSH and HTTP there; kubectl logs: {line!r}")
 
     # --- stages -----------------------------------------------------------------------------------------------------
@@ -116,13 +114,13 @@ class RealGuests(Scenario):
             "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
             "metadata": {"name": SET, "namespace": NAMESPACE},
             "spec": {"snapshotPolicy": "never", "hibernatePolicy": "release", "nodeName": self.cluster.nodes[0].name,
-                     "agent": {"replicas": 0, "image": "ubuntu:24.04", "mode": "run",
+                     "agent": {"replicas": 0, "image": IMAGE, "mode": "run",
                                "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}}})
         counters = self.check_running()
         self.note_places()
         for pod, (vm, node, address) in sorted(self.addresses().items()):
             expect(f"node of {vm}", node.name, self.cluster.nodes[0].name)
-            self.say(f"  {pod} runs on {node.name} at {address}: boot id {self.boot_ids[vm]}, counter {counters[vm]}")
+            self.say(f"  {pod} runs on {node.name} at {address}: boot id {self.boot_id(vm)}, counter {counters[vm]}")
 
     def talk(self):
         self.say("asking the guest")
@@ -135,10 +133,10 @@ class RealGuests(Scenario):
             self.say(f"  {pod}: ping and SSH answer, HTTP: {counter}, serial console: {typed}, kubectl logs: {line!r}")
 
     def release(self):
-        before = self.read_counters()
         self.say("spec.suspend: true (hibernatePolicy release: the pod gives its seat back)")
-        self.patch(suspend=True)
-        wait("phase Suspended", self.patience, lambda: self.settled("Suspended"), 0.2)
+        with self.slow_push(self.cluster.nodes[0], SLOW_PUSH_SECONDS):
+            self.patch(suspend=True)
+            wait("phase Suspended", self.patience, lambda: self.settled("Suspended"), 0.2)
         wait("the pods gave their seats back", self.patience, lambda: not self.cluster.pods(NAMESPACE), 0.2)
         expect("VMs on the hosts", sorted(self.host_vms()), [])
         self.expect_no_leases()
@@ -150,17 +148,17 @@ class RealGuests(Scenario):
                 raise Mismatch(f"the memory of {vm} in the registry has {size} bytes, a Linux has more")
             if answers_ping(address):
                 raise Mismatch(f"{vm} sleeps, and {address} still answers pings")
-            self.say(f"  {vm}:hibernate {digest[:19]}: {size >> 20} MiB of memory in the registry (counter was"
-                     f" {before[vm]} on {node}); {address} is silent")
+            self.say(f"  {vm}:hibernate {digest[:19]}: {size >> 20} MiB of memory in the registry (last counter"
+                     f" {self.watch.history(vm).highest} on {node}); {address} is silent")
 
     def wake_elsewhere(self):
-        target, before = self.cluster.nodes[1], dict(self.low_water)
+        target = self.cluster.nodes[1]
         self.say(f"spec.suspend: false, spec.nodeName: {target.name}")
         self.patch(suspend=False, nodeName=target.name)
         self.check_running()
         pod = f"{SET}-0"
         expect("node", self.addresses()[pod][1].name, target.name)
-        self.tell_move(pod, before)
+        self.tell_move(pod)
         self.note_places()
         wait("the hibernate tags are reclaimed", self.patience, lambda: self.cluster.tags() == {}, 0.2)
 
@@ -171,9 +169,9 @@ class RealGuests(Scenario):
         self.check_running()
         self.note_places()
         for pod, (vm, node, address) in sorted(self.addresses().items()):
-            self.say(f"  {pod} runs on {node.name} at {address}: boot id {self.boot_ids[vm]},"
+            self.say(f"  {pod} runs on {node.name} at {address}: boot id {self.boot_id(vm)},"
                      f" counter {self.check_answers(vm, address)}")
-        expect("boot ids of the main and its fork, which is a copy of its memory", len(set(self.boot_ids.values())), 1)
+        expect("boot ids of the main and its fork, which is a copy of its memory", len(set(map(self.boot_id, self.places))), 1)
 
     def wake(self):
         super().wake()
@@ -188,12 +186,13 @@ class RealGuests(Scenario):
         self.patch(agent={"replicas": 0})
         wait("one pod is left", self.patience, lambda: sorted(self.cluster.pods(NAMESPACE)) == self.pod_names(), 0.2)
         wait("one VM is left", self.patience, lambda: len(self.host_vms()) == 1)
-        before, target = self.check_running(), self.cluster.nodes[0]
+        self.check_running()
+        target = self.cluster.nodes[0]
         self.note_places()
         self.say(f"spec.nodeName: {target.name} (the running main migrates)")
         self.patch(nodeName=target.name)
         wait(f"the main runs on {target.name}", self.patience,
              lambda: any(record["state"] == "running" for record in target.vms().values()), 0.2)
         self.check_running()
-        self.tell_move(f"{SET}-0", before)
+        self.tell_move(f"{SET}-0")
         self.left_nodes = {self.cluster.nodes[1].name}

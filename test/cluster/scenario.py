@@ -1,8 +1,10 @@
 """The main job as stages. Each stage changes what is asked for and then checks, by reading back from kubectl, the registry
 and the host, that it has come true. Demo and kill-test walk the same stages."""
+import contextlib
 import json
 
-from cluster import Mismatch, wait
+from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, wait
+from guest_watch import GuestWatch
 
 SET = "demo"
 NAMESPACE = "default"
@@ -20,10 +22,10 @@ class Scenario:
         self.replicas = 2
         self.toolboxes = ["shell"]
         self.left_nodes = set()  # where a guest moved away from: its copy there stays for a day (docs/lifecycle.md)
-        self.low_water = {}  # VM name -> highest guest counter ever read; it may never be undercut
-        self.boot_ids = {}   # VM name -> what its guest drew at boot; a guest that goes on keeps it
+        self.watch = GuestWatch(cluster)
         self.stages = [("create", self.create), ("suspend", self.suspend), ("wake", self.wake),
-                       ("scale up", self.scale_up), ("scale down", self.scale_down), ("delete", self.delete)]
+                       ("scale up", self.scale_up), ("scale down", self.scale_down), ("migrate", self.migrate),
+                       ("delete", self.delete)]
 
     # --- what the world looks like ----------------------------------------------------------------------------------
     def pod_names(self):
@@ -61,18 +63,10 @@ class Scenario:
             wait(f"one guest process for each running VM of {node.name}", 10, lambda node=node: agree(node))
 
     def read_counters(self):
-        """Reads each live guest's counter; a value below one that was seen before is a lost state."""
-        values = {}
-        for name, (node, record) in self.host_vms().items():
-            if record["state"] != "running":
-                continue
-            values[name], boot_id = node.counter(name), node.boot_id(name)
-            if self.boot_ids.setdefault(name, boot_id) != boot_id:
-                raise Mismatch(f"guest {name} was booted anew: its memory did not go on")
-            if values[name] < self.low_water.get(name, 0):
-                raise Mismatch(f"guest {name} went back: counter {values[name]} after {self.low_water[name]}")
-            self.low_water[name] = values[name]
-        return values
+        """Reads each running guest's counter. StateLost if any guest has ever gone back or was cold-booted."""
+        self.watch.check()
+        return {name: self.watch.read(node, record) for name, (node, record) in self.host_vms().items()
+                if record["state"] == "running"}
 
     def phase(self):
         return self.cluster.cocoonset(SET, NAMESPACE).get("status", {}).get("phase")
@@ -110,25 +104,52 @@ class Scenario:
             expect(f"pod {pod_name} annotation ip", annotations.get("vm.cocoonstack.io/ip"), ip)
         return self.read_counters()
 
+    # --- requests ---------------------------------------------------------------------------------------------------
+    def requesting(self):
+        """Encloses the one request of each stage; kill-test strikes here."""
+        return contextlib.nullcontext()
+
+    def patch(self, **spec):
+        with self.requesting():
+            self.cluster.patch("cocoonset", SET, {"spec": spec}, NAMESPACE)
+
+    @contextlib.contextmanager
+    def slow_push(self, node, seconds):
+        """The next push of the node takes that much longer. A guest that runs on meanwhile loses what it counts."""
+        push = node.calls("snapshot.export") + 1
+        node.faults(f"snapshot.export {push} hang {int(seconds * 1000)}\n")
+        self.say(f"  the push is slowed by {seconds} s, and the guest's counter is read all the time")
+        yield
+        node.faults("")
+        expect("the slowed push took place", node.calls("snapshot.export") >= push, True)
+
+    def tell_resume(self, vm):
+        guest = self.watch.history(vm)
+        if not guest.resume:
+            raise Mismatch(f"guest {vm} was not seen to resume")
+        self.say(f"  {vm}: highest counter before {guest.resume.before}, first after {guest.resume.after}, silent for"
+                 f" {guest.resume.silent_seconds:.1f} s, boot id still {guest.boot_id} ({guest.readings} readings)")
+
     # --- stages -----------------------------------------------------------------------------------------------------
     def create(self):
         self.say("applying CocoonSet demo: a main agent, two sub-agents forked from it, and a toolbox")
-        self.cluster.apply({
-            "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
-            "metadata": {"name": SET, "namespace": NAMESPACE},
-            "spec": {"snapshotPolicy": "never",
-                     "agent": {"replicas": self.replicas, "image": "ubuntu:24.04", "mode": "run",
-                               "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}},
-                     "toolboxes": [{"name": "shell", "image": "toolbox:v1", "mode": "run"}]}})
+        with self.requesting():
+            self.cluster.apply({
+                "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
+                "metadata": {"name": SET, "namespace": NAMESPACE},
+                "spec": {"snapshotPolicy": "never",
+                         "agent": {"replicas": self.replicas, "image": IMAGE, "mode": "run",
+                                   "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}},
+                         "toolboxes": [{"name": "shell", "image": TOOLBOX_IMAGE, "mode": "run"}]}})
         counters = self.check_running()
         for vm, value in sorted(counters.items()):
             self.say(f"  {vm} runs, its guest counts: {value}")
 
     def suspend(self):
-        before = wait("the guests have counted to 50", 30, lambda: (c := self.read_counters()) and min(c.values()) >= 50 and c)
+        wait("the guests have counted to 50", 30, lambda: (c := self.read_counters()) and min(c.values()) >= 50)
         names = self.vm_names()
         self.say("spec.suspend: true")
-        self.cluster.patch("cocoonset", SET, {"spec": {"suspend": True}}, NAMESPACE)
+        self.patch(suspend=True)
         wait("phase Suspended", self.patience, lambda: self.settled("Suspended"), 0.2)
         expect("VMs on the hosts", sorted(self.host_vms()), [])
         self.expect_no_leases()
@@ -140,35 +161,49 @@ class Scenario:
                    "application/vnd.cocoonstack.snapshot.v1+json")
             size = sum(layer["size"] for layer in manifest["layers"])
             self.say(f"  {vm}:hibernate {digest[:19]} {len(manifest['layers'])} layers, {size >> 10} KiB"
-                     f" (counter was {before.get(vm, '?')})")
+                     f" (last counter {self.watch.history(vm).highest})")
         expect("pods still there", sorted(self.cluster.pods(NAMESPACE)), sorted(self.pod_names()))
 
     def wake(self):
-        before = dict(self.low_water)
         self.say("spec.suspend: false")
-        self.cluster.patch("cocoonset", SET, {"spec": {"suspend": False}}, NAMESPACE)
-        counters = self.check_running()
-        for vm, value in sorted(counters.items()):
-            self.say(f"  {vm} woke, its guest goes on: {before[vm]} -> {value}")
+        self.patch(suspend=False)
+        for vm in sorted(self.check_running()):
+            self.tell_resume(vm)
         wait("the hibernate tags are reclaimed", self.patience, lambda: self.cluster.tags() == {}, 0.2)
 
     def scale_up(self):
         self.replicas = 3
         self.say("spec.agent.replicas: 3")
-        self.cluster.patch("cocoonset", SET, {"spec": {"agent": {"replicas": 3}}}, NAMESPACE)
+        self.patch(agent={"replicas": 3})
         self.say(f"  {len(self.check_running())} guests run")
 
     def scale_down(self):
         self.replicas = 1
         self.say("spec.agent.replicas: 1")
-        self.cluster.patch("cocoonset", SET, {"spec": {"agent": {"replicas": 1}}}, NAMESPACE)
+        self.patch(agent={"replicas": 1})
         wait("three pods left", self.patience, lambda: sorted(self.cluster.pods(NAMESPACE)) == sorted(self.pod_names()))
         wait("three VMs left", self.patience, lambda: len(self.host_vms()) == 3)
         self.say(f"  {len(self.check_running())} guests run")
 
+    def migrate(self):
+        source, target = self.cluster.nodes[0], self.cluster.add_node()
+        self.replicas, self.toolboxes = 0, []
+        self.say("spec.agent.replicas: 0, no toolbox")
+        self.patch(agent={"replicas": 0}, toolboxes=[])
+        wait("one pod and one VM are left", self.patience, lambda: len(self.cluster.pods(NAMESPACE)) == len(self.host_vms()) == 1)
+        [vm] = self.check_running()
+        self.say(f"spec.nodeName: {target.name} (the running main migrates to a second host)")
+        with self.slow_push(source, 1.5):
+            self.patch(nodeName=target.name)
+            wait(f"the main runs on {target.name}", self.patience, lambda: target.vms().get(vm, {}).get("state") == "running")
+        self.check_running()
+        self.tell_resume(vm)
+        self.left_nodes = {source.name}
+
     def delete(self):
         self.say("deleting the CocoonSet")
-        self.cluster.kubectl("-n", NAMESPACE, "delete", "cocoonset", SET, "--wait=false")
+        with self.requesting():
+            self.cluster.kubectl("-n", NAMESPACE, "delete", "cocoonset", SET, "--wait=false")
         wait("the set is gone", self.patience, lambda: not self.cluster.get("cocoonsets", "-A")["items"], 0.2)
         expect("pods", sorted(self.cluster.pods(NAMESPACE)), [])
         expect("VMs on the hosts", sorted(self.host_vms()), [])

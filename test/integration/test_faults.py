@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Each state machine of the operator on real servers with two simulated hosts: once plain, and once behind proxies that
 break one request in five of both daemons towards API server and registry (test/cluster/fault_proxy.py). All stories run
-side by side. A guest that was hibernated or moved must go on: its counter never goes back, its boot id stays.
+side by side. A guest that was hibernated or moved must go on: its counter is never below the last value that it
+returned, and its boot id stays.
 
 usage: test/integration/test_faults.py [--plain|--broken] [--all | STORY...]   FAULT_SEED=n draws the same requests again
 
@@ -20,7 +21,8 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "test/cluster"))
 from api import Api  # noqa: E402
-from cluster import Cluster, Daemon, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
+from cluster import IMAGE, TOOLBOX_IMAGE, Cluster, Daemon, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
+from guest_watch import GuestWatch  # noqa: E402
 
 GROUP = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default"
 SETS, CRS, PODS = f"{GROUP}/cocoonsets", f"{GROUP}/cocoonhibernations", "/api/v1/namespaces/default/pods"
@@ -38,6 +40,7 @@ class Story:
 
     def __init__(self, world, name):
         self.world, self.api, self.name, self.seen, self.left = world, world.api, name, {}, set()
+        self.watch = GuestWatch(world, interval=0.1, prefix=f"vk-default-{name}-")
 
     # --- reading ----------------------------------------------------------------------------------------------------
     def set(self):
@@ -75,13 +78,11 @@ class Story:
         node = self.where(vm_name)
         if not node:
             raise Mismatch(f"{vm_name} does not run")
-        counter, boot_id = node.counter(vm_name), node.boot_id(vm_name)
-        had, had_id = self.seen.get(vm_name, (0, boot_id))
-        if boot_id != had_id:
-            raise AssertionError(f"guest {vm_name} was booted anew")
-        if counter < had:
-            raise AssertionError(f"guest {vm_name} went back: {had} -> {counter}")
-        self.seen[vm_name] = (counter, boot_id)
+        record = node.vms().get(vm_name)
+        if not record:
+            raise Mismatch(f"{vm_name} has just left {node.name}")
+        counter = self.watch.read(node, record)
+        self.seen[vm_name] = (counter, self.watch.history(vm_name).boot_id)
         return counter
 
     def running(self, static=()):
@@ -106,7 +107,7 @@ class Story:
         self.api.must("POST", SETS, {
             "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": self.name},
             "spec": {"snapshotPolicy": "never", "toolboxes": list(toolboxes), **spec,
-                     "agent": {"replicas": replicas, "image": "ubuntu:24.04", "mode": "run",
+                     "agent": {"replicas": replicas, "image": IMAGE, "mode": "run",
                                "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}}})
         vm_name = self.running({f"{self.name}-{t['name']}" for t in toolboxes if t.get("mode") == "static"})
         self.wait("the main guest has counted", lambda: self.check_guest(vm_name) >= 5)
@@ -145,7 +146,7 @@ class Story:
 
 # --- the stories ---------------------------------------------------------------------------------------------------------
 def retain(story):
-    vm_name = story.create(replicas=1, toolboxes=[{"name": "tb", "image": "toolbox:v1", "mode": "run"}])
+    vm_name = story.create(replicas=1, toolboxes=[{"name": "tb", "image": TOOLBOX_IMAGE, "mode": "run"}])
     fork = story.vm_names()[f"{story.name}-1"]
     if story.seen[fork][1] != story.seen[vm_name][1]:
         raise AssertionError(f"{fork} has another boot id than {vm_name}: it is no copy of its memory")
@@ -217,9 +218,10 @@ def rebuild(story):
     vm_name = story.create(replicas=1)
     victim = story.pods()[f"{story.name}-1"]
     sub = victim["metadata"]["annotations"][VM + "name"]
+    story.watch.ignore(sub)  # its successor is a new fork
     story.api.must("PATCH", f"{PODS}/{story.name}-1/status", {"status": {"phase": "Failed", "reason": "Evicted"}},
                    "application/merge-patch+json")
-    story.seen.pop(sub)  # a new fork
+    story.seen.pop(sub)
 
     def replaced():
         pod = story.pods().get(f"{story.name}-1")
@@ -239,7 +241,7 @@ def delete_asleep(story):
 
 
 def toolboxes(story):
-    run, static = {"name": "tb", "image": "toolbox:v1", "mode": "run"}, \
+    run, static = {"name": "tb", "image": TOOLBOX_IMAGE, "mode": "run"}, \
         {"name": "st", "mode": "static", "staticIP": "10.88.1.1", "staticVMID": "s-1"}  # the bridge answers pings
     story.create(toolboxes=[run, static])
     old = story.vm_names()[f"{story.name}-tb"]
@@ -333,7 +335,8 @@ def play(world, stories, suffix):
 
     def one(play_story):
         story = Story(world, play_story.__name__.replace("_", "-") + suffix)
-        play_story(story)
+        with story.watch.running():
+            play_story(story)
         return time.monotonic() - began, story
     with concurrent.futures.ThreadPoolExecutor(len(stories)) as pool:
         futures = {pool.submit(one, s): s.__name__ for s in stories}

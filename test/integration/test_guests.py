@@ -1,19 +1,23 @@
 #!/usr/bin/env python3
-"""macOS guests and Windows guests with a static address, on real servers with a simulated host that plays cocoon,
-cocoon-macos and the serial console of Windows.
+"""Guests of every kind on real servers, with a simulated host that plays cocoon, cocoon-macos and the serial console of
+Windows. Words on the command line choose cases.
 
-A macOS guest is launched once, kept up, adopted over a restart of its node agent, refuses to sleep without harm, and goes
-with its set. A Windows guest is Ready only once its static address took effect."""
+A macOS guest is launched once, kept up, adopted over a restart of its node agent, refuses to hibernate without harm, and
+goes with its set. A guest with a static NIC answers at its own address. A guest survives a reboot during its push. With an
+older CLI guests still hibernate and the Node says so. Every manifest of README.md and examples/ runs."""
 import json
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import Cluster, Mismatch, enter_namespace, wait  # noqa: E402
+from cluster import IMAGE, REPO, Cluster, Mismatch, enter_namespace, wait  # noqa: E402
+from guest_watch import GuestWatch, ask  # noqa: E402
+from host import write_conflists  # noqa: E402
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
 NS = "default"
@@ -74,6 +78,24 @@ class Test:
         self.cluster.kubectl("-n", NS, "delete", "cocoonset", name, "--wait=false")
         wait(f"{name} is gone", PATIENCE, lambda: name not in
              [s["metadata"]["name"] for s in self.cluster.get("cocoonsets", "-n", NS)["items"]], 0.2)
+
+    def await_phase(self, name, phase):
+        wait(f"{name} is {phase}", PATIENCE, lambda: self.set_phase(name) == phase, 0.1)
+
+    def suspend(self, name, is_wanted):
+        self.cluster.patch("cocoonset", name, {"spec": {"suspend": is_wanted}}, NS)
+
+    def record(self, pod):
+        return self.node.vms()[self.annotation(pod, "vm.cocoonstack.io/name")]
+
+    def restart_agent(self, **environment):
+        expect("exit status of vk-cocoon", self.node.vk.stop(), 0)
+        self.node.vk.env.update(environment)
+        self.node.vk.start()
+
+    def hibernate_condition(self):
+        conditions = self.cluster.get("node", self.node.name)["status"]["conditions"]
+        return next((c for c in conditions if c["type"] == "VMHibernateAvailable"), {})
 
     # --- cases ------------------------------------------------------------------------------------------------------
     def launched_once(self):
@@ -140,7 +162,7 @@ class Test:
         wait("its lease is released", PATIENCE, lambda: not self.node.leases())
 
     def windows_static(self):
-        self.apply_set("win", os="windows", image="windows:11", network="static0",
+        self.apply_set("win", os="windows", image="https://images.example/windows-11.qcow2", network="static0",
                        resources={"limits": {"cpu": "2", "memory": "4Gi"}})
         wait("win is Running", PATIENCE, lambda: self.set_phase("win") == "Running", 0.2)
         vm = self.node.vms()[self.annotation("win-0", "vm.cocoonstack.io/name")]
@@ -148,8 +170,106 @@ class Test:
         nets = (self.node.root / "run/cloudhypervisor" / vm["id"] / "sac.nets").read_text()
         expect("networks of the guest", nets, f"3 {address}\n")
         expect("podIP", self.pod("win-0")["status"]["podIP"], address)
+        ask(address, PATIENCE)
         self.delete_set("win")
         expect("VMs", self.node.vms(), {})
+
+    def static_fork(self):
+        """Mode run is how the main agent starts. Its fork and every wake are clones, which have to be given their address."""
+        def check_addresses(*pods):
+            for pod in pods:
+                address = self.record(pod)["network_configs"][0]["network"]["ip"]
+                expect(f"podIP of {pod}", self.pod(pod)["status"]["podIP"], address)
+                expect(f"boot id at {address}", ask(address, PATIENCE)[1], boot_id)
+
+        self.apply_set("fixed", image=IMAGE, network="static0", replicas=1)
+        self.await_phase("fixed", "Running")
+        boot_id = self.node.boot_id(self.record("fixed-0")["id"])
+        check_addresses("fixed-0", "fixed-1")
+        self.suspend("fixed", True)
+        self.await_phase("fixed", "Suspended")
+        self.suspend("fixed", False)
+        self.await_phase("fixed", "Running")
+        check_addresses("fixed-0", "fixed-1")
+        self.delete_set("fixed")
+
+    def reboot_during_the_push(self):
+        self.apply_set("saved", image=IMAGE)
+        self.await_phase("saved", "Running")
+        with GuestWatch(self.cluster).running() as watch:
+            wait("the guest has counted", PATIENCE, lambda: watch.read(self.node, self.record("saved-0")) >= 25)
+            export = self.node.calls("snapshot.export") + 1
+            self.node.faults(f"snapshot.export {export} stall\n")
+            self.suspend("saved", True)
+            wait("the export", PATIENCE, lambda: self.node.calls("snapshot.export") >= export)
+            self.node.power_off()
+            self.node.vk.start()
+            self.await_phase("saved", "Suspended")
+            self.suspend("saved", False)
+            self.await_phase("saved", "Running")
+            watch.read(self.node, self.record("saved-0"))
+        expect("losses", self.cluster.cocoonset("saved", NS)["status"].get("stateLosses", []), [])
+        self.delete_set("saved")
+
+    def older_cli(self):
+        """Without `vm hibernate` a guest runs on during its push: it resumes at its snapshot, as in earlier releases."""
+        wait("the Node has vm hibernate", PATIENCE, lambda: self.hibernate_condition().get("status") == "True")
+        self.node.faults("vm.hibernate * absent\n")
+        self.restart_agent()
+        wait("the Node says that it has not", PATIENCE, lambda: self.hibernate_condition().get("status") == "False")
+        expect("the message names the verb", "vm hibernate" in self.hibernate_condition()["message"], True)
+        self.apply_set("old", image=IMAGE)
+        self.await_phase("old", "Running")
+        watch, saves = GuestWatch(self.cluster), self.node.calls("snapshot.save")
+        wait("the guest has counted", PATIENCE, lambda: watch.read(self.node, self.record("old-0")) >= 25)
+        self.suspend("old", True)
+        self.await_phase("old", "Suspended")
+        expect("VMs and saves", (self.node.vms(), self.node.calls("snapshot.save")), ({}, saves + 1))
+        self.suspend("old", False)
+        self.await_phase("old", "Running")
+        watch.read(self.node, self.record("old-0"))
+        self.delete_set("old")
+        self.node.faults("")
+
+    def manifests(self):
+        """Applied as they stand, on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""
+        texts = [block for block in re.findall(r"```yaml\n(.*?)```", (REPO / "README.md").read_text(), re.S) if "kind: " in block]
+        expect("the README has a manifest", bool(texts), True)
+        texts += [path.read_text() for path in sorted((REPO / "examples").glob("*.yaml"))]
+        objects = json.loads(self.cluster.kubectl("create", "--dry-run=client", "-o", "jsonpath={@},", "-f", "-",
+                                                  input="\n---\n".join(texts)).rstrip(",").join("[]"))
+        sets = [o for o in objects if o["kind"] == "CocoonSet"]
+        hibernations = [o for o in objects if o["kind"] == "CocoonHibernation"]
+        expect("manifests", len(sets) + len(hibernations), len(texts))
+        self.prepare_for(sets)
+        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": sets})
+        for found in sets:
+            self.await_phase(found["metadata"]["name"], "Running")
+        networks = {vm["config"]["network"] for node in self.cluster.nodes for vm in node.vms().values()}
+        expect("networks of the guests", networks, {"cocoon-dhcp"})
+        for found in hibernations:
+            self.cluster.apply(found)
+            wait(f"{found['metadata']['name']} is Hibernated", PATIENCE, lambda found=found: self.cluster.get(
+                "cocoonhibernation", found["metadata"]["name"]).get("status", {}).get("phase") == "Hibernated", 0.2)
+
+    def prepare_for(self, sets):
+        """What the manifests take for granted: a node of their pool, the snapshot that they clone, their static VMs."""
+        network = re.search(r"^ +defaultNetwork: *(\S+)", (REPO / "charts/cocoon/values.yaml").read_text(), re.M).group(1)
+        write_conflists(self.node.root)
+        self.restart_agent(VK_DEFAULT_NETWORK=network)
+        for spec in (found["spec"] for found in sets):
+            for toolbox in spec.get("toolboxes", []):
+                if toolbox.get("mode") == "static":  # inside this test's own network namespace
+                    subprocess.run(["ip", "address", "add", f"{toolbox['staticIP']}/32", "dev", "lo"], check=True)
+            node = self.node
+            if "nodePool" in spec:
+                node = self.cluster.add_node(VK_NODE_POOL=spec["nodePool"], VK_DEFAULT_NETWORK=network,
+                                             VK_SNAPSHOT_CPU_CLASS=spec.get("snapshotCompatibilityClass", ""))
+            if spec["agent"].get("mode", "clone") == "clone":
+                node.cocoon("image", "pull", IMAGE)
+                node.cocoon("vm", "run", "--name", "template", "--network", "cocoon-dhcp", IMAGE)
+                node.cocoon("snapshot", "save", "--name", spec["agent"]["image"], "template")
+                node.cocoon("vm", "rm", "--force", "template")
 
     def stop_guests(self):
         for name in list(self.guests()) if self.cluster.nodes else []:
@@ -169,7 +289,9 @@ def main():
         cluster.start_servers()
         cluster.start_daemons()
         for case in (test.launched_once, test.repaired, test.adopted, test.refuses_to_sleep, test.deleted,
-                     test.windows_static):
+                     test.windows_static, test.static_fork, test.reboot_during_the_push, test.older_cli, test.manifests):
+            if sys.argv[1:] and case.__name__ not in sys.argv[1:]:
+                continue
             print(case.__name__, flush=True)
             case()
             passed += 1

@@ -33,7 +33,10 @@ bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_sta
 
     if (cc_text_is_empty(text) || cc_json_parse(text, strlen(text), CC_STATE_LOSS_BYTES_MAX, &object, NULL) != 0)
         return false;
-    ret->cause = cc_json_text_dup(object, "cause", arena);
-    ret->message = cc_json_text_dup(object, "message", arena);
+    char *message cc_cleanup(cc_free_p) =
+        cc_utf8_publishable(cc_text_or(cc_json_text(object, "message"), ""), CC_STATE_LOSS_MESSAGE_BYTES);
+
+    ret->cause = cc_arena_strdup(arena, cc_text_or(cc_json_text(object, "cause"), ""));
+    ret->message = cc_arena_strdup(arena, message);
     return is_word(ret->cause) && cc_rfc3339_parse(cc_text_or(cc_json_text(object, "time"), ""), &ret->time);
 }

@@ -13,8 +13,7 @@
 
 #define CC_LOSS_VM_STOPPED "VMStopped"         /* the VM stopped unsaved, with its host or alone, and was cold-booted */
 #define CC_LOSS_VM_GONE "VMGone"               /* the VM vanished unsaved */
-#define CC_LOSS_OLDER_SNAPSHOT "OlderSnapshot" /* the VM went down unsaved, and an earlier snapshot stands in for it   \
-                                                */
+#define CC_LOSS_OLDER_SNAPSHOT "OlderSnapshot" /* the VM went down unsaved; an earlier snapshot stands in for it */
 
 struct cc_state_loss {
     struct cc_wall time; /* on the node's clock; identifies the loss */
@@ -24,7 +23,7 @@ struct cc_state_loss {
 /* {"time":"<RFC 3339>","cause":"...","message":"..."}, in the arena. The message is cut to its limit. */
 const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_arena *arena);
 /* False when the text is absent, malformed, longer than the limit, or its cause is not one word of up to 64 letters.
- * The strings are in the arena. */
+ * The strings are in the arena; the message is cut to its limit, and "" when absent. */
 bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_state_loss *ret);
 
 #endif

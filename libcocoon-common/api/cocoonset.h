@@ -42,13 +42,21 @@ struct cc_toolbox_status {
     const char *name, *pod_name, *vm_name, *vm_id, *ip, *phase, *conn_type;
     int32_t vnc_port;
 };
+/* The guest that a slot has, or had when its pod was last seen. */
+struct cc_guest_status {
+    const char *pod_name, *pod_uid;
+    const char *vm_id, *node_name; /* of the VM that ran it last; "" = unknown */
+    bool hibernated;
+};
 /* The latest loss of a guest's memory in one slot. */
 struct cc_loss_status {
     const char *pod_name, *vm_name;
     const char *vm_id; /* of the VM that was lost; "" = unknown */
     const char *cause, *message;
-    struct cc_wall time; /* whole seconds */
+    struct cc_wall time; /* stored in whole seconds */
 };
+/* Same pod name, cause and second. */
+bool cc_loss_status_is_same_loss(const struct cc_loss_status *a, const struct cc_loss_status *b);
 struct cc_cocoonset_status {
     int64_t observed_generation;
     const char *phase;
@@ -59,6 +67,11 @@ struct cc_cocoonset_status {
     size_t toolbox_count;
     struct cc_condition *conditions;
     size_t condition_count;
+    struct cc_guest_status *guests;
+    size_t guest_count;
+    struct cc_loss_status *losses; /* stateLosses */
+    size_t loss_count;
+    bool lacks_counters; /* as decoded: one of the four is absent, which `kubectl get` shows as a blank, not as 0 */
 };
 
 struct cc_cocoonset {
@@ -80,8 +93,8 @@ int cc_cocoonset_decode(const json_t *json, struct cc_object **ret, struct cc_er
 json_t *cc_cocoonset_status_encode(const struct cc_cocoonset_status *status);
 /* Structural equality; condition times are not compared. */
 bool cc_cocoonset_status_equal(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b);
-/* Body of the /status merge patch from `from` to `to`: changed members only, emptied lists null. NULL when nothing
- * differs. New reference. */
+/* Body of the /status merge patch from `from` to `to`: changed members only, emptied lists null, and the counters when
+ * `from` lacks one. NULL when nothing differs. New reference. */
 json_t *cc_cocoonset_status_patch(const struct cc_cocoonset_status *from, const struct cc_cocoonset_status *to);
 
 #endif

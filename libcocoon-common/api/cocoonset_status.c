@@ -6,6 +6,8 @@
 #include "base/json.h"
 #include "base/text.h"
 
+static const char *const COUNTERS[] = {"readyAgents", "desiredAgents", "readyToolboxes", "desiredToolboxes"};
+
 /* ---- From JSON ---- */
 
 static void decode_agents(const json_t *array, struct cc_arena *arena, struct cc_cocoonset_status *ret) {
@@ -50,6 +52,43 @@ static void decode_toolboxes(const json_t *array, struct cc_arena *arena, struct
     }
 }
 
+static void decode_guests(const json_t *array, struct cc_arena *arena, struct cc_cocoonset_status *ret) {
+    size_t count = json_array_size(array);
+
+    if (count == 0)
+        return;
+    ret->guests = CC_ARENA_ARRAY(arena, struct cc_guest_status, count);
+    for (size_t i = 0; i < count; i++) {
+        const json_t *item = json_array_get(array, i);
+        struct cc_guest_status *guest = &ret->guests[ret->guest_count++];
+
+        guest->pod_name = cc_api_text(item, "podName", arena);
+        guest->pod_uid = cc_api_text(item, "podUID", arena);
+        guest->vm_id = cc_api_text(item, "vmID", arena);
+        guest->node_name = cc_api_text(item, "nodeName", arena);
+        guest->hibernated = json_is_true(cc_json_member(item, "hibernated"));
+    }
+}
+
+static void decode_losses(const json_t *array, struct cc_arena *arena, struct cc_cocoonset_status *ret) {
+    size_t count = json_array_size(array);
+
+    if (count == 0)
+        return;
+    ret->losses = CC_ARENA_ARRAY(arena, struct cc_loss_status, count);
+    for (size_t i = 0; i < count; i++) {
+        const json_t *item = json_array_get(array, i);
+        struct cc_loss_status *loss = &ret->losses[ret->loss_count++];
+
+        loss->pod_name = cc_api_text(item, "podName", arena);
+        loss->vm_name = cc_api_text(item, "vmName", arena);
+        loss->vm_id = cc_api_text(item, "vmID", arena);
+        loss->cause = cc_api_text(item, "cause", arena);
+        loss->message = cc_api_text(item, "message", arena);
+        loss->time = cc_api_time(item, "time");
+    }
+}
+
 void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, struct cc_cocoonset_status *ret) {
     ret->observed_generation = cc_json_int(json, "observedGeneration", 0);
     ret->phase = cc_api_text(json, "phase", arena);
@@ -57,7 +96,12 @@ void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, stru
     ret->desired_agents = cc_api_int32(json, "desiredAgents", 0);
     ret->ready_toolboxes = cc_api_int32(json, "readyToolboxes", 0);
     ret->desired_toolboxes = cc_api_int32(json, "desiredToolboxes", 0);
+    ret->lacks_counters = false;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(COUNTERS); i++)
+        ret->lacks_counters |= !cc_json_member(json, COUNTERS[i]);
     decode_agents(cc_json_member(json, "agents"), arena, ret);
+    decode_guests(cc_json_member(json, "guests"), arena, ret);
+    decode_losses(cc_json_member(json, "stateLosses"), arena, ret);
     decode_toolboxes(cc_json_member(json, "toolboxes"), arena, ret);
     cc_conditions_decode(cc_json_member(json, "conditions"), arena, &ret->conditions, &ret->condition_count);
 }
@@ -93,6 +137,43 @@ static json_t *encode_toolbox(const struct cc_toolbox_status *toolbox) {
     return object;
 }
 
+static json_t *encode_guests(const struct cc_cocoonset_status *status) {
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < status->guest_count; i++) {
+        const struct cc_guest_status *guest = &status->guests[i];
+        json_t *object = json_object();
+
+        cc_json_set_text(object, "podName", cc_text_or(guest->pod_name, ""));
+        cc_json_set_text_nonempty(object, "podUID", guest->pod_uid);
+        cc_json_set_text_nonempty(object, "vmID", guest->vm_id);
+        cc_json_set_text_nonempty(object, "nodeName", guest->node_name);
+        if (guest->hibernated)
+            cc_json_set_bool(object, "hibernated", true);
+        cc_json_append_new(array, object);
+    }
+    return array;
+}
+
+static json_t *encode_losses(const struct cc_cocoonset_status *status) {
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < status->loss_count; i++) {
+        const struct cc_loss_status *loss = &status->losses[i];
+        json_t *object = json_object();
+        char time[CC_RFC3339_BYTES];
+
+        cc_json_set_text(object, "podName", cc_text_or(loss->pod_name, ""));
+        cc_json_set_text_nonempty(object, "vmName", loss->vm_name);
+        cc_json_set_text_nonempty(object, "vmID", loss->vm_id);
+        cc_json_set_text(object, "time", cc_rfc3339_seconds(loss->time, time));
+        cc_json_set_text_nonempty(object, "cause", loss->cause);
+        cc_json_set_text_nonempty(object, "message", loss->message);
+        cc_json_append_new(array, object);
+    }
+    return array;
+}
+
 /* An empty list is left out. */
 static void set_list(json_t *object, const char *key, json_t *take_list) {
     if (json_array_size(take_list) > 0)
@@ -121,6 +202,8 @@ json_t *cc_cocoonset_status_encode(const struct cc_cocoonset_status *status) {
     set_list(object, "agents", agents);
     set_list(object, "toolboxes", toolboxes);
     set_list(object, "conditions", conditions);
+    set_list(object, "guests", encode_guests(status));
+    set_list(object, "stateLosses", encode_losses(status));
     return object;
 }
 
@@ -167,6 +250,38 @@ static bool conditions_are_equal(const struct cc_cocoonset_status *a, const stru
     return true;
 }
 
+static bool guests_are_equal(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b) {
+    if (a->guest_count != b->guest_count)
+        return false;
+    for (size_t i = 0; i < a->guest_count; i++) {
+        const struct cc_guest_status *x = &a->guests[i], *y = &b->guests[i];
+        if (x->hibernated != y->hibernated || !cc_text_equal(x->pod_name, y->pod_name) ||
+            !cc_text_equal(x->pod_uid, y->pod_uid) || !cc_text_equal(x->vm_id, y->vm_id) ||
+            !cc_text_equal(x->node_name, y->node_name))
+            return false;
+    }
+    return true;
+}
+
+bool cc_loss_status_is_same_loss(const struct cc_loss_status *a, const struct cc_loss_status *b) {
+    char time_a[CC_RFC3339_BYTES], time_b[CC_RFC3339_BYTES];
+
+    return cc_text_equal(a->pod_name, b->pod_name) && cc_text_equal(a->cause, b->cause) &&
+           cc_text_equal(cc_rfc3339_seconds(a->time, time_a), cc_rfc3339_seconds(b->time, time_b));
+}
+
+static bool losses_are_equal(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b) {
+    if (a->loss_count != b->loss_count)
+        return false;
+    for (size_t i = 0; i < a->loss_count; i++) {
+        const struct cc_loss_status *x = &a->losses[i], *y = &b->losses[i];
+        if (!cc_loss_status_is_same_loss(x, y) || !cc_text_equal(x->vm_name, y->vm_name) ||
+            !cc_text_equal(x->vm_id, y->vm_id) || !cc_text_equal(x->message, y->message))
+            return false;
+    }
+    return true;
+}
+
 static bool scalars_are_equal(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b) {
     return a->observed_generation == b->observed_generation && cc_text_equal(a->phase, b->phase) &&
            a->ready_agents == b->ready_agents && a->desired_agents == b->desired_agents &&
@@ -174,7 +289,8 @@ static bool scalars_are_equal(const struct cc_cocoonset_status *a, const struct 
 }
 
 bool cc_cocoonset_status_equal(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b) {
-    return scalars_are_equal(a, b) && agents_are_equal(a, b) && toolboxes_are_equal(a, b) && conditions_are_equal(a, b);
+    return scalars_are_equal(a, b) && agents_are_equal(a, b) && toolboxes_are_equal(a, b) &&
+           conditions_are_equal(a, b) && guests_are_equal(a, b) && losses_are_equal(a, b);
 }
 
 json_t *cc_cocoonset_status_patch(const struct cc_cocoonset_status *from, const struct cc_cocoonset_status *to) {
@@ -185,6 +301,8 @@ json_t *cc_cocoonset_status_patch(const struct cc_cocoonset_status *from, const 
         return NULL;
     before = cc_cocoonset_status_encode(from);
     after = cc_cocoonset_status_encode(to);
+    for (size_t i = 0; from->lacks_counters && i < CC_ARRAY_LENGTH(COUNTERS); i++)
+        json_object_del(before, COUNTERS[i]);
     status = json_object();
     json_object_foreach (after, key, value) {
         if (!json_equal(json_object_get(before, key), value))

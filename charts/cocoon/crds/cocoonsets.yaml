@@ -574,6 +574,76 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - name
+              guests:
+                description: >-
+                  The guest that each pod is expected to have. An entry outlives its pod, so that the operator notices a
+                  replacement that boots fresh.
+                type: array
+                items:
+                  type: object
+                  required:
+                  - podName
+                  properties:
+                    podName:
+                      description: >-
+                        Name of the pod.
+                      type: string
+                    podUID:
+                      description: >-
+                        UID of the pod that had the guest last.
+                      type: string
+                    vmID:
+                      description: >-
+                        Id of the VM that ran the guest last.
+                      type: string
+                    nodeName:
+                      description: >-
+                        Node that ran the guest last.
+                      type: string
+                    hibernated:
+                      description: >-
+                        True while the guest is in its snapshot.
+                      type: boolean
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - podName
+              stateLosses:
+                description: >-
+                  The latest loss of a guest's memory for each pod name.
+                type: array
+                items:
+                  type: object
+                  required:
+                  - podName
+                  properties:
+                    podName:
+                      description: >-
+                        Name of the pod.
+                      type: string
+                    vmName:
+                      description: >-
+                        Name of the VM.
+                      type: string
+                    vmID:
+                      description: >-
+                        Id of the VM that ran the lost guest, if known.
+                      type: string
+                    time:
+                      description: >-
+                        When the node or the operator noticed the loss.
+                      type: string
+                      format: date-time
+                    cause:
+                      description: >-
+                        One word, such as PodReplaced, SnapshotGone, ImageChanged, VMStopped, VMGone or OlderSnapshot.
+                      type: string
+                    message:
+                      description: >-
+                        What happened, and where a copy may be left.
+                      type: string
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - podName
               conditions:
                 description: >-
                   Standard conditions, one of each type.

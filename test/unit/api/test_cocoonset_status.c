@@ -7,6 +7,7 @@
 #include "support/api_objects.h"
 
 #define TIME "'lastTransitionTime':'2026-08-12T04:11:05Z'"
+#define ZEROS "'readyAgents':0,'desiredAgents':0,'readyToolboxes':0,'desiredToolboxes':0"
 #define STATUS                                                                                                         \
     "{'observedGeneration':3,'phase':'Running','readyAgents':2,'desiredAgents':2,'readyToolboxes':1,"                  \
     "'desiredToolboxes':1,'agents':[{'slot':0,'role':'main','podName':'demo-0','vmName':'v0','vmID':'7f3a',"           \
@@ -74,13 +75,20 @@ START_TEST(status__patch_carries_changed_members_only) {
     } ROWS[] = {
         {STATUS, STATUS, NULL},
         {"{}", "{'agents':[],'conditions':[],'phase':'','observedGeneration':0}", NULL},
-        {"{'phase':'Pending'}", "{'phase':'Running','readyAgents':1}",
+        {"{'phase':'Pending'," ZEROS "}", "{'phase':'Running','readyAgents':1}",
          "{\"status\":{\"phase\":\"Running\",\"readyAgents\":1}}"},
-        {"{'agents':[{'slot':0,'role':'main'}],'phase':'Running'}", "{'phase':'Running'}",
+        {"{'agents':[{'slot':0,'role':'main'}],'phase':'Running'," ZEROS "}", "{'phase':'Running'}",
          "{\"status\":{\"agents\":null}}"},
-        {"{'agents':[{'slot':0,'role':'main'}]}", "{'agents':[{'slot':0,'role':'main','ip':'1.2.3.4'}]}",
+        {"{'agents':[{'slot':0,'role':'main'}]," ZEROS "}", "{'agents':[{'slot':0,'role':'main','ip':'1.2.3.4'}]}",
          "{\"status\":{\"agents\":[{\"ip\":\"1.2.3.4\",\"role\":\"main\",\"slot\":0}]}}"},
-        {"{'phase':'Failed'}", "{}", "{\"status\":{\"phase\":null}}"},
+        {"{'phase':'Failed'," ZEROS "}", "{}", "{\"status\":{\"phase\":null}}"},
+        /* The READY column of `kubectl get` is blank without it. */
+        {"{}", "{'phase':'Pending'}",
+         "{\"status\":{\"desiredAgents\":0,\"desiredToolboxes\":0,\"phase\":\"Pending\",\"readyAgents\":0,"
+         "\"readyToolboxes\":0}}"},
+        {"{'guests':[{'podName':'a'}]," ZEROS "}", "{'guests':[{'podName':'a','hibernated':true}]}",
+         "{\"status\":{\"guests\":[{\"hibernated\":true,\"podName\":\"a\"}]}}"},
+        {"{'stateLosses':[{'podName':'a'}]," ZEROS "}", "{}", "{\"status\":{\"stateLosses\":null}}"},
     };
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(ROWS); i++) {

@@ -2,9 +2,24 @@
 
 #include <stddef.h>
 
+#include "base/text.h"
+#include "meta/state_loss.h"
+
 static const char *const set_labels[] = {"namespace", "cocoonset", NULL};
 static const char *const placement_labels[] = {"namespace", "cocoonset", "placement", NULL};
 static const char *const phase_labels[] = {"phase", NULL};
+static const char *const cause_labels[] = {"cause", NULL};
+static const char *const known_causes[] = {OP_LOSS_POD_REPLACED,       OP_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,
+                                           OP_LOSS_SNAPSHOT_DISCARDED, CC_LOSS_VM_STOPPED,    CC_LOSS_VM_GONE,
+                                           CC_LOSS_OLDER_SNAPSHOT};
+
+void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause) {
+    const char *label = "Other";
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(known_causes); i++)
+        if (cc_text_equal(cause, known_causes[i]))
+            label = known_causes[i];
+    cc_metric_add(families->losses, 1, (const char *[]){label});
+}
 
 void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_metrics *metrics) {
     *families = (struct op_cocoonset_metrics){0};
@@ -30,4 +45,6 @@ void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_
     families->moves_unschedulable =
         cc_metrics_counter(metrics, "cocoon_operator_migrate_unschedulable_total",
                            "Passes that found a migrating main without a node to run on.", set_labels);
+    families->losses = cc_metrics_counter(metrics, "cocoon_operator_guest_state_lost_total",
+                                          "Guests whose memory was lost in whole or in part, by cause.", cause_labels);
 }

@@ -14,6 +14,13 @@
 #define OP_EVENT_MALFORMED_ANNOTATION "MalformedAnnotation" /* a record that was edited by hand; it counts as empty */
 #define OP_EVENT_WAKE_NO_CAPACITY "WakeNoCapacity"
 #define OP_EVENT_MIGRATE_NO_CAPACITY "MigrateNoCapacity"
+#define OP_EVENT_STATE_LOST "GuestStateLost"
+
+/* Causes of a loss that the operator finds; those of the node are in meta/state_loss.h. */
+#define OP_LOSS_POD_REPLACED "PodReplaced"   /* the pod went away while its VM ran, and the next one boots fresh */
+#define OP_LOSS_SNAPSHOT_GONE "SnapshotGone" /* the guest was hibernated, and its snapshot was not found */
+#define OP_LOSS_IMAGE_CHANGED "ImageChanged" /* the snapshot was deleted because the spec names another image */
+#define OP_LOSS_SNAPSHOT_DISCARDED "SnapshotDiscarded" /* a user asked for the snapshot to be deleted */
 
 /* NULL members count nowhere. */
 struct op_cocoonset_metrics {
@@ -24,7 +31,10 @@ struct op_cocoonset_metrics {
     struct cc_metric *wakes;               /* namespace, cocoonset, placement */
     struct cc_metric *wakes_unschedulable; /* namespace, cocoonset */
     struct cc_metric *moves_unschedulable; /* namespace, cocoonset */
+    struct cc_metric *losses;              /* cause */
 };
+/* Counts a loss. A cause that this program does not know counts as "Other": a node cannot add series. */
+void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause);
 /* Declares the families; metrics NULL = all members NULL. Once per registry. */
 void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_metrics *metrics);
 

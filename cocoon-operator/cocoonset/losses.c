@@ -3,21 +3,266 @@
 #include <stdarg.h>
 
 #include "base/alloc.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/state_loss.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+
+/* --- noting and storing ------------------------------------------------------------------------------------------- */
+
+static void add_loss(struct op_pass *pass, struct cc_loss_status loss) {
+    struct cc_arena *arena = &pass->arena;
+    const struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, loss.pod_name) : NULL;
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(loss.message, CC_STATE_LOSS_MESSAGE_BYTES);
+    size_t count = pass->new_loss_count;
+    /* The array is full whenever its length is zero or a power of two. */
+    if ((count & (count - 1)) == 0) {
+        struct cc_loss_status *grown = CC_ARENA_ARRAY(arena, struct cc_loss_status, count ? 2 * count : 1);
+        for (size_t i = 0; i < count; i++)
+            grown[i] = pass->new_losses[i];
+        pass->new_losses = grown;
+    }
+    pass->new_losses[pass->new_loss_count++] =
+        (struct cc_loss_status){.pod_name = cc_arena_strdup(arena, loss.pod_name),
+                                .vm_name = cc_arena_strdup(arena, loss.vm_name),
+                                .vm_id = guest ? guest->vm_id : loss.vm_id,
+                                .cause = cc_arena_strdup(arena, loss.cause),
+                                .message = cc_arena_strdup(arena, message),
+                                .time = loss.time};
+}
 
 void op_loss_record(struct op_pass *pass, const char *pod_name, const char *vm_name, const char *cause,
                     const char *format, ...) {
-    struct cc_arena *arena = &pass->arena;
     va_list arguments;
     va_start(arguments, format);
     char *message cc_cleanup(cc_free_p) = cc_xvasprintf(format, arguments);
     va_end(arguments);
-    struct cc_loss_status *losses = CC_ARENA_ARRAY(arena, struct cc_loss_status, pass->new_loss_count + 1);
+    add_loss(pass, (struct cc_loss_status){.pod_name = pod_name,
+                                           .vm_name = vm_name,
+                                           .vm_id = "",
+                                           .cause = cause,
+                                           .message = message,
+                                           .time = cc_now_wall()});
+}
+
+static const struct cc_loss_status *latest_loss(struct op_pass *pass, const char *pod_name) {
+    const struct cc_loss_status *loss = op_loss_find(pass->new_losses, pass->new_loss_count, pod_name);
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    return loss ? loss : op_loss_find(history->losses, history->loss_count, pod_name);
+}
+
+/* The latest loss of each pod that the spec asks for, oldest first: the spec bounds the list. */
+static struct cc_loss_status *merge_losses(struct op_pass *pass, size_t *ret_count) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    size_t total = history->loss_count + pass->new_loss_count;
+    struct cc_loss_status *merged = CC_ARENA_ARRAY(&pass->arena, struct cc_loss_status, total + 1);
+    *ret_count = 0;
+    for (size_t i = 0; i < total; i++) {
+        const struct cc_loss_status *loss =
+            i < history->loss_count ? &history->losses[i] : &pass->new_losses[i - history->loss_count];
+        if (latest_loss(pass, loss->pod_name) == loss && op_is_managed_slot(pass->set, loss->pod_name))
+            merged[(*ret_count)++] = *loss;
+    }
+    return merged;
+}
+
+static void announce(struct op_pass *pass, const struct cc_loss_status *loss) {
+    cc_log_warn("guest state lost", CC_KV("pod", loss->pod_name), CC_KV("vm", loss->vm_name),
+                CC_KV("cause", loss->cause));
+    op_count_loss(&pass->controller->metrics, loss->cause);
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STATE_LOST, "VM %s of pod %s lost its state (%s): %s", loss->vm_name,
+                  loss->pod_name, loss->cause, loss->message);
+}
+
+/* A pod that is gone matters until its annotation is stored and its replacement has been judged. */
+static void forget_departed(struct op_pass *pass) {
+    struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    for (size_t i = notes ? notes->departed_count : 0; i-- > 0;) {
+        const struct cc_pod *pod = notes->departed[i].pod;
+        const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+        if (notes->departed[i].is_read && !(guest && op_guest_is_in(guest, pod)))
+            op_notes_forget_departed(notes, i);
+    }
+}
+
+/* When the response is lost the entry may be stored, and would then never be announced: twice is better than never. */
+CC_YIELDS static int store(struct op_pass *pass, struct cc_err *err) {
+    size_t count;
+    struct cc_loss_status *merged = merge_losses(pass, &count);
+    int rc = op_pass_write_history(pass, merged, count, err);
+    for (size_t i = 0; i < pass->new_loss_count && (rc == 0 || rc == CC_OUTCOME_UNKNOWN || rc == CC_TIMEOUT); i++)
+        announce(pass, &pass->new_losses[i]);
+    pass->new_loss_count = 0;
+    return rc == 0 ? 0 : cc_err_wrap(err, "record the loss of a guest");
+}
+
+int op_losses_flush(struct op_pass *pass, struct cc_err *err) {
+    if (pass->new_loss_count == 0 || !pass->guests.items)
+        return 0;
     for (size_t i = 0; i < pass->new_loss_count; i++)
-        losses[i] = pass->new_losses[i];
-    losses[pass->new_loss_count++] = (struct cc_loss_status){.pod_name = cc_arena_strdup(arena, pod_name),
-                                                             .vm_name = cc_arena_strdup(arena, vm_name),
-                                                             .cause = cc_arena_strdup(arena, cause),
-                                                             .message = cc_arena_strdup(arena, message),
-                                                             .time = cc_now_wall()};
-    pass->new_losses = losses;
+        op_guests_remove(&pass->guests, pass->new_losses[i].pod_name);
+    int rc = store(pass, err);
+    if (rc == 0)
+        forget_departed(pass);
+    return rc;
+}
+
+/* --- what the node reports ---------------------------------------------------------------------------------------- */
+
+/* True when the pod's annotation names a loss that the status does not have yet. */
+static bool read_report(struct op_pass *pass, const struct cc_pod *pod, struct cc_loss_status *ret) {
+    struct cc_state_loss report;
+    if (!cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &pass->arena, &report) ||
+        !op_is_managed_slot(pass->set, pod->base.meta.name))
+        return false;
+    *ret = (struct cc_loss_status){.pod_name = pod->base.meta.name,
+                                   .vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME),
+                                   .vm_id = cc_arena_strdup(&pass->arena, cc_pod_annotation(pod, CC_KEY_VM_ID)),
+                                   .cause = report.cause,
+                                   .message = report.message,
+                                   .time = report.time};
+    const struct cc_loss_status *known = latest_loss(pass, ret->pod_name);
+    return !known || !cc_loss_status_is_same_loss(known, ret);
+}
+
+/* A node may delete the pod right after it has written the annotation. */
+static void read_departed(struct op_pass *pass) {
+    struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    for (size_t i = 0; notes && i < notes->departed_count; i++) {
+        struct cc_loss_status loss;
+        if (read_report(pass, notes->departed[i].pod, &loss))
+            add_loss(pass, loss);
+        notes->departed[i].is_read = true;
+    }
+}
+
+/* --- what a new pod shows ----------------------------------------------------------------------------------------- */
+
+enum verdict {
+    VERDICT_SAME_POD,
+    VERDICT_UNDECIDED, /* it depends on the node that the pod is bound to */
+    VERDICT_RESTORES,
+    VERDICT_BOOTS_FRESH,
+};
+
+static bool is_marked(const struct cc_pod *pod) {
+    return cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE);
+}
+
+/* A node restores an unmarked main or toolbox whenever it finds a snapshot. With a registry, the reclaim record lists
+ * the VM before such a pod is created, and does not if there is no tag. Without one, the snapshot is on its old node.
+ */
+static enum verdict judge(struct op_pass *pass, const struct op_owned_pod *owned) {
+    const struct cc_pod *pod = owned->pod;
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+    if (!guest || op_guest_is_in(guest, pod) || !op_is_managed_slot(pass->set, pod->base.meta.name))
+        return VERDICT_SAME_POD;
+    if (is_marked(pod))
+        return VERDICT_RESTORES;
+    if (op_pass_registry(pass))
+        return cc_strlist_has(&pass->record.vms, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ? VERDICT_RESTORES
+                                                                                         : VERDICT_BOOTS_FRESH;
+    if (!guest->hibernated || owned->kind == OP_POD_SUB_AGENT)
+        return VERDICT_BOOTS_FRESH;
+    if (cc_text_is_empty(pod->node_name))
+        return VERDICT_UNDECIDED;
+    return cc_text_is_empty(guest->node_name) || cc_text_equal(guest->node_name, pod->node_name) ? VERDICT_RESTORES
+                                                                                                 : VERDICT_BOOTS_FRESH;
+}
+
+/* The node has said that this very VM is gone, and then deleted its pod: that is one loss, not two. */
+static bool is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest) {
+    const struct cc_loss_status *loss = latest_loss(pass, guest->pod_name);
+    return loss && !guest->hibernated && cc_text_equal(loss->vm_id, guest->vm_id) &&
+           cc_text_equal(loss->cause, CC_LOSS_VM_GONE);
+}
+
+/* The guest's last pod went away while its VM ran, so whatever snapshot there is is from before. */
+static bool left_running(struct op_pass *pass, const struct cc_guest_status *guest) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    for (size_t i = 0; notes && !guest->hibernated && i < notes->departed_count; i++) {
+        const struct cc_pod *pod = notes->departed[i].pod;
+        const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
+        if (cc_text_equal(pod->base.meta.uid, guest->pod_uid))
+            return !cc_pod_is_hibernating(pod) && !cc_text_equal(state, CC_STATE_HIBERNATING) &&
+                   !cc_text_equal(state, CC_STATE_HIBERNATED);
+    }
+    return false;
+}
+
+static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
+    const char *node = cc_text_is_empty(guest->node_name) ? "the node that ran it last"
+                                                          : cc_arena_printf(&pass->arena, "node %s", guest->node_name);
+    if (!guest->hibernated)
+        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_POD_REPLACED,
+                       "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh", node);
+    else if (op_pass_registry(pass))
+        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_SNAPSHOT_GONE,
+                       "snapshot %s:hibernate is gone from the registry; the new pod boots fresh. A local copy may be "
+                       "left on %s",
+                       vm_name, node);
+    else
+        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_SNAPSHOT_GONE,
+                       "its pod was replaced and cannot use the local snapshot; the new pod boots fresh. A copy may be "
+                       "left on %s",
+                       node);
+}
+
+/* *ret_store: the change cannot wait for the next status write, since the steps may change what it rests on. */
+static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned, bool *ret_store) {
+    enum verdict verdict = judge(pass, owned);
+    if (verdict == VERDICT_SAME_POD || verdict == VERDICT_UNDECIDED)
+        return;
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, owned->pod->base.meta.name);
+    const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
+    bool is_reported = is_reported_gone(pass, guest);
+    *ret_store |= !is_marked(owned->pod);
+    if (verdict == VERDICT_BOOTS_FRESH) {
+        if (!is_reported)
+            report_fresh_boot(pass, guest, vm_name);
+        op_guests_remove(&pass->guests, owned->pod->base.meta.name);
+        return;
+    }
+    if (!is_reported && left_running(pass, guest))
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
+                       "its pod went away while the VM ran; the new pod resumes from an earlier snapshot");
+    guest->pod_uid = owned->pod->base.meta.uid;
+    guest->hibernated = true;
+}
+
+/* A cache that lags may show a pod, or an annotation, from before what the status has: the server is asked before
+ * anything is reported. */
+CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_store,
+                                 struct cc_err *err) {
+    struct cc_loss_status loss;
+    bool present = true;
+    if (judge(pass, owned) == VERDICT_BOOTS_FRESH || read_report(pass, owned->pod, &loss)) {
+        int rc = op_pass_read_pod(pass, owned, &present, err);
+        if (rc != 0 || !present)
+            return rc;
+    }
+    follow_guest(pass, owned, ret_store);
+    if (read_report(pass, owned->pod, &loss))
+        add_loss(pass, loss);
+    return 0;
+}
+
+int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    int rc = 0;
+    op_guests_load(pass->set, history, &pass->pods, &pass->record, &pass->arena, &pass->guests);
+    /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
+    bool must_store = pass->guests.count > history->guest_count && !pass->set->suspend;
+    read_departed(pass);
+    for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
+        if (cc_pod_is_managed(pass->pods.items[i].pod))
+            rc = observe_pod(pass, &pass->pods.items[i], &must_store, err);
+    if (rc == 0 && (must_store || pass->new_loss_count > 0))
+        rc = store(pass, err);
+    if (rc == 0)
+        forget_departed(pass);
+    else
+        pass->guests = (struct op_guests){0}; /* no later write may drop an entry whose loss is not stored */
+    return rc;
 }

@@ -28,6 +28,17 @@ const char *op_failure_reason(const struct cc_pod *pod) {
     return cc_pod_is_failed(pod) ? OP_EVENT_MAIN_AGENT_FAILED : NULL;
 }
 
+const char *op_standing_phase(const struct op_pass *pass) {
+    const struct cc_pod *main = pass->pods.main ? pass->pods.main->pod : NULL;
+    bool in_transition = op_pass_phase_is(pass, OP_PHASE_SUSPENDED) || op_pass_phase_is(pass, OP_PHASE_SUSPENDING) ||
+                         op_pass_phase_is(pass, OP_PHASE_WAKING) || op_pass_phase_is(pass, OP_PHASE_MIGRATING);
+    if (in_transition && (!pass->is_past_wake || (main && cc_pod_is_hibernating(main))))
+        return pass->set->status.phase;
+    if (main && op_failure_reason(main))
+        return OP_PHASE_FAILED;
+    return main && cc_pod_is_ready(main) ? NULL : OP_PHASE_PENDING;
+}
+
 /* Drifted main, terminal or not: the rebuild budget decides (decision 7). */
 CC_YIELDS static int rebuild_main(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     struct op_rebuild_result result = {0};
@@ -40,7 +51,7 @@ CC_YIELDS static int rebuild_main(struct op_pass *pass, struct cc_reconcile_resu
     }
     if (result.parked)
         return op_pass_write_status(pass, OP_PHASE_FAILED, err);
-    rc = op_pass_write_status(pass, cc_text_or(pass->set->status.phase, OP_PHASE_PENDING), err);
+    rc = op_pass_write_status(pass, op_standing_phase(pass), err);
     if (rc == 0)
         ret->requeue_after_ms = result.wait_ms;
     return rc;

@@ -9,6 +9,10 @@
 /* Event reason of a terminal main; NULL when it is not terminal. Pure. */
 const char *op_failure_reason(const struct cc_pod *pod);
 
+/* The phase of a set that shall run, for a reconcile that ends before a step has named one. Phases that record an
+ * unfinished suspend, wake or migration stay, since the next reconcile resumes by them. NULL = derived. */
+const char *op_standing_phase(const struct op_pass *pass);
+
 /* Main missing: parked = Failed; else create it. Always ends the pass. */
 CC_YIELDS CC_MUST_USE int op_create_missing_main(struct op_pass *pass, bool force_restore,
                                                  struct cc_reconcile_result *ret, struct cc_err *err);

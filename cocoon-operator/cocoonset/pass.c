@@ -9,12 +9,15 @@
 #include "base/text.h"
 #include "cocoonset/status.h"
 #include "kube/patch.h"
+#include "pods/failures.h"
 #include "pods/live.h"
 #include "pods/woken.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+
+#define HISTORY_MEMBERS ((unsigned)OP_STATUS_GUESTS | (unsigned)OP_STATUS_LOSSES)
 
 /* Records that were edited by hand count as empty (contract/02 chapter 5); whoever did it must be able to see that. */
 static void report_malformed(struct op_pass *pass, const char *key, const char *wanted) {
@@ -38,6 +41,11 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
                           &pass->record))
         report_malformed(pass, CC_KEY_HIBERNATE_RECLAIM, "a record of VM names");
     check_history(pass);
+    const struct cc_condition *progressing =
+        cc_condition_find(take_set->status.conditions, take_set->status.condition_count, "Progressing");
+    if (progressing && progressing->observed_generation == pass->generation &&
+        cc_text_equal(progressing->reason, OP_EVENT_RECONCILE_FAILED))
+        pass->failure = progressing->message;
 }
 
 void op_pass_done(struct op_pass *pass) {
@@ -222,6 +230,7 @@ CC_YIELDS static int delete_pod(struct op_pass *pass, const struct cc_pod *pod, 
         cc_ignore(cc_err_wrap(err, "delete pod %s/%s", meta->namespace, meta->name), "the code is kept");
         return rc;
     }
+    pass->deleted_pod = true;
     cc_log_info("pod deleted", CC_KV("pod", meta->name));
     return 0;
 }
@@ -366,14 +375,67 @@ static void note_dropped_members(struct op_pass *pass, const struct cc_cocoonset
                     CC_KV("members", op_status_member_names(news, &pass->arena)));
 }
 
-/* The condition is the one just computed, in the pass's arena. */
-static void note_refusal(const struct op_pass *pass, struct cc_cocoonset_status *status) {
-    for (size_t i = 0; pass->refusal && i < status->condition_count; i++) {
-        if (!cc_text_equal(status->conditions[i].type, "Progressing"))
-            continue;
-        status->conditions[i].reason = OP_REASON_REGISTRY_REQUIRED;
-        status->conditions[i].message = pass->refusal;
+const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    if (!notes || !notes->pruned)
+        return &pass->set->status;
+    retire(pass, cc_object_ref(&notes->pruned->base));
+    return &notes->pruned->status;
+}
+
+/* Without this copy every reconcile against an older CRD would find the same loss again, and report it. */
+static void remember_pruned_history(struct op_pass *pass, const struct cc_cocoonset_status *sent) {
+    unsigned dropped = op_status_members(sent) & ~op_status_members(&pass->set->status) & HISTORY_MEMBERS;
+    struct op_notes *all = &pass->controller->notes;
+    struct op_set_notes *notes = dropped ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
+    if (!notes)
+        return;
+    if (notes->pruned)
+        retire(pass, &notes->pruned->base);
+    notes->pruned = NULL;
+    if (!dropped)
+        return;
+    struct cc_cocoonset_status history = {.guests = sent->guests,
+                                          .guest_count = sent->guest_count,
+                                          .losses = sent->losses,
+                                          .loss_count = sent->loss_count};
+    json_t *json cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:o}", "metadata", "name", op_pass_set_name(pass),
+                                                          "status", cc_cocoonset_status_encode(&history));
+    struct cc_object *copy = NULL;
+    if (cc_cocoonset_resource.decode(json, &copy, NULL) == 0)
+        notes->pruned = cc_cocoonset_of(copy);
+}
+
+static void add_guests(struct op_pass *pass, struct cc_cocoonset_status *status) {
+    op_guests_refresh(&pass->guests, pass->set, &pass->pods, &pass->arena);
+    status->guests = pass->guests.items;
+    status->guest_count = pass->guests.count;
+}
+
+/* A write whose response brings a new spec has taken effect all the same. */
+CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, const struct cc_cocoonset_status *wanted,
+                                 struct cc_err *err) {
+    const struct cc_cocoonset *before = pass->set;
+    int rc = patch_set(pass, "status", patch, err);
+    pass->status_write_failed = pass->set == before;
+    if (!pass->status_write_failed) {
+        note_dropped_members(pass, wanted);
+        remember_pruned_history(pass, wanted);
     }
+    return rc == 0 ? 0 : cc_err_wrap(err, "write status");
+}
+
+int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, size_t count, struct cc_err *err) {
+    struct cc_cocoonset_status wanted = pass->set->status;
+    add_guests(pass, &wanted);
+    wanted.losses = losses;
+    wanted.loss_count = count;
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(&pass->set->status, &wanted);
+    if (!patch)
+        return 0;
+    cc_json_set_new(patch, "metadata", json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
+    int rc = send_status(pass, patch, &wanted, err);
+    return pass->status_write_failed ? rc : 0;
 }
 
 int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err *err) {
@@ -383,20 +445,29 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     if (op_pass_is_overtaken(pass))
         return 0;
     op_status_compute(pass->set, &pass->pods, phase, cc_now_wall(), &pass->arena, &wanted);
-    note_refusal(pass, &wanted);
+    pass->written_phase = wanted.phase;
+    if (pass->failure)
+        op_status_explain(&wanted, OP_EVENT_RECONCILE_FAILED, pass->failure, true, &pass->arena);
+    else if (pass->refusal)
+        op_status_explain(&wanted, OP_REASON_REGISTRY_REQUIRED, pass->refusal, false, &pass->arena);
     if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))
         return 0;
+    /* The guests cost no write of their own: a VM that comes or goes changes the list of agents or toolboxes too. */
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    wanted.guests = history->guests;
+    wanted.guest_count = history->guest_count;
+    wanted.losses = history->losses;
+    wanted.loss_count = history->loss_count;
+    if (pass->guests.items)
+        add_guests(pass, &wanted);
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(present, &wanted);
     if (!patch)
         return 0;
     const char *before = present->phase;
-    int rc = patch_set(pass, "status", patch, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "write status");
-    note_dropped_members(pass, &wanted);
-    if (!cc_text_equal(before, wanted.phase))
+    int rc = send_status(pass, patch, &wanted, err);
+    if (rc == 0 && !cc_text_equal(before, wanted.phase))
         cc_log_info("phase changed", CC_KV("from", before), CC_KV("to", wanted.phase));
-    return 0;
+    return rc;
 }
 
 void op_pass_event(struct op_pass *pass, enum cc_event_type type, const char *reason, const char *format, ...) {

@@ -18,7 +18,10 @@
 #include "cocoonset/classify.h"
 #include "cocoonset/controller.h"
 #include "cocoonset/events.h"
+#include "cocoonset/guests.h"
+#include "cocoonset/notes.h"
 #include "meta/records.h"
+#include "pods/progress.h"
 
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
 #define OP_REQUEUE_WRITE_MS 1000                       /* after a write: finalizer, create, delete */
@@ -30,12 +33,12 @@ struct op_cocoonset {
     struct op_cocoonset_metrics metrics;
     struct op_failures *failures;
     struct op_woken *woken;
-    /* By VM name: sub-agents whose pods went while their VMs slept, until a pass has taken care of the snapshots. */
-    struct op_woken *left_asleep;
     struct cc_work_queue *queue;
     size_t pods_by_set; /* index of the pod cache: "namespace/set" of the name label */
     size_t hibernations_by_namespace;
     unsigned dropped_status_members; /* enum op_status_member: the CRD of the server lacks them (F28) */
+    struct op_notes notes;
+    struct op_progress progress;
 };
 
 struct op_pass {
@@ -48,6 +51,14 @@ struct op_pass {
     struct cc_mutex record_lock;     /* for writes of the record from concurrent creates (decision 11) */
     /* What the spec asks for and cannot have without a registry (decision 52); NULL = nothing. Shown by the status. */
     const char *refusal;
+    /* Why the set's reconciles fail; NULL = they do not. Shown by the status. A reconcile begins with what the status
+     * says, so that its writes do not clear the message only for its end to write it again. */
+    const char *failure;
+    const char *written_phase; /* of the last op_pass_write_status; NULL = there was none */
+    bool status_write_failed;
+    bool deleted_pod;                  /* pods no longer shows what there is */
+    bool is_past_wake;                 /* neither a migration nor a wake has claimed this reconcile */
+    struct op_guests guests;           /* with this reconcile's changes; items NULL = not loaded */
     struct cc_loss_status *new_losses; /* found by this reconcile and not stored yet; in the arena */
     size_t new_loss_count;
     bool hibernations_listed;
@@ -124,6 +135,14 @@ CC_YIELDS CC_MUST_USE int op_pass_confirm_set(struct op_pass *pass, struct cc_er
 
 /* Computes the status and writes what changed; nothing when the spec was edited meanwhile. phase NULL = derived. */
 CC_YIELDS CC_MUST_USE int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err *err);
+
+/* Where the set's guests and losses are: its status, or memory while an older CRD prunes them. Valid until the pass
+ * ends. */
+const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass);
+/* Writes pass->guests and these losses, and no other field. CONFLICT when the set has changed since it was read: what a
+ * stale cache shows is no ground for a report. Does not end the pass over a new spec. */
+CC_YIELDS CC_MUST_USE int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, size_t count,
+                                                struct cc_err *err);
 
 /* An event on the set. */
 void op_pass_event(struct op_pass *pass, enum cc_event_type type, const char *reason, const char *format, ...)

@@ -106,12 +106,30 @@ void op_status_compute(const struct cc_cocoonset *set, const struct op_pods *pod
         .observed_generation = set->base.meta.generation,
         .desired_agents = set->agent.replicas < INT32_MAX ? 1 + set->agent.replicas : INT32_MAX,
         .desired_toolboxes = (int32_t)set->toolbox_count,
+        .guests = set->status.guests,
+        .guest_count = set->status.guest_count,
+        .losses = set->status.losses,
+        .loss_count = set->status.loss_count,
     };
     list_agents(pods, arena, &status);
     list_toolboxes(pods, arena, &status);
     status.phase = phase ? phase : op_derived_phase(&status, pods->main != NULL);
     merge_conditions(set, &status, now, arena);
     *ret = status;
+}
+
+void op_status_explain(struct cc_cocoonset_status *status, const char *reason, const char *message, bool why_not_ready,
+                       struct cc_arena *arena) {
+    for (size_t i = 0; i < status->condition_count; i++) {
+        struct cc_condition *condition = &status->conditions[i];
+        if (cc_text_equal(condition->type, "Progressing")) {
+            condition->reason = reason;
+            condition->message = message;
+        } else if (why_not_ready && cc_text_equal(condition->type, "Ready") &&
+                   cc_text_equal(condition->status, "False")) {
+            condition->message = cc_arena_printf(arena, "%s: %s", condition->message, message);
+        }
+    }
 }
 
 static const struct {
@@ -124,6 +142,8 @@ static const struct {
     {OP_STATUS_AGENTS, "agents"},
     {OP_STATUS_TOOLBOXES, "toolboxes"},
     {OP_STATUS_CONDITIONS, "conditions"},
+    {OP_STATUS_GUESTS, "guests"},
+    {OP_STATUS_LOSSES, "stateLosses"},
 };
 
 unsigned op_status_members(const struct cc_cocoonset_status *status) {
@@ -140,6 +160,10 @@ unsigned op_status_members(const struct cc_cocoonset_status *status) {
         members |= OP_STATUS_TOOLBOXES;
     if (status->condition_count != 0)
         members |= OP_STATUS_CONDITIONS;
+    if (status->guest_count != 0)
+        members |= OP_STATUS_GUESTS;
+    if (status->loss_count != 0)
+        members |= OP_STATUS_LOSSES;
     return members;
 }
 
@@ -166,5 +190,9 @@ bool op_status_equal_but(const struct cc_cocoonset_status *a, const struct cc_co
         left.toolbox_count = right.toolbox_count = 0;
     if (members & OP_STATUS_CONDITIONS)
         left.condition_count = right.condition_count = 0;
+    if (members & OP_STATUS_GUESTS)
+        left.guest_count = right.guest_count = 0;
+    if (members & OP_STATUS_LOSSES)
+        left.loss_count = right.loss_count = 0;
     return cc_cocoonset_status_equal(&left, &right);
 }

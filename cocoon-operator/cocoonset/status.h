@@ -20,10 +20,15 @@
 const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_main);
 
 /* phase: what the step that ends the pass says, NULL = derived. Conditions start from the present ones of the set, so
- * that those of other types stay. Texts are borrowed from the set and the pods, lists and messages live in the arena.
+ * that those of other types stay; guests and losses are the present ones. Texts are borrowed from the set and the pods,
+ * lists and messages live in the arena.
  */
 void op_status_compute(const struct cc_cocoonset *set, const struct op_pods *pods, const char *phase,
                        struct cc_wall now, struct cc_arena *arena, struct cc_cocoonset_status *ret);
+
+/* Gives condition Progressing that reason and message. why_not_ready: a Ready that is False names the message too. */
+void op_status_explain(struct cc_cocoonset_status *status, const char *reason, const char *message, bool why_not_ready,
+                       struct cc_arena *arena);
 
 /* Members that a CRD older than this program lacks, so that the server drops them from what we write (F28). */
 enum op_status_member {
@@ -33,6 +38,8 @@ enum op_status_member {
     OP_STATUS_AGENTS = 1 << 3,
     OP_STATUS_TOOLBOXES = 1 << 4,
     OP_STATUS_CONDITIONS = 1 << 5,
+    OP_STATUS_GUESTS = 1 << 6,
+    OP_STATUS_LOSSES = 1 << 7,
 };
 /* Bits of enum op_status_member: those that are neither zero nor empty. */
 unsigned op_status_members(const struct cc_cocoonset_status *status);

@@ -137,13 +137,40 @@ CC_YIELDS static int give_up(struct op_pass *pass, const struct cc_err *probe, s
     return rc;
 }
 
+/* Milliseconds by which the nodes' reports of progress put the timeout off. Each VM that is not hibernated yet needs
+ * reports of its own: one that is stuck is not excused by the others. */
+static int64_t progress_left_ms(const struct op_pass *pass) {
+    int64_t least_of_pending = INT64_MAX;
+    int64_t most = 0;
+    for (size_t i = 0; i < pass->pods.count; i++) {
+        const struct cc_pod *pod = pass->pods.items[i].pod;
+        int64_t left_ms = op_progress_left_ms(&pass->controller->progress, pod->base.meta.uid, OP_SUSPEND_TIMEOUT_MS);
+        if (op_suspend_gate_step(pod, 0) == OP_GATE_NOT_YET && left_ms < least_of_pending)
+            least_of_pending = left_ms;
+        if (left_ms > most)
+            most = left_ms;
+    }
+    return least_of_pending < most ? least_of_pending : most;
+}
+
+/* A reconcile that fails is retried with backoff, which may be longer than the time that is left. */
+static void watch_deadline(struct op_pass *pass) {
+    struct cc_wall since;
+    if (!cc_rfc3339_parse(op_pass_set_annotation(pass, CC_KEY_SUSPENDING_SINCE), &since))
+        return;
+    int64_t left_ms = OP_SUSPEND_TIMEOUT_MS - (cc_now_wall().ns / CC_NS_PER_MS - since.ns / CC_NS_PER_MS);
+    int64_t extended_ms = progress_left_ms(pass);
+    cc_work_queue_add_after(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena),
+                            (left_ms > extended_ms ? left_ms : extended_ms) + OP_REQUEUE_WRITE_MS);
+}
+
 /* The gate is shut, or could not be read: the deadline table of 6.1. */
 CC_YIELDS static int wait_for_gate(struct op_pass *pass, const struct cc_err *probe, struct cc_reconcile_result *ret,
                                    struct cc_err *err) {
     const char *since = op_pass_set_annotation(pass, CC_KEY_SUSPENDING_SINCE);
     struct cc_wall now = cc_now_wall();
     enum op_suspend_clock clock = op_suspend_clock(pass->set->status.phase, since, now);
-    if (clock == OP_CLOCK_TIMED_OUT)
+    if (clock == OP_CLOCK_TIMED_OUT && progress_left_ms(pass) == 0)
         return give_up(pass, probe, ret, err);
     int rc = 0;
     if (clock == OP_CLOCK_RESTART) {
@@ -154,13 +181,23 @@ CC_YIELDS static int wait_for_gate(struct op_pass *pass, const struct cc_err *pr
         rc = op_pass_write_status(pass, OP_PHASE_SUSPENDING, err);
     if (rc != 0)
         return rc;
-    if (probe->code != CC_OK) {
-        if (err)
-            *err = *probe;
-        return probe->code;
-    }
+    if (probe->code != CC_OK)
+        watch_deadline(pass);
     ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
     return 0;
+}
+
+int op_suspend_write_stalled(struct op_pass *pass, const struct cc_err *failure, struct cc_err *err) {
+    struct cc_reconcile_result unused = {0};
+    if (is_still_asleep(pass))
+        return op_pass_write_status(pass, OP_PHASE_SUSPENDED, err);
+    int rc = wait_for_gate(pass, failure, &unused, err);
+    if (rc == 0 || rc == CC_CANCELED || pass->written_phase)
+        return rc;
+    /* The start cannot be recorded. By the start of an earlier attempt, Suspending would time out again at once. */
+    bool has_older_start = !cc_text_is_empty(op_pass_set_annotation(pass, CC_KEY_SUSPENDING_SINCE));
+    return op_pass_write_status(
+        pass, has_older_start ? cc_text_or(pass->set->status.phase, OP_PHASE_PENDING) : OP_PHASE_SUSPENDING, err);
 }
 
 int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
@@ -190,6 +227,12 @@ int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struc
     }
     if (!open) {
         rc = wait_for_gate(pass, &probe, ret, err);
+        if (rc == 0 && probe.code != CC_OK && op_pass_phase_is(pass, OP_PHASE_SUSPENDING)) {
+            *ret = (struct cc_reconcile_result){0};
+            rc = probe.code;
+            if (err)
+                *err = probe;
+        }
         return rc == 0 ? 0 : cc_err_wrap(err, "suspend");
     }
     if (releases)

@@ -127,12 +127,13 @@ CC_YIELDS static int confirm_main(struct op_pass *pass, bool *ret_ends, struct c
 int op_step_wake(struct op_pass *pass, bool *ret_ends, struct cc_reconcile_result *ret, struct cc_err *err) {
     int rc = 0;
     *ret_ends = false;
-    if (!op_pass_registry(pass))
-        return 0; /* the node finds its local snapshot by itself (decision 52) */
-    switch (op_wake_state_of(pass->set->status.phase, op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE),
-                             pass->pods.main ? pass->pods.main->pod : NULL)) {
+    enum op_wake_state state =
+        op_wake_state_of(pass->set->status.phase, op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE),
+                         pass->pods.main ? pass->pods.main->pod : NULL);
+    /* Without a registry the node finds its local snapshot by itself (decision 52). */
+    switch (op_pass_registry(pass) ? state : OP_WAKE_PASS_ON) {
     case OP_WAKE_PASS_ON:
-        return 0;
+        break;
     case OP_WAKE_RESTORE:
         rc = restore_main(pass, ret_ends, ret, err);
         break;
@@ -146,5 +147,6 @@ int op_step_wake(struct op_pass *pass, bool *ret_ends, struct cc_reconcile_resul
         rc = confirm_main(pass, ret_ends, ret, err);
         break;
     }
+    pass->is_past_wake = rc == 0 && !*ret_ends;
     return rc == 0 ? 0 : cc_err_wrap(err, "wake");
 }

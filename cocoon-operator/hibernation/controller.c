@@ -96,6 +96,7 @@ struct op_hibernation *op_hibernation_new(struct cc_loop *loop, const struct op_
     struct cc_work_queue_options queue = {.name = "cocoonhibernation", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
     controller->by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
+    op_progress_watch(&controller->progress, options->pods);
     cc_cache_add_handler(options->hibernations, on_hibernation, controller);
     cc_cache_add_handler(options->pods, on_pod, controller);
     cc_cache_add_handler(options->sets, on_set, controller);
@@ -108,6 +109,7 @@ void op_hibernation_free(struct op_hibernation *controller) {
     cc_work_queue_free(controller->queue);
     op_announced_free(controller->announced);
     op_failures_free(controller->failures);
+    op_progress_done(&controller->progress);
     free(controller);
 }
 
@@ -222,12 +224,33 @@ CC_YIELDS static int run_pass(struct op_hibernation_pass *pass, struct cc_reconc
 /* A pass that fails is run again with growing delays; the end of the deadline must not be missed for that (A9). */
 static void watch_deadline(struct op_hibernation_pass *pass, const char *key) {
     const struct cc_condition *ready = op_ready_condition(pass->hibernation);
-    if (!ready || !cc_text_equal(pass->hibernation->phase, OP_CR_HIBERNATING))
+    bool is_waking = cc_text_equal(pass->hibernation->phase, OP_CR_WAKING);
+    if (!ready || (!is_waking && !cc_text_equal(pass->hibernation->phase, OP_CR_HIBERNATING)))
         return;
-    int64_t elapsed_ms = (cc_now_wall().ns - ready->last_transition.ns) / CC_NS_PER_MS;
-    int64_t left_ms = OP_HIBERNATE_LIMIT_MS - elapsed_ms;
-    if (left_ms > 0 && left_ms <= OP_HIBERNATE_LIMIT_MS)
+    int64_t limit_ms = is_waking ? OP_WAKE_LIMIT_MS : OP_HIBERNATE_LIMIT_MS;
+    int64_t left_ms = limit_ms - (cc_now_wall().ns - ready->last_transition.ns) / CC_NS_PER_MS;
+    int64_t extended_ms = is_waking ? 0 : op_hibernation_progress_left_ms(pass);
+    if (extended_ms > left_ms)
+        left_ms = extended_ms;
+    if (left_ms > 0 && left_ms <= limit_ms)
         cc_work_queue_add_after(pass->controller->queue, key, left_ms + 1000);
+}
+
+/* A reconcile that fails before it has written anything for this generation would leave the outcome of the previous
+ * desire standing, Ready=True included (decision 95). Written once a generation: each write causes a reconcile. */
+CC_YIELDS static void show_failure(struct op_hibernation_pass *pass, const struct cc_err *failure) {
+    const struct cc_object_meta *meta = &pass->hibernation->base.meta;
+    const struct cc_condition *ready = op_ready_condition(pass->hibernation);
+    struct cc_err ignored = {0};
+    if (pass->status_write_failed || cc_object_is_deleting(meta) ||
+        !cc_strlist_has(&meta->finalizers, CC_FINALIZER_HIBERNATION) ||
+        pass->hibernation->observed_generation == meta->generation ||
+        (ready && ready->observed_generation == meta->generation &&
+         cc_text_equal(ready->reason, OP_EVENT_RECONCILE_FAILED)))
+        return;
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(failure->msg, sizeof failure->msg);
+    cc_ignore(op_hibernation_mark_waiting(pass, OP_EVENT_RECONCILE_FAILED, message, &ignored),
+              "the reconcile has failed already, and is retried");
 }
 
 int op_hibernation_reconcile(struct op_hibernation *controller, const char *key, struct cc_reconcile_result *ret,
@@ -252,6 +275,8 @@ int op_hibernation_reconcile(struct op_hibernation *controller, const char *key,
         op_failures_clear(controller->failures, key);
     else if (op_failures_note(controller->failures, key, &failure))
         op_hibernation_event(&pass, CC_EVENT_WARNING, OP_EVENT_RECONCILE_FAILED, "%s", failure.msg);
+    if (rc != 0 && rc != CC_CANCELED && rc != CC_CONFLICT)
+        show_failure(&pass, &failure);
     if (rc != 0 && rc != CC_CANCELED)
         watch_deadline(&pass, key);
     op_hibernation_pass_done(&pass);

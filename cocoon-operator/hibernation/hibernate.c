@@ -48,10 +48,11 @@ CC_YIELDS static int keep_trying(struct op_hibernation_pass *pass, const char *v
 int op_hibernation_hibernate(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     op_hibernation_note_retry(pass, OP_DESIRE_HIBERNATE);
     int rc = op_hibernation_request(pass, true, err);
-    if (rc != 0)
-        return rc;
     const char *vm_name = cc_arena_strdup(&pass->arena, cc_pod_annotation(pass->pod, CC_KEY_VM_NAME));
-    bool expired = op_is_expired(pass->hibernation, OP_CR_HIBERNATING, OP_HIBERNATE_LIMIT_MS, cc_now_wall());
+    bool expired = op_is_expired(pass->hibernation, OP_CR_HIBERNATING, OP_HIBERNATE_LIMIT_MS, cc_now_wall()) &&
+                   op_hibernation_progress_left_ms(pass) == 0;
+    if (rc != 0)
+        return expired && rc != CC_CANCELED ? give_up(pass, vm_name, err) : rc;
     /* Only then: a tag of an earlier round never completes this one, and an unconfirmed pass costs no registry call. */
     if (op_is_confirmed(pass->pod)) {
         bool present = false;

@@ -88,6 +88,12 @@ const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
     return name;
 }
 
+int64_t op_hibernation_progress_left_ms(const struct op_hibernation_pass *pass) {
+    if (!pass->pod)
+        return 0;
+    return op_progress_left_ms(&pass->controller->progress, pass->pod->base.meta.uid, OP_HIBERNATE_LIMIT_MS);
+}
+
 int op_hibernation_request(struct op_hibernation_pass *pass, bool want, struct cc_err *err) {
     if (cc_pod_is_hibernating(pass->pod) == want)
         return 0;
@@ -185,6 +191,7 @@ CC_YIELDS static int write_status(struct op_hibernation_pass *pass, const struct
     int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
     if (rc == 0)
         rc = cc_cocoonhibernation_resource.decode(answer, &newer, err);
+    pass->status_write_failed = rc != 0;
     if (rc != 0)
         return cc_err_wrap(err, "write status");
     if (!cc_text_equal(present->phase, wanted->phase))
@@ -219,8 +226,11 @@ int op_hibernation_set_phase(struct op_hibernation_pass *pass, const char *phase
 
 int op_hibernation_mark_pending(struct op_hibernation_pass *pass, const char *message, struct cc_err *err) {
     /* A pod that is away is consistent with both, and they are what brings it back from its snapshot. */
-    if (op_carries_restore_intent(pass->hibernation->phase))
-        return 0;
+    if (op_carries_restore_intent(pass->hibernation->phase)) {
+        bool is_wake_blocked = cc_text_equal(pass->hibernation->desire, OP_DESIRE_WAKE) &&
+                               cc_text_equal(pass->hibernation->phase, OP_CR_HIBERNATED);
+        return is_wake_blocked ? op_hibernation_mark_waiting(pass, OP_REASON_PENDING, message, err) : 0;
+    }
     struct wanted_status wanted = present_status(pass, "False", OP_REASON_PENDING, message);
     wanted.phase = OP_CR_PENDING;
     wanted.observed_generation = pass->hibernation->base.meta.generation;

@@ -13,6 +13,7 @@
 #include "hibernation/announce.h"
 #include "hibernation/controller.h"
 #include "hibernation/decide.h"
+#include "pods/progress.h"
 
 #define OP_HIBERNATION_POLL_MS 5000
 #define OP_WAITING_PREFIX "waiting: CocoonSet "
@@ -30,6 +31,7 @@ struct op_hibernation {
     size_t by_namespace; /* index of the CocoonHibernations */
     struct op_announced *announced;
     struct op_failures *failures;
+    struct op_progress progress;
 };
 
 struct op_hibernation_pass {
@@ -37,7 +39,8 @@ struct op_hibernation_pass {
     struct cc_arena arena;
     const struct cc_cocoonhibernation *hibernation; /* as read; the newest version after a write */
     const struct cc_pod *pod;                       /* NULL until it was found; as the last patch answered */
-    struct cc_mutex *vm_lock;                       /* held; NULL = none */
+    bool status_write_failed;
+    struct cc_mutex *vm_lock; /* held; NULL = none */
 };
 
 /* take_hibernation: a reference. done also releases the lock. */
@@ -61,6 +64,9 @@ CC_YIELDS CC_MUST_USE int op_hibernation_find_pod(struct op_hibernation_pass *pa
 /* The set that controls the pod, when it has spec.suspend and is not being deleted: its name in the arena, else NULL.
  */
 const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass);
+
+/* Milliseconds by which the node's reports of progress put the hibernate deadline off; 0 = not at all. */
+int64_t op_hibernation_progress_left_ms(const struct op_hibernation_pass *pass);
 
 /* Sets or clears the hibernate request of the pod, under its uid; no call when it reads as wanted. */
 CC_YIELDS CC_MUST_USE int op_hibernation_request(struct op_hibernation_pass *pass, bool want, struct cc_err *err);

@@ -54,17 +54,18 @@ int op_hibernation_wake(struct op_hibernation_pass *pass, struct cc_reconcile_re
     if (set)
         return op_hibernation_mark_waiting(
             pass, OP_REASON_PENDING, cc_arena_printf(&pass->arena, OP_WAITING_PREFIX "%s is suspended", set), err);
+    bool expired = op_is_expired(pass->hibernation, OP_CR_WAKING, OP_WAKE_LIMIT_MS, cc_now_wall());
     if (!settled) {
         op_hibernation_note_retry(pass, OP_DESIRE_WAKE);
         int rc = op_hibernation_request(pass, false, err);
         if (rc != 0)
-            return rc;
+            return expired && rc != CC_CANCELED ? give_up(pass, err) : rc;
     }
     if (cc_pod_vm_is_live(pass->pod))
         return finish(pass, settled, err);
     if (settled)
         return 0;
-    if (op_is_expired(pass->hibernation, OP_CR_WAKING, OP_WAKE_LIMIT_MS, cc_now_wall()))
+    if (expired)
         return give_up(pass, err);
     int rc = op_hibernation_set_phase(pass, OP_CR_WAKING, err);
     if (rc == 0)

@@ -5,6 +5,7 @@ tests:
 - interval: 30s
   input_series:
   - {series: 'cocoon_operator_subagent_dead_letter_total{namespace="a",cocoonset="demo"}', values: '_x120 1x400'}
+  - {series: 'cocoon_operator_guest_state_lost_total{cause="VMGone"}', values: '_x120 1x400'}
   - {series: 'cocoon_vk_wake_total{instance="h",result="failed"}', values: '_x120 1x400'}
   - {series: 'cocoon_vk_wake_total{instance="h",result="ok"}', values: '1x500'}
   - {series: 'cocoon_vk_orphan_vm_total{instance="h"}', values: '_x120 2x400'}
@@ -16,6 +17,7 @@ tests:
     eval_time: 65m
     exp_samples:
     - {labels: '{alertname="CocoonPodParked"}', value: 1}
+    - {labels: '{alertname="CocoonGuestStateLost"}', value: 1}
     - {labels: '{alertname="CocoonWakeFailures"}', value: 1}
     - {labels: '{alertname="CocoonOrphanVMs"}', value: 1}
   - expr: count by (alertname) (ALERTS{alertname!="CocoonOperatorAbsent"})

@@ -25,6 +25,14 @@ groups:
     annotations:
       summary: A pod of {{ $labels.namespace }}/{{ $labels.cocoonset }} spent its rebuild budget
       description: It is left alone until its set changes. Its events say why it failed.
+  - alert: CocoonGuestStateLost
+    expr: >-
+      increase(cocoon_operator_guest_state_lost_total[1h]) > 0
+      or cocoon_operator_guest_state_lost_total unless cocoon_operator_guest_state_lost_total offset 1h
+    labels: {severity: warning}
+    annotations:
+      summary: A guest lost its memory ({{ $labels.cause }})
+      description: The GuestStateLost event and status.stateLosses of its CocoonSet name the VM, the time and where a copy may be left.
   - alert: CocoonHibernateTimeouts
     expr: >-
       increase(cocoon_operator_hibernate_phase_duration_seconds_count{result="timeout"}[30m]) > 0

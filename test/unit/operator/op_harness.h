@@ -53,6 +53,7 @@ struct op_test {
     struct cc_kube kube;
     struct cc_memory_registry *store;
     struct cc_registry registry;
+    bool has_registry;
     struct cc_cache *sets, *pods, *hibernations;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
@@ -77,16 +78,8 @@ CC_UNUSED static struct cc_cache *op_new_cache(struct op_test *t, const struct c
     return cc_cache_new(cc_loop_current(), &options);
 }
 
-/* with_registry false: registry-less (decision 52). */
-CC_UNUSED static void op_test_begin(struct op_test *t, bool with_registry) {
-    *t = (struct op_test){0};
-    cc_log_set_level(CC_LOG_ERROR);
-    t->api = fake_kube_new(cc_loop_current());
-    t->kube.transport = fake_kube_transport(t->api);
-    t->store = cc_memory_registry_new();
-    t->registry = cc_memory_registry_port(t->store);
+CC_UNUSED static void op_start_operator(struct op_test *t) {
     t->metrics = cc_metrics_new();
-    cc_buf_init(&t->event_log, 1 << 20);
     t->events = cc_event_recorder_new(cc_loop_current(), &t->kube, "cocoon-operator", "");
     cc_event_recorder_set_tap(t->events, op_note_event, t);
     t->sets = op_new_cache(t, &cc_cocoonset_resource);
@@ -97,7 +90,7 @@ CC_UNUSED static void op_test_begin(struct op_test *t, bool with_registry) {
                                            .sets = t->sets,
                                            .pods = t->pods,
                                            .hibernations = t->hibernations,
-                                           .registry = with_registry ? &t->registry : NULL,
+                                           .registry = t->has_registry ? &t->registry : NULL,
                                            .vm_locks = &t->vm_locks,
                                            .events = t->events,
                                            .metrics = t->metrics,
@@ -109,7 +102,7 @@ CC_UNUSED static void op_test_begin(struct op_test *t, bool with_registry) {
                                                  .hibernations = t->hibernations,
                                                  .hibernations_by_pod =
                                                      cc_cache_add_index(t->hibernations, op_hibernation_index_by_pod),
-                                                 .registry = with_registry ? &t->registry : NULL,
+                                                 .registry = t->has_registry ? &t->registry : NULL,
                                                  .vm_locks = &t->vm_locks,
                                                  .events = t->events,
                                                  .metrics = t->metrics,
@@ -122,7 +115,7 @@ CC_UNUSED static void op_test_begin(struct op_test *t, bool with_registry) {
         ck_assert_int_eq(cc_cache_wait_synced(caches[i], NULL), 0);
 }
 
-CC_UNUSED static void op_test_end(struct op_test *t) {
+CC_UNUSED static void op_stop_operator(struct op_test *t) {
     cc_cache_free(t->pods);
     cc_cache_free(t->sets);
     cc_cache_free(t->hibernations);
@@ -131,6 +124,22 @@ CC_UNUSED static void op_test_end(struct op_test *t) {
     cc_event_recorder_free(t->events);
     cc_observed_metrics("operator", t->metrics);
     cc_metrics_free(t->metrics);
+}
+
+/* with_registry false: registry-less (decision 52). */
+CC_UNUSED static void op_test_begin(struct op_test *t, bool with_registry) {
+    *t = (struct op_test){.has_registry = with_registry};
+    cc_log_set_level(CC_LOG_ERROR);
+    t->api = fake_kube_new(cc_loop_current());
+    t->kube.transport = fake_kube_transport(t->api);
+    t->store = cc_memory_registry_new();
+    t->registry = cc_memory_registry_port(t->store);
+    cc_buf_init(&t->event_log, 1 << 20);
+    op_start_operator(t);
+}
+
+CC_UNUSED static void op_test_end(struct op_test *t) {
+    op_stop_operator(t);
     cc_memory_registry_free(t->store);
     fake_kube_free(t->api);
     cc_buf_done(&t->event_log);
@@ -355,6 +364,29 @@ CC_UNUSED static int op_passes(struct op_test *t, int limit) {
 
 CC_UNUSED static bool op_has_event(const struct op_test *t, const char *text) {
     return strstr(t->event_log.data, text) != NULL;
+}
+
+CC_UNUSED static int op_count_events(const struct op_test *t, const char *text) {
+    int count = 0;
+    for (const char *at = t->event_log.data; (at = strstr(at, text)) != NULL; at++)
+        count++;
+    return count;
+}
+
+/* A string of the set at a path such as "status/phase"; "" when absent. */
+CC_UNUSED static const char *op_set_text(const struct op_test *t, const char *path) {
+    return cc_text_or(fake_kube_text(t->api, "cocoonsets", "ns", "demo", path), "");
+}
+
+/* Every pod create is refused as by a ResourceQuota, until fake_kube_heal. */
+CC_UNUSED static void op_exhaust_quota(struct op_test *t) {
+    fake_kube_fail(t->api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                     .method = "POST",
+                                                     .path = "/pods",
+                                                     .count = -1,
+                                                     .status = 403,
+                                                     .reason = "Forbidden",
+                                                     .message = "exceeded quota: no-pods, limited: pods=0"});
 }
 
 CC_UNUSED static double op_set_metric(const struct op_test *t, struct cc_metric *metric) {

@@ -379,13 +379,14 @@ static void full_annotations_keep_the_vms_running(void *arg) {
     fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
                                                     .method = "PATCH",
                                                     .path = "/cocoonsets/",
-                                                    .count = 3,
+                                                    .count = -1,
                                                     .status = 422,
                                                     .cause_field = "metadata.annotations"});
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(op_pass(&t), CC_INVALID);
         ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
     }
+    fake_kube_heal(t.api);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
     op_test_end(&t);

@@ -1,0 +1,37 @@
+/* status.guests: which slots have a guest, and in which pod. An entry outlives its pod, which is how a replacement that
+ * boots fresh is noticed, also by an operator that has restarted since. Pure; strings are borrowed from the set and the
+ * pods, arrays live in the arena. */
+#ifndef OP_COCOONSET_GUESTS_H
+#define OP_COCOONSET_GUESTS_H
+
+#include "api/cocoonset.h"
+#include "cocoonset/classify.h"
+#include "meta/records.h"
+
+struct op_guests {
+    struct cc_guest_status *items; /* in ascending pod name */
+    size_t count;
+};
+
+/* The spec asks for a pod of that name with a VM of its own. */
+bool op_is_managed_slot(const struct cc_cocoonset *set, const char *pod_name);
+
+/* A copy of the stored entries. A status without any, which an older operator may have written, gives entries for the
+ * missing pods that it shows to have had a guest. */
+void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_status *stored,
+                    const struct op_pods *pods, const struct cc_reclaim_record *record, struct cc_arena *arena,
+                    struct op_guests *ret);
+/* NULL when absent. Valid until the next change. */
+struct cc_guest_status *op_guests_find(const struct op_guests *guests, const char *pod_name);
+void op_guests_remove(struct op_guests *guests, const char *pod_name);
+/* Adds and updates the entries of pods that have a guest, and drops those of slots that the spec no longer has. An
+ * entry of another pod of the same name is left alone. */
+void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
+                       struct cc_arena *arena);
+/* The entry is that of this very pod. */
+bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod);
+
+/* NULL when that pod name has none. */
+const struct cc_loss_status *op_loss_find(const struct cc_loss_status *losses, size_t count, const char *pod_name);
+
+#endif

@@ -1,0 +1,117 @@
+#include "cocoonset/notes.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <uthash.h>
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "cocoonset/classify.h"
+#include "cocoonset/predicates.h"
+#include "meta/vm_spec.h"
+
+struct op_notes_entry {
+    char *uid;
+    struct op_set_notes notes;
+    UT_hash_handle hh;
+};
+
+static struct op_notes_entry *find(const struct op_notes *notes, const char *uid) {
+    struct op_notes_entry *entry = NULL;
+    HASH_FIND_STR(notes->entries, uid, entry);
+    return entry;
+}
+
+static void drop(struct op_notes *notes, struct op_notes_entry *entry) {
+    if (!entry)
+        return;
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): its neighbours in the table are alive */
+    HASH_DEL(notes->entries, entry);
+    for (size_t i = 0; i < entry->notes.departed_count; i++)
+        cc_pod_unref(entry->notes.departed[i].pod);
+    if (entry->notes.pruned)
+        cc_object_unref(&entry->notes.pruned->base);
+    free(entry->notes.departed);
+    free(entry->uid);
+    free(entry);
+}
+
+struct op_set_notes *op_notes_find(const struct op_notes *notes, const struct cc_cocoonset *set) {
+    struct op_notes_entry *entry = find(notes, set->base.meta.uid);
+    return entry ? &entry->notes : NULL;
+}
+
+/* Nothing would drop the entry of a set whose deletion has been seen already. */
+static bool is_cached(const struct op_notes *notes, const struct cc_object_meta *meta) {
+    const struct cc_object *cached = notes->sets ? cc_cache_get(notes->sets, meta->namespace, meta->name) : NULL;
+    bool is_same = cached && cc_text_equal(cached->meta.uid, meta->uid);
+    cc_object_unref(cached);
+    return is_same;
+}
+
+struct op_set_notes *op_notes_put(struct op_notes *notes, const struct cc_cocoonset *set) {
+    struct op_set_notes *present = op_notes_find(notes, set);
+    if (present || !is_cached(notes, &set->base.meta))
+        return present;
+    struct op_notes_entry *entry = CC_NEW(struct op_notes_entry);
+    entry->uid = cc_xstrdup(set->base.meta.uid);
+    HASH_ADD_KEYPTR(hh, notes->entries, entry->uid, strlen(entry->uid), entry);
+    return &entry->notes;
+}
+
+void op_notes_forget_departed(struct op_set_notes *set_notes, size_t index) {
+    cc_pod_unref(set_notes->departed[index].pod);
+    set_notes->departed[index] = set_notes->departed[--set_notes->departed_count];
+}
+
+static void add_departed(struct op_set_notes *set_notes, const struct cc_pod *pod) {
+    for (size_t i = set_notes->departed_count; i-- > 0;)
+        if (cc_text_equal(set_notes->departed[i].pod->base.meta.name, pod->base.meta.name))
+            op_notes_forget_departed(set_notes, i);
+    set_notes->departed =
+        cc_xrealloc(set_notes->departed, (set_notes->departed_count + 1) * sizeof *set_notes->departed);
+    set_notes->departed[set_notes->departed_count++] = (struct op_departed_pod){.pod = cc_pod_ref(pod)};
+}
+
+static bool is_gone(const struct cc_object *before, const struct cc_object *after) {
+    return before && (!after || !cc_text_equal(before->meta.uid, after->meta.uid));
+}
+
+CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
+    struct op_notes *notes = (struct op_notes *)ctx;
+    (void)initial;
+    if (!is_gone(before, after))
+        return;
+    const struct cc_pod *pod = cc_pod_of(before);
+    const char *set_name = op_pod_set_name(pod);
+    /* A pod that hibernated without a loss has nothing to add to the status. */
+    if (!set_name || !cc_pod_is_managed(pod) ||
+        (cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) &&
+         !cc_strmap_has(&before->meta.annotations, CC_KEY_STATE_LOSS)))
+        return;
+    const struct cc_object *set = cc_cache_get(notes->sets, before->meta.namespace, set_name);
+    if (set && !cc_object_is_deleting(&set->meta) && op_pod_is_owned(cc_cocoonset_of(set), pod))
+        add_departed(op_notes_put(notes, cc_cocoonset_of(set)), pod);
+    cc_object_unref(set);
+}
+
+CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
+    struct op_notes *notes = (struct op_notes *)ctx;
+    (void)initial;
+    if (is_gone(before, after))
+        drop(notes, find(notes, before->meta.uid));
+}
+
+void op_notes_watch(struct op_notes *notes, struct cc_cache *sets, struct cc_cache *pods) {
+    notes->sets = sets;
+    cc_cache_add_handler(sets, on_set, notes);
+    cc_cache_add_handler(pods, on_pod, notes);
+}
+
+void op_notes_done(struct op_notes *notes) {
+    struct op_notes_entry *entry;
+    struct op_notes_entry *next;
+    HASH_ITER (hh, notes->entries, entry, next) {
+        drop(notes, entry);
+    }
+}

@@ -1,0 +1,44 @@
+/* What the controller remembers of a set between reconciles, in memory only. Nothing is deleted on the strength of it:
+ * it makes reports more exact and keeps them from repeating. A set has an entry only while there is something to
+ * remember, and loses it when it is deleted. No function yields. */
+#ifndef OP_COCOONSET_NOTES_H
+#define OP_COCOONSET_NOTES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "api/cocoonset.h"
+#include "base/time.h"
+#include "kube/watch_cache.h"
+
+struct op_departed_pod {
+    const struct cc_pod *pod; /* its last version; a reference */
+    bool is_read;             /* a reconcile has taken its state-loss annotation */
+};
+
+struct op_set_notes {
+    /* Managed pods that are gone, the latest of each name. */
+    struct op_departed_pod *departed;
+    size_t departed_count;
+    /* status.guests and status.stateLosses as last sent, while an older CRD prunes them; a reference, or NULL. */
+    const struct cc_cocoonset *pruned;
+    struct cc_mono failure_shown; /* when the status last got another error message */
+};
+
+/* All zero is an empty one. */
+struct op_notes {
+    struct op_notes_entry *entries;
+    const struct cc_cache *sets;
+};
+/* Follows deletions in both caches. Before cc_cache_start; they must be freed before op_notes_done. */
+void op_notes_watch(struct op_notes *notes, struct cc_cache *sets, struct cc_cache *pods);
+void op_notes_done(struct op_notes *notes);
+
+/* Both results are valid until the next yield. NULL: nothing is remembered. */
+struct op_set_notes *op_notes_find(const struct op_notes *notes, const struct cc_cocoonset *set);
+/* Finds or adds. NULL: the set has been deleted. */
+struct op_set_notes *op_notes_put(struct op_notes *notes, const struct cc_cocoonset *set);
+/* Releases departed[index]; the last one takes its place. */
+void op_notes_forget_departed(struct op_set_notes *set_notes, size_t index);
+
+#endif

@@ -104,7 +104,7 @@ END_TEST
 
 START_TEST(status__condition_times_are_no_difference) {
     static const char *const OLD =
-        "{'conditions':[{'type':'Ready','status':'True','reason':'R','message':'m'," TIME "}]}";
+        "{'conditions':[{'type':'Ready','status':'True','reason':'R','message':'m'," TIME "}]," ZEROS "}";
     static const char *const NEW = "{'conditions':[{'type':'Ready','status':'True','reason':'R','message':'m',"
                                    "'lastTransitionTime':'2027-01-01T00:00:00Z'}],'readyAgents':1}";
     char *text = patch_text(OLD, NEW);

@@ -482,6 +482,28 @@ static void refused_message(struct provider_bench *bench) {
 }
 BENCH_TEST(lifecycle__a_refused_message_does_not_hide_the_state, refused_message)
 
+static void stage_newer(void *ctx, const char *method, const char *path) {
+    struct provider_bench *bench = ctx;
+
+    (void)method;
+    (void)path;
+    fake_kube_on_request(bench->server, NULL, NULL);
+    ck_assert(vk_lifecycle_stage(entry_of(bench), entry_of(bench)->pod->base.meta.uid, 1, CC_STATE_FAILED, "newer"));
+}
+
+static void refused_while_replaced(struct provider_bench *bench) {
+    make(bench, RUN_POD);
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                            .method = "PATCH",
+                                                            .status = 422,
+                                                            .cause_field = "metadata.annotations"});
+    fake_kube_on_request(bench->server, stage_newer, bench);
+    vk_lifecycle_publish(bench->provider, entry_of(bench), entry_of(bench)->pod, CC_STATE_FAILED, "older");
+    provider_bench_sleep(VK_LIFECYCLE_PASS_MS + 1000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), "newer");
+}
+BENCH_TEST(lifecycle__a_refusal_does_not_cost_the_next_message, refused_while_replaced)
+
 /* --- status
  * ------------------------------------------------------------------------------------------------------------------------------
  */
@@ -774,6 +796,7 @@ int main(void) {
     tcase_add_test(tcase, lifecycle__over_is_not_ready);
     tcase_add_test(tcase, lifecycle__superseded_intent_is_dropped);
     tcase_add_test(tcase, lifecycle__a_refused_message_does_not_hide_the_state);
+    tcase_add_test(tcase, lifecycle__a_refusal_does_not_cost_the_next_message);
     tcase_add_test(tcase, status__ready_needs_probe_and_lifecycle);
     tcase_add_test(tcase, status__times_move_only_with_their_value);
     tcase_add_test(tcase, status__body_is_uid_and_status);

@@ -22,12 +22,11 @@ static int guest_address(const struct vk_forward *forward, const char *port, str
     const struct vk_session_target *target = forward->target;
     const struct vk_kubelet_host *host = forward->host;
     const struct vk_vm *vm = host->ops->vm(host->ctx, target->namespace, target->pod);
-    const struct cc_pod *pod = host->ops->pod(host->ctx, target->namespace, target->pod);
-    char *ip cc_cleanup(cc_free_p) = cc_xstrdup(vm ? cc_text_or(vm->ip, pod ? cc_text_or(pod->pod_ip, "") : "") : "");
+    /* Never the address in the pod's status: once the lease has gone, that may be another guest's. */
+    char *ip cc_cleanup(cc_free_p) = cc_xstrdup(vm ? vm->ip : "");
     bool has_vm = vm != NULL;
     int32_t number = 0;
     vk_vm_unref(vm);
-    cc_pod_unref(pod);
     if (!has_vm)
         return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", target->namespace, target->pod);
     *ret = (struct sockaddr_storage){0};

@@ -203,6 +203,8 @@ static bool is_only_copy(struct deletion *deletion) {
         state = vk_entry_state(deletion->entry);
     bool asleep = cc_flag_is_set(annotations, CC_KEY_HIBERNATE) || cc_text_equal(state, CC_STATE_HIBERNATED);
 
+    if (cc_flag_is_set(annotations, CC_KEY_DISCARD_SNAPSHOT))
+        return false;
     /* Also a guest that was asked to wake and has not come up is still in there. A sub-agent's slot is forked anew
      * then, and its old state would stand in the way (mission, step 10). */
     if (!vk_snapshots_registry(deletion->provider->options.snapshots))

@@ -136,7 +136,8 @@ static bool look(struct recheck *recheck) {
     job->entry->recheck_running = false;
     if (!is_running)
         vk_vm_gone(provider, job->entry);
-    else if (job->entry->inspect_timed_out)
+    if (vk_job_is_current(job) && job->entry->inspect_timed_out && !job->entry->recheck_running &&
+        !is_meant_to_go(job->entry))
         vk_ready_again(provider, job->entry, "reconcile");
     return true;
 }

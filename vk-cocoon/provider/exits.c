@@ -146,8 +146,6 @@ static void restart(const struct exit_case *exit, const struct vk_vm *stopped) {
         vk_refresh(exit->provider, entry);
     }
     vk_vm_unref(vm);
-    if (is_ours(exit) && entry->inspect_timed_out)
-        vk_ready_again(exit->provider, entry, "reconcile");
 }
 
 /* A hibernate of an earlier vk-cocoon process stopped the VM. A restore sets a running guest back, so it is left to an

@@ -51,9 +51,10 @@ rules:
   resources: [pods/status]
   verbs: [patch]
 # Is the set of a sleeping pod being deleted? Only then may its last local snapshot go (decision 52).
+# list: a local snapshot whose tag is gone stays while a set records its VM as hibernated.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets]
-  verbs: [get]
+  verbs: [get, list]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]

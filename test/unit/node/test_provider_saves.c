@@ -316,6 +316,7 @@ static void outlive(struct provider_bench *bench) {
 
     make(bench);
     kill_daemon(bench);
+    bench->is_dead = false; /* the host serves the CLI process */
     provider_bench_annotate(bench, "demo-0", HIBERNATE);
     provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=hibernating");
     ck_assert_int_eq(host.ops->inspect(host.ctx, N, &vm, NULL), 0);
@@ -406,6 +407,17 @@ static void vm_that_vanished_unwatched_is_reported(struct provider_bench *bench)
     ck_assert_ptr_nonnull(strstr(loss(bench), "\"cause\":\"VMGone\""));
 }
 
+static void vm_found_stopped_after_an_inspect_timeout_is_ready_again(struct provider_bench *bench) {
+    make(bench);
+    fake_host_fail_always(bench->host, "vm inspect", fails);
+    fake_host_set_vm_state(bench->host, N, "stopped", true);
+    provider_bench_sleep((int64_t)32 * 60 * 1000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    fake_host_clear_faults(bench->host);
+    provider_bench_sleep(60000);
+    expect_guest(bench, 0);
+}
+
 /* --- delete ------------------------------------------------------------------------------------------------------- */
 
 static void expect_latest(struct provider_bench *bench) {
@@ -476,6 +488,16 @@ static void delete_of_a_pod_that_never_resumed_keeps_the_copy(struct provider_be
     ck_assert(fake_host_has_snapshot(bench->host, N));
 }
 
+static void discarded_copy_goes_with_its_pod(struct provider_bench *bench) {
+    make(bench);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", HIBERNATE, NULL), 0);
+    cc_memory_registry_drop_tag(bench->store, N, "hibernate");
+    resume(bench);
+    provider_bench_annotate(bench, "demo-0", "vm.cocoonstack.io/discard-snapshot=true");
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert(!fake_host_has_snapshot(bench->host, N));
+}
+
 /* The registry has lost the tag of a released set, which has no pod. */
 static void copy_without_a_tag_stays_while_a_set_records_it(struct provider_bench *bench) {
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .memory = 77});
@@ -496,6 +518,8 @@ static void copy_without_a_tag_stays_while_a_set_records_it(struct provider_benc
     }                                                                                                                  \
     END_TEST
 BENCH_TEST(slow_push_loses_nothing)
+BENCH_TEST(vm_found_stopped_after_an_inspect_timeout_is_ready_again)
+BENCH_TEST(discarded_copy_goes_with_its_pod)
 BENCH_TEST(failed_push_restores_in_place)
 BENCH_TEST(guest_runs_while_the_registry_is_down)
 BENCH_TEST(cancel_during_the_push_restores_in_place)
@@ -557,6 +581,8 @@ int main(void) {
     tcase_add_test(tcase, saves__delete_finishes_an_interrupted_hibernate);
     tcase_add_test(tcase, saves__delete_of_a_pod_that_never_resumed_keeps_the_copy);
     tcase_add_test(tcase, saves__copy_without_a_tag_stays_while_a_set_records_it);
+    tcase_add_test(tcase, saves__discarded_copy_goes_with_its_pod);
+    tcase_add_test(tcase, saves__vm_found_stopped_after_an_inspect_timeout_is_ready_again);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -5,7 +5,7 @@ import select
 import ssl
 import threading
 
-from cluster import Mismatch
+from cluster import Cluster, Mismatch
 
 
 class Api:
@@ -62,3 +62,17 @@ class Api:
         answer = connection.getresponse()
         while line := answer.readline():
             yield json.loads(line)
+
+
+class ApiCluster(Cluster):
+    """Reads sets and pods without kubectl, which costs a test that polls most of its time."""
+
+    def start_servers(self):
+        super().start_servers()
+        self.api = Api(self.dir / "kube")
+
+    def cocoonset(self, name, namespace="default"):
+        return self.api.must("GET", f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{namespace}/cocoonsets/{name}")
+
+    def pods(self, namespace="default"):
+        return {p["metadata"]["name"]: p for p in self.api.must("GET", f"/api/v1/namespaces/{namespace}/pods")["items"]}

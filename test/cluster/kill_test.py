@@ -19,7 +19,8 @@ import sys
 import tempfile
 import time
 
-from cluster import Cluster, Mismatch, enter_namespace, wait
+from api import ApiCluster
+from cluster import Mismatch, enter_namespace, wait
 from scenario import NAMESPACE, SET, Scenario, describe_failure
 
 # Calls that change something, by the stage in which the node agent makes them.
@@ -169,7 +170,7 @@ def main():
     os.environ.setdefault("COCOON_SIM_MEMORY_MIB", "16")  # a save and a push that last long enough to be hit
     print(f"seed {seed} (KILL_SEED={seed} draws the same moments)", flush=True)
     directory = tempfile.mkdtemp(prefix="cocoon-kill-")
-    cluster = Cluster(directory, os.environ.get("VARIANT") or "release")
+    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release")
     random_source, numbers, rounds, failed = random.Random(seed), iter(range(1, kills + 1)), 0, None
     hits = collections.Counter()
     try:

@@ -15,7 +15,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import IMAGE, REPO, Cluster, Mismatch, enter_namespace, wait  # noqa: E402
+from api import ApiCluster  # noqa: E402
+from cluster import IMAGE, REPO, Mismatch, enter_namespace, wait  # noqa: E402
 from guest_watch import GuestWatch, ask  # noqa: E402
 from host import write_conflists  # noqa: E402
 
@@ -279,7 +280,7 @@ class Test:
 def main():
     enter_namespace()
     directory = tempfile.mkdtemp(prefix="cocoon-guests-")
-    cluster = Cluster(directory, os.environ.get("VARIANT") or "release")
+    cluster = ApiCluster(directory, os.environ.get("VARIANT") or "release")
     # The host's other CLI: the same program under its name.
     binary = pathlib.Path(directory) / "cocoon-macos"
     binary.symlink_to(cluster.build / "cocoon-sim")

@@ -34,6 +34,7 @@ UNUSED = {
     (AGENT, "pods", "get"): "before a tracked pod that the cache lacks is torn down (decision 41): test/sim",
     (AGENT, "certificatesigningrequests", "create"): "VK_SERVING_CSR: test_kubelet_serving",
     (AGENT, "certificatesigningrequests", "get"): "the same",
+    (AGENT, "cocoonsets", "list"): "a local snapshot that has had no tag for 24 hours: test_provider_saves.c",
     (AGENT, "cocoonsets", "get"): "deleting a sleeping pod without a registry (decision 52): test/sim",
     (AGENT, "nodes", "list"): "peers (decisions 26, 68)",
     (AGENT, "nodes", "watch"): "the same",

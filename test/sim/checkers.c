@@ -110,14 +110,20 @@ static bool is_kept_by_policy(const char *policy, const struct sim_vm *vm) {
     return cc_text_equal(policy, "always") || (cc_text_equal(policy, "main-only") && is_main(vm));
 }
 
+/* Of a guest that runs, or that is stopped at its snapshot; 0 when it went down unsaved. */
+static uint64_t guest_memory(const struct fake_vm *vm) {
+    return vk_vm_is_running(vm->record) ? vm->memory : vm->saved_memory;
+}
+
 /* Decision 57: what its policy wants kept of a guest whose pod is deleted is in the registry before the guest goes. */
 static void look_at_policy(struct sim_daemon *daemon, const struct sim_vm *vm, const struct fake_vm *live) {
     struct sim_world *world = daemon->world;
     const char *policy = sim_annotation(sim_pod(world, vm->pod), CC_KEY_SNAPSHOT_POLICY);
     bool is_wanted = is_kept_by_policy(policy, vm);
 
-    if (world->has_registry && is_wanted && vk_vm_is_running(live->record) && !vm->is_down_late &&
-        sim_ledger_latest_value(world, vm->name) < live->memory && sim_ledger_tag_value(world, vm->name) < live->memory)
+    if (world->has_registry && is_wanted && !vm->is_down_late &&
+        sim_ledger_latest_value(world, vm->name) < guest_memory(live) &&
+        sim_ledger_tag_value(world, vm->name) < guest_memory(live))
         sim_violation(world, "a", "%s removes vm %s, whose pod is deleted, before the snapshot that its policy wants",
                       daemon->name, vm->name);
 }
@@ -140,13 +146,13 @@ void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name) {
     }
     /* A guest that sleeps may go, whatever a look says that somebody else in the daemon takes meanwhile. */
     if (sim_doubt_is_open(daemon, "vm", vm_name) &&
-        (!world->has_registry || sim_ledger_tag_value(world, vm_name) < live->memory))
+        (!world->has_registry || sim_ledger_tag_value(world, vm_name) < live->memory + live->saved_memory))
         sim_violation(world, "h", "%s removes vm %s after an inconclusive inspect", daemon->name, vm_name);
     /* Decision 42: a guest that goes to sleep is in the registry before it goes. */
-    if (world->has_registry && vk_vm_is_running(live->record) && !vm->may_lose_asleep && !vm->is_forfeit &&
-        sim_ledger_tag_value(world, vm_name) < live->memory)
+    if (world->has_registry && !vm->may_lose_asleep && !vm->is_forfeit &&
+        sim_ledger_tag_value(world, vm_name) < guest_memory(live))
         sim_violation(world, "a", "%s removes vm %s with memory %llu before the registry has it", daemon->name, vm_name,
-                      (unsigned long long)live->memory);
+                      (unsigned long long)guest_memory(live));
 }
 
 static bool is_tag_in_doubt(const struct sim_daemon *daemon, const char *vm_name) {

@@ -233,7 +233,7 @@ void sim_cluster_run(void *arg) {
         sim_guests_tick(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);
-        if (tick % (GROW_MS / TICK_MS) == 0)
+        if (tick % (GROW_MS / TICK_MS) == 0 && !world->guests_idle)
             sim_ledger_grow(world);
         if (tick % (BOOKMARK_MS / TICK_MS) == 0)
             fake_kube_bookmark(world->api, NULL);

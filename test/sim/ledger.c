@@ -334,7 +334,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     vm->may_lose_asleep = vm->is_forfeit || (vm->may_lose_asleep && is_outdated);
     vm->may_lose = vm->may_lose_asleep || vm->may_drift || is_pod_leaving(world, vm) ||
                    (is_adopted && !vk_vm_is_running(live->record));
-    vm->is_asleep = vm->owes_restore = vm->is_down_late = false;
+    vm->is_asleep = vm->is_down_late = false;
 }
 
 /* More than one of a name on one host must never be. */
@@ -389,7 +389,8 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
             sim_violation(world, "a",
                           "vm %s was cold-booted after its hibernate or remove, and its memory %llu is owed", vm->name,
                           (unsigned long long)vm->value);
-        vm->is_down_late = vm->is_down_late || (!vk_vm_is_running(live->record) && is_pod_leaving(world, vm));
+        vm->is_down_late = vm->is_down_late ||
+                           (!vk_vm_is_running(live->record) && live->saved_memory == 0 && is_pod_leaving(world, vm));
         newer(&best, live->memory);
         running += running_on(world, i, vm->name);
     }

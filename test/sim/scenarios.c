@@ -295,6 +295,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"restore-refused", "a cancelled hibernate whose VM cannot be restored in place", 1, story_restore_refused},
     {"delete-saves", "the save before a delete meets a refused push and a reboot", 1, story_delete_saves},
     {"push-queue", "twelve sets wait for one push slot and none times out", 1, story_push_queue},
+    {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
     {"push-stuck", "a push that moves nothing is reported after 3 minutes", 1, story_push_stuck},
     {"clone", "a family that is cloned from an image sleeps, wakes, moves, and gets another image", 2, story_clone},
     {"vanished-restart", "the operator restarts after the pods of hibernated guests have vanished", 2,

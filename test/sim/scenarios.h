@@ -40,6 +40,7 @@ CC_YIELDS void story_reboot_amid_push(struct sim_world *world);
 CC_YIELDS void story_restore_refused(struct sim_world *world);
 CC_YIELDS void story_delete_saves(struct sim_world *world);
 CC_YIELDS void story_push_queue(struct sim_world *world);
+CC_YIELDS void story_old_cli_remove(struct sim_world *world);
 CC_YIELDS void story_push_stuck(struct sim_world *world);
 
 /* scenarios_moves.c */

@@ -163,3 +163,34 @@ void story_push_stuck(struct sim_world *world) {
     story_settle(world);
     resume_and_end(world, memory);
 }
+
+/* With a CLI that lacks `vm hibernate` a guest keeps running after its save, and what it does then is lost. So this
+ * guest is idle, but for one moment at which a failed remove has spared it. */
+void story_old_cli_remove(struct sim_world *world) {
+    struct fake_host *host = world->hosts[0];
+
+    fake_host_set_can_hibernate(host, false);
+    world->guests_idle = true;
+    story_create(world, &(struct sim_set_spec){.replicas = 0});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+    uint64_t memory = vm->value;
+
+    fake_host_fail_always(host, "vm rm", fails);
+    story_suspend(world, true);
+    sim_sleep(world, 5000);
+    if (is_plain(world) && sim_ledger_tag_value(world, vm->name) > 0)
+        sim_violation(world, "c", "tag :hibernate of %s is there, and its guest still runs", vm->name);
+    if (is_plain(world) && cc_text_is_empty(sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID)))
+        sim_violation(world, "f", "pod a-0 does not say which VM is its own, and its guest still runs");
+    /* The next remove fails too, and the host does not say what became of the VM. */
+    fake_host_clear_faults(host);
+    fake_host_fail_nth(host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL, .delay_ms = 1000});
+    story_await_call(world, host, "vm rm", fake_host_calls(host, "vm rm"));
+    fake_host_fail_always(host, "vm inspect", fails);
+    sim_sleep(world, 5000);
+    if (is_plain(world))
+        sim_ledger_grow(world);
+    fake_host_clear_faults(host);
+    story_settle(world);
+    resume_and_end(world, memory);
+}

@@ -185,7 +185,6 @@ struct sim_vm {
     bool is_forfeit;              /* its slot or set is gone: nothing of it is owed any more */
     char why[48];
     bool is_of_any_image;         /* it began as a clone of a baseline, or was adopted */
-    bool owes_restore;            /* its pod was deleted while it slept in a suspended set */
     bool is_down_late;            /* it was down while its pod was being deleted: nothing of it can be saved */
     char kept_uid[40];            /* of the pod that was flagged to keep its snapshot before it was deleted */
     bool is_stray[SIM_NODES_MAX]; /* its pod on that host was forced away: a VM there is not the guest, until adopted */
@@ -288,6 +287,7 @@ struct sim_world {
     struct cc_memory_registry *store;
     bool has_registry, destroys_orphans, has_clones;
     size_t extra_seats;        /* scenario: of each node */
+    bool guests_idle;          /* scenario: they work only when the story says so */
     bool has_force;            /* pods are deleted by force, and Nodes that are cut off */
     uint64_t bases[SIM_BASES]; /* their memory; 0 = not there */
     struct fake_host *hosts[SIM_NODES_MAX];

@@ -129,8 +129,6 @@ static void forfeit_unwanted(struct sim_world *world, const char *name, const ch
             continue;
         const char *slot = vm->pod + strlen(name) + 1;
         bool wanted = !gone && (strcmp(slot, "tb") == 0 ? has_toolbox : *slot - '0' <= replicas);
-        if (!wanted)
-            vm->owes_restore = false;
         /* A slot that returns starts anew, whatever it was. */
         if (wanted == vm->is_forfeit)
             sim_ledger_permit(world, vm, wanted ? "its slot returned" : why);
@@ -183,10 +181,6 @@ bool sim_user_delete_set(struct sim_world *world, const char *name) {
 static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const json_t *pod, bool is_apart_from_main) {
     bool asleep = cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true");
 
-    if (asleep && !sim_ledger_is_live(world, vm->name) && vm->value > 0 &&
-        sim_ledger_tag_value(world, vm->name) >= vm->value &&
-        cc_json_bool(cc_json_member(sim_set(world, vm->set), "spec"), "suspend"))
-        vm->owes_restore = true;
     /* Its VM is stopped for a hibernate that is not complete, and runs again if the push fails. */
     if (sim_ledger_has_published_vm(world, vm, pod))
         sim_ledger_permit(world, vm, "its pod was deleted before it had hibernated");

@@ -6,9 +6,11 @@ MUTANTS = [
         "name": "vm-removed-before-the-push",
         "scenario": "sleep",
         "why": "between the two the guest is on one disk only",
-        "edits": [(VK + "hibernate.c", "    rc = push(work, err);\n    if (rc != 0) {\n        roll_back_nic(work);",
-                   "    rc = remove_and_report(work, true, err);\n    if (rc == 0)\n        rc = push(work, err);\n"
-                   "    return rc;\n    if (rc != 0) {\n        roll_back_nic(work);")],
+        "edits": [
+            (VK + "hibernate.c",
+             "    int rc = vk_hibernation_push(work, err);\n",
+             "    int rc = remove_and_report(work, true, err);\n\n    if (rc == 0)\n        return vk_hibernation_push(work, err);\n"),
+        ],
     },
     {
         "name": "read-back-skipped",
@@ -45,17 +47,24 @@ MUTANTS = [
         "name": "asleep-without-a-look",
         "scenario": "change",
         "why": "a VM that a failed wake left is forgotten, and its old tag called its state",
-        "edits": [(VK + "hibernate.c", "    if (is_found)\n        return 0;\n    rc = find_durable(", "    rc = find_durable("),
-                  (VK + "hibernate.c", "        vk_entry_bind(work->provider, work->entry, vm);\n        *ret_found = true;",
-                   "        *ret_found = false;")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "    if (is_found)\n        return 0;\n",
+             ""),
+            (VK + "hibernate_recovery.c",
+             "        vk_entry_bind(work->provider, work->entry, vm);\n        *ret_found = true;",
+             "        *ret_found = false;"),
+        ],
     },
     {
         "name": "save-skipped-when-a-snapshot-is-there",
         "scenario": "twice",
         "why": "the second sleep pushes what the first one left",
-        "edits": [(VK + "hibernate.c", "    rc = save(work, err);\n    if (rc != 0) {",
-                   "    rc = vk_snapshots_push(provider->options.snapshots, work->spec.vm_name, CC_TAG_HIBERNATE, "
-                   "work->spec.image, NULL, NULL) == 0\n             ? 0\n             : save(work, err);\n    if (rc != 0) {")],
+        "edits": [
+            (VK + "save.c",
+             "    if (rc == 0)\n        rc = capture(",
+             "    if (before)\n        return 0;\n    if (rc == 0)\n        rc = capture("),
+        ],
     },
     {
         "name": "keep-flag-ignored",
@@ -68,9 +77,11 @@ MUTANTS = [
         "name": "shell-started-at-resume",
         "scenario": "sleep",
         "why": "a resumed hibernate boots what its remove left, and saves that over the guest",
-        "edits": [(VK + "hibernate.c",
-                   "    if (!is_running) {\n        rc = is_remove_missing(",
-                   "    if (!is_running && !entry) {\n        rc = is_remove_missing(")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "    if (is_missing || guest.save == VK_SAVE_FINAL || guest.save == VK_SAVE_LIVE) {",
+             "    if (had_id && (guest.save == VK_SAVE_FINAL || guest.save == VK_SAVE_LIVE)) {"),
+        ],
     },
     {
         "name": "id-kept-until-the-remove-is-done",
@@ -116,9 +127,11 @@ MUTANTS = [
         "name": "save-believed",
         "scenario": "pretended",
         "why": "a save that did nothing: the snapshot of the sleep before is pushed",
-        "edits": [(VK + "save.c",
-                   "    if (*after && !cc_text_equal(before, after))",
-                   "    if (*after)")],
+        "edits": [
+            (VK + "save.c",
+             "    if (!after || (before && cc_text_equal(before->id, after->id)))",
+             "    if (!after)"),
+        ],
     },
     {
         "name": "remove-believed",
@@ -132,9 +145,11 @@ MUTANTS = [
         "name": "asleep-without-a-push",
         "scenario": "exit-amid-push",
         "why": "a guest that is in a local snapshot only is called asleep",
-        "edits": [(VK + "hibernate.c",
-                   "work->entry->has_own_copy)) {\n        rc = push(work, err);",
-                   "work->entry->has_own_copy)) {\n        rc = 0;")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "    rc = needs_push ? vk_hibernation_push(work, err) : 0;\n",
+             ""),
+        ],
     },
     {
         "name": "owed-retry-forgotten",
@@ -239,29 +254,41 @@ MUTANTS = [
         "name": "lost-vm-sleeps-on-an-old-tag",
         "scenario": "old-tag",
         "why": "what an earlier sleep left is called the state of a VM that was lost since",
-        "edits": [(VK + "hibernate.c", "(durable != DURABLE_NO && !had_id)", "durable != DURABLE_NO")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "(durable != DURABLE_NO && !had_id)",
+             "durable != DURABLE_NO"),
+        ],
     },
     {
         "name": "half-made-vm-put-to-sleep",
         "scenario": "wake-half-done",
         "why": "what a wake has left half made is saved over the guest",
-        "edits": [(VK + "hibernate.c", "    if (cc_text_equal(vm->state, \"creating\")) {", "    if (!vm->name) {")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "    if (cc_text_equal(vm->state, \"creating\")) {",
+             "    if (!vm->name) {"),
+        ],
     },
     {
         "name": "stopped-guest-taken-for-removed",
         "scenario": "old-copy",
         "why": "a guest that went down is thrown away for the snapshot of an earlier sleep",
-        "edits": [(VK + "hibernate.c",
-                   "    if (!had_id) {\n        rc = find_durable(",
-                   "    if (had_id || !had_id) {\n        rc = find_durable(")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "    if (had_id || guest->is_running ||",
+             "    if ((had_id && !work) || guest->is_running ||"),
+        ],
     },
     {
         "name": "spared-guest-still-owed-a-remove",
-        "scenario": "remove-unknown",
+        "scenario": "old-cli-remove",
         "why": "a guest that was spared is never put to sleep again",
-        "edits": [(VK + "hibernate.c",
-                   "    work->entry->remove_owed = false;\n    compensate(work);\n    return 0;",
-                   "    compensate(work);\n    return 0;")],
+        "edits": [
+            (VK + "hibernate.c",
+             "    work->entry->remove_owed = work->entry->unjudged = false;\n    compensate(work);\n    return 0;",
+             "    compensate(work);\n    return 0;"),
+        ],
     },
     {
         "name": "woken-over-an-owed-remove",
@@ -300,7 +327,11 @@ MUTANTS = [
         "name": "push-not-fenced",
         "scenario": "late-push",
         "why": "a node that was given up pushes an earlier life over the sleep of its successor",
-        "edits": [(VK + "tag_fence.c", "spec.image, &fence, err);", "spec.image, pod ? NULL : &fence, err);")],
+        "edits": [
+            (VK + "tag_fence.c",
+             "&fence,",
+             "pod ? NULL : &fence,"),
+        ],
     },
     {
         "name": "rollback-not-fenced",
@@ -364,14 +395,106 @@ MUTANTS = [
         "name": "own-copy-not-pushed",
         "scenario": "own-copy",
         "why": "a guest sleeps on the older tag of its name",
-        "edits": [(VK + "hibernate.c",
-                   "(durable == DURABLE_DIFFERENT && work->entry->has_own_copy)) {",
-                   "(durable == DURABLE_DIFFERENT && !work)) {")],
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "(durable == DURABLE_DIFFERENT && save != VK_SAVE_NONE)",
+             "(durable == DURABLE_DIFFERENT && !work)"),
+        ],
     },
     {
         "name": "withdrawn-sleep-goes-on",
         "scenario": "taken-back",
         "why": "a nap that nobody heard of leaves a tag, and the guest is restored from it one day",
         "edits": [(VK + "hibernate.c", "    if (is_withdrawn(work)) {", "    if (!work && is_withdrawn(work)) {")],
+    },
+    {
+        "name": "vm-start-on-a-hibernated-vm",
+        "scenario": "reboot-amid-push",
+        "why": "the exit handler cold-boots a VM that a hibernate has stopped",
+        "edits": [
+            (VK + "exits.c",
+             "    } else if (vk_guest_is_saved(&guest)) {",
+             "    } else if (!exit) {"),
+        ],
+    },
+    {
+        "name": "no-restore-after-a-failed-push",
+        "scenario": "push-refused",
+        "why": "the guest stands still for as long as the registry refuses it",
+        "edits": [
+            (VK + "hibernate.c",
+             "    if (rc != 0) {\n        try_roll_back(work);\n        /* The tag",
+             "    if (rc != 0) {\n        /* The tag"),
+        ],
+    },
+    {
+        "name": "cold-boot-over-a-complete-save",
+        "scenario": "reboot-amid-push",
+        "why": "after a reboot a fresh boot is saved over the guest",
+        "edits": [
+            (VK + "hibernate_recovery.c",
+             "    if (is_missing || guest.save == VK_SAVE_FINAL || guest.save == VK_SAVE_LIVE) {",
+             "    if (is_missing) {"),
+        ],
+    },
+    {
+        "name": "guest-runs-on-after-its-save",
+        "scenario": "reboot-amid-push",
+        "why": "what it does during the push is lost",
+        "edits": [
+            (VK + "save.c",
+             "    rc = runtime->ops->hibernate(runtime->ctx, name, vm->id, final, err);",
+             "    rc = CC_UNSUPPORTED;"),
+        ],
+    },
+    {
+        "name": "stopped-while-the-registry-is-down",
+        "scenario": "push-refused",
+        "why": "a guest is stopped for a push that cannot begin",
+        "edits": [
+            (VK + "hibernate.c",
+             "    rc = vk_push_check_registry(work->provider, work->spec.vm_name, CC_TAG_HIBERNATE, err);\n",
+             ""),
+        ],
+    },
+    {
+        "name": "stopped-in-the-push-queue",
+        "scenario": "push-queue",
+        "why": "every guest of a host stands still for the pushes of the others",
+        "edits": [
+            (VK + "hibernate.c",
+             "    if (!vk_push_slot_take_or_queue(work->provider, work->entry)) {",
+             "    if (!work) {"),
+        ],
+    },
+    {
+        "name": "queue-reports-no-progress",
+        "scenario": "push-queue",
+        "why": "a suspend that waits for its turn times out",
+        "edits": [
+            (VK + "push_queue.c",
+             "        if (!has_moved ||",
+             "        if (has_moved ||"),
+        ],
+    },
+    {
+        "name": "running-hibernate-not-awaited",
+        "scenario": "sleep",
+        "why": "`vm start` queues behind the last daemon's hibernate, and cold-boots its VM",
+        "edits": [
+            (VK + "save.c",
+             "    int rc = runtime->ops->await_save(runtime->ctx, vm_id, err);",
+             "    int rc = 0;"),
+        ],
+    },
+    {
+        "name": "save-of-a-delete-not-pushed-after-a-reboot",
+        "scenario": "delete-saves",
+        "why": "the VM is taken for one that went down unsaved",
+        "edits": [
+            (VK + "delete.c",
+             "vk_guest_is_saved(&guest) && !deletion->entry->remove_begun;",
+             "vk_guest_is_saved(&guest) && !deletion;"),
+        ],
     },
 ]

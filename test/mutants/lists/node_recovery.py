@@ -65,9 +65,11 @@ MUTANTS = [
         "name": "eviction-on-an-unknown-vm",
         "scenario": "exit-unknown",
         "why": "an inspect that says nothing ends the pod",
-        "edits": [(VK + "exits.c", "        evict(exit, false, \"VMGone\", \"vm no longer exists\");\n    } else if (rc != 0) {",
-                   "        evict(exit, false, \"VMGone\", \"vm no longer exists\");\n    } else if (rc != 0) {\n"
-                   "        evict(exit, true, \"VMInspectTimeout\", \"unknown\");")],
+        "edits": [
+            (VK + "exits.c",
+             "    if (rc == CC_NOT_FOUND) {\n        evict(exit);",
+             "    if (rc != 0) {\n        evict(exit);"),
+        ],
     },
     {
         "name": "owed-remove-restarted",
@@ -76,14 +78,6 @@ MUTANTS = [
         "edits": [(VK + "exits.c",
                    "           !entry->remove_owed && !entry->unjudged &&",
                    "           !entry->unjudged &&")],
-    },
-    {
-        "name": "evicted-over-a-failed-remove",
-        "scenario": "exit-for-good",
-        "why": "the pod goes, and its VM stays without an owner",
-        "edits": [(VK + "evict.c",
-                   "        if (rc != 0 && rc != CC_NOT_FOUND) {\n            /* Evicting",
-                   "        if (rc == CC_CANCELED) {\n            /* Evicting")],
     },
     {
         "name": "bring-up-without-a-look",
@@ -226,10 +220,11 @@ MUTANTS = [
         "name": "exit-event-believed",
         "scenario": "exit-unknown",
         "why": "a listing that failed says that all VMs are gone",
-        "edits": [(VK + "exits.c",
-                   "    rc = inspect(exit, &vm);\n    is_running = rc == 0 && vk_vm_is_running(vm);\n"
-                   "    vk_vm_unref(vm);",
-                   "    rc = CC_NOT_FOUND;\n    is_running = false;\n    vk_vm_unref(vm);")],
+        "edits": [
+            (VK + "exits.c",
+             "    rc = inspect(exit, &guest.vm);",
+             "    rc = CC_NOT_FOUND;"),
+        ],
     },
     {
         "name": "failed-start-believed",
@@ -238,24 +233,6 @@ MUTANTS = [
         "edits": [(VK + "exits.c",
                    "    int rc = inspect(exit, &vm);\n    bool is_running = rc == 0 && vk_vm_is_running(vm);",
                    "    int rc = 0;\n    bool is_running = false;")],
-    },
-    {
-        "name": "evicted-without-a-remove",
-        "scenario": "exit-for-good",
-        "why": "a VM outlives its pod",
-        # The deletion of the pod looks for its VM once more.
-        "edits": [(VK + "evict.c", "    if (remove_first) {", "    if (remove_first && !vm) {"),
-                  (VK + "delete.c",
-                   "    if (cc_text_is_empty(name))\n        return 0;\n    rc = runtime",
-                   "    if (deletion->pod)\n        return 0;\n    rc = runtime")],
-    },
-    {
-        "name": "lease-released-before-the-eviction",
-        "scenario": "exit-unanswered",
-        "why": "a VM that comes up again after all has lost its address",
-        "edits": [(VK + "evict.c",
-                   "    if (remove_first) {",
-                   "    vk_leases_release(provider, vm);\n    if (remove_first) {")],
     },
     {
         "name": "eviction-without-a-uid",
@@ -347,10 +324,17 @@ MUTANTS = [
         "name": "used-copy-reclaimed",
         "scenario": "reclaimed",
         "why": "a sleeper loses its copy after a day without a tag",
-        "edits": [(VK + "reclaimer.c", "is_untagged_for_long(provider, id); /*",
-                   "is_untagged_for_long(provider, id) || true; /*"),
-                  (VK + "reclaimer.c", "        return sleeper.is_found;", "        return false;"),
-                  (VK + "reclaimer.c", "    return found;", "    return found && provider->stopping;")],
+        "edits": [
+            (VK + "reclaimer.c",
+             "is_untagged_for_long(provider, id); /*",
+             "is_untagged_for_long(provider, id) || true; /*"),
+            (VK + "reclaimer.c",
+             "    return rc != 0 || sleeper.is_found;",
+             "    return rc != 0;"),
+            (VK + "reclaimer.c",
+             "    return found;",
+             "    return found && provider->stopping;"),
+        ],
     },
     {
         "name": "only-copy-reclaimed",
@@ -400,5 +384,15 @@ MUTANTS = [
         "why": "what a try left behind is in the way of every wake after it",
         "edits": [(VK + "bring_up.c", "    if (!vm)\n        return 0;\n    cc_log_warn(\"vm of an earlier try",
                    "    if (!vm || vm)\n        return 0;\n    cc_log_warn(\"vm of an earlier try")],
+    },
+    {
+        "name": "vm-that-does-not-start-is-evicted",
+        "scenario": "exit-for-good",
+        "why": "its pod's delete removes it with its disk",
+        "edits": [
+            (VK + "exits.c",
+             "        report_start_failed(exit, err);",
+             "        exit ? evict(exit) : report_start_failed(exit, err);"),
+        ],
     },
 ]

@@ -171,8 +171,10 @@ void fake_vm_set_state(struct fake_host *host, struct fake_vm *vm, const char *s
 
     record->state = cc_arena_strdup(&record->arena, state);
     record->pid = vk_vm_is_running(record) ? 1000 + ++host->next_id : 0;
-    if (vk_vm_is_running(record))
+    if (vk_vm_is_running(record)) {
         record->started = cc_arena_printf(&record->arena, "start-%u", host->next_id);
+        vm->saved_memory = 0;
+    }
     replace_record(vm, record);
     if (announce)
         fake_announce(host, VK_EVENT_MODIFIED, vm->record);

@@ -12,6 +12,7 @@ struct fake_vm {
     const struct vk_vm *record; /* replaced, never changed: callers hold references */
     char network[FAKE_TEXT_BYTES];
     uint64_t memory;
+    uint64_t saved_memory; /* while `vm hibernate` has it stopped: what its snapshot holds; else 0 */
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
     bool is_saving;   /* by a CLI process that has outlived its caller */

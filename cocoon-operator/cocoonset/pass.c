@@ -118,11 +118,22 @@ const char *op_pass_vm_name(struct op_pass *pass, const char *pod_name) {
     return cc_reclaim_vm_name(&pass->record, op_pass_namespace(pass), pod_name, &pass->arena);
 }
 
+/* The server has an older set than this reconcile knew before it asked: etcd was restored, and every cache may hold a
+ * history that no longer exists (decision 89). */
+static void relist_caches(const struct op_pass *pass) {
+    cc_log_warn("the API server has an older version of the set than the cache, listing again");
+    cc_cache_relist(pass->controller->options.sets);
+    cc_cache_relist(pass->controller->options.pods);
+    cc_cache_relist(pass->controller->options.hibernations);
+}
+
 int op_pass_replace_set(struct op_pass *pass, const json_t *json, struct cc_err *err) {
     struct cc_object *newer = NULL;
     int rc = cc_cocoonset_resource.decode(json, &newer, err);
     if (rc != 0)
         return cc_err_wrap(err, "cocoonset %s/%s", op_pass_namespace(pass), op_pass_set_name(pass));
+    if (cc_text_equal(newer->meta.uid, pass->set->base.meta.uid) && newer->meta.generation < pass->generation)
+        relist_caches(pass);
     retire(pass, &pass->set->base);
     pass->set = cc_cocoonset_of(newer);
     /* The next pass must not read a record, a phase or a stash that is older than what this one wrote. */
@@ -307,7 +318,7 @@ static bool is_record_known(struct op_pass *pass, const struct cc_object_meta *l
 static bool is_newest(struct op_pass *pass, const struct cc_object_meta *live) {
     const struct cc_object_meta *known = &pass->set->base.meta;
     return known->generation == pass->generation && cc_text_equal(live->uid, known->uid) &&
-           !cc_resource_version_is_newer(live->resource_version, known->resource_version) &&
+           live->generation == known->generation && cc_text_equal(live->resource_version, known->resource_version) &&
            is_record_known(pass, live);
 }
 
@@ -319,10 +330,13 @@ CC_YIELDS static int compare_with_server(struct op_pass *pass, bool *ret_is_newe
     int rc = cc_mutex_lock(&pass->record_lock, err);
     if (rc != 0)
         return rc;
+    const char *version_before = cc_arena_strdup(&pass->arena, pass->set->base.meta.resource_version);
     rc = cc_kube_get(pass->controller->options.kube, &ref, &answer, err);
     if (rc == 0)
         rc = cc_cocoonset_resource.decode(answer, &live, err);
     *ret_is_newest = rc == 0 && is_newest(pass, &live->meta);
+    if (rc == 0 && cc_resource_version_is_newer(version_before, live->meta.resource_version))
+        relist_caches(pass);
     if (rc == 0)
         cc_cache_observe(pass->controller->options.sets, live);
     cc_mutex_unlock(&pass->record_lock);

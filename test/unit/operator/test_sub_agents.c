@@ -657,6 +657,41 @@ START_TEST(sub_agents__a_tag_that_a_hibernation_made_is_not_stale) {
 }
 END_TEST
 
+/* Decision 89: etcd is restored to a time before the scale-down, and the watches are not told. */
+static void restored_before_a_scale_down(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, SPEC("1"), NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_put_agent(&t, 1, P_RUNS);
+    ck_assert_int_le(op_passes(&t, 5), 5);
+    struct fake_kube_backup *backup = fake_kube_backup(t.api);
+    for (int i = 0; i < 700; i++)
+        fake_kube_put_pod(t.api, "elsewhere", "other", NULL, NULL, NULL);
+    op_edit_spec(&t, 2, SPEC("0"));
+    op_passes(&t, 5);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "demo-1"), 1);
+    fake_kube_restore(t.api, backup, -1);
+    fake_kube_forget_requests(t.api);
+    cc_cache_relist(t.pods); /* the pod is back before the set is */
+    op_passes(&t, 5);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
+    ck_assert(op_has_pod(&t, "demo-1"));
+    /* All caches follow the server again. */
+    ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'spec':{'suspend':true}}"));
+    op_passes(&t, 5);
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_HIBERNATE));
+    ck_assert_uint_eq(fake_kube_requests(t.api, "LIST", "cocoonhibernations"), 1);
+    op_test_end(&t);
+}
+
+START_TEST(sub_agents__a_scale_down_that_a_restore_of_etcd_undid_deletes_nothing) {
+    cc_test_run_virtual(restored_before_a_scale_down, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("operator sub-agents");
     TCase *tests = tcase_create("all");
@@ -680,6 +715,7 @@ int main(void) {
     tcase_add_test(tests, sub_agents__without_a_registry);
     tcase_add_test(tests, sub_agents__a_sleeper_that_is_deleted_returns);
     tcase_add_test(tests, sub_agents__a_tag_that_a_hibernation_made_is_not_stale);
+    tcase_add_test(tests, sub_agents__a_scale_down_that_a_restore_of_etcd_undid_deletes_nothing);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

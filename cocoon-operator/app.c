@@ -117,9 +117,12 @@ static void set_identity(struct app *app) {
 /* Decision 39: a standby is ready too, as soon as it could take over. */
 static bool is_ready(void *ctx, const char **ret_reason) {
     const struct app *app = (const struct app *)ctx;
-    if (!app->synced)
-        *ret_reason = "caches are not synced";
-    return app->synced;
+    *ret_reason = !app->synced                              ? "caches are not synced"
+                  : !cc_cache_is_current(app->sets)         ? "the CocoonSet cache cannot sync"
+                  : !cc_cache_is_current(app->pods)         ? "the Pod cache cannot sync"
+                  : !cc_cache_is_current(app->hibernations) ? "the CocoonHibernation cache cannot sync"
+                                                            : NULL;
+    return !*ret_reason;
 }
 
 static int serve_health(struct app *app, struct cc_err *err) {

@@ -168,6 +168,7 @@ static bool is_ready(void *ctx, const char **ret_reason) {
                   : !vk_cli_check_has_passed(&app->cli_check)                  ? app->cli_check.status.problem
                   : !app->node || !vk_node_controller_is_registered(app->node) ? "node not registered"
                   : !app->pods || !vk_pod_controller_is_running(app->pods)     ? "pods not synced"
+                  : !vk_pod_controller_is_current(app->pods)                   ? "the Pod cache cannot sync"
                                                                                : NULL;
     return !*ret_reason;
 }

@@ -11,6 +11,8 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "aio/io.h"
@@ -204,7 +206,7 @@ struct scene {
     char health[40];
     char *kubeconfig;
     int lists, leases;
-    bool lists_fail;
+    bool lists_fail, pod_watch_fails;
     int ready_before, ready_after; /* status of /readyz: before and after the lists were answered */
     char *lease;                   /* what the server has, when it grants it */
     bool grants_lease;
@@ -251,6 +253,10 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
         return;
     }
     if (cc_text_contains(request->query, "watch=")) {
+        if (scene->pod_watch_fails && cc_text_ends_with(request->path, "/pods")) {
+            response->status = 403;
+            return;
+        }
         cc_ignore(cc_sleep_ms(60000, NULL), "until the server closes");
         return;
     }
@@ -357,6 +363,58 @@ START_TEST(app__ready_once_synced_and_stops_cleanly) {
 }
 END_TEST
 
+/* Takes the place of the C library's: a minute passes at once. */
+static _Atomic int passed_s;
+
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int rc = (int)syscall(SYS_clock_gettime, clock, now);
+    now->tv_sec += clock == CLOCK_REALTIME ? 0 : passed_s;
+    return rc;
+}
+
+CC_YIELDS static void watch_readiness(void *arg) {
+    struct scene *scene = arg;
+    char body[256] = "";
+
+    for (int i = 0; i < 600 && get_status(scene, "/readyz", body, sizeof body) != 200; i++)
+        ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
+    ck_assert_str_eq(body, "ok");
+    for (int i = 0; i < 30 && get_status(scene, "/readyz", body, sizeof body) == 200; i++) {
+        passed_s += 10;
+        ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
+    }
+    ck_assert_msg(strstr(body, "cannot sync") != NULL, "%s", body);
+    ck_assert_int_eq(get_status(scene, "/healthz", body, sizeof body), 200);
+    raise(SIGTERM);
+    cc_http_server_free(scene->api);
+}
+
+START_TEST(app__not_ready_but_alive_while_a_cache_cannot_sync) {
+    struct scene scene = {.pod_watch_fails = true};
+
+    cc_signal_setup();
+    cc_log_set_level(CC_LOG_ERROR);
+    scene.loop = cc_loop_new();
+    scene.api = cc_http_server_new(scene.loop, NULL);
+    cc_http_server_route(scene.api, NULL, "/", answer, &scene);
+    ck_assert_int_eq(cc_http_server_listen(scene.api, "127.0.0.1:0", NULL), 0);
+    scene.kubeconfig = write_kubeconfig(cc_http_server_port(scene.api));
+    snprintf(scene.health, sizeof scene.health, "127.0.0.1:%d", free_port());
+    scene.options = (struct op_options){.metrics_address = "",
+                                        .health_address = scene.health,
+                                        .cocoonset_concurrency = 1,
+                                        .hibernation_concurrency = 1,
+                                        .kubeconfig = scene.kubeconfig,
+                                        .registry = "none",
+                                        .service_account_directory = folder};
+    cc_fiber_detach(cc_fiber_start(scene.loop, "watch-readiness", watch_readiness, &scene));
+    ck_assert_int_eq(op_app_run(scene.loop, &scene.options), 0);
+    cc_loop_free(scene.loop);
+    cc_work_shutdown();
+    free(scene.kubeconfig);
+}
+END_TEST
+
 static void watch_leader(void *arg) {
     struct scene *scene = arg;
 
@@ -426,6 +484,7 @@ int main(void) {
     tcase_add_test(tests, app__start_failures_are_1);
     tcase_add_test(tests, app__a_taken_port_is_1);
     tcase_add_test(tests, app__ready_once_synced_and_stops_cleanly);
+    tcase_add_test(tests, app__not_ready_but_alive_while_a_cache_cannot_sync);
     tcase_add_test(tests, app__leads_and_says_so);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

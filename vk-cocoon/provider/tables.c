@@ -118,6 +118,20 @@ static void stamp_own_keys(struct cc_pod *copy, const struct cc_pod *before) {
         cc_strmap_set(&copy->base.meta.annotations, &copy->base.arena, CC_KEY_RESTORE, "true");
 }
 
+/* After a restore of etcd the pod's generation goes backwards. Every later state would be dropped as older than the
+ * intent, so the intent follows it (decision 89). */
+static void rewind_intent(struct vk_entry *entry, const struct cc_pod *incoming) {
+    struct vk_intent *intent = &entry->intent;
+    int64_t before = cc_generation_of(&entry->pod->base.meta.annotations, CC_KEY_GENERATION);
+    int64_t now = cc_generation_of(&incoming->base.meta.annotations, CC_KEY_GENERATION);
+
+    if (!intent->present || now >= before || now >= intent->generation)
+        return;
+    intent->generation = now;
+    intent->flushed = false;
+    intent->serial++;
+}
+
 void vk_entry_track(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *incoming) {
     struct cc_pod *copy = cc_pod_clone(incoming);
     const char *uid = copy->base.meta.uid;
@@ -131,6 +145,8 @@ void vk_entry_track(struct vk_provider *provider, struct vk_entry *entry, const 
     }
     if (entry->intent.present && !cc_text_equal(entry->intent.uid, uid))
         vk_intent_drop(&entry->intent);
+    if (is_same)
+        rewind_intent(entry, copy);
     cc_pod_unref(entry->pod);
     entry->pod = copy;
     if (entry->intent.present)

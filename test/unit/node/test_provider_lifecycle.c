@@ -775,6 +775,18 @@ static void probe_intervals(struct provider_bench *bench) {
 }
 BENCH_TEST(probe__intervals_grow_to_one_second, probe_intervals)
 
+/* Decision 89: after a restore of etcd the set counts on from a lower generation. */
+static void generation_goes_back(struct provider_bench *bench) {
+    make(bench, RUN_POD);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_GENERATION "=5", NULL), 0);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_GENERATION "=2");
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep(20000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_GENERATION), "2");
+}
+BENCH_TEST(lifecycle__follows_a_generation_that_went_backwards, generation_goes_back)
+
 int main(void) {
     Suite *suite = suite_create("provider lifecycle");
     TCase *tcase = tcase_create("lifecycle");
@@ -807,6 +819,7 @@ int main(void) {
     tcase_add_test(tcase, probe__first_result_is_no_flip);
     tcase_add_test(tcase, probe__tcp);
     tcase_add_test(tcase, probe__intervals_grow_to_one_second);
+    tcase_add_test(tcase, lifecycle__follows_a_generation_that_went_backwards);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

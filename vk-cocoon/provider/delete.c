@@ -88,6 +88,30 @@ static int push(struct deletion *deletion, struct cc_err *err) {
     return 0;
 }
 
+/* The tag of a pod that was deleted by force is not ours any more; then it is left as it is. */
+static int push_hibernate_tag(struct deletion *deletion, struct cc_err *err) {
+    int rc = vk_pod_confirm_persistently(deletion->provider, deletion->entry, deletion->pod, err);
+
+    if (rc == CC_CONFLICT)
+        return 0;
+    if (rc == 0)
+        rc = vk_tag_push(deletion->provider, deletion->entry, deletion->pod, err);
+    return rc == 0
+               ? 0
+               : cc_err_wrap(err, "push snapshot of vm %s to its hibernate tag before delete", deletion->spec.vm_name);
+}
+
+/* A tag from the VM's last wake that the operator has not reclaimed yet is older than this save. The next pod would
+ * resume from it, and the deletion of the set would put it in the place of `:latest`. */
+static int update_leftover_tag(struct deletion *deletion, struct cc_err *err) {
+    const struct cc_registry *registry = vk_snapshots_registry(deletion->provider->options.snapshots);
+    bool is_present = false;
+
+    if (cc_registry_has_tag(registry, deletion->spec.vm_name, CC_TAG_HIBERNATE, &is_present, err) != 0)
+        return cc_err_wrap(err, "check the hibernate tag of vm %s before delete", deletion->spec.vm_name);
+    return is_present ? push_hibernate_tag(deletion, err) : 0;
+}
+
 /* As in a hibernate, the guest is stopped only when its push can begin, and runs again when the push fails. is_saved:
  * an earlier attempt has stopped it. */
 static int save_and_push(struct deletion *deletion, bool is_saved, struct cc_err *err) {
@@ -104,24 +128,14 @@ static int save_and_push(struct deletion *deletion, bool is_saved, struct cc_err
         rc = save(deletion, err);
     if (rc == 0)
         rc = push(deletion, err);
+    if (rc == 0)
+        rc = update_leftover_tag(deletion, err);
     vk_push_slot_release(provider, entry);
     if (rc != 0 && entry->unjudged && !entry->remove_owed &&
         vk_save_roll_back(provider, entry, name, deletion->vm->id, &why) != 0)
         cc_log_error("vm not resumed after a failed save, its snapshot is kept", CC_KV("vm", name),
                      CC_KV("error", why.msg));
     return rc;
-}
-
-/* The guest was asked to hibernate and is stopped at its snapshot: its next pod resumes from the tag, so the push is
- * finished first. The tag of a pod that was deleted by force is not ours any more; then only the local copy stays. */
-static int finish_hibernate_push(struct deletion *deletion, struct cc_err *err) {
-    int rc = vk_pod_confirm_persistently(deletion->provider, deletion->entry, deletion->pod, err);
-
-    if (rc == CC_CONFLICT)
-        return 0;
-    if (rc == 0)
-        rc = vk_tag_push(deletion->provider, deletion->entry, deletion->pod, err);
-    return rc == 0 ? 0 : cc_err_wrap(err, "push snapshot of hibernating vm %s before delete", deletion->spec.vm_name);
 }
 
 /* Step 6. A failure blocks the delete: the VM stays and is tried again (decision 57). */
@@ -143,8 +157,9 @@ static int snapshot_by_policy(struct deletion *deletion, struct cc_err *err) {
      * the pushes. */
     bool is_saved = vk_guest_is_saved(&guest) && !deletion->entry->remove_begun;
 
+    /* Its next pod resumes from the tag, so an interrupted hibernate is completed first. */
     if (is_saved && is_hibernating)
-        rc = finish_hibernate_push(deletion, err);
+        rc = push_hibernate_tag(deletion, err);
     return rc == 0 && is_wanted && (is_saved || guest.is_running) ? save_and_push(deletion, is_saved, err) : rc;
 }
 

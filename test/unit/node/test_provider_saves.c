@@ -442,6 +442,16 @@ static void delete_saves_the_last_instant(struct provider_bench *bench) {
     expect_latest(bench);
 }
 
+static void delete_leaves_no_older_hibernate_tag(struct provider_bench *bench) {
+    begin_slow_delete(bench);
+    work(bench, 1000);
+    cc_memory_registry_put_tag(bench->store, N, "hibernate", "{\"schemaVersion\":2,\"layers\":[]}");
+    finish(bench);
+    expect_latest(bench);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "hibernate", "tagged", false, NULL), 0);
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "tagged"), last_count);
+}
+
 static void failed_push_before_a_delete_restores(struct provider_bench *bench) {
     provider_bench_break_registry(bench, CC_REGISTRY_PUT_MANIFEST, 1);
     begin_slow_delete(bench);
@@ -542,6 +552,7 @@ BENCH_TEST(save_that_the_vm_ran_after_is_not_the_guest)
 BENCH_TEST(cold_boot_is_reported_when_the_api_server_returns)
 BENCH_TEST(vm_that_vanished_unwatched_is_reported)
 BENCH_TEST(delete_saves_the_last_instant)
+BENCH_TEST(delete_leaves_no_older_hibernate_tag)
 BENCH_TEST(failed_push_before_a_delete_restores)
 BENCH_TEST(reboot_during_a_delete_pushes_the_save)
 BENCH_TEST(delete_finishes_an_interrupted_hibernate)
@@ -583,6 +594,7 @@ int main(void) {
     tcase_add_test(tcase, saves__copy_without_a_tag_stays_while_a_set_records_it);
     tcase_add_test(tcase, saves__discarded_copy_goes_with_its_pod);
     tcase_add_test(tcase, saves__vm_found_stopped_after_an_inspect_timeout_is_ready_again);
+    tcase_add_test(tcase, saves__delete_leaves_no_older_hibernate_tag);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

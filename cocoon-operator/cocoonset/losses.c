@@ -178,15 +178,16 @@ static bool is_reported_gone(struct op_pass *pass, const struct cc_guest_status 
            cc_text_equal(loss->cause, CC_LOSS_VM_GONE);
 }
 
-/* The guest's last pod went away while its VM ran, so whatever snapshot there is is from before. */
+/* The guest's last pod went away before its node had confirmed a snapshot by clearing the VM id. A push may have just
+ * finished, but a warning too many is better than a silent loss. */
 static bool left_running(struct op_pass *pass, const struct cc_guest_status *guest) {
     const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     for (size_t i = 0; notes && !guest->hibernated && i < notes->departed_count; i++) {
         const struct cc_pod *pod = notes->departed[i].pod;
         const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
         if (cc_text_equal(pod->base.meta.uid, guest->pod_uid))
-            return !cc_pod_is_hibernating(pod) && !cc_text_equal(state, CC_STATE_HIBERNATING) &&
-                   !cc_text_equal(state, CC_STATE_HIBERNATED);
+            return !cc_text_equal(state, CC_STATE_HIBERNATED) &&
+                   (!cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)) || !cc_pod_is_hibernating(pod));
     }
     return false;
 }
@@ -225,8 +226,9 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
         return;
     }
     if (!is_reported && left_running(pass, guest))
-        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
-                       "its pod went away while the VM ran; the new pod resumes from an earlier snapshot");
+        op_loss_record(
+            pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
+            "its pod went away before the VM was hibernated; the new pod resumes from a snapshot that may be older");
     guest->pod_uid = owned->pod->base.meta.uid;
     guest->hibernated = true;
 }

@@ -243,6 +243,8 @@ CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owne
         int rc = op_pass_read_pod(pass, owned, &present, err);
         if (rc != 0 || !present)
             return rc;
+        /* The next reconcile must not take status.guests back to an older VM of this pod. */
+        cc_cache_observe(pass->controller->options.pods, &owned->pod->base);
     }
     follow_guest(pass, owned, ret_store);
     if (read_report(pass, owned->pod, &loss))

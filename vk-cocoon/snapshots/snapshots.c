@@ -182,7 +182,9 @@ bool vk_snapshots_slot_try(struct vk_snapshots *snapshots) {
 int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, struct cc_err *err) {
     int rc = cc_semaphore_acquire(&snapshots->push_gate, 1, err);
 
-    return rc == 0 ? 0 : (cc_err_wrap(err, "wait for the push gate"), rc);
+    if (rc != 0)
+        cc_ignore(cc_err_wrap(err, "wait for the push gate"), "the code is kept");
+    return rc;
 }
 
 void vk_snapshots_slot_release(struct vk_snapshots *snapshots) {

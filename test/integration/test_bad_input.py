@@ -50,7 +50,7 @@ class Lane:
         self.api, self.low_water, self.marks = world.api, {}, {}
 
     # --- sets -------------------------------------------------------------------------------------------------------
-    def create(self, name, replicas=0, toolboxes=(), wait_for="Running", policy="never", image="ubuntu:24.04", **spec):
+    def create(self, name, replicas=0, toolboxes=(), wait_for="Running", policy="never", image="ghcr.io/cocoonstack/cocoon/ubuntu:24.04", **spec):
         agent = {"replicas": replicas, "image": image, "mode": "run",
                  "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}
         self.api.must("POST", SETS, {
@@ -772,12 +772,12 @@ def image_edited_while_suspended(lane):
     lane.create("edit")
     vm_name = lane.vm_of("edit-0")
     lane.suspend("edit", True, "Suspended")
-    lane.api.merge(f"{SETS}/edit", {"spec": {"agent": {"image": "ubuntu:25.10"}}})
+    lane.api.merge(f"{SETS}/edit", {"spec": {"agent": {"image": "ghcr.io/cocoonstack/cocoon/ubuntu:25.10"}}})
     lane.mark()
     lane.forget_guest(vm_name)
     lane.suspend("edit", False)
     lane.settled("edit", "Running")
-    wait("the new image", 30, lambda: lane.node.vms().get(vm_name, {"config": {}})["config"].get("image") == "ubuntu:25.10")
+    wait("the new image", 30, lambda: lane.node.vms().get(vm_name, {"config": {}})["config"].get("image") == "ghcr.io/cocoonstack/cocoon/ubuntu:25.10")
     lane.said("snapshot of another image|image", "edit-0")
     wait("the tag is dropped", 20, lambda: vm_name not in lane.world.tags())
     lane.delete("edit", [vm_name])
@@ -1106,7 +1106,7 @@ def pod_collides_with_a_toolbox(lane):
     lane.create("tools")
     foreign_pod(lane, "tools-shell")
     lane.mark()
-    lane.api.merge(f"{SETS}/tools", {"spec": {"toolboxes": [{"name": "shell", "image": "toolbox:v1", "mode": "run"}]}})
+    lane.api.merge(f"{SETS}/tools", {"spec": {"toolboxes": [{"name": "shell", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:22.04", "mode": "run"}]}})
     lane.said("tools-shell", "collision")
     lane.check_guests("tools")
     lane.api.must("DELETE", f"{PODS}/tools-shell?gracePeriodSeconds=0")
@@ -1119,7 +1119,7 @@ def two_sets_want_one_pod_name(lane):
     """Toolbox y-0 of set col and the main of set col-y are both pod col-y-0."""
     lane.create("col-y")
     lane.mark()
-    lane.create("col", toolboxes=[{"name": "y-0", "image": "toolbox:v1", "mode": "run"}], wait_for=None)
+    lane.create("col", toolboxes=[{"name": "y-0", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:22.04", "mode": "run"}], wait_for=None)
     lane.said("col-y-0", "collision")
     lane.settled("col-y", "Running")
     lane.api.must("DELETE", f"{SETS}/col")
@@ -1131,7 +1131,7 @@ def two_sets_want_one_pod_name(lane):
 @case("specs")
 def duplicate_toolbox_names(lane):
     lane.mark()
-    box = {"name": "shell", "image": "toolbox:v1", "mode": "run"}
+    box = {"name": "shell", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:22.04", "mode": "run"}
     status, answer = lane.api.call("PATCH", f"{SETS}/tools", {"spec": {"toolboxes": [box, box]}},
                                    "application/merge-patch+json")
     if status < 300:
@@ -1166,7 +1166,7 @@ def image_that_is_nowhere(lane):
     lane.create("nowhere", wait_for=None, image="no-such-repo/thing:v9")
     lane.api.merge(f"{SETS}/nowhere", {"spec": {"agent": {"mode": "clone"}}})
     lane.said("nowhere-0", "no-such-repo/thing")
-    lane.api.merge(f"{SETS}/nowhere", {"spec": {"agent": {"image": "ubuntu:24.04", "mode": "run"}}})
+    lane.api.merge(f"{SETS}/nowhere", {"spec": {"agent": {"image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", "mode": "run"}}})
     lane.settled("nowhere", "Running", 90)
     lane.delete("nowhere")
 

@@ -22,7 +22,7 @@ import test_bad_input as bad  # noqa: E402
 from cluster import Mismatch, enter_namespace, wait  # noqa: E402
 
 CASES = []
-SHELL = {"name": "shell", "image": "toolbox:v1", "mode": "run"}
+SHELL = {"name": "shell", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:22.04", "mode": "run"}
 CRD = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.cocoonset.cocoonstack.io"
 
 
@@ -145,7 +145,7 @@ def values_of_a_newer_crd(lane):
         lane.api.merge(f"{bad.SETS}/warped", {"spec": {"agent": {"mode": "warp", "image": "no-such/thing:v9"}}})
         told(lane, "warped-0", "no-such/thing", reason="CreateBringUpFailed", patience=40)
         still_works(lane)
-        lane.api.merge(f"{bad.SETS}/warped", {"spec": {"agent": {"mode": "run", "image": "ubuntu:24.04"}}})
+        lane.api.merge(f"{bad.SETS}/warped", {"spec": {"agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}}})
         lane.settled("warped", "Running", 90)
         lane.delete("warped")
         lane.delete("newer")

@@ -255,9 +255,9 @@ class Suite:
         def phase(name):
             return c.cocoonset(name, namespace).get("status", {}).get("phase")
         c.kubectl("create", "namespace", namespace)
-        for name, spec in (("web", {"agent": {"mode": "run", "image": "ubuntu:24.04", "replicas": 1}}),
-                           ("parked-seat", {"hibernatePolicy": "release", "agent": {"mode": "run", "image": "ubuntu:24.04"}}),
-                           ("gpu-job", {"nodePool": "gpu", "agent": {"mode": "run", "image": "ubuntu:24.04"}})):
+        for name, spec in (("web", {"agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", "replicas": 1}}),
+                           ("parked-seat", {"hibernatePolicy": "release", "agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}}),
+                           ("gpu-job", {"nodePool": "gpu", "agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}})):
             c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
                      "metadata": {"name": name, "namespace": namespace}, "spec": {"snapshotPolicy": "never", **spec}})
         for name in ("web", "parked-seat"):

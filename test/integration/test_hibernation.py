@@ -86,7 +86,7 @@ class Test:
         self.cluster.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
                             "metadata": {"name": name, "namespace": NS},
                             "spec": {"snapshotPolicy": "never",
-                                     "agent": {"replicas": 0, "image": "ubuntu:24.04", "mode": "run",
+                                     "agent": {"replicas": 0, "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", "mode": "run",
                                                "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}, **spec}})
         self.wait_set(name, "Running")
         vm = self.vm_name(name + "-0")

@@ -18,7 +18,7 @@ sys.path.insert(0, str(ROOT / "test/cluster"))
 from cluster import Cluster, Mismatch, enter_namespace, wait  # noqa: E402
 
 SET = {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "demo"},
-       "spec": {"snapshotPolicy": "never", "agent": {"replicas": 1, "image": "ubuntu:24.04", "mode": "run",
+       "spec": {"snapshotPolicy": "never", "agent": {"replicas": 1, "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", "mode": "run",
                 "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}}}
 SAMPLE = re.compile(r'^([a-z_]+)(\{(?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*"(?:,|(?=\})))*\})? (-?[0-9.e+-]+|NaN|[+-]Inf)$')
 # There before anything has happened.

@@ -7,9 +7,11 @@
 #include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/conclude.h"
 #include "cocoonset/deletion.h"
 #include "cocoonset/discard.h"
 #include "cocoonset/leaving.h"
+#include "cocoonset/losses.h"
 #include "cocoonset/main_agent.h"
 #include "cocoonset/migrate.h"
 #include "cocoonset/pass.h"
@@ -18,6 +20,7 @@
 #include "cocoonset/sub_agents.h"
 #include "cocoonset/suspend.h"
 #include "cocoonset/toolboxes.h"
+#include "cocoonset/unscheduled.h"
 #include "cocoonset/unsuspend.h"
 #include "cocoonset/wake.h"
 #include "pods/failures.h"
@@ -120,6 +123,8 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->queue = cc_work_queue_new(loop, &queue);
     controller->pods_by_set = cc_cache_add_index(options->pods, index_pod_by_set);
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
+    op_notes_watch(&controller->notes, options->sets, options->pods);
+    op_progress_watch(&controller->progress, options->pods);
     cc_cache_add_handler(options->sets, on_set, controller);
     cc_cache_add_handler(options->pods, on_pod, controller);
     cc_cache_add_handler(options->hibernations, on_hibernation, controller);
@@ -133,6 +138,8 @@ void op_cocoonset_free(struct op_cocoonset *controller) {
     op_failures_free(controller->failures);
     op_woken_free(controller->woken);
     json_decref(orphaned_sets(controller));
+    op_notes_done(&controller->notes);
+    op_progress_done(&controller->progress);
     free(controller);
 }
 
@@ -226,14 +233,6 @@ CC_YIELDS static int stamp_generation(struct op_pass *pass, struct cc_err *err) 
     return 0;
 }
 
-/* Pods that cannot be made, for a quota or a registry, may be missing for days. What there is is told meanwhile. */
-CC_YIELDS static int tell_what_there_is(struct op_pass *pass, int rc) {
-    struct cc_err failure = {0};
-    if (rc != CC_CANCELED)
-        cc_ignore(op_pass_write_status(pass, NULL, &failure), "the pass has failed already, and is tried again");
-    return rc;
-}
-
 /* Steps 12 to 14. */
 CC_YIELDS static int scale(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     struct op_scale_result result = {0};
@@ -241,7 +240,7 @@ CC_YIELDS static int scale(struct op_pass *pass, struct cc_reconcile_result *ret
     if (rc == 0)
         rc = op_step_toolboxes(pass, &result, err);
     if (rc != 0)
-        return tell_what_there_is(pass, rc);
+        return rc;
     if (result.changed) {
         ret->requeue_after_ms = OP_REQUEUE_WRITE_MS;
         return 0;
@@ -285,6 +284,8 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
     op_pass_list_pods(pass, false);
     rc = catch_up(pass, &ends, ret, err);
     if (rc == 0 && !ends)
+        rc = op_losses_observe(pass, err);
+    if (rc == 0 && !ends)
         rc = stamp_generation(pass, err);
     if (rc == 0 && !ends)
         rc = op_step_discard(pass, &ends, ret, err);
@@ -298,6 +299,9 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
         cc_log_warn("the CocoonSet has no spec: nothing is created or changed");
         return op_pass_write_status(pass, OP_PHASE_PENDING, err);
     }
+    rc = op_step_unscheduled(pass, &ends, ret, err);
+    if (rc != 0 || ends)
+        return rc;
     return pass->set->suspend ? op_step_suspend(pass, ret, err) : run_set(pass, ret, err);
 }
 
@@ -348,6 +352,7 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     struct cc_err failure = {0};
     op_pass_init(&pass, controller, cc_cocoonset_of(set));
     rc = run_pass(&pass, ret, &failure);
+    rc = op_conclude(&pass, rc, ret, &failure);
     if (rc == CC_CONFLICT && op_pass_is_overtaken(&pass)) {
         rc = 0;
         ret->requeue_after_ms = OP_REQUEUE_WRITE_MS;

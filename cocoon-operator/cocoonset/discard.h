@@ -7,7 +7,6 @@
 
 #define OP_EVENT_RESTORE_FAILED "RestoreFailed"
 #define OP_EVENT_DISCARD_IGNORED "DiscardIgnored"
-#define OP_LOSS_SNAPSHOT_DISCARDED "SnapshotDiscarded" /* a cause, as those of losses.h */
 
 /* - A pod without a VM that carries CC_KEY_DISCARD_SNAPSHOT: its VM is listed, then the pod is deleted and *ret_ends is
  *   set. On a pod that has a VM the annotation is removed, with a Warning.

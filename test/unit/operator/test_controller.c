@@ -699,8 +699,8 @@ static void a_quota_that_is_used_up(void *arg) {
                        .kind = FAKE_KUBE_STATUS, .method = "POST", .count = -1, .status = 403, .reason = "Forbidden"});
     ck_assert_int_eq(op_pass(&t), CC_DENIED);
     ck_assert_str_eq(op_phase(&t), "Scaling");
-    ck_assert_str_eq(fake_kube_text(t.api, "cocoonsets", "ns", "demo", "status/conditions/0/message"),
-                     "2/3 agents ready, 0/0 toolboxes ready");
+    ck_assert(cc_text_starts_with(op_set_text(&t, "status/conditions/0/message"),
+                                  "2/3 agents ready, 0/0 toolboxes ready: sub-agents: create agent demo-2: "));
     fake_kube_forget_requests(t.api);
     ck_assert_int_eq(op_pass(&t), CC_DENIED);
     ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", NULL), 0);

@@ -47,7 +47,7 @@ static void a_main_that_is_not_seen(void *arg) {
     fake_kube_hold_watches(t.api, true);
     op_put_agent(&t, 0, P_RUNS);
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_str_eq(op_phase(&t), "");
+    ck_assert_str_eq(op_phase(&t), "Suspending");
     ck_assert_int_eq(t.result.requeue_after_ms, 5000);
     fake_kube_hold_watches(t.api, false);
     op_settle();

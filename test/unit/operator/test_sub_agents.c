@@ -512,7 +512,9 @@ static void forgets_are_written_once(void *arg) {
     op_settle();
     fake_kube_forget_requests(t.api);
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo"), 1);
+    /* The record once, and the losses once. */
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo"), 2);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo/status"), 1);
     ck_assert_uint_eq(fake_kube_requests(t.api, "POST", "/pods"), 5);
     ck_assert(fake_kube_request_at(t.api, "PATCH", "/cocoonsets/demo", 0)->at.ns <=
               fake_kube_request_at(t.api, "POST", "/pods", 0)->at.ns);

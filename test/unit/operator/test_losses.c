@@ -1,0 +1,434 @@
+/* No loss of a guest is silent, none is reported twice, and none is reported that did not happen (decision 86). */
+#include "op_harness.h"
+
+#include "cocoonset/conclude.h"
+#include "cocoonset/losses.h"
+
+#define AGENT "'agent':{'image':'" IMG "'}"
+#define SPEC "{" AGENT "}"
+#define SPEC_FULL "{'agent':{'image':'" IMG "','replicas':1},'toolboxes':[{'name':'tb','image':'" IMG "'}]}"
+#define LOST "Warning GuestStateLost"
+#define REPORT(cause, time) "{\"time\":\"" time "\",\"cause\":\"" cause "\",\"message\":\"the host rebooted\"}"
+#define T1 "2001-02-03T04:05:06Z"
+#define T2 "2000-01-01T00:00:00Z"
+
+static void reconcile(struct op_test *t, int times) {
+    for (int i = 0; i < times; i++)
+        ck_assert_msg(op_pass(t) == 0, "%s", t->err.msg);
+}
+
+static double counted(const struct op_test *t, const char *cause) {
+    return cc_metric_value(t->controller->metrics.losses, (const char *[]){cause});
+}
+
+static size_t stored(const struct op_test *t) {
+    return json_array_size(
+        cc_json_path(fake_kube_get(t->api, "cocoonsets", "ns", "demo"), "status", "stateLosses", NULL));
+}
+
+static void restart(struct op_test *t) {
+    op_stop_operator(t);
+    op_start_operator(t);
+}
+
+static void begin_running(struct op_test *t, bool with_registry) {
+    op_test_begin(t, with_registry);
+    op_put_set(t, 1, SPEC, NULL);
+    op_put_agent(t, 0, P_RUNS);
+    reconcile(t, 1);
+}
+
+static void begin_released(struct op_test *t) {
+    begin_running(t, true);
+    op_edit_spec(t, 2, "{" AGENT ",'hibernatePolicy':'release','suspend':true}");
+    reconcile(t, 1);
+    op_set_state(t, "demo-0", P_SLEEPS, 2);
+    op_put_tag(t, VM_M, "hibernate", IMG);
+    reconcile(t, 1);
+    op_drop_pod(t, "demo-0");
+    reconcile(t, 1);
+    ck_assert_str_eq(op_phase(t), "Suspended");
+}
+
+static void expect_one_loss(const struct op_test *t, const char *cause) {
+    ck_assert_int_eq(op_count_events(t, LOST), 1);
+    ck_assert_uint_eq(stored(t), 1);
+    ck_assert_str_eq(op_set_text(t, "status/stateLosses/0/vmName"), VM_M);
+    ck_assert_str_eq(op_set_text(t, "status/stateLosses/0/cause"), cause);
+    ck_assert_str_ne(op_set_text(t, "status/stateLosses/0/time"), "");
+}
+
+static void a_deleted_pod_of_any_role(void *arg) {
+    static const char *const pods[] = {"demo-0", "demo-1", "demo-tb"};
+    static const char *const vms[] = {VM_M, VM_S1, VM_TB};
+    struct op_test t;
+
+    (void)arg;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++) {
+        op_test_begin(&t, true);
+        fake_kube_admit(t.api);
+        op_put_set(&t, 1, SPEC_FULL, NULL);
+        op_put_agent(&t, 0, P_RUNS);
+        op_put_agent(&t, 1, P_RUNS);
+        op_put_toolbox(&t, 0, P_RUNS);
+        reconcile(&t, 1);
+        op_drop_pod(&t, pods[i]);
+        reconcile(&t, 4);
+        ck_assert_int_eq(op_count_events(&t, LOST), 1);
+        ck_assert_double_eq(counted(&t, "PodReplaced"), 1);
+        ck_assert_uint_eq(stored(&t), 1);
+        ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/podName"), pods[i]);
+        ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/vmName"), vms[i]);
+        ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/vmID"), "id-1");
+        op_test_end(&t);
+    }
+}
+
+/* The status has long stopped listing the pod when its replacement can be created. */
+static void a_restart_after_every_reconcile(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_exhaust_quota(&t);
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), CC_DENIED);
+    ck_assert_str_eq(op_set_text(&t, "status/agents/0/podName"), "");
+    fake_kube_heal(t.api);
+    for (int i = 0; i < 4; i++) {
+        restart(&t);
+        reconcile(&t, 1);
+    }
+    expect_one_loss(&t, "PodReplaced");
+    op_test_end(&t);
+}
+
+static void only_the_latest_loss_of_a_pod_is_kept(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    for (int i = 1; i <= 3; i++) {
+        op_drop_pod(&t, "demo-0");
+        reconcile(&t, 2);
+        op_set_state(&t, "demo-0", P_RUNS, 1);
+        reconcile(&t, 1);
+        ck_assert_int_eq(op_count_events(&t, LOST), i);
+        ck_assert_uint_eq(stored(&t), 1);
+    }
+    op_test_end(&t);
+}
+
+static void a_failed_write_is_repeated(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 1);
+    fake_kube_fail(t.api, &(struct fake_kube_fault){
+                              .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "/status", .status = 400});
+    ck_assert_int_ne(op_pass(&t), 0);
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    reconcile(&t, 2);
+    expect_one_loss(&t, "PodReplaced");
+    op_test_end(&t);
+}
+
+/* also_upgraded: the set was suspended by an operator that wrote no status.guests. */
+static void wake_without_its_tag(bool also_upgraded) {
+    struct op_test t;
+
+    begin_released(&t);
+    if (also_upgraded)
+        ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'status':{'guests':null}}"));
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    restart(&t);
+    op_edit_spec(&t, 3, "{" AGENT ",'hibernatePolicy':'release'}");
+    reconcile(&t, 1);
+    restart(&t);
+    reconcile(&t, 3);
+    expect_one_loss(&t, "SnapshotGone");
+    ck_assert(op_has_event(&t, "A local copy may be left on node node-a"));
+    op_test_end(&t);
+}
+
+static void a_wake_finds_its_tag_gone(void *arg) {
+    (void)arg;
+    wake_without_its_tag(false);
+    wake_without_its_tag(true);
+}
+
+static void a_release_and_wake_is_no_loss(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_released(&t);
+    op_edit_spec(&t, 3, "{" AGENT ",'hibernatePolicy':'release'}");
+    reconcile(&t, 2);
+    op_set_state(&t, "demo-0", P_RUNS, 3);
+    reconcile(&t, 3);
+    ck_assert_str_eq(op_phase(&t), "Running");
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    ck_assert_uint_eq(stored(&t), 0);
+    /* No write was only about the guests, and a settled set makes no request. */
+    const struct fake_kube_request_log *write;
+    for (size_t i = 0; (write = fake_kube_request_at(t.api, "PATCH", "/status", i)) != NULL; i++) {
+        const json_t *status = cc_json_member(write->body, "status");
+        ck_assert_uint_gt(json_object_size(status), cc_json_member(status, "guests") ? 1 : 0);
+    }
+    op_settle();
+    fake_kube_forget_requests(t.api);
+    reconcile(&t, 2);
+    ck_assert_uint_eq(fake_kube_requests(t.api, NULL, NULL), 0);
+    op_test_end(&t);
+}
+
+/* Only the reclaim record says that the unmarked pod restores, and the reconcile that first sees the pod empties it. */
+static void an_unmarked_restore_is_no_loss(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_set_state(&t, "demo-0", P_SLEEPS, 1);
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 1);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    op_set_state(&t, "demo-0", P_RUNS, 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-2");
+    op_settle();
+    fake_kube_fail(t.api, &(struct fake_kube_fault){
+                              .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "/status", .status = 400});
+    ck_assert_int_ne(op_pass(&t), 0);
+    restart(&t);
+    reconcile(&t, 3);
+    ck_assert(!op_has_tag(&t, VM_M, "hibernate"));
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    op_test_end(&t);
+}
+
+static void a_leftover_tag_stands_in_for_a_running_guest(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    for (int asked = 0; asked < 2; asked++) {
+        begin_running(&t, true);
+        op_put_tag(&t, VM_M, "hibernate", IMG);
+        op_annotate(&t, "pods", "demo-0", CC_KEY_HIBERNATE, asked ? "true" : NULL);
+        op_drop_pod(&t, "demo-0");
+        reconcile(&t, 4);
+        expect_one_loss(&t, "OlderSnapshot");
+        op_test_end(&t);
+    }
+}
+
+static void slots_without_a_guest_lose_nothing(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, SPEC_FULL, NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_put_agent(&t, 1, P_RUNS);
+    op_put_toolbox(&t, 0, 0);
+    reconcile(&t, 1);
+    op_drop_pod(&t, "demo-tb");
+    reconcile(&t, 2);
+    op_edit_spec(&t, 2, SPEC);
+    reconcile(&t, 1);
+    fake_kube_drop(t.api, "pods", "ns", "demo-1");
+    fake_kube_drop(t.api, "pods", "ns", "demo-tb");
+    reconcile(&t, 1);
+    op_edit_spec(&t, 3, SPEC_FULL);
+    reconcile(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-1"));
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    op_test_end(&t);
+}
+
+static void without_a_registry(void *arg) {
+    static const char *const nodes[] = {"{'spec':{'nodeName':'node-a'}}", "{'spec':{'nodeName':'node-b'}}"};
+    struct op_test t;
+
+    (void)arg;
+    for (int moved = 0; moved < 2; moved++) {
+        begin_running(&t, false);
+        op_edit_spec(&t, 2, "{" AGENT ",'suspend':true}");
+        reconcile(&t, 1);
+        op_set_state(&t, "demo-0", P_SLEEPS, 2);
+        reconcile(&t, 1);
+        op_drop_pod(&t, "demo-0");
+        reconcile(&t, 2);
+        ck_assert(fake_kube_touch(t.api, "pods", "ns", "demo-0", nodes[moved]));
+        reconcile(&t, 2);
+        ck_assert_int_eq(op_count_events(&t, LOST), moved);
+        op_test_end(&t);
+    }
+}
+
+static void the_node_reports_a_loss(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMStopped", "2001-02-03T04:05:06.5Z"));
+    reconcile(&t, 2);
+    ck_assert_double_eq(counted(&t, "VMStopped"), 1);
+    restart(&t);
+    reconcile(&t, 2);
+    expect_one_loss(&t, "VMStopped");
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/time"), T1);
+    ck_assert(op_has_event(&t, "the host rebooted"));
+    /* The node's clock may go back, and a newer node may know more causes. */
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("Meteor", T2));
+    reconcile(&t, 2);
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/cause"), "Meteor");
+    ck_assert_double_eq(counted(&t, "Other"), 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, "{not json");
+    reconcile(&t, 1);
+    ck_assert_int_eq(op_count_events(&t, LOST), 2);
+    op_test_end(&t);
+}
+
+static void the_node_reports_and_deletes_the_pod(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMGone", T1));
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 4);
+    expect_one_loss(&t, "VMGone");
+    /* The next guest's loss is another one. */
+    op_set_state(&t, "demo-0", P_RUNS, 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-2");
+    reconcile(&t, 1);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 3);
+    ck_assert_int_eq(op_count_events(&t, LOST), 2);
+    op_test_end(&t);
+}
+
+static void a_step_names_the_cause(void *arg) {
+    struct op_test t;
+    struct op_pass pass;
+
+    (void)arg;
+    begin_released(&t);
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    op_settle();
+    op_pass_init(&pass, t.controller, cc_cocoonset_of(cc_cache_get(t.sets, "ns", "demo")));
+    op_pass_list_pods(&pass, false);
+    ck_assert_int_eq(op_losses_observe(&pass, &t.err), 0);
+    op_loss_record(&pass, "demo-0", VM_M, OP_LOSS_IMAGE_CHANGED, "it was of image %s", IMG);
+    ck_assert_int_eq(op_conclude(&pass, 0, &t.result, &t.err), 0);
+    op_pass_done(&pass);
+    op_edit_spec(&t, 3, "{" AGENT ",'hibernatePolicy':'release'}");
+    reconcile(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    expect_one_loss(&t, "ImageChanged");
+    op_test_end(&t);
+}
+
+/* A new leader's cache shows the pod before the one that the status knows. */
+static void a_stale_pod_is_no_replacement(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo",
+                              "{'status':{'guests':[{'podName':'demo-0','podUID':'newer','vmID':'id-2'}]}}"));
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 1);
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    op_test_end(&t);
+}
+
+/* --- a CRD without the two fields --------------------------------------------------------------------------------- */
+
+CC_YIELDS static int pruning_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
+                                  struct cc_err *err) {
+    const struct cc_kube_transport *inner = ctx;
+    struct cc_kube_exchange pruned = *exchange;
+    json_t *body cc_cleanup(cc_json_decref_p) = NULL;
+    char *text cc_cleanup(cc_free_p) = NULL;
+
+    if (cc_text_contains(exchange->path, "/status")) {
+        ck_assert_int_eq(cc_json_parse(exchange->body, exchange->body_bytes, SIZE_MAX, &body, NULL), 0);
+        json_object_del(json_object_get(body, "status"), "guests");
+        json_object_del(json_object_get(body, "status"), "stateLosses");
+        pruned.body = text = cc_json_dump(body);
+        pruned.body_bytes = strlen(text);
+    }
+    return inner->ops->open(inner->ctx, &pruned, ret, err);
+}
+
+CC_YIELDS static int pruning_read(void *ctx, void *stream, void *bytes, size_t capacity, size_t *ret_count,
+                                  struct cc_err *err) {
+    const struct cc_kube_transport *inner = ctx;
+
+    return inner->ops->read(inner->ctx, stream, bytes, capacity, ret_count, err);
+}
+
+static void pruning_close(void *ctx, void *stream) {
+    const struct cc_kube_transport *inner = ctx;
+
+    inner->ops->close(inner->ctx, stream);
+}
+
+static void an_older_crd_causes_no_loop(void *arg) {
+    static const struct cc_kube_transport_ops ops = {
+        .open = pruning_open, .read = pruning_read, .close = pruning_close};
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    struct cc_kube_transport inner = t.kube.transport;
+    t.kube.transport = (struct cc_kube_transport){.ops = &ops, .ctx = &inner};
+    op_put_set(&t, 1, SPEC, NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMStopped", T1));
+    reconcile(&t, 10);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/status"), 2);
+    ck_assert_int_eq(op_count_events(&t, LOST), 1);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 10);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/status"), 4);
+    ck_assert_int_eq(op_count_events(&t, LOST), 2);
+    ck_assert_uint_eq(stored(&t), 0);
+    /* Once the CRD is upgraded, the next write stores what was remembered. */
+    t.kube.transport = inner;
+    op_set_state(&t, "demo-0", P_RUNS, 1);
+    reconcile(&t, 2);
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/cause"), "PodReplaced");
+    ck_assert_int_eq(op_count_events(&t, LOST), 2);
+    op_test_end(&t);
+}
+
+static void (*const cases[])(void *) = {
+    a_deleted_pod_of_any_role,
+    a_restart_after_every_reconcile,
+    only_the_latest_loss_of_a_pod_is_kept,
+    a_failed_write_is_repeated,
+    a_wake_finds_its_tag_gone,
+    a_release_and_wake_is_no_loss,
+    an_unmarked_restore_is_no_loss,
+    a_leftover_tag_stands_in_for_a_running_guest,
+    slots_without_a_guest_lose_nothing,
+    without_a_registry,
+    the_node_reports_a_loss,
+    the_node_reports_and_deletes_the_pod,
+    a_step_names_the_cause,
+    a_stale_pod_is_no_replacement,
+    an_older_crd_causes_no_loop,
+};
+
+START_TEST(losses__cases) {
+    cc_test_run_virtual(cases[_i], NULL);
+}
+END_TEST
+
+OP_LOOP_MAIN("operator losses", losses__cases, cases)

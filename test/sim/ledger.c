@@ -306,6 +306,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
         live->memory = 0;
     else if (image)
         note_clone(world, vm, live, host, image);
+    sim_losses_note_birth(vm, live->memory, live->memory == 0);
     if (live->memory == 0) {
         live->memory = ++world->counter; /* a fresh boot */
         vm->birth = live->memory;
@@ -412,6 +413,7 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
 void sim_ledger_observe(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm && !world->is_failed; vm = vm->next)
         observe_vm(world, vm);
+    sim_losses_observe(world);
 }
 
 void sim_ledger_grow(struct sim_world *world) {

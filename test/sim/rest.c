@@ -364,8 +364,10 @@ void sim_await_rest(struct sim_world *world, int64_t limit_ms) {
         if (!sim_rest_reason(world, reason, sizeof reason)) {
             uint64_t writes = sim_rest_writes(world);
             sim_sleep(world, QUIET_MS);
-            if (!sim_rest_reason(world, reason, sizeof reason) && sim_rest_writes(world) == writes)
+            if (!sim_rest_reason(world, reason, sizeof reason) && sim_rest_writes(world) == writes) {
+                sim_losses_check(world);
                 return;
+            }
             if (!*reason || !sim_rest_reason(world, reason, sizeof reason))
                 snprintf(reason, sizeof reason, "%llu writes in %d s of rest",
                          (unsigned long long)(sim_rest_writes(world) - writes), QUIET_MS / 1000);

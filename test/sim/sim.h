@@ -172,6 +172,14 @@ void sim_macos_port(struct sim_daemon *daemon);               /* macos.c */
 /* --- the ledger: what became of each VM's memory -------------------------------------------------------------------
  */
 
+#define SIM_LOSS_BYTES 96
+struct sim_loss {                /* losses.c */
+    bool is_listed;              /* the status of its set has listed its present guest */
+    bool is_due;                 /* that guest was lost, and the status does not say so yet */
+    uint64_t newest;             /* memory of that guest */
+    char before[SIM_LOSS_BYTES]; /* its entry of status.stateLosses when the guest was first listed */
+};
+
 struct sim_vm {
     char name[64], set[16], pod[32];
     bool is_sub_agent;
@@ -192,6 +200,7 @@ struct sim_vm {
     bool has_late_tag;                /* that was on its way then: nobody has recorded it, and it stays */
     char ids[SIM_NODES_MAX][32];      /* of its VM on each host, "" = none */
     char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
+    struct sim_loss loss;
     struct sim_vm *next;
 };
 struct sim_vm *sim_ledger_vm(struct sim_world *world, const char *vm_name); /* NULL = not of a set */
@@ -222,6 +231,10 @@ bool sim_ledger_is_live(const struct sim_world *world, const char *vm_name);
 /* The VM whose id the pod carries is on a host, running or not. */
 bool sim_ledger_has_published_vm(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
 void sim_ledger_free(struct sim_world *world);
+/* losses.c. is_fresh: it booted, or was cloned from its image. */
+void sim_losses_observe(struct sim_world *world);
+void sim_losses_note_birth(struct sim_vm *vm, uint64_t memory, bool is_fresh);
+void sim_losses_check(struct sim_world *world); /* at rest */
 
 /* --- checkers ------------------------------------------------------------------------------------------------------
  */
@@ -314,6 +327,7 @@ struct sim_world {
     bool is_failed;
     uint64_t counter; /* memory values */
     struct sim_vm *vms;
+    int64_t losses_version; /* of the API server, when losses.c last read it */
     struct sim_writer *writers;
     size_t writer_count;
     struct sim_value *values;

@@ -116,4 +116,11 @@ MUTANTS = [
         "why": "a set is called Suspended over a main that the cache does not show",
         "edits": [(OP + "release.c", "op_pass_phase_is(pass, OP_PHASE_SUSPENDED) ? 0 : find_seats(", "ret ? 0 : find_seats(")],
     },
+    {
+        "name": "guest-forgotten-with-its-pod",
+        "scenario": "deleted-awake",
+        "why": "the status drops the guest of a missing pod, and its replacement boots fresh unreported",
+        "edits": [(OP + "guests.c", "        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name))",
+                   "        if (op_pods_find(pods, guests->items[i].pod_name))")],
+    },
 ]

@@ -24,7 +24,6 @@
 #include "cocoonset/unsuspend.h"
 #include "cocoonset/wake.h"
 #include "pods/failures.h"
-#include "pods/woken.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
@@ -66,8 +65,6 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
 
 CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_cocoonset *controller = (struct op_cocoonset *)ctx;
-    if (before && !after)
-        op_woken_forget(controller->woken, before->meta.uid);
     if (before && after && !op_pod_update_is_relevant(cc_pod_of(before), cc_pod_of(after)))
         return;
     const char *old_set = before ? op_pod_set_name(cc_pod_of(before)) : NULL;
@@ -117,7 +114,6 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
-    controller->woken = op_woken_new();
     op_cocoonset_metrics_init(&controller->metrics, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonset", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
@@ -136,7 +132,6 @@ void op_cocoonset_free(struct op_cocoonset *controller) {
         return;
     cc_work_queue_free(controller->queue);
     op_failures_free(controller->failures);
-    op_woken_free(controller->woken);
     json_decref(orphaned_sets(controller));
     op_notes_done(&controller->notes);
     op_progress_done(&controller->progress);

@@ -11,7 +11,6 @@
 #include "kube/patch.h"
 #include "pods/failures.h"
 #include "pods/live.h"
-#include "pods/woken.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -189,10 +188,8 @@ int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, const
 int op_pass_hibernate_pod(struct op_pass *pass, struct op_owned_pod *owned, bool want, struct cc_err *err) {
     if (cc_pod_is_hibernating(owned->pod) == want)
         return 0;
-    if (!want) {
-        op_woken_note(pass->controller->woken, owned->pod->base.meta.uid); /* the watch tells it after this pass */
+    if (!want)
         return op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE, NULL, err);
-    }
     struct cc_mutex *lock =
         op_vm_lock_of(pass->controller->options.vm_locks, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME));
     int rc = cc_mutex_lock(lock, err);

@@ -32,7 +32,6 @@ struct op_cocoonset {
     struct op_cocoonset_options options;
     struct op_cocoonset_metrics metrics;
     struct op_failures *failures;
-    struct op_woken *woken;
     struct cc_work_queue *queue;
     size_t pods_by_set; /* index of the pod cache: "namespace/set" of the name label */
     size_t hibernations_by_namespace;

@@ -160,7 +160,12 @@ static int snapshot_by_policy(struct deletion *deletion, struct cc_err *err) {
     /* Its next pod resumes from the tag, so an interrupted hibernate is completed first. */
     if (is_saved && is_hibernating)
         rc = push_hibernate_tag(deletion, err);
-    return rc == 0 && is_wanted && (is_saved || guest.is_running) ? save_and_push(deletion, is_saved, err) : rc;
+    if (rc == 0 && is_wanted && (is_saved || guest.is_running))
+        rc = save_and_push(deletion, is_saved, err);
+    /* A pod that leaves with its id tells the operator that its guest was not hibernated. */
+    if (rc == 0 && is_saved && is_hibernating && vk_entry_is(deletion->entry, deletion->pod->base.meta.uid))
+        cc_ignore(vk_endpoint_clear(provider, deletion->entry), "at worst the operator reports a loss that is none");
+    return rc;
 }
 
 static int remove_vm(struct deletion *deletion, struct cc_err *err) {

@@ -24,8 +24,8 @@ void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_st
 /* NULL when absent. Valid until the next change. */
 struct cc_guest_status *op_guests_find(const struct op_guests *guests, const char *pod_name);
 void op_guests_remove(struct op_guests *guests, const char *pod_name);
-/* Adds and updates the entries of pods that have a guest, and drops those of slots that the spec no longer has. An
- * entry of another pod of the same name is left alone. */
+/* Adds and updates the entries of pods that have a guest, and drops those of slots that have left the spec and have no
+ * pod. An entry of another pod of the same name is left alone. */
 void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
                        struct cc_arena *arena);
 /* The entry is that of this very pod. */

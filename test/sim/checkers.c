@@ -237,7 +237,7 @@ void sim_check_fork(struct sim_daemon *daemon, const char *vm_name, const char *
 static bool is_vm_as_new(const struct sim_world *world, const char *vm_name, uint64_t value) {
     for (size_t i = 0; i < world->node_count; i++)
         for (const struct fake_vm *vm = world->hosts[i]->vms; vm; vm = vm->next)
-            if (cc_text_equal(vm->record->name, vm_name) && vm->memory >= value)
+            if (cc_text_equal(vm->record->name, vm_name) && vm->memory + vm->saved_memory >= value)
                 return true;
     return false;
 }
@@ -309,7 +309,8 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
     if (value == 0 || (strcmp(reference, CC_TAG_HIBERNATE) != 0 && !cc_text_equal(reference, digest)))
         return;
     const json_t *set = sim_set(world, vm->set);
-    if (sim_is_deleting(set))
+    /* A DELETE for an image edit may have been sent before the set was deleted. */
+    if (sim_is_deleting(set) && !is_image_other(world, set, vm))
         check_kept_as_latest(daemon, set, vm, value);
     if (!set || sim_is_deleting(set))
         return;

@@ -1,6 +1,6 @@
 /* No loss is silent (decision 86): at rest, every VM that began again with less memory is named in the status of its
- * set, by an entry that is newer than the guest it lost. This holds for each guest that the status has listed, while
- * the spec keeps asking for its pod. */
+ * set, by an entry that is newer than the guest it lost. This holds for the work of each VM that the status has listed,
+ * while the spec keeps asking for its pod. */
 #include <stdio.h>
 #include <string.h>
 
@@ -43,7 +43,7 @@ void sim_losses_observe(struct sim_world *world) {
     int64_t version = fake_kube_resource_version(world->api);
 
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next)
-        if (vm->value > vm->loss.newest)
+        if (vm->loss.is_vm_listed && vm->value > vm->loss.newest)
             vm->loss.newest = vm->value;
     if (version == world->losses_version)
         return;
@@ -51,6 +51,7 @@ void sim_losses_observe(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = sim_set(world, vm->set);
 
+        vm->loss.is_vm_listed = vm->loss.is_vm_listed || is_listed(world, set, vm);
         if (!is_asked_for(set, vm)) {
             vm->loss = (struct sim_loss){0};
         } else if (!vm->loss.is_listed && !vm->loss.is_due && is_listed(world, set, vm)) {
@@ -71,6 +72,7 @@ void sim_losses_note_birth(struct sim_vm *vm, uint64_t memory, bool is_fresh) {
         vm->loss.is_listed = false;
     }
     vm->loss.newest = memory;
+    vm->loss.is_vm_listed = false;
 }
 
 void sim_losses_check(struct sim_world *world) {

@@ -175,6 +175,7 @@ void sim_macos_port(struct sim_daemon *daemon);               /* macos.c */
 #define SIM_LOSS_BYTES 96
 struct sim_loss {                /* losses.c */
     bool is_listed;              /* the status of its set has listed its present guest */
+    bool is_vm_listed;           /* the status has shown the id of its present VM */
     bool is_due;                 /* that guest was lost, and the status does not say so yet */
     uint64_t newest;             /* memory of that guest */
     char before[SIM_LOSS_BYTES]; /* its entry of status.stateLosses when the guest was first listed */
@@ -388,6 +389,8 @@ bool sim_may_have_stray(const struct sim_daemon *node, const char *pod);
 bool sim_user_delete_node(struct sim_world *world, const char *name);
 /* Where a pod asks for it: the VM that a forced deletion has left is removed by hand (docs/node-operations.md). */
 void sim_user_remove_strays(struct sim_world *world);
+/* Where no registry is and a pod has come back on another node than its snapshot, the user gives the snapshot up. */
+void sim_user_discard_stranded(struct sim_world *world);
 bool sim_user_create_pod(struct sim_world *world, const char *single_quoted);
 bool sim_user_hibernate(struct sim_world *world, const char *pod, const char *desire); /* by CocoonHibernation */
 bool sim_user_delete_hibernation(struct sim_world *world, const char *pod);

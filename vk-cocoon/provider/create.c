@@ -258,23 +258,25 @@ static int settle_asleep(struct create *create, struct cc_err *err) {
 }
 
 /* The pod carries the id of a VM that vanished while no vk-cocoon process watched. If a hibernate had stopped it, its
- * snapshot is the guest and goes to the tag, from which this create restores. Anything else is a loss. */
+ * snapshot goes to the tag, from which this create restores. Whether it ran after that snapshot is unknown. */
 static int account_for_vanished(struct create *create, struct cc_err *err) {
     struct vk_provider *provider = create->provider;
     const char *id = cc_pod_annotation(create->pod, CC_KEY_VM_ID);
+    const char *state = cc_pod_annotation(create->pod, CC_KEY_LIFECYCLE_STATE);
     enum vk_save save = VK_SAVE_NONE;
 
-    if (!create->spec.managed || cc_text_is_empty(id))
+    if (!create->spec.managed || cc_text_is_empty(id) || cc_text_equal(state, CC_STATE_HIBERNATED))
         return 0;
-    if (!cc_text_equal(cc_pod_annotation(create->pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY) &&
+    if (!cc_text_equal(state, CC_STATE_READY) &&
         vk_save_inspect(provider, create->spec.vm_name, id, NULL, &save, err) != 0)
         return err->code;
-    if (save == VK_SAVE_FINAL)
-        return vk_snapshots_registry(provider->options.snapshots)
-                   ? vk_tag_push(provider, create->entry, create->pod, err)
-                   : 0;
-    vk_loss_report_gone(provider, create->entry, id);
-    return 0;
+    if (save != VK_SAVE_FINAL) {
+        vk_loss_report_gone(provider, create->entry, id);
+        return 0;
+    }
+    vk_loss_report_older(provider, create->entry, id);
+    return vk_snapshots_registry(provider->options.snapshots) ? vk_tag_push(provider, create->entry, create->pod, err)
+                                                              : 0;
 }
 
 static int bring_up(struct create *create, struct cc_err *err) {

@@ -51,12 +51,6 @@ static bool is_local_durable(const struct vk_hibernation *work, enum durable dur
     return durable == DURABLE_BOTH || (durable == DURABLE_LOCAL_ONLY && !has_registry(work));
 }
 
-static void report_older_snapshot(struct vk_hibernation *work, const char *vm_id) {
-    vk_loss_report(work->provider, work->entry, CC_LOSS_OLDER_SNAPSHOT,
-                   "vm %s went down on node %s after its last snapshot; the guest resumes from that snapshot", vm_id,
-                   work->provider->options.node_name);
-}
-
 /* --- no VM is tracked --------------------------------------------------------------------------------------------- */
 
 /* A wake that was called failed may have left its VM running: then it is not asleep, whatever its tag says. *ret_found:
@@ -105,8 +99,6 @@ static int settle(struct vk_hibernation *work, bool *ret_final, struct cc_err *e
         has_registry(work) && (durable == DURABLE_LOCAL_ONLY || (durable == DURABLE_DIFFERENT && save != VK_SAVE_NONE));
     bool is_usable =
         needs_push || durable == DURABLE_BOTH || save != VK_SAVE_NONE || (durable != DURABLE_NO && !had_id);
-    bool is_complete = !work->entry->ran_after_save &&
-                       (save == VK_SAVE_FINAL || (save == VK_SAVE_LIVE && is_local_durable(work, durable)));
 
     if (!is_usable) {
         if (had_id)
@@ -116,8 +108,9 @@ static int settle(struct vk_hibernation *work, bool *ret_final, struct cc_err *e
             work, "HibernateSnapshotFailed",
             cc_err_set(err, CC_NOT_FOUND, "vm %s: VM lost before its snapshot was durable", work->spec.vm_name));
     }
-    if (had_id && !is_complete)
-        report_older_snapshot(work, id);
+    /* Once the VM is gone the host no longer shows whether it was restored after its save. */
+    if (had_id && !work->entry->stopped_at_save)
+        vk_loss_report_older(work->provider, work->entry, id);
     rc = needs_push ? vk_hibernation_push(work, err) : 0;
     if (rc != 0)
         return vk_hibernation_failed(work, "HibernatePushFailed", rc);
@@ -152,6 +145,9 @@ static int is_remove_missing(struct vk_hibernation *work, const struct vk_guest 
         return 0;
     rc = find_durable(work, &durable, &save, err);
     *ret = rc == 0 && is_local_durable(work, durable);
+    /* Or it is a clone of that snapshot that went down before its id was published. */
+    if (*ret && guest->vm && guest->save == VK_SAVE_NONE)
+        vk_loss_report_older(work->provider, work->entry, work->vm_id);
     return rc;
 }
 
@@ -176,7 +172,7 @@ static int prepare(struct vk_hibernation *work, bool had_id, bool always_start, 
         *ret = is_missing ? VK_HIBERNATE_FROM_REMOVE : VK_HIBERNATE_FROM_PUSH;
         entry->unjudged = true;
         if (!is_missing && guest.save == VK_SAVE_LIVE)
-            report_older_snapshot(work, work->vm_id);
+            vk_loss_report_older(work->provider, work->entry, work->vm_id);
         return 0;
     }
     if (!guest.is_running)
@@ -245,8 +241,12 @@ static int undo(struct vk_hibernation *work, struct cc_err *err) {
         rc = is_remove_missing(work, &guest, had_id, &is_missing, err);
     if (rc != 0 || !vk_entry_has_vm(entry, work->pod->base.meta.uid, work->vm_id))
         return rc;
-    if (!is_missing && guest.save == VK_SAVE_FINAL)
-        return guest.vm ? restore_in_place(work, err) : push_for_clone(work, err);
+    if (!is_missing && vk_guest_is_saved(&guest))
+        return restore_in_place(work, err);
+    if (!is_missing && guest.save == VK_SAVE_FINAL) {
+        vk_entry_forget_vm(work->provider, entry); /* it is gone: the wake settles what is left of it */
+        return 0;
+    }
     entry->unjudged = false;
     entry->remove_owed = is_missing;
     return 0;

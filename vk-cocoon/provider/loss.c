@@ -66,3 +66,10 @@ void vk_loss_report_gone(struct vk_provider *provider, struct vk_entry *entry, c
     vk_loss_report(provider, entry, CC_LOSS_VM_GONE, "vm %s vanished from node %s without a snapshot", vm_id,
                    provider->options.node_name);
 }
+
+void vk_loss_report_older(struct vk_provider *provider, struct vk_entry *entry, const char *vm_id) {
+    vk_loss_report(
+        provider, entry, CC_LOSS_OLDER_SNAPSHOT,
+        "vm %s went down on node %s; the guest resumes from its last snapshot, without anything it did later", vm_id,
+        provider->options.node_name);
+}

@@ -13,6 +13,8 @@ CC_YIELDS void vk_loss_report(struct vk_provider *provider, struct vk_entry *ent
                               const char *format, ...) CC_PRINTF(4, 5);
 /* The VM stopped without a snapshot, and is about to be cold-booted. */
 CC_YIELDS void vk_loss_report_stop(struct vk_provider *provider, struct vk_entry *entry, const struct vk_vm *vm);
+/* The VM went down, and the guest resumes from a snapshot that the VM may have run after. */
+CC_YIELDS void vk_loss_report_older(struct vk_provider *provider, struct vk_entry *entry, const char *vm_id);
 /* The VM vanished without a snapshot. */
 CC_YIELDS void vk_loss_report_gone(struct vk_provider *provider, struct vk_entry *entry, const char *vm_id);
 

@@ -105,7 +105,7 @@ struct vk_entry {
     bool inspect_timed_out;  /* lifecycle failed because the VM's state is unknown, or it does not start */
     bool wait_abandoned;     /* the wait for ready ended because the pod was asked to sleep */
     bool local_removal_owed; /* the VM was removed by a delete, its local snapshots could not be */
-    bool ran_after_save;     /* the VM, or the one that is gone since, was restored after its last save */
+    bool stopped_at_save;    /* this process knows that the VM, gone or not, has not run since its save */
     bool remove_begun;       /* by a delete, which goes on with it: what is left of the VM is never started */
     /* A hibernate may have stopped the VM, or begun to remove it. Only an operation that holds the pod decides whether
      * it is restored, removed or started; the exit handler leaves it alone. */

@@ -122,7 +122,7 @@ static int take(struct vk_provider *provider, struct vk_entry *entry, const stru
     if (!after || (before && cc_text_equal(before->id, after->id)))
         return cc_err_set(err, CC_PROTOCOL, "cocoon snapshot save reported success and made no snapshot: %s is %s",
                           name, after ? after->id : "absent");
-    entry->ran_after_save = false;
+    entry->stopped_at_save = entry->unjudged;
     return 0;
 }
 
@@ -151,6 +151,7 @@ static int roll_back(struct vk_provider *provider, struct vk_entry *entry, const
 
     if (rc == 0 && vk_guest_is_saved(&guest)) {
         cc_log_info("resuming a stopped vm from its snapshot", CC_KV("vm", vm_name));
+        entry->stopped_at_save = false;
         cc_ignore(runtime->ops->restore(runtime->ctx, vm_id, vm_name, &refusal), "the inspect decides");
         vk_guest_done(&guest);
         rc = vk_guest_inspect(provider, vm_name, vm_id, &guest, err);
@@ -161,7 +162,6 @@ static int roll_back(struct vk_provider *provider, struct vk_entry *entry, const
         return cc_err_set(err, CC_UNAVAILABLE, "resume vm %s: %s", vm_name,
                           refusal.code != 0 ? refusal.msg : "it is not running");
     entry->unjudged = false;
-    entry->ran_after_save = true;
     if (entry->vm && cc_text_equal(entry->vm->id, vm_id))
         vk_entry_refresh_vm(provider, entry, guest.vm);
     return 0;

@@ -59,7 +59,7 @@ static void forget_incarnation(struct vk_entry *entry) {
     vk_text_replace(&entry->published_ip, NULL);
     entry->endpoint_hidden = entry->remove_owed = entry->hibernate_failed = entry->inspect_timed_out = false;
     entry->wait_abandoned = entry->unjudged = entry->local_removal_owed = entry->remove_begun = false;
-    entry->ran_after_save = false;
+    entry->stopped_at_save = false;
     entry->published_vnc = 0;
     entry->status = (struct vk_status_memory){0};
     vk_retry_clear(entry);
@@ -192,7 +192,7 @@ void vk_entry_bind(struct vk_provider *provider, struct vk_entry *entry, const s
     if (entry->pod && (!old || !cc_text_equal(old->id, vm->id)))
         entry->setup = vk_setup_of_found(entry->pod, vm);
     if (!old || !cc_text_equal(old->id, vm->id))
-        entry->ran_after_save = false;
+        entry->stopped_at_save = false;
     if (old && !cc_text_equal(old->id, vm->id))
         vk_named_drop(provider, old->name, old->id);
     vk_vm_unref(old);

@@ -117,6 +117,23 @@ static int judge(struct vk_provider *provider, struct vk_entry *entry, const cha
     return rc;
 }
 
+/* The wake clears the pod's VM id. If no hibernate has done that, the VM vanished: its last save is pushed and the loss
+ * reported first. */
+static int wake(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason, struct cc_err *err) {
+    bool is_lost = false;
+    int rc = 0;
+
+    if (!cc_text_is_empty(vk_entry_annotation(entry, CC_KEY_VM_ID)) &&
+        !cc_text_equal(vk_entry_state(entry), CC_STATE_HIBERNATED))
+        rc = vk_hibernate_settle(provider, entry, &is_lost, ret_reason, err);
+    if ((rc != 0 && !is_lost) || !entry->pod)
+        return rc;
+    if (!entry->vm)
+        return vk_wake(provider, entry, ret_reason, err);
+    vk_ready_again(provider, entry, "update");
+    return 0;
+}
+
 static bool is_waiting_for_slot(const struct vk_entry *entry) {
     return entry->is_queued && entry->vm && vk_entry_wants_sleep(entry);
 }
@@ -142,7 +159,7 @@ static int act(struct vk_provider *provider, struct vk_entry *entry, enum vk_act
         *ret_more = rc == 0 && entry->vm;
         return rc;
     case VK_ACTION_WAKE:
-        return vk_wake(provider, entry, ret_reason, err);
+        return wake(provider, entry, ret_reason, err);
     case VK_ACTION_RECOVER:
         recover(provider, entry, "update");
         return 0;

@@ -354,7 +354,8 @@ static void save_of_a_vanished_vm_is_the_guest(struct provider_bench *bench) {
     start_daemon(bench);
     provider_bench_drive(bench, 2 * PUSH_MS);
     expect_guest(bench, last_count);
-    ck_assert_str_eq(loss(bench), "");
+    /* The new daemon cannot know that the VM was not restored before it vanished. */
+    ck_assert_ptr_nonnull(strstr(loss(bench), "\"cause\":\"OlderSnapshot\""));
 }
 
 /* --- losses ------------------------------------------------------------------------------------------------------- */

@@ -342,9 +342,9 @@ static int create_locked(struct create *create, struct cc_err *err) {
         return rc;
     vk_entry_track(provider, entry, create->pod);
     vk_lifecycle_publish(provider, entry, create->pod, CC_STATE_CREATING, "");
-    /* The API server has no such pod any more: what was delivered is old (after an eviction or a final DELETE of our
-     * own, for one), and a VM made for it would belong to nobody. */
-    if (!entry->intent.present) {
+    /* The pod is gone or terminating, and the cache is behind (after an eviction or a final DELETE of our own, for
+     * one): a VM made for it would be removed at once. */
+    if (!entry->intent.present || entry->intent.is_pod_deleting) {
         let_go(create);
         return cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
     }

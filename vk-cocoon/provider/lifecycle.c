@@ -56,7 +56,7 @@ bool vk_lifecycle_stage(struct vk_entry *entry, const char *uid, int64_t generat
     intent->message = text;
     intent->generation = generation;
     intent->present = true;
-    intent->flushed = intent->status_done = false;
+    intent->flushed = intent->status_done = intent->is_pod_deleting = false;
     intent->serial++;
     if (!cc_text_equal(state, CC_STATE_FAILED))
         entry->hibernate_failed = entry->inspect_timed_out = false;
@@ -74,11 +74,15 @@ bool vk_lifecycle_stage(struct vk_entry *entry, const char *uid, int64_t generat
 static int write_intent(struct vk_provider *provider, struct vk_entry *entry, struct cc_err *err) {
     struct cc_lifecycle lifecycle = lifecycle_of(&entry->intent);
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->intent.uid);
+    json_t *pod cc_cleanup(cc_json_decref_p) = NULL;
     uint64_t serial = entry->intent.serial;
     int rc;
 
     cc_lifecycle_patch(&lifecycle, patch);
-    rc = vk_annotations_patch(provider, entry, patch, err);
+    rc = vk_annotations_patch(provider, entry, patch, cc_text_equal(lifecycle.state, CC_STATE_CREATING) ? &pod : NULL,
+                              err);
+    if (rc == 0 && entry->intent.serial == serial)
+        entry->intent.is_pod_deleting = cc_json_path(pod, "metadata", "deletionTimestamp", NULL) != NULL;
     /* An intent that was staged meanwhile has a message that nobody refused, and a flush of its own. */
     if (rc != CC_INVALID || err->uid_mismatch || entry->intent.serial != serial ||
         cc_text_is_empty(entry->intent.message))
@@ -90,7 +94,7 @@ static int write_intent(struct vk_provider *provider, struct vk_entry *entry, st
     json_decref(patch);
     patch = cc_patch_annotations(entry->intent.uid);
     cc_lifecycle_patch(&lifecycle, patch);
-    return vk_annotations_patch(provider, entry, patch, err);
+    return vk_annotations_patch(provider, entry, patch, NULL, err);
 }
 
 /* 10.4: the status that carries Ready=True lands before the annotation. */

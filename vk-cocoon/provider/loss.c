@@ -16,7 +16,7 @@ static bool write_latest(const struct vk_job *job) {
     if (!vk_entry_is(job->entry, job->uid))
         return true;
     cc_patch_annotation(patch, CC_KEY_STATE_LOSS, vk_entry_annotation(job->entry, CC_KEY_STATE_LOSS));
-    if (vk_annotations_patch(job->provider, job->entry, patch, &err) == 0)
+    if (vk_annotations_patch(job->provider, job->entry, patch, NULL, &err) == 0)
         return true;
     cc_log_warn("loss of guest memory not written to the pod, trying again", CC_KV("pod", job->entry->key),
                 CC_KV("error", err.msg));

@@ -42,9 +42,10 @@
 /* The lifecycle triple that shall be on the pod (10.3). */
 struct vk_intent {
     bool present;
-    bool flushed;     /* the API server has exactly this */
-    bool status_done; /* ready only: the status that must land first is there */
-    uint64_t serial;  /* changes with every accepted write */
+    bool flushed;         /* the API server has exactly this */
+    bool status_done;     /* ready only: the status that must land first is there */
+    bool is_pod_deleting; /* creating only: the response to its patch showed a deletionTimestamp */
+    uint64_t serial;      /* changes with every accepted write */
     char *uid, *state, *message;
     int64_t generation;
 };
@@ -282,9 +283,9 @@ CC_YIELDS void vk_endpoint_sync(struct vk_provider *provider, struct vk_entry *e
 /* Sets entry->setup of the pod's present VM and publishes it. hint, errors: NULL = unchanged; DONE removes both. */
 CC_YIELDS void vk_post_clone_mark(struct vk_provider *provider, struct vk_entry *entry, enum vk_setup setup,
                                   const char *hint, const char *errors);
-/* One PATCH of the pod's annotations with its uid. */
+/* One PATCH of the pod's annotations with its uid. ret_pod (may be NULL): the response, which the caller frees. */
 CC_YIELDS CC_MUST_USE int vk_annotations_patch(struct vk_provider *provider, const struct vk_entry *entry,
-                                               const json_t *patch, struct cc_err *err);
+                                               const json_t *patch, json_t **ret_pod, struct cc_err *err);
 
 /* --- status ---------------------------------------------------------------------------------------------------------
  */

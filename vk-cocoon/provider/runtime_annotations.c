@@ -8,13 +8,13 @@
 #include "obs/log.h"
 
 int vk_annotations_patch(struct vk_provider *provider, const struct vk_entry *entry, const json_t *patch,
-                         struct cc_err *err) {
+                         json_t **ret_pod, struct cc_err *err) {
     CC_DEADLINE_MS(VK_ANNOTATION_CALL_MS);
     /* A merge patch that carries the uid (decision 53): a newer incarnation answers 422. */
     return cc_kube_patch(
         provider->options.kube,
         &(struct cc_kube_ref){.resource = &cc_pod_resource, .namespace = entry->namespace, .name = entry->name},
-        CC_PATCH_MERGE, patch, NULL, err);
+        CC_PATCH_MERGE, patch, ret_pod, err);
 }
 
 /* Up to three tries of a patch that stays true while uid is tracked. */
@@ -30,7 +30,7 @@ static bool patch_persistently(struct vk_provider *provider, struct vk_entry *en
             break;
         if (!vk_entry_is(entry, uid))
             break;
-        done = vk_annotations_patch(provider, entry, patch, &err) == 0;
+        done = vk_annotations_patch(provider, entry, patch, NULL, &err) == 0;
         /* A 409 that does not speak of the uid is a patch that lost its races, as in lifecycle.c: whether the id went
          * is what a restart tells a VM that is down from one whose remove had begun. */
         bool is_final = cc_kube_is_superseded(&err) && (err.code != CC_CONFLICT || err.uid_mismatch);

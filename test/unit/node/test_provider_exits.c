@@ -283,6 +283,20 @@ static void api_says_gone(struct provider_bench *bench) {
     ck_assert(!is_tracked(bench));
 }
 
+static void stale_copy_after_eviction(struct provider_bench *bench) {
+    make(bench);
+    const struct cc_pod *stale = provider_bench_pod(bench, "demo-0");
+
+    fake_host_lose_vm(bench->host, N, true);
+    provider_bench_sleep(1000);
+    ck_assert(!is_tracked(bench));
+    ck_assert_int_eq(vk_provider_create(bench->provider, stale, NULL), CC_CONFLICT);
+    provider_bench_sleep(3000);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm run"), 0);
+    cc_pod_unref(stale);
+}
+BENCH_TEST(evict__no_vm_is_created_for_the_terminating_pod, stale_copy_after_eviction)
+
 START_TEST(evict__until_the_api_server_answers) {
     provider_bench_run(NULL, api_refuses);
     provider_bench_run(NULL, api_says_gone);
@@ -498,6 +512,7 @@ int main(void) {
     tcase_add_test(tcase, exit__failed_start_is_tried_again);
     tcase_add_test(tcase, exit__start_that_did_work_is_no_failure);
     tcase_add_test(tcase, evict__until_the_api_server_answers);
+    tcase_add_test(tcase, evict__no_vm_is_created_for_the_terminating_pod);
     tcase_add_test(tcase, evict__never_hits_a_successor);
     tcase_add_test(tcase, exit__stream_comes_back);
     tcase_add_test(tcase, exit__nothing_is_missed_between_streams);

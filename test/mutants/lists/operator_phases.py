@@ -120,7 +120,7 @@ MUTANTS = [
         "name": "guest-forgotten-with-its-pod",
         "scenario": "deleted-awake",
         "why": "the status drops the guest of a missing pod, and its replacement boots fresh unreported",
-        "edits": [(OP + "guests.c", "        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name))",
-                   "        if (op_pods_find(pods, guests->items[i].pod_name))")],
+        "edits": [(OP + "guests.c", "        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name) ||",
+                   "        if (!set->has_spec ||")],
     },
 ]

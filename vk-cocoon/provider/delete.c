@@ -58,7 +58,17 @@ static int find_vm(struct deletion *deletion, struct cc_err *err) {
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created, waiting for the stale-create sweep",
                           name);
     }
-    deletion->vm = vm;
+    rc = vk_stray_check(provider, deletion->pod, err);
+    if (rc == 0) {
+        deletion->vm = vm;
+        return 0;
+    }
+    vk_vm_unref(vm);
+    if (rc != CC_CONFLICT)
+        return cc_err_wrap(err, "before delete");
+    /* Saving it would replace the snapshot of the guest that went on elsewhere. */
+    cc_log_warn("vm of an earlier pod is left alone", CC_KV("vm", name), CC_KV("pod", deletion->entry->key));
+    *err = (struct cc_err){0};
     return 0;
 }
 

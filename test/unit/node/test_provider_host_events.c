@@ -88,6 +88,19 @@ static void tag_is_not_seen(struct provider_bench *bench) {
 }
 BENCH_TEST(create__takes_no_stray_for_a_marked_restore, tag_is_not_seen)
 
+static void deleted_beside_a_stray(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "hibernate", 80, NULL, NULL, false);
+    fake_host_add_vm(bench->host, &(struct fake_vm_spec){.name = N, .nics = 1, .memory = 50});
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL,
+                      RUN_POD "," CC_KEY_RESTORE "=true," CC_KEY_SNAPSHOT_POLICY "=always");
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert_str_eq(fake_host_vm_state(bench->host, N), "running");
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "latest"));
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "hibernate", "pulled", false, NULL), 0);
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "pulled"), 80);
+}
+BENCH_TEST(delete__saves_no_stray_over_the_guest, deleted_beside_a_stray)
+
 static void made_asleep(struct provider_bench *bench) {
     provider_bench_publish(bench, N, "hibernate", 80, "r/y:1", NULL, true);
     provider_bench_make(bench, "demo-0", RUN_POD "," CC_KEY_HIBERNATE "=true");
@@ -159,6 +172,7 @@ int main(void) {
     tcase_add_test(tcase, create__restores_nothing_that_the_next_daemon_would_call_a_stray);
     tcase_add_test(tcase, startup__pushes_no_copy_for_a_pod_that_never_ran);
     tcase_add_test(tcase, create__takes_no_stray_for_a_marked_restore);
+    tcase_add_test(tcase, delete__saves_no_stray_over_the_guest);
     tcase_add_test(tcase, startup__keeps_the_only_copy_of_a_pod_that_was_made_asleep);
     tcase_add_test(tcase, stop__vms_that_go_down_with_the_host_are_kept);
     suite_add_tcase(suite, tcase);

@@ -75,15 +75,12 @@ static void announce(struct op_pass *pass, const struct cc_loss_status *loss) {
                   loss->pod_name, loss->cause, loss->message);
 }
 
-/* A pod that is gone matters until its annotation is stored and its replacement has been judged. */
+/* A pod that is gone matters until what it showed is stored. */
 static void forget_departed(struct op_pass *pass) {
     struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
-    for (size_t i = notes ? notes->departed_count : 0; i-- > 0;) {
-        const struct cc_pod *pod = notes->departed[i].pod;
-        const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
-        if (notes->departed[i].is_read && !(guest && op_guest_is_in(guest, pod)))
+    for (size_t i = notes ? notes->departed_count : 0; i-- > 0;)
+        if (notes->departed[i].is_read)
             op_notes_forget_departed(notes, i);
-    }
 }
 
 /* When the response is lost the entry may be stored, and would then never be announced: twice is better than never. */
@@ -126,15 +123,28 @@ static bool read_report(struct op_pass *pass, const struct cc_pod *pod, struct c
     return !known || !cc_loss_status_is_same_loss(known, ret);
 }
 
-/* A node may delete the pod right after it has written the annotation. */
-static void read_departed(struct op_pass *pass) {
+/* Its node had confirmed a snapshot, by its state or by clearing the VM id. */
+static bool left_hibernated(const struct cc_pod *pod) {
+    return cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) ||
+           (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)) && cc_pod_is_hibernating(pod));
+}
+
+/* A pod may go right after its node's last annotation. True when that changes its guest, which must then be stored: the
+ * last state of such a pod is known in memory only. */
+static bool read_departed(struct op_pass *pass) {
     struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    bool is_changed = false;
     for (size_t i = 0; notes && i < notes->departed_count; i++) {
+        const struct cc_pod *pod = notes->departed[i].pod;
+        struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
         struct cc_loss_status loss;
-        if (read_report(pass, notes->departed[i].pod, &loss))
+        if (read_report(pass, pod, &loss))
             add_loss(pass, loss);
+        if (guest && !guest->hibernated && op_guest_is_in(guest, pod) && left_hibernated(pod))
+            guest->hibernated = is_changed = true;
         notes->departed[i].is_read = true;
     }
+    return is_changed;
 }
 
 /* --- what a new pod shows ----------------------------------------------------------------------------------------- */
@@ -178,20 +188,6 @@ static bool is_reported_gone(struct op_pass *pass, const struct cc_guest_status 
            cc_text_equal(loss->cause, CC_LOSS_VM_GONE);
 }
 
-/* The guest's last pod went away before its node had confirmed a snapshot by clearing the VM id. A push may have just
- * finished, but a warning too many is better than a silent loss. */
-static bool left_running(struct op_pass *pass, const struct cc_guest_status *guest) {
-    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
-    for (size_t i = 0; notes && !guest->hibernated && i < notes->departed_count; i++) {
-        const struct cc_pod *pod = notes->departed[i].pod;
-        const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
-        if (cc_text_equal(pod->base.meta.uid, guest->pod_uid))
-            return !cc_text_equal(state, CC_STATE_HIBERNATED) &&
-                   (!cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)) || !cc_pod_is_hibernating(pod));
-    }
-    return false;
-}
-
 static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
     const char *node = cc_text_is_empty(guest->node_name) ? "the node that ran it last"
                                                           : cc_arena_printf(&pass->arena, "node %s", guest->node_name);
@@ -225,7 +221,9 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
         op_guests_remove(&pass->guests, owned->pod->base.meta.name);
         return;
     }
-    if (!is_reported && left_running(pass, guest))
+    /* A push may have just finished, or the pod may have hibernated while no operator ran, but a warning too many is
+     * better than a silent loss. */
+    if (!is_reported && !guest->hibernated)
         op_loss_record(
             pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
             "its pod went away before the VM was hibernated; the new pod resumes from a snapshot that may be older");
@@ -258,7 +256,7 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
     op_guests_load(pass->set, history, &pass->pods, &pass->record, &pass->arena, &pass->guests);
     /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
     bool must_store = pass->guests.count > history->guest_count && !pass->set->suspend;
-    read_departed(pass);
+    must_store |= read_departed(pass);
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
         if (cc_pod_is_managed(pass->pods.items[i].pod))
             rc = observe_pod(pass, &pass->pods.items[i], &must_store, err);

@@ -84,10 +84,7 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
         return;
     const struct cc_pod *pod = cc_pod_of(before);
     const char *set_name = op_pod_set_name(pod);
-    /* A pod that hibernated without a loss has nothing to add to the status. */
-    if (!set_name || !cc_pod_is_managed(pod) ||
-        (cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) &&
-         !cc_strmap_has(&before->meta.annotations, CC_KEY_STATE_LOSS)))
+    if (!set_name || !cc_pod_is_managed(pod))
         return;
     const struct cc_object *set = cc_cache_get(notes->sets, before->meta.namespace, set_name);
     if (set && !cc_object_is_deleting(&set->meta) && op_pod_is_owned(cc_cocoonset_of(set), pod))

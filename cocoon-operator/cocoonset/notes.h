@@ -13,7 +13,7 @@
 
 struct op_departed_pod {
     const struct cc_pod *pod; /* its last version; a reference */
-    bool is_read;             /* a reconcile has taken its state-loss annotation */
+    bool is_read;             /* a reconcile has taken its loss and its state */
 };
 
 struct op_set_notes {

@@ -223,6 +223,17 @@ int op_pass_read_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret
     return 0;
 }
 
+/* A guest that the status shows running when its pod is gone is reported as lost. */
+CC_YIELDS static int store_hibernated(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    if (!pass->guests.items || !cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
+        return 0;
+    for (size_t i = 0; i < history->guest_count; i++)
+        if (!history->guests[i].hibernated && op_guest_is_in(&history->guests[i], pod))
+            return op_pass_write_history(pass, history->losses, history->loss_count, err);
+    return 0;
+}
+
 CC_YIELDS static int delete_pod(struct op_pass *pass, const struct cc_pod *pod, bool only_unchanged,
                                 struct cc_err *err) {
     const struct cc_object_meta *meta = &pod->base.meta;
@@ -230,7 +241,10 @@ CC_YIELDS static int delete_pod(struct op_pass *pass, const struct cc_pod *pod, 
     struct cc_kube_delete_options options = {
         .uid = meta->uid, .grace_s = -1, .resource_version = only_unchanged ? meta->resource_version : NULL};
     struct cc_err failure = {0};
-    int rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, &failure);
+    int rc = store_hibernated(pass, pod, err);
+    if (rc != 0)
+        return rc;
+    rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, &failure);
     bool changed = only_unchanged && rc == CC_CONFLICT && !failure.uid_mismatch;
     if (rc != 0 && (changed || !cc_kube_is_superseded(&failure))) {
         if (err)

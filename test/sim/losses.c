@@ -56,6 +56,7 @@ void sim_losses_observe(struct sim_world *world) {
             vm->loss = (struct sim_loss){0};
         } else if (!vm->loss.is_listed && !vm->loss.is_due && is_listed(world, set, vm)) {
             vm->loss.is_listed = true;
+            sim_trace(world, "ledger", "the status lists %s", vm->name);
             describe_loss(set, vm, vm->loss.before);
         } else if (vm->loss.is_due) {
             char present[SIM_LOSS_BYTES];

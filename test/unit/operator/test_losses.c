@@ -171,12 +171,15 @@ static void a_release_and_wake_is_no_loss(void *arg) {
     ck_assert_str_eq(op_phase(&t), "Running");
     ck_assert_int_eq(op_count_events(&t, LOST), 0);
     ck_assert_uint_eq(stored(&t), 0);
-    /* No write was only about the guests, and a settled set makes no request. */
+    /* Only the write before the pod's deletion was about the guests alone, and a settled set makes no request. */
+    size_t guests_only = 0;
     const struct fake_kube_request_log *write;
     for (size_t i = 0; (write = fake_kube_request_at(t.api, "PATCH", "/status", i)) != NULL; i++) {
         const json_t *status = cc_json_member(write->body, "status");
-        ck_assert_uint_gt(json_object_size(status), cc_json_member(status, "guests") ? 1 : 0);
+        ck_assert_uint_gt(json_object_size(status), 0);
+        guests_only += json_object_size(status) == 1 && cc_json_member(status, "guests");
     }
+    ck_assert_uint_eq(guests_only, 1);
     op_settle();
     fake_kube_forget_requests(t.api);
     reconcile(&t, 2);
@@ -212,15 +215,38 @@ static void a_leftover_tag_stands_in_for_a_running_guest(void *arg) {
     struct op_test t;
 
     (void)arg;
-    for (int asked = 0; asked < 2; asked++) {
+    for (int row = 0; row < 4; row++) {
+        bool is_asked = row % 2 == 1, restarts = row >= 2;
+
         begin_running(&t, true);
         op_put_tag(&t, VM_M, "hibernate", IMG);
-        op_annotate(&t, "pods", "demo-0", CC_KEY_HIBERNATE, asked ? "true" : NULL);
+        op_annotate(&t, "pods", "demo-0", CC_KEY_HIBERNATE, is_asked ? "true" : NULL);
         op_drop_pod(&t, "demo-0");
+        if (restarts)
+            restart(&t);
         reconcile(&t, 4);
         expect_one_loss(&t, "OlderSnapshot");
         op_test_end(&t);
     }
+}
+
+static void a_release_that_a_restart_follows_is_no_loss(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_edit_spec(&t, 2, "{" AGENT ",'hibernatePolicy':'release','suspend':true}");
+    reconcile(&t, 1);
+    op_set_state(&t, "demo-0", P_SLEEPS, 2);
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    reconcile(&t, 1);
+    op_drop_pod(&t, "demo-0");
+    restart(&t);
+    op_edit_spec(&t, 3, SPEC);
+    reconcile(&t, 4);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    op_test_end(&t);
 }
 
 static void slots_without_a_guest_lose_nothing(void *arg) {
@@ -417,6 +443,7 @@ static void (*const cases[])(void *) = {
     a_release_and_wake_is_no_loss,
     an_unmarked_restore_is_no_loss,
     a_leftover_tag_stands_in_for_a_running_guest,
+    a_release_that_a_restart_follows_is_no_loss,
     slots_without_a_guest_lose_nothing,
     without_a_registry,
     the_node_reports_a_loss,

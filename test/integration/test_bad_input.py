@@ -266,7 +266,7 @@ def round_case(verb, action, stage):
         lane.mark()
         if stage == "suspend":
             # A name that an earlier round has taken makes a save fail before it gets half-way, and the next one counts.
-            lane.fault(verb, action, times=2 if verb == "snapshot.save" and action in ("lie", "die") else 1)
+            lane.fault(verb, action, times=2 if verb == "vm.hibernate" and action in ("lie", "die") else 1)
             lane.suspend(name)
             settle_after_fault(lane, verb, action, name, vm_name, "Suspended")
         else:
@@ -302,7 +302,7 @@ def expect_hibernated(lane, name):
 
 for action in FAULTS:
     case("vm.run")(run_case(action))
-    for verb, stage in (("vm.clone", "wake"), ("vm.rm", "suspend"), ("snapshot.save", "suspend"),
+    for verb, stage in (("vm.clone", "wake"), ("vm.rm", "suspend"), ("vm.hibernate", "suspend"),
                         ("snapshot.export", "suspend"), ("snapshot.import", "import")):
         case(verb)(round_case(verb, action, stage))
 
@@ -361,7 +361,7 @@ def save_fails_before_delete(lane):
     lane.create("keep", policy="always")
     vm_name = lane.vm_of("keep-0")
     lane.mark()
-    lane.node.faults("snapshot.save * fail\n")
+    lane.node.faults("vm.hibernate * fail\n")
     lane.api.must("DELETE", f"{SETS}/keep")
     lane.said("keep-0", "injected fault")
     if vm_name not in lane.node.vms():
@@ -536,10 +536,10 @@ def guest_dies_while_hibernating(lane):
     time.sleep(2)
     lane.settled("dies", "Running")
     lane.mark()
-    saves = lane.calls("snapshot.save")
-    lane.fault("snapshot.save", "hang 8000")
+    saves = lane.calls("vm.hibernate")
+    lane.fault("vm.hibernate", "hang 8000")
     lane.suspend("dies")
-    wait("the save is under way", 10, lambda: lane.calls("snapshot.save") > saves)
+    wait("the save is under way", 10, lambda: lane.calls("vm.hibernate") > saves)
     os.kill(guest_pid(lane, vm_name), signal.SIGKILL)
     lane.forget_guest(vm_name)
     lane.said(f"dies-0|{vm_name}", "not running|lost|stopped|gone|dead")
@@ -552,7 +552,7 @@ def guest_dies_while_hibernating(lane):
 
 
 @case("deaths")
-def guest_dies_after_its_snapshot(lane):
+def guest_is_stopped_during_its_push(lane):
     lane.create("late")
     vm_name = lane.vm_of("late-0")
     before = lane.count(vm_name)
@@ -560,7 +560,8 @@ def guest_dies_after_its_snapshot(lane):
     exports = lane.calls("snapshot.export")
     lane.suspend("late")
     wait("the export is under way", 10, lambda: lane.calls("snapshot.export") > exports)
-    os.kill(guest_pid(lane, vm_name), signal.SIGKILL)
+    if lane.node.vms()[vm_name]["pid"]:
+        raise Mismatch("the guest runs after its snapshot")
     lane.settled("late", "Suspended")
     lane.clear()
     expect_hibernated(lane, "late")
@@ -700,13 +701,13 @@ def a_foreign_pod_with_nul_in_a_map_key(lane):
 def killed_in_a_hung_save(lane):
     lane.create("hung")
     vm_name = lane.vm_of("hung-0")
-    lane.fault("snapshot.save", "hang")
-    saves = lane.calls("snapshot.save")
+    lane.fault("vm.hibernate", "hang")
+    saves = lane.calls("vm.hibernate")
     lane.suspend("hung")
-    wait("the save hangs", 10, lambda: lane.calls("snapshot.save") > saves)
+    wait("the save hangs", 10, lambda: lane.calls("vm.hibernate") > saves)
     lane.node.vk.kill()
     for line in (lane.node.root / "sim/call.log").read_text().splitlines():
-        if f"snapshot.save#{saves + 1} " in line:
+        if f"vm.hibernate#{saves + 1} " in line:
             os.kill(int(line.split()[1]), signal.SIGKILL)
     lane.clear()
     lane.node.vk.start()
@@ -1466,8 +1467,11 @@ def registry_read_only(lane):
     vm_name = lane.vm_of("served-0")
     lane.mark()
     RegistryConfig(world, readonly="true").start()
+    restores = lane.calls("vm.restore")
     lane.suspend("served")
     lane.said("served-|" + vm_name, "405|read.?only|UNSUPPORTED")
+    wait("the guest is restored in place", 10,
+         lambda: lane.calls("vm.restore") > restores and lane.node.vms()[vm_name]["state"] == "running")
     lane.check_guests("served")
     RegistryConfig(world).start()
     lane.settled("served", "Suspended")

@@ -40,8 +40,16 @@ CC_YIELDS void story_reboot_amid_push(struct sim_world *world);
 CC_YIELDS void story_restore_refused(struct sim_world *world);
 CC_YIELDS void story_delete_saves(struct sim_world *world);
 CC_YIELDS void story_push_queue(struct sim_world *world);
-CC_YIELDS void story_old_cli_remove(struct sim_world *world);
+CC_YIELDS void story_save_outlives(struct sim_world *world);
 CC_YIELDS void story_push_stuck(struct sim_world *world);
+CC_YIELDS void story_old_cli_remove(struct sim_world *world);
+
+/* scenarios_old_cli.c */
+void story_use_old_cli(struct sim_world *world);
+CC_YIELDS void story_old_cli_half_done(struct sim_world *world);
+CC_YIELDS void story_old_cli_half_twice(struct sim_world *world);
+CC_YIELDS void story_old_cli_taken_back(struct sim_world *world);
+CC_YIELDS void story_old_cli_rollback(struct sim_world *world);
 
 /* scenarios_moves.c */
 CC_YIELDS void story_release(struct sim_world *world);

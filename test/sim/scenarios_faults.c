@@ -192,6 +192,9 @@ void story_windows(struct sim_world *world) {
     node->is_unpushed = true;
     story_suspend(world, true);
     sim_sleep(world, 2000);
+    if (world->options->crash_call == 0 &&
+        fake_host_vm_nics(story_host_of(world, "a-0"), sim_ledger_of_pod(world, "a-0")->name) == 0)
+        sim_violation(world, "f", "the guest of pod a-0 has no NIC after its push has failed");
     story_suspend(world, false);
     node->is_unpushed = false;
     story_settle(world);
@@ -345,7 +348,8 @@ void story_edit_unseen(struct sim_world *world) {
     sim_sleep(world, 1000);
     leader->held = "/cocoonsets";
     sim_user_patch_set(world, "a", "{'spec':{'agent':{'image':'" STORY_IMAGE "'}}}");
-    sim_user_delete_pod(world, "a-0");
+    /* By force: the status write for a terminating pod would bring the operator the new spec. */
+    sim_user_force_pod(world, "a-0");
     sim_sleep(world, 10000);
     leader->held = NULL;
     story_settle(world);

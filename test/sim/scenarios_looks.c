@@ -110,10 +110,17 @@ void story_exit_unknown_asleep(struct sim_world *world) {
         fake_host_fail_always(host, "vm inspect", fails);
         if (fake_host_has_vm(host, vm->name) && fake_host_watchers(host) > 0)
             fake_host_emit(host, VK_EVENT_DELETED, fake_vm_find(host, vm->name)->record);
-        sim_sleep(world, 1000);
+        sim_sleep(world, 20000);
+        /* The host answers for the save, and not after the remove. */
+        size_t removes = fake_host_calls(host, "vm rm");
+        fake_host_clear_faults(host);
+        fake_host_set_latency(host, "vm rm", 1000);
         sim_user_hibernate(world, pods[i], "Hibernate");
+        story_await_call(world, host, "vm rm", removes);
+        fake_host_fail_always(host, "vm inspect", fails);
         sim_sleep(world, 5000);
         fake_host_clear_faults(host);
+        fake_host_set_latency(host, "vm rm", 0);
         story_settle(world);
         sim_user_hibernate(world, pods[i], "Wake");
         story_settle(world);
@@ -397,14 +404,17 @@ void story_own_copy(struct sim_world *world) {
     uint64_t memory = story_memory(world, "a-0");
     if (manifest)
         cc_memory_registry_put_tag(world->store, vm->name, CC_TAG_HIBERNATE, manifest);
-    node->is_unpushed = true;
+    fake_host_set_latency(host, "snapshot export", WORK_MS);
     story_suspend(world, true);
     sim_sleep(world, WORK_MS / 2);
+    node->is_unpushed = true;
     bool is_saved = sim_ledger_local_value(world, vm->name) >= vm->value;
     if (!is_saved)
         sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
         fake_host_lose_vm(host, vm->name, true);
+    sim_sleep(world, WORK_MS);
+    fake_host_set_latency(host, "snapshot export", 0);
     node->is_unpushed = false;
     sim_sleep(world, MINUTE_MS);
     /* Whose copy it is is known to the daemon that saved it: after another fault its owner decides. */

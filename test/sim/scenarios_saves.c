@@ -63,6 +63,29 @@ void story_push_refused(struct sim_world *world) {
     resume_and_end(world, memory);
 }
 
+/* The daemon dies, its `vm hibernate` goes on, and the suspend is cancelled before that has stopped the guest. */
+void story_save_outlives(struct sim_world *world) {
+    struct fake_host *host = world->hosts[0];
+
+    story_create(world, &(struct sim_set_spec){.replicas = 0});
+    uint64_t memory = story_memory(world, "a-0");
+
+    fake_host_fail_nth(host, "vm hibernate", 1, (struct fake_fault){.kind = FAKE_DETACH, .delay_ms = 100});
+    story_suspend(world, true);
+    story_await_call(world, host, "vm hibernate", 0);
+    sim_sleep(world, 500);
+    world->nodes[0].restart_ms = 3000;
+    sim_daemon_kill(&world->nodes[0], "while its save goes on");
+    story_suspend(world, false);
+    sim_sleep(world, FAKE_DETACHED_MS / 2);
+    if (is_plain(world) && cc_text_equal(sim_annotation(sim_pod(world, "a-0"), CC_KEY_LIFECYCLE_STATE), CC_STATE_READY))
+        sim_violation(world, "c", "pod a-0 is ready while a save is about to stop its guest");
+    sim_sleep(world, FAKE_DETACHED_MS);
+    story_settle(world);
+    story_expect_memory(world, "a-0", memory);
+    story_delete_set(world);
+}
+
 /* The host reboots during the push: once the suspend stands, once it is cancelled meanwhile. */
 void story_reboot_amid_push(struct sim_world *world) {
     uint64_t memory = create_with_slow_pushes(world, "never");
@@ -169,8 +192,7 @@ void story_push_stuck(struct sim_world *world) {
 void story_old_cli_remove(struct sim_world *world) {
     struct fake_host *host = world->hosts[0];
 
-    fake_host_set_can_hibernate(host, false);
-    world->guests_idle = true;
+    story_use_old_cli(world);
     story_create(world, &(struct sim_set_spec){.replicas = 0});
     const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
     uint64_t memory = vm->value;

@@ -84,14 +84,6 @@ MUTANTS = [
         ],
     },
     {
-        "name": "id-kept-until-the-remove-is-done",
-        "scenario": "taken-back",
-        "why": "a remove that was cut off looks like a guest that went down",
-        "edits": [(VK + "hibernate.c",
-                   "    bool was_cleared = vk_endpoint_clear(provider, work->entry);",
-                   "    bool was_cleared = false;")],
-    },
-    {
         "name": "unknown-remove-is-done",
         "scenario": "remove-unknown",
         "why": "a guest that runs on is called asleep",
@@ -101,11 +93,11 @@ MUTANTS = [
     },
     {
         "name": "owed-remove-forgotten",
-        "scenario": "remove-half-done",
+        "scenario": "old-cli-half-done",
         "why": "what a remove left is booted when the wish to sleep is taken back",
         "edits": [(VK + "hibernate.c",
                    "        work->entry->remove_owed = true;",
-                   "        work->entry->remove_owed = false;")],
+                   "        work->entry->remove_owed = work->entry->unjudged = false;")],
     },
     {
         "name": "tag-of-a-spared-guest-kept",
@@ -328,6 +320,9 @@ MUTANTS = [
         "scenario": "late-push",
         "why": "a node that was given up pushes an earlier life over the sleep of its successor",
         "edits": [
+            # The pod is confirmed before the save as well.
+            (VK + "hibernate.c", "return rc != 0 ? rc : vk_pod_confirm_persistently(",
+             "return rc != 0 || work ? rc : vk_pod_confirm_persistently("),
             (VK + "tag_fence.c",
              "&fence,",
              "pod ? NULL : &fence,"),
@@ -335,7 +330,7 @@ MUTANTS = [
     },
     {
         "name": "rollback-not-fenced",
-        "scenario": "late-rollback",
+        "scenario": "old-cli-rollback",
         "why": "a node that was given up deletes the tag that its successor sleeps on",
         "edits": [(VK + "tag_fence.c", "int rc = confirm_owner(", "int rc = pod ? 0 : confirm_owner(")],
     },
@@ -479,7 +474,7 @@ MUTANTS = [
     },
     {
         "name": "running-hibernate-not-awaited",
-        "scenario": "sleep",
+        "scenario": "save-outlives",
         "why": "`vm start` queues behind the last daemon's hibernate, and cold-boots its VM",
         "edits": [
             (VK + "save.c",

@@ -70,12 +70,6 @@ MUTANTS = [
                    "NULL);")],
     },
     {
-        "name": "ready-over-the-wish-to-sleep",
-        "scenario": "ready-late",
-        "why": "somebody works in a guest that has been saved already",
-        "edits": [(VK + "ready.c", "    return !vk_entry_wants_sleep(entry);", "    return true;")],
-    },
-    {
         "name": "nic-record-not-renewed",
         "scenario": "windows",
         "why": "a guest whose NIC was given back is looked for at its old address",

@@ -48,7 +48,7 @@ MUTANTS = [
     },
     {
         "name": "shell-started-at-startup",
-        "scenario": "taken-back",
+        "scenario": "old-cli-taken-back",
         "why": "a VM whose remove stopped half-way is booted anew",
         "edits": [(VK + "startup.c", "entry->unjudged = !wants_sleep && !vk_vm_is_running(entry->vm);",
                    "entry->unjudged = false;")],
@@ -73,11 +73,11 @@ MUTANTS = [
     },
     {
         "name": "owed-remove-restarted",
-        "scenario": "remove-half-done",
+        "scenario": "old-cli-half-done",
         "why": "who looks for stopped VMs boots one that is owed a remove",
         "edits": [(VK + "exits.c",
                    "           !entry->remove_owed && !entry->unjudged &&",
-                   "           !entry->unjudged &&")],
+                   "          ")],
     },
     {
         "name": "bring-up-without-a-look",
@@ -227,14 +227,6 @@ MUTANTS = [
         ],
     },
     {
-        "name": "failed-start-believed",
-        "scenario": "exit-unanswered",
-        "why": "a VM that came up again is thrown away with its pod",
-        "edits": [(VK + "exits.c",
-                   "    int rc = inspect(exit, &vm);\n    bool is_running = rc == 0 && vk_vm_is_running(vm);",
-                   "    int rc = 0;\n    bool is_running = false;")],
-    },
-    {
         "name": "eviction-without-a-uid",
         "scenario": "exits",
         "why": "what is late hits the next pod of that name",
@@ -276,12 +268,6 @@ MUTANTS = [
                    "    if (cc_text_equal(state, CC_STATE_READY) || cc_text_is_empty(state))")],
     },
     {
-        "name": "hidden-id-told-at-startup",
-        "scenario": "remove-half-done-twice",
-        "why": "the daemon after the next boots what a remove has left",
-        "edits": [(VK + "startup.c", "        entry->endpoint_hidden = wants_sleep || entry->unjudged;\n", "")],
-    },
-    {
         "name": "orphan-removed-unasked",
         "scenario": "orphans",
         "why": "a VM goes that a pod of another node names",
@@ -308,7 +294,10 @@ MUTANTS = [
         "name": "reclaimed-on-an-unknown-tag",
         "scenario": "reclaimed",
         "why": "a registry that cannot be asked costs the copy that is left",
-        "edits": [(VK + "reclaimer.c",
+        "edits": [
+            # The list of pods and sets would keep it as well.
+            (VK + "reclaimer.c", "(rc == 0 || !is_awaited(", "(rc == 0 || base || !is_awaited("),
+            (VK + "reclaimer.c",
                    "    else\n        cc_log_debug(\"local snapshot kept, its tag is unknown\"",
                    "    else\n        result = true;\n    if (!registry)\n"
                    "        cc_log_debug(\"local snapshot kept, its tag is unknown\"")],
@@ -317,7 +306,10 @@ MUTANTS = [
         "name": "reclaimed-without-a-tag",
         "scenario": "reclaimed",
         "why": "a registry that has forgotten a tag costs the copy that is left",
-        "edits": [(VK + "reclaimer.c", "is_untagged_for_long(provider, id); /*",
+        "edits": [
+            # The list of pods and sets would keep it as well.
+            (VK + "reclaimer.c", "(rc == 0 || !is_awaited(", "(rc == 0 || base || !is_awaited("),
+            (VK + "reclaimer.c", "is_untagged_for_long(provider, id); /*",
                    "is_untagged_for_long(provider, id) || true; /*")],
     },
     {

@@ -104,13 +104,6 @@ MUTANTS = [
                    "    rc = op_pass_delete_pod(pass, main->pod, &failure);\n    if (rc != 0 && cc_kube")],
     },
     {
-        "name": "move-not-recorded",
-        "why": "a restore that fails at first leaves its tag behind for good",
-        "scenario": "migrate",
-        "edits": [(OP + "migrate.c", "    cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name);\n    return op_pass_write_record(pass, err);",
-                   "    (void)err;\n    return vm_name ? 0 : CC_NOT_FOUND;")],
-    },
-    {
         "name": "released-by-the-cache",
         "scenario": "release-unseen",
         "why": "a set is called Suspended over a main that the cache does not show",

@@ -27,7 +27,11 @@ MUTANTS = [
         "name": "suspended-list-cleared-first",
         "scenario": "deleted-asleep",
         "why": "a VM whose pod goes before it wakes is owed nothing",
-        "edits": [(OP + "unsuspend.c", "    if (count == 0)\n        record->suspended = (struct cc_strlist){0};",
+        "edits": [
+            # Any recorded VM, and any fork, is restored from its tag as well.
+            (OP + "create.c", "(blueprint->force_restore || forks(blueprint) ||", "(blueprint->force_restore ||"),
+            (OP + "create.c", "cc_strlist_has(&pass->record.vms, blueprint->vm_name) ||\n", "\n"),
+            (OP + "unsuspend.c", "    if (count == 0)\n        record->suspended = (struct cc_strlist){0};",
                    "    record->suspended = (struct cc_strlist){0};\n    record->restore = (struct cc_strlist){0};")],
     },
     {

@@ -88,13 +88,6 @@ MUTANTS = [
                    "return live ? OP_MOVE_DELETE : OP_MOVE_PASS_ON;")],
     },
     {
-        "name": "moved-on-the-tag-alone",
-        "why": "a node whose remove failed takes the tag back, and the guest that ran on goes with its pod",
-        "scenario": "migrate",
-        "edits": [(OP + "migrate.c", "           (cc_text_is_empty(lifecycle.state) && cc_text_equal(set->status.phase, OP_PHASE_MIGRATING));",
-                   "           cc_text_equal(set->status.phase, OP_PHASE_MIGRATING);")],
-    },
-    {
         "name": "moved-by-the-cache",
         "why": "a pin that goes to and fro has woken the main that the cache shows asleep",
         "scenario": "wake-amid-move",

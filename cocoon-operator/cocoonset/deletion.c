@@ -62,13 +62,14 @@ CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *own
 }
 
 /* The node is about to save this running VM as `:latest`; a tag left from its last wake must not replace that later. A
- * registry that refuses deletions for good does not keep the VM running. */
+ * registry that refuses deletions for good does not keep the VM running. The status of a pod that is terminating
+ * already may be old: its node may be down and its VM gone, and then the tag is all that `:latest` can get. */
 CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
     struct cc_err failure = {0};
     bool gone = false;
-    if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || !cc_strlist_has(&pass->record.vms, vm_name) ||
-        !cc_should_keep_latest(pass->set, vm_name))
+    if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || cc_object_is_deleting(&pod->base.meta) ||
+        !cc_strlist_has(&pass->record.vms, vm_name) || !cc_should_keep_latest(pass->set, vm_name))
         return 0;
     int rc = op_pass_drop_tag_of_woken(pass, pod, &gone, &failure);
     if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {

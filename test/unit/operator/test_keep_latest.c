@@ -203,7 +203,27 @@ static void running_vm_wins(void *arg) {
     op_test_end(&t);
 }
 
+/* Its node is down and its VM gone, so nothing is saved for this deletion. */
+static void terminating_pod_keeps_its_tag(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin(&t, "always");
+    op_put_agent(&t, 0, P_RUNS);
+    char *tagged cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
+    json_t *pod = op_copy(&t, "pods", "demo-0");
+    cc_json_set_text(json_object_get(pod, "metadata"), "deletionTimestamp", "2026-09-01T08:00:00Z");
+    op_put(&t, pod);
+    mark_deleted(&t, false);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), tagged);
+    op_test_end(&t);
+}
+
 START_TEST(latest__the_newer_snapshot_wins) {
+    cc_test_run_virtual(terminating_pod_keeps_its_tag, NULL);
     cc_test_run_virtual(newer_wins, NULL);
     cc_test_run_virtual(running_vm_wins, NULL);
 }

@@ -244,6 +244,17 @@ static bool is_owned_again(const struct sim_world *world, const struct sim_vm *v
                 : !cc_text_is_empty(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE));
 }
 
+/* A stray that is stopped at its snapshot is adopted like any other, but may be hibernated before its id is published.
+ */
+static bool is_saved_stray_adopted(const struct sim_world *world, const struct sim_vm *vm, size_t host) {
+    const json_t *pod = sim_pod(world, vm->pod);
+    const struct fake_vm *stray = vm_on(world, host, vm->name);
+
+    return stray && stray->saved_memory > 0 &&
+           cc_text_equal(cc_json_text(cc_json_member(pod, "spec"), "nodeName"), world->nodes[host].name) &&
+           cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATING);
+}
+
 /* The pod is what the spec asks for now, so what happens to its VM from here on is no consequence of an earlier edit.
  */
 static bool is_pod_current(const struct sim_world *world, const struct sim_vm *vm) {
@@ -374,8 +385,10 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
         vm->is_stray[i] = was_stray && !is_owned_again(world, vm, i);
         struct fake_vm *live = sim_ledger_guest_on(world, i, vm);
 
-        if (vm->is_stray[i])
+        if (vm->is_stray[i]) {
             running_on(world, i, vm->name);
+            vm->is_of_any_image = vm->is_of_any_image || is_saved_stray_adopted(world, vm, i);
+        }
         if (!live) {
             vm->ids[i][0] = '\0';
             continue;

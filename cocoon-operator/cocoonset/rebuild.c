@@ -1,5 +1,7 @@
 #include "cocoonset/rebuild.h"
 
+#include <string.h>
+
 #include "base/text.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
@@ -237,8 +239,26 @@ CC_YIELDS static int keep_for_snapshot(struct op_pass *pass, const struct cc_pod
     return rc == 0 ? 0 : cc_err_wrap(err, "probe the snapshot of pod %s", pod->base.meta.name);
 }
 
+/* The pod was created to fork because no snapshot was known, and its node has found one. */
+static bool is_fork_refused(const struct cc_pod *pod) {
+    return !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE) &&
+           strstr(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_SOURCE_CONFLICT);
+}
+
+/* The record comes first, so that the snapshot is reclaimed once its VM runs. */
+CC_YIELDS static int restore_instead(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    cc_strlist_add_unique(&pass->record.vms, &pass->arena,
+                          cc_arena_strdup(&pass->arena, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME)));
+    int rc = op_pass_write_record(pass, err);
+    return rc != 0 ? rc : op_pass_annotate_pod(pass, owned, CC_KEY_RESTORE, "true", err);
+}
+
 int op_rebuild_triage(struct op_pass *pass, struct op_owned_pod *owned, bool matches, struct op_rebuild_result *ret,
                       struct cc_err *err) {
+    if (matches && owned->kind == OP_POD_SUB_AGENT && is_fork_refused(owned->pod)) {
+        *ret = (struct op_rebuild_result){0};
+        return restore_instead(pass, owned, err);
+    }
     struct cc_rebuild_history history;
     read_history(pass, &history);
     const char *pod_name = owned->pod->base.meta.name;

@@ -39,8 +39,10 @@
 #define CC_KEY_LIFECYCLE_STATE "vm.cocoonstack.io/lifecycle-state"
 #define CC_KEY_LIFECYCLE_GENERATION "vm.cocoonstack.io/lifecycle-observed-generation"
 #define CC_KEY_LIFECYCLE_MESSAGE "vm.cocoonstack.io/lifecycle-state-message"
-/* The one message with a meaning: of state `failed`, when nobody could tell whether the VM runs (decision 50). */
+/* The message of state `failed`, when nobody could tell whether the VM runs (decision 50). */
 #define CC_MESSAGE_VM_UNKNOWN "vm inspect did not resolve within budget"
+/* Part of a `failed` message: the node has created no VM, because the pod asks for a fork and its VM has a snapshot. */
+#define CC_MESSAGE_SOURCE_CONFLICT "explicit clone source"
 
 /* Prefix of the message of state `hibernating` while the node's push queue moves. The node changes the rest of the
  * message at least once a minute for as long as that is so; a message that stays the same is no progress. */

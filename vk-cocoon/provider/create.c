@@ -138,7 +138,8 @@ static int decide_restore(struct create *create, bool *ret_is_restore, bool *ret
         return err->code;
     case VK_VERDICT_SOURCE_CONFLICT:
         return cc_err_set(err, CC_CONFLICT,
-                          "vm %s has hibernated state but the pod names an explicit clone source; deleting tag "
+                          "vm %s has hibernated state but the pod names an " CC_MESSAGE_SOURCE_CONFLICT
+                          "; deleting tag "
                           "%s:hibernate discards that state",
                           spec->vm_name, spec->vm_name);
     case VK_VERDICT_IMAGE_CONFLICT:

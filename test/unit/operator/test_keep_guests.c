@@ -315,7 +315,28 @@ static void reported_gone(void *arg) {
     }
 }
 
+/* Goal: a sub-agent that was created to fork while the registry denied its tag resumes from that tag. */
+static void fork_refused(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    put_family(&t, 1, "{" MEMBERS "}", P_RUNS);
+    op_set_state(&t, "demo-1", P_STATE_FAILED, 1);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_LIFECYCLE_MESSAGE, "the pod names an explicit clone source");
+    op_put_tag(&t, VM_S1, "hibernate", IMG);
+    reconcile_for(&t, 3);
+    ck_assert_uint_eq(pod_deletes(&t), 0);
+    ck_assert(op_has_tag(&t, VM_S1, "hibernate"));
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_RESTORE));
+    op_set_state(&t, "demo-1", P_RUNS, 1);
+    reconcile_for(&t, 2);
+    ck_assert(!op_has_tag(&t, VM_S1, "hibernate"));
+    op_test_end(&t);
+}
+
 START_TEST(keep__not_what_is_reported_gone) {
+    cc_test_run_virtual(fork_refused, NULL);
     cc_test_run_virtual(reported_gone, NULL);
 }
 END_TEST

@@ -140,8 +140,15 @@ static bool read_departed(struct op_pass *pass) {
         struct cc_loss_status loss;
         if (read_report(pass, pod, &loss))
             add_loss(pass, loss);
-        if (guest && !guest->hibernated && op_guest_is_in(guest, pod) && left_hibernated(pod))
-            guest->hibernated = is_changed = true;
+        /* After a relist the last version that the cache had may be older than what the status was made from. */
+        bool is_outdated =
+            cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
+        bool has_vm = !cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID));
+        if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
+            (has_vm || (!guest->hibernated && !is_outdated))) {
+            guest->hibernated = left_hibernated(pod);
+            is_changed = true;
+        }
         notes->departed[i].is_read = true;
     }
     return is_changed;

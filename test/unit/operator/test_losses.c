@@ -249,6 +249,25 @@ static void a_release_that_a_restart_follows_is_no_loss(void *arg) {
     op_test_end(&t);
 }
 
+static void a_guest_resumes_and_goes_between_reconciles(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_edit_spec(&t, 2, "{" AGENT ",'suspend':true}");
+    reconcile(&t, 1);
+    op_set_state(&t, "demo-0", P_SLEEPS, 2);
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    reconcile(&t, 1);
+    op_edit_spec(&t, 3, SPEC);
+    reconcile(&t, 1);
+    op_set_state(&t, "demo-0", P_RUNS, 3);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 4);
+    expect_one_loss(&t, "OlderSnapshot");
+    op_test_end(&t);
+}
+
 static void slots_without_a_guest_lose_nothing(void *arg) {
     struct op_test t;
 
@@ -444,6 +463,7 @@ static void (*const cases[])(void *) = {
     an_unmarked_restore_is_no_loss,
     a_leftover_tag_stands_in_for_a_running_guest,
     a_release_that_a_restart_follows_is_no_loss,
+    a_guest_resumes_and_goes_between_reconciles,
     slots_without_a_guest_lose_nothing,
     without_a_registry,
     the_node_reports_a_loss,

@@ -263,17 +263,19 @@ void sim_user_remove_strays(struct sim_world *world) {
 }
 
 void sim_user_discard_stranded(struct sim_world *world) {
-    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+    for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *pod = sim_pod(world, vm->pod);
         json_t *patch cc_cleanup(cc_json_decref_p) = NULL;
         char path[160];
 
-        if (!vm->may_lose || !strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), "no puller configured") ||
+        if (!vm->is_sub_agent && !vm->may_lose)
+            continue;
+        if (!strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), "no puller configured") ||
             *sim_annotation(pod, CC_KEY_DISCARD_SNAPSHOT))
             continue;
         patch = sim_json("{'metadata':{'annotations':{'" CC_KEY_DISCARD_SNAPSHOT "':'true'}}}");
         snprintf(path, sizeof(path), PODS_PATH "/%s", vm->pod);
-        sim_trace(world, "user", "discards the snapshot of %s", vm->name);
+        sim_ledger_permit(world, vm, "its user discarded its snapshot");
         (void)send(world, "PATCH", path, "application/merge-patch+json", patch);
     }
 }

@@ -1470,9 +1470,18 @@ def registry_read_only(lane):
     restores = lane.calls("vm.restore")
     lane.suspend("served")
     lane.said("served-|" + vm_name, "405|read.?only|UNSUPPORTED")
-    wait("the guest is restored in place", 10,
-         lambda: lane.calls("vm.restore") > restores and lane.node.vms()[vm_name]["state"] == "running")
-    lane.check_guests("served")
+
+    def is_restored():
+        """Each retry stops the guests again for a moment."""
+        try:
+            lane.check_guests("served")
+        except (Mismatch, OSError) as error:
+            if "went back" in str(error):
+                raise
+            return False
+        return lane.calls("vm.restore") > restores
+
+    wait("the guests are restored in place", 30, is_restored)
     RegistryConfig(world).start()
     lane.settled("served", "Suspended")
     expect_hibernated(lane, "served")

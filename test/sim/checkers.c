@@ -439,8 +439,7 @@ static void look_at_hint(struct sim_daemon *daemon, const char *path, const json
     bool waits = !main || cc_text_equal(sim_annotation(main, CC_KEY_RESTORE), "true");
     /* A VM that has resumed may be stopped at its next snapshot by now. */
     if (vm && waits && !vm->may_lose && !sim_ledger_is_live(world, vm->name) &&
-        !is_vm_as_new(world, vm->name, vm->value) &&
-        !cc_text_equal(sim_annotation(main, CC_KEY_HIBERNATE), "true") &&
+        !is_vm_as_new(world, vm->name, vm->value) && !cc_text_equal(sim_annotation(main, CC_KEY_HIBERNATE), "true") &&
         sim_ledger_tag_value(world, vm->name) >= vm->value && vm->value > 0)
         sim_violation(world, "c", "%s forgets where pod %s slept, before it is awake", daemon->name, pod);
 }

@@ -1,57 +1,75 @@
 #include "crash_points.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#include "fleet.h"
+#include "base/alloc.h"
+#include "branch.h"
 
 #define SEED 1
 #define SHOWN_MAX 20
-#define STRIDE 7919 /* a prime */
+#define STRIDE 7919    /* a prime */
+#define FIRST_BATCH 64 /* runs; each batch is four times the last */
 
 struct points {
     const struct sim_scenario *scenario;
     const struct sim_result *plain; /* of the run that goes well */
     uint64_t total, offset;         /* runs that there are, and the first one of a sample */
-    uint64_t shown;
+    uint64_t passed, failed, failures_max;
 };
 
 /* The calls that can stop half-way, then every call in each way but the one that goes well, from all over the story:
  * what breaks at one call mostly breaks at others as well, and is found sooner so. */
-static void job(void *ctx, uint64_t number, struct sim_options *ret) {
-    const struct points *points = ctx;
+static void select_run(const struct points *points, uint64_t number, uint8_t *ways_by_call) {
     uint64_t ways = SIM_WAY_HALF - 1;
     uint64_t calls = points->plain->calls;
     uint64_t halves = points->plain->half_call_count;
 
     number = (points->offset + number) % points->total;
-    *ret = (struct sim_options){.seed = SEED, .scenario = points->scenario};
     if (number < halves) {
-        ret->crash_call = points->plain->half_calls[number];
-        ret->crash_way = SIM_WAY_HALF;
-    } else {
-        number -= halves;
-        ret->crash_call = (calls % STRIDE == 0 ? number : number * STRIDE) % calls + 1;
-        ret->crash_way = (enum sim_way)((number / calls + number % calls) % ways + 1);
+        ways_by_call[points->plain->half_calls[number]] |= 1U << SIM_WAY_HALF;
+        return;
     }
+    number -= halves;
+    ways_by_call[(calls % STRIDE == 0 ? number : number * STRIDE) % calls + 1] |=
+        1U << ((number / calls + number % calls) % ways + 1);
 }
 
-static void done(void *ctx, uint64_t number, const struct sim_result *result) {
-    struct points *points = ctx;
-    struct sim_options options;
+static bool goes_on(const struct points *points) {
+    return points->failures_max == 0 || points->failed < points->failures_max;
+}
 
-    if (!result->is_failed || points->shown++ >= SHOWN_MAX)
-        return;
-    job(ctx, number, &options);
-    printf("FAILED %s, call %llu %s: %s\n  replay: sim --scenario %s --call %llu --way %d --trace\n",
-           points->scenario->name, (unsigned long long)options.crash_call, sim_way_text(options.crash_way),
-           result->message, points->scenario->name, (unsigned long long)options.crash_call, options.crash_way);
+static bool done(void *ctx, uint64_t call, enum sim_way way, const struct sim_result *result) {
+    struct points *points = ctx;
+
+    points->passed += !result->is_failed;
+    if (result->is_failed && points->failed++ < SHOWN_MAX)
+        printf("FAILED %s, call %llu %s: %s\n  replay: sim --scenario %s --call %llu --way %d --trace\n",
+               points->scenario->name, (unsigned long long)call, sim_way_text(way), result->message,
+               points->scenario->name, (unsigned long long)call, way);
+    return goes_on(points);
+}
+
+static void run_batch(struct points *points, uint64_t first, uint64_t end, unsigned processes) {
+    uint8_t *ways = cc_xcalloc(points->plain->calls + 1, 1);
+
+    for (uint64_t number = first; number < end; number++)
+        select_run(points, number, ways);
+    sim_branches_run(&(struct sim_branches){.scenario = points->scenario,
+                                            .seed = SEED,
+                                            .ways = ways,
+                                            .calls = points->plain->calls,
+                                            .processes = processes,
+                                            .done = done,
+                                            .ctx = points});
+    free(ways);
 }
 
 static int64_t run_scenario(const struct sim_scenario *scenario, const struct sim_crash_options *options,
                             uint64_t *passed) {
     struct sim_result result;
-    struct points points = {.scenario = scenario, .plain = &result};
+    struct points points = {.scenario = scenario, .plain = &result, .failures_max = options->failures_max};
     struct sim_options plain = {.seed = SEED, .scenario = scenario};
 
     sim_run(&plain, &result);
@@ -66,19 +84,14 @@ static int64_t run_scenario(const struct sim_scenario *scenario, const struct si
         sim_random_init(&draw, options->sample_seed, scenario->name);
         points.offset = sim_random_below(&draw, points.total);
     }
-    struct sim_fleet fleet = {
-        .count = options->sample > 0 && options->sample < points.total ? options->sample : points.total,
-        .processes = options->processes,
-        .failures_max = options->failures_max,
-        .job = job,
-        .done = done,
-        .ctx = &points,
-    };
-    struct sim_fleet_sums sums = sim_fleet_run(&fleet);
-    *passed += sums.passed;
+    uint64_t count = options->sample > 0 && options->sample < points.total ? options->sample : points.total;
+
+    for (uint64_t first = 0, size = FIRST_BATCH; first < count && goes_on(&points); first += size, size *= 4)
+        run_batch(&points, first, first + size < count ? first + size : count, options->processes);
+    *passed += points.passed;
     printf("%-16s %5llu calls %6llu runs %4llu failures   (%s)\n", scenario->name, (unsigned long long)result.calls,
-           (unsigned long long)(sums.passed + sums.failed), (unsigned long long)sums.failed, scenario->goal);
-    return (int64_t)sums.failed;
+           (unsigned long long)(points.passed + points.failed), (unsigned long long)points.failed, scenario->goal);
+    return (int64_t)points.failed;
 }
 
 int64_t sim_crash_points(const struct sim_crash_options *options) {

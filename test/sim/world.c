@@ -11,6 +11,11 @@
 #include "base/alloc.h"
 #include "sim.h"
 
+#ifdef CC_ASAN
+#define CHECKS_ALLOCATIONS true
+#else
+#define CHECKS_ALLOCATIONS false
+#endif
 #define RANDOM_NODES 3
 #define SLOW_WRITE_MS 8000
 #define FAULTY_MS 360000 /* users and faults; then the world has to come to rest */
@@ -114,14 +119,18 @@ static void build(struct sim_world *world) {
         sim_daemon_init(world, &world->operators[i], SIM_OPERATOR, i);
 }
 
+static void remove_directories(const struct sim_world *world) {
+    for (size_t i = 0; i < world->node_count; i++)
+        rmdir(world->nodes[i].spool);
+    rmdir(world->directory);
+}
+
 static void tear_down(struct sim_world *world) {
     for (size_t i = 0; i < world->node_count; i++) {
-        rmdir(world->nodes[i].spool);
         fake_host_free(world->hosts[i]);
         fake_macos_free(world->macos[i]);
         json_decref(world->nodes[i].forced);
     }
-    rmdir(world->directory);
     fake_kube_free(world->api);
     sim_frames_end();
     cc_memory_registry_free(world->store);
@@ -224,9 +233,13 @@ void sim_run(const struct sim_options *options, struct sim_result *ret) {
     ret->virtual_ms = sim_clock_ms(&world->clock);
     ret->tally.calls = (int64_t)ret->calls;
     sim_trace_end(world);
+    if (options->before_end)
+        options->before_end(options->hook_ctx);
+    if (!options->is_branch)
+        remove_directories(world);
     /* What fibers were doing when it went wrong is left as it was. */
     ret->is_broken = cc_loop_fiber_count(world->loop) > 0;
-    if (ret->is_broken)
+    if (ret->is_broken || (options->is_branch && !CHECKS_ALLOCATIONS))
         return;
     tear_down(world);
     cc_loop_free(world->loop);

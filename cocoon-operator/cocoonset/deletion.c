@@ -32,6 +32,11 @@ void op_deletion_names(const struct cc_cocoonset *set, const struct cc_reclaim_r
         add_name(&names, arena, set->status.agents[i].vm_name);
     for (size_t i = 0; i < set->status.toolbox_count; i++)
         add_name(&names, arena, set->status.toolboxes[i].vm_name);
+    /* A guest outlives its pod here, and the node may have written its tag while it deleted that pod. */
+    for (size_t i = 0; i < set->status.guest_count; i++)
+        if (!op_pods_find(pods, set->status.guests[i].pod_name))
+            add_name(&names, arena,
+                     cc_reclaim_vm_name(record, set->base.meta.namespace, set->status.guests[i].pod_name, arena));
     for (size_t i = 0; i < record->vms.count; i++)
         add_name(&names, arena, record->vms.items[i]);
     for (size_t i = 0; i < pods->count; i++)

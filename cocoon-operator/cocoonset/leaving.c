@@ -88,6 +88,11 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
         if (!wants_toolbox(set, toolbox->name) && !op_pods_find(&pass->pods, toolbox->pod_name))
             add(pass, names, toolbox->vm_name);
     }
+    for (size_t i = 0; i < set->status.guest_count; i++) {
+        const char *pod_name = set->status.guests[i].pod_name;
+        if (!op_is_managed_slot(set, pod_name) && !op_pods_find(&pass->pods, pod_name))
+            add(pass, names, op_pass_vm_name(pass, pod_name));
+    }
 }
 
 /* Of pods that are there: being woken, and the record does not know. */

@@ -429,6 +429,36 @@ START_TEST(deletion__the_record_knows_what_no_status_lists) {
 }
 END_TEST
 
+/* The node saves a deleted pod's VM to its leftover tag after the operator has reclaimed that tag. The set is then
+ * suspended, so the pod does not return, and neither the record nor the list of toolboxes names the VM. */
+static void a_guest_without_a_pod(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, "{'agent':{'image':'" IMG "'},'toolboxes':[{'name':'tb','image':'" IMG "'}]}", NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_put_toolbox(&t, 0, P_RUNS);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_drop_pod(&t, "demo-tb");
+    op_put_tag(&t, VM_TB, "hibernate", IMG);
+    op_edit_spec(&t, 2, "{'suspend':true,'agent':{'image':'" IMG "'},'toolboxes':[{'name':'tb','image':'" IMG "'}]}");
+    ck_assert_int_eq(op_pass(&t), 0);
+    fake_kube_request(t.api, "DELETE", "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
+                      NULL);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(set_is_gone(&t));
+    ck_assert(!op_has_tag(&t, VM_TB, "hibernate"));
+    op_test_end(&t);
+}
+
+START_TEST(deletion__finds_the_tag_of_a_guest_without_a_pod) {
+    cc_test_run_virtual(a_guest_without_a_pod, NULL);
+}
+END_TEST
+
 /* Decision 41: the cache says that the set is deleted and has no pods; the server knows better. */
 static void stale_caches_drop_nothing(void *arg) {
     struct op_test t;
@@ -525,6 +555,7 @@ int main(void) {
     tcase_add_test(tests, deletion__orphans_live_on);
     tcase_add_test(tests, deletion__the_vm_of_somebody_else);
     tcase_add_test(tests, deletion__the_record_knows_what_no_status_lists);
+    tcase_add_test(tests, deletion__finds_the_tag_of_a_guest_without_a_pod);
     tcase_add_test(tests, deletion__stale_caches_drop_nothing);
     tcase_add_test(tests, deletion__without_a_registry);
     tcase_add_test(tests, deletion__a_name_that_is_no_label);

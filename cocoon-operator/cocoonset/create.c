@@ -217,6 +217,17 @@ static bool is_old_pod_leaving(const struct op_pass *pass, const char *pod_name)
     return is_leaving;
 }
 
+/* The status may be out of date: the guest may have resumed, and its pod been deleted, while no operator ran. Only the
+ * node sees whether an unmarked pod finds a snapshot. A fresh boot that the operator can tell, it reports itself. */
+static void expect_snapshot(struct op_pass *pass, const struct blueprint *blueprint) {
+    const struct cc_guest_status *guest =
+        pass->guests.items ? op_guests_find(&pass->guests, blueprint->pod_name) : NULL;
+    if (!op_pass_registry(pass) && guest && guest->hibernated && !forks(blueprint))
+        cc_json_set_text(annotations_of(blueprint->pod), CC_KEY_EXPECTS_SNAPSHOT, cc_text_or(guest->node_name, "true"));
+    else if (op_pass_registry(pass) && cc_strlist_has(&pass->record.vms, blueprint->vm_name))
+        cc_json_set_text(annotations_of(blueprint->pod), CC_KEY_EXPECTS_SNAPSHOT, "true");
+}
+
 CC_YIELDS static int create(struct op_pass *pass, const struct blueprint *blueprint, enum op_create_outcome *ret,
                             struct cc_err *err) {
     bool restore = false;
@@ -236,6 +247,8 @@ CC_YIELDS static int create(struct op_pass *pass, const struct blueprint *bluepr
         *ret = OP_CREATE_EXISTS;
         return 0;
     }
+    if (blueprint->managed && !restore)
+        expect_snapshot(pass, blueprint);
     return post(pass, blueprint, restore, ret, err);
 }
 

@@ -9,7 +9,7 @@ static const char *const set_labels[] = {"namespace", "cocoonset", NULL};
 static const char *const placement_labels[] = {"namespace", "cocoonset", "placement", NULL};
 static const char *const phase_labels[] = {"phase", NULL};
 static const char *const cause_labels[] = {"cause", NULL};
-static const char *const known_causes[] = {OP_LOSS_POD_REPLACED,       OP_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,
+static const char *const known_causes[] = {OP_LOSS_POD_REPLACED,       CC_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,
                                            OP_LOSS_SNAPSHOT_DISCARDED, CC_LOSS_VM_STOPPED,    CC_LOSS_VM_GONE,
                                            CC_LOSS_OLDER_SNAPSHOT};
 

@@ -202,12 +202,12 @@ static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status
         op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_POD_REPLACED,
                        "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh", node);
     else if (op_pass_registry(pass))
-        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_SNAPSHOT_GONE,
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
                        "snapshot %s:hibernate is gone from the registry; the new pod boots fresh. A local copy may be "
                        "left on %s",
                        vm_name, node);
     else
-        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_SNAPSHOT_GONE,
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
                        "its pod was replaced and cannot use the local snapshot; the new pod boots fresh. A copy may be "
                        "left on %s",
                        node);

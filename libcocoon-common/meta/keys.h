@@ -32,6 +32,8 @@
 #define CC_KEY_KEEP_SNAPSHOT "vm.cocoonstack.io/keep-snapshot-on-delete"
 /* Written by a user on a pod of a set that has no VM: drop its snapshot and recreate the pod. */
 #define CC_KEY_DISCARD_SNAPSHOT "vm.cocoonstack.io/discard-snapshot"
+/* "true", or the name of the only node where it holds: a fresh boot of this pod is a loss that the node reports. */
+#define CC_KEY_EXPECTS_SNAPSHOT "vm.cocoonstack.io/expects-snapshot"
 #define CC_KEY_CLONE_FROM_DIR "vm.cocoonstack.io/clone-from-dir"
 /* The literal key is not known (contract/02 section 20): nobody reads it yet (decision 35). */
 #define CC_KEY_SNAPSHOT_ANNOTATIONS "vm.cocoonstack.io/snapshot-annotations"

@@ -14,6 +14,7 @@
 #define CC_LOSS_VM_STOPPED "VMStopped"         /* the VM stopped unsaved, with its host or alone, and was cold-booted */
 #define CC_LOSS_VM_GONE "VMGone"               /* the VM vanished unsaved */
 #define CC_LOSS_OLDER_SNAPSHOT "OlderSnapshot" /* the VM went down unsaved; an earlier snapshot stands in for it */
+#define CC_LOSS_SNAPSHOT_GONE "SnapshotGone"   /* the guest was hibernated, and its snapshot was not found */
 
 struct cc_state_loss {
     struct cc_wall time; /* on the node's clock; identifies the loss */

@@ -89,6 +89,15 @@ static int is_wake_of_untagged(const struct create *create, bool *ret, struct cc
                : cc_err_wrap(err, "local snapshot of %s is unknown, refusing fresh boot", create->spec.vm_name);
 }
 
+static void report_missing_snapshot(const struct create *create) {
+    const char *expected = cc_pod_annotation(create->pod, CC_KEY_EXPECTS_SNAPSHOT);
+    const char *node = create->provider->options.node_name;
+
+    if (!vk_pod_has_run(create->pod) && (cc_text_equal(expected, "true") || cc_text_equal(expected, node)))
+        vk_loss_report(create->provider, create->entry, CC_LOSS_SNAPSHOT_GONE,
+                       "node %s found no snapshot of vm %s; the new pod boots fresh", node, create->spec.vm_name);
+}
+
 /* 5.3: may this pod boot, and from what? Fails closed. */
 static int decide_restore(struct create *create, bool *ret_is_restore, bool *ret_is_asleep, struct cc_err *err) {
     struct vk_provider *provider = create->provider;
@@ -120,6 +129,7 @@ static int decide_restore(struct create *create, bool *ret_is_restore, bool *ret
         vk_count1(provider->metrics.hibernate_evidence, name);
     switch (verdict) {
     case VK_VERDICT_FRESH:
+        report_missing_snapshot(create);
         return 0;
     case VK_VERDICT_RESTORE_FOUND:
         vk_event_warn(provider, create->pod, "HibernateSnapshotExists",

@@ -560,11 +560,35 @@ BENCH_TEST(delete_finishes_an_interrupted_hibernate)
 BENCH_TEST(delete_of_a_pod_that_never_resumed_keeps_the_copy)
 BENCH_TEST(copy_without_a_tag_stays_while_a_set_records_it)
 
+static void missing_snapshot(struct provider_bench *bench) {
+    static const struct {
+        const char *name, *expects;
+        bool is_loss;
+    } rows[] = {{"a", "true", true}, {"b", "n1", true}, {"c", "n2", false}, {"d", "", false}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        char annotations[512];
+
+        snprintf(annotations, sizeof annotations, RUN_POD "," CC_KEY_VM_NAME "=vk-%s," CC_KEY_EXPECTS_SNAPSHOT "=%s",
+                 rows[i].name, rows[i].expects);
+        provider_bench_make(bench, rows[i].name, annotations);
+        ck_assert_str_eq(provider_bench_state(bench, rows[i].name), "ready");
+        ck_assert_int_eq(cc_text_contains(provider_bench_annotation(bench, rows[i].name, STATE_LOSS), "SnapshotGone"),
+                         rows[i].is_loss);
+    }
+}
+
+START_TEST(saves__fresh_boot_of_a_pod_that_expects_a_snapshot_is_a_loss) {
+    provider_bench_run(NULL, missing_snapshot);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("provider saves");
     TCase *tcase = tcase_create("saves");
 
     tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, saves__fresh_boot_of_a_pod_that_expects_a_snapshot_is_a_loss);
     tcase_add_test(tcase, saves__slow_push_loses_nothing);
     tcase_add_test(tcase, saves__failed_push_restores_in_place);
     tcase_add_test(tcase, saves__guest_runs_while_the_registry_is_down);

@@ -26,6 +26,12 @@ static size_t stored(const struct op_test *t) {
         cc_json_path(fake_kube_get(t->api, "cocoonsets", "ns", "demo"), "status", "stateLosses", NULL));
 }
 
+static const char *expects_snapshot(const struct op_test *t) {
+    const json_t *pod = fake_kube_get(t->api, "pods", "ns", "demo-0");
+
+    return cc_text_or(cc_json_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_EXPECTS_SNAPSHOT), "");
+}
+
 static void restart(struct op_test *t) {
     op_stop_operator(t);
     op_start_operator(t);
@@ -198,6 +204,7 @@ static void an_unmarked_restore_is_no_loss(void *arg) {
     op_drop_pod(&t, "demo-0");
     reconcile(&t, 1);
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_str_eq(expects_snapshot(&t), "true");
     op_set_state(&t, "demo-0", P_RUNS, 1);
     op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-2");
     op_settle();
@@ -305,6 +312,7 @@ static void without_a_registry(void *arg) {
         reconcile(&t, 1);
         op_drop_pod(&t, "demo-0");
         reconcile(&t, 2);
+        ck_assert_str_eq(expects_snapshot(&t), "node-a"); /* elsewhere the operator reports the loss itself */
         ck_assert(fake_kube_touch(t.api, "pods", "ns", "demo-0", nodes[moved]));
         reconcile(&t, 2);
         ck_assert_int_eq(op_count_events(&t, LOST), moved);

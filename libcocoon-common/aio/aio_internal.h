@@ -42,6 +42,7 @@ struct cc_fiber {
     void *arg;
     enum cc_fiber_state state;
     bool canceled;
+    bool interrupted; /* as canceled, until the fiber clears it */
     bool detached;
     struct cc_wait *wait; /* the present await */
     const char *what;     /* its description */

@@ -140,6 +140,18 @@ void cc_fiber_cancel(struct cc_fiber *fiber) {
         cc_loop_enqueue(fiber->loop, fiber);
 }
 
+void cc_fiber_interrupt(struct cc_fiber *fiber) {
+    fiber->interrupted = true;
+    if (fiber->state == CC_FIBER_WAITING && !fiber_is_shielded(fiber))
+        cc_loop_enqueue(fiber->loop, fiber);
+}
+
+bool cc_fiber_clear_interrupt(void) {
+    bool was_interrupted = current->interrupted;
+    current->interrupted = false;
+    return was_interrupted;
+}
+
 bool cc_fiber_is_done(const struct cc_fiber *fiber) {
     return fiber->state == CC_FIBER_DONE;
 }
@@ -178,7 +190,7 @@ const char *cc_fiber_name(const struct cc_fiber *fiber) {
 }
 
 bool cc_fiber_is_canceled(void) {
-    return current && current->canceled && !fiber_is_shielded(current);
+    return current && (current->canceled || current->interrupted) && !fiber_is_shielded(current);
 }
 
 /* --- await and wake ---------------------------------------------------------------------------------------------- */

@@ -31,6 +31,11 @@ CC_MUST_USE bool cc_fiber_spawn(struct cc_loop *loop, const char *name, cc_fiber
 
 /* Asks it to end: its present and all later awaits give CC_CANCELED. Idempotent; NULL is fine. Does not wait. */
 void cc_fiber_cancel(struct cc_fiber *fiber);
+/* As cc_fiber_cancel, for a fiber that outlives the work it is doing: it counts as cancelled only until it calls
+ * cc_fiber_clear_interrupt. */
+void cc_fiber_interrupt(struct cc_fiber *fiber);
+/* Of the running fiber. True when it had been interrupted. A cancellation stays. */
+bool cc_fiber_clear_interrupt(void);
 bool cc_fiber_is_done(const struct cc_fiber *fiber);
 /* Waits until it has ended and releases the handle. Ignores the caller's own cancellation and deadline (so that nothing
  * that the child borrows dies under it): cancel the child first when it shall end soon. NULL is fine. */

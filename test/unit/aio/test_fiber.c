@@ -156,6 +156,37 @@ START_TEST(fiber__cancel_is_sticky_and_a_shield_ignores_it) {
 }
 END_TEST
 
+static void interrupted_main(void *arg CC_UNUSED) {
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), CC_CANCELED);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), CC_CANCELED);
+    {
+        CC_SHIELD_MS(100);
+        ck_assert_int_eq(cc_sleep_ms(5, NULL), 0);
+    }
+    ck_assert(cc_fiber_clear_interrupt());
+    ck_assert(!cc_fiber_clear_interrupt());
+    ck_assert_int_eq(cc_sleep_ms(5, NULL), 0);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), CC_CANCELED);
+    ck_assert(cc_fiber_clear_interrupt());
+    ck_assert(cc_fiber_is_canceled());
+}
+
+static void interrupt_can_be_cleared(void *arg CC_UNUSED) {
+    struct cc_fiber *fiber = start("interrupted", interrupted_main, NULL);
+    ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
+    cc_fiber_interrupt(fiber);
+    ck_assert_int_eq(cc_sleep_ms(40, NULL), 0);
+    cc_fiber_interrupt(fiber);
+    cc_fiber_cancel(fiber);
+    cc_fiber_join(fiber);
+    ck_assert_int_eq(elapsed_ms(), 50);
+}
+
+START_TEST(fiber__an_interrupt_can_be_cleared_and_a_cancel_cannot) {
+    cc_test_run_virtual(interrupt_can_be_cleared, NULL);
+}
+END_TEST
+
 static void canceled_before_it_ran(void *arg CC_UNUSED) {
     struct attempt attempt = {.deadline_ms = 100};
     struct cc_fiber *fiber = start("attempt", attempt_main, &attempt);
@@ -586,6 +617,7 @@ int main(void) {
     tcase_add_test(tests, fiber__seed_decides_order);
     tcase_add_test(tests, fiber__sleeps_end_in_the_order_of_time);
     tcase_add_test(tests, fiber__cancel_is_sticky_and_a_shield_ignores_it);
+    tcase_add_test(tests, fiber__an_interrupt_can_be_cleared_and_a_cancel_cannot);
     tcase_add_test(tests, fiber__canceled_before_its_first_turn_still_unwinds);
     tcase_add_test(tests, fiber__deadline_limits_every_await_of_its_scope);
     tcase_add_loop_test(tests, fiber__races_of_wake_deadline_and_cancel, 0, (int)CC_ARRAY_LENGTH(races));

@@ -27,7 +27,7 @@ bool op_is_cr_restorable(struct op_pass *pass, const char *pod_name) {
 }
 
 bool op_wants_restore(struct op_pass *pass, const char *pod_name, const char *vm_name) {
-    return cc_strlist_has(&pass->record.restore, vm_name) || op_is_cr_restorable(pass, pod_name);
+    return op_reclaim_needs_restore(&pass->record, vm_name) || op_is_cr_restorable(pass, pod_name);
 }
 
 bool op_image_conflicts(const char *recorded_image, const char *pod_image) {
@@ -118,7 +118,7 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, const struct bluepri
     const char *pod_image = cc_text_or(cc_json_text(annotations, CC_KEY_IMAGE), "");
     const char *recorded_image = "";
     bool found = false;
-    if (cc_strlist_has(&pass->record.discard, blueprint->vm_name))
+    if (op_reclaim_state(&pass->record, blueprint->vm_name) == OP_VM_DISCARD)
         return discard(pass, blueprint, NULL, ret, err);
     int rc = cc_registry_base_image(op_pass_registry(pass), blueprint->vm_name, CC_TAG_HIBERNATE, &pass->arena, &found,
                                     &recorded_image, err);
@@ -138,14 +138,12 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, const struct bluepri
  * (decision 51). The record owes the tag a reclaim, and a sub-agent, which is never restored unasked, its restore.
  * Durable before the pod is there. */
 CC_YIELDS static int record_restore(struct op_pass *pass, const struct blueprint *blueprint, struct cc_err *err) {
-    if (cc_strlist_has(&pass->record.vms, blueprint->vm_name))
+    if (op_reclaim_has(&pass->record, blueprint->vm_name))
         return 0;
     int rc = cc_mutex_lock(&pass->record_lock, err);
     if (rc != 0)
         return rc;
-    cc_strlist_add_unique(&pass->record.vms, &pass->arena, blueprint->vm_name);
-    if (forks(blueprint))
-        cc_strlist_add_unique(&pass->record.restore, &pass->arena, blueprint->vm_name);
+    op_pass_record(pass, blueprint->vm_name, forks(blueprint) ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
     rc = op_pass_write_record(pass, err);
     cc_mutex_unlock(&pass->record_lock);
     return rc == 0 ? 0 : cc_err_wrap(err, "record the snapshot of %s", blueprint->vm_name);
@@ -162,9 +160,9 @@ CC_YIELDS static int settle_snapshot(struct op_pass *pass, const struct blueprin
     *ret_exists = state == OP_SNAPSHOT_IN_USE;
     /* A tag that is still there is memory that no user has given up. A node refuses to fork over it, and cold-boots an
      * unmarked main or toolbox should the registry deny the tag for a moment. */
-    *ret_restore = state == OP_SNAPSHOT_USABLE && (blueprint->force_restore || forks(blueprint) ||
-                                                   cc_strlist_has(&pass->record.vms, blueprint->vm_name) ||
-                                                   op_wants_restore(pass, blueprint->pod_name, blueprint->vm_name));
+    *ret_restore = state == OP_SNAPSHOT_USABLE &&
+                   (blueprint->force_restore || forks(blueprint) || op_reclaim_has(&pass->record, blueprint->vm_name) ||
+                    op_wants_restore(pass, blueprint->pod_name, blueprint->vm_name));
     /* A snapshot that was recorded and is not there boots fresh. Should it turn up again, since the registry had lost
      * its disk, it is not this new life that may have it dropped. */
     if (state == OP_SNAPSHOT_ABSENT)
@@ -182,9 +180,9 @@ CC_YIELDS static int settle_without_registry(struct op_pass *pass, const struct 
                                              struct cc_err *err) {
     /* Where the main sleeps stands in the set alone, and on any other node it would boot fresh. */
     int rc = op_pass_confirm_set(pass, err);
-    if (rc == 0 && cc_strlist_has(&pass->record.discard, blueprint->vm_name))
+    if (rc == 0 && op_reclaim_state(&pass->record, blueprint->vm_name) == OP_VM_DISCARD)
         rc = forget(pass, blueprint, err);
-    *ret_restore = forks(blueprint) && cc_strlist_has(&pass->record.restore, blueprint->vm_name);
+    *ret_restore = forks(blueprint) && op_reclaim_needs_restore(&pass->record, blueprint->vm_name);
     return rc;
 }
 
@@ -224,7 +222,7 @@ static void expect_snapshot(struct op_pass *pass, const struct blueprint *bluepr
         pass->guests.items ? op_guests_find(&pass->guests, blueprint->pod_name) : NULL;
     if (!op_pass_registry(pass) && guest && guest->hibernated && !forks(blueprint))
         cc_json_set_text(annotations_of(blueprint->pod), CC_KEY_EXPECTS_SNAPSHOT, cc_text_or(guest->node_name, "true"));
-    else if (op_pass_registry(pass) && cc_strlist_has(&pass->record.vms, blueprint->vm_name))
+    else if (op_pass_registry(pass) && op_reclaim_has(&pass->record, blueprint->vm_name))
         cc_json_set_text(annotations_of(blueprint->pod), CC_KEY_EXPECTS_SNAPSHOT, "true");
 }
 

@@ -74,7 +74,7 @@ CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_po
     struct cc_err failure = {0};
     bool gone = false;
     if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || cc_object_is_deleting(&pod->base.meta) ||
-        !cc_strlist_has(&pass->record.vms, vm_name) || !cc_should_keep_latest(pass->set, vm_name))
+        !op_reclaim_has(&pass->record, vm_name) || !cc_should_keep_latest(pass->set, vm_name))
         return 0;
     int rc = op_pass_drop_tag_of_woken(pass, pod, &gone, &failure);
     if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {

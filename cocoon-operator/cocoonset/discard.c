@@ -37,8 +37,7 @@ CC_YIELDS static int grant_request(struct op_pass *pass, struct op_owned_pod *ow
         return rc;
     if (has_vm(pod))
         return ignore_request(pass, owned, err);
-    cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name);
-    cc_strlist_add_unique(&pass->record.discard, &pass->arena, vm_name);
+    op_pass_record(pass, vm_name, OP_VM_ON_DISCARD);
     rc = op_pass_write_record(pass, err);
     if (rc == 0)
         rc = op_pass_delete_pod_unchanged(pass, pod, err);
@@ -58,31 +57,28 @@ static bool is_held_by_cr(struct op_pass *pass, const char *pod_name) {
 }
 
 static bool is_scaled_away(struct op_pass *pass, const char *vm_name) {
-    const struct cc_reclaim_record *record = &pass->record;
     int32_t slot = cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), vm_name);
-    return slot > 0 && slot > pass->set->agent.replicas && !cc_strlist_has(&record->restore, vm_name) &&
-           !cc_strlist_has(&record->suspended, vm_name) &&
+    return slot > 0 && slot > pass->set->agent.replicas && op_reclaim_state(&pass->record, vm_name) == OP_VM_RECORDED &&
            !is_held_by_cr(pass, cc_agent_pod_name(op_pass_set_name(pass), slot, &pass->arena));
 }
 
 CC_YIELDS static int update_list(struct op_pass *pass, struct cc_err *err) {
-    struct cc_reclaim_record *record = &pass->record;
+    const struct cc_reclaim_record *record = &pass->record;
     bool changed = false;
     for (size_t i = 0; i < record->vms.count; i++) {
         const char *vm_name = record->vms.items[i];
         const struct op_owned_pod *owned = op_pods_find_vm(&pass->pods, vm_name);
         if (owned && !is_requested(owned->pod))
-            changed |= cc_strlist_remove(&record->discard, vm_name);
-        else if (!owned && op_pass_registry(pass) && !cc_strlist_has(&record->discard, vm_name) &&
-                 is_scaled_away(pass, vm_name))
-            changed |= cc_strlist_add_unique(&record->discard, &pass->arena, vm_name);
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_DISCARD_CANCELLED);
+        else if (!owned && op_pass_registry(pass) && is_scaled_away(pass, vm_name))
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_DISCARD);
     }
     return changed ? op_pass_write_record(pass, err) : 0;
 }
 
 static bool has_wake_failed(const struct op_pass *pass, const struct cc_pod *pod) {
     return cc_pod_is_lifecycle_failed(pod) && !cc_pod_is_failed(pod) && !cc_pod_is_hibernating(pod) && !has_vm(pod) &&
-           (cc_pod_may_hold_guest(pod) || cc_strlist_has(&pass->record.vms, cc_pod_annotation(pod, CC_KEY_VM_NAME)));
+           (cc_pod_may_hold_guest(pod) || op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)));
 }
 
 /* The node's message comes last: it may be long, and an event is cut at its limit. */

@@ -7,6 +7,7 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
+#include "pods/reclaim.h"
 
 bool op_is_managed_slot(const struct cc_cocoonset *set, const char *pod_name) {
     size_t prefix = strlen(set->base.meta.name);
@@ -97,14 +98,14 @@ static void infer_suspended(const struct inference *from, const struct cc_reclai
     if (!cc_text_equal(set->status.phase, "Suspended") ||
         (cc_text_is_empty(node) && cc_text_equal(set->hibernate_policy, "release")))
         return;
-    for (size_t i = 0; i < record->suspended.count; i++) {
-        int32_t slot = cc_agent_slot_of_any_form(meta->namespace, meta->name, record->suspended.items[i]);
-        if (slot >= 0)
+    for (size_t i = 0; i < record->vms.count; i++) {
+        int32_t slot = cc_agent_slot_of_any_form(meta->namespace, meta->name, record->vms.items[i]);
+        if (slot >= 0 && op_reclaim_is_suspended(record, record->vms.items[i]))
             infer(from, cc_agent_pod_name(meta->name, slot, arena), "", node);
     }
     for (size_t i = 0; i < set->toolbox_count; i++) {
         const char *pod_name = cc_toolbox_pod_name(meta->name, set->toolboxes[i].name, arena);
-        if (cc_strlist_has(&record->suspended, cc_reclaim_vm_name(record, meta->namespace, pod_name, arena)))
+        if (op_reclaim_is_suspended(record, cc_reclaim_vm_name(record, meta->namespace, pod_name, arena)))
             infer(from, pod_name, "", "");
     }
 }
@@ -114,7 +115,7 @@ void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_st
                     struct op_guests *ret) {
     size_t capacity = stored->guest_count;
     if (capacity == 0)
-        capacity = set->status.agent_count + set->status.toolbox_count + record->suspended.count + set->toolbox_count;
+        capacity = set->status.agent_count + set->status.toolbox_count + record->vms.count + set->toolbox_count;
     *ret = (struct op_guests){.items = CC_ARENA_ARRAY(arena, struct cc_guest_status, capacity + 1)};
     for (size_t i = 0; i < stored->guest_count; i++)
         ret->items[ret->count++] = stored->guests[i];

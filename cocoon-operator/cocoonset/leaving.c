@@ -8,27 +8,24 @@
 #include "pods/live.h"
 
 static void add(struct op_pass *pass, struct cc_strlist *names, const char *vm_name) {
-    if (!cc_text_is_empty(vm_name) && !cc_strlist_has(&pass->record.vms, vm_name))
+    if (!cc_text_is_empty(vm_name) && !op_reclaim_has(&pass->record, vm_name))
         cc_strlist_add_unique(names, &pass->arena, vm_name);
-}
-
-static void owe_restore(struct op_pass *pass, const char *vm_name) {
-    cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name);
-    cc_strlist_add_unique(&pass->record.restore, &pass->arena, vm_name);
 }
 
 /* Older operators drop the tag of a sub-agent that `restore` does not list; main and toolboxes they restore anyway. */
 static bool needs_restore_owed(const struct op_pass *pass, const struct op_owned_pod *owned) {
     struct cc_lifecycle lifecycle;
     const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
+    enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
     cc_lifecycle_parse(&owned->pod->base.meta.annotations, &lifecycle);
     return owned->kind == OP_POD_SUB_AGENT && owned->slot <= pass->set->agent.replicas &&
-           cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) && !cc_strlist_has(&pass->record.suspended, vm_name) &&
-           !cc_strlist_has(&pass->record.restore, vm_name) && !cc_strlist_has(&pass->record.discard, vm_name);
+           cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) &&
+           (state == OP_VM_UNRECORDED || state == OP_VM_RECORDED);
 }
 
 /* No status lists a pod that is being deleted, nor does a spec need to ask for it again. */
-static void add_sleepers_on_their_way(struct op_pass *pass, struct cc_strlist *names) {
+static bool add_sleepers_on_their_way(struct op_pass *pass, struct cc_strlist *names) {
+    bool changed = false;
     const struct op_cocoonset *controller = pass->controller;
     struct cc_object_list listed;
     struct op_pods pods;
@@ -43,13 +40,14 @@ static void add_sleepers_on_their_way(struct op_pass *pass, struct cc_strlist *n
             cc_text_is_empty(vm_name))
             continue;
         if (needs_restore_owed(pass, &pods.items[i]))
-            owe_restore(pass, vm_name);
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
         else if (cc_is_older_vm_name(op_pass_namespace(pass), pod->base.meta.name, vm_name))
-            cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name); /* op_pass_vm_name finds it there */
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_SNAPSHOT); /* op_pass_vm_name finds it there */
         else
             add(pass, names, vm_name);
     }
     op_pods_done(&pods);
+    return changed;
 }
 
 static bool is_slot_of_spec(const struct op_pass *pass, const char *vm_name) {
@@ -59,14 +57,16 @@ static bool is_slot_of_spec(const struct op_pass *pass, const char *vm_name) {
 
 /* A recorded sub-agent whose pod has vanished, with its Node for example. Its next pod is restored in any case; listing
  * it makes an older operator do the same after a downgrade. */
-static void add_vanished(struct op_pass *pass) {
+static bool add_vanished(struct op_pass *pass) {
+    bool changed = false;
     const struct cc_reclaim_record *record = &pass->record;
     for (size_t i = 0; i < record->vms.count; i++) {
         const char *vm_name = record->vms.items[i];
         if (!op_pods_find_vm(&pass->pods, vm_name) && is_slot_of_spec(pass, vm_name) &&
-            !cc_strlist_has(&record->suspended, vm_name) && !cc_strlist_has(&record->discard, vm_name))
-            owe_restore(pass, vm_name);
+            op_reclaim_state(record, vm_name) == OP_VM_RECORDED)
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
     }
+    return changed;
 }
 
 static bool wants_toolbox(const struct cc_cocoonset *set, const char *name) {
@@ -98,21 +98,22 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
 /* Of pods that are there: being woken, and the record does not know. */
 static bool is_waking(const struct op_pass *pass, const struct cc_pod *pod) {
     return cc_pod_is_managed(pod) && !cc_pod_is_hibernating(pod) && !op_pod_is_awake(pod) &&
-           !cc_strlist_has(&pass->record.vms, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+           !op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
 }
 
-static void take_over(struct op_pass *pass) {
+static bool take_over(struct op_pass *pass) {
+    bool changed = false;
     const struct cc_object_list *listed = op_pass_hibernations(pass);
     for (size_t i = 0; i < listed->count; i++) {
         const char *vm_name = cc_cocoonhibernation_of(listed->items[i])->vm_name;
         if (!cc_object_is_deleting(&listed->items[i]->meta) || cc_text_is_empty(vm_name))
             continue;
         const struct op_owned_pod *owned = op_pods_find_vm(&pass->pods, vm_name);
-        if (owned && is_waking(pass, owned->pod) && is_slot_of_spec(pass, vm_name))
-            owe_restore(pass, cc_arena_strdup(&pass->arena, vm_name));
-        else if (owned && is_waking(pass, owned->pod))
-            cc_strlist_add_unique(&pass->record.vms, &pass->arena, cc_arena_strdup(&pass->arena, vm_name));
+        if (owned && is_waking(pass, owned->pod))
+            changed |=
+                op_pass_record(pass, vm_name, is_slot_of_spec(pass, vm_name) ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
     }
+    return changed;
 }
 
 /* Only then can a CocoonHibernation that is going leave something: a settled pass lists none. */
@@ -127,15 +128,12 @@ int op_take_care_of_leaving(struct op_pass *pass, struct cc_err *err) {
     struct cc_strlist names = {0};
     if (!op_pass_registry(pass) || !pass->set->has_spec)
         return 0;
-    size_t recorded = pass->record.vms.count + pass->record.restore.count;
-    add_sleepers_on_their_way(pass, &names);
-    add_vanished(pass);
+    bool changed = add_sleepers_on_their_way(pass, &names);
+    changed |= add_vanished(pass);
     add_unwanted(pass, &names);
     if (is_any_pod_down(pass))
-        take_over(pass);
-    int rc = 0;
-    if (pass->record.vms.count + pass->record.restore.count != recorded)
-        rc = op_pass_write_record(pass, err);
+        changed |= take_over(pass);
+    int rc = changed ? op_pass_write_record(pass, err) : 0;
     if (rc == 0 && names.count > 0)
         rc = op_pass_stash(pass, &names, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "keep the snapshots that are left to the set");

@@ -178,8 +178,8 @@ static enum verdict judge(struct op_pass *pass, const struct op_owned_pod *owned
     if (is_marked(pod))
         return VERDICT_RESTORES;
     if (op_pass_registry(pass))
-        return cc_strlist_has(&pass->record.vms, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ? VERDICT_RESTORES
-                                                                                         : VERDICT_BOOTS_FRESH;
+        return op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ? VERDICT_RESTORES
+                                                                                     : VERDICT_BOOTS_FRESH;
     if (!guest->hibernated || owned->kind == OP_POD_SUB_AGENT)
         return VERDICT_BOOTS_FRESH;
     if (cc_text_is_empty(pod->node_name))

@@ -99,8 +99,7 @@ static const char *vm_name_of_main(struct op_pass *pass) {
 /* Whatever becomes of the phase meanwhile (a restore that fails and recovers ends it), the snapshot of the move is owed
  * a reclaim: step 10 drops it once its VM lives. Durable before the snapshot can be there. */
 CC_YIELDS static int record_move(struct op_pass *pass, struct cc_err *err) {
-    const char *vm_name = vm_name_of_main(pass);
-    cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name);
+    op_pass_record(pass, vm_name_of_main(pass), OP_VM_ON_SNAPSHOT);
     return op_pass_write_record(pass, err);
 }
 

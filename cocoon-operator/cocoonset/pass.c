@@ -366,6 +366,10 @@ int op_pass_confirm_set(struct op_pass *pass, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "read the set past the cache");
 }
 
+bool op_pass_record(struct op_pass *pass, const char *vm_name, enum op_vm_change change) {
+    return op_reclaim_apply(&pass->record, vm_name, change, &pass->arena);
+}
+
 int op_pass_write_record(struct op_pass *pass, struct cc_err *err) {
     return op_pass_annotate_set(pass, CC_KEY_HIBERNATE_RECLAIM, cc_reclaim_encode(&pass->record, &pass->arena), err);
 }
@@ -373,14 +377,14 @@ int op_pass_write_record(struct op_pass *pass, struct cc_err *err) {
 int op_pass_forget(struct op_pass *pass, const struct cc_strlist *vm_names, struct cc_err *err) {
     bool listed = false;
     for (size_t i = 0; i < vm_names->count && !listed; i++)
-        listed = cc_strlist_has(&pass->record.vms, vm_names->items[i]);
+        listed = op_reclaim_has(&pass->record, vm_names->items[i]);
     if (!listed)
         return 0;
     int rc = cc_mutex_lock(&pass->record_lock, err);
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < vm_names->count; i++)
-        cc_ignore(cc_reclaim_forget(&pass->record, vm_names->items[i]), "one that is not listed needs no forgetting");
+        op_pass_record(pass, vm_names->items[i], OP_VM_ON_TAG_GONE);
     rc = op_pass_write_record(pass, err);
     cc_mutex_unlock(&pass->record_lock);
     return rc;

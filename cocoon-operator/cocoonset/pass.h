@@ -22,6 +22,7 @@
 #include "cocoonset/notes.h"
 #include "meta/records.h"
 #include "pods/progress.h"
+#include "pods/reclaim.h"
 
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
 #define OP_REQUEUE_WRITE_MS 1000                       /* after a write: finalizer, create, delete */
@@ -121,6 +122,8 @@ CC_YIELDS CC_MUST_USE int op_pass_drop_tag_of_woken(struct op_pass *pass, const 
 /* Adds VM names, and those of the record, to delete-vm-names. The stash only ever grows. */
 CC_YIELDS CC_MUST_USE int op_pass_stash(struct op_pass *pass, const struct cc_strlist *vm_names, struct cc_err *err);
 
+/* op_reclaim_apply on the record of this reconcile, in memory. */
+bool op_pass_record(struct op_pass *pass, const char *vm_name, enum op_vm_change change);
 /* Writes the record when its text differs from the annotation. */
 CC_YIELDS CC_MUST_USE int op_pass_write_record(struct op_pass *pass, struct cc_err *err);
 /* Forget of contract/03 A.4: drops the VMs from the record and writes it; no call when none was in it. Safe from

@@ -222,7 +222,7 @@ CC_YIELDS static int has_snapshot(struct op_pass *pass, const struct cc_pod *pod
         return 0;
     if (op_pass_registry(pass))
         return cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, ret, err);
-    *ret = cc_strlist_has(&pass->record.vms, vm_name) && !is_guest_reported_gone(pod);
+    *ret = op_reclaim_has(&pass->record, vm_name) && !is_guest_reported_gone(pod);
     return 0;
 }
 
@@ -247,8 +247,7 @@ static bool is_fork_refused(const struct cc_pod *pod) {
 
 /* The record comes first, so that the snapshot is reclaimed once its VM runs. */
 CC_YIELDS static int restore_instead(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
-    cc_strlist_add_unique(&pass->record.vms, &pass->arena,
-                          cc_arena_strdup(&pass->arena, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME)));
+    op_pass_record(pass, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME), OP_VM_ON_SNAPSHOT);
     int rc = op_pass_write_record(pass, err);
     return rc != 0 ? rc : op_pass_annotate_pod(pass, owned, CC_KEY_RESTORE, "true", err);
 }

@@ -61,7 +61,7 @@ CC_YIELDS static int drop_discarded_tags(struct op_pass *pass, int32_t *slots, s
         const char *pod_name = cc_agent_pod_name(op_pass_set_name(pass), slots[i], &pass->arena);
         const char *vm_name = op_pass_vm_name(pass, pod_name);
         bool exists = false;
-        if (cc_strlist_has(&pass->record.discard, vm_name)) {
+        if (op_reclaim_state(&pass->record, vm_name) == OP_VM_DISCARD) {
             rc = op_drop_stale_snapshot(pass, pod_name, vm_name, &exists, err);
             if (rc == 0 && !exists) {
                 cc_strlist_add(&dropped, &pass->arena, vm_name);

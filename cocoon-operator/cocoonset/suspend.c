@@ -36,8 +36,7 @@ static void record_suspended(struct op_pass *pass) {
         const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
         if (!cc_pod_is_managed(pod) || cc_text_is_empty(vm_name))
             continue;
-        cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name);
-        cc_strlist_add_unique(&pass->record.suspended, &pass->arena, vm_name);
+        op_pass_record(pass, vm_name, OP_VM_ON_SUSPEND);
     }
 }
 

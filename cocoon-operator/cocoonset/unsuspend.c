@@ -45,8 +45,7 @@ static bool owe_restores(struct op_pass *pass) {
         if (cc_text_is_empty(vm_name) || !cc_pod_is_hibernating(owned->pod) || !is_to_be_made_anew(pass, owned) ||
             op_is_cr_hibernated(pass, owned->pod->base.meta.name))
             continue;
-        cc_strlist_add_unique(&pass->record.vms, &pass->arena, vm_name);
-        is_news |= cc_strlist_add_unique(&pass->record.restore, &pass->arena, vm_name);
+        is_news |= op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
     }
     return is_news;
 }
@@ -71,24 +70,24 @@ static void record_unsuspend(struct op_pass *pass, struct op_owned_pod *const *a
     for (size_t i = 0; i < count; i++) {
         const char *vm_name = cc_pod_annotation(asleep[i]->pod, CC_KEY_VM_NAME);
         if (cc_pod_is_managed(asleep[i]->pod) && !cc_text_is_empty(vm_name))
-            cc_strlist_add_unique(&record->vms, &pass->arena, vm_name);
+            op_pass_record(pass, vm_name, OP_VM_ON_SNAPSHOT);
     }
     /* A VM of this suspend whose pod went away meanwhile (or is still going) gets its state back when its pod returns.
      */
-    for (size_t i = 0; i < record->suspended.count; i++)
-        if (!op_pods_find_vm(&pass->pods, record->suspended.items[i]))
-            cc_strlist_add_unique(&record->restore, &pass->arena, record->suspended.items[i]);
+    for (size_t i = 0; i < record->vms.count; i++)
+        if (op_reclaim_is_suspended(record, record->vms.items[i]) &&
+            !op_pods_find_vm(&pass->pods, record->vms.items[i]))
+            op_pass_record(pass, record->vms.items[i], OP_VM_ON_POD_GONE);
     if (count == 0)
-        record->suspended = (struct cc_strlist){0};
+        op_reclaim_end_suspend(record, &pass->arena);
 }
 
 /* A pod that the cache shows as staying may be on its way out by now; the answers to the writes tell. */
 static void note_leaving(struct op_pass *pass, struct op_owned_pod *const *asleep, size_t count) {
-    struct cc_reclaim_record *record = &pass->record;
     for (size_t i = 0; i < count; i++) {
         const char *vm_name = cc_pod_annotation(asleep[i]->pod, CC_KEY_VM_NAME);
-        if (cc_object_is_deleting(&asleep[i]->pod->base.meta) && cc_strlist_has(&record->suspended, vm_name))
-            cc_strlist_add_unique(&record->restore, &pass->arena, vm_name);
+        if (cc_object_is_deleting(&asleep[i]->pod->base.meta) && op_reclaim_is_suspended(&pass->record, vm_name))
+            op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
     }
 }
 
@@ -96,7 +95,7 @@ int op_unsuspend(struct op_pass *pass, struct cc_err *err) {
     size_t count;
     struct op_owned_pod **asleep = pods_to_wake(pass, &count);
     bool is_owed = owe_restores(pass);
-    if (count == 0 && pass->record.suspended.count == 0 && !is_owed)
+    if (count == 0 && !op_reclaim_has_suspended(&pass->record) && !is_owed)
         return 0;
     /* Each write is durable before the next: what is owed a restore, then the wake, then the end of the bookkeeping. A
      * crash in between leaves `suspended`, and the next pass repeats all of it. */
@@ -106,7 +105,7 @@ int op_unsuspend(struct op_pass *pass, struct cc_err *err) {
         rc = op_pass_hibernate_pod(pass, asleep[i], false, err);
     if (rc == 0) {
         note_leaving(pass, asleep, count);
-        pass->record.suspended = (struct cc_strlist){0};
+        op_reclaim_end_suspend(&pass->record, &pass->arena);
         rc = op_pass_write_record(pass, err);
     }
     return rc == 0 ? 0 : cc_err_wrap(err, "unsuspend");

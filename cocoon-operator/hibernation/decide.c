@@ -7,6 +7,7 @@
 #include "meta/records.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
+#include "pods/reclaim.h"
 
 enum op_hibernation_path op_hibernation_path(const char *desire, const char *phase) {
     if (cc_text_equal(desire, OP_DESIRE_HIBERNATE))
@@ -74,10 +75,10 @@ enum op_recorded op_set_records(const struct cc_cocoonset *set, const char *vm_n
     struct cc_reclaim_record record;
     cc_arena_init(&arena);
     cc_reclaim_parse(cc_strmap_get(&set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &arena, &record);
-    enum op_recorded found = !cc_strlist_has(&record.vms, vm_name) ? OP_RECORDED_NOT
-                             : cc_strlist_has(&record.restore, vm_name) || cc_strlist_has(&record.suspended, vm_name)
-                                 ? OP_RECORDED_RESTORE
-                                 : OP_RECORDED_RECLAIM;
+    enum op_vm_state state = op_reclaim_state(&record, vm_name);
+    enum op_recorded found = state == OP_VM_UNRECORDED                           ? OP_RECORDED_NOT
+                             : state == OP_VM_RECORDED || state == OP_VM_DISCARD ? OP_RECORDED_RECLAIM
+                                                                                 : OP_RECORDED_RESTORE;
     cc_arena_done(&arena);
     return found;
 }

@@ -116,8 +116,11 @@ static void on_pod(void *ctx, const struct cc_object *old_object, const struct c
 
     /* The old incarnation must be torn down even when the watch shows the change as one update, or when the successor
      * arrives before the pass starts (F14). */
-    if (old_pod && (!new_pod || !cc_text_equal(old_pod->base.meta.uid, new_pod->base.meta.uid)))
+    if (old_pod && (!new_pod || !cc_text_equal(old_pod->base.meta.uid, new_pod->base.meta.uid))) {
         departed_add(state_of(controller, key), old_pod);
+        if (controller->options.provider.ops->observe_gone)
+            controller->options.provider.ops->observe_gone(controller->options.provider.ctx, old_pod);
+    }
     if (new_pod) {
         controller->options.provider.ops->observe(controller->options.provider.ctx, new_pod);
         if (old_pod && !cc_object_is_deleting(&new_pod->base.meta))

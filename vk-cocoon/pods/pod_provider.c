@@ -35,6 +35,10 @@ static void observe(void *ctx, const struct cc_pod *pod) {
     vk_provider_observe(ctx, pod);
 }
 
+static void observe_gone(void *ctx, const struct cc_pod *pod) {
+    vk_provider_observe_gone(ctx, pod);
+}
+
 static void recheck_status(void *ctx, const struct cc_pod *pod) {
     vk_provider_recheck_status(ctx, pod);
 }
@@ -51,6 +55,7 @@ struct vk_pod_provider vk_pod_provider_of(struct vk_provider *provider) {
         .get = get,
         .list = list,
         .observe = observe,
+        .observe_gone = observe_gone,
         .recheck_status = recheck_status,
         .busy = busy,
     };

@@ -24,6 +24,7 @@ struct vk_pod_provider_ops {
     CC_NO_YIELD const struct cc_pod *(*get)(void *ctx, const char *namespace, const char *name);
     CC_NO_YIELD void (*list)(void *ctx, struct cc_object_list *ret);
     CC_NO_YIELD void (*observe)(void *ctx, const struct cc_pod *pod);
+    CC_NO_YIELD void (*observe_gone)(void *ctx, const struct cc_pod *pod); /* may be NULL */
     CC_NO_YIELD void (*recheck_status)(void *ctx, const struct cc_pod *pod);
     CC_NO_YIELD size_t (*busy)(void *ctx);
 };

@@ -4,10 +4,18 @@
 
 #include "aio/io.h"
 #include "base/alloc.h"
-#include "base/assert.h"
 #include "base/text.h"
-#include "provider/provider_internal.h"
-#include "provider/push_queue.h"
+#include "provider/host/address.h"
+#include "provider/monitor/push_queue.h"
+#include "provider/monitor/vm_events.h"
+#include "provider/publish/refresh.h"
+#include "provider/recovery/snapshot_gc.h"
+#include "provider/recovery/startup.h"
+#include "provider/state/inbox.h"
+#include "provider/state/names.h"
+#include "provider/state/pods.h"
+#include "provider/state/tasks.h"
+#include "provider/worker/worker.h"
 
 #define STATUS_RECHECK_PAUSE_MS 5000
 
@@ -16,107 +24,220 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     struct vk_provider_options *own = &provider->options;
 
     provider->loop = loop;
+    provider->run_worker = vk_worker_run;
     *own = *options;
     own->node_name = cc_arena_strdup(&provider->arena, cc_text_or(options->node_name, ""));
     own->node_ip = cc_arena_strdup(&provider->arena, cc_text_or(options->node_ip, ""));
     own->snapshot_cpu_class = cc_arena_strdup(&provider->arena, cc_text_or(options->snapshot_cpu_class, ""));
     own->root_directory = cc_arena_strdup(&provider->arena, cc_text_or(options->root_directory, ""));
     provider->flights = cc_flights_new(loop);
-    cc_semaphore_init(&provider->push_slots, VK_PARALLEL);
+    cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_metrics_declare(options->metrics, &provider->metrics);
     return provider;
 }
 
 void vk_provider_free(struct vk_provider *provider) {
-    struct vk_entry_list list;
-    struct vk_named *named, *next;
-
     if (!provider)
         return;
-    cc_assert(provider->operations == 0);
     vk_tasks_stop(provider);
     cc_flights_free(provider->flights);
-    vk_entries_collect(provider, NULL, &list);
-    for (size_t i = 0; i < list.count; i++) {
-        cc_assert(list.items[i]->pins == 1);
-        vk_entry_forget(provider, list.items[i]);
-        list.items[i]->deleting = false;
-        list.items[i]->resumed = NULL;
-    }
-    vk_entries_done(provider, &list);
-    HASH_ITER (hh, provider->named, named, next) {
-        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the key lies in the member that is freed after its removal */
-        HASH_DEL(provider->named, named);
-        vk_vm_unref(named->vm);
-        free(named->name);
-        free(named);
-    }
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        vk_push_slot_release(entry);
+    vk_entries_free(provider);
+    vk_names_free(provider);
     vk_untagged_forget(provider, UINT64_MAX);
     cc_arena_done(&provider->arena);
     free(provider);
 }
 
+int vk_provider_startup(struct vk_provider *provider, const struct cc_object_list *pods, struct cc_err *err) {
+    struct cc_err local = {0};
+
+    return vk_startup(provider, pods, err ? err : &local);
+}
+
 void vk_provider_start(struct vk_provider *provider) {
-    vk_task_start(provider, "vm events", false, vk_exits_loop, provider, NULL);
-    vk_task_start(provider, "lifecycle flush", false, vk_lifecycle_loop, provider, NULL);
-    vk_task_start(provider, "status drift", false, vk_drift_loop, provider, NULL);
-    vk_task_start(provider, "owed retries", false, vk_retry_loop, provider, NULL);
-    vk_task_start(provider, "push progress", false, vk_push_progress_loop, provider, NULL);
-    vk_task_start(provider, "snapshot reclaimer", false, vk_reclaim_loop, provider, NULL);
+    vk_task_start(provider, "vm events", vk_vm_events_loop, provider, NULL);
+    vk_task_start(provider, "lifecycle flush", vk_flush_loop, provider, NULL);
+    vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);
+    vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);
+    vk_task_start(provider, "snapshot gc", vk_snapshot_gc_loop, provider, NULL);
+}
+
+void vk_provider_quiesce(struct vk_provider *provider) {
+    provider->is_quiet = true;
+}
+
+size_t vk_provider_busy(const struct vk_provider *provider) {
+    size_t count = 0;
+
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        count += entry->inbox.requests || vk_worker_is_operating(entry);
+    return count;
+}
+
+/* --- requests ----------------------------------------------------------------------------------------------------- */
+
+static struct vk_entry *find_entry(const struct vk_provider *provider, const struct cc_pod *pod) {
+    return vk_entry_find(provider, pod->base.meta.namespace, pod->base.meta.name);
+}
+
+static bool is_resuming(const struct vk_entry *entry) {
+    enum vk_action action = entry->inbox.action;
+
+    return vk_inbox_expects(entry, VK_ON_RESTART) || action == VK_ACTION_RESUME_HIBERNATE ||
+           action == VK_ACTION_RESUME_SETUP ||
+           (entry->state.phase == VK_PHASE_CREATING && cc_mono_is_before(cc_now_mono(), entry->held_until));
+}
+
+/* The pod controller knows these messages, and tries again without showing a failure (contract/07 12.2, 14.3). */
+static int check_free(const struct vk_entry *entry, struct cc_err *err) {
+    if (entry && vk_inbox_has_delete(entry))
+        return cc_err_set(err, CC_UNAVAILABLE, "delete operation still in flight for pod %s", entry->key);
+    if (entry && is_resuming(entry))
+        return cc_err_set(err, CC_UNAVAILABLE, "resumed operation still in flight for %s", entry->key);
+    return 0;
+}
+
+static int check_class(struct vk_provider *provider, const struct cc_pod *pod, const char *op, struct cc_err *err) {
+    int rc = vk_cpu_class_check(pod, provider->options.snapshot_cpu_class, provider->options.node_name, err);
+
+    if (rc != 0)
+        vk_count_lifecycle(provider, op, "failed", "snapshot_cpu_class_mismatch");
+    return rc;
+}
+
+static int call(struct vk_provider *provider, enum vk_pod_event event, const struct cc_pod *pod, struct cc_err *err) {
+    struct vk_entry *entry = vk_entry_take(provider, pod->base.meta.namespace, pod->base.meta.name);
+    int rc = check_free(entry, err);
+
+    if (rc == 0)
+        rc = vk_inbox_call(entry, &(struct vk_request){.event = event, .pod = pod}, err);
+    vk_entry_unpin(entry);
+    return rc;
+}
+
+int vk_provider_create(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    if (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_NAME))) {
+        vk_count_lifecycle(provider, "create", "skipped", "missing_vmname");
+        return cc_err_set(err, CC_INVALID, "pod %s/%s has no annotation %s", pod->base.meta.namespace,
+                          pod->base.meta.name, CC_KEY_VM_NAME);
+    }
+    int rc = check_class(provider, pod, "create", err);
+
+    return rc != 0 ? rc : call(provider, VK_ON_CREATE, pod, err);
+}
+
+int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    struct vk_entry *entry = find_entry(provider, pod);
+    int rc = check_class(provider, pod, "update", err);
+
+    if (rc == 0 && (!entry || !entry->pod))
+        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s is not tracked", pod->base.meta.namespace, pod->base.meta.name);
+    if (rc == 0)
+        rc = check_free(entry, err);
+    if (rc != 0)
+        return rc;
+    /* Such an update is no reason to interrupt the worker, and waiting for it would hold up the caller's other pods. */
+    if (entry->inbox.action != VK_ACTION_NONE && !entry->inbox.requests && vk_entry_is(entry, pod->base.meta.uid) &&
+        cc_pod_is_hibernating(pod) == vk_entry_wants_hibernate(entry)) {
+        vk_inbox_defer_update(entry, pod);
+        return 0;
+    }
+    return call(provider, VK_ON_UPDATE, pod, err);
+}
+
+int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    struct vk_entry *entry = find_entry(provider, pod);
+
+    if (entry && entry->pod && !vk_entry_is(entry, pod->base.meta.uid))
+        return 0; /* a later pod has the name, and nothing of it is touched */
+    /* A hibernate that was requested before the delete comes first, as it would if it had not had to wait. */
+    if (entry && vk_push_slot_is_awaited(entry) && cc_pod_is_hibernating(pod))
+        return cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key);
+    return call(provider, VK_ON_DELETE, pod, err);
+}
+
+/* --- news from the watch ------------------------------------------------------------------------------------------ */
+
+static struct vk_entry *find_tracked(const struct vk_provider *provider, const struct cc_pod *pod) {
+    struct vk_entry *entry = find_entry(provider, pod);
+
+    return entry && vk_entry_is(entry, pod->base.meta.uid) ? entry : NULL;
+}
+
+void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod) {
+    struct vk_entry *entry = find_tracked(provider, pod);
+
+    if (entry)
+        vk_entry_observe(entry, pod);
+    if (entry && vk_entry_is_hibernate_cancelled(entry))
+        vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
+    if (entry && cc_object_is_deleting(&pod->base.meta))
+        vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
+}
+
+void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod *pod) {
+    struct vk_entry *entry = find_tracked(provider, pod);
+
+    if (!entry)
+        return;
+    vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
+    vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
+}
+
+void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_pod *pod) {
+    struct vk_entry *entry = find_tracked(provider, pod);
+    struct cc_mono now = cc_loop_now_mono(provider->loop);
+
+    if (!entry)
+        return;
+    vk_entry_observe(entry, pod);
+    /* Another writer that never gives way must not turn this into a race; the drift pass comes anyway. */
+    if (entry->published.last_recheck.ns != 0 &&
+        cc_mono_diff_ms(now, entry->published.last_recheck) < STATUS_RECHECK_PAUSE_MS)
+        return;
+    entry->published.last_recheck = now;
+    vk_refresh(entry);
+}
+
+/* --- reading ------------------------------------------------------------------------------------------------------ */
+
+/* A lease can move without the worker, so the address is added here. */
+static const struct cc_pod *current_pod(const struct vk_entry *entry) {
+    const char *ip = vk_address_known(entry);
+
+    if (!entry->vm || !vk_pod_has_id(entry->pod) || cc_text_equal(vk_entry_annotation(entry, CC_KEY_IP), ip))
+        return cc_pod_ref(entry->pod);
+    struct cc_pod *copy = cc_pod_clone(entry->pod);
+
+    cc_strmap_set(&copy->base.meta.annotations, &copy->base.arena, CC_KEY_IP, ip);
+    return copy;
 }
 
 const struct cc_pod *vk_provider_get(const struct vk_provider *provider, const char *namespace, const char *name) {
     struct vk_entry *entry = vk_entry_find(provider, namespace, name);
 
-    return entry && entry->pod ? cc_pod_ref(entry->pod) : NULL;
+    return entry && entry->pod ? current_pod(entry) : NULL;
 }
 
 const struct vk_vm *vk_provider_vm(const struct vk_provider *provider, const char *namespace, const char *name) {
     struct vk_entry *entry = vk_entry_find(provider, namespace, name);
+    struct vk_vm *copy = entry && entry->vm ? vk_vm_clone(entry->vm) : NULL;
 
-    return entry && entry->pod && entry->vm ? vk_vm_ref(entry->vm) : NULL;
+    if (copy)
+        copy->ip = cc_arena_strdup(&copy->arena, vk_address_known(entry));
+    return copy;
 }
 
 void vk_provider_list(const struct vk_provider *provider, struct cc_object_list *ret) {
-    struct vk_entry *entry, *next;
-
     ret->items = cc_xcalloc(HASH_COUNT(provider->entries) + 1, sizeof(struct cc_object *));
     ret->count = 0;
-    HASH_ITER (hh, provider->entries, entry, next) {
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
         if (entry->pod)
-            ret->items[ret->count++] = cc_object_ref(&entry->pod->base);
+            ret->items[ret->count++] = &current_pod(entry)->base;
     }
 }
-
-void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod) {
-    const struct cc_object_meta *meta = &pod->base.meta;
-    struct vk_entry *entry = vk_entry_find(provider, meta->namespace, meta->name);
-
-    if (!entry || !vk_entry_is(entry, meta->uid))
-        return;
-    vk_entry_observe(entry, pod);
-    /* The operator sets it just before its delete: no update comes any more. */
-    vk_entry_annotate(entry, CC_KEY_KEEP_SNAPSHOT,
-                      cc_flag_is_set(&meta->annotations, CC_KEY_KEEP_SNAPSHOT) ? "true" : NULL);
-}
-
-void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_pod *pod) {
-    const struct cc_object_meta *meta = &pod->base.meta;
-    struct vk_entry *entry = vk_entry_find(provider, meta->namespace, meta->name);
-    struct cc_mono now = cc_loop_now_mono(provider->loop);
-
-    if (!entry || !vk_entry_is(entry, meta->uid))
-        return;
-    vk_entry_observe(entry, pod);
-    /* Another writer that never gives way must not turn this into a race; the drift pass comes anyway. */
-    if (entry->last_recheck.ns != 0 && cc_mono_diff_ms(now, entry->last_recheck) < STATUS_RECHECK_PAUSE_MS)
-        return;
-    entry->last_recheck = now;
-    vk_refresh(provider, entry);
-}
-
-/* --- storage
- * ------------------------------------------------------------------------------------------------------------------ */
 
 struct disks {
     struct cc_strlist paths;
@@ -145,7 +266,7 @@ int64_t vk_provider_disk_bytes(struct vk_provider *provider) {
     HASH_ITER (hh, provider->entries, entry, next) {
         const char *root = provider->options.root_directory;
 
-        if (!entry->vm || !vk_entry_is_managed(entry))
+        if (!entry->vm || !cc_pod_is_managed(entry->pod))
             continue;
         if (vk_vm_is_macos(entry->vm)) {
             cc_strlist_add(&disks.paths, &arena, entry->vm->disk);
@@ -161,18 +282,4 @@ int64_t vk_provider_disk_bytes(struct vk_provider *provider) {
     cc_ignore(cc_work(sum_blocks, &disks, NULL), "sum_blocks cannot fail");
     cc_arena_done(&arena);
     return disks.bytes;
-}
-
-void vk_provider_quiesce(struct vk_provider *provider) {
-    provider->quiet = true;
-}
-
-size_t vk_provider_busy(const struct vk_provider *provider) {
-    const struct vk_task *task;
-    size_t count = provider->operations;
-
-    /* What only waits (an owed retry, a lease, a guest) is taken up by the next start: a stop does not wait for it. */
-    for (task = provider->tasks; task; task = task->next)
-        count += task->is_work;
-    return count;
 }

@@ -1,55 +1,30 @@
-/* The provider: turns pods into VMs. contract/07. One per daemon. Everything it knows about pods is keyed by
- * "namespace/name" and guarded by the pod's uid. */
+/* The provider turns pods into VMs (contract/07). There is one for each daemon. It hands each request to the pod's
+ * worker; docs/architecture.md describes the folders below. */
 #ifndef VK_PROVIDER_PROVIDER_H
 #define VK_PROVIDER_PROVIDER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "aio/loop.h"
 #include "api/pod.h"
-#include "kube/client.h"
-#include "kube/event_recorder.h"
 #include "kube/watch_cache.h"
-#include "network/network.h"
-#include "obs/metrics.h"
-#include "runtime/console.h"
-#include "runtime/macos.h"
-#include "runtime/runtime.h"
-#include "snapshots/snapshots.h"
-
-enum vk_orphan_policy { VK_ORPHAN_ALERT, VK_ORPHAN_KEEP, VK_ORPHAN_DESTROY };
-
-struct vk_provider_options {
-    const struct cc_kube *kube; /* annotation and status patches, evictions */
-    struct vk_runtime runtime;
-    struct vk_network network;
-    struct vk_macos macos;     /* ops NULL: macOS guests are refused */
-    struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
-    struct vk_snapshots *snapshots;
-    struct cc_event_recorder *events;
-    struct cc_metrics *metrics; /* cocoon_vk_* families of 07 chapter 20 are declared here */
-    const char *node_name, *node_ip;
-    const char *snapshot_cpu_class; /* "" = unclassified */
-    const char *root_directory;     /* COCOON_ROOT_DIR */
-    enum vk_orphan_policy orphan_policy;
-};
+#include "provider/state/options.h"
 
 struct vk_provider;
 struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provider_options *options);
 /* Cancels background work and waits for it (07 chapter 18); VMs keep running. NULL is fine. */
 CC_YIELDS void vk_provider_free(struct vk_provider *provider);
 
-/* 07 chapter 14, to completion, before pods are delivered: pods = every pod bound to this node (listed live). An error
- * is fatal: the node must not register. Starts owed work. */
+/* Call once before pods are delivered, with a live list of every pod bound to this node. An error is fatal: the node
+ * must not register. Unfinished work continues in the background. */
 CC_YIELDS CC_MUST_USE int vk_provider_startup(struct vk_provider *provider, const struct cc_object_list *pods,
                                               struct cc_err *err);
-/* Starts the VM watcher (15), the 15 s lifecycle loop (10.4), the 30 s drift pass (11.2), the owed-retry timer (13.1)
- * and the snapshot reclaimer (16). */
+/* Starts the stream of VM events and the periodic passes. */
 void vk_provider_start(struct vk_provider *provider);
 
-/* 07 chapters 5, 12, 13. The pod is borrowed. At most one of these runs per pod at a time (the caller serialises per
- * key). A deleted pod that never was tracked still goes through vk_provider_delete (decision 27). */
+/* Each waits for the pod's worker; the pod is borrowed. UNAVAILABLE while a delete or a resumed operation holds the
+ * pod. An update returns 0 when its hibernate or wake fails or is queued, since the worker retries that, and does not
+ * wait for a busy worker unless it changes the hibernate request. A pod that was never tracked is deleted too. */
 CC_YIELDS CC_MUST_USE int vk_provider_create(struct vk_provider *provider, const struct cc_pod *pod,
                                              struct cc_err *err);
 CC_YIELDS CC_MUST_USE int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod,
@@ -60,12 +35,14 @@ CC_YIELDS CC_MUST_USE int vk_provider_delete(struct vk_provider *provider, const
 
 /* The provider's copy of a tracked pod (caller cc_pod_unref), NULL when not tracked. */
 const struct cc_pod *vk_provider_get(const struct vk_provider *provider, const char *namespace, const char *name);
-/* A reference to the VM of a tracked pod (caller vk_vm_unref), NULL while it has none: asleep, or not made yet. */
+/* A reference to the VM of a tracked pod (caller vk_vm_unref), NULL while it has none: hibernated, or not made yet. */
 const struct vk_vm *vk_provider_vm(const struct vk_provider *provider, const char *namespace, const char *name);
 /* References to all tracked pods; caller cc_object_list_done. */
 void vk_provider_list(const struct vk_provider *provider, struct cc_object_list *ret);
-/* Informer hook: refreshes keep-snapshot-on-delete on the tracked copy when the uid matches (07 3.5). */
+/* The newest version of a pod that the watch shows. If it cancels a hibernate, the push is interrupted. */
 void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod);
+/* The watch shows that the pod has left the API server. Its tag can no longer be written, so a push is interrupted. */
+void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod *pod);
 /* The API server's status of this pod may differ from ours (another writer): compare and push when it does (F15). */
 void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_pod *pod);
 
@@ -75,7 +52,7 @@ CC_YIELDS int64_t vk_provider_disk_bytes(struct vk_provider *provider);
  * host shuts down they all do, and what is there at the next start is looked at then (decision 44). */
 void vk_provider_quiesce(struct vk_provider *provider);
 /* Operations that run now and are better finished than resumed (create, hibernate, wake, delete), for a graceful stop.
- * What is owed or only waits is taken up by the next start. */
+ * What only waits is taken up by the next process. */
 size_t vk_provider_busy(const struct vk_provider *provider);
 
 #endif

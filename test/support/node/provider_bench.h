@@ -10,7 +10,8 @@
 #include "base/buf.h"
 #include "kube/client.h"
 #include "obs/metrics.h"
-#include "provider/provider_internal.h"
+#include "provider/provider.h"
+#include "provider/state/transition.h"
 #include "snapshots/snapshots.h"
 #include "support/fake_kube.h"
 #include "support/memory_registry.h"
@@ -25,6 +26,17 @@
     "generation=1"
 #define RUN_POD POD_ANNOTATIONS ",cocoonset.cocoonstack.io/mode=run"
 #define CLONE_POD POD_ANNOTATIONS ",cocoonset.cocoonstack.io/mode=clone"
+
+/* Puts a pod into a state that is hard to reach from outside. The statement must not yield. */
+#define AS_WORKER(entry, statement)                                                                                    \
+    do {                                                                                                               \
+        struct vk_entry *borrowed = vk_entry_pin(entry);                                                               \
+        struct cc_fiber *real_worker = borrowed->inbox.worker;                                                         \
+        borrowed->inbox.worker = cc_fiber_current();                                                                   \
+        statement;                                                                                                     \
+        borrowed->inbox.worker = real_worker;                                                                          \
+        vk_entry_unpin(borrowed);                                                                                      \
+    } while (0)
 
 struct provider_bench_options {
     bool no_registry;

@@ -23,17 +23,17 @@ static void track(struct provider_bench *bench, const char *namespace, const cha
     vm->name = cc_arena_printf(&vm->arena, "vk-%s-%s", namespace, name);
     vm->pid = pid;
     struct vk_entry *entry = vk_entry_take(bench->provider, namespace, name);
-    vk_entry_track(bench->provider, entry, cc_pod_of(object));
-    vk_entry_bind(bench->provider, entry, vm);
-    vk_entry_unpin(bench->provider, entry);
+    AS_WORKER(entry, vk_entry_track(entry, cc_pod_of(object)));
+    AS_WORKER(entry, vk_entry_bind(entry, vm, VK_SETUP_NONE));
+    vk_entry_unpin(entry);
     vk_vm_unref(vm);
     cc_object_unref(object);
 }
 
 static void forget(struct provider_bench *bench, const char *namespace, const char *name) {
     struct vk_entry *entry = vk_entry_take(bench->provider, namespace, name);
-    vk_entry_forget(bench->provider, entry);
-    vk_entry_unpin(bench->provider, entry);
+    AS_WORKER(entry, vk_entry_forget(entry));
+    vk_entry_unpin(entry);
 }
 
 static size_t count(const char *text, const char *part) {

@@ -5,7 +5,13 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "provider/provider_internal.h"
+#include "base/text.h"
+#include "provider/guest/guest.h"
+#include "provider/guest/linux.h"
+#include "provider/guest/windows.h"
+#include "provider/host/evidence.h"
+#include "provider/ops/bring_up_path.h"
+#include "provider/ops/recover.h"
 #include "support/api_objects.h"
 #include "support/vectors.h"
 
@@ -73,34 +79,32 @@ END_TEST
 
 START_TEST(path__follows_the_order) {
     static const struct {
-        bool managed;
         const char *mode, *fork, *dir;
         bool restore;
         int rc;
         enum vk_path path;
     } rows[] = {
-        {false, "run", "s", "rel", false, 0, VK_PATH_UNMANAGED},
-        {true, "run", "s", "", true, 0, VK_PATH_RESTORE},
-        {true, "run", "", "", false, 0, VK_PATH_RUN},
-        {true, "RUN", "", "", false, 0, VK_PATH_RUN},
-        {true, "", "", "", false, 0, VK_PATH_CLONE},
-        {true, "odd", "", "", false, 0, VK_PATH_CLONE},
-        {true, "run", "s", "", false, 0, VK_PATH_FORK},
-        {true, "clone", "", " /var/lib/x ", false, 0, VK_PATH_FROM_DIR},
-        {true, "clone", "", "  ", false, 0, VK_PATH_CLONE},
-        {true, "run", "", "/var/lib/x", false, CC_INVALID, 0},
-        {true, "clone", "s", "/var/lib/x", false, CC_INVALID, 0},
-        {true, "clone", "", "rel/p", false, CC_INVALID, 0},
-        {true, "clone", "", "/a/../b", false, CC_INVALID, 0},
-        {true, "clone", "", "/a//b", false, CC_INVALID, 0},
-        {true, "clone", "", "/a/", false, CC_INVALID, 0},
-        {true, "clone", "", "/a/./b", false, CC_INVALID, 0},
-        {true, "clone", "", "/a/...", false, 0, VK_PATH_FROM_DIR},
-        {true, "clone", "", "/a/../b", true, CC_INVALID, 0},
+        {"run", "s", "", true, 0, VK_PATH_RESTORE},
+        {"run", "", "", false, 0, VK_PATH_RUN},
+        {"RUN", "", "", false, 0, VK_PATH_RUN},
+        {"", "", "", false, 0, VK_PATH_CLONE},
+        {"odd", "", "", false, 0, VK_PATH_CLONE},
+        {"run", "s", "", false, 0, VK_PATH_FORK},
+        {"clone", "", " /var/lib/x ", false, 0, VK_PATH_FROM_DIR},
+        {"clone", "", "  ", false, 0, VK_PATH_CLONE},
+        {"run", "", "/var/lib/x", false, CC_INVALID, 0},
+        {"clone", "s", "/var/lib/x", false, CC_INVALID, 0},
+        {"clone", "", "rel/p", false, CC_INVALID, 0},
+        {"clone", "", "/a/../b", false, CC_INVALID, 0},
+        {"clone", "", "/a//b", false, CC_INVALID, 0},
+        {"clone", "", "/a/", false, CC_INVALID, 0},
+        {"clone", "", "/a/./b", false, CC_INVALID, 0},
+        {"clone", "", "/a/...", false, 0, VK_PATH_FROM_DIR},
+        {"clone", "", "/a/../b", true, CC_INVALID, 0},
     };
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
-        struct cc_vm_spec spec = {.managed = rows[i].managed, .mode = rows[i].mode, .fork_from = rows[i].fork};
+        struct cc_vm_spec spec = {.managed = true, .mode = rows[i].mode, .fork_from = rows[i].fork};
         struct cc_arena arena = {0};
         enum vk_path path = VK_PATH_CLONE;
         const char *dir = "";
@@ -116,37 +120,6 @@ START_TEST(path__follows_the_order) {
 }
 END_TEST
 
-START_TEST(action__follows_the_table) {
-    static const struct {
-        struct vk_action_input input;
-        enum vk_action action;
-    } rows[] = {
-        {{true, true, false, false, "ready", false, false}, VK_ACTION_HIBERNATE},
-        {{true, true, false, true, "failed", false, false}, VK_ACTION_HIBERNATE},
-        {{false, false, false, false, "hibernated", false, false}, VK_ACTION_WAKE},
-        {{false, false, false, false, "failed", false, false}, VK_ACTION_WAKE},
-        {{true, false, false, false, "hibernated", false, false}, VK_ACTION_NONE},
-        {{true, false, false, false, "hibernating", false, false}, VK_ACTION_SETTLE},
-        {{true, false, false, false, "", false, false}, VK_ACTION_SETTLE},
-        {{false, true, false, false, "ready", false, false}, VK_ACTION_NONE},
-        {{false, true, false, false, "failed", false, false}, VK_ACTION_NONE},
-        {{false, true, false, true, "failed", false, false}, VK_ACTION_RECOVER},
-        {{false, true, false, false, "creating", true, false}, VK_ACTION_RECOVER},
-        /* Its wake could not say so: an operator that lagged had set the generation back meanwhile. */
-        {{false, true, false, false, "hibernated", false, false}, VK_ACTION_RECOVER},
-        {{false, true, false, false, "failed", false, true}, VK_ACTION_JUDGE},
-        {{true, true, false, false, "failed", false, true}, VK_ACTION_HIBERNATE},
-        {{true, true, false, false, "creating", true, false}, VK_ACTION_HIBERNATE},
-        {{false, true, false, false, "hibernating", false, false}, VK_ACTION_RECOVER},
-        {{false, true, true, true, "failed", false, false}, VK_ACTION_REMOVE},
-        {{true, true, true, true, "failed", false, false}, VK_ACTION_REMOVE},
-    };
-
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++)
-        ck_assert_int_eq(vk_action_choose(&rows[i].input), rows[i].action);
-}
-END_TEST
-
 #define MANAGED "'cocoonset.cocoonstack.io/managed':'true','vm.cocoonstack.io/name':'v',"
 #define STATE(text) "'vm.cocoonstack.io/lifecycle-state':'" text "'"
 #define MARK(text) "'vm.cocoonstack.io/post-clone-state':'" text "'"
@@ -156,39 +129,50 @@ END_TEST
 #define WINDOWS "'cocoonset.cocoonstack.io/os':'windows','vm.cocoonstack.io/backend':'cloud-hypervisor'"
 #define SLEEP "'vm.cocoonstack.io/hibernate':'true'"
 
+static const char *resumed_op(const struct cc_pod *pod, const struct vk_vm *vm) {
+    const struct vk_guest_type *type = vk_guest_type_of(pod, NULL);
+    struct vk_state state = {.vm = VK_VM_UP, .phase = vk_pod_phase(pod), .setup = vk_setup_of_found(pod, vm)};
+    struct vk_desired desired = {cc_pod_is_hibernating(pod) ? VK_GOAL_HIBERNATE : VK_GOAL_RUN, type->control};
+    enum vk_action action = vk_next_action(&state, desired, VK_ON_RESTART);
+
+    if (action == VK_ACTION_RESUME_HIBERNATE)
+        return "hibernate";
+    return action == VK_ACTION_RESUME_SETUP ? vk_resumed_setup_name(state.setup, type) : NULL;
+}
+
 START_TEST(resume__follows_the_table) {
     static const struct {
         const char *annotations;
-        enum vk_resume resume;
+        const char *op; /* of the resumed operation; NULL = none */
     } rows[] = {
-        {MANAGED STATE("ready") "," SLEEP, VK_RESUME_HIBERNATE},
-        {MANAGED STATE("ready"), VK_RESUME_NONE},
-        {MANAGED STATE("failed"), VK_RESUME_READY_WAIT}, /* decision 93 */
+        {MANAGED STATE("ready") "," SLEEP, "hibernate"},
+        {MANAGED STATE("ready"), NULL},
+        {MANAGED STATE("failed"), "ready_wait"}, /* decision 93 */
         /* A hibernate that failed and was then taken back. */
-        {MANAGED STATE("failed") "," GENERATIONS("1", "2"), VK_RESUME_READY_WAIT},
-        {MANAGED STATE("failed") "," GENERATIONS("2", "2"), VK_RESUME_READY_WAIT},
-        {MANAGED STATE("failed") "," MARK("failed") "," GENERATIONS("1", "2"), VK_RESUME_POST_CLONE},
-        {MANAGED MARK("failed") "," STATE("creating"), VK_RESUME_POST_CLONE},
-        {MANAGED MARK("running") "," STATE("ready"), VK_RESUME_POST_CLONE},
-        {MANAGED MARK("running") "," STATE("creating"), VK_RESUME_POST_CLONE},
-        {MANAGED MARK("done") "," STATE("creating"), VK_RESUME_READY_WAIT},
-        {MANAGED MARK("done"), VK_RESUME_READY_WAIT},
-        {MANAGED STATE("creating") "," WINDOWS, VK_RESUME_CLASSIFY},
-        {MANAGED STATE("creating") ",'vm.cocoonstack.io/backend':'firecracker'", VK_RESUME_POST_CLONE},
-        {MANAGED STATE("creating"), VK_RESUME_READY_WAIT},
-        {MANAGED STATE("hibernating"), VK_RESUME_READY_WAIT},
+        {MANAGED STATE("failed") "," GENERATIONS("1", "2"), "ready_wait"},
+        {MANAGED STATE("failed") "," GENERATIONS("2", "2"), "ready_wait"},
+        {MANAGED STATE("failed") "," MARK("failed") "," GENERATIONS("1", "2"), "post_clone"},
+        {MANAGED MARK("failed") "," STATE("creating"), "post_clone"},
+        {MANAGED MARK("running") "," STATE("ready"), "post_clone"},
+        {MANAGED MARK("running") "," STATE("creating"), "post_clone"},
+        {MANAGED MARK("done") "," STATE("creating"), "ready_wait"},
+        {MANAGED MARK("done"), "ready_wait"},
+        {MANAGED STATE("creating") "," WINDOWS, "classify_drop_nic"},
+        {MANAGED STATE("creating") ",'vm.cocoonstack.io/backend':'firecracker'", "post_clone"},
+        {MANAGED STATE("creating"), "ready_wait"},
+        {MANAGED STATE("hibernating"), "ready_wait"},
         /* Adopted by name before any state was written. */
-        {MANAGED "'cocoonset.cocoonstack.io/mode':'run'", VK_RESUME_READY_WAIT},
-        {MANAGED "'vm.cocoonstack.io/backend':'firecracker'", VK_RESUME_POST_CLONE},
-        {"'vm.cocoonstack.io/name':'v'," STATE("creating"), VK_RESUME_NONE},
-        {MANAGED STATE("creating") ",'cocoonset.cocoonstack.io/os':'macos'", VK_RESUME_NONE},
+        {MANAGED "'cocoonset.cocoonstack.io/mode':'run'", "ready_wait"},
+        {MANAGED "'vm.cocoonstack.io/backend':'firecracker'", "post_clone"},
+        {"'vm.cocoonstack.io/name':'v'," STATE("creating"), NULL},
+        {MANAGED STATE("creating") ",'cocoonset.cocoonstack.io/os':'macos'", NULL},
     };
     struct vk_vm *vm = vk_vm_new();
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
         const struct cc_pod *pod = pod_with(rows[i].annotations, "");
 
-        ck_assert_msg(vk_resume_choose(pod, vm) == rows[i].resume, "row %zu", i);
+        ck_assert_msg(cc_text_equal(resumed_op(pod, vm), rows[i].op), "row %zu", i);
         cc_pod_unref(pod);
     }
     vk_vm_unref(vm);
@@ -203,16 +187,14 @@ static struct vk_nic nics[] = {
 static const char *script_of(const char *backend, bool is_cloud_image, struct cc_arena *arena) {
     struct cc_vm_spec spec = {.managed = true, .vm_name = "vk-a", .backend = backend, .os = "linux"};
     struct vk_vm vm = {.id = "i", .name = "vk-a", .nics = nics, .nic_count = 2};
-    const char *const *argv;
-    const char *hint;
-    size_t argc;
+    struct vk_setup_command command;
 
-    vk_post_clone_command(&spec, &vm, is_cloud_image, arena, &argv, &argc, &hint);
-    ck_assert_uint_eq(argc, 3);
-    ck_assert_str_eq(argv[0], "sh");
-    ck_assert_str_eq(argv[1], "-c");
-    ck_assert_str_eq(argv[2], hint);
-    return hint;
+    vk_linux_guest.setup_command(&spec, &vm, is_cloud_image, arena, &command);
+    ck_assert_uint_eq(command.argc, 3);
+    ck_assert_str_eq(command.argv[0], "sh");
+    ck_assert_str_eq(command.argv[1], "-c");
+    ck_assert_str_eq(command.argv[2], command.hint);
+    return command.hint;
 }
 
 START_TEST(post_clone__linux_scripts) {
@@ -259,19 +241,17 @@ START_TEST(post_clone__windows_argv) {
     struct cc_vm_spec spec = {.managed = true, .vm_name = "vk-a", .backend = "cloud-hypervisor", .os = "windows"};
     struct vk_vm vm = {.id = "i", .name = "vk-a", .nics = &nics[1], .nic_count = 1};
     struct cc_arena arena = {0};
-    const char *const *argv;
-    const char *hint;
-    size_t argc;
+    struct vk_setup_command command;
 
     ck_assert(vk_post_clone_is_needed(&spec, &vm));
-    vk_post_clone_command(&spec, &vm, false, &arena, &argv, &argc, &hint);
-    ck_assert_uint_eq(argc, 4);
-    ck_assert_str_eq(argv[0], "powershell");
-    ck_assert_str_eq(argv[1], "-nop");
-    ck_assert_str_eq(argv[2], "-c");
-    ck_assert_str_eq(argv[3], "$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice -Confirm:$false;"
+    vk_windows_guest.setup_command(&spec, &vm, false, &arena, &command);
+    ck_assert_uint_eq(command.argc, 4);
+    ck_assert_str_eq(command.argv[0], "powershell");
+    ck_assert_str_eq(command.argv[1], "-nop");
+    ck_assert_str_eq(command.argv[2], "-c");
+    ck_assert_str_eq(command.argv[3], "$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice -Confirm:$false;"
                               "$x|Enable-PnpDevice -Confirm:$false");
-    ck_assert_str_eq(hint, "powershell -nop -c '$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice "
+    ck_assert_str_eq(command.hint, "powershell -nop -c '$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice "
                            "-Confirm:$false;$x|Enable-PnpDevice -Confirm:$false'");
     cc_arena_done(&arena);
     CC_VECTOR("07-L3");
@@ -312,7 +292,6 @@ int main(void) {
     tcase_add_test(tcase, gate__compares_classes);
     tcase_add_test(tcase, evidence__follows_the_table);
     tcase_add_test(tcase, path__follows_the_order);
-    tcase_add_test(tcase, action__follows_the_table);
     tcase_add_test(tcase, resume__follows_the_table);
     tcase_add_test(tcase, post_clone__linux_scripts);
     tcase_add_test(tcase, post_clone__windows_argv);

@@ -124,7 +124,7 @@ static void prepare_delete_of_half_asleep(struct provider_bench *bench, const st
     fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
     fake_host_fail_nth(bench->host, "vm inspect", 2, (struct fake_fault){.kind = FAKE_FAIL}); /* after the remove */
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", SLEEP, NULL), 0);
-    ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->remove_owed);
+    ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->state.vm == VK_VM_REMOVING);
     fake_host_set_vm_memory(bench->host, N, 0);
     fake_host_set_vm_state(bench->host, N, "stopped", false);
     fake_kube_put_text(bench->server, "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"

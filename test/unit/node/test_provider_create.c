@@ -592,8 +592,13 @@ static void late_writer_of_a_predecessor_is_dropped(struct provider_bench *bench
     put(bench, RUN_POD);
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
     struct vk_entry *entry = vk_entry_find(bench->provider, "ns", "demo-0");
-    ck_assert(!vk_lifecycle_stage(entry, "uid-of-a-predecessor", 9, CC_STATE_FAILED, "late"));
-    ck_assert_str_eq(vk_entry_state(entry), "ready");
+    struct cc_pod *predecessor = cc_pod_clone(entry->pod);
+
+    predecessor->base.meta.uid = "uid-of-a-predecessor";
+    cc_strmap_set(&predecessor->base.meta.annotations, &predecessor->base.arena, CC_KEY_HIBERNATE, "true");
+    ck_assert_int_eq(vk_provider_update(bench->provider, predecessor, NULL), CC_CONFLICT);
+    cc_pod_unref(predecessor);
+    ck_assert_str_eq(vk_phase_name(entry->state.phase), "ready");
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
     CC_VECTOR("07-P13");
 }

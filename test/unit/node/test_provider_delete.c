@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "provider/host/vms.h"
+#include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
 #include "support/vectors.h"
 
@@ -114,7 +116,7 @@ static void failure_blocks(struct provider_bench *bench) {
         ck_assert_msg(strstr(err.msg, "before delete"), "%s", err.msg);
         ck_assert_uint_eq(fake_host_calls(bench->host, "vm rm"), 0);
         ck_assert(is_tracked(bench));
-        ck_assert(!vk_entry_find(bench->provider, "ns", "demo-0")->deleting);
+        ck_assert(!vk_inbox_has_delete(vk_entry_find(bench->provider, "ns", "demo-0")));
         ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 77);
     }
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
@@ -256,7 +258,7 @@ static void other_incarnations(struct provider_bench *bench) {
     ck_assert_int_eq(vk_provider_delete(bench->provider, predecessor, NULL), 0); /* touches nothing even now */
     ck_assert_int_ne(provider_bench_update(bench, "demo-0", NULL), 0);
     ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);
-    ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->deleting);
+    ck_assert(vk_inbox_has_delete(vk_entry_find(bench->provider, "ns", "demo-0")));
     cc_fiber_join(fiber);
     ck_assert_int_eq(delete_rc, 0);
     cc_pod_unref(now);
@@ -358,7 +360,7 @@ static void remove_owed_registry_less(struct provider_bench *bench) {
     fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
     fake_host_fail_nth(bench->host, "vm inspect", 2, (struct fake_fault){.kind = FAKE_FAIL}); /* after the remove */
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
-    ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->remove_owed);
+    ck_assert(vk_entry_find(bench->provider, "ns", "demo-0")->state.vm == VK_VM_REMOVING);
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
     ck_assert(!fake_host_has_vm(bench->host, N));
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 77);
@@ -461,7 +463,7 @@ BENCH_TEST(delete__left_baseline_blocks, left_baseline_blocks)
  * nothing of it. The baseline of its last life would be forked when it comes back (seed 2026113407017). */
 static void lone_baseline_goes(struct provider_bench *bench) {
     make(bench, NEVER_POD);
-    vk_entry_annotate(vk_entry_find(bench->provider, "ns", "demo-0"), CC_KEY_HIBERNATE, "true");
+    AS_WORKER(vk_entry_find(bench->provider, "ns", "demo-0"), vk_entry_annotate(vk_entry_find(bench->provider, "ns", "demo-0"), CC_KEY_HIBERNATE, "true"));
     provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE "=true");
     fake_host_set_vm_state(bench->host, N, "stopped", false);
     fake_host_fail_nth(bench->host, "snapshot inspect", 1, (struct fake_fault){.kind = FAKE_FAIL});

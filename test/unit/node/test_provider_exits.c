@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "provider/recovery/snapshot_gc.h"
+#include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
 #include "support/vectors.h"
 
@@ -72,7 +74,7 @@ static void seen_twice(struct provider_bench *bench) {
     fake_host_fail_nth(bench->host, "vm start", 1, (struct fake_fault){.kind = FAKE_DELAY, .delay_ms = 5000});
     fake_host_set_vm_state(bench->host, N, "stopped", true);
     provider_bench_sleep(1000);
-    vk_vm_gone(bench->provider, entry_of(bench));
+    vk_inbox_post(entry_of(bench), VK_ON_VM_EXIT);
     provider_bench_sleep(10000);
     ck_assert_str_eq(fake_host_log(bench->host), "vm start " N "\n");
     ck_assert_uint_eq(deletes(bench), 0);
@@ -129,7 +131,7 @@ BENCH_TEST(exit__silent_stream, silent_stream)
 
 static void hibernating_is_left_alone(struct provider_bench *bench) {
     make(bench);
-    vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true");
+    AS_WORKER(entry_of(bench), vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true"));
     size_t before = fake_host_calls(bench->host, "vm inspect");
     fake_host_set_vm_state(bench->host, N, "stopped", true);
     fake_host_emit(bench->host, VK_EVENT_DELETED, entry_of(bench)->vm);
@@ -397,18 +399,18 @@ static void reclaims_by_the_tag(struct provider_bench *bench) {
     provider_bench_drop_local(bench, N);
 
     provider_bench_publish(bench, N, "hibernate", 5, NULL, NULL, true);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N)); /* same id */
     provider_bench_drop_local(bench, N);
     add(bench, N, CC_TEST_NOW_S);
     add(bench, "fork-" N, CC_TEST_NOW_S);
     provider_bench_break_registry(bench, CC_REGISTRY_GET_MANIFEST, 1);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N)); /* registry down */
     fake_host_fail_nth(bench->host, "snapshot rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N)); /* nothing else would find the baseline */
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(!has(bench, N) && !has(bench, "fork-" N)); /* the tag names another */
 
     add(bench, N, OLD);
@@ -417,7 +419,7 @@ static void reclaims_by_the_tag(struct provider_bench *bench) {
         "vm.cocoonstack.io/name=vk-user,cocoonset.cocoonstack.io/managed=true,cocoonset.cocoonstack.io/image=" N);
     ck_assert_int_eq(provider_bench_create(bench, "user", NULL), 0);
     add(bench, "vk-user", OLD);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N));         /* a tracked pod clones it */
     ck_assert(has(bench, "vk-user")); /* a tracked pod is it */
     CC_VECTOR("07-K1");
@@ -428,7 +430,7 @@ BENCH_TEST(reclaim__by_the_tag, reclaims_by_the_tag)
  * backup, an empty volume, another OCI_REGISTRY. */
 static void tag_is_lost(struct provider_bench *bench) {
     add(bench, N, OLD);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N)); /* it slept for long, but is without a tag only now */
     provider_bench_sleep(20 * HOUR_MS);
     cc_memory_registry_fail(bench->store, CC_REGISTRY_GET_MANIFEST, 1, 1, CC_UNAVAILABLE, 503, NULL, false);
@@ -455,12 +457,12 @@ BENCH_TEST(reclaim__a_pod_that_waits_for_its_tag, pod_waits_for_its_tag)
 static void reclaims_imports(struct provider_bench *bench) {
     add(bench, "ubuntu-base", OLD);
     add(bench, N "-hibernate-import", CC_TEST_NOW_S);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, "ubuntu-base"));
     ck_assert(!has(bench, N "-hibernate-import"));
     provider_bench_make(bench, "demo-0", RUN_POD);
     add(bench, N "-hibernate-import", CC_TEST_NOW_S);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N "-hibernate-import"));
     CC_VECTOR("07-K2");
 }
@@ -470,7 +472,7 @@ static void reclaims_tagged(struct provider_bench *bench) {
     provider_bench_sleep(100); /* the pass at the start */
     provider_bench_break_registry(bench, CC_REGISTRY_GET_MANIFEST, -1);
     add(bench, N ":v2", CC_TEST_NOW_S);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(!has(bench, N ":v2"));
     cc_memory_registry_heal(bench->store);
     add(bench, N ":v2", CC_TEST_NOW_S);
@@ -478,7 +480,7 @@ static void reclaims_tagged(struct provider_bench *bench) {
                       "vm.cocoonstack.io/name=vk-user,cocoonset.cocoonstack.io/managed=true,"
                       "cocoonset.cocoonstack.io/image=" N ":v2");
     ck_assert_int_eq(provider_bench_create(bench, "user", NULL), 0);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N ":v2"));
     CC_VECTOR("07-K3");
 }
@@ -486,7 +488,7 @@ BENCH_TEST(reclaim__tagged_copies, reclaims_tagged)
 
 static void registry_less(struct provider_bench *bench) {
     add(bench, N, OLD);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N));
 }
 START_TEST(reclaim__registry_less_keeps) {

@@ -9,6 +9,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "provider/recovery/snapshot_gc.h"
+#include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
 #include "support/vectors.h"
 
@@ -202,7 +204,7 @@ static void nic_drop_cancelled(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec " N " -- cmd /c ipconfig /renew"), 1);
     ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot save"), 0);
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm net"), 1);
-    ck_assert_str_eq(vk_entry_state(entry_of(bench)), "failed");
+    ck_assert_str_eq(vk_phase_name(entry_of(bench)->state.phase), "failed");
     /* At the API server only once it is certain that the daemon goes on: a restart resumes it instead. */
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernating");
     provider_bench_sleep(14000);
@@ -238,7 +240,7 @@ static void save_cancelled(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec " N " -- cmd /c ipconfig /renew"), 1);
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm rm"), 0);
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), fake_host_vm_id(bench->host, N));
-    ck_assert_str_eq(vk_entry_state(entry_of(bench)), "failed");
+    ck_assert_str_eq(vk_phase_name(entry_of(bench)->state.phase), "failed");
 }
 
 /* The guest dies while its hibernate runs, and the wish is withdrawn: no event says again that the VM is down. */
@@ -542,7 +544,7 @@ static void sleep_withdrawn_before_ready(struct provider_bench *bench) {
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", &err), 0);
     provider_bench_sleep(1000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "creating");
-    vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true"); /* delivered, and not yet acted on */
+    AS_WORKER(entry_of(bench), vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true")); /* delivered, and not yet acted on */
     provider_bench_sleep(1000);
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), "10.44.1.9");
     ck_assert_int_eq(provider_bench_update(bench, "demo-0", &err), 0);
@@ -732,10 +734,10 @@ static void retries_with_growing_delay(struct provider_bench *bench) {
     fake_host_fail_always(bench->host, "snapshot save", (struct fake_fault){.kind = FAKE_FAIL});
     ask_sleep(bench);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(delays_s); i++) {
-        int64_t left_ms = cc_mono_diff_ms(entry_of(bench)->retry.due, cc_now_mono());
+        int64_t left_ms = cc_mono_diff_ms(entry_of(bench)->inbox.due[VK_ON_RETRY], cc_now_mono());
 
         ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot save"), i + 1);
-        ck_assert_int_eq(entry_of(bench)->retry.delay_ms, delays_s[i] * 1000);
+        ck_assert_int_eq(entry_of(bench)->retry_delay_ms, delays_s[i] * 1000);
         ck_assert_int_le(left_ms, delays_s[i] * 1000);
         ck_assert_int_ge(left_ms, delays_s[i] * 1000 - 1000);
         /* An echo of the agent's own patches is no new wish. */
@@ -747,8 +749,8 @@ static void retries_with_growing_delay(struct provider_bench *bench) {
     fake_host_clear_faults(bench->host);
     provider_bench_sleep(301000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
-    ck_assert(!entry_of(bench)->retry.owed);
-    ck_assert_int_eq(entry_of(bench)->retry.delay_ms, 0);
+    ck_assert(!vk_inbox_expects(entry_of(bench), VK_ON_RETRY));
+    ck_assert_int_eq(entry_of(bench)->retry_delay_ms, 0);
     CC_VECTOR("07-H7");
 }
 BENCH_TEST(hibernate__retries_with_growing_delay, retries_with_growing_delay)
@@ -757,7 +759,7 @@ static void forgotten_pod_is_owed_nothing(struct provider_bench *bench) {
     make(bench, RUN_POD);
     fake_host_fail_always(bench->host, "snapshot save", (struct fake_fault){.kind = FAKE_FAIL});
     ask_sleep(bench);
-    vk_entry_forget(bench->provider, entry_of(bench));
+    AS_WORKER(entry_of(bench), vk_entry_forget(entry_of(bench)));
     provider_bench_sleep(1000000);
     ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot save"), 1);
     CC_VECTOR("07-H8"); /* the delays: hibernate__retries_with_growing_delay */
@@ -808,7 +810,7 @@ static void withdrawn(struct provider_bench *bench) {
     ask_sleep(bench);
     ask_awake(bench);
     is_awake(bench);
-    ck_assert(!entry_of(bench)->retry.owed);
+    ck_assert(!vk_inbox_expects(entry_of(bench), VK_ON_RETRY));
 }
 BENCH_TEST(hibernate__withdrawn_after_a_failure_is_ready_again, withdrawn)
 
@@ -1043,7 +1045,7 @@ static void tag_is_set_back(struct provider_bench *bench) {
     fake_kube_drop(bench->server, "pods", "ns", "demo-0");
 
     cc_memory_registry_put_tag(bench->store, N, "hibernate", before);
-    vk_reclaim_once(bench->provider);
+    vk_snapshot_gc_once(bench->provider);
     ck_assert(fake_host_has_snapshot(bench->host, N));
     provider_bench_make(bench, "demo-0", RUN_POD ",vm.cocoonstack.io/restore-from-hibernate=true");
     provider_bench_sleep(3000);
@@ -1061,7 +1063,7 @@ static void registry_error_keeps_the_copy(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
     ck_assert(provider_bench_has_event(bench, "Warning WakePullFailed: update: verify local snapshot " N));
     ck_assert_double_eq(provider_bench_metric(bench, metrics(bench)->snapshot_verify, "error", NULL, NULL), 1);
-    ck_assert(entry_of(bench)->retry.owed);
+    ck_assert(vk_inbox_expects(entry_of(bench), VK_ON_RETRY));
     provider_bench_sleep(15500);
     is_awake(bench);
     CC_VECTOR("07-W3");

@@ -8,6 +8,11 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "provider/host/address.h"
+#include "provider/monitor/probe.h"
+#include "provider/publish/lifecycle.h"
+#include "provider/publish/refresh.h"
+#include "provider/publish/status.h"
 #include "support/api_objects.h"
 #include "support/node/provider_bench.h"
 #include "support/vectors.h"
@@ -23,6 +28,11 @@
 
 static struct vk_entry *entry_of(struct provider_bench *bench) {
     return vk_entry_find(bench->provider, "ns", "demo-0");
+}
+
+static enum vk_write publish(struct provider_bench *bench, enum vk_phase phase, const char *message) {
+    AS_WORKER(entry_of(bench), vk_entry_set_phase(entry_of(bench), phase, message));
+    return vk_lifecycle_flush(entry_of(bench));
 }
 
 static size_t patches(struct provider_bench *bench) {
@@ -136,19 +146,20 @@ static void interrupted_wait(struct provider_bench *bench, void (*interrupt)(str
 }
 
 static void forget_vm(struct provider_bench *bench) {
-    vk_entry_forget_vm(bench->provider, entry_of(bench));
+    AS_WORKER(entry_of(bench), vk_entry_unbind(entry_of(bench)));
 }
 
 static void replace_vm(struct provider_bench *bench) {
     struct vk_vm *other = vk_vm_clone(entry_of(bench)->vm);
 
     other->id = "other";
-    vk_entry_bind(bench->provider, entry_of(bench), other);
+    forget_vm(bench);
+    AS_WORKER(entry_of(bench), vk_entry_bind(entry_of(bench), other, VK_SETUP_NONE));
     vk_vm_unref(other);
 }
 
 static void set_hibernate(struct provider_bench *bench) {
-    vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true");
+    AS_WORKER(entry_of(bench), vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true"));
 }
 
 static void vm_forgotten(struct provider_bench *bench) {
@@ -273,7 +284,7 @@ static void lease_moves(struct provider_bench *bench) {
     fake_kube_forget_requests(bench->server);
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), "10.44.1.88");
     provider_bench_sleep(31000);
-    ck_assert_str_eq(entry_of(bench)->vm->ip, "10.44.1.88");
+    ck_assert_str_eq(vk_address_known(entry_of(bench)), "10.44.1.88");
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_IP), "10.44.1.88");
     ck_assert_str_eq(provider_bench_status(bench, "demo-0", "podIP"), "10.44.1.88");
     ck_assert_uint_eq(patches(bench), 2); /* annotations once, status once */
@@ -305,11 +316,11 @@ static void lease_expires_or_is_unreadable(struct provider_bench *bench) {
     fake_host_set_leases_broken(bench->host, true);
     provider_bench_sleep(40000);
     ck_assert_uint_eq(patches(bench), 0); /* F16 b */
-    ck_assert_str_eq(entry_of(bench)->vm->ip, ip);
+    ck_assert_str_eq(vk_address_known(entry_of(bench)), ip);
     fake_host_set_leases_broken(bench->host, false);
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), NULL);
     provider_bench_sleep(40000);
-    ck_assert_str_eq(entry_of(bench)->vm->ip, "");
+    ck_assert_str_eq(vk_address_known(entry_of(bench)), "");
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_IP), "");
     ck_assert_str_eq(provider_bench_status(bench, "demo-0", "podIP"), "");
     ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "False");
@@ -328,7 +339,7 @@ static void one_patch(struct provider_bench *bench) {
     provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE "=old");
     ck_assert_int_eq(provider_bench_update(bench, "demo-0", NULL), 0);
     fake_kube_forget_requests(bench->server);
-    vk_lifecycle_publish(bench->provider, entry_of(bench), entry_of(bench)->pod, CC_STATE_HIBERNATING, "");
+    publish(bench, VK_PHASE_HIBERNATING, "");
     ck_assert_uint_eq(patches(bench), 1);
     const struct fake_kube_request_log *patch = fake_kube_request_at(bench->server, "PATCH", "/pods/demo-0", 0);
     char *body = cc_json_dump_sorted(patch->body);
@@ -350,30 +361,31 @@ static void generations(struct provider_bench *bench) {
     provider_bench_annotate(bench, "demo-0", CC_KEY_GENERATION "=5");
     ck_assert_int_eq(provider_bench_update(bench, "demo-0", NULL), 0);
     struct vk_entry *entry = entry_of(bench);
-    char *uid = cc_xstrdup(entry->pod->base.meta.uid);
-    ck_assert_int_eq(entry->intent.generation, 5);
-    ck_assert(vk_lifecycle_stage(entry, uid, 4, CC_STATE_HIBERNATING, ""));
-    ck_assert_int_eq(entry->intent.generation, 5);
-    vk_entry_pin(entry);
-    vk_entry_untrack(bench->provider, entry);
-    ck_assert(!vk_lifecycle_stage(entry, uid, 4, CC_STATE_READY, ""));
-    vk_entry_unpin(bench->provider, entry);
-    free(uid);
+    const struct cc_pod *pod = cc_pod_ref(entry->pod);
+
+    publish(bench, VK_PHASE_HIBERNATING, "");
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_GENERATION), "5");
+    AS_WORKER(entry, vk_entry_untrack(entry));
+    fake_kube_forget_requests(bench->server);
+    ck_assert_int_eq(vk_provider_update(bench->provider, pod, NULL), CC_NOT_FOUND);
+    provider_bench_sleep(VK_FLUSH_PASS_MS + 1000);
+    ck_assert_uint_eq(patches(bench), 0);
+    cc_pod_unref(pod);
     CC_VECTOR("07-L12");
 }
 BENCH_TEST(lifecycle__generations, generations)
 
 static void failed_is_sticky(struct provider_bench *bench) {
     make(bench, RUN_POD);
-    struct vk_entry *entry = entry_of(bench);
-    char *uid = cc_xstrdup(entry->pod->base.meta.uid);
-    ck_assert(vk_lifecycle_stage(entry, uid, 1, CC_STATE_FAILED, "x"));
-    ck_assert(!vk_lifecycle_stage(entry, uid, 1, CC_STATE_READY, ""));
-    ck_assert_str_eq(vk_entry_state(entry), "failed");
-    ck_assert(vk_lifecycle_stage(entry, uid, 1, CC_STATE_HIBERNATING, ""));
-    ck_assert(vk_lifecycle_stage(entry, uid, 1, CC_STATE_HIBERNATED, ""));
-    ck_assert_str_eq(vk_entry_state(entry), "hibernated");
-    free(uid);
+    publish(bench, VK_PHASE_FAILED_OPERATION, "x");
+    struct vk_state ready = entry_of(bench)->state;
+
+    ready.phase = VK_PHASE_READY;
+    ck_assert(!vk_transition_is_legal(&entry_of(bench)->state, &ready));
+    provider_bench_sleep(VK_DRIFT_PASS_MS);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
     CC_VECTOR("07-L13");
 }
 BENCH_TEST(lifecycle__failed_is_sticky, failed_is_sticky)
@@ -449,20 +461,20 @@ static void superseded(struct provider_bench *bench) {
                                                             .path = "demo-0",
                                                             .status = 422,
                                                             .cause_field = "metadata.uid"});
-    vk_lifecycle_publish(bench->provider, entry, entry->pod, CC_STATE_FAILED, "x");
-    ck_assert(!entry->intent.present);
+    publish(bench, VK_PHASE_FAILED_OPERATION, "x");
+    ck_assert(!vk_lifecycle_is_pending(entry));
     ck_assert_uint_eq(fake_kube_requests(bench->server, "PATCH", "demo-0"), 1);
     provider_bench_sleep(20000);
     fake_kube_fail(bench->server, &(struct fake_kube_fault){
                                       .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "demo-0", .status = 404});
-    vk_lifecycle_publish(bench->provider, entry, entry->pod, CC_STATE_FAILED, "x");
-    ck_assert(!entry->intent.present);
+    publish(bench, VK_PHASE_FAILED_OPERATION, "x");
+    ck_assert(!vk_lifecycle_is_pending(entry));
     fake_kube_heal(bench->server);
     fake_kube_fail(bench->server, &(struct fake_kube_fault){
                                       .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "demo-0", .status = 404});
     fake_kube_on_request(bench->server, stage_other, entry);
-    vk_lifecycle_publish(bench->provider, entry, entry->pod, CC_STATE_FAILED, "x");
-    ck_assert(entry->intent.present);
+    publish(bench, VK_PHASE_FAILED_OPERATION, "x");
+    ck_assert(vk_lifecycle_is_pending(entry));
     ck_assert_str_eq(entry->intent.uid, "another");
     fake_kube_on_request(bench->server, NULL, NULL);
     CC_VECTOR("07-L17");
@@ -476,7 +488,7 @@ static void refused_message(struct provider_bench *bench) {
                                                             .path = "demo-0",
                                                             .status = 422,
                                                             .cause_field = "metadata.annotations"});
-    vk_lifecycle_publish(bench->provider, entry_of(bench), entry_of(bench)->pod, CC_STATE_FAILED, "bad \xff text");
+    publish(bench, VK_PHASE_FAILED_OPERATION, "bad \xff text");
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed"); /* decision 46 */
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), "");
 }
@@ -488,7 +500,7 @@ static void stage_newer(void *ctx, const char *method, const char *path) {
     (void)method;
     (void)path;
     fake_kube_on_request(bench->server, NULL, NULL);
-    ck_assert(vk_lifecycle_stage(entry_of(bench), entry_of(bench)->pod->base.meta.uid, 1, CC_STATE_FAILED, "newer"));
+    AS_WORKER(entry_of(bench), vk_entry_set_phase(entry_of(bench), VK_PHASE_FAILED_OPERATION, "newer"));
 }
 
 static void refused_while_replaced(struct provider_bench *bench) {
@@ -498,8 +510,8 @@ static void refused_while_replaced(struct provider_bench *bench) {
                                                             .status = 422,
                                                             .cause_field = "metadata.annotations"});
     fake_kube_on_request(bench->server, stage_newer, bench);
-    vk_lifecycle_publish(bench->provider, entry_of(bench), entry_of(bench)->pod, CC_STATE_FAILED, "older");
-    provider_bench_sleep(VK_LIFECYCLE_PASS_MS + 1000);
+    publish(bench, VK_PHASE_FAILED_OPERATION, "older");
+    provider_bench_sleep(VK_FLUSH_PASS_MS + 1000);
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), "newer");
 }
 BENCH_TEST(lifecycle__a_refusal_does_not_cost_the_next_message, refused_while_replaced)
@@ -645,7 +657,7 @@ static void late_status(struct provider_bench *bench) {
     fake_kube_on_request(bench->server, hold_status, &hold);
     hold = true;
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), "10.44.0.50");
-    vk_refresh(bench->provider, entry_of(bench));
+    vk_refresh(entry_of(bench));
     provider_bench_sleep(100);
     fake_kube_drop(bench->server, "pods", "ns", "demo-0");
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, "vm.cocoonstack.io/name=" N);
@@ -716,7 +728,7 @@ static void first_probe_fails(struct provider_bench *bench) {
     CC_VECTOR("08-10.64");
 
     size_t fibers = cc_loop_fiber_count(bench->loop);
-    vk_entry_forget(bench->provider, entry_of(bench));
+    AS_WORKER(entry_of(bench), vk_entry_forget(entry_of(bench)));
     provider_bench_sleep(6000);
     ck_assert_uint_eq(cc_loop_fiber_count(bench->loop), fibers - 1);
     ck_assert_ptr_null(entry_of(bench));
@@ -756,7 +768,7 @@ static void probe_intervals(struct provider_bench *bench) {
     provider_bench_make(bench, "demo-0", RUN_POD);
     ck_assert_str_eq(entry_of(bench)->probe.message, "waiting for dhcp lease");
     struct vk_entry *entry = entry_of(bench);
-    vk_probe_start(bench->provider, entry);
+    vk_probe_start(entry);
     struct cc_mono start = cc_now_mono();
     for (size_t i = 0; i < CC_ARRAY_LENGTH(at_us); i++) {
         struct cc_mono due = {start.ns + at_us[i] * 1000 - 1000};

@@ -7,6 +7,8 @@
 
 #include "base/text.h"
 #include "options.h"
+#include "provider/guest/vnc.h"
+#include "provider/publish/lifecycle.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
 #include "support/vectors.h"
@@ -226,8 +228,8 @@ static void none_left(struct provider_bench *bench) {
         snprintf(name, sizeof name, "p%d", i);
         struct vk_entry *entry = vk_entry_take(bench->provider, "ns", name);
 
-        ck_assert_int_eq(vk_vnc_claim(bench->provider, entry, 0), 5900 + i);
-        vk_entry_unpin(bench->provider, entry); /* the claim keeps it */
+        ck_assert_int_eq(vk_vnc_claim(entry, 0), 5900 + i);
+        vk_entry_unpin(entry); /* the claim keeps it */
     }
     fake_macos_add_image(bench->macos, "m:1");
     provider_bench_make(bench, "demo-0", MAC_POD);
@@ -239,7 +241,7 @@ static void none_left(struct provider_bench *bench) {
 
         vk_entry_pin(entry);
         entry->vnc_port = 0;
-        vk_entry_unpin(bench->provider, entry);
+        vk_entry_unpin(entry);
     }
 }
 MACOS_TEST(macos__vnc_runs_out, none_left)
@@ -416,6 +418,7 @@ static void wish_withdrawn_after_boot(struct provider_bench *bench) {
     provider_bench_sleep(30000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "creating");
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), 0);
+    provider_bench_sleep(1);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
     ck_assert(fake_macos_is_up(bench->macos, N));
 }
@@ -424,9 +427,8 @@ MACOS_TEST(macos__wish_to_sleep_withdrawn_after_boot, wish_withdrawn_after_boot)
 /* Any other failure stays; a lifted refusal waits for the probe. */
 static void lifts_only_its_refusal(struct provider_bench *bench) {
     make_ready(bench);
-    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
-    vk_lifecycle_publish(bench->provider, entry_of(bench), pod, CC_STATE_FAILED, "something else");
-    cc_pod_unref(pod);
+    AS_WORKER(entry_of(bench), vk_entry_set_phase(entry_of(bench), VK_PHASE_FAILED_VM, "something else"));
+    vk_lifecycle_flush(entry_of(bench));
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", "x=y", NULL), 0);
     provider_bench_sleep(20000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "provider/publish/refresh.h"
 #include "support/node/provider_bench.h"
 
 #define POD(os, backend, mode)                                                                                         \

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "provider/recovery/snapshot_gc.h"
 #include "support/node/provider_bench.h"
 
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
@@ -519,7 +520,7 @@ static void copy_without_a_tag_stays_while_a_set_records_it(struct provider_benc
     provider_bench_sleep((int64_t)25 * 3600 * 1000);
     ck_assert(fake_host_has_snapshot(bench->host, N));
     fake_kube_drop(bench->server, "cocoonsets", "ns", "demo");
-    provider_bench_sleep(2 * VK_RECLAIM_PASS_MS);
+    provider_bench_sleep(2 * VK_SNAPSHOT_GC_PASS_MS);
     ck_assert(!fake_host_has_snapshot(bench->host, N));
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "provider/state/names.h"
 #include "support/node/provider_bench.h"
 #include "support/vectors.h"
 
@@ -402,13 +403,13 @@ static void pod_came_after_answer(struct provider_bench *bench) {
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
     entry = vk_entry_take(bench->provider, "ns", "demo-0");
     const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
-    vk_entry_track(bench->provider, entry, pod);
+    AS_WORKER(entry, vk_entry_track(entry, pod));
     cc_pod_unref(pod);
     fake_kube_drop(bench->server, "pods", "ns", "demo-0");
     fake_kube_heal(bench->server);
     provider_bench_sleep(300000);
     ck_assert_uint_eq(fake_host_vm_count(bench->host), 1);
-    vk_entry_unpin(bench->provider, entry);
+    vk_entry_unpin(entry);
 }
 DESTROY_TEST(orphan__pod_after_the_answer_keeps_it, pod_came_after_answer)
 

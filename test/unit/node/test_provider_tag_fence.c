@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
+#include "provider/ops/tag.h"
+#include "provider/publish/patch.h"
 #include "support/node/provider_bench.h"
 
 static const char *tagged(struct provider_bench *bench) {
@@ -25,16 +27,19 @@ static void refuse_reads(struct provider_bench *bench, int count) {
 static void expect_tag_untouched(struct provider_bench *bench, int code) {
     struct vk_entry *entry = vk_entry_find(bench->provider, "ns", "demo-0");
     const struct cc_pod *pod = cc_pod_ref(entry->pod);
+    struct vk_op op = {.provider = bench->provider, .entry = entry, .pod = pod};
     struct cc_err err = {0};
 
+    cc_vm_spec_parse(&pod->base.meta.annotations, &op.spec);
     provider_bench_publish(bench, N, "hibernate", 99, NULL, NULL, false);
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .memory = 1});
     char *before cc_cleanup(cc_free_p) = cc_xstrdup(tagged(bench));
 
-    ck_assert_int_eq(vk_tag_push(bench->provider, entry, pod, &err), code);
+    ck_assert_int_eq(vk_tag_push(&op, &err), code);
     ck_assert_pstr_eq(tagged(bench), before);
-    ck_assert_int_eq(vk_tag_drop(bench->provider, entry, pod, &err), code);
+    ck_assert_int_eq(vk_tag_drop(&op, &err), code);
     ck_assert_pstr_eq(tagged(bench), before);
+    cc_arena_done(&op.arena);
     cc_pod_unref(pod);
 }
 

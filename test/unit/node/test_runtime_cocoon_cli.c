@@ -13,11 +13,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "aio/sync.h"
+#include "provider/monitor/vm_events.h"
+#include "provider/provider.h"
+#include "provider/state/tasks.h"
 #include "base/buf.h"
 #include "base/file.h"
 #include "base/text.h"
 #include "obs/log.h"
-#include "provider/provider_internal.h"
 #include "runtime/cocoon_cli.h"
 #include "runtime/save_lock.h"
 #include "support/fiber_test.h"
@@ -863,7 +866,7 @@ static void long_line_restarts(void *arg) {
 
     (void)arg;
     write_script("head -c 1048577 /dev/zero | tr '\\0' x; exec sleep 100");
-    struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "exits", vk_exits_loop, provider);
+    struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "exits", vk_vm_events_loop, provider);
     while (count_streams(calls()) < 2 && cc_mono_diff_ms(cc_now_mono(), start) < 20000)
         ck_assert_int_eq(cc_sleep_ms(20, NULL), 0);
     ck_assert_int_ge(cc_mono_diff_ms(cc_now_mono(), start), 2000);

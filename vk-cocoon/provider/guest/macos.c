@@ -1,19 +1,24 @@
-/* The guest behind a macOS pod: contract/07 17.1 to 17.3. Two processes on one overlay corrupt it: nothing is run over
- * a record, and nothing is run while it is not known whether there is one. */
-#include "provider/provider_internal.h"
+#include "provider/guest/macos.h"
 
 #include "base/alloc.h"
 #include "base/quantity.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/guest/vnc.h"
+#include "provider/host/vms.h"
+#include "provider/publish/endpoint.h"
+#include "provider/state/inbox.h"
+#include "provider/state/transition.h"
 #include "runtime/resources.h"
 
+#define LAUNCH_MS 300000
+#define SSH_PORT 22
 #define PULL_MS ((int64_t)30 * 60 * 1000)
 #define CPUS_DEFAULT 4
 #define MEMORY_MIB_DEFAULT 8192
 #define MIB (INT64_C(1) << 20)
 
-const struct vk_vm *vk_macos_vm(const struct vk_provider *provider, const struct vk_macos_record *record) {
+static const struct vk_vm *vm_of(const struct vk_provider *provider, const struct vk_macos_record *record) {
     const struct vk_macos *macos = &provider->options.macos;
     struct vk_vm *vm = vk_vm_new();
     struct cc_arena *arena = &vm->arena;
@@ -42,9 +47,7 @@ static int read_record(struct vk_provider *provider, const char *name, struct cc
     return rc == 0 || rc == CC_NOT_FOUND ? rc : cc_err_wrap(err, "inspect macOS guest %s", name);
 }
 
-/* --- launches: detached from whoever asked, since one that is cut in the middle leaves a half-made guest
- * -------------- */
-
+/* A launch is detached from whoever asked, since one that is interrupted leaves a half-made guest. */
 struct launch {
     struct vk_provider *provider;
     struct cc_arena arena;
@@ -79,13 +82,13 @@ static struct launch *launch_new(struct vk_provider *provider, const struct vk_e
     return launch;
 }
 
-/* A guest is launched once at a time, and is then looked at. */
-static int launch_and_look(struct vk_provider *provider, struct launch *launch, struct cc_arena *arena,
-                           struct vk_macos_record *ret, struct cc_err *err) {
+/* One launch of a guest at a time, then its record. */
+static int launch_and_inspect(struct vk_provider *provider, struct launch *launch, struct cc_arena *arena,
+                              struct vk_macos_record *ret, struct cc_err *err) {
     char *name cc_cleanup(cc_free_p) = cc_xstrdup(launch->options.name);
     char *key cc_cleanup(cc_free_p) = cc_xasprintf("macos launch %s", name);
     const char *verb = launch->is_first ? "run" : "start";
-    int rc = cc_flights_do(provider->flights, key, VK_MACOS_LAUNCH_MS, launch_run, launch, launch_free, err);
+    int rc = cc_flights_do(provider->flights, key, LAUNCH_MS, launch_run, launch, launch_free, err);
 
     if (rc != 0)
         return cc_err_wrap(err, "%s macOS guest %s", verb, name);
@@ -93,9 +96,9 @@ static int launch_and_look(struct vk_provider *provider, struct launch *launch, 
     return rc == CC_NOT_FOUND ? cc_err_wrap(err, "inspect macOS guest %s after its %s", name, verb) : rc;
 }
 
-static int start(struct vk_provider *provider, struct vk_entry *entry, const char *vm_name, struct cc_arena *arena,
-                 struct vk_macos_record *ret, struct cc_err *err) {
-    return launch_and_look(provider, launch_new(provider, entry, vm_name), arena, ret, err);
+static int start_again(struct vk_provider *provider, struct vk_entry *entry, const char *vm_name,
+                       struct cc_arena *arena, struct vk_macos_record *ret, struct cc_err *err) {
+    return launch_and_inspect(provider, launch_new(provider, entry, vm_name), arena, ret, err);
 }
 
 /* --- first boot --------------------------------------------------------------------------------------------------- */
@@ -165,131 +168,147 @@ static int run(struct vk_provider *provider, struct vk_entry *entry, const struc
 
     if (rc != 0)
         return rc;
-    vk_vnc_claim(provider, entry, vnc_port);
+    vk_vnc_claim(entry, vnc_port);
     launch = launch_new(provider, entry, spec->vm_name);
     launch->is_first = true;
     launch->options.image = cc_arena_strdup(&launch->arena, spec->image);
     launch->options.storage = vk_size_flag(spec->storage, &launch->arena);
     launch->options.cpus = cpus_of(pod);
     launch->options.memory_mib = memory_mib_of(pod, arena);
-    rc = launch_and_look(provider, launch, arena, ret, err);
+    rc = launch_and_inspect(provider, launch, arena, ret, err);
     /* The claim goes back only when the record is known not to be there: a guest may be running with that display. */
     if (rc != 0 && macos->ops->inspect(macos->ctx, spec->vm_name, arena, &after, NULL) == CC_NOT_FOUND)
         entry->vnc_port = 0;
     return rc;
 }
 
-int vk_macos_bring_up(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
-                      const struct vk_vm **ret, bool *ret_adopted, struct cc_err *err) {
+static int start(struct vk_entry *entry, const struct vk_vm **ret, bool *ret_adopted, struct cc_err *err) {
+    struct vk_provider *provider = entry->provider;
     const struct vk_macos *macos = &provider->options.macos;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct vk_macos_record record = {0};
     struct cc_vm_runtime runtime;
     struct cc_vm_spec spec;
     struct cc_mono begin = cc_now_mono();
-    int rc;
 
-    cc_vm_spec_parse(&pod->base.meta.annotations, &spec);
-    cc_vm_runtime_parse(&pod->base.meta.annotations, &runtime);
-    *ret_adopted = false;
-    rc = read_record(provider, spec.vm_name, &arena, &record, err);
-    if (rc == 0 && macos->ops->is_alive(macos->ctx, record.pid)) {
-        *ret_adopted = true;
-        vk_vnc_adopt(entry, record.vnc_display);
-        *ret = vk_macos_vm(provider, &record);
-        return 0;
-    }
-    if (rc == 0) {
-        vk_vnc_claim(provider, entry, runtime.vnc_port);
-        rc = start(provider, entry, spec.vm_name, &arena, &record, err);
+    cc_vm_spec_parse(&entry->pod->base.meta.annotations, &spec);
+    cc_vm_runtime_parse(&entry->pod->base.meta.annotations, &runtime);
+    if (!macos->ops)
+        return cc_err_set(err, CC_UNSUPPORTED, "macOS guest %s is not supported by this node", spec.vm_name);
+    if (cc_text_is_empty(spec.image))
+        return cc_err_set(err, CC_INVALID, "macOS guest %s has no image (%s)", spec.vm_name, CC_KEY_IMAGE);
+    int rc = read_record(provider, spec.vm_name, &arena, &record, err);
+
+    *ret_adopted = rc == 0 && macos->ops->is_alive(macos->ctx, record.pid);
+    if (rc == 0 && !*ret_adopted) {
+        vk_vnc_claim(entry, runtime.vnc_port);
+        rc = start_again(provider, entry, spec.vm_name, &arena, &record, err);
     } else if (rc == CC_NOT_FOUND) {
-        rc = run(provider, entry, pod, &spec, runtime.vnc_port, &arena, &record, err);
+        rc = run(provider, entry, entry->pod, &spec, runtime.vnc_port, &arena, &record, err);
     }
-    if (rc == 0 && record.vnc_display >= 0)
-        vk_vnc_adopt(entry, record.vnc_display);
-    if (rc == 0) {
-        *ret = vk_macos_vm(provider, &record);
-        /* An image is booted, whatever the pod says of mode and backend. */
+    if (rc != 0)
+        return rc;
+    if (*ret_adopted || record.vnc_display >= 0)
+        entry->vnc_port = vk_vnc_port_of(record.vnc_display);
+    *ret = vm_of(provider, &record);
+    /* An image is booted, whatever the pod says of mode and backend. */
+    if (!*ret_adopted)
         cc_metric_observe(provider->metrics.vm_boot_seconds,
                           (double)(cc_now_mono().ns - begin.ns) / (double)CC_NS_PER_S,
                           (const char *[]){entry->namespace, "run", (*ret)->hypervisor});
-    }
-    return rc;
+    return 0;
 }
 
-/* --- repair (17.2) ------------------------------------------------------------------------------------------------ */
+/* --- a guest that exists ------------------------------------------------------------------------------------------ */
 
-/* pid, MAC, TAP and disk may be new; an address stays known while the MAC does. */
-static void take_over(const struct vk_job *job, const struct vk_macos_record *record) {
-    const struct vk_vm *fresh = vk_macos_vm(job->provider, record), *before = job->entry->vm;
-    struct vk_vm *copy = vk_vm_clone(fresh);
-
-    vk_vm_unref(fresh);
-    if (cc_text_equal(copy->mac, before->mac))
-        copy->ip = cc_arena_strdup(&copy->arena, before->ip);
-    vk_entry_replace_vm(job->provider, job->entry, copy);
-    vk_vm_unref(copy);
-    vk_refresh(job->provider, job->entry);
-}
-
-static void repair(struct vk_job *job) {
-    struct vk_provider *provider = job->provider;
+static const struct vk_vm *find(struct vk_provider *provider, const struct cc_pod *pod, int *ret_vnc_port) {
+    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
     const struct vk_macos *macos = &provider->options.macos;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    char *name cc_cleanup(cc_free_p) = cc_xstrdup(job->entry->vm->name);
     struct vk_macos_record record = {0};
     struct cc_err err = {0};
-    int rc = read_record(provider, name, &arena, &record, &err);
+    int rc = macos->ops ? macos->ops->inspect(macos->ctx, vm_name, &arena, &record, &err) : CC_NOT_FOUND;
+
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        cc_log_warn("macOS guest is unknown, its create will look again", CC_KV("vm", vm_name),
+                    CC_KV("error", err.msg));
+    if (rc != 0 || !cc_text_equal(record.name, vm_name) || !macos->ops->is_alive(macos->ctx, record.pid))
+        return NULL;
+    *ret_vnc_port = vk_vnc_port_of(record.vnc_display);
+    return vm_of(provider, &record);
+}
+
+static const char *unmet(const struct vk_entry *entry) {
+    const struct vk_macos *macos = &entry->provider->options.macos;
+
+    if (cc_text_is_empty(entry->vm->mac))
+        return "waiting for vm record";
+    return macos->ops->is_alive(macos->ctx, entry->vm->pid) ? NULL : "vm process is gone";
+}
+
+static void repair(struct vk_entry *entry) {
+    struct vk_provider *provider = entry->provider;
+    const struct vk_macos *macos = &provider->options.macos;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_macos_record record = {0};
+    struct cc_vm_runtime runtime;
+    struct cc_err err = {0};
+    int rc = read_record(provider, entry->vm->name, &arena, &record, &err);
 
     if (rc == 0 && !macos->ops->is_alive(macos->ctx, record.pid)) {
-        if (!vk_job_is_current(job) || job->entry->deleting)
+        if (vk_inbox_has_delete(entry))
             return;
-        cc_log_warn("macOS guest is down, starting it", CC_KV("pod", job->entry->key), CC_KV("vm", name));
-        vk_vnc_claim(provider, job->entry, job->entry->published_vnc);
-        rc = start(provider, job->entry, name, &arena, &record, &err);
+        cc_log_warn("macOS guest is down, starting it", CC_KV("pod", entry->key), CC_KV("vm", entry->vm->name));
+        cc_vm_runtime_parse(&entry->pod->base.meta.annotations, &runtime);
+        vk_vnc_claim(entry, runtime.vnc_port);
+        rc = start_again(provider, entry, entry->vm->name, &arena, &record, &err);
     }
-    if (rc == CC_CANCELED || !vk_job_is_current(job))
+    if (rc != 0 && rc != CC_CANCELED)
+        cc_log_warn("macOS guest could not be repaired", CC_KV("pod", entry->key), CC_KV("error", err.msg));
+    if (rc != 0)
         return;
-    if (rc != 0) {
-        cc_log_warn("macOS guest is not well", CC_KV("pod", job->entry->key), CC_KV("error", err.msg));
-        return;
-    }
+    const struct vk_vm *vm = vm_of(provider, &record); /* pid, MAC, TAP and disk may be new */
+
     if (record.vnc_display >= 0)
-        vk_vnc_adopt(job->entry, record.vnc_display);
-    take_over(job, &record);
+        entry->vnc_port = vk_vnc_port_of(record.vnc_display);
+    vk_entry_update_vm(entry, vm);
+    vk_vm_unref(vm);
+    vk_endpoint_show(entry);
 }
 
-static void repair_run(void *argument) {
-    struct vk_job *job = argument;
-    struct vk_entry *entry = job->entry;
+static int remove_guest(struct vk_entry *entry, const struct cc_pod *pod, struct cc_err *err) {
+    const struct vk_macos *macos = &entry->provider->options.macos;
+    const char *name = entry->vm ? entry->vm->name : cc_pod_annotation(pod, CC_KEY_VM_NAME);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_macos_record record = {0};
+    const struct vk_vm *vm = entry->vm ? vk_vm_ref(entry->vm) : NULL; /* for its leases */
 
-    /* A create or delete that is at work knows better. */
-    if (!cc_mutex_try_lock(&entry->work))
-        return;
-    if (vk_job_is_current(job) && entry->vm && !entry->deleting)
-        repair(job);
-    cc_mutex_unlock(&entry->work);
+    if (!macos->ops && vk_pod_has_id(pod))
+        return cc_err_set(err, CC_UNSUPPORTED, "macOS guest %s cannot be removed by this node", name);
+    if (!macos->ops || cc_text_is_empty(name))
+        return 0;
+    if (!vm && macos->ops->inspect(macos->ctx, name, &arena, &record, NULL) == 0)
+        vm = vm_of(entry->provider, &record);
+    int rc = macos->ops->remove(macos->ctx, name, err);
+    bool is_gone = rc == 0 || rc == CC_NOT_FOUND;
+
+    if (is_gone && vm)
+        vk_leases_release(entry->provider, vm);
+    vk_vm_unref(vm);
+    return is_gone ? 0 : cc_err_wrap(err, "remove vm qemu-%s", name);
 }
 
-static void repair_done(void *argument) {
-    struct vk_job *job = argument;
-
-    job->entry->macos_look_running = false;
-    job->entry->macos_look = cc_mono_add_ms(cc_loop_now_mono(job->provider->loop), VK_MACOS_LOOK_MS);
-    vk_job_free(job);
+/* macOS answers no ping; the banner shows that more than the port is up (contract/06 10.3). */
+static int probe(const struct vk_network *network, const char *ip, struct cc_err *err) {
+    return network->ops->tcp_banner(network->ctx, ip, SSH_PORT, "SSH-", err);
 }
 
-const char *vk_macos_unmet(struct vk_provider *provider, struct vk_entry *entry) {
-    const struct vk_macos *macos = &provider->options.macos;
-    const char *unmet = cc_text_is_empty(entry->vm->mac)                    ? "waiting for vm record"
-                        : !macos->ops->is_alive(macos->ctx, entry->vm->pid) ? "vm process is gone"
-                                                                            : NULL;
-
-    if (unmet && !entry->macos_look_running && !entry->deleting &&
-        !cc_mono_is_before(cc_now_mono(), entry->macos_look)) {
-        entry->macos_look_running = true;
-        vk_task_start(provider, "macOS guest", false, repair_run, vk_job_new(provider, entry, "probe", false),
-                      repair_done);
-    }
-    return unmet;
-}
+const struct vk_guest_type vk_macos_guest = {.control = VK_CONTROL_RUN_ONLY,
+                                             .start = start,
+                                             .find = find,
+                                             .remove = remove_guest,
+                                             .unmet = unmet,
+                                             .repair = repair,
+                                             .probe = probe,
+                                             .probe_name = "ssh",
+                                             .no_address_message = "waiting for guest dhcp lease"};

@@ -1,19 +1,18 @@
-/* VNC ports of macOS guests: contract/07 17.3. One claim a pod key, seen by looking at the keys that have one. */
-#include "provider/provider_internal.h"
+#include "provider/guest/vnc.h"
 
 #include "obs/log.h"
 
 static bool is_free(const struct vk_provider *provider, int port) {
-    struct vk_entry *entry, *next;
-
-    HASH_ITER (hh, provider->entries, entry, next) {
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
         if (entry->vnc_port == port)
             return false;
     }
     return true;
 }
 
-int vk_vnc_claim(struct vk_provider *provider, struct vk_entry *entry, int preferred) {
+int vk_vnc_claim(struct vk_entry *entry, int preferred) {
+    const struct vk_provider *provider = entry->provider;
+
     if (!provider->options.macos.has_vnc)
         entry->vnc_port = 0;
     if (!provider->options.macos.has_vnc || entry->vnc_port != 0)
@@ -28,6 +27,6 @@ int vk_vnc_claim(struct vk_provider *provider, struct vk_entry *entry, int prefe
     return 0;
 }
 
-void vk_vnc_adopt(struct vk_entry *entry, int display) {
-    entry->vnc_port = display >= 0 && display <= UINT16_MAX - VK_VNC_PORT_FIRST ? VK_VNC_PORT_FIRST + display : 0;
+int vk_vnc_port_of(int display) {
+    return display >= 0 && display <= UINT16_MAX - VK_VNC_PORT_FIRST ? VK_VNC_PORT_FIRST + display : 0;
 }

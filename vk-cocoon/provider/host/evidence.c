@@ -1,8 +1,8 @@
-/* Is there hibernated state under this VM name? contract/07 5.3. */
-#include "provider/provider_internal.h"
+#include "provider/host/evidence.h"
 
 #include "base/text.h"
 #include "oci/reference.h"
+#include "provider/state/pods.h"
 
 static void lookup_registry(const struct cc_registry *registry, const char *vm_name, struct cc_arena *arena,
                             struct vk_evidence *ret) {
@@ -31,10 +31,9 @@ static void lookup_local(const struct vk_runtime *runtime, const char *vm_name, 
 
 void vk_evidence_lookup(struct vk_provider *provider, const char *vm_name, struct cc_arena *arena,
                         struct vk_evidence *ret) {
-    const struct cc_registry *registry = vk_snapshots_registry(provider->options.snapshots);
+    const struct cc_registry *registry = vk_registry(provider);
 
     *ret = (struct vk_evidence){.kind = VK_EVIDENCE_NONE, .image = ""};
-    vm_name = cc_arena_strdup(arena, vm_name); /* it may be that of a tracked pod, which is replaced meanwhile */
     if (registry)
         lookup_registry(registry, vm_name, arena, ret);
     else

@@ -1,9 +1,14 @@
-/* VMs without a pod: contract/07 14.4, decisions 21, 32, 41. */
-#include "provider/provider_internal.h"
+#include "provider/host/orphans.h"
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/vms.h"
+#include "provider/state/backoff.h"
+#include "provider/state/entry.h"
+#include "provider/state/names.h"
+#include "provider/state/tasks.h"
 
 struct claim {
     const struct vk_vm *vm;
@@ -94,8 +99,8 @@ static bool is_settled(struct orphan *orphan) {
     vk_named_find(provider, vm->name, true)->occupied = true;
     vk_named_drop(provider, vm->name, vm->id);
     orphan->is_indexed = false;
-    rc = vk_remove_seen(provider, vm->id, &err);
-    if (rc == 0 || rc == CC_NOT_FOUND) {
+    rc = vk_remove_and_verify(provider, vm->id, &err);
+    if (rc == 0) {
         cc_log_warn("orphan vm destroyed", CC_KV("vm", vm->name), CC_KV("id", vm->id));
         vk_leases_release(provider, vm);
         return true;
@@ -109,7 +114,7 @@ static void look_again(void *argument) {
     int64_t delay_ms = 0;
 
     do {
-        delay_ms = vk_retry_delay_ms(delay_ms);
+        delay_ms = vk_backoff_ms(delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
         if (cc_sleep_ms(delay_ms, NULL) != 0 || is_taken(orphan))
             return;
     } while (!is_settled(orphan));
@@ -122,7 +127,7 @@ static void destroy(struct vk_provider *provider, const struct vk_vm *vm) {
     if (is_settled(orphan))
         orphan_free(orphan);
     else
-        vk_task_start(provider, "orphan", false, look_again, orphan, orphan_free);
+        vk_task_start(provider, "orphan", look_again, orphan, orphan_free);
 }
 
 void vk_orphan_handle(struct vk_provider *provider, const struct vk_vm *vm) {

@@ -1,14 +1,13 @@
-/* VMs in state `creating`: contract/07 14.2. The daemon never runs `vm rm` on one: it would queue behind a live clone
- * and then take the finished VM. */
-#include "provider/provider_internal.h"
+#include "provider/host/stale_creates.h"
 
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
-
-#define FIRST_DELAY_MS 1000
-#define LONGEST_DELAY_MS 30000
-#define BUDGET_MS ((int64_t)30 * 60 * 1000)
+#include "provider/host/orphans.h"
+#include "provider/state/backoff.h"
+#include "provider/state/entry.h"
+#include "provider/state/names.h"
+#include "provider/state/tasks.h"
 
 static const char *outcome_name(enum vk_reclaim_outcome outcome) {
     switch (outcome) {
@@ -121,13 +120,13 @@ static bool is_settled(struct watch *watch) {
 
 static void watch_run(void *argument) {
     struct watch *watch = argument;
-    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), BUDGET_MS);
-    int64_t delay_ms = FIRST_DELAY_MS;
+    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), VK_POLL_BUDGET_MS);
+    int64_t delay_ms = 0;
 
     while (cc_mono_is_before(cc_now_mono(), end)) {
+        delay_ms = vk_backoff_ms(delay_ms, VK_POLL_FIRST_MS, VK_POLL_LONGEST_MS);
         if (cc_sleep_ms(delay_ms, NULL) != 0 || is_settled(watch))
             return;
-        delay_ms = delay_ms * 2 > LONGEST_DELAY_MS ? LONGEST_DELAY_MS : delay_ms * 2;
     }
     vk_named_find(watch->provider, watch->name, true)->occupied = true;
     cc_log_error("stale create not resolved within its budget", CC_KV("vm", watch->name));
@@ -142,5 +141,5 @@ void vk_stale_create_watch(struct vk_provider *provider, const struct vk_vm *vm)
     named->watched = true;
     watch = CC_NEW(struct watch);
     *watch = (struct watch){provider, cc_xstrdup(vm->id), cc_xstrdup(vm->name)};
-    vk_task_start(provider, "stale create watch", false, watch_run, watch, watch_free);
+    vk_task_start(provider, "stale create watch", watch_run, watch, watch_free);
 }

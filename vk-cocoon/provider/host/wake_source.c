@@ -1,85 +1,11 @@
-/* Where a woken or restored VM is cloned from: contract/07 chapter 7, decision 49. */
-#include "provider/provider_internal.h"
+#include "provider/host/wake_source.h"
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-
-/* --- local copies
- * ----------------------------------------------------------------------------------------------------- */
-
-struct removal {
-    struct vk_provider *provider;
-    char *name;
-    bool is_gone;
-};
-
-static int remove_local(void *argument, struct cc_err *err) {
-    struct removal *removal = argument;
-    const struct vk_runtime *runtime = &removal->provider->options.runtime;
-    struct cc_err failure = {0};
-    CC_SHIELD_MS(VK_LOCAL_REMOVE_MS);
-
-    cc_ignore(err, "whoever cannot live with a leftover looks at is_gone");
-    removal->is_gone = runtime->ops->snapshot_remove(runtime->ctx, removal->name, &failure) == 0;
-    if (!removal->is_gone)
-        cc_log_warn("local snapshot not removed", CC_KV("snapshot", removal->name), CC_KV("error", failure.msg));
-    return 0;
-}
-
-int vk_baseline_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    char *baseline cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", CC_FORK_PREFIX, vm_name);
-    int rc = runtime->ops->snapshot_remove(runtime->ctx, baseline, err);
-
-    return rc == 0 ? 0 : cc_err_wrap(err, "drop fork baseline %s of an earlier vm", baseline);
-}
-
-int vk_lone_baseline_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    struct vk_snapshot_record *copy cc_cleanup(vk_snapshot_record_free_p) = NULL;
-    int rc = runtime->ops->snapshot_inspect(runtime->ctx, vm_name, &copy, err);
-
-    if (rc == CC_NOT_FOUND)
-        return vk_baseline_remove(provider, vm_name, err);
-    return rc == 0 ? 0 : cc_err_wrap(err, "inspect local snapshot %s", vm_name);
-}
-
-int vk_local_snapshots_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
-    struct removal removals[2] = {{.provider = provider, .name = cc_xstrdup(vm_name)},
-                                  {.provider = provider, .name = cc_xasprintf("%s%s", CC_FORK_PREFIX, vm_name)}};
-    struct cc_group group;
-    int rc = 0;
-    CC_SHIELD_MS(2 * VK_LOCAL_REMOVE_MS);
-
-    /* Both are waited for: a create that follows must not race them. */
-    cc_group_init(&group, 0);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(removals); i++)
-        cc_ignore(cc_group_go(&group, "snapshot rm", remove_local, &removals[i], NULL), "logged by the member");
-    cc_ignore(cc_group_wait(&group, NULL), "logged by the members");
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(removals); i++) {
-        if (!removals[i].is_gone)
-            rc = cc_err_set(err, CC_UNAVAILABLE, "local snapshot %s of a vm that is gone is still there",
-                            removals[i].name);
-        free(removals[i].name);
-    }
-    return rc;
-}
-
-int vk_stale_copy_remove(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
-    struct removal copy = {.provider = provider, .name = cc_xstrdup(vm_name)};
-    CC_DEADLINE_MS(VK_LOCAL_REMOVE_MS);
-    int rc = vk_baseline_remove(provider, vm_name, err);
-
-    if (rc == 0)
-        cc_ignore(remove_local(&copy, NULL), "logged there");
-    free(copy.name);
-    return rc;
-}
-
-/* --- the choice
- * --------------------------------------------------------------------------------------------------------- */
+#include "provider/host/local_snapshots.h"
 
 /* One clock made both times. What another node has pushed is the guest's latest sleep, whatever the clocks say. */
 bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapshot_identity *tag,
@@ -93,7 +19,7 @@ enum local_verdict { LOCAL_USE, LOCAL_ABSENT, LOCAL_STALE };
 /* The local copy against the tag. Only "the tag names another snapshot", and no earlier one, makes it stale. */
 static int judge_local(struct vk_provider *provider, const char *vm_name, const struct vk_snapshot_record *local,
                        struct cc_arena *arena, enum local_verdict *ret, struct cc_err *err) {
-    const struct cc_registry *registry = vk_snapshots_registry(provider->options.snapshots);
+    const struct cc_registry *registry = vk_registry(provider);
     struct cc_snapshot_identity identity = {0};
     int rc;
 
@@ -131,11 +57,11 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
     return cc_err_wrap(err, "verify local snapshot %s", vm_name);
 }
 
-/* Without a copy beside it, as a pod that was deleted by force leaves it. A restore keeps the baseline of its lineage
- * (mission, fork-from), but of a guest that fell asleep on another node nothing here is known to be that. */
+/* Without a copy beside it, as a pod that was deleted by force leaves it. A restore keeps the baseline of its lineage,
+ * but of a guest that fell asleep on another node nothing here is known to be that. */
 static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name, struct cc_arena *arena,
                                struct cc_err *err) {
-    const struct cc_registry *registry = vk_snapshots_registry(provider->options.snapshots);
+    const struct cc_registry *registry = vk_registry(provider);
     const struct vk_runtime *runtime = &provider->options.runtime;
     const char *name = cc_arena_printf(arena, "%s%s", CC_FORK_PREFIX, vm_name);
     struct vk_snapshot_record *baseline cc_cleanup(vk_snapshot_record_free_p) = NULL;
@@ -161,7 +87,7 @@ static int pull(struct vk_provider *provider, const char *vm_name, struct cc_are
     struct cc_mono start = cc_now_mono();
     int rc;
 
-    if (!vk_snapshots_registry(provider->options.snapshots))
+    if (!vk_registry(provider))
         return cc_err_set(err, CC_NOT_FOUND, "local snapshot %s is absent and no puller configured", vm_name);
     rc = vk_snapshots_pull(provider->options.snapshots, vm_name, CC_TAG_HIBERNATE, import, false, err);
     vk_count1(provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
@@ -234,30 +160,11 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
     return pull(provider, vm_name, arena, ret, err);
 }
 
-static void remove_import(void *argument) {
-    struct removal *removal = argument;
-
-    cc_ignore(remove_local(removal, NULL), "logged there");
-}
-
-static void removal_free(void *argument) {
-    struct removal *removal = argument;
-
-    free(removal->name);
-    free(removal);
-}
-
 void vk_wake_source_release(struct vk_provider *provider, struct vk_wake_source *source) {
     vk_snapshot_record_free(cc_take(source->record));
-    if (!source->release)
-        return;
-    source->release = false;
-    if (*source->directory) {
+    if (source->release && *source->directory)
         vk_snapshots_drop_staged(provider->options.snapshots, source->directory);
-        return;
-    }
-    struct removal *removal = CC_NEW(struct removal);
-
-    *removal = (struct removal){.provider = provider, .name = cc_xstrdup(source->snapshot)};
-    vk_task_start(provider, "import removal", false, remove_import, removal, removal_free);
+    else if (source->release)
+        vk_snapshot_remove_later(provider, source->snapshot);
+    source->release = false;
 }

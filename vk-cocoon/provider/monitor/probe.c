@@ -1,30 +1,38 @@
-/* Readiness probes: contract/07 11.3, contract/08 6. */
-#include "provider/provider_internal.h"
+#include "provider/monitor/probe.h"
 
 #include <stdio.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "provider/guest/guest.h"
+#include "provider/host/address.h"
+#include "provider/publish/refresh.h"
+#include "provider/state/inbox.h"
+#include "provider/state/tasks.h"
 
+#define PROBE_MS 3000
 #define FIRST_INTERVAL_NS (100 * CC_NS_PER_MS)
 #define LONGEST_INTERVAL_NS (1000 * CC_NS_PER_MS)
 #define READY_INTERVAL_NS (5000 * CC_NS_PER_MS)
 #define FAILURES_TO_FLIP 3
-#define SSH_PORT 22
-#define SILENT_LOOK_MS 60000
+#define SILENT_CHECK_MS 60000
 
 struct outcome {
-    bool ready, gone;
+    bool ready, gone, is_unmet;
     bool has_no_address; /* needs no confirmation: the one that it had may be another pod's by now */
     char message[sizeof(((struct vk_probe *)NULL)->message)];
 };
 
-static int probe_guest(struct vk_provider *provider, const char *ip, const char *port_text, struct outcome *ret,
-                       struct cc_err *err) {
-    const struct vk_network *network = &provider->options.network;
+static int probe_guest(const struct vk_network *network, const struct vk_guest_type *type, const char *ip,
+                       const char *port_text, struct outcome *ret, struct cc_err *err) {
     int32_t port = 0;
     int rc;
 
+    if (cc_text_is_empty(port_text) && type->probe) {
+        rc = type->probe(network, ip, err);
+        snprintf(ret->message, sizeof ret->message, rc == 0 ? "%s ok" : "%s probe: %.150s", type->probe_name, err->msg);
+        return rc;
+    }
     if (cc_text_is_empty(port_text)) {
         rc = network->ops->ping(network->ctx, ip, err);
         snprintf(ret->message, sizeof ret->message, rc == 0 ? "ping ok" : "ping failed: %.150s", err->msg);
@@ -41,48 +49,31 @@ static int probe_guest(struct vk_provider *provider, const char *ip, const char 
     return rc;
 }
 
-/* macOS answers no echo; the banner says that more than the port is up (contract/06 10.3). */
-static int probe_ssh(struct vk_provider *provider, const char *ip, struct outcome *ret, struct cc_err *err) {
-    const struct vk_network *network = &provider->options.network;
-    int rc = network->ops->tcp_banner(network->ctx, ip, SSH_PORT, "SSH-", err);
-
-    snprintf(ret->message, sizeof ret->message, rc == 0 ? "ssh ok" : "ssh probe: %.150s", err->msg);
-    return rc;
-}
-
 /* False when cancelled. */
-static bool probe_once(struct vk_provider *provider, struct vk_entry *entry, struct outcome *ret) {
+static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
     struct cc_mono start = cc_now_mono();
     struct cc_err err = {0};
-    char ip[64];
-    CC_DEADLINE_MS(VK_PROBE_MS);
+    CC_DEADLINE_MS(PROBE_MS);
 
-    *ret = (struct outcome){0};
-    if (!entry->vm) {
-        ret->gone = true;
-        snprintf(ret->message, sizeof ret->message, "vm gone");
+    *ret = (struct outcome){.gone = !entry->vm, .message = "vm gone"};
+    if (!entry->vm)
         return true;
-    }
-    bool is_macos = vk_vm_is_macos(entry->vm);
-    const char *unmet = is_macos ? vk_macos_unmet(provider, entry) : NULL;
-    /* A copy: an update replaces the pod while the probe waits. */
+    const struct vk_guest_type *type = vk_guest_type_of(entry->pod, entry->vm);
+    const char *unmet = type->unmet ? type->unmet(entry) : NULL;
+    /* Copies: the worker may replace the pod and the VM while the probe waits. */
     char *port cc_cleanup(cc_free_p) = cc_xstrdup(vk_entry_annotation(entry, CC_KEY_PROBE_PORT));
+    char *ip cc_cleanup(cc_free_p) = cc_xstrdup(vk_address_of(entry));
 
-    snprintf(ip, sizeof ip, "%s", vk_address_of(provider, entry));
-    if (unmet) {
-        snprintf(ret->message, sizeof ret->message, "%s", unmet);
-    } else if (*ip) {
-        ret->ready = (is_macos && cc_text_is_empty(port) ? probe_ssh(provider, ip, ret, &err)
-                                                         : probe_guest(provider, ip, port, ret, &err)) == 0;
-        if (err.code == CC_CANCELED)
-            return false;
-    } else {
-        ret->has_no_address = true;
-        snprintf(ret->message, sizeof ret->message,
-                 is_macos ? "waiting for guest dhcp lease" : "waiting for dhcp lease");
-    }
-    vk_observe_since(provider->metrics.probe_seconds, start, entry->namespace);
-    return true;
+    ret->is_unmet = unmet != NULL;
+    ret->has_no_address = !unmet && !*ip;
+    if (unmet || !*ip)
+        snprintf(ret->message, sizeof ret->message, "%s",
+                 unmet ? unmet : cc_text_or(type->no_address_message, "waiting for dhcp lease"));
+    else
+        ret->ready = probe_guest(&entry->provider->options.network, type, ip, port, ret, &err) == 0;
+    if (err.code != CC_CANCELED)
+        vk_observe_since(entry->provider->metrics.probe_seconds, start, entry->namespace);
+    return err.code != CC_CANCELED;
 }
 
 /* Takes the result in; true when the debounced readiness flipped. */
@@ -106,81 +97,68 @@ static bool judge(struct vk_probe *probe, const struct outcome *outcome) {
     return was_ready != probe->ready;
 }
 
-struct agent {
-    struct vk_job *job;
+struct prober {
+    struct vk_entry *entry; /* pinned */
     unsigned serial;
-    struct cc_mono look_due; /* of the next look at a VM that stays silent */
+    struct cc_mono check_due; /* of a guest that stays silent */
 };
 
-static void agent_free(void *argument) {
-    struct agent *agent = argument;
+static void prober_free(void *argument) {
+    struct prober *prober = argument;
 
-    if (agent->job->entry->probe.serial == agent->serial)
-        agent->job->entry->probe.active = false;
-    vk_job_free(agent->job);
-    free(agent);
+    if (prober->entry->probe.serial == prober->serial)
+        prober->entry->probe.active = false;
+    vk_entry_unpin(prober->entry);
+    free(prober);
 }
 
-/* A guest that falls silent may be one whose VM stopped while the stream of events says nothing, hung or behind. */
-static void look_at_silent(struct agent *agent, bool is_flip) {
-    struct vk_job *job = agent->job;
+/* A guest that falls silent may be one whose VM stopped while the stream of events hangs or lags. */
+static void report_silence(struct prober *prober, bool is_urgent) {
     struct cc_mono now = cc_now_mono();
+    bool is_due = is_urgent || (!prober->entry->probe.ready && !cc_mono_is_before(now, prober->check_due));
 
-    if (!job->entry->probe.ready && (is_flip || !cc_mono_is_before(now, agent->look_due)))
-        vk_exit_suspected(job->provider, job->entry);
-    else if (!job->entry->probe.ready)
-        return;
-    agent->look_due = cc_mono_add_ms(now, SILENT_LOOK_MS);
+    if (is_due && !vk_inbox_expects(prober->entry, VK_ON_RECHECK))
+        vk_inbox_post(prober->entry, VK_ON_VM_SILENT);
+    if (is_due || prober->entry->probe.ready)
+        prober->check_due = cc_mono_add_ms(now, SILENT_CHECK_MS);
 }
 
-static void agent_run(void *argument) {
-    struct agent *agent = argument;
-    struct vk_entry *entry = agent->job->entry;
+static void run(void *argument) {
+    struct prober *prober = argument;
+    struct vk_entry *entry = prober->entry;
     struct vk_probe *probe = &entry->probe;
     struct outcome outcome;
 
-    for (;;) {
-        struct cc_mono due = {cc_now_mono().ns + probe->interval_ns};
-
-        if (cc_sleep_until(due, NULL) != 0 || probe->serial != agent->serial)
-            return;
-        if (!probe_once(agent->job->provider, entry, &outcome) || probe->serial != agent->serial)
-            return;
+    while (cc_sleep_until((struct cc_mono){cc_now_mono().ns + probe->interval_ns}, NULL) == 0 &&
+           probe->serial == prober->serial && probe_once(entry, &outcome) && probe->serial == prober->serial) {
         bool is_flip = judge(probe, &outcome);
 
-        /* Ready of a macOS guest comes from its probe (17.1 step 5). */
-        if (is_flip && entry->vm && vk_vm_is_macos(entry->vm))
-            vk_macos_settle(agent->job->provider, entry);
-        else if (is_flip)
-            vk_refresh(agent->job->provider, entry);
+        if (is_flip)
+            vk_refresh(entry);
         if (outcome.gone)
-            return; /* a wake starts a new agent */
-        look_at_silent(agent, is_flip);
+            return;
+        if (is_flip && entry->state.step == VK_STEP_PROBE)
+            vk_inbox_post(entry, VK_ON_STEP);
+        report_silence(prober, outcome.is_unmet || (is_flip && !probe->ready));
     }
 }
 
-void vk_probe_start(struct vk_provider *provider, struct vk_entry *entry) {
+void vk_probe_start(struct vk_entry *entry) {
     struct vk_probe *probe = &entry->probe;
+    unsigned serial = probe->serial + 1;
     struct outcome outcome;
-    unsigned serial;
 
     if (!entry->pod || cc_object_is_deleting(&entry->pod->base.meta))
         return;
-    serial = ++probe->serial;
-    probe->active = true;
-    probe->ready = false;
-    probe->failures = 0;
-    probe->interval_ns = 0;
-    probe->message[0] = '\0';
-    if (!probe_once(provider, entry, &outcome) || probe->serial != serial)
+    *probe = (struct vk_probe){.active = true, .serial = serial};
+    if (!probe_once(entry, &outcome) || probe->serial != serial)
         return;
     cc_ignore(judge(probe, &outcome), "the first result is not a flip");
-    struct agent *agent = CC_NEW(struct agent);
+    struct prober *prober = CC_NEW(struct prober);
 
-    agent->job = vk_job_new(provider, entry, "probe", false);
-    agent->serial = serial;
-    agent->look_due = cc_mono_add_ms(cc_now_mono(), SILENT_LOOK_MS);
-    vk_task_start(provider, "probe", false, agent_run, agent, agent_free);
+    *prober = (struct prober){vk_entry_pin(entry), serial, cc_mono_add_ms(cc_now_mono(), SILENT_CHECK_MS)};
+    report_silence(prober, outcome.is_unmet);
+    vk_task_start(entry->provider, "pod probe", run, prober, prober_free);
 }
 
 void vk_probe_stop(struct vk_entry *entry) {

@@ -1,15 +1,21 @@
-/* The ways to a running VM: contract/07 5.5. */
-#include "provider/provider_internal.h"
+#include "provider/ops/bring_up.h"
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "provider/save.h"
+#include "provider/guest/guest.h"
+#include "provider/host/local_snapshots.h"
+#include "provider/host/stale_creates.h"
+#include "provider/host/vms.h"
+#include "provider/host/wake_source.h"
+#include "provider/monitor/probe.h"
+#include "provider/ops/ready.h"
+#include "provider/publish/endpoint.h"
+#include "provider/state/names.h"
+#include "provider/state/transition.h"
 #include "runtime/resources.h"
-
-/* --- making it
- * ----------------------------------------------------------------------------------------------------------- */
 
 /* One that went down meanwhile is started, as an adoption does; its name is taken, so that no second try could make
  * another. Not for a restore: it may be what a remove left over, and the snapshot is the guest. */
@@ -30,21 +36,21 @@ static bool was_made_by_try(const struct vk_vm *vm, const struct vk_named *named
 
 /* Of a restore: the guest is its snapshot, and a VM that went down before it was ever handed out only holds the name.
  * What somebody else left there is not ours to remove. */
-static void take_leftover(struct vk_provider *provider, struct vk_bring_up *bring_up, const struct vk_vm *take_vm) {
-    const struct vk_named *named = vk_named_find(provider, bring_up->spec.vm_name, false);
+static void take_leftover(struct vk_op *op, struct vk_bring_up *work, const struct vk_vm *take_vm) {
+    const struct vk_named *named = vk_named_find(op->provider, op->spec.vm_name, false);
 
-    if (named && named->suspect && was_made_by_try(take_vm, named) && !vk_entry_of_vm(provider, take_vm->id, NULL))
-        bring_up->leftover = take_vm;
+    if (named && named->suspect && was_made_by_try(take_vm, named) && !vk_entry_of_vm(op->provider, take_vm->id, NULL))
+        work->leftover = take_vm;
     else
         vk_vm_unref(take_vm);
 }
 
 /* A clone or run that failed may still have made the VM (a killed CLI, a lost answer). The next try looks before it
  * makes a second one. bring_up->vm NULL = nothing there that can be used. */
-static int look_for_suspect(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_err *err) {
-    const char *name = bring_up->spec.vm_name;
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    struct vk_named *named = vk_named_find(provider, name, false);
+static int look_for_suspect(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    const char *name = op->spec.vm_name;
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    struct vk_named *named = vk_named_find(op->provider, name, false);
     const struct vk_vm *vm = NULL;
     int rc;
 
@@ -52,28 +58,28 @@ static int look_for_suspect(struct vk_provider *provider, struct vk_bring_up *br
         return 0;
     rc = runtime->ops->inspect(runtime->ctx, name, &vm, err);
     if (rc == CC_NOT_FOUND) {
-        named = vk_named_find(provider, name, false);
+        named = vk_named_find(op->provider, name, false);
         if (named)
             named->suspect = false;
-        vk_named_prune(provider, name);
+        vk_named_prune(op->provider, name);
         return 0;
     }
     if (rc != 0)
         return cc_err_wrap(err, "inspect vm %s after a failed bring-up", name);
     if (vk_vm_is_running(vm)) {
-        bring_up->vm = vm;
+        work->vm = vm;
         return 0;
     }
     if (cc_text_equal(vm->state, "creating")) {
-        vk_stale_create_watch(provider, vm);
+        vk_stale_create_watch(op->provider, vm);
         vk_vm_unref(vm);
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created by an earlier attempt", name);
     }
-    if (bring_up->path == VK_PATH_RESTORE) {
-        take_leftover(provider, bring_up, vm);
+    if (work->path == VK_PATH_RESTORE) {
+        take_leftover(op, work, vm);
         return 0;
     }
-    rc = start_suspect(provider, name, vm->id, &bring_up->vm, err);
+    rc = start_suspect(op->provider, name, vm->id, &work->vm, err);
     vk_vm_unref(vm);
     return rc;
 }
@@ -86,10 +92,10 @@ static void suspect(struct vk_provider *provider, const char *name, struct cc_wa
     named->suspect = true;
 }
 
-static int clone_vm(struct vk_provider *provider, struct vk_bring_up *bring_up, const char *snapshot, const char *dir,
-                    bool pull, struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    const struct cc_vm_spec *spec = &bring_up->spec;
+static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snapshot, const char *dir, bool pull,
+                    struct cc_err *err) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    const struct cc_vm_spec *spec = &op->spec;
     struct vk_clone_options options = {.name = spec->vm_name,
                                        .network = spec->network,
                                        .backend = spec->backend,
@@ -98,36 +104,19 @@ static int clone_vm(struct vk_provider *provider, struct vk_bring_up *bring_up, 
                                        .from_dir = dir,
                                        .no_direct_io = spec->no_direct_io,
                                        .pull = pull,
-                                       .nics = bring_up->is_restore && vk_needs_nic_drop(spec) ? 1 : -1};
+                                       .nics = work->is_restore && op->type->drop_nic ? 1 : -1};
     struct cc_wall began = cc_now_wall();
     int rc;
 
-    vk_cpu_policy_of(bring_up->pod, &options.cpu);
-    rc = runtime->ops->clone(runtime->ctx, &options, &bring_up->vm, err);
+    vk_cpu_policy_of(op->pod, &options.cpu);
+    rc = runtime->ops->clone(runtime->ctx, &options, &work->vm, err);
     if (rc == 0)
         return 0;
-    suspect(provider, spec->vm_name, began);
+    suspect(op->provider, spec->vm_name, began);
     return cc_err_wrap(err, "clone vm %s from %s", spec->vm_name, cc_text_is_empty(dir) ? snapshot : dir);
 }
 
-/* --- the paths
- * ------------------------------------------------------------------------------------------------------------ */
-
-static int adopt_unmanaged(struct vk_bring_up *bring_up, struct cc_err *err) {
-    struct cc_vm_runtime runtime;
-    struct vk_vm *vm;
-
-    cc_vm_runtime_parse(&bring_up->pod->base.meta.annotations, &runtime);
-    if (cc_text_is_empty(runtime.vm_id) || cc_text_is_empty(runtime.ip))
-        return cc_err_set(err, CC_INVALID, "unmanaged vm %s missing pre-assigned IP/VMID", bring_up->spec.vm_name);
-    vm = vk_vm_new();
-    vm->id = cc_arena_strdup(&vm->arena, runtime.vm_id);
-    vm->name = cc_arena_strdup(&vm->arena, bring_up->spec.vm_name);
-    vm->ip = cc_arena_strdup(&vm->arena, runtime.ip);
-    vm->state = "running";
-    bring_up->vm = vm;
-    return 0;
-}
+/* --- the paths ---------------------------------------------------------------------------------------------------- */
 
 static int ensure_base_image(struct vk_provider *provider, const struct vk_snapshot_record *record,
                              struct cc_err *err) {
@@ -139,50 +128,53 @@ static int ensure_base_image(struct vk_provider *provider, const struct vk_snaps
 }
 
 /* Its source is at hand by now, so nothing is lost with it. */
-static int remove_leftover(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_err *err) {
-    const struct vk_vm *vm = cc_take(bring_up->leftover);
+static int remove_leftover(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    const struct vk_vm *vm = cc_take(work->leftover);
     int rc = 0;
 
     if (!vm)
         return 0;
-    cc_log_warn("vm of an earlier try went down before it was used, it is made anew", CC_KV("vm", vm->name));
-    rc = vk_remove_seen(provider, vm->id, err);
-    if (rc == 0 || rc == CC_NOT_FOUND) {
-        vk_leases_release(provider, vm);
-        rc = 0;
-    }
+    cc_log_warn("vm of an earlier try went down before it was used, it is cloned again", CC_KV("vm", vm->name));
+    rc = vk_remove_and_verify(op->provider, vm->id, err);
+    if (rc == 0)
+        vk_leases_release(op->provider, vm);
     vk_vm_unref(vm);
-    return rc == 0 ? 0 : cc_err_wrap(err, "remove vm %s of an earlier try", bring_up->spec.vm_name);
+    return rc == 0 ? 0 : cc_err_wrap(err, "remove vm %s of an earlier try", op->spec.vm_name);
 }
 
-static int restore(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_arena *arena,
-                   struct cc_err *err) {
-    struct vk_wake_source source;
-    int rc;
+/* A delete need not wait for the download of a wake: the snapshot stays where it is. */
+static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_err *err) {
+    vk_interrupts_allow(op->entry, op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL);
+    int rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name, &op->arena, ret, err);
 
-    rc = vk_wake_source_resolve(provider, bring_up->pod->base.meta.namespace, bring_up->spec.vm_name, arena, &source,
-                                err);
-    if (rc != 0) {
-        bring_up->pull_failed = true;
-        return rc;
-    }
-    bring_up->label = source.label;
-    bring_up->source_image = cc_arena_strdup(arena, source.record->image);
-    rc = ensure_base_image(provider, source.record, err);
-    if (rc == 0)
-        rc = remove_leftover(provider, bring_up, err);
-    if (rc == 0)
-        rc = clone_vm(provider, bring_up, source.snapshot, source.directory,
-                      *source.directory || !cc_text_is_empty(source.record->image), err);
-    vk_wake_source_release(provider, &source);
+    vk_interrupts_end(op->entry);
     return rc;
 }
 
-static int clone_from_dir(struct vk_provider *provider, struct vk_bring_up *bring_up, const char *dir,
-                          struct cc_err *err) {
-    int rc = clone_vm(provider, bring_up, "", dir, true, err);
+static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    struct vk_wake_source source;
+    int rc = find_source(op, &source, err);
 
-    vk_count1(provider->metrics.clone_from_dir, rc == 0 ? "ok" : "failed");
+    if (rc != 0) {
+        work->pull_failed = true;
+        return rc;
+    }
+    work->label = source.label;
+    work->source_image = cc_arena_strdup(&op->arena, source.record->image);
+    rc = ensure_base_image(op->provider, source.record, err);
+    if (rc == 0)
+        rc = remove_leftover(op, work, err);
+    if (rc == 0)
+        rc = clone_vm(op, work, source.snapshot, source.directory,
+                      *source.directory || !cc_text_is_empty(source.record->image), err);
+    vk_wake_source_release(op->provider, &source);
+    return rc;
+}
+
+static int clone_from_dir(struct vk_op *op, struct vk_bring_up *work, const char *dir, struct cc_err *err) {
+    int rc = clone_vm(op, work, "", dir, true, err);
+
+    vk_count1(op->provider->metrics.clone_from_dir, rc == 0 ? "ok" : "failed");
     return rc;
 }
 
@@ -199,7 +191,7 @@ static void fork_flight_free(void *argument) {
     free(flight);
 }
 
-/* *ret NULL: the source sleeps on this node, its baseline is still the one of its lineage. NOT_FOUND: it lives
+/* *ret NULL: the source is hibernated on this node, its baseline is still the one of its lineage. NOT_FOUND: it lives
  * elsewhere or nowhere. */
 static int find_fork_source(struct vk_provider *provider, const char *source, const struct vk_vm **ret,
                             struct cc_err *err) {
@@ -213,7 +205,7 @@ static int find_fork_source(struct vk_provider *provider, const char *source, co
     }
     HASH_ITER (hh, provider->entries, entry, next) {
         if (cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), source) && !entry->vm &&
-            (vk_entry_wants_sleep(entry) || cc_text_equal(vk_entry_state(entry), CC_STATE_HIBERNATED)))
+            (vk_entry_wants_hibernate(entry) || entry->state.phase == VK_PHASE_HIBERNATED))
             return 0;
     }
     int rc = runtime->ops->inspect(runtime->ctx, source, ret, err);
@@ -238,16 +230,15 @@ static int save_baseline(void *argument, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "snapshot fork source vm %s as %s", flight->source, flight->snapshot);
 }
 
-static int clone_fork(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_arena *arena,
-                      struct cc_err *err) {
+static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     struct fork_flight *flight = CC_NEW(struct fork_flight);
-    const char *snapshot = cc_arena_printf(arena, "%s%s", CC_FORK_PREFIX, bring_up->spec.fork_from);
+    const char *snapshot = cc_arena_printf(&op->arena, "%s%s", CC_FORK_PREFIX, op->spec.fork_from);
     int rc;
 
-    *flight = (struct fork_flight){provider, cc_xstrdup(bring_up->spec.fork_from), cc_xstrdup(snapshot)};
+    *flight = (struct fork_flight){op->provider, cc_xstrdup(op->spec.fork_from), cc_xstrdup(snapshot)};
     /* No limit of its own: a save of much memory takes its time, and all callers share it. */
-    rc = cc_flights_do(provider->flights, snapshot, 0, save_baseline, flight, fork_flight_free, err);
-    return rc != 0 ? rc : clone_vm(provider, bring_up, snapshot, "", false, err);
+    rc = cc_flights_do(op->provider->flights, snapshot, 0, save_baseline, flight, fork_flight_free, err);
+    return rc != 0 ? rc : clone_vm(op, work, snapshot, "", false, err);
 }
 
 /* The local snapshot of a clone source; *ret NULL = unknown (no registry to ask). */
@@ -262,7 +253,7 @@ static int ensure_clone_source(struct vk_provider *provider, const char *image, 
     rc = runtime->ops->snapshot_inspect(runtime->ctx, local, ret, err);
     if (rc == CC_CANCELED)
         return rc;
-    if (rc == 0 || !vk_snapshots_registry(provider->options.snapshots)) {
+    if (rc == 0 || !vk_registry(provider)) {
         vk_count1(pulls, "ok");
         return 0;
     }
@@ -277,33 +268,31 @@ static int ensure_clone_source(struct vk_provider *provider, const char *image, 
     return rc;
 }
 
-static int clone_image(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_arena *arena,
-                       struct cc_err *err) {
+static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
-    const struct cc_vm_spec *spec = &bring_up->spec;
+    const struct cc_vm_spec *spec = &op->spec;
     const char *repository, *tag, *local;
     int rc;
 
-    cc_ref_split(spec->image, arena, &repository, &tag);
-    local = cc_local_snapshot_name(repository, tag, arena);
-    rc = ensure_clone_source(provider, spec->image, local, arena, &record, err);
+    cc_ref_split(spec->image, &op->arena, &repository, &tag);
+    local = cc_local_snapshot_name(repository, tag, &op->arena);
+    rc = ensure_clone_source(op->provider, spec->image, local, &op->arena, &record, err);
     if (rc != 0)
         return rc;
     if (record && !cc_text_is_empty(record->hypervisor) && !cc_text_is_empty(spec->backend) &&
         !cc_text_equal(record->hypervisor, spec->backend))
         return cc_err_set(err, CC_INVALID, "snapshot %s was taken on %s and cannot be cloned onto backend %s", local,
                           record->hypervisor, spec->backend);
-    rc = ensure_base_image(provider, record, err);
+    rc = ensure_base_image(op->provider, record, err);
     if (rc != 0)
         return rc;
-    bring_up->source_image = record ? cc_arena_strdup(arena, record->image) : "";
-    return clone_vm(provider, bring_up, local, "", record && !cc_text_is_empty(record->image), err);
+    work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
+    return clone_vm(op, work, local, "", record && !cc_text_is_empty(record->image), err);
 }
 
-static int run_image(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_arena *arena,
-                     struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    const struct cc_vm_spec *spec = &bring_up->spec;
+static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    const struct cc_vm_spec *spec = &op->spec;
     struct vk_run_options options = {.name = spec->vm_name,
                                      .image = spec->image,
                                      .network = spec->network,
@@ -313,89 +302,82 @@ static int run_image(struct vk_provider *provider, struct vk_bring_up *bring_up,
     struct cc_wall began;
 
     if (!cc_text_is_empty(spec->image) &&
-        vk_snapshots_ensure_run_image(provider->options.snapshots, spec->image, spec->force_pull, arena, &options.image,
-                                      err) != 0)
+        vk_snapshots_ensure_run_image(op->provider->options.snapshots, spec->image, spec->force_pull, &op->arena,
+                                      &options.image, err) != 0)
         return err->code;
-    options.cpus = vk_cpus_of(bring_up->pod);
-    options.memory = vk_memory_flag_of(bring_up->pod, arena);
-    options.storage = vk_size_flag(spec->storage, arena);
-    vk_cpu_policy_of(bring_up->pod, &options.cpu);
+    options.cpus = vk_cpus_of(op->pod);
+    options.memory = vk_memory_flag_of(op->pod, &op->arena);
+    options.storage = vk_size_flag(spec->storage, &op->arena);
+    vk_cpu_policy_of(op->pod, &options.cpu);
     began = cc_now_wall();
-    if (runtime->ops->run(runtime->ctx, &options, &bring_up->vm, err) == 0)
+    if (runtime->ops->run(runtime->ctx, &options, &work->vm, err) == 0)
         return 0;
-    suspect(provider, spec->vm_name, began);
+    suspect(op->provider, spec->vm_name, began);
     return cc_err_wrap(err, "run vm %s", spec->vm_name);
 }
 
-int vk_bring_up(struct vk_provider *provider, struct vk_bring_up *bring_up, struct cc_arena *arena,
-                struct cc_err *err) {
+static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     const char *dir;
-    int rc;
+    int rc = vk_path_choose(&op->spec, cc_pod_annotation(op->pod, CC_KEY_CLONE_FROM_DIR), work->is_restore, &op->arena,
+                            &work->path, &dir, err);
 
-    bring_up->source_image = bring_up->label = "";
-    rc = vk_path_choose(&bring_up->spec, cc_pod_annotation(bring_up->pod, CC_KEY_CLONE_FROM_DIR), bring_up->is_restore,
-                        arena, &bring_up->path, &dir, err);
-    if (rc != 0)
-        return rc;
-    if (bring_up->path == VK_PATH_UNMANAGED)
-        return adopt_unmanaged(bring_up, err);
-    rc = look_for_suspect(provider, bring_up, err);
-    if (rc != 0 || bring_up->vm) {
-        bring_up->label = "an earlier attempt";
+    if (rc == 0)
+        rc = look_for_suspect(op, work, err);
+    if (rc != 0 || work->vm) {
+        work->label = "an earlier attempt";
         return rc;
     }
-    if (bring_up->path != VK_PATH_RESTORE)
-        rc = vk_baseline_remove(provider, bring_up->spec.vm_name, err);
+    if (work->path != VK_PATH_RESTORE)
+        rc = vk_baseline_remove(op->provider, op->spec.vm_name, err);
     if (rc != 0)
         return rc;
-    switch (bring_up->path) {
+    switch (work->path) {
     case VK_PATH_RESTORE:
-        rc = restore(provider, bring_up, arena, err);
-        vk_vm_unref(cc_take(bring_up->leftover));
-        return rc;
+        return restore(op, work, err);
     case VK_PATH_FROM_DIR:
-        return clone_from_dir(provider, bring_up, dir, err);
+        return clone_from_dir(op, work, dir, err);
     case VK_PATH_FORK:
-        return clone_fork(provider, bring_up, arena, err);
+        return clone_fork(op, work, err);
     case VK_PATH_RUN:
-        return run_image(provider, bring_up, arena, err);
+        return run_image(op, work, err);
     case VK_PATH_CLONE:
-        return clone_image(provider, bring_up, arena, err);
-    case VK_PATH_UNMANAGED:
         break;
     }
-    return 0;
+    return clone_image(op, work, err);
 }
 
-/* --- what follows
- * ---------------------------------------------------------------------------------------------------------- */
-
-int vk_bring_up_accept(struct vk_provider *provider, struct vk_entry *entry, struct vk_bring_up *bring_up,
-                       struct cc_mono start, struct cc_err *err) {
-    const struct cc_vm_spec *spec = &bring_up->spec;
-    double seconds = (double)(cc_now_mono().ns - start.ns) / (double)CC_NS_PER_S;
-
-    cc_metric_observe(provider->metrics.vm_boot_seconds, seconds,
-                      (const char *[]){entry->namespace, bring_up->is_restore ? "clone" : spec->mode, spec->backend});
-    if (!vk_entry_is(entry, bring_up->pod->base.meta.uid) || entry->deleting) {
-        /* 2.4: the successor's create, or the delete that waits, finds it by name. */
-        vk_named_put(provider, bring_up->vm);
-        return cc_err_set(err, CC_CONFLICT, "pod %s was superseded while vm %s was made", entry->key, spec->vm_name);
-    }
-    vk_entry_bind(provider, entry, bring_up->vm);
-    entry->setup = vk_setup_of_new(bring_up);
-    vk_endpoint_publish(provider, entry);
-    return 0;
+static enum vk_setup setup_of_new(const struct vk_op *op, const struct vk_bring_up *work) {
+    if (!vk_post_clone_applies(op->pod, work->vm) || (work->path == VK_PATH_RESTORE && op->type->drop_nic))
+        return VK_SETUP_NONE;
+    if (work->path != VK_PATH_RUN)
+        return VK_SETUP_PENDING;
+    /* A label says that the VM is of an earlier attempt, which may have been another pod's. */
+    return cc_text_is_empty(work->label) ? VK_SETUP_NONE : VK_SETUP_UNKNOWN;
 }
 
-bool vk_bring_up_finish(struct vk_provider *provider, struct vk_entry *entry, const struct vk_bring_up *bring_up,
-                        const char *op) {
-    if (bring_up->path == VK_PATH_UNMANAGED)
-        return true;
-    if (bring_up->path == VK_PATH_RUN && entry->setup == VK_SETUP_NONE &&
-        (!entry->vm || !vk_static_address_applies(provider, &bring_up->spec, entry->vm)))
-        return true;
-    vk_ready_start(provider, entry, op, bring_up->path == VK_PATH_RESTORE,
-                   bring_up->path == VK_PATH_CLONE ? bring_up->source_image : "");
-    return false;
+int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    struct vk_entry *entry = op->entry;
+    struct cc_mono start = cc_now_mono();
+
+    work->source_image = work->label = "";
+    int rc = make_vm(op, work, err);
+
+    vk_vm_unref(cc_take(work->leftover));
+    if (rc != 0)
+        return rc;
+    cc_metric_observe(op->provider->metrics.vm_boot_seconds,
+                      (double)(cc_now_mono().ns - start.ns) / (double)CC_NS_PER_S,
+                      (const char *[]){entry->namespace, work->is_restore ? "clone" : op->spec.mode, op->spec.backend});
+    vk_entry_bind(entry, work->vm, setup_of_new(op, work));
+    vk_vm_unref(cc_take(work->vm));
+    vk_endpoint_show(entry);
+    vk_probe_start(entry);
+    if (work->path == VK_PATH_RUN)
+        vk_ready_begin_if_needed(op, VK_STEP_CLASSIFY, false);
+    else
+        vk_ready_begin(op, VK_STEP_CLASSIFY, work->is_restore);
+    entry->readiness.is_cloud_image =
+        work->path == VK_PATH_CLONE &&
+        (cc_text_starts_with(work->source_image, "http://") || cc_text_starts_with(work->source_image, "https://"));
+    return 0;
 }

@@ -1,168 +1,213 @@
-/* Giving a pod up whose VM is gone: contract/07 15.3, decision 50. */
-#include "provider/provider_internal.h"
+#include "provider/ops/check_vm.h"
 
-#include "base/alloc.h"
-#include "base/text.h"
 #include "obs/log.h"
-#include "provider/loss.h"
+#include "provider/host/vms.h"
+#include "provider/ops/ready.h"
+#include "provider/publish/events.h"
+#include "provider/publish/loss.h"
+#include "provider/publish/refresh.h"
+#include "provider/publish/status_write.h"
+#include "provider/state/backoff.h"
+#include "provider/state/transition.h"
 
-#define REASON "VMGone"
-#define MESSAGE "vm no longer exists"
-#define DELETE_ATTEMPTS 2
-#define DELETE_PAUSE_MS 200
-#define FIRST_DELAY_MS 1000
-#define LONGEST_DELAY_MS 30000
-#define BUDGET_MS ((int64_t)30 * 60 * 1000)
+#define ATTEMPTS 2 /* of an inspect, and of the pod's DELETE */
+#define PAUSE_MS 200
+#define RESTART_COOLDOWN_MS 30000
+#define START_BUDGET_MS 300000 /* until the pod is shown as failed */
+#define START_FIRST_DELAY_MS 5000
+#define START_LONGEST_DELAY_MS 60000
+#define REPAIR_PAUSE_MS 10000
+#define GONE_REASON "VMGone"
+#define GONE_MESSAGE "vm no longer exists"
 
-static int delete_pod(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
-    const struct cc_object_meta *meta = &pod->base.meta;
-    int rc = CC_UNAVAILABLE;
+/* Returns for how many milliseconds this trouble has lasted. */
+static int64_t note_trouble(struct vk_entry *entry, enum vk_trouble trouble) {
+    if (entry->check.trouble != trouble)
+        entry->check = (struct vk_vm_check){trouble, cc_now_mono(), entry->check.next_start, 0};
+    return cc_mono_diff_ms(cc_now_mono(), entry->check.since);
+}
 
-    for (int attempt = 0; attempt < DELETE_ATTEMPTS; attempt++) {
-        if (attempt > 0 && cc_sleep_ms(DELETE_PAUSE_MS, err) != 0)
-            return CC_CANCELED;
-        rc = cc_kube_delete(
-            provider->options.kube,
-            &(struct cc_kube_ref){.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name},
-            &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = -1}, err);
-        if (rc == 0 || rc == CC_NOT_FOUND || rc == CC_CONFLICT || rc == CC_CANCELED)
+static void check_again(struct vk_entry *entry, int64_t first_ms, int64_t longest_ms) {
+    entry->check.delay_ms = vk_backoff_ms(entry->check.delay_ms, first_ms, longest_ms);
+    vk_timer_set(entry, VK_ON_RECHECK, entry->check.delay_ms);
+}
+
+/* Unknown means keep. After a while the pod is shown as failed, and the VM is checked for ever. */
+static void keep_unknown(struct vk_op *op) {
+    struct vk_entry *entry = op->entry;
+
+    if (note_trouble(entry, VK_TROUBLE_UNKNOWN) >= VK_POLL_BUDGET_MS && entry->state.phase != VK_PHASE_FAILED_VM) {
+        vk_event_warn(op->provider, op->pod, "VMInspectTimeout", "%s", CC_MESSAGE_VM_UNKNOWN);
+        vk_phase_publish(entry, VK_PHASE_FAILED_VM, CC_MESSAGE_VM_UNKNOWN);
+    }
+    if (!vk_inbox_expects(entry, VK_ON_RECHECK))
+        check_again(entry, VK_POLL_FIRST_MS, VK_POLL_LONGEST_MS);
+}
+
+static void note_running(struct vk_op *op) {
+    note_trouble(op->entry, VK_TROUBLE_NONE);
+    vk_timer_clear(op->entry, VK_ON_RECHECK);
+    if (op->entry->state.phase == VK_PHASE_FAILED_VM)
+        vk_ready_again(op);
+}
+
+/* --- gone --------------------------------------------------------------------------------------------------------- */
+
+static int delete_pod(struct vk_op *op, struct cc_err *err) {
+    const struct cc_object_meta *meta = &op->pod->base.meta;
+    struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
+
+    for (int attempt = 1;; attempt++) {
+        int rc = cc_kube_delete(op->provider->options.kube, &ref,
+                                &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = -1}, err);
+
+        if (rc == 0 || rc == CC_NOT_FOUND || rc == CC_CONFLICT || attempt == ATTEMPTS)
             return rc;
+        if (cc_sleep_ms(PAUSE_MS, err) != 0)
+            return CC_CANCELED;
     }
-    return rc;
 }
 
-static void evict_fenced(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
-                         const struct vk_vm *vm) {
+static void evict(struct vk_op *op) {
+    struct vk_entry *entry = op->entry;
     struct cc_err err = {0};
-    int rc;
 
-    vk_loss_report_gone(provider, entry, vm->id);
-    vk_leases_release(provider, vm);
-    rc = delete_pod(provider, pod, &err);
-    if (rc == CC_CANCELED)
-        return;
+    vk_loss_report_gone(entry, op->vm_id);
+    vk_leases_release(op->provider, entry->vm);
+    int rc = delete_pod(op, &err);
+
     if (rc == CC_CONFLICT) {
-        vk_entry_forget(provider, entry);
-        return;
-    }
-    if (rc != 0 && rc != CC_NOT_FOUND) {
-        cc_metric_add(provider->metrics.evict_failure, 1, NULL);
+        vk_entry_forget(entry);
+    } else if (rc == 0 || rc == CC_NOT_FOUND) {
+        cc_log_warn("pod evicted", CC_KV("pod", entry->key), CC_KV("reason", GONE_REASON),
+                    CC_KV("message", GONE_MESSAGE));
+        vk_entry_forget(entry);
+        vk_status_write_final(entry, op->pod, "Failed", GONE_REASON, GONE_MESSAGE, 1);
+    } else if (rc != CC_CANCELED) {
+        cc_metric_add(op->provider->metrics.evict_failure, 1, NULL);
         cc_log_error("pod of a lost vm not deleted, trying again", CC_KV("pod", entry->key), CC_KV("error", err.msg));
-        vk_recheck_later(provider, entry);
-        return;
+        keep_unknown(op);
     }
-    cc_log_warn("pod evicted", CC_KV("pod", entry->key), CC_KV("reason", REASON), CC_KV("message", MESSAGE));
-    vk_entry_forget(provider, entry);
-    vk_status_push_terminal(provider, pod, "Failed", REASON, MESSAGE, 1);
 }
 
-void vk_evict(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *vm_id) {
-    const struct cc_pod *pod;
-    const struct vk_vm *vm;
+/* --- down --------------------------------------------------------------------------------------------------------- */
 
-    if (!vk_entry_has_vm(entry, uid, vm_id) || entry->deleting)
-        return;
-    entry->deleting = true;
-    pod = cc_pod_ref(entry->pod);
-    vm = vk_vm_ref(entry->vm);
-    evict_fenced(provider, entry, pod, vm);
-    entry->deleting = false;
-    cc_pod_unref(pod);
-    vk_vm_unref(vm);
+/* A daemon that is stopping leaves every VM alone: when the host shuts down they all stop. */
+static bool is_stopping(const struct vk_op *op) {
+    return op->provider->is_quiet || cc_fiber_is_canceled();
 }
 
-/* --- looking again later (15.2)
- * ---------------------------------------------------------------------------------------------- */
+/* Inspects the VM and deals with every result but one. True: it is down, and *ret is its record. */
+static bool is_down(struct vk_op *op, struct vk_guest *ret) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    int attempts = op->event == VK_ON_RECHECK ? 1 : ATTEMPTS;
+    struct cc_err err = {0};
+    int rc = runtime->ops->await_save(runtime->ctx, op->vm_id, &err);
 
-struct recheck {
-    struct vk_job *job;
-    bool released; /* another one may be running by now */
-};
-
-static void recheck_free(void *argument) {
-    struct recheck *recheck = argument;
-
-    if (!recheck->released)
-        recheck->job->entry->recheck_running = false;
-    vk_job_free(recheck->job);
-    free(recheck);
-}
-
-/* Decision 50: unknown means keep. The pod is shown as failed, once, and looked at for ever. */
-static void give_up_waiting(struct vk_job *job) {
-    struct vk_entry *entry = job->entry;
-
-    if (entry->inspect_timed_out)
-        return;
-    const struct cc_pod *pod = cc_pod_ref(entry->pod);
-
-    vk_event_warn(job->provider, pod, "VMInspectTimeout", "%s", CC_MESSAGE_VM_UNKNOWN);
-    entry->probe.ready = false;
-    vk_lifecycle_publish(job->provider, entry, pod, CC_STATE_FAILED, CC_MESSAGE_VM_UNKNOWN);
-    if (vk_job_is_current(job))
-        entry->inspect_timed_out = true;
-    cc_pod_unref(pod);
-}
-
-/* As for an exit that was announced (15.2): a hibernate or an owed remove settles what became of the VM. The pod of a
- * guest that sleeps is not given up because its VM is gone. */
-static bool is_meant_to_go(const struct vk_entry *entry) {
-    return vk_entry_wants_sleep(entry) || entry->remove_owed || entry->unjudged;
-}
-
-/* One look; true when there is nothing more to look at. */
-static bool look(struct recheck *recheck) {
-    struct vk_job *job = recheck->job;
-    struct vk_provider *provider = job->provider;
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    const struct vk_vm *vm = NULL;
-    bool is_running;
-    int rc = runtime->ops->inspect(runtime->ctx, job->vm_id, &vm, NULL);
-
-    if (rc == CC_CANCELED || !vk_job_is_current(job)) {
-        vk_vm_unref(vm);
-        return true;
+    for (bool may_try = rc == 0; may_try;) {
+        rc = runtime->ops->inspect(runtime->ctx, op->vm_id, &ret->vm, &err);
+        may_try = rc != 0 && rc != CC_NOT_FOUND && --attempts > 0 && cc_sleep_ms(PAUSE_MS, NULL) == 0;
     }
-    if (rc == CC_NOT_FOUND) {
-        if (!is_meant_to_go(job->entry))
-            vk_evict(provider, job->entry, job->uid, job->vm_id);
-        return !vk_job_is_current(job); /* the API server did not take it: go on asking */
-    }
-    if (rc != 0)
+    ret->is_running = rc == 0 && vk_vm_is_running(ret->vm);
+    if (rc == 0 && !ret->is_running)
+        rc = vk_save_inspect(op->provider, ret->vm->name, op->vm_id, ret->vm->started, &ret->save, &err);
+    if (is_stopping(op))
         return false;
-    is_running = vk_vm_is_running(vm);
-    vk_vm_unref(vm);
-    recheck->released = true;
-    job->entry->recheck_running = false;
-    if (!is_running)
-        vk_vm_gone(provider, job->entry);
-    if (vk_job_is_current(job) && job->entry->inspect_timed_out && !job->entry->recheck_running &&
-        !is_meant_to_go(job->entry))
-        vk_ready_again(provider, job->entry, "reconcile");
-    return true;
-}
-
-static void recheck_run(void *argument) {
-    struct recheck *recheck = argument;
-    struct cc_mono end = cc_mono_add_ms(cc_now_mono(), BUDGET_MS);
-    int64_t delay_ms = FIRST_DELAY_MS;
-
-    for (;;) {
-        if (cc_sleep_ms(delay_ms, NULL) != 0 || !vk_job_is_current(recheck->job) || look(recheck))
-            return;
-        if (!cc_mono_is_before(cc_now_mono(), end))
-            give_up_waiting(recheck->job);
-        delay_ms = delay_ms * 2 > LONGEST_DELAY_MS ? LONGEST_DELAY_MS : delay_ms * 2;
+    if (rc == CC_NOT_FOUND) {
+        evict(op);
+    } else if (rc != 0) {
+        if (op->event != VK_ON_RECHECK)
+            cc_metric_add(op->provider->metrics.inspect_transient_fail, 1, NULL);
+        keep_unknown(op);
+    } else if (ret->is_running) {
+        note_running(op);
     }
+    return rc == 0 && !ret->is_running;
 }
 
-void vk_recheck_later(struct vk_provider *provider, struct vk_entry *entry) {
-    struct recheck *recheck;
+/* After a reboot the host's network may not be there yet, and a full disk may have free space again. The VM's disk is
+ * its user's work, so it is kept, and the start is repeated until it works or the pod is deleted. */
+static void note_failed_start(struct vk_op *op, const struct cc_err *err) {
+    struct vk_entry *entry = op->entry;
 
-    if (entry->recheck_running || !entry->vm)
+    if (note_trouble(entry, VK_TROUBLE_START) < START_BUDGET_MS) {
+        vk_event_warn(op->provider, op->pod, "VMStartFailed", "vm stopped and does not start, trying again: %s",
+                      err->msg);
+    } else {
+        const char *message = cc_arena_printf(
+            &op->arena, "vm does not start and is kept with its disk; delete the pod to discard it: %s", err->msg);
+
+        entry->check.since = cc_now_mono();
+        vk_event_warn(op->provider, op->pod, "RestartFailed", "%s", message);
+        vk_phase_publish(entry, VK_PHASE_FAILED_VM, message);
+    }
+    check_again(entry, START_FIRST_DELAY_MS, START_LONGEST_DELAY_MS);
+    entry->check.next_start = entry->inbox.due[VK_ON_RECHECK];
+}
+
+static void start(struct vk_op *op) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
+    struct cc_mono began = cc_now_mono();
+    struct cc_err err = {0};
+
+    cc_log_warn("vm stopped, starting it", CC_KV("pod", op->entry->key), CC_KV("vm", op->vm_id));
+    if (runtime->ops->start(runtime->ctx, op->vm_id, &err) != 0) {
+        /* A start that failed may have found the VM running, or gone. */
+        if (is_down(op, &guest))
+            note_failed_start(op, &err);
         return;
-    entry->recheck_running = true;
-    recheck = CC_NEW(struct recheck);
-    recheck->job = vk_job_new(provider, entry, "recheck", false);
-    vk_task_start(provider, "vm recheck", false, recheck_run, recheck, recheck_free);
+    }
+    op->entry->check.next_start = cc_mono_add_ms(began, RESTART_COOLDOWN_MS);
+    if (runtime->ops->inspect(runtime->ctx, op->vm_id, &guest.vm, NULL) == 0)
+        vk_entry_update_vm(op->entry, guest.vm);
+    vk_refresh(op->entry);
+    note_running(op);
+}
+
+/* A VM that keeps stopping is started at most once in a cooldown. */
+static void restart(struct vk_op *op, const struct vk_vm *stopped) {
+    struct vk_entry *entry = op->entry;
+
+    vk_loss_report_stop(entry, stopped);
+    if (is_stopping(op) || vk_inbox_has_delete(entry))
+        return;
+    if (!cc_mono_is_before(cc_now_mono(), entry->check.next_start)) {
+        start(op);
+        return;
+    }
+    if (entry->check.trouble == VK_TROUBLE_NONE) {
+        vk_event_warn(op->provider, op->pod, "RestartCooldown", "vm stopped again within %d s, its start is delayed",
+                      RESTART_COOLDOWN_MS / 1000);
+        note_trouble(entry, VK_TROUBLE_COOLDOWN);
+    }
+    entry->inbox.due[VK_ON_RECHECK] = entry->check.next_start;
+}
+
+int vk_op_check_vm(struct vk_op *op, struct cc_err *err) {
+    struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
+
+    cc_ignore(err, "the check is repeated");
+    op->origin = "reconcile";
+    if (is_stopping(op) || !is_down(op, &guest))
+        return 0;
+    if (!vk_guest_is_saved(&guest)) {
+        restart(op, guest.vm);
+        return 0;
+    }
+    /* A hibernate of an earlier process stopped it. */
+    vk_entry_set_vm_state(op->entry, VK_VM_SAVED);
+    vk_inbox_post(op->entry, VK_ON_UPDATE);
+    return 0;
+}
+
+int vk_op_repair(struct vk_op *op, struct cc_err *err) {
+    cc_ignore(err, "the repair is repeated");
+    if (!op->type->unmet(op->entry))
+        return 0;
+    op->type->repair(op->entry);
+    vk_refresh(op->entry);
+    vk_timer_clear(op->entry, VK_ON_VM_SILENT);
+    vk_timer_set(op->entry, VK_ON_RECHECK, REPAIR_PAUSE_MS);
+    return 0;
 }

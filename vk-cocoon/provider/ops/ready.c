@@ -1,214 +1,123 @@
-/* Takes a running VM to lifecycle `ready`: contract/07 chapter 8. A step that fails is checked again for as long as the
- * VM is the pod's (decision 93). */
-#include "provider/ready.h"
+#include "provider/ops/ready.h"
 
-#include "base/alloc.h"
-#include "base/text.h"
 #include "obs/log.h"
+#include "provider/monitor/probe.h"
+#include "provider/ops/ready_steps.h"
+#include "provider/publish/endpoint.h"
+#include "provider/publish/refresh.h"
+#include "provider/state/backoff.h"
+#include "provider/state/transition.h"
 
 #define RECHECK_MS 2000
 
-struct step {
-    CC_YIELDS bool (*try)(struct vk_readiness *run);
-    bool is_setup; /* calls the guest or the registry: rechecked with backoff, and moot once the guest answers */
-};
+static void enter_step(struct vk_entry *entry, enum vk_step step) {
+    struct vk_readiness *run = &entry->readiness;
 
-static const struct step steps[] = {
-    {vk_setup_classify, true},
-    {vk_post_clone, true},
-    {vk_static_address_set, true},
-    {vk_address_wait, false},
-};
-
-static bool is_latest(const struct vk_readiness *run) {
-    return vk_job_is_current(run->job) && run->job->entry->ready_serial == run->serial && !cc_fiber_is_canceled();
-}
-
-/* Whoever replaced this run's failure with another state or another failure takes the pod from there. A message that
- * the API server refused was replaced by the empty one. */
-static bool is_own_failure(const struct vk_readiness *run) {
-    const struct vk_intent *intent = &run->job->entry->intent;
-
-    return intent->present && cc_text_equal(intent->state, CC_STATE_FAILED) &&
-           (cc_text_equal(intent->message, run->failure) || cc_text_is_empty(intent->message));
-}
-
-bool vk_ready_may_write(const struct vk_readiness *run) {
-    struct vk_entry *entry = run->job->entry;
-
-    if (!is_latest(run) || entry->deleting || (run->failure && !is_own_failure(run)))
-        return false;
-    /* If the request to hibernate is cancelled before it had any effect, vk_action_choose starts a new run. */
-    if (vk_entry_wants_sleep(entry))
-        entry->wait_abandoned = true;
-    return !vk_entry_wants_sleep(entry);
-}
-
-static bool stage(const struct vk_readiness *run, const char *state, const char *message) {
-    return vk_lifecycle_stage(run->job->entry, run->job->uid, 0, state, message);
-}
-
-static void flush(const struct vk_readiness *run) {
-    cc_ignore(vk_lifecycle_flush(run->job->provider, run->job->entry), "the 15 s loop repeats what did not land");
-    vk_refresh(run->job->provider, run->job->entry);
-}
-
-void vk_ready_fail(struct vk_readiness *run, const char *message) {
-    if (!vk_ready_may_write(run) || !stage(run, CC_STATE_FAILED, message))
-        return;
-    vk_text_replace(&run->failure, run->job->entry->intent.message);
-    run->has_failed = true;
-    flush(run);
-}
-
-bool vk_ready_guest_answers(const struct vk_readiness *run) {
-    const struct vk_entry *entry = run->job->entry;
-    bool is_static = entry->vm->nic_count > 0 && entry->vm->nics[0].is_static;
-
-    /* Where no ping is sent, the probe only says that there is an address. The guest asked for a leased one itself. */
-    if (run->job->provider->options.network.skips_ping && is_static &&
-        cc_text_is_empty(vk_entry_annotation(entry, CC_KEY_PROBE_PORT)))
-        return false;
-    return entry->probe.ready;
+    vk_entry_set_step(entry, step);
+    run->began = cc_now_mono();
+    run->delay_ms = run->recheck_delay_ms = 0;
+    run->attempts = 0;
+    vk_text_replace(&run->errors, NULL);
 }
 
 /* The guest is set up, by whoever did it. */
-static void close_setup(const struct vk_readiness *run) {
-    struct vk_entry *entry = run->job->entry;
-
-    if (entry->setup == VK_SETUP_UNKNOWN)
-        entry->setup = VK_SETUP_NONE;
-    else if (entry->setup != VK_SETUP_NONE && entry->setup != VK_SETUP_DONE)
-        vk_post_clone_mark(run->job->provider, entry, VK_SETUP_DONE, NULL, NULL);
+static void close_setup(struct vk_entry *entry) {
+    if (entry->state.setup == VK_SETUP_UNKNOWN)
+        vk_entry_set_setup(entry, VK_SETUP_NONE);
+    else if (entry->state.setup != VK_SETUP_NONE && entry->state.setup != VK_SETUP_DONE)
+        vk_setup_publish(entry, VK_SETUP_DONE, NULL, NULL);
 }
 
-/* False: the failure is no longer this run's. */
-static bool recheck(struct vk_readiness *run, const struct step *step) {
-    int64_t delay_ms = vk_retry_delay_ms(0);
-    struct cc_mono due = cc_mono_add_ms(cc_now_mono(), delay_ms);
+static void clear_failure(struct vk_entry *entry) {
+    cc_log_info("guest recovered", CC_KV("pod", entry->key), CC_KV("failure", entry->intent.message));
+    vk_entry_set_phase(entry, VK_PHASE_CREATING, "");
+}
 
-    while (cc_sleep_ms(RECHECK_MS, NULL) == 0 && is_latest(run) && is_own_failure(run)) {
-        if (!vk_ready_may_write(run))
-            continue;
-        if (step->is_setup && vk_ready_guest_answers(run)) {
-            close_setup(run);
-        } else if (step->is_setup && cc_mono_is_before(cc_now_mono(), due)) {
-            continue;
-        } else if (!step->try(run)) {
-            delay_ms = vk_retry_delay_ms(delay_ms);
-            due = cc_mono_add_ms(cc_now_mono(), delay_ms);
-            continue;
-        }
-        if (vk_ready_may_write(run))
-            return true;
+/* Returns as vk_step_try, but never FAILED. A step that calls the guest or the registry is repeated with backoff after
+ * a failure, and no longer matters once the guest answers. */
+static int64_t advance(struct vk_op *op) {
+    struct vk_entry *entry = op->entry;
+    struct vk_readiness *run = &entry->readiness;
+    bool has_failed = run->recheck_delay_ms != 0, is_costly = entry->state.step != VK_STEP_LEASE;
+    int64_t result = VK_STEP_DONE;
+
+    if (has_failed && is_costly && vk_guest_answers(entry))
+        close_setup(entry);
+    else if (has_failed && is_costly && cc_mono_is_before(cc_now_mono(), run->next_try))
+        return RECHECK_MS;
+    else
+        result = vk_step_try(op);
+    if (result == VK_STEP_FAILED) {
+        run->recheck_delay_ms = vk_backoff_ms(run->recheck_delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
+        run->next_try = cc_mono_add_ms(cc_now_mono(), run->recheck_delay_ms);
+        return RECHECK_MS;
     }
-    return false;
+    if (result == VK_STEP_DONE && has_failed)
+        clear_failure(entry);
+    /* The steps that follow may take minutes. After the lease `ready` is written at once. */
+    if (result == VK_STEP_DONE && has_failed && is_costly)
+        vk_phase_publish(entry, VK_PHASE_CREATING, "");
+    return result;
 }
 
-/* Within one generation only `creating` may follow `failed` (contract/07 10.3). */
-static bool clear_failure(struct vk_readiness *run) {
-    if (!vk_ready_may_write(run) || !stage(run, CC_STATE_CREATING, ""))
-        return false;
-    cc_log_info("guest recovered", CC_KV("pod", run->job->entry->key), CC_KV("failure", run->failure));
-    vk_text_replace(&run->failure, NULL);
-    return true;
+static void succeed(struct vk_entry *entry) {
+    close_setup(entry);
+    if (entry->state.phase == VK_PHASE_FAILED_SETUP)
+        clear_failure(entry);
+    vk_phase_publish(entry, VK_PHASE_READY, "");
+    if (entry->readiness.is_wake && !entry->readiness.has_failed)
+        vk_count1(entry->provider->metrics.wake, "ok");
 }
 
-static bool pass(struct vk_readiness *run, const struct step *step) {
-    if (vk_ready_may_write(run) && step->try(run))
-        return true;
-    if (!run->failure || !recheck(run, step) || !clear_failure(run))
-        return false;
-    /* The steps that follow may take minutes. After the last one `ready` is written at once. */
-    if (step->is_setup)
-        flush(run);
-    return true;
-}
+int vk_op_set_up(struct vk_op *op, struct cc_err *err) {
+    struct vk_entry *entry = op->entry;
+    int64_t wait_ms;
 
-static void succeed(struct vk_readiness *run) {
-    struct vk_job *job = run->job;
-
-    if (vk_ready_may_write(run))
-        close_setup(run);
-    if (!vk_ready_may_write(run) || (run->failure && !clear_failure(run)))
-        return;
-    if (stage(run, CC_STATE_READY, ""))
-        flush(run);
-    if (job->is_wake && !run->has_failed)
-        vk_count1(job->provider->metrics.wake, "ok");
-}
-
-static void run_steps(struct vk_readiness *run) {
-    struct vk_job *job = run->job;
-    size_t passed = 0;
-
+    cc_ignore(err, "a step publishes its own failure");
     /* A clone that seemed to fail left a VM that was found again, and that nobody probes yet. */
-    if (is_latest(run) && !job->entry->probe.active)
-        vk_probe_start(job->provider, job->entry);
-    while (passed < CC_ARRAY_LENGTH(steps) && pass(run, &steps[passed]))
-        passed++;
-    if (passed == CC_ARRAY_LENGTH(steps))
-        succeed(run);
-    free(run->failure);
+    if (!entry->probe.active)
+        vk_probe_start(entry);
+    while ((wait_ms = advance(op)) == VK_STEP_DONE && entry->state.step != VK_STEP_PROBE)
+        enter_step(entry, entry->state.step + 1);
+    if (wait_ms > 0)
+        vk_timer_set(entry, VK_ON_STEP, wait_ms);
+    else if (wait_ms == VK_STEP_DONE && !cc_fiber_is_canceled())
+        succeed(entry);
+    return 0;
 }
 
-void vk_ready_resume(void *argument) {
-    struct vk_job *job = argument;
-    struct vk_entry *entry = job->entry;
-    struct vk_readiness run = {.job = job, .source_image = ""};
+void vk_ready_begin(struct vk_op *op, enum vk_step first, bool is_wake) {
+    struct vk_entry *entry = op->entry;
+    bool is_probed_only = op->type->control == VK_CONTROL_RUN_ONLY;
 
-    if (!vk_job_is_current(job) || !*job->vm_id)
-        return;
-    run.serial = ++entry->ready_serial;
-    run.has_failed = vk_ready_has_failed(entry->pod);
-    if (run.has_failed)
-        run.failure = cc_xstrdup(vk_entry_annotation(entry, CC_KEY_LIFECYCLE_MESSAGE));
-    vk_nic_make_sure(job);
-    run_steps(&run);
+    enter_step(entry, is_probed_only ? VK_STEP_PROBE : first);
+    entry->readiness = (struct vk_readiness){.origin = op->origin,
+                                             .is_wake = is_wake,
+                                             .has_failed = entry->state.phase == VK_PHASE_FAILED_SETUP,
+                                             .began = cc_now_mono()};
+    vk_timer_clear(entry, VK_ON_STEP);
+    /* That step only reads the last probe, so it need not wait for a turn of its own. */
+    if (is_probed_only && vk_entry_goal(entry) == VK_GOAL_RUN)
+        cc_ignore(vk_op_set_up(op, NULL), "it has no error");
+    else
+        vk_inbox_post(entry, VK_ON_STEP);
+    vk_refresh(entry);
 }
 
-struct start {
-    struct vk_job *job;
-    char *source_image;
-};
+void vk_ready_begin_if_needed(struct vk_op *op, enum vk_step first, bool needs_lease) {
+    struct vk_entry *entry = op->entry;
 
-static void start_free(void *argument) {
-    struct start *start = argument;
-
-    vk_job_free(start->job);
-    free(start->source_image);
-    free(start);
+    if (needs_lease || (entry->state.setup != VK_SETUP_NONE && entry->state.setup != VK_SETUP_DONE) ||
+        op->type->control == VK_CONTROL_RUN_ONLY || (op->type->needs_addresses && op->type->needs_addresses(entry)))
+        vk_ready_begin(op, first, false);
+    else
+        vk_phase_publish(entry, VK_PHASE_READY, "");
 }
 
-static void start_run(void *argument) {
-    struct start *start = argument;
-    struct vk_job *job = start->job;
-
-    if (vk_job_is_current(job) && *job->vm_id)
-        run_steps(&(struct vk_readiness){
-            .job = job, .source_image = start->source_image, .serial = ++job->entry->ready_serial});
-}
-
-void vk_ready_start(struct vk_provider *provider, struct vk_entry *entry, const char *op, bool is_wake,
-                    const char *source_image) {
-    struct start *start = CC_NEW(struct start);
-
-    *start = (struct start){vk_job_new(provider, entry, op, is_wake), cc_xstrdup(source_image)};
-    vk_task_start(provider, "ready wait", false, start_run, start, start_free);
-}
-
-bool vk_ready_adopted(struct vk_provider *provider, struct vk_entry *entry) {
-    struct cc_vm_spec spec;
-
-    if (!entry->pod || !entry->vm)
-        return false;
-    bool has_address = !cc_text_is_empty(vk_address_of(provider, entry));
-
-    cc_vm_spec_parse(&entry->pod->base.meta.annotations, &spec);
-    if (has_address && (entry->setup == VK_SETUP_NONE || entry->setup == VK_SETUP_DONE) &&
-        !vk_static_address_applies(provider, &spec, entry->vm))
-        return true;
-    vk_task_start(provider, "ready wait", false, vk_ready_resume, vk_job_new(provider, entry, "create", false),
-                  vk_job_free);
-    return false;
+void vk_ready_again(struct vk_op *op) {
+    vk_phase_publish(op->entry, VK_PHASE_CREATING, "");
+    vk_endpoint_show(op->entry);
+    /* An exit during a hibernate was left to that operation, and no event will say again that the VM is down. */
+    vk_inbox_post(op->entry, VK_ON_VM_EXIT);
+    vk_ready_begin(op, VK_STEP_NIC, false);
 }

@@ -1,53 +1,41 @@
-/* Wake of a pod that is asleep: contract/07 13.3. The registry tag is never touched here. */
-#include "provider/provider_internal.h"
+#include "provider/ops/wake.h"
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/ops/bring_up.h"
+#include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/ready.h"
+#include "provider/publish/endpoint.h"
+#include "provider/publish/events.h"
+#include "provider/publish/refresh.h"
 
-static int bring_up(struct vk_provider *provider, struct vk_entry *entry, struct vk_bring_up *work,
-                    struct cc_arena *arena, const char **ret_reason, struct cc_err *err) {
-    struct cc_mono start = cc_now_mono();
-    int rc = vk_bring_up(provider, work, arena, err);
+static int wake(struct vk_op *op, struct cc_err *err) {
+    struct vk_bring_up work = {.is_restore = true};
+    struct vk_entry *entry = op->entry;
 
-    if (rc != 0) {
-        *ret_reason = work->pull_failed ? "WakePullFailed" : "WakeCloneFailed";
-        if (rc != CC_CANCELED)
-            vk_count1(provider->metrics.wake, "failed");
-        return rc;
-    }
-    *ret_reason = "WakeCloneFailed";
-    rc = vk_bring_up_accept(provider, entry, work, start, err);
-    vk_vm_unref(work->vm);
-    return rc;
+    /* The guest belongs to the next pod of that name then, and must not run beside it. */
+    if (vk_phase_publish(entry, VK_PHASE_CREATING, "") == VK_WRITE_POD_GONE)
+        return vk_op_fail(op, "WakeCloneFailed", cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key));
+    /* What is left of the last VM must not describe the new one. */
+    if (!vk_endpoint_clear(entry))
+        cc_log_warn("old runtime annotations still there at wake", CC_KV("pod", entry->key));
+    int rc = vk_bring_up(op, &work, err);
+
+    if (rc == 0)
+        vk_event_normal(op->provider, op->pod, "Woken", "cloned from %s", work.label);
+    else if (rc != CC_CANCELED)
+        vk_count1(op->provider->metrics.wake, "failed");
+    return vk_op_fail(op, work.pull_failed ? "WakePullFailed" : "WakeCloneFailed", rc);
 }
 
-int vk_wake(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason, struct cc_err *err) {
-    const struct cc_pod *pod = cc_pod_ref(entry->pod);
-    struct vk_bring_up work = {.pod = pod, .is_restore = true};
-    struct cc_arena arena = {0};
-    int rc = 0;
-
-    cc_vm_spec_parse(&pod->base.meta.annotations, &work.spec);
-    if (cc_text_is_empty(work.spec.vm_name))
-        goto out;
-    vk_lifecycle_publish(provider, entry, pod, CC_STATE_CREATING, "");
-    /* The API server has no such pod any more: the guest belongs to the next one, and must not run beside it. */
-    if (!entry->intent.present) {
-        *ret_reason = "WakeCloneFailed";
-        rc = cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
-        goto out;
-    }
-    /* What is left of the last VM must not describe the new one. */
-    if (!vk_endpoint_clear(provider, entry))
-        cc_log_warn("old runtime annotations still there at wake", CC_KV("pod", entry->key));
-    rc = bring_up(provider, entry, &work, &arena, ret_reason, err);
-    if (rc != 0)
-        goto out;
-    vk_probe_start(provider, entry);
-    vk_bring_up_finish(provider, entry, &work, "update");
-    vk_event_normal(provider, pod, "Woken", "cloned from %s", work.label);
-out:
-    cc_pod_unref(pod);
-    cc_arena_done(&arena);
-    return rc;
+/* The wake clears the pod's VM id. If no hibernate has done that, the VM vanished: its last save is pushed and the loss
+ * reported first. */
+int vk_op_wake(struct vk_op *op, struct cc_err *err) {
+    if (vk_pod_has_id(op->pod) && op->entry->state.phase != VK_PHASE_HIBERNATED && vk_op_find_snapshot(op, err) != 0 &&
+        !op->is_final)
+        return err->code;
+    op->is_final = false;
+    if (op->entry->vm)
+        vk_ready_again(op);
+    return op->entry->vm || cc_text_is_empty(op->spec.vm_name) ? 0 : wake(op, err);
 }

@@ -1,14 +1,17 @@
-/* Events on pods: contract/07 chapter 19. */
-#include "provider/provider_internal.h"
+#include "provider/publish/events.h"
+
+#include <stdarg.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
+
+#define MESSAGE_BYTES 512
 
 CC_PRINTF(5, 0)
 static void record(struct vk_provider *provider, const struct cc_pod *pod, enum cc_event_type type, const char *reason,
                    const char *format, va_list arguments) {
     char *text cc_cleanup(cc_free_p) = cc_xvasprintf(format, arguments);
-    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(text, VK_EVENT_MESSAGE_BYTES);
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(text, MESSAGE_BYTES);
     const struct cc_object_meta *meta = &pod->base.meta;
 
     cc_event_record(provider->options.events,

@@ -1,5 +1,4 @@
-/* The pod status as values, its comparison and its patch: contract/07 11.1-11.2, contract/08 3.6, decision 19. Pure. */
-#include "provider/provider_internal.h"
+#include "provider/publish/status.h"
 
 #include "base/json.h"
 #include "base/text.h"

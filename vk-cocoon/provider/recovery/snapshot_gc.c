@@ -1,12 +1,16 @@
-/* Removing local snapshots that nobody needs: contract/07 chapter 16, decision 49. */
-#include "provider/provider_internal.h"
+#include "provider/recovery/snapshot_gc.h"
 
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "meta/records.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/host/local_snapshots.h"
+#include "provider/host/wake_source.h"
+#include "provider/state/entry.h"
+#include "provider/state/names.h"
 
 #define OWN_PREFIX "vk-"
 #define UNTAGGED_MS ((int64_t)24 * 3600 * 1000)
@@ -71,7 +75,7 @@ static bool is_untagged_for_long(struct vk_provider *provider, const char *id) {
         untagged->since = cc_now_mono();
         HASH_ADD_KEYPTR(hh, provider->untagged, untagged->id, strlen(untagged->id), untagged);
     }
-    untagged->pass = provider->reclaim_passes;
+    untagged->pass = provider->gc_passes;
     return cc_mono_diff_ms(cc_now_mono(), untagged->since) >= UNTAGGED_MS;
 }
 
@@ -143,7 +147,7 @@ static bool is_awaited(struct vk_provider *provider, const char *vm_name) {
 
 /* Only what the registry positively says makes a copy superfluous. */
 static bool is_superfluous(struct vk_provider *provider, const char *base, const char *id, int64_t created_unix_s) {
-    const struct cc_registry *registry = vk_snapshots_registry(provider->options.snapshots);
+    const struct cc_registry *registry = vk_registry(provider);
     struct cc_snapshot_identity identity = {0};
     struct cc_arena arena = {0};
     struct cc_err err = {0};
@@ -189,11 +193,11 @@ static void judge(struct vk_provider *provider, const char *id, const char *name
         remove_stale(provider, base);
 }
 
-void vk_reclaim_once(struct vk_provider *provider) {
+void vk_snapshot_gc_once(struct vk_provider *provider) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     struct vk_snapshot_list list = {0};
     struct cc_err err = {0};
-    uint64_t pass = ++provider->reclaim_passes;
+    uint64_t pass = ++provider->gc_passes;
 
     if (runtime->ops->snapshot_list(runtime->ctx, &list, &err) != 0) {
         if (err.code != CC_CANCELED)
@@ -206,10 +210,10 @@ void vk_reclaim_once(struct vk_provider *provider) {
     vk_untagged_forget(provider, pass);
 }
 
-void vk_reclaim_loop(void *argument) {
+void vk_snapshot_gc_loop(void *argument) {
     struct vk_provider *provider = argument;
 
     do
-        vk_reclaim_once(provider);
-    while (cc_sleep_ms(VK_RECLAIM_PASS_MS, NULL) == 0);
+        vk_snapshot_gc_once(provider);
+    while (cc_sleep_ms(VK_SNAPSHOT_GC_PASS_MS, NULL) == 0);
 }

@@ -1,7 +1,6 @@
-/* The cocoon_vk_* families of contract/07 chapter 20 that the provider counts itself. */
-#include "provider/provider_internal.h"
+#include "provider/state/metrics.h"
 
-#include "base/text.h"
+#include "aio/fiber.h"
 
 static const char *const no_labels[] = {NULL};
 static const char *const op_result_reason[] = {"op", "result", "reason", NULL};
@@ -87,24 +86,8 @@ void vk_count3(struct cc_metric *metric, const char *first, const char *second, 
     cc_metric_add(metric, 1, (const char *[]){first, second, third});
 }
 
-void vk_count_lifecycle(struct vk_provider *provider, const char *op, const char *result, const char *reason) {
-    vk_count3(provider->metrics.pod_lifecycle, op, result, reason);
-}
-
 void vk_observe_since(struct cc_metric *metric, struct cc_mono start, const char *label) {
     double seconds = (double)(cc_now_mono().ns - start.ns) / (double)CC_NS_PER_S;
 
     cc_metric_observe(metric, seconds, label ? (const char *[]){label} : NULL);
-}
-
-void vk_count_table(struct vk_provider *provider, const char *namespace) {
-    struct vk_entry *entry, *next;
-    size_t count = 0;
-
-    HASH_ITER (hh, provider->entries, entry, next)
-        count += entry->vm && cc_text_equal(entry->namespace, namespace);
-    if (count == 0)
-        cc_metric_remove(provider->metrics.vm_table_size, (const char *[]){namespace});
-    else
-        cc_metric_set(provider->metrics.vm_table_size, (double)count, (const char *[]){namespace});
 }

@@ -1,309 +1,239 @@
-/* UpdatePod: contract/07 13.1, decisions 47 and 48. */
-#include "provider/provider_internal.h"
+#include "provider/worker/worker.h"
 
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/guest/guest.h"
+#include "provider/monitor/push_queue.h"
+#include "provider/ops/check_vm.h"
+#include "provider/ops/create.h"
+#include "provider/ops/delete.h"
+#include "provider/ops/hibernate.h"
+#include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/ready.h"
+#include "provider/ops/recover.h"
+#include "provider/ops/wake.h"
+#include "provider/publish/events.h"
+#include "provider/publish/lifecycle.h"
+#include "provider/publish/refresh.h"
+#include "provider/state/backoff.h"
+#include "provider/state/inbox.h"
+#include "provider/state/transition.h"
 
-enum vk_action vk_action_choose(const struct vk_action_input *input) {
-    if (input->has_vm && input->remove_owed)
-        return VK_ACTION_REMOVE; /* also when a wake is asked for: the snapshot is the guest */
-    if (input->wants_sleep && input->has_vm)
-        return VK_ACTION_HIBERNATE;
-    if (input->has_vm && input->unjudged)
-        return VK_ACTION_JUDGE;
-    if (input->wants_sleep)
-        return cc_text_equal(input->state, CC_STATE_HIBERNATED) ? VK_ACTION_NONE : VK_ACTION_SETTLE;
-    if (!input->has_vm)
-        return VK_ACTION_WAKE;
-    /* The hibernate was withdrawn while the VM still lives: it is as good as before. Left alone it would stay failed,
-     * and the operator would replace it. */
-    if (cc_text_equal(input->state, CC_STATE_HIBERNATING) || cc_text_equal(input->state, CC_STATE_HIBERNATED) ||
-        (cc_text_equal(input->state, CC_STATE_FAILED) && input->hibernate_failed) ||
-        (cc_text_equal(input->state, CC_STATE_CREATING) && input->wait_abandoned))
-        return VK_ACTION_RECOVER;
-    return VK_ACTION_NONE;
+#define ROUNDS_MAX 4 /* what became of the VM, its pending remove, then what the pod asks for */
+
+static const struct {
+    CC_YIELDS int (*run)(struct vk_op *op, struct cc_err *err);
+    bool is_update; /* a step towards the pod's goal: another may follow, and a failure is published and retried */
+} actions[VK_ACTION_COUNT] = {
+    [VK_ACTION_ECHO] = {.run = vk_op_echo},
+    [VK_ACTION_ADOPT] = {.run = vk_op_adopt},
+    [VK_ACTION_CREATE] = {.run = vk_op_create},
+    [VK_ACTION_DELETE] = {.run = vk_op_delete},
+    [VK_ACTION_HIBERNATE] = {.run = vk_op_hibernate, .is_update = true},
+    [VK_ACTION_RETRY_HIBERNATE] = {.run = vk_op_retry_hibernate, .is_update = true},
+    [VK_ACTION_RESUME_HIBERNATE] = {.run = vk_op_resume_hibernate, .is_update = true},
+    [VK_ACTION_FINISH_HIBERNATE] = {.run = vk_op_finish_hibernate, .is_update = true},
+    [VK_ACTION_FIND_SNAPSHOT] = {.run = vk_op_find_snapshot, .is_update = true},
+    [VK_ACTION_UNDO_HIBERNATE] = {.run = vk_op_undo_hibernate, .is_update = true},
+    [VK_ACTION_REFUSE_HIBERNATE] = {.run = vk_op_refuse_hibernate},
+    [VK_ACTION_WAKE] = {.run = vk_op_wake, .is_update = true},
+    [VK_ACTION_RECOVER] = {.run = vk_op_recover, .is_update = true},
+    [VK_ACTION_RESUME_SETUP] = {.run = vk_op_resume_setup},
+    [VK_ACTION_SET_UP] = {.run = vk_op_set_up},
+    [VK_ACTION_CHECK_VM] = {.run = vk_op_check_vm},
+    [VK_ACTION_REPAIR] = {.run = vk_op_repair},
+};
+
+bool vk_worker_is_operating(const struct vk_entry *entry) {
+    return actions[entry->inbox.action].is_update;
 }
 
-static enum vk_action choose(const struct vk_entry *entry) {
-    return vk_action_choose(&(struct vk_action_input){.wants_sleep = vk_entry_wants_sleep(entry),
-                                                      .has_vm = entry->vm != NULL,
-                                                      .remove_owed = entry->remove_owed,
-                                                      .hibernate_failed = entry->hibernate_failed,
-                                                      .wait_abandoned = entry->wait_abandoned,
-                                                      .unjudged = entry->unjudged,
-                                                      .state = vk_entry_state(entry)});
+enum vk_action vk_worker_next_action(const struct vk_entry *entry, enum vk_pod_event event) {
+    struct vk_desired desired = {vk_entry_goal(entry), VK_CONTROL_NONE};
+
+    if (entry->pod)
+        desired.control = vk_guest_type_of(entry->pod, entry->vm)->control;
+    return entry->pod || event <= VK_ON_DELETE ? vk_next_action(&entry->state, desired, event) : VK_ACTION_NONE;
 }
 
-void vk_update_failed(struct vk_provider *provider, struct vk_entry *entry, const char *uid, const char *reason,
-                      bool is_final, const struct cc_err *err) {
+/* --- one event ---------------------------------------------------------------------------------------------------- */
+
+static void clear_retry(struct vk_entry *entry) {
+    vk_timer_clear(entry, VK_ON_RETRY);
+    entry->retry_delay_ms = 0;
+}
+
+static void report_failure(const struct vk_op *op, const struct cc_err *err) {
+    struct vk_entry *entry = op->entry;
     bool is_stop = err->code == CC_CANCELED;
 
-    if (!vk_entry_is(entry, uid))
-        return; /* nobody is left to whom anything is owed */
-    const struct cc_pod *pod = cc_pod_ref(entry->pod);
-    int64_t generation = cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION);
-
     if (!is_stop) {
-        cc_log_warn("update failed", CC_KV("pod", entry->key), CC_KV("reason", reason), CC_KV("error", err->msg));
-        vk_count_lifecycle(provider, "update", "failed", "");
-        vk_event_warn(provider, pod, reason, "update: %s", err->msg);
+        cc_log_warn("update failed", CC_KV("pod", entry->key), CC_KV("reason", op->reason), CC_KV("error", err->msg));
+        vk_count_lifecycle(op->provider, "update", "failed", "");
+        vk_event_warn(op->provider, entry->pod, op->reason, "%s: %s", op->origin, err->msg);
     }
-    bool is_staged = vk_lifecycle_stage(entry, uid, generation, CC_STATE_FAILED, err->msg);
-
-    entry->hibernate_failed = is_staged && vk_entry_wants_sleep(entry) && entry->vm;
-    if (!is_final)
-        vk_retry_owe(provider, entry);
-    /* A cancelled operation says nothing to the API server: at a stop of the daemon the next start resumes it, and a
-     * `failed` would make the operator replace the pod. */
-    if (is_staged && !is_stop && !cc_fiber_is_canceled())
-        cc_ignore(vk_lifecycle_flush(provider, entry), "the 15 s loop repeats what did not land");
-    vk_refresh(provider, entry);
-    cc_pod_unref(pod);
-}
-
-/* An exit while the pod wanted to sleep was left to the hibernate (V1), which failed over it: now the VM is wanted
- * running, and no event will say again that it is down. */
-static void recover_run(void *argument) {
-    struct vk_job *job = argument;
-
-    if (vk_job_is_current(job))
-        vk_vm_gone(job->provider, job->entry);
-    vk_ready_resume(job);
-}
-
-void vk_ready_again(struct vk_provider *provider, struct vk_entry *entry, const char *op) {
-    const struct cc_pod *pod = cc_pod_ref(entry->pod);
-
-    vk_lifecycle_publish(provider, entry, pod, CC_STATE_CREATING, "");
-    if (vk_entry_is(entry, pod->base.meta.uid) && entry->vm) {
-        vk_endpoint_publish(provider, entry);
-        vk_task_start(provider, "ready wait", false, recover_run, vk_job_new(provider, entry, op, false), vk_job_free);
+    vk_entry_set_phase(entry, VK_PHASE_FAILED_OPERATION, err->msg);
+    if (!op->is_final) {
+        entry->retry_delay_ms = vk_backoff_ms(entry->retry_delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
+        vk_timer_set(entry, VK_ON_RETRY, entry->retry_delay_ms);
     }
-    cc_pod_unref(pod);
+    /* When the daemon stops, the next process resumes the operation, and `failed` would only mislead the operator. */
+    if (!is_stop && !cc_fiber_is_canceled())
+        vk_lifecycle_flush(entry);
+    vk_refresh(entry);
 }
 
-static int hibernate(struct vk_provider *provider, struct vk_entry *entry, bool is_retry, const char **ret_reason,
-                     struct cc_err *err) {
-    enum vk_hibernate_from from = VK_HIBERNATE_FROM_SAVE;
+static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod_event event, struct cc_err *err) {
+    struct vk_op op = {.provider = entry->provider, .entry = entry, .event = event};
 
-    if (is_retry || entry->unjudged) {
-        /* An earlier try failed: perhaps because the VM went down meanwhile. */
-        bool had_id = !cc_text_is_empty(vk_entry_annotation(entry, CC_KEY_VM_ID));
-        int rc = vk_hibernate_prepare(provider, entry, had_id, false, &from, err);
+    op.request = event <= VK_ON_DELETE ? entry->inbox.requests : NULL;
+    op.pod = cc_pod_ref(op.request ? op.request->pod : entry->pod);
+    op.type = vk_guest_type_of(op.pod, entry->vm);
+    op.vm_id = cc_arena_strdup(&op.arena, entry->vm ? entry->vm->id : "");
+    op.origin = event == VK_ON_CREATE ? "create" : "update";
+    cc_vm_spec_parse(&op.pod->base.meta.annotations, &op.spec);
+    entry->inbox.action = action;
+    int rc = actions[action].run(&op, err);
 
-        *ret_reason = "HibernateSnapshotFailed";
-        if (rc != 0)
-            return rc;
-        if (!entry->vm)
-            return 0; /* gone: the next look at the pod settles it */
-    }
-    return vk_hibernate_from(provider, entry, from, ret_reason, err);
-}
-
-/* The hibernate was cancelled and its VM is still there. */
-static void recover(struct vk_provider *provider, struct vk_entry *entry, const char *op) {
-    vk_hibernate_clean_up(provider, entry);
-    if (entry->pod && entry->vm)
-        vk_ready_again(provider, entry, op);
-}
-
-/* A start would cold-boot the VM over its snapshot, and a remove could lose it: find out why it is down first. */
-static int judge(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason, struct cc_err *err) {
-    int rc = vk_hibernate_undo(provider, entry, ret_reason, err);
-
-    if (rc == 0 && entry->pod && entry->vm && !entry->remove_owed)
-        recover(provider, entry, "reconcile");
+    /* The push queue points to the entry, so a place in it must not outlast the hibernate that waits there. */
+    if (rc != 0 || !entry->vm || !vk_entry_wants_hibernate(entry) || !vk_push_slot_is_awaited(entry))
+        vk_push_slot_release(entry);
+    if (rc != 0 && actions[action].is_update)
+        report_failure(&op, err);
+    entry->inbox.action = VK_ACTION_NONE;
+    cc_pod_unref(op.pod);
+    cc_arena_done(&op.arena);
     return rc;
 }
 
-/* The wake clears the pod's VM id. If no hibernate has done that, the VM vanished: its last save is pushed and the loss
- * reported first. */
-static int wake(struct vk_provider *provider, struct vk_entry *entry, const char **ret_reason, struct cc_err *err) {
-    bool is_lost = false;
-    int rc = 0;
+/* The failure of an update is published and retried here, so its caller gets 0. */
+static int handle(struct vk_entry *entry, enum vk_pod_event event, struct cc_err *err) {
+    enum vk_action action = vk_worker_next_action(entry, event);
+    bool is_counted = action != VK_ACTION_RESUME_HIBERNATE;
 
-    if (!cc_text_is_empty(vk_entry_annotation(entry, CC_KEY_VM_ID)) &&
-        !cc_text_equal(vk_entry_state(entry), CC_STATE_HIBERNATED))
-        rc = vk_hibernate_settle(provider, entry, &is_lost, ret_reason, err);
-    if ((rc != 0 && !is_lost) || !entry->pod)
-        return rc;
-    if (!entry->vm)
-        return vk_wake(provider, entry, ret_reason, err);
-    vk_ready_again(provider, entry, "update");
+    if (action == VK_ACTION_ECHO && event == VK_ON_RETRY)
+        clear_retry(entry);
+    if (!actions[action].is_update)
+        return action == VK_ACTION_NONE ? 0 : run_action(entry, action, event, err);
+    for (int round = 0; round < ROUNDS_MAX && actions[action].is_update; round++) {
+        /* Waiting for a slot is neither a success nor a failure: the delay of earlier failures stays. */
+        if (run_action(entry, action, event, err) != 0 || vk_push_slot_is_awaited(entry))
+            return 0;
+        event = event == VK_ON_RESTART ? VK_ON_UPDATE : event;
+        action = vk_worker_next_action(entry, event);
+    }
+    clear_retry(entry);
+    if (is_counted)
+        vk_count_lifecycle(entry->provider, "update", "ok", "");
+    vk_refresh(entry);
     return 0;
 }
 
-static bool is_waiting_for_slot(const struct vk_entry *entry) {
-    return entry->is_queued && entry->vm && vk_entry_wants_sleep(entry);
-}
+/* --- the inbox ---------------------------------------------------------------------------------------------------- */
 
-/* One action; *ret_more: the pod may ask for another one now. */
-static int act(struct vk_provider *provider, struct vk_entry *entry, enum vk_action action, bool is_retry,
-               bool *ret_more, bool *ret_final, const char **ret_reason, struct cc_err *err) {
-    int rc;
+static bool has_all_of(const struct cc_strmap *all, const struct cc_strmap *some) {
+    for (size_t i = 0; i < some->count; i++) {
+        const char *key = some->items[i].key, *value = cc_strmap_get(all, key);
 
-    *ret_more = *ret_final = false;
-    *ret_reason = "HibernateSnapshotFailed";
-    switch (action) {
-    case VK_ACTION_HIBERNATE:
-        rc = hibernate(provider, entry, is_retry, ret_reason, err);
-        *ret_more = rc == 0 && !is_waiting_for_slot(entry);
-        return rc;
-    case VK_ACTION_REMOVE:
-        rc = vk_hibernate_finish(provider, entry, ret_reason, err);
-        *ret_more = rc == 0;
-        return rc;
-    case VK_ACTION_SETTLE:
-        rc = vk_hibernate_settle(provider, entry, ret_final, ret_reason, err);
-        *ret_more = rc == 0 && entry->vm;
-        return rc;
-    case VK_ACTION_WAKE:
-        return wake(provider, entry, ret_reason, err);
-    case VK_ACTION_RECOVER:
-        recover(provider, entry, "update");
-        return 0;
-    case VK_ACTION_JUDGE:
-        rc = judge(provider, entry, ret_reason, err);
-        *ret_more = rc == 0;
-        return rc;
-    case VK_ACTION_NONE:
-        return 0;
-    }
-    return 0;
-}
-
-void vk_update_dispatch(struct vk_provider *provider, struct vk_entry *entry, bool is_retry) {
-    char *uid cc_cleanup(cc_free_p) = cc_xstrdup(entry->pod->base.meta.uid);
-    enum vk_action action = choose(entry);
-    const char *reason = NULL;
-    bool has_more = true, is_final = false;
-    struct cc_err err = {0};
-    int rc = 0;
-
-    if (action == VK_ACTION_NONE) {
-        vk_retry_clear(entry);
-        vk_lifecycle_echo(provider, entry);
-        vk_count_lifecycle(provider, "update", "skipped", "noop");
-        return;
-    }
-    /* At most: what became of the VM, the owed remove, then what is asked for now. */
-    for (int round = 0; round < 4 && has_more && rc == 0 && action != VK_ACTION_NONE; round++) {
-        rc = act(provider, entry, action, is_retry, &has_more, &is_final, &reason, &err);
-        if (!vk_entry_is(entry, uid))
-            return;
-        action = choose(entry);
-    }
-    if (rc != 0) {
-        vk_update_failed(provider, entry, uid, reason, is_final, &err);
-        return;
-    }
-    /* Neither a success nor a failure yet: the delay of earlier failures stays. */
-    if (is_waiting_for_slot(entry))
-        return;
-    vk_retry_clear(entry);
-    vk_count_lifecycle(provider, "update", "ok", "");
-    vk_refresh(provider, entry);
-}
-
-/* --- the call
- * -------------------------------------------------------------------------------------------------------------------
- */
-
-/* Written by this daemon: an echo of them is no new wish. */
-static bool is_own_key(const char *key) {
-    static const char *const keys[] = {CC_KEY_VM_ID,
-                                       CC_KEY_IP,
-                                       CC_KEY_VNC_PORT,
-                                       CC_KEY_LIFECYCLE_STATE,
-                                       CC_KEY_LIFECYCLE_GENERATION,
-                                       CC_KEY_LIFECYCLE_MESSAGE,
-                                       CC_KEY_POST_CLONE_HINT,
-                                       CC_KEY_POST_CLONE_STATE,
-                                       CC_KEY_POST_CLONE_ERRORS,
-                                       CC_KEY_STATE_LOSS,
-                                       CC_KEY_RESTORE};
-
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++) {
-        if (cc_text_equal(key, keys[i]))
-            return true;
-    }
-    return false;
-}
-
-static bool covers(const struct cc_strmap *a, const struct cc_strmap *b) {
-    for (size_t i = 0; i < a->count; i++) {
-        const char *other = cc_strmap_get(b, a->items[i].key);
-
-        if (!is_own_key(a->items[i].key) && (!other || !cc_text_equal(other, a->items[i].value)))
+        if (!vk_is_own_annotation(key) && !cc_text_equal(key, CC_KEY_RESTORE) &&
+            (!value || !cc_text_equal(value, some->items[i].value)))
             return false;
     }
     return true;
 }
 
-static bool is_new_wish(const struct cc_pod *before, const struct cc_pod *now) {
-    const struct cc_strmap *a = &before->base.meta.annotations, *b = &now->base.meta.annotations;
-
-    return !covers(a, b) || !covers(b, a);
-}
-
-static int check_free(const struct vk_entry *entry, struct cc_err *err) {
-    if (entry->deleting)
-        return cc_err_set(err, CC_UNAVAILABLE, "delete operation still in flight for pod %s", entry->key);
-    if (entry->resumed)
-        return cc_err_set(err, CC_UNAVAILABLE, "resumed operation still in flight for %s", entry->key);
-    return 0;
-}
-
-static int update_locked(struct vk_provider *provider, struct vk_entry *entry, const struct cc_pod *pod,
-                         struct cc_err *err) {
-    int rc = check_free(entry, err);
-    struct cc_vm_spec spec;
-    bool is_echo;
-
-    if (rc != 0)
-        return rc;
+/* Every write of this daemon comes back as an update, which must not cut a retry's delay short. */
+static int update(struct vk_entry *entry, const struct cc_pod *pod, struct cc_err *err) {
     if (!vk_entry_is(entry, pod->base.meta.uid))
-        return cc_err_set(err, CC_CONFLICT, "pod %s is tracked as another incarnation", entry->key);
-    is_echo = !is_new_wish(entry->pod, pod);
-    vk_entry_track(provider, entry, pod);
-    cc_vm_spec_parse(&pod->base.meta.annotations, &spec);
-    if (vk_is_macos_guest(&spec))
-        return vk_macos_update(provider, entry, err);
-    if (!cc_pod_is_managed(pod) || (is_echo && (entry->retry.owed || is_waiting_for_slot(entry)))) {
-        vk_lifecycle_echo(provider, entry);
-        vk_count_lifecycle(provider, "update", "skipped", "noop");
-        return 0;
-    }
-    vk_retry_clear(entry);
-    vk_update_dispatch(provider, entry, false);
-    return 0;
+        return entry->pod ? cc_err_set(err, CC_CONFLICT, "pod %s is tracked as another incarnation", entry->key)
+                          : cc_err_set(err, CC_NOT_FOUND, "pod %s is not tracked", entry->key);
+    const struct cc_strmap *before = &entry->pod->base.meta.annotations, *now = &pod->base.meta.annotations;
+    bool is_echo = has_all_of(before, now) && has_all_of(now, before) &&
+                   (vk_inbox_expects(entry, VK_ON_RETRY) || vk_push_slot_is_awaited(entry));
+
+    vk_entry_track(entry, pod);
+    if (!is_echo)
+        clear_retry(entry);
+    return handle(entry, is_echo ? VK_ON_ECHO : VK_ON_UPDATE, err);
 }
 
-int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
-    const struct cc_object_meta *meta = &pod->base.meta;
-    struct vk_entry *entry;
-    int rc = vk_cpu_class_check(pod, provider->options.snapshot_cpu_class, provider->options.node_name, err);
+static void clear_log_context(void) {
+    size_t count;
 
-    if (rc != 0) {
-        vk_count_lifecycle(provider, "update", "failed", "snapshot_cpu_class_mismatch");
-        return rc;
+    for (const struct cc_fiber_context *pairs = cc_fiber_context(&count); count > 0; count--)
+        cc_fiber_context_set(pairs[count - 1].key, NULL);
+}
+
+static void serve(struct vk_entry *entry, struct vk_request *request) {
+    struct cc_err *err = &request->err;
+
+    for (size_t i = 0; i < request->log_context_count; i++)
+        cc_fiber_context_set(request->log_context[i].key, request->log_context[i].value);
+    request->progress = VK_REQUEST_RUNNING;
+    err->code = request->event == VK_ON_UPDATE ? update(entry, request->pod, err) : handle(entry, request->event, err);
+    entry->inbox.requests = request->next;
+    cc_event_set(&request->done);
+    cc_fiber_clear_interrupt();
+}
+
+/* Posts the timers that are due, and returns the time of the next one. */
+static struct cc_mono fire_timers(struct vk_inbox *inbox) {
+    struct cc_mono now = cc_now_mono(), next = CC_MONO_NEVER;
+
+    for (enum vk_pod_event event = 0; event < VK_ON_COUNT; event++) {
+        if (inbox->due[event].ns != 0 && !cc_mono_is_before(now, inbox->due[event])) {
+            inbox->events |= 1U << event;
+            inbox->due[event].ns = 0;
+        } else if (inbox->due[event].ns != 0 && cc_mono_is_before(inbox->due[event], next)) {
+            next = inbox->due[event];
+        }
     }
-    entry = vk_entry_find(provider, meta->namespace, meta->name);
-    if (!entry || !entry->pod)
-        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s is not tracked", meta->namespace, meta->name);
-    rc = check_free(entry, err);
-    if (rc != 0)
-        return rc;
-    vk_entry_pin(entry);
-    provider->operations++;
-    rc = cc_mutex_lock(&entry->work, err);
-    if (rc == 0) {
-        rc = entry->pod ? update_locked(provider, entry, pod, err)
-                        : cc_err_set(err, CC_NOT_FOUND, "pod %s is not tracked", entry->key);
-        cc_mutex_unlock(&entry->work);
+    return next;
+}
+
+/* False when the inbox has nothing but timers. */
+static bool handle_next(struct vk_entry *entry) {
+    struct vk_inbox *inbox = &entry->inbox;
+    const struct cc_pod *deferred = inbox->requests ? NULL : cc_take(inbox->update);
+    struct cc_err err = {0};
+
+    clear_log_context();
+    if (inbox->requests) {
+        serve(entry, inbox->requests);
+    } else if (deferred) {
+        cc_ignore(update(entry, deferred, &err), "the pod has gone, or shows the failure");
+        cc_pod_unref(deferred);
+    } else if (inbox->events != 0) {
+        enum vk_pod_event event = (enum vk_pod_event)__builtin_ctz(inbox->events);
+
+        vk_timer_clear(entry, event);
+        cc_ignore(handle(entry, event, &err), "the pod shows the failure");
+    } else {
+        return false;
     }
-    provider->operations--;
-    vk_entry_unpin(provider, entry);
-    return rc;
+    return true;
+}
+
+static void await_news(struct vk_inbox *inbox, struct cc_mono due) {
+    CC_DEADLINE_MS((due.ns - cc_now_mono().ns + CC_NS_PER_MS - 1) / CC_NS_PER_MS);
+
+    cc_event_clear(&inbox->news);
+    cc_ignore(cc_event_wait(&inbox->news, NULL), "a timeout means that a timer is due");
+}
+
+void vk_worker_run(void *argument) {
+    struct vk_entry *entry = argument;
+
+    while (!cc_fiber_is_canceled()) {
+        struct cc_mono due = fire_timers(&entry->inbox);
+
+        if (handle_next(entry))
+            continue;
+        cc_event_set(&entry->inbox.idle);
+        if (due.ns == CC_MONO_NEVER.ns)
+            break;
+        await_news(&entry->inbox, due);
+    }
+    entry->inbox.worker = NULL;
 }

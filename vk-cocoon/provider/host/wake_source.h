@@ -1,0 +1,24 @@
+/* Where a hibernated guest is cloned from: the local copy, a peer or the registry (contract/07 chapter 7). */
+#ifndef VK_PROVIDER_HOST_WAKE_SOURCE_H
+#define VK_PROVIDER_HOST_WAKE_SOURCE_H
+
+#include "provider/state/context.h"
+
+struct vk_wake_source {
+    const char *snapshot;  /* local name to clone from; "" when there is a directory */
+    const char *directory; /* of a peer restore; "" = none */
+    const char *label;     /* for the Woken event */
+    struct vk_snapshot_record *record;
+    bool release; /* an import or a directory: removed after the clone */
+};
+/* Strings are in the arena; after 0 call vk_wake_source_release. namespace: of the pod, for metrics. */
+CC_YIELDS CC_MUST_USE int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace,
+                                                 const char *vm_name, struct cc_arena *arena,
+                                                 struct vk_wake_source *ret, struct cc_err *err);
+CC_YIELDS void vk_wake_source_release(struct vk_provider *provider, struct vk_wake_source *source);
+/* The tag names what this node pushed before it made the copy: a registry restored from a backup, or a replica that
+ * lags. The copy is the guest then. */
+bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapshot_identity *tag,
+                      int64_t copy_created_unix_s);
+
+#endif

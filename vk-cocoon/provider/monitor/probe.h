@@ -1,0 +1,13 @@
+/* Readiness probes (contract/07 11.3, contract/08 6). The result is entry->probe; a guest that is silent is reported to
+ * the worker. */
+#ifndef VK_PROVIDER_MONITOR_PROBE_H
+#define VK_PROVIDER_MONITOR_PROBE_H
+
+#include "provider/state/entry.h"
+
+/* Probes once, then goes on in a fiber until the pod has no VM, or until the next call. */
+CC_YIELDS void vk_probe_start(struct vk_entry *entry);
+/* The guest counts as not ready from now on. */
+void vk_probe_stop(struct vk_entry *entry);
+
+#endif

@@ -1,0 +1,22 @@
+/* The ways to a new VM: restore, clone, fork and boot (contract/07 5.5). */
+#ifndef VK_PROVIDER_OPS_BRING_UP_H
+#define VK_PROVIDER_OPS_BRING_UP_H
+
+#include "provider/ops/bring_up_path.h"
+#include "provider/ops/op.h"
+
+/* The caller sets is_restore and zeroes the rest. Strings are in the operation's arena. */
+struct vk_bring_up {
+    bool is_restore;
+    const char *label; /* where a restored guest came from */
+    bool pull_failed;  /* its snapshot could not be had */
+
+    enum vk_path path;
+    const char *source_image;     /* of the snapshot, "" = unknown */
+    const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */
+    const struct vk_vm *vm;
+};
+/* Makes the VM, binds and publishes it, and begins the steps towards ready. The phase is CREATING. */
+CC_YIELDS CC_MUST_USE int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err);
+
+#endif

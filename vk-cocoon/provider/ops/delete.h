@@ -1,0 +1,11 @@
+/* DeletePod (contract/07 chapter 12, decisions 27, 28, 52, 55, 57 and 79). */
+#ifndef VK_PROVIDER_OPS_DELETE_H
+#define VK_PROVIDER_OPS_DELETE_H
+
+#include "provider/ops/op.h"
+
+/* 0: the VM is gone or known to be absent, its state is kept as the policy says, and the pod is forgotten. The pod need
+ * not be tracked. After an error the delete can be repeated. */
+CC_YIELDS CC_MUST_USE int vk_op_delete(struct vk_op *op, struct cc_err *err);
+
+#endif

@@ -1,0 +1,34 @@
+/* What every operation gets. Operations run in the pod's worker, so the pod and its VM change only when they change
+ * them. Each returns 0 or an error; the worker reports the failure of a hibernate or wake, and schedules its retry. */
+#ifndef VK_PROVIDER_OPS_OP_H
+#define VK_PROVIDER_OPS_OP_H
+
+#include "provider/guest/type.h"
+#include "provider/state/inbox.h"
+
+#define VK_IP_WAIT_MS 45000 /* for the lease of a new VM */
+
+struct vk_op {
+    struct vk_provider *provider;
+    struct vk_entry *entry;
+    enum vk_pod_event event;
+    const struct vk_request *request; /* of ADOPT, CREATE and DELETE */
+    const struct cc_pod *pod;         /* of that request, else the tracked one as the operation began; a reference */
+    struct cc_vm_spec spec;           /* strings of pod */
+    const struct vk_guest_type *type;
+    const char *vm_id;     /* of the VM that was bound as the operation began; "" = none */
+    struct cc_arena arena; /* freed after the operation */
+    bool is_nic_dropped;
+
+    const char *origin; /* "create", "update" or "reconcile": begins the message of an event */
+    const char *reason; /* of the event for a failure */
+    bool is_final;      /* a retry of the failure is useless */
+};
+
+/* Sets the reason and returns rc. */
+static inline int vk_op_fail(struct vk_op *op, const char *reason, int rc) {
+    op->reason = reason;
+    return rc;
+}
+
+#endif

@@ -1,0 +1,21 @@
+/* The annotations that describe the pod's VM: id, address, post-clone mark and VNC port (contract/07 9.2, 8.3). The
+ * worker decides by annotating the tracked copy; while that has no id, nothing about the VM is published. Failed writes
+ * are logged, and repeated by publish/refresh.h. */
+#ifndef VK_PROVIDER_PUBLISH_ENDPOINT_H
+#define VK_PROVIDER_PUBLISH_ENDPOINT_H
+
+#include "provider/state/entry.h"
+
+/* Writes what differs from the last write, a lease that has moved for example. */
+CC_YIELDS void vk_endpoint_sync(struct vk_entry *entry);
+
+/* The rest is for the worker. */
+CC_YIELDS void vk_endpoint_show(struct vk_entry *entry);
+/* Removes id, address and mark. False when that is not known to have been written. */
+CC_YIELDS bool vk_endpoint_clear(struct vk_entry *entry);
+/* Sets state.setup and writes its mark. hint, errors: NULL = unchanged; DONE removes both. */
+CC_YIELDS void vk_setup_publish(struct vk_entry *entry, enum vk_setup setup, const char *hint, const char *errors);
+/* Takes the tracked pod's annotations for what the API server has. */
+void vk_endpoint_inherit(struct vk_entry *entry);
+
+#endif

@@ -1,0 +1,20 @@
+/* Writing the lifecycle annotations: state, observed generation and message, always in one patch (contract/07 chapter
+ * 10). */
+#ifndef VK_PROVIDER_PUBLISH_LIFECYCLE_H
+#define VK_PROVIDER_PUBLISH_LIFECYCLE_H
+
+#include "provider/state/entry.h"
+
+/* Writes the present phase unless that has been done. `ready` is written only after a status that shows it. What fails
+ * is repeated by publish/refresh.h. */
+CC_YIELDS enum vk_write vk_lifecycle_flush(struct vk_entry *entry);
+bool vk_lifecycle_is_pending(const struct vk_entry *entry);
+/* Replaces the message of the present phase from the next flush on. */
+void vk_lifecycle_set_progress(struct vk_entry *entry, const char *message);
+
+/* For the worker. Repeats the phase when the pod has another generation, also a lower one after a restore of etcd. */
+CC_YIELDS void vk_lifecycle_echo(struct vk_entry *entry);
+/* For the worker. Takes over what an earlier process wrote to the tracked pod. */
+void vk_lifecycle_inherit(struct vk_entry *entry);
+
+#endif

@@ -1,0 +1,76 @@
+#include "provider/publish/refresh.h"
+
+#include "provider/publish/endpoint.h"
+#include "provider/publish/lifecycle.h"
+#include "provider/publish/loss.h"
+#include "provider/publish/patch.h"
+#include "provider/publish/status_write.h"
+#include "provider/state/tasks.h"
+#include "provider/state/transition.h"
+
+/* Bits of published.refresh. */
+enum { RUNNING = 1, STATUS = 2, PENDING_ANNOTATIONS = 4 };
+
+static void refresh_once(struct vk_entry *entry) {
+    struct vk_published *published = &entry->published;
+    bool flushes = published->refresh & PENDING_ANNOTATIONS;
+
+    published->refresh = RUNNING;
+    if (flushes) {
+        vk_loss_flush(entry);
+        vk_lifecycle_flush(entry);
+    }
+    vk_endpoint_sync(entry);
+    /* The drift pass repeats a failed write, so only the first failure is logged. */
+    published->status_failed =
+        vk_publish(entry, published->status_failed ? NULL : "status", 1, vk_status_write, NULL) != 0;
+}
+
+static void run(void *argument) {
+    struct vk_entry *entry = argument;
+
+    while (entry->published.refresh != RUNNING && cc_semaphore_acquire(&entry->provider->refreshes, 1, NULL) == 0) {
+        refresh_once(entry);
+        cc_semaphore_release(&entry->provider->refreshes, 1);
+    }
+    entry->published.refresh = 0;
+}
+
+static void request(struct vk_entry *entry, unsigned parts) {
+    if (entry->published.refresh != 0 ||
+        vk_task_start(entry->provider, "pod refresh", run, vk_entry_pin(entry), vk_entry_unpin))
+        entry->published.refresh |= RUNNING | parts;
+}
+
+void vk_refresh(struct vk_entry *entry) {
+    if (entry->pod)
+        request(entry, STATUS);
+}
+
+enum vk_write vk_phase_publish(struct vk_entry *entry, enum vk_phase phase, const char *message) {
+    vk_entry_set_phase(entry, phase, message);
+    enum vk_write result = vk_lifecycle_flush(entry);
+
+    vk_refresh(entry);
+    return result;
+}
+
+void vk_flush_loop(void *argument) {
+    struct vk_provider *provider = argument;
+
+    while (cc_sleep_ms(VK_FLUSH_PASS_MS, NULL) == 0) {
+        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+            if (vk_lifecycle_is_pending(entry) || entry->published.is_loss_pending)
+                request(entry, PENDING_ANNOTATIONS);
+        }
+    }
+}
+
+void vk_drift_loop(void *argument) {
+    struct vk_provider *provider = argument;
+
+    for (int64_t delay_ms = VK_DRIFT_FIRST_MS; cc_sleep_ms(delay_ms, NULL) == 0; delay_ms = VK_DRIFT_PASS_MS) {
+        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+            vk_refresh(entry);
+    }
+}

@@ -1,0 +1,15 @@
+/* Removing local snapshots that nobody needs (contract/07 chapter 16, decision 49). Failures are logged. */
+#ifndef VK_PROVIDER_RECOVERY_SNAPSHOT_GC_H
+#define VK_PROVIDER_RECOVERY_SNAPSHOT_GC_H
+
+#include "provider/state/context.h"
+
+#define VK_SNAPSHOT_GC_PASS_MS 600000
+
+CC_YIELDS void vk_snapshot_gc_once(struct vk_provider *provider);
+/* Until cancelled. */
+CC_YIELDS void vk_snapshot_gc_loop(void *provider);
+/* Forgets the snapshots that no pass from this one on has found without a tag. */
+void vk_untagged_forget(struct vk_provider *provider, uint64_t before_pass);
+
+#endif

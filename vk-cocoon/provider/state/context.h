@@ -1,0 +1,41 @@
+/* What all pods of a provider share. */
+#ifndef VK_PROVIDER_STATE_CONTEXT_H
+#define VK_PROVIDER_STATE_CONTEXT_H
+
+#include "aio/fiber.h"
+#include "aio/sync.h"
+#include "provider/state/metrics.h"
+#include "provider/state/options.h"
+
+#define VK_PARALLEL 8 /* pods that one pass over all of them handles at once */
+
+struct vk_provider {
+    struct cc_loop *loop;
+    struct vk_provider_options options; /* strings in the arena */
+    struct cc_arena arena;
+    struct vk_provider_metrics metrics;
+    struct vk_entry *entries;
+    struct vk_named *named;
+    struct vk_task *tasks;
+    struct cc_flights *flights;
+    CC_YIELDS void (*run_worker)(void *entry); /* a pointer, because the layers that post events lie below it */
+    struct cc_semaphore refreshes;             /* publish/refresh.c */
+    struct vk_entry *push_queue;               /* monitor/push_queue.c */
+    struct vk_untagged *untagged;              /* recovery/snapshot_gc.c */
+    uint64_t gc_passes;
+    bool is_stopping; /* no task starts any more */
+    bool is_quiet;    /* VMs that go down are left to the next process */
+    bool leases_unreadable;
+};
+
+/* NULL when the node has no registry. */
+static inline const struct cc_registry *vk_registry(const struct vk_provider *provider) {
+    return vk_snapshots_registry(provider->options.snapshots);
+}
+
+static inline void vk_count_lifecycle(struct vk_provider *provider, const char *op, const char *result,
+                                      const char *reason) {
+    vk_count3(provider->metrics.pod_lifecycle, op, result, reason);
+}
+
+#endif

@@ -1,0 +1,143 @@
+/* Everything known about one pod name. Each part has one owner, and anybody may read it. Whoever is not the worker
+ * compares the pod's uid after a yield, since the worker may have moved on to the next pod of that name. No function
+ * here yields. */
+#ifndef VK_PROVIDER_STATE_ENTRY_H
+#define VK_PROVIDER_STATE_ENTRY_H
+
+#include <uthash.h>
+
+#include "provider/state/context.h"
+#include "provider/state/pods.h"
+
+/* The rest of the lifecycle annotations that belong to state.phase. It outlives a pod whose create has failed. */
+struct vk_intent {
+    char *uid, *message; /* NULL while the phase is NONE */
+    int64_t generation;
+    uint64_t serial; /* grows with every change */
+};
+
+/* Progress of state.step (ops/ready.c). */
+struct vk_readiness {
+    const char *origin; /* "create", "update" or "reconcile", for messages */
+    bool is_wake, is_cloud_image;
+    bool has_failed; /* now or earlier: the wake has been counted */
+    struct cc_mono began, next_try;
+    int64_t delay_ms, recheck_delay_ms;
+    unsigned attempts;
+    char *errors; /* of those attempts */
+};
+
+/* Why the VM is checked again (ops/check_vm.c). */
+enum vk_trouble { VK_TROUBLE_NONE, VK_TROUBLE_UNKNOWN, VK_TROUBLE_COOLDOWN, VK_TROUBLE_START };
+struct vk_vm_check {
+    enum vk_trouble trouble;
+    struct cc_mono since, next_start;
+    int64_t delay_ms;
+};
+
+/* What may cut the worker's present wait short. */
+enum vk_interrupt {
+    VK_INTERRUPT_NEVER,
+    VK_INTERRUPT_SETUP, /* a request, or an exit of the VM */
+    VK_INTERRUPT_PUSH,  /* the hibernate is cancelled, or its pod has left the API server */
+    VK_INTERRUPT_PULL,  /* the pod is terminating, or has left the API server */
+};
+struct vk_inbox {
+    struct vk_request *requests;     /* in order; the first may be running */
+    const struct cc_pod *update;     /* an update that nobody waits for; a reference */
+    unsigned events;                 /* 1 << enum vk_pod_event */
+    struct cc_mono due[VK_ON_COUNT]; /* timers; 0 = not set */
+    struct cc_event news, idle;
+    struct cc_fiber *worker; /* NULL while there is no event and no timer */
+    enum vk_action action;   /* that runs now */
+    enum vk_interrupt interrupt;
+};
+
+struct vk_probe {
+    bool active;
+    unsigned serial; /* a later probe has another one */
+    bool ready;      /* debounced */
+    unsigned failures;
+    int64_t interval_ns;
+    char message[200];
+};
+
+/* Times in the status that must not move while nothing changes (contract/08 3.6 C7). */
+struct vk_status_memory {
+    struct cc_wall start_time, container_started, ready_since, initialized_since;
+    bool has_ready, ready; /* the value that ready_since belongs to */
+};
+
+enum vk_write { VK_WRITE_FAILED, VK_WRITE_DONE, VK_WRITE_POD_TERMINATING, VK_WRITE_POD_GONE };
+/* What the API server has, as far as its responses tell. */
+struct vk_published {
+    struct cc_mutex lock;  /* held for each write, so that the last to arrive is the last that was true */
+    uint64_t serial;       /* of the intent that needs no further write */
+    enum vk_write result;  /* of that one */
+    uint64_t ready_serial; /* of the `ready` whose status is written */
+    char *progress;        /* replaces the message of intent progress_serial */
+    uint64_t progress_serial;
+    char *endpoint; /* id, address, mark and VNC port in one string; NULL = none, "" = unknown */
+    bool is_loss_pending;
+    struct vk_status_memory times;
+    unsigned refresh; /* publish/refresh.c */
+    bool status_failed;
+    struct cc_mono last_recheck;
+};
+
+enum vk_slot { VK_SLOT_NONE, VK_SLOT_QUEUED, VK_SLOT_GRANTED, VK_SLOT_HELD };
+
+struct vk_entry {
+    UT_hash_handle hh;
+    struct vk_provider *provider;
+    char *key, *namespace, *name;
+    unsigned pins;
+
+    /* The worker's, changed through state/transition.h only. */
+    struct vk_state state;
+    struct vk_intent intent;
+    const struct cc_pod *pod; /* as delivered, with this daemon's annotations as they should be; NULL = not tracked */
+    const struct vk_vm *vm;   /* NULL exactly when state.vm is NONE */
+
+    /* Notes of the worker's operations. */
+    struct vk_readiness readiness;
+    struct vk_vm_check check;
+    int64_t retry_delay_ms;    /* after the last failure; 0 = none */
+    struct cc_mono held_until; /* requests are refused while a resumed setup is `creating`, at most until then */
+    bool stopped_at_save;      /* the VM, gone or not, is known not to have run since its save */
+    int vnc_port;              /* claimed for this name, 0 = none; outlives a failed create */
+
+    const struct cc_pod *observed; /* the newest version seen of the tracked pod, by anybody; may be NULL */
+    struct vk_inbox inbox;         /* state/inbox.h */
+    struct vk_probe probe;         /* monitor/probe.h */
+    char *lease_mac, *lease_ip;    /* host/address.h */
+    struct vk_published published; /* publish/ */
+    enum vk_slot slot;             /* monitor/push_queue.h */
+    struct vk_entry *next_queued;
+};
+
+/* Borrowed; NULL when there is none. */
+struct vk_entry *vk_entry_find(const struct vk_provider *provider, const char *namespace, const char *name);
+/* The entry whose VM has this id or, when that is not empty, this name. Borrowed. */
+struct vk_entry *vk_entry_of_vm(const struct vk_provider *provider, const char *id, const char *name);
+/* Finds or makes, and pins. */
+struct vk_entry *vk_entry_take(struct vk_provider *provider, const char *namespace, const char *name);
+struct vk_entry *vk_entry_pin(struct vk_entry *entry);
+/* Frees the entry when it has no pin, pod, intent or VNC port. Takes void * to serve as the free_arg of a task. */
+void vk_entry_unpin(void *entry);
+/* Frees every entry; none may be pinned. */
+void vk_entries_free(struct vk_provider *provider);
+
+bool vk_entry_is(const struct vk_entry *entry, const char *uid);
+const char *vk_entry_annotation(const struct vk_entry *entry, const char *key); /* "" when no pod is tracked */
+bool vk_entry_wants_hibernate(const struct vk_entry *entry);
+enum vk_goal vk_entry_goal(const struct vk_entry *entry);
+/* The newest version of the pod no longer asks for a hibernate. A terminating pod cancels nothing: its successor
+ * resumes from the snapshot. */
+bool vk_entry_is_hibernate_cancelled(const struct vk_entry *entry);
+/* Ignores a pod that is not the tracked one. */
+void vk_entry_observe(struct vk_entry *entry, const struct cc_pod *pod);
+/* Frees *text and stores a copy of value, which may be NULL or point into *text. */
+void vk_text_replace(char **text, const char *value);
+
+#endif

@@ -1,0 +1,31 @@
+/* What a provider is made from. The pointers are borrowed and must outlive it; the strings are copied. */
+#ifndef VK_PROVIDER_STATE_OPTIONS_H
+#define VK_PROVIDER_STATE_OPTIONS_H
+
+#include "kube/client.h"
+#include "kube/event_recorder.h"
+#include "network/network.h"
+#include "obs/metrics.h"
+#include "runtime/console.h"
+#include "runtime/macos.h"
+#include "runtime/runtime.h"
+#include "snapshots/snapshots.h"
+
+enum vk_orphan_policy { VK_ORPHAN_ALERT, VK_ORPHAN_KEEP, VK_ORPHAN_DESTROY };
+
+struct vk_provider_options {
+    const struct cc_kube *kube; /* annotation and status patches, evictions */
+    struct vk_runtime runtime;
+    struct vk_network network;
+    struct vk_macos macos;     /* ops NULL: macOS guests are refused */
+    struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
+    struct vk_snapshots *snapshots;
+    struct cc_event_recorder *events;
+    struct cc_metrics *metrics; /* cocoon_vk_* families of 07 chapter 20 are declared here */
+    const char *node_name, *node_ip;
+    const char *snapshot_cpu_class; /* "" = unclassified */
+    const char *root_directory;     /* COCOON_ROOT_DIR */
+    enum vk_orphan_policy orphan_policy;
+};
+
+#endif

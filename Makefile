@@ -233,6 +233,12 @@ kill-test: deps ## kill -9 of either daemon (NODE=1: the node agent), KILLS time
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) NODE=$(NODE) python3 test/cluster/kill_test.py $(KILLS)
 
+soak: deps ## three nodes under churn and faults for MINUTES (30); memory, descriptors and fibers must stay flat
+	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
+	@hack/kube build > /dev/null
+	@VARIANT=$(VARIANT) MINUTES=$(MINUTES) python3 test/cluster/soak.py
+.PHONY: soak
+
 faults: deps ## every state machine with one request in five broken, on real servers; FAULT_SEED=n
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <uthash.h>
 
+#include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/file.h"
@@ -48,7 +49,7 @@ struct cc_metrics {
     struct cc_metric *families;
     struct collector *collectors;
     struct cc_metric *process_cpu, *process_resident, *process_descriptors, *process_start, *process_virtual,
-        *process_descriptors_max;
+        *process_descriptors_max, *process_fibers;
     double started_at;
 };
 
@@ -335,6 +336,8 @@ static void collect_process(struct cc_metrics *metrics) {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
         cc_metric_set(metrics->process_descriptors_max, (double)limit.rlim_cur, none);
+    if (cc_fiber_current())
+        cc_metric_set(metrics->process_fibers, (double)cc_loop_fiber_count(cc_loop_current()), none);
     cc_metric_set(metrics->process_start, metrics->started_at, none);
 }
 
@@ -348,6 +351,7 @@ void cc_metrics_add_process(struct cc_metrics *metrics) {
         declare(metrics, METRIC_GAUGE, "process_open_fds", "Number of open file descriptors.", NULL);
     metrics->process_descriptors_max =
         declare(metrics, METRIC_GAUGE, "process_max_fds", "Maximum number of open file descriptors.", NULL);
+    metrics->process_fibers = declare(metrics, METRIC_GAUGE, "process_fibers", "Number of fibers.", NULL);
     metrics->process_virtual =
         declare(metrics, METRIC_GAUGE, "process_virtual_memory_bytes", "Virtual memory size in bytes.", NULL);
     metrics->process_start = declare(metrics, METRIC_GAUGE, "process_start_time_seconds",

@@ -289,7 +289,7 @@ class World(Cluster):
     def daemons(self):
         return [self.operator] + [n.vk for n in self.nodes]
 
-    def put_proxies(self, seed):
+    def put_proxies(self, seed, rate=RATE):
         """Both daemons start again, with the proxies between them and the servers."""
         for daemon in self.daemons():
             if status := daemon.stop():
@@ -297,7 +297,7 @@ class World(Cluster):
         api_port, registry_port = free_ports(2)
         secure = int((self.dir / "kube/apiserver.port").read_text())
         token = (self.dir / "kube/tokens.csv").read_text().split(",")[0]
-        common = {"host": "127.0.0.1", "seed": seed, "rate": RATE}
+        common = {"host": "127.0.0.1", "seed": seed, "rate": rate}
         kinds = {"api": {"port": api_port, "upstream": secure, "ca": str(self.dir / "kube/certs/apiserver.crt"), "token": token},
                  "registry": {"port": registry_port, "upstream": int(self.registry_url.rsplit(":", 1)[1])}}
         self.proxies = {}

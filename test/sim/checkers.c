@@ -234,12 +234,18 @@ void sim_check_fork(struct sim_daemon *daemon, const char *vm_name, const char *
  * -------------------------------------------------------------------------------- */
 
 /* Also one that was stopped by a disaster since the daemon looked. */
-static bool is_vm_as_new(const struct sim_world *world, const char *vm_name, uint64_t value) {
+uint64_t sim_memory_on_hosts(const struct sim_world *world, const char *vm_name) {
+    uint64_t newest = 0;
+
     for (size_t i = 0; i < world->node_count; i++)
         for (const struct fake_vm *vm = world->hosts[i]->vms; vm; vm = vm->next)
-            if (cc_text_equal(vm->record->name, vm_name) && vm->memory + vm->saved_memory >= value)
-                return true;
-    return false;
+            if (cc_text_equal(vm->record->name, vm_name) && vm->memory + vm->saved_memory > newest)
+                newest = vm->memory + vm->saved_memory;
+    return newest;
+}
+
+static bool is_vm_as_new(const struct sim_world *world, const char *vm_name, uint64_t value) {
+    return sim_memory_on_hosts(world, vm_name) >= value;
 }
 
 const char *sim_wanted_image(const json_t *set, const struct sim_vm *vm) {
@@ -300,7 +306,7 @@ static void check_kept_as_latest(struct sim_daemon *daemon, const json_t *set, c
 
 /* A tag may go when a VM holds its memory, or when a user or the death of a host has given that memory up. No role and
  * no number of failed wakes is an exception. */
-void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, const char *reference) {
+void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, const char *reference, uint64_t held) {
     struct sim_world *world = daemon->world;
     const char *digest = cc_memory_registry_tag(world->store, repository, CC_TAG_HIBERNATE);
     struct sim_vm *vm = sim_ledger_vm(world, repository);
@@ -310,7 +316,7 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
         return;
     const json_t *set = sim_set(world, vm->set);
     /* A DELETE for an image edit may have been sent before the set was deleted. */
-    if (sim_is_deleting(set) && !is_image_other(world, set, vm))
+    if (sim_is_deleting(set) && !is_image_other(world, set, vm) && held < value)
         check_kept_as_latest(daemon, set, vm, value);
     if (!set || sim_is_deleting(set))
         return;

@@ -131,13 +131,14 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
     struct sim_daemon *daemon = ctx;
     struct sim_call call;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    uint64_t held = sim_memory_on_hosts(daemon->world, repository);
     int rc = enter_write(daemon, "PUT", repository, reference, &call, err);
 
     if (rc != 0)
         return rc;
     /* A tombstone that replaces a snapshot is the deletion of its tag. */
     if (strstr(bytes, "vnd.cocoonstack.tombstone"))
-        sim_check_tag_delete(daemon, repository, reference);
+        sim_check_tag_delete(daemon, repository, reference, held);
     else if (strcmp(reference, CC_TAG_HIBERNATE) == 0 && forgets(daemon->world))
         return leave(&call, 0, err);
     rc = call.server.ops->put_manifest(call.server.ctx, repository, reference, media_type, bytes, count, err);
@@ -148,11 +149,12 @@ static int delete_manifest(void *ctx, const char *repository, const char *refere
     struct sim_daemon *daemon = ctx;
     struct sim_call call;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    uint64_t held = sim_memory_on_hosts(daemon->world, repository);
     int rc = enter_write(daemon, "DELETE", repository, reference, &call, err);
 
     if (rc != 0)
         return rc;
-    sim_check_tag_delete(daemon, repository, reference);
+    sim_check_tag_delete(daemon, repository, reference, held);
     rc = call.server.ops->delete_manifest(call.server.ctx, repository, reference, err);
     return leave(&call, rc, err);
 }

@@ -186,7 +186,7 @@ CC_YIELDS static void lease_of_a_live_guest(struct sim_world *world) {
 
 CC_YIELDS static void tag_of_a_sleeper(struct sim_world *world) {
     one_main_asleep(world);
-    sim_check_tag_delete(&world->operators[0], vm_of(world, MAIN_VM)->name, "hibernate");
+    sim_check_tag_delete(&world->operators[0], vm_of(world, MAIN_VM)->name, "hibernate", 0);
 }
 
 CC_YIELDS static void asked_without_a_record(struct sim_world *world) {
@@ -369,7 +369,7 @@ CC_YIELDS static void sleeper_deleted_in_doubt(struct sim_world *world) {
 CC_YIELDS static void tag_deleted_in_doubt(struct sim_world *world) {
     one_main_asleep(world);
     doubt_tag(world, &world->operators[0]);
-    sim_check_tag_delete(&world->operators[0], vm_of(world, MAIN_VM)->name, "hibernate");
+    sim_check_tag_delete(&world->operators[0], vm_of(world, MAIN_VM)->name, "hibernate", 0);
 }
 
 CC_YIELDS static void copy_removed_in_doubt(struct sim_world *world) {

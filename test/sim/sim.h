@@ -253,7 +253,9 @@ const char *sim_wanted_image(const json_t *set, const struct sim_vm *vm);
 bool sim_is_apart_from_main(const struct sim_world *world, const struct sim_vm *vm); /* their pods, by node */
 bool sim_is_recorded(const json_t *set, const struct sim_vm *vm);                    /* in the set's reclaim record */
 bool sim_is_stashed(const json_t *set, const struct sim_vm *vm); /* in the names that its deletion collects */
-void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, const char *reference);
+uint64_t sim_memory_on_hosts(const struct sim_world *world, const char *vm_name); /* the newest that a VM has */
+/* held: sim_memory_on_hosts when the request was sent. Nobody can take back a request that is under way. */
+void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, const char *reference, uint64_t held);
 void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name);
 void sim_check_save(struct sim_daemon *daemon, const char *vm_name);
 void sim_check_snapshot_remove(struct sim_daemon *daemon, const char *snapshot);

@@ -3,4 +3,4 @@
 OP = "cocoon-operator/cocoonset/"
 VK = "vk-cocoon/provider/"
 # A guest that falls silent has its VM looked at: what else notices a VM that is down can only be missed without that.
-NO_LOOK_AT_THE_SILENT = (VK + "monitor/probe.c", "    look_at_silent(agent, is_flip);", "    if (!agent)\n            look_at_silent(agent, is_flip);")
+NO_LOOK_AT_THE_SILENT = (VK + "monitor/probe.c", "if (is_due && !vk_inbox_expects(prober->entry, VK_ON_RECHECK))", "if (!prober)")

@@ -6,11 +6,12 @@ MUTANTS = [
         "name": "vm-removed-before-the-push",
         "scenario": "sleep",
         "why": "between the two the guest is on one disk only",
-        "edits": [
-            (VK + "ops/hibernate.c",
-             "    int rc = vk_hibernation_push(work, err);\n",
-             "    int rc = remove_and_report(work, true, err);\n\n    if (rc == 0)\n        return vk_hibernation_push(work, err);\n"),
-        ],
+        "edits": [(VK + "ops/hibernate.c",
+                   "    int rc = push_until_cancelled(op, err);\n",
+                   "    int rc = remove_and_report(op, true, err);\n"
+                   "\n"
+                   "    if (rc == 0)\n"
+                   "        return push_until_cancelled(op, err);\n")],
     },
     {
         "name": "read-back-skipped",
@@ -25,36 +26,37 @@ MUTANTS = [
         "name": "compensation-without-inspect",
         "scenario": "sleep",
         "why": "a failed `vm rm` may have stopped the guest: its tag is all there is",
-        "edits": [(VK + "ops/hibernate.c", "    if (rc == 0 && vk_vm_is_running(now)) {", "    if (rc == 0 || !now) {")],
+        "edits": [(VK + "ops/hibernate.c",
+                   "    if (is_running)\n"
+                   "        compensate(op);",
+                   "    if (op)\n"
+                   "        compensate(op);")],
     },
     {
         "name": "lease-released-before-the-remove",
         "scenario": "sleep",
         "why": "the address of a guest that still runs is given to another",
-        "edits": [(VK + "ops/delete.c", "    if (rc == 0)\n        rc = remove_vm(deletion, err);",
-                   "    vk_leases_release(deletion->provider, deletion->vm);\n    if (rc == 0)\n        rc = remove_vm(deletion, err);")],
+        "edits": [(VK + "ops/delete.c",
+                   "    if (vk_remove_and_verify(",
+                   "    vk_leases_release(op->provider, vm);\n"
+                   "    if (vk_remove_and_verify(")],
     },
     {
         "name": "owed-remove-without-a-look",
         "scenario": "remove-unknown",
         "why": "a guest that ran on after its snapshot is removed",
-        "edits": [(VK + "ops/hibernate.c", "    *ret_is_awake = rc == 0 && vk_vm_is_running(now);\n    vk_vm_unref(now);\n"
-                   "    if (rc != 0 && rc != CC_NOT_FOUND) {\n        cc_ignore(cc_err_wrap(err, \"remove vm %s\"",
-                   "    *ret_is_awake = false;\n    vk_vm_unref(now);\n"
-                   "    if (rc == CC_CANCELED) {\n        cc_ignore(cc_err_wrap(err, \"remove vm %s\"")],
+        "edits": [(VK + "ops/hibernate.c",
+                   "    if (rc != 0 && rc != CC_NOT_FOUND)\n",
+                   "    is_running = false;\n"
+                   "    if (rc == CC_CANCELED)\n")],
     },
     {
         "name": "asleep-without-a-look",
         "scenario": "change",
         "why": "a VM that a failed wake left is forgotten, and its old tag called its state",
-        "edits": [
-            (VK + "ops/hibernate_recovery.c",
-             "    if (is_found)\n        return 0;\n",
-             ""),
-            (VK + "ops/hibernate_recovery.c",
-             "        vk_entry_bind(work->provider, work->entry, vm);\n        *ret_found = true;",
-             "        *ret_found = false;"),
-        ],
+        "edits": [(VK + "ops/hibernate_recovery.c",
+                   "} else if (!vk_entry_of_vm(op->provider, vm->id, NULL)) {",
+                   "} else if (!vm->id) {")],
     },
     {
         "name": "save-skipped-when-a-snapshot-is-there",
@@ -70,8 +72,10 @@ MUTANTS = [
         "name": "keep-flag-ignored",
         "why": "a released main finds no warm copy where it wakes",
         "scenario": "release",
-        "edits": [(VK + "ops/delete.c", "    if (cc_flag_is_set(&deletion->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT))\n"
-                   "        return true;\n    return ", "    return !deletion->pod &&\n           ")],
+        "edits": [(VK + "ops/delete.c", "    bool keeps = keeps_snapshot(op),", "    bool keeps = false,"),
+                  (VK + "ops/delete.c",
+                   "bool is_flagged = keeps_snapshot(op);",
+                   "bool is_flagged = !op->pod && keeps_snapshot(op);")],
     },
     {
         "name": "shell-started-at-resume",
@@ -87,33 +91,27 @@ MUTANTS = [
         "name": "unknown-remove-is-done",
         "scenario": "remove-unknown",
         "why": "a guest that runs on is called asleep",
-        "edits": [(VK + "ops/hibernate.c",
-                   "    if (rc == CC_NOT_FOUND)\n        return 0;\n    count(work, \"remove\", false);",
-                   "    if (rc != 0)\n        return 0;\n    count(work, \"remove\", false);")],
+        "edits": [(VK + "ops/hibernate.c", "&is_running, NULL) == CC_NOT_FOUND)", "&is_running, NULL) != 0)")],
     },
     {
         "name": "owed-remove-forgotten",
         "scenario": "old-cli-half-done",
         "why": "what a remove left is booted when the wish to sleep is taken back",
         "edits": [(VK + "ops/hibernate.c",
-                   "        work->entry->remove_owed = true;",
-                   "        work->entry->remove_owed = work->entry->unjudged = false;")],
+                   "vk_entry_set_vm_state(op->entry, VK_VM_REMOVING);",
+                   "vk_entry_set_vm_state(op->entry, VK_VM_UP);")],
     },
     {
         "name": "tag-of-a-spared-guest-kept",
         "scenario": "remove-refused",
         "why": "the tag of a hibernate that was undone describes a guest that runs on",
-        "edits": [(VK + "ops/hibernate.c",
-                   "    if (vk_tag_drop(work->provider, work->entry, work->pod, &err) != 0)", "    if (!work->pod)")],
+        "edits": [(VK + "ops/hibernate.c", "    if (vk_tag_drop(op, &err) != 0)", "    if (!op->pod)")],
     },
     {
         "name": "id-of-a-spared-guest-hidden",
         "scenario": "remove-refused",
         "why": "a guest that runs on is not found under its pod",
-        "edits": [(VK + "ops/hibernate.c",
-                   "    if (vk_entry_has_vm(work->entry, work->pod->base.meta.uid, work->vm_id))\n"
-                   "        vk_endpoint_publish(work->provider, work->entry);\n",
-                   "")],
+        "edits": [(VK + "ops/hibernate.c", "    vk_endpoint_show(op->entry);\n", "")],
     },
     {
         "name": "save-believed",
@@ -129,64 +127,53 @@ MUTANTS = [
         "name": "remove-believed",
         "scenario": "pretended",
         "why": "a remove that did nothing: the guest runs on, and is called asleep",
-        "edits": [(VK + "remove.c",
-                   "    if (rc != 0)\n        return rc;\n    rc = runtime->ops->inspect",
-                   "    if (rc != CC_TIMEOUT)\n        return rc;\n    rc = runtime->ops->inspect")],
+        "edits": [(VK + "host/vms.c",
+                   "    if (rc != 0)\n"
+                   "        return rc == CC_NOT_FOUND ? 0 : rc;\n"
+                   "    rc = runtime->ops->inspect(runtime->ctx, vm_id, &now",
+                   "    if (rc != CC_TIMEOUT)\n"
+                   "        return rc == CC_NOT_FOUND ? 0 : rc;\n"
+                   "    rc = runtime->ops->inspect(runtime->ctx, vm_id, &now")],
     },
     {
         "name": "asleep-without-a-push",
         "scenario": "exit-amid-push",
         "why": "a guest that is in a local snapshot only is called asleep",
-        "edits": [
-            (VK + "ops/hibernate_recovery.c",
-             "    rc = needs_push ? vk_hibernation_push(work, err) : 0;\n",
-             ""),
-        ],
+        "edits": [(VK + "ops/hibernate_recovery.c", "    rc = needs_push ? vk_hibernate_push(op, err) : 0;\n", "")],
     },
     {
         "name": "owed-retry-forgotten",
         "scenario": "sleep",
         "why": "a hibernate or wake that fails once has failed for good",
-        "edits": [(VK + "worker/worker.c",
-                   "    if (!is_final)\n        vk_retry_owe(",
-                   "    if (is_final && is_stop)\n        vk_retry_owe(")],
+        "edits": [(VK + "worker/worker.c", "    if (!op->is_final) {", "    if (op->is_final && is_stop) {")],
     },
     {
         "name": "deleted-without-a-look",
         "scenario": "deleted-unseen",
         "why": "the VM of a pod that nobody tracked outlives it",
-        "edits": [(VK + "ops/delete.c",
-                   "    if (cc_text_is_empty(name))\n        return 0;\n"
-                   "    rc = runtime->ops->inspect(runtime->ctx, name, &vm, err);",
-                   "    if (deletion->pod)\n        return 0;\n"
-                   "    rc = runtime->ops->inspect(runtime->ctx, name, &vm, err);")],
+        "edits": [(VK + "ops/delete.c", "    if (*ret || cc_text_is_empty(name))", "    if (op->pod)")],
     },
     {
         "name": "deleted-on-an-unknown-vm",
         "scenario": "deleted-unseen",
         "why": "an inspect that says nothing is taken for a VM that is gone",
         "edits": [(VK + "ops/delete.c",
-                   "    if (rc == CC_NOT_FOUND)\n        return 0;\n    if (rc != 0)\n"
-                   "        return cc_err_wrap(err, \"inspect vm %s before delete\", name);",
-                   "    if (rc != 0)\n        return 0;")],
+                   "return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, \"inspect vm %s before delete\", name);",
+                   "return 0;")],
     },
     {
         "name": "deleted-over-a-failed-remove",
         "scenario": "sleep",
         "why": "the pod goes, and its VM stays without an owner",
-        "edits": [(VK + "ops/delete.c",
-                   "    if (rc == 0 || rc == CC_NOT_FOUND)\n        return 0;\n"
-                   "    vk_count_lifecycle(provider, \"delete\", \"failed\", \"\");",
-                   "    if (rc != CC_CANCELED)\n        return 0;\n"
-                   "    vk_count_lifecycle(provider, \"delete\", \"failed\", \"\");")],
+        "edits": [(VK + "ops/delete.c", "vm->id, err) != 0) {", "vm->id, err) == CC_CANCELED) {")],
     },
     {
         "name": "only-copy-removed",
         "scenario": "local-deleted",
         "why": "without a registry the guest goes with its pod",
         "edits": [(VK + "ops/delete.c",
-                   "        return (asleep || cc_role_of_pod(",
-                   "        return !deletion->pod && (asleep || cc_role_of_pod(")],
+                   "return (is_hibernated || cc_role_of_pod(",
+                   "return !op->pod && (is_hibernated || cc_role_of_pod(")],
     },
     {
         "name": "set-unknown-is-going",
@@ -201,46 +188,48 @@ MUTANTS = [
         "name": "nic-not-given-back",
         "scenario": "windows",
         "why": "a guest whose hibernate failed has no network any more",
-        "edits": [(VK + "ops/hibernate.c",
-                   "    if (!work->nic_dropped)\n        return;\n    work->nic_dropped = false;",
-                   "    if (!work->nic_dropped || work->entry)\n        return;\n    work->nic_dropped = false;")],
+        "edits": [(VK + "ops/hibernate.c", "    if (op->is_nic_dropped)\n", "    if (!op->entry)\n")],
     },
     {
         "name": "lease-released-before-the-sleep",
         "scenario": "sleep",
         "why": "the address of a guest that still runs is given to another",
         "edits": [(VK + "ops/hibernate.c",
-                   "    int rc = vk_remove_seen(work->provider, work->vm_id, err);\n",
-                   "    vk_leases_release(work->provider, work->entry->vm);\n"
-                   "    int rc = vk_remove_seen(work->provider, work->vm_id, err);\n")],
+                   "    if (vk_remove_and_verify(",
+                   "    vk_leases_release(op->provider, op->entry->vm);\n"
+                   "    if (vk_remove_and_verify(")],
     },
     {
         "name": "asleep-before-the-remove",
         "scenario": "remove-unknown",
         "why": "a set is called Suspended over a guest that runs",
         "edits": [(VK + "ops/hibernate.c",
-                   "    int rc = vk_remove_seen(work->provider, work->vm_id, err);\n",
-                   "    vk_lifecycle_publish(work->provider, work->entry, work->pod, CC_STATE_HIBERNATED, "
-                   "\"\");\n    int rc = vk_remove_seen(work->provider, work->vm_id, err);\n")],
+                   "    if (vk_remove_and_verify(",
+                   "    vk_entry_set_phase(op->entry, VK_PHASE_HIBERNATING, \"\");\n"
+                   "    vk_phase_publish(op->entry, VK_PHASE_HIBERNATED, \"\");\n"
+                   "    if (vk_remove_and_verify("),
+                  (VK + "state/machine.c",
+                   "return before == VK_PHASE_HIBERNATING && after->vm == VK_VM_NONE;",
+                   "return true;")],
     },
     {
         "name": "failed-sleep-is-final",
         "scenario": "exit-amid-push",
         "why": "a hibernate that ends well after one that failed is never heard of",
         "edits": [(VK + "ops/hibernate.c",
-                   "        cc_ignore(vk_lifecycle_stage(entry, work->pod->base.meta.uid,\n"
-                   "                                     cc_generation_of(&work->pod->base.meta.annotations, "
-                   "CC_KEY_GENERATION),\n                                     CC_STATE_HIBERNATING, \"\"),\n"
-                   "                  \"what is newer stays\");\n",
-                   "")],
+                   "    vk_entry_set_phase(entry, VK_PHASE_HIBERNATING, \"\"); /* an earlier attempt may have "
+                   "left another phase */\n",
+                   "    if (vk_phase_is_failed(entry->state.phase))\n"
+                   "        return;\n"
+                   "    vk_entry_set_phase(entry, VK_PHASE_HIBERNATING, \"\");\n")],
     },
     {
         "name": "nic-saved",
         "scenario": "windows",
         "why": "a windows guest wakes on the NIC of another VM",
         "edits": [(VK + "ops/hibernate.c",
-                   "    if (vk_needs_nic_drop(&work->spec)) {",
-                   "    if (!work->entry && vk_needs_nic_drop(&work->spec)) {")],
+                   "    if (op->type->drop_nic && op->type->drop_nic(",
+                   "    if (!op->entry && op->type->drop_nic(")],
     },
     {
         "name": "lost-vm-sleeps-on-an-old-tag",
@@ -266,101 +255,98 @@ MUTANTS = [
         "name": "stopped-guest-taken-for-removed",
         "scenario": "old-copy",
         "why": "a guest that went down is thrown away for the snapshot of an earlier sleep",
-        "edits": [
-            (VK + "ops/hibernate_recovery.c",
-             "    if (had_id || guest->is_running ||",
-             "    if ((had_id && !work) || guest->is_running ||"),
-        ],
+        "edits": [(VK + "ops/hibernate_recovery.c",
+                   "    if (vk_pod_has_id(op->pod) || guest->is_running ||",
+                   "    if (guest->is_running ||")],
     },
     {
         "name": "spared-guest-still-owed-a-remove",
         "scenario": "old-cli-remove",
         "why": "a guest that was spared is never put to sleep again",
-        "edits": [
-            (VK + "ops/hibernate.c",
-             "    work->entry->remove_owed = work->entry->unjudged = false;\n    compensate(work);\n    return 0;",
-             "    compensate(work);\n    return 0;"),
-        ],
+        "edits": [(VK + "ops/hibernate.c", "    vk_entry_set_vm_state(op->entry, VK_VM_UP);\n", "")],
     },
     {
         "name": "woken-over-an-owed-remove",
         "scenario": "remove-half-done",
         "why": "a VM whose remove had begun is called awake",
-        "edits": [(VK + "worker/worker.c",
-                   "    if (input->has_vm && input->remove_owed)",
-                   "    if (input->has_vm && input->remove_owed && input->wants_sleep)")],
+        "edits": [(VK + "state/machine.c",
+                   "    if (state->vm == VK_VM_REMOVING)\n",
+                   "    if (state->vm == VK_VM_REMOVING && desired.goal == VK_GOAL_HIBERNATE)\n")],
     },
     {
         "name": "down-vm-not-judged",
         "scenario": "taken-back",
         "why": "nobody finds out whether a VM that is down was to be removed",
-        "edits": [(VK + "worker/worker.c",
-                   "    if (input->has_vm && input->unjudged)",
-                   "    if (!input->state && input->unjudged)")],
+        "edits": [(VK + "state/machine.c",
+                   "    if (state->vm == VK_VM_SAVED)\n"
+                   "        return VK_ACTION_UNDO_HIBERNATE;\n",
+                   "")],
     },
     {
         "name": "withdrawn-sleep-stays-failed",
         "scenario": "windows",
         "why": "a guest that runs on is replaced since it once failed to sleep",
-        "edits": [(VK + "worker/worker.c",
-                   "(cc_text_equal(input->state, CC_STATE_FAILED) && input->hibernate_failed)",
-                   "(!input->has_vm && input->hibernate_failed)")],
+        "edits": [(VK + "state/machine.c",
+                   "state->phase != VK_PHASE_FAILED_VM;",
+                   "!vk_phase_is_failed(state->phase);")],
     },
     {
         "name": "generation-not-answered",
         "scenario": "held-and-pinned",
         "why": "whoever asked waits for ever",
-        "edits": [(VK + "worker/worker.c",
-                   "        vk_retry_clear(entry);\n        vk_lifecycle_echo(provider, entry);\n"
-                   "        vk_count_lifecycle(provider, \"update\", \"skipped\", \"noop\");\n        return;",
-                   "        vk_retry_clear(entry);\n        return;")],
+        "edits": [(VK + "ops/recover.c",
+                   "    vk_lifecycle_echo(entry);\n"
+                   "    if (op->event != VK_ON_RESTART)",
+                   "    if (op->event == VK_ON_RESTART)\n"
+                   "        vk_lifecycle_echo(entry);\n"
+                   "    else")],
     },
     {
         "name": "push-not-fenced",
         "scenario": "late-push",
         "why": "a node that was given up pushes an earlier life over the sleep of its successor",
-        "edits": [
-            # The pod is confirmed before the save as well.
-            (VK + "ops/hibernate.c", "return rc != 0 ? rc : vk_pod_confirm_persistently(",
-             "return rc != 0 || work ? rc : vk_pod_confirm_persistently("),
-            (VK + "ops/tag_fence.c",
-             "&fence,",
-             "pod ? NULL : &fence,"),
-        ],
+        "edits": [(VK + "ops/hibernate.c",
+                   "return rc != 0 ? rc : vk_pod_confirm(",
+                   "return rc != 0 || op ? rc : vk_pod_confirm("),
+                  (VK + "ops/tag.c", "&fence,", "op ? NULL : &fence,")],
     },
     {
         "name": "rollback-not-fenced",
         "scenario": "old-cli-rollback",
         "why": "a node that was given up deletes the tag that its successor sleeps on",
-        "edits": [(VK + "ops/tag_fence.c", "int rc = confirm_owner(", "int rc = pod ? 0 : confirm_owner(")],
+        "edits": [(VK + "ops/tag.c", "int rc = confirm_owner(", "int rc = op ? 0 : confirm_owner(")],
     },
     {
         "name": "silence-is-consent",
         "scenario": "late-push",
         "why": "a node that reaches only the registry takes its pod for still there",
-        "edits": [(VK + "ops/tag_fence.c", "attempt == VK_WRITE_ATTEMPTS)\n            return rc;",
-                   "attempt == VK_WRITE_ATTEMPTS)\n            return rc == CC_CONFLICT ? rc : 0;")],
+        "edits": [(VK + "ops/tag.c",
+                   "attempt == attempts)\n"
+                   "            return rc;",
+                   "attempt == attempts)\n"
+                   "            return rc == CC_CONFLICT ? rc : 0;")],
     },
     {
         "name": "half-made-vm-removed",
         "scenario": "wake-half-done",
         "why": "a remove queues behind a live clone and takes the finished VM",
-        "edits": [(VK + "ops/delete.c", "    if (cc_text_equal(vm->state, \"creating\")) {", "    if (!vm->name) {")],
+        "edits": [(VK + "ops/delete.c", "cc_text_equal(vm->state, \"creating\")", "!vm->name")],
     },
     {
         "name": "deleted-unsaved",
         "scenario": "deleted-awake",
         "why": "the snapshot that the policy promises was never taken",
         "edits": [(VK + "ops/delete.c",
-                   "    int rc = snapshot_by_policy(deletion, err);",
-                   "    int rc = deletion->pod ? 0 : snapshot_by_policy(deletion, err);")],
+                   "int rc = snapshot_by_policy(op, err);",
+                   "int rc = op->pod ? 0 : snapshot_by_policy(op, err);")],
     },
     {
         "name": "left-copy-forgotten",
         "scenario": "local-deleted",
         "why": "the next set of that name wakes a guest of the last one",
         "edits": [(VK + "ops/delete.c",
-                   "    deletion->entry->local_removal_owed = rc != 0;\n    return rc;",
+                   "    vk_entry_set_deletion(op->entry, rc != 0 ? VK_DELETION_SNAPSHOTS : VK_DELETION_NONE);\n"
+                   "    return rc;",
                    "    return rc == CC_CANCELED ? rc : 0;")],
     },
     {
@@ -368,23 +354,30 @@ MUTANTS = [
         "scenario": "local-deleted",
         "why": "the next set of that name wakes a guest of the last one",
         "edits": [(VK + "ops/delete.c",
-                   "    rc = vk_local_snapshots_remove(deletion->provider, deletion->spec.vm_name, err);\n",
-                   "    rc = 0;\n    (void)err;\n")],
+                   "int rc = vk_local_snapshots_remove(op->provider, op->spec.vm_name, err);",
+                   "int rc = 0;")],
     },
     {
         "name": "half-removed-guest-loses-its-copy",
         "scenario": "local-deleted",
         "why": "a pod that is deleted amid the remove of its VM takes the guest along",
         "edits": [(VK + "ops/delete.c",
-                   "    if (vk_entry_is(entry, deletion->pod->base.meta.uid) && (entry->remove_owed || "
-                   "entry->unjudged))\n        return true;\n",
-                   "    if (entry || deletion->pod)\n        return false;\n")],
+                   "    if (op->entry->state.vm == VK_VM_SAVED || op->entry->state.vm == VK_VM_REMOVING)\n"
+                   "        return true;",
+                   "    if (op->pod)\n"
+                   "        return false;")],
     },
     {
-        "name": "update-amid-a-resumed-hibernate",
+        "name": "update-for-a-busy-worker-lost",
         "scenario": "taken-back-away",
-        "why": "a guest is called awake while the last wish removes it",
-        "edits": [(VK + "worker/worker.c", "    if (entry->resumed)\n", "    if (entry->resumed && !entry->pod)\n")],
+        "why": "a generation that arrives during an operation is never reported",
+        "edits": [(VK + "provider.c", "        vk_inbox_defer_update(entry, pod);\n", "")],
+    },
+    {
+        "name": "delete-waits-for-a-stalled-wake",
+        "scenario": "discarded",
+        "why": "a pod cannot be deleted while the registry does not respond to its wake",
+        "edits": [(VK + "ops/bring_up.c", "op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL", "VK_INTERRUPT_NEVER")],
     },
     {
         "name": "own-copy-not-pushed",
@@ -400,27 +393,23 @@ MUTANTS = [
         "name": "withdrawn-sleep-goes-on",
         "scenario": "taken-back",
         "why": "a nap that nobody heard of leaves a tag, and the guest is restored from it one day",
-        "edits": [(VK + "ops/hibernate.c", "    if (is_withdrawn(work)) {", "    if (!work && is_withdrawn(work)) {")],
+        "edits": [(VK + "ops/hibernate.c", "    if (is_cancelled(op))\n", "    if (!op)\n"),
+                  (VK + "ops/hibernate.c", "    vk_interrupts_allow(op->entry, VK_INTERRUPT_PUSH);\n", ""),
+                  (VK + "ops/hibernate.c",
+                   "if (!is_saved && vk_entry_is_hibernate_cancelled(op->entry))",
+                   "if (!op)")],
     },
     {
         "name": "vm-start-on-a-hibernated-vm",
         "scenario": "reboot-amid-push",
         "why": "the exit handler cold-boots a VM that a hibernate has stopped",
-        "edits": [
-            (VK + "monitor/vm_events.c",
-             "    } else if (vk_guest_is_saved(&guest)) {",
-             "    } else if (!exit) {"),
-        ],
+        "edits": [(VK + "ops/check_vm.c", "    if (!vk_guest_is_saved(&guest)) {", "    if (op) {")],
     },
     {
         "name": "no-restore-after-a-failed-push",
         "scenario": "push-refused",
         "why": "the guest stands still for as long as the registry refuses it",
-        "edits": [
-            (VK + "ops/hibernate.c",
-             "    if (rc != 0) {\n        try_roll_back(work);\n        /* The tag",
-             "    if (rc != 0) {\n        /* The tag"),
-        ],
+        "edits": [(VK + "ops/hibernate.c", "        try_roll_back(op);\n        /* The tag", "        /* The tag")],
     },
     {
         "name": "cold-boot-over-a-complete-save",
@@ -436,60 +425,39 @@ MUTANTS = [
         "name": "guest-runs-on-after-its-save",
         "scenario": "reboot-amid-push",
         "why": "what it does during the push is lost",
-        "edits": [
-            (VK + "ops/save.c",
-             "    rc = runtime->ops->hibernate(runtime->ctx, name, vm->id, final, err);",
-             "    rc = CC_UNSUPPORTED;"),
-        ],
+        "edits": [(VK + "ops/save.c",
+                   "rc = runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);",
+                   "rc = CC_UNSUPPORTED;")],
     },
     {
         "name": "stopped-while-the-registry-is-down",
         "scenario": "push-refused",
         "why": "a guest is stopped for a push that cannot begin",
-        "edits": [
-            (VK + "ops/hibernate.c",
-             "    rc = vk_push_check_registry(work->provider, work->spec.vm_name, CC_TAG_HIBERNATE, err);\n",
-             ""),
-        ],
+        "edits": [(VK + "ops/hibernate.c", "vk_tag_check_registry(op, CC_TAG_HIBERNATE, err)", "0")],
     },
     {
         "name": "stopped-in-the-push-queue",
         "scenario": "push-queue",
         "why": "every guest of a host stands still for the pushes of the others",
-        "edits": [
-            (VK + "ops/hibernate.c",
-             "    if (!vk_push_slot_take_or_queue(work->provider, work->entry)) {",
-             "    if (!work) {"),
-        ],
+        "edits": [(VK + "ops/hibernate.c", "!vk_push_slot_take_or_queue(op->entry)", "!op")],
     },
     {
         "name": "queue-reports-no-progress",
         "scenario": "push-queue",
         "why": "a suspend that waits for its turn times out",
-        "edits": [
-            (VK + "monitor/push_queue.c",
-             "        if (!has_moved ||",
-             "        if (has_moved ||"),
-        ],
+        "edits": [(VK + "monitor/push_queue.c", "if (!has_moved ||", "if (has_moved ||")],
     },
     {
         "name": "running-hibernate-not-awaited",
         "scenario": "save-outlives",
         "why": "`vm start` queues behind the last daemon's hibernate, and cold-boots its VM",
-        "edits": [
-            (VK + "ops/save.c",
-             "    int rc = runtime->ops->await_save(runtime->ctx, vm_id, err);",
-             "    int rc = 0;"),
-        ],
+        "edits": [(VK + "host/vms.c", "runtime->ops->await_save(runtime->ctx, vm_id, err)", "0"),
+                  (VK + "ops/check_vm.c", "runtime->ops->await_save(runtime->ctx, op->vm_id, &err)", "0")],
     },
     {
         "name": "save-of-a-delete-not-pushed-after-a-reboot",
         "scenario": "delete-saves",
         "why": "the VM is taken for one that went down unsaved",
-        "edits": [
-            (VK + "ops/delete.c",
-             "vk_guest_is_saved(&guest) && !deletion->entry->remove_begun;",
-             "vk_guest_is_saved(&guest) && !deletion;"),
-        ],
+        "edits": [(VK + "ops/delete.c", "op->entry->state.deletion != VK_DELETION_VM;", "!op;")],
     },
 ]

@@ -8,21 +8,17 @@ MUTANTS = [
         "why": "a VM that stopped while no stream was open stays down for ever",
         "edits": [NO_LOOK_AT_THE_SILENT,
                   (VK + "monitor/vm_events.c",
-                   "    vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, stream->provider, NULL);",
-                   "    if (!stream->provider)\n"
-                   "        vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, "
-                   "stream->provider, NULL);")],
+                   "    if (!vk_task_is_running(stream->provider, catch_up))",
+                   "    if (!stream->provider)")],
     },
     {
         "name": "ready-before-its-status",
         "scenario": "sleep",
         "why": "the operator sees a pod ready which its service does not",
         "edits": [(VK + "publish/lifecycle.c",
-                   "    if (cc_text_equal(entry->intent.state, CC_STATE_READY) && !entry->intent.status_done &&\n"
-                   "        !push_ready_status(provider, entry, serial))\n        return false;\n"
-                   "    if (cc_mutex_lock",
-                   "    if (!provider && !push_ready_status(provider, entry, serial))\n        return false;\n"
-                   "    if (cc_mutex_lock")],
+                   "return entry->state.phase == VK_PHASE_READY && entry->published.ready_serial != "
+                   "entry->intent.serial;",
+                   "return !entry->provider;")],
     },
     {
         "name": "patch-without-a-uid",
@@ -38,20 +34,16 @@ MUTANTS = [
         "why": "a pod whose VM vanished while the API server was away stays for ever",
         "edits": [NO_LOOK_AT_THE_SILENT,
                   (VK + "ops/check_vm.c",
-                   "CC_KV(\"pod\", entry->key), CC_KV(\"error\", err.msg));\n"
-                   "        vk_recheck_later(provider, entry);\n        return;\n    }\n    cc_log_warn(",
-                   "CC_KV(\"pod\", entry->key), CC_KV(\"error\", err.msg));\n        return;\n    }\n"
-                   "    cc_log_warn(")],
+                   "CC_KV(\"error\", err.msg));\n"
+                   "        keep_unknown(op);",
+                   "CC_KV(\"error\", err.msg));")],
     },
     {
         "name": "unknown-exit-not-rechecked",
         "scenario": "exit-unknown",
         "why": "a VM that stopped while nobody could say so stays down",
         "edits": [NO_LOOK_AT_THE_SILENT,
-                  (VK + "monitor/vm_events.c",
-                   "        cc_metric_add(exit->provider->metrics.inspect_transient_fail, 1, NULL);\n"
-                   "        vk_recheck_later(exit->provider, exit->entry);",
-                   "        cc_metric_add(exit->provider->metrics.inspect_transient_fail, 1, NULL);")],
+                  (VK + "ops/check_vm.c", "1, NULL);\n        keep_unknown(op);", "1, NULL);")],
     },
     {
         "name": "rebooted-vms-left-down",
@@ -59,15 +51,12 @@ MUTANTS = [
         "why": "after a reboot of the host nobody starts its VMs",
         # Who listens for exits also looks for those that nobody has announced.
         "edits": [NO_LOOK_AT_THE_SILENT,
-                  (VK + "recovery/startup.c",
-                   "        rc = start_down(startup, err);\n    if (rc == 0)\n",
-                   "        rc = for_each(startup, has_vm, start_probe, err);\n    if (rc != 0)\n"
-                   "        rc = start_down(startup, err);\n    if (!startup)\n"),
                   (VK + "monitor/vm_events.c",
-                   "    vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, stream->provider, NULL);",
-                   "    if (!stream->provider)\n"
-                   "        vk_task_start(stream->provider, \"vm catch-up\", false, catch_up, stream->provider, "
-                   "NULL);")],
+                   "    if (!vk_task_is_running(stream->provider, catch_up))",
+                   "    if (!stream->provider)"),
+                  (VK + "recovery/startup.c",
+                   "    if (!entry || !entry->vm || vk_vm_is_running(entry->vm) ||",
+                   "    if (startup || vk_vm_is_running(entry->vm) ||")],
     },
     {
         "name": "nic-record-not-renewed",
@@ -75,32 +64,37 @@ MUTANTS = [
         "why": "a guest whose NIC was given back is looked for at its old address",
         # Before the guest is called ready its record is looked at once more.
         "edits": [(VK + "guest/windows.c",
-                   "        if (vk_entry_has_vm(entry, uid, vm_id))\n"
-                   "            vk_entry_replace_vm(provider, entry, now);\n",
-                   ""),
-                  (VK + "guest/windows.c",
-                   "    if (rc == 0 && !lacks && vk_job_is_current(job) &&",
-                   "    if (rc == 0 && !lacks && !job->entry &&")],
+                   "        vk_entry_update_vm(entry, now);\n"
+                   "    else\n",
+                   "        cc_log_info(\"nic given back\");\n"
+                   "    else\n"),
+                  (VK + "guest/windows.c", "rc == 0 && !lacks && !cc_text_equal(now->mac, entry->vm->mac)", "!entry")],
     },
     {
         "name": "no-setup-after-a-fork",
         "scenario": "firecracker",
         "why": "a sub-agent keeps the MAC and the address of its main",
-        "edits": [(VK + "guest/setup.c",
-                   "    if (bring_up->path != VK_PATH_RUN)\n",
-                   "    if (bring_up->path != VK_PATH_RUN && bring_up->path != VK_PATH_FORK)\n")],
+        "edits": [(VK + "ops/bring_up.c",
+                   "    if (work->path != VK_PATH_RUN)\n"
+                   "        return VK_SETUP_PENDING;",
+                   "    if (work->path != VK_PATH_RUN && work->path != VK_PATH_FORK)\n"
+                   "        return VK_SETUP_PENDING;")],
     },
     {
         "name": "setup-forgotten-at-a-restart",
         "scenario": "static-nics",
         "why": "a clone whose agent restarted is reported ready at an address that it does not have",
-        "edits": [(VK + "state/entry.c", "entry->setup = vk_setup_of_found(entry->pod, vm);", "entry->setup = VK_SETUP_NONE;")],
+        "edits": [(VK + "ops/recover.c", "vk_setup_of_found(op->pod, vm)", "VK_SETUP_NONE")],
     },
     {
         "name": "failed-guest-not-rechecked",
         "scenario": "network-late",
         "why": "a guest whose lease came late stays failed",
-        "edits": [(VK + "ops/ready.c", "!run->failure || !recheck(run, step)", "run->job || !recheck(run, step)")],
+        "edits": [(VK + "ops/ready.c",
+                   "run->recheck_delay_ms);\n"
+                   "        return RECHECK_MS;",
+                   "run->recheck_delay_ms);\n"
+                   "        return VK_STEP_FAILED;")],
     },
     {
         "name": "silent-guest-not-looked-at",

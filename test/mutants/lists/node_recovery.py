@@ -6,10 +6,14 @@ MUTANTS = [
         "name": "fork-baseline-kept",
         "why": "new sub-agents get the memory of a dead main",
         "scenario": "vm-lost",
-        "edits": [(VK + "ops/bring_up.c", "    if (bring_up->path != VK_PATH_RESTORE)\n        rc = vk_baseline_remove(",
-                   "    if (bring_up->path == VK_PATH_UNMANAGED)\n        rc = vk_baseline_remove("),
-                  (VK + "host/wake_source.c", "cc_xasprintf(\"%s%s\", CC_FORK_PREFIX, vm_name)}};",
-                   "cc_xasprintf(\"%s%s\", \"no-\" CC_FORK_PREFIX, vm_name)}};")],
+        "edits": [(VK + "ops/bring_up.c",
+                   "    if (work->path != VK_PATH_RESTORE)\n"
+                   "        rc = vk_baseline",
+                   "    if (!work)\n"
+                   "        rc = vk_baseline"),
+                  (VK + "host/local_snapshots.c",
+                   ".name = cc_xasprintf(\"%s%s\", CC_FORK_PREFIX,",
+                   ".name = cc_xasprintf(\"%s%s\", \"no-\" CC_FORK_PREFIX,")],
     },
     {
         "name": "evidence-error-is-absence",
@@ -17,12 +21,12 @@ MUTANTS = [
         "why": "a registry that cannot be asked boots a sleeping guest anew",
         "edits": [(VK + "host/evidence.c",
                    "        ret->kind = VK_EVIDENCE_UNAVAILABLE;\n"
-                   "        cc_ignore(cc_err_wrap(&ret->error, \"hibernate tag of %s \" VK_MESSAGE_NO_EVIDENCE, vm_name),"
-                   " \"the code is kept\");\n        return;",
-                   "        ret->kind = VK_EVIDENCE_NONE;\n        return;"),
-                  # A wake that was cut off is refused for its local snapshot as well (decision 49).
-                  (VK + "ops/create.c", "    if (!vk_pod_has_run(create->pod) || cc_text_equal(state, CC_STATE_READY) ||",
-                   "    if (create || cc_text_equal(state, CC_STATE_READY) ||")],
+                   "        cc_ignore(cc_err_wrap(&ret->error, \"hibernate tag of %s \" VK_MESSAGE_NO_EVIDENCE, "
+                   "vm_name), \"the code is kept\");\n",
+                   "        ret->kind = VK_EVIDENCE_NONE;\n"),
+                  (VK + "ops/create.c",
+                   "    if (!vk_pod_has_run(op->pod) || vk_pod_phase(",
+                   "    if (op || vk_pod_phase(")],
     },
     {
         "name": "local-copy-trusted",
@@ -34,8 +38,7 @@ MUTANTS = [
         "name": "creating-record-adopted",
         "scenario": "sleep",
         "why": "a half-made VM is taken for the guest",
-        "edits": [(VK + "recovery/startup.c", "        if (!cc_text_equal(startup->vms[i].vm->state, \"creating\"))\n            continue;",
-                   "        if (startup->vm_count > 0)\n            continue;")],
+        "edits": [(VK + "recovery/startup.c", "!cc_text_equal(record->state, \"creating\")", "record")],
     },
     {
         "name": "unready-cache-is-empty",
@@ -50,34 +53,36 @@ MUTANTS = [
         "name": "shell-started-at-startup",
         "scenario": "old-cli-taken-back",
         "why": "a VM whose remove stopped half-way is booted anew",
-        "edits": [(VK + "recovery/startup.c", "entry->unjudged = !wants_sleep && !vk_vm_is_running(entry->vm);",
-                   "entry->unjudged = false;")],
+        "edits": [(VK + "ops/recover.c", "        vk_entry_set_vm_state(entry, VK_VM_SAVED);\n", "")],
     },
     {
         "name": "generation-not-answered-at-startup",
         "scenario": "away",
         "why": "a suspend waits for ever",
-        "edits": [(VK + "recovery/startup.c",
-                   "        if (!entry->resumed && !(is_open && cc_text_equal(vk_entry_state(entry), CC_STATE_READY)))\n"
-                   "            vk_lifecycle_echo(provider, entry);\n", "")],
+        "edits": [(VK + "ops/recover.c",
+                   "    vk_lifecycle_echo(entry);\n"
+                   "    if (op->event != VK_ON_RESTART)",
+                   "    if (op->event != VK_ON_RESTART)\n"
+                   "        vk_lifecycle_echo(entry);\n"
+                   "    if (op->event != VK_ON_RESTART)")],
     },
     {
         "name": "eviction-on-an-unknown-vm",
         "scenario": "exit-unknown",
         "why": "an inspect that says nothing ends the pod",
-        "edits": [
-            (VK + "monitor/vm_events.c",
-             "    if (rc == CC_NOT_FOUND) {\n        evict(exit);",
-             "    if (rc != 0) {\n        evict(exit);"),
-        ],
+        "edits": [(VK + "ops/check_vm.c",
+                   "    if (rc == CC_NOT_FOUND) {\n"
+                   "        evict",
+                   "    if (rc != 0) {\n"
+                   "        evict")],
     },
     {
         "name": "owed-remove-restarted",
         "scenario": "old-cli-half-done",
         "why": "who looks for stopped VMs boots one that is owed a remove",
-        "edits": [(VK + "monitor/vm_events.c",
-                   "           !entry->remove_owed && !entry->unjudged &&",
-                   "          ")],
+        "edits": [(VK + "state/machine.c",
+                   "    if (state->vm != VK_VM_UP || state->deletion",
+                   "    if (state->vm == VK_VM_NONE || state->deletion")],
     },
     {
         "name": "bring-up-without-a-look",
@@ -91,18 +96,15 @@ MUTANTS = [
         "name": "cut-off-hibernate-not-resumed",
         "scenario": "sleep",
         "why": "a suspend waits for ever for a daemon that was restarted",
-        "edits": [(VK + "ops/resume.c",
-                   "        return VK_RESUME_HIBERNATE;\n    /*",
-                   "        return VK_RESUME_NONE;\n    /*")],
+        "edits": [(VK + "state/machine.c", "return VK_ACTION_RESUME_HIBERNATE;", "return VK_ACTION_ECHO;")],
     },
     {
         "name": "cut-off-create-not-resumed",
         "scenario": "sleep",
         "why": "a VM that came up while its daemon died is never called ready",
-        "edits": [(VK + "ops/resume.c",
-                   "VK_RESUME_CLASSIFY : VK_RESUME_READY_WAIT;",
-                   "VK_RESUME_CLASSIFY\n"
-                   "        : cc_text_equal(state, CC_STATE_CREATING) ? VK_RESUME_NONE : VK_RESUME_READY_WAIT;")],
+        "edits": [(VK + "state/machine.c",
+                   "return VK_ACTION_RESUME_SETUP;",
+                   "return state->phase == VK_PHASE_CREATING ? VK_ACTION_ECHO : VK_ACTION_RESUME_SETUP;")],
     },
     {
         "name": "untagged-copy-is-stale",
@@ -117,20 +119,23 @@ MUTANTS = [
         "name": "untagged-sleeper-boots-anew",
         "scenario": "tag-forgotten",
         "why": "a restart amid a wake whose tag the registry has forgotten costs the guest",
-        "edits": [(VK + "ops/create.c", "    if (!vk_pod_has_run(create->pod) || cc_text_equal(state, CC_STATE_READY) ||",
-                   "    if (create || cc_text_equal(state, CC_STATE_READY) ||")],
+        "edits": [(VK + "ops/create.c",
+                   "    if (!vk_pod_has_run(op->pod) || vk_pod_phase(",
+                   "    if (op || vk_pod_phase(")],
     },
     {
         "name": "nic-not-made-sure",
         "scenario": "windows",
         "why": "a guest whose daemon died while it had no NIC is called ready without one",
-        "edits": [("vk-cocoon/provider/ops/ready.c", "    vk_nic_make_sure(job);\n", "")],
+        "edits": [(VK + "ops/ready_steps.c", "return !op->type->ensure_nic ||", "return op->type ||")],
     },
     {
         "name": "wake-not-announced",
         "scenario": "tag-forgotten",
         "why": "a wake that ends well after one that failed is never heard of",
-        "edits": [(VK + "ops/wake.c", "    vk_lifecycle_publish(provider, entry, pod, CC_STATE_CREATING, \"\");\n", "")],
+        "edits": [(VK + "ops/wake.c",
+                   "vk_phase_publish(entry, VK_PHASE_CREATING, \"\") == VK_WRITE_POD_GONE",
+                   "!entry")],
     },
     {
         "name": "unverified-copy-removed",
@@ -173,22 +178,16 @@ MUTANTS = [
         "scenario": "baseline-stuck",
         "why": "new sub-agents get the memory of a dead main when its baseline cannot be removed",
         # It is removed with its pod, and again before the next VM boots.
-        "edits": [(VK + "host/wake_source.c",
-                   "    return rc == 0 ? 0 : cc_err_wrap(err, \"drop fork baseline %s of an earlier vm\", baseline);",
-                   "    return rc != CC_CANCELED ? 0 : cc_err_wrap(err, \"drop %s\", baseline);"),
-                  (VK + "host/wake_source.c",
-                   "        if (!removals[i].is_gone)",
-                   "        if (!removals[i].is_gone && i == 0)")],
+        "edits": [(VK + "host/local_snapshots.c",
+                   "return rc == 0 ? 0 : cc_err_wrap(err, \"drop fork",
+                   "return rc != CC_CANCELED ? 0 : cc_err_wrap(err, \"drop fork"),
+                  (VK + "host/local_snapshots.c", "if (!removals[i].is_gone)", "if (!removals[i].is_gone && i == 0)")],
     },
     {
         "name": "failed-create-stays-tracked",
         "scenario": "sleep",
         "why": "the next try is a wake from a snapshot that never was",
-        "edits": [(VK + "ops/create.c",
-                   "    vk_lifecycle_publish(provider, create->entry, create->pod, CC_STATE_FAILED, err->msg);\n"
-                   "    let_go(create);",
-                   "    vk_lifecycle_publish(provider, create->entry, create->pod, CC_STATE_FAILED, err->msg);\n"
-                   "")],
+        "edits": [(VK + "ops/create.c", "    if (rc != 0)\n        vk_entry_untrack(entry);\n", "")],
     },
     {
         "name": "unknown-copy-boots-anew",
@@ -212,19 +211,21 @@ MUTANTS = [
         "name": "sleeper-taken-for-an-exit",
         "scenario": "sleep",
         "why": "a pod is given up because its VM was removed for its sleep",
-        "edits": [(VK + "monitor/vm_events.c",
-                   " && !vk_entry_wants_sleep(entry) && !entry->deleting &&",
-                   " && !entry->deleting &&")],
+        "edits": [(VK + "state/machine.c",
+                   "return desired.goal == VK_GOAL_HIBERNATE ? VK_ACTION_NONE : VK_ACTION_CHECK_VM;",
+                   "return VK_ACTION_CHECK_VM;"),
+                  (VK + "state/machine.c",
+                   "    if (state->vm != VK_VM_UP || state->deletion",
+                   "    if (state->vm == VK_VM_NONE || state->deletion")],
     },
     {
         "name": "exit-event-believed",
         "scenario": "exit-unknown",
         "why": "a listing that failed says that all VMs are gone",
-        "edits": [
-            (VK + "monitor/vm_events.c",
-             "    rc = inspect(exit, &guest.vm);",
-             "    rc = CC_NOT_FOUND;"),
-        ],
+        "edits": [(VK + "ops/check_vm.c",
+                   "rc = runtime->ops->inspect(runtime->ctx, op->vm_id, &ret->vm, &err);",
+                   "rc = op->event == VK_ON_VM_EXIT ? CC_NOT_FOUND : runtime->ops->inspect(runtime->ctx, "
+                   "op->vm_id, &ret->vm, &err);")],
     },
     {
         "name": "eviction-without-a-uid",
@@ -236,36 +237,47 @@ MUTANTS = [
         "name": "sleeper-given-up-by-a-recheck",
         "scenario": "exit-unknown-asleep",
         "why": "a look that was owed since before the sleep finds no VM, and the pod goes",
-        "edits": [(VK + "ops/check_vm.c",
-                   "        if (!is_meant_to_go(job->entry))\n",
-                   "        if (!is_meant_to_go(job->entry) || provider)\n")],
-    },
-    {
-        "name": "resumed-hibernate-unclaimed",
-        "scenario": "taken-back-away",
-        "why": "a guest is called awake while the last wish removes it",
-        "edits": [(VK + "ops/resume.c", "    entry->resumed = vk_resume_name(resume);\n", "")],
+        "edits": [(VK + "state/machine.c",
+                   "    case VK_ON_RECHECK:\n"
+                   "        return check(state, desired, observed);",
+                   "        return check(state, desired, observed);\n"
+                   "    case VK_ON_RECHECK:\n"
+                   "        return VK_ACTION_CHECK_VM;"),
+                  (VK + "state/transition.c",
+                   "entry->held_until = entry->inbox.due[VK_ON_RECHECK] = ",
+                   "entry->held_until = ")],
     },
     {
         "name": "failure-outlives-its-wish",
         "scenario": "taken-back-away",
         "why": "a guest that runs stays failed since its daemon was away when the wish went",
-        "edits": [(VK + "ops/resume.c", "    if (cc_text_equal(state, CC_STATE_READY))",
-                   "    if (cc_text_equal(state, CC_STATE_READY) || cc_text_equal(state, CC_STATE_FAILED))")],
+        "edits": [(VK + "state/machine.c",
+                   "    /* A `ready` beside",
+                   "    if (observed == VK_ON_RESTART && vk_phase_is_failed(state->phase))\n"
+                   "        return VK_ACTION_ECHO;\n"
+                   "    /* A `ready` beside")],
     },
     {
         "name": "failed-resume-is-final",
         "scenario": "taken-back-away",
         "why": "a guest that could not be started for its sleep stays failed when it is wanted awake",
-        "edits": [(VK + "ops/resume.c", "        entry->unjudged = vk_job_is_current(job);\n", "")],
+        "edits": [(VK + "ops/hibernate_recovery.c",
+                   "        vk_entry_set_vm_state(op->entry, VK_VM_SAVED);\n"
+                   "        op->origin",
+                   "        op->origin"),
+                  (VK + "state/machine.c",
+                   "state->phase != VK_PHASE_FAILED_VM;",
+                   "!vk_phase_is_failed(state->phase);")],
     },
     {
         "name": "vm-without-a-state-left",
         "scenario": "unwritten",
         "why": "a VM that was adopted by name is never called ready",
-        "edits": [(VK + "ops/resume.c",
-                   "    if (cc_text_equal(state, CC_STATE_READY))",
-                   "    if (cc_text_equal(state, CC_STATE_READY) || cc_text_is_empty(state))")],
+        "edits": [(VK + "state/machine.c",
+                   "    /* A `ready` beside",
+                   "    if (state->phase == VK_PHASE_NONE)\n"
+                   "        return VK_ACTION_ECHO;\n"
+                   "    /* A `ready` beside")],
     },
     {
         "name": "orphan-removed-unasked",
@@ -278,8 +290,9 @@ MUTANTS = [
         "scenario": "orphans",
         "why": "the address of a guest that still runs is given to another",
         "edits": [(VK + "host/orphans.c",
-                   "    rc = vk_remove_seen(provider, vm->id, &err);\n",
-                   "    vk_leases_release(provider, vm);\n    rc = vk_remove_seen(provider, vm->id, &err);\n")],
+                   "    rc = vk_remove_and_verify(",
+                   "    vk_leases_release(provider, vm);\n"
+                   "    rc = vk_remove_and_verify(")],
     },
     {
         "name": "orphan-remove-not-repeated",
@@ -381,10 +394,8 @@ MUTANTS = [
         "name": "vm-that-does-not-start-is-evicted",
         "scenario": "exit-for-good",
         "why": "its pod's delete removes it with its disk",
-        "edits": [
-            (VK + "monitor/vm_events.c",
-             "        report_start_failed(exit, err);",
-             "        exit ? evict(exit) : report_start_failed(exit, err);"),
-        ],
+        "edits": [(VK + "ops/check_vm.c",
+                   "            note_failed_start(op, &err);",
+                   "            op ? evict(op) : note_failed_start(op, &err);")],
     },
 ]

@@ -27,12 +27,14 @@ MUTANTS = [
         "name": "suspended-list-cleared-first",
         "scenario": "deleted-asleep",
         "why": "a VM whose pod goes before it wakes is owed nothing",
-        "edits": [
-            # Any recorded VM, and any fork, is restored from its tag as well.
-            (OP + "create.c", "(blueprint->force_restore || forks(blueprint) ||", "(blueprint->force_restore ||"),
-            (OP + "create.c", "cc_strlist_has(&pass->record.vms, blueprint->vm_name) ||\n", "\n"),
-            (OP + "unsuspend.c", "    if (count == 0)\n        record->suspended = (struct cc_strlist){0};",
-                   "    record->suspended = (struct cc_strlist){0};\n    record->restore = (struct cc_strlist){0};")],
+        "edits": [(OP + "create.c",
+                   "(blueprint->force_restore || forks(blueprint) || op_reclaim_has(&pass->record, "
+                   "blueprint->vm_name) ||",
+                   "(blueprint->force_restore ||"),
+                  (OP + "unsuspend.c",
+                   "    record_unsuspend(pass, asleep, count);\n",
+                   "    record_unsuspend(pass, asleep, count);\n"
+                   "    pass->record.suspended = pass->record.restore = (struct cc_strlist){0};\n")],
     },
     {
         "name": "later-generation-asked",

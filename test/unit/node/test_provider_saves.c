@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json.h"
 #include "base/text.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "support/node/provider_bench.h"
@@ -524,12 +525,74 @@ static void copy_without_a_tag_stays_while_a_set_records_it(struct provider_benc
     ck_assert(!fake_host_has_snapshot(bench->host, N));
 }
 
+static void observe(struct provider_bench *bench) {
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    vk_provider_observe(bench->provider, pod);
+    cc_pod_unref(pod);
+}
+
+static void cancel_interrupts_the_push(struct provider_bench *bench) {
+    make(bench);
+    begin_slow_hibernate(bench);
+    work(bench, PUSH_MS / 10);
+    ck_assert(!is_running(bench, N));
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    observe(bench);
+    work(bench, PUSH_MS / 10);
+    expect_guest(bench, last_count);
+    finish(bench);
+    work(bench, PUSH_MS);
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "hibernate"));
+}
+
+static void forced_delete_interrupts_the_push(struct provider_bench *bench) {
+    make(bench);
+    begin_slow_hibernate(bench);
+    work(bench, PUSH_MS / 10);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+    struct cc_mono began = cc_now_mono();
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    vk_provider_observe_gone(bench->provider, pod);
+    finish(bench);
+    ck_assert_int_lt(cc_mono_diff_ms(cc_now_mono(), began), PUSH_MS / 10);
+    ck_assert_uint_ge(fake_host_vm_memory(bench->host, N), last_count);
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "hibernate"));
+    cc_pod_unref(pod);
+}
+
+static void status_is_published_during_the_push(struct provider_bench *bench) {
+    make(bench);
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True");
+    begin_slow_hibernate(bench);
+    work(bench, PUSH_MS / 10);
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "False");
+    json_t *pod = json_deep_copy(fake_kube_get(bench->server, "pods", "ns", "demo-0"));
+
+    cc_json_set_text(cc_json_path(pod, "status", NULL), "phase", "Unknown");
+    fake_kube_put(bench->server, pod);
+    json_decref(pod);
+    const struct cc_pod *changed = provider_bench_pod(bench, "demo-0");
+
+    vk_provider_recheck_status(bench->provider, changed);
+    cc_pod_unref(changed);
+    work(bench, PUSH_MS / 10);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernating");
+    ck_assert_str_eq(provider_bench_status(bench, "demo-0", "phase"), "Running");
+    finish(bench);
+    resume_without_loss(bench);
+}
+
 #define BENCH_TEST(body)                                                                                               \
     START_TEST(saves__##body) {                                                                                        \
         provider_bench_run(NULL, body);                                                                                \
     }                                                                                                                  \
     END_TEST
 BENCH_TEST(slow_push_loses_nothing)
+BENCH_TEST(status_is_published_during_the_push)
+BENCH_TEST(forced_delete_interrupts_the_push)
+BENCH_TEST(cancel_interrupts_the_push)
 BENCH_TEST(vm_found_stopped_after_an_inspect_timeout_is_ready_again)
 BENCH_TEST(discarded_copy_goes_with_its_pod)
 BENCH_TEST(failed_push_restores_in_place)
@@ -591,6 +654,9 @@ int main(void) {
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, saves__fresh_boot_of_a_pod_that_expects_a_snapshot_is_a_loss);
     tcase_add_test(tcase, saves__slow_push_loses_nothing);
+    tcase_add_test(tcase, saves__status_is_published_during_the_push);
+    tcase_add_test(tcase, saves__forced_delete_interrupts_the_push);
+    tcase_add_test(tcase, saves__cancel_interrupts_the_push);
     tcase_add_test(tcase, saves__failed_push_restores_in_place);
     tcase_add_test(tcase, saves__guest_runs_while_the_registry_is_down);
     tcase_add_test(tcase, saves__cancel_during_the_push_restores_in_place);

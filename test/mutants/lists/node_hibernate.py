@@ -84,7 +84,7 @@ MUTANTS = [
         "edits": [
             (VK + "ops/hibernate_recovery.c",
              "    if (is_missing || guest.save == VK_SAVE_FINAL || guest.save == VK_SAVE_LIVE) {",
-             "    if (had_id && (guest.save == VK_SAVE_FINAL || guest.save == VK_SAVE_LIVE)) {"),
+             "    if (vk_pod_has_id(op->pod) && (guest.save == VK_SAVE_FINAL || guest.save == VK_SAVE_LIVE)) {"),
         ],
     },
     {
@@ -386,7 +386,7 @@ MUTANTS = [
         "edits": [
             (VK + "ops/hibernate_recovery.c",
              "(durable == DURABLE_DIFFERENT && save != VK_SAVE_NONE)",
-             "(durable == DURABLE_DIFFERENT && !work)"),
+             "(durable == DURABLE_DIFFERENT && !op)"),
         ],
     },
     {

@@ -338,7 +338,7 @@ MUTANTS = [
              "    return rc != 0;"),
             (VK + "recovery/snapshot_gc.c",
              "    return found;",
-             "    return found && provider->stopping;"),
+             "    return found && provider->is_stopping;"),
         ],
     },
     {
@@ -349,7 +349,7 @@ MUTANTS = [
         "edits": [(VK + "recovery/snapshot_gc.c",
                    "    if (!registry)\n        return false;",
                    "    if (!registry)\n        return true;"),
-                  (VK + "recovery/snapshot_gc.c", "    return found;", "    return found && provider->stopping;")],
+                  (VK + "recovery/snapshot_gc.c", "    return found;", "    return found && provider->is_stopping;")],
     },
     {
         "name": "half-made-vm-not-watched",

@@ -251,7 +251,7 @@ check: deps ## builds release and asan, unit tests in both, tree rules, integrat
 lint: ## gcc and clang without warnings, clang-tidy, format, spelling, ruff, mypy, shellcheck, yields
 	@hack/deps lint
 	@hack/lint
-valgrind: deps ## the unit tests under valgrind
+valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by BASE=seed
 	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
 # A bar that is missed must not hide the rows after it.

@@ -24,7 +24,7 @@ MUTANTS = [
     },
     {
         "name": "compensation-without-inspect",
-        "scenario": "sleep",
+        "scenario": "remove-refused",
         "why": "a failed `vm rm` may have stopped the guest: its tag is all there is",
         "edits": [(VK + "ops/hibernate.c",
                    "    if (is_running)\n"
@@ -43,7 +43,7 @@ MUTANTS = [
     },
     {
         "name": "owed-remove-without-a-look",
-        "scenario": "remove-unknown",
+        "scenario": "old-cli-remove",
         "why": "a guest that ran on after its snapshot is removed",
         "edits": [(VK + "ops/hibernate.c",
                    "    if (rc != 0 && rc != CC_NOT_FOUND)\n",
@@ -79,7 +79,7 @@ MUTANTS = [
     },
     {
         "name": "shell-started-at-resume",
-        "scenario": "sleep",
+        "scenario": "remove-half-done-twice",
         "why": "a resumed hibernate boots what its remove left, and saves that over the guest",
         "edits": [
             (VK + "ops/hibernate_recovery.c",
@@ -103,13 +103,13 @@ MUTANTS = [
     },
     {
         "name": "tag-of-a-spared-guest-kept",
-        "scenario": "remove-refused",
+        "scenario": "old-cli-remove",
         "why": "the tag of a hibernate that was undone describes a guest that runs on",
         "edits": [(VK + "ops/hibernate.c", "    if (vk_tag_drop(op, &err) != 0)", "    if (!op->pod)")],
     },
     {
         "name": "id-of-a-spared-guest-hidden",
-        "scenario": "remove-refused",
+        "scenario": "old-cli-remove",
         "why": "a guest that runs on is not found under its pod",
         "edits": [(VK + "ops/hibernate.c", "    vk_endpoint_show(op->entry);\n", "")],
     },
@@ -143,7 +143,7 @@ MUTANTS = [
     },
     {
         "name": "owed-retry-forgotten",
-        "scenario": "sleep",
+        "scenario": "remove-unknown",
         "why": "a hibernate or wake that fails once has failed for good",
         "edits": [(VK + "worker/worker.c", "    if (!op->is_final) {", "    if (op->is_final && is_stop) {")],
     },
@@ -201,7 +201,7 @@ MUTANTS = [
     },
     {
         "name": "asleep-before-the-remove",
-        "scenario": "remove-unknown",
+        "scenario": "old-cli-remove",
         "why": "a set is called Suspended over a guest that runs",
         "edits": [(VK + "ops/hibernate.c",
                    "    if (vk_remove_and_verify(",
@@ -275,7 +275,7 @@ MUTANTS = [
     },
     {
         "name": "down-vm-not-judged",
-        "scenario": "taken-back",
+        "scenario": "taken-back-away",
         "why": "nobody finds out whether a VM that is down was to be removed",
         "edits": [(VK + "state/machine.c",
                    "    if (state->vm == VK_VM_SAVED)\n"
@@ -423,7 +423,7 @@ MUTANTS = [
     },
     {
         "name": "guest-runs-on-after-its-save",
-        "scenario": "reboot-amid-push",
+        "scenario": "remove-refused",
         "why": "what it does during the push is lost",
         "edits": [(VK + "ops/save.c",
                    "rc = runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);",

@@ -5,7 +5,7 @@ MUTANTS = [
     {
         "name": "fork-baseline-kept",
         "why": "new sub-agents get the memory of a dead main",
-        "scenario": "vm-lost",
+        "scenario": "image",
         "edits": [(VK + "ops/bring_up.c",
                    "    if (work->path != VK_PATH_RESTORE)\n"
                    "        rc = vk_baseline",
@@ -17,7 +17,7 @@ MUTANTS = [
     },
     {
         "name": "evidence-error-is-absence",
-        "scenario": "away",
+        "scenario": "tag-forgotten",
         "why": "a registry that cannot be asked boots a sleeping guest anew",
         "edits": [(VK + "host/evidence.c",
                    "        ret->kind = VK_EVIDENCE_UNAVAILABLE;\n"
@@ -42,7 +42,7 @@ MUTANTS = [
     },
     {
         "name": "unready-cache-is-empty",
-        "scenario": "away",
+        "scenario": "reboot",
         "why": "all that the cache does not show yet is torn down",
         "edits": [("vk-cocoon/pods/pod_controller.c", "    int rc = cc_cache_wait_synced(controller->cache, err);", "    int rc = 0;"),
                   ("vk-cocoon/pods/pod_controller.c",
@@ -86,7 +86,7 @@ MUTANTS = [
     },
     {
         "name": "bring-up-without-a-look",
-        "scenario": "sleep",
+        "scenario": "wake-down",
         "why": "a clone or run that failed has made the VM, and a second one is made",
         "edits": [(VK + "ops/bring_up.c",
                    "    if (!named || (!named->suspect && !named->watched))",
@@ -94,7 +94,7 @@ MUTANTS = [
     },
     {
         "name": "cut-off-hibernate-not-resumed",
-        "scenario": "sleep",
+        "scenario": "remove-half-done-twice",
         "why": "a suspend waits for ever for a daemon that was restarted",
         "edits": [(VK + "state/machine.c", "return VK_ACTION_RESUME_HIBERNATE;", "return VK_ACTION_ECHO;")],
     },
@@ -131,7 +131,7 @@ MUTANTS = [
     },
     {
         "name": "wake-not-announced",
-        "scenario": "tag-forgotten",
+        "scenario": "wake-down",
         "why": "a wake that ends well after one that failed is never heard of",
         "edits": [(VK + "ops/wake.c",
                    "vk_phase_publish(entry, VK_PHASE_CREATING, \"\") == VK_WRITE_POD_GONE",
@@ -185,7 +185,7 @@ MUTANTS = [
     },
     {
         "name": "failed-create-stays-tracked",
-        "scenario": "sleep",
+        "scenario": "discarded",
         "why": "the next try is a wake from a snapshot that never was",
         "edits": [(VK + "ops/create.c", "    if (rc != 0)\n        vk_entry_untrack(entry);\n", "")],
     },
@@ -209,7 +209,7 @@ MUTANTS = [
     },
     {
         "name": "sleeper-taken-for-an-exit",
-        "scenario": "sleep",
+        "scenario": "exit-amid-push",
         "why": "a pod is given up because its VM was removed for its sleep",
         "edits": [(VK + "state/machine.c",
                    "return desired.goal == VK_GOAL_HIBERNATE ? VK_ACTION_NONE : VK_ACTION_CHECK_VM;",

@@ -25,7 +25,7 @@ MUTANTS = [
     },
     {
         "name": "stale-tag-gate-off",
-        "scenario": "twice",
+        "scenario": "registry-less",
         "why": "an old tag is taken for this suspend's",
         "edits": [(OP + "suspend.c",
                    "!cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) || lifecycle.observed_generation < generation)",
@@ -49,7 +49,7 @@ MUTANTS = [
     },
     {
         "name": "status-written-every-pass",
-        "scenario": "sleep",
+        "scenario": "hibernation",
         "why": "a settled set is never quiet",
         "edits": [(OP + "pass.c", "    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))\n        return 0;\n", ""),
                   (OP + "pass.c", "    if (!patch)\n        return 0;\n    const char *before = present->phase;",

@@ -4,10 +4,18 @@
 #include "base/text.h"
 
 const char *vk_phase_name(enum vk_phase phase) {
-    static const char *const names[] = {"", CC_STATE_CREATING, CC_STATE_READY, CC_STATE_HIBERNATING,
-                                        CC_STATE_HIBERNATED};
+    static const char *const names[VK_PHASE_COUNT] = {
+        [VK_PHASE_NONE] = "",
+        [VK_PHASE_CREATING] = CC_STATE_CREATING,
+        [VK_PHASE_READY] = CC_STATE_READY,
+        [VK_PHASE_HIBERNATING] = CC_STATE_HIBERNATING,
+        [VK_PHASE_HIBERNATED] = CC_STATE_HIBERNATED,
+        [VK_PHASE_FAILED_OPERATION] = CC_STATE_FAILED,
+        [VK_PHASE_FAILED_VM] = CC_STATE_FAILED,
+        [VK_PHASE_FAILED_SETUP] = CC_STATE_FAILED,
+    };
 
-    return vk_phase_is_failed(phase) ? CC_STATE_FAILED : names[phase];
+    return names[phase];
 }
 
 const char *vk_setup_mark(enum vk_setup setup) {

@@ -368,12 +368,6 @@ MUTANTS = [
                    "        return false;")],
     },
     {
-        "name": "update-for-a-busy-worker-lost",
-        "scenario": "taken-back-away",
-        "why": "a generation that arrives during an operation is never reported",
-        "edits": [(VK + "provider.c", "        vk_inbox_defer_update(entry, pod);\n", "")],
-    },
-    {
         "name": "delete-waits-for-a-stalled-wake",
         "scenario": "discarded",
         "why": "a pod cannot be deleted while the registry does not respond to its wake",

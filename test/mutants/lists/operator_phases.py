@@ -21,6 +21,8 @@ MUTANTS = [
              "    (void)err;\n    return text ? 0 : 0;"),
             (OP + "deletion.c", "    for (size_t i = 0; i < record->vms.count; i++)\n        add_name(&names, arena, record->vms.items[i]);\n",
              "    (void)record;\n"),
+            # The list of guests in the status is a third source of names.
+            (OP + "deletion.c", "        if (!op_pods_find(pods, set->status.guests[i].pod_name))\n", "        if (!pods)\n"),
         ],
     },
     {

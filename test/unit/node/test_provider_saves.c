@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/recovery/snapshot_gc.h"
+#include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
 
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
@@ -584,12 +585,25 @@ static void status_is_published_during_the_push(struct provider_bench *bench) {
     resume_without_loss(bench);
 }
 
+/* The check of a running VM writes nothing, so no later version of the pod would bring the generation again. */
+static void update_for_a_busy_worker_is_handled_later(struct provider_bench *bench) {
+    make(bench);
+    fake_host_set_latency(bench->host, "vm inspect", 5000);
+    vk_inbox_post(vk_entry_find(bench->provider, "ns", "demo-0"), VK_ON_VM_EXIT);
+    provider_bench_sleep(1000);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_GENERATION "=2", NULL), 0);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_GENERATION), "1");
+    provider_bench_sleep(5000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_GENERATION), "2");
+}
+
 #define BENCH_TEST(body)                                                                                               \
     START_TEST(saves__##body) {                                                                                        \
         provider_bench_run(NULL, body);                                                                                \
     }                                                                                                                  \
     END_TEST
 BENCH_TEST(slow_push_loses_nothing)
+BENCH_TEST(update_for_a_busy_worker_is_handled_later)
 BENCH_TEST(status_is_published_during_the_push)
 BENCH_TEST(forced_delete_interrupts_the_push)
 BENCH_TEST(cancel_interrupts_the_push)
@@ -654,6 +668,7 @@ int main(void) {
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, saves__fresh_boot_of_a_pod_that_expects_a_snapshot_is_a_loss);
     tcase_add_test(tcase, saves__slow_push_loses_nothing);
+    tcase_add_test(tcase, saves__update_for_a_busy_worker_is_handled_later);
     tcase_add_test(tcase, saves__status_is_published_during_the_push);
     tcase_add_test(tcase, saves__forced_delete_interrupts_the_push);
     tcase_add_test(tcase, saves__cancel_interrupts_the_push);

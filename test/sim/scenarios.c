@@ -307,6 +307,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"clone", "a family that is cloned from an image sleeps, wakes, moves, and gets another image", 2, story_clone},
     {"vanished-restart", "the operator restarts after the pods of hibernated guests have vanished", 2,
      story_vanished_over_a_restart},
+    {"tag-denied", "the registry denies the tag of a toolbox whose pod is recreated", 1, story_returns_without_a_tag},
+    {"recovered-unseen", "a sub-agent recovers while the operator's cache shows it failed", 1, story_recovered_unseen},
     {"wake-fails", "wakes fail for 20 minutes, and then the guests resume", 1, story_wake_fails_for_long},
     {"discarded", "a user discards a snapshot that cannot be restored", 1, story_discarded},
     {"kept-latest", "a suspended set is deleted, and its snapshots stay as :latest", 1, story_kept_as_latest},

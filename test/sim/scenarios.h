@@ -124,6 +124,8 @@ CC_YIELDS void story_stray(struct sim_world *world);
 CC_YIELDS void story_sleepers_of_a_lost_node(struct sim_world *world);
 
 /* scenarios_snapshots.c */
+CC_YIELDS void story_returns_without_a_tag(struct sim_world *world);
+CC_YIELDS void story_recovered_unseen(struct sim_world *world);
 CC_YIELDS void story_vanished_over_a_restart(struct sim_world *world);
 CC_YIELDS void story_wake_fails_for_long(struct sim_world *world);
 CC_YIELDS void story_discarded(struct sim_world *world);

@@ -1,6 +1,7 @@
 /* Scenarios in which a snapshot is the only copy of a guest, and the operator must keep it unless a user says
  * otherwise. */
 #include "base/json.h"
+#include "base/text.h"
 #include "meta/keys.h"
 #include "scenarios.h"
 
@@ -39,6 +40,51 @@ void story_vanished_over_a_restart(struct sim_world *world) {
     sim_sleep(world, 300000);
     node->is_cut_off = false;
     expect_all_resumed(world, memory);
+}
+
+static int deny_everything(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
+                           struct cc_err *err) {
+    (void)ctx;
+    (void)op;
+    return cc_err_set(err, CC_NOT_FOUND, "%s:%s is unknown", repository, cc_text_or(reference, ""));
+}
+
+/* The node finds no tag, so only the operator's mark on the new pod keeps it from booting fresh. */
+void story_returns_without_a_tag(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.has_toolbox = true});
+    story_suspend(world, true);
+    story_settle(world);
+    uint64_t memory = story_memory(world, "a-tb");
+
+    sim_user_delete_pod(world, "a-tb");
+    story_settle(world);
+    story_suspend(world, false);
+    for (int i = 0; i < 1000 && !sim_pod(world, "a-tb"); i++)
+        sim_sleep(world, 10);
+    if (sim_pod(world, "a-tb") && cc_text_is_empty(story_node_of(world, "a-tb"))) {
+        world->operators[0].restart_ms = 30000;
+        sim_daemon_kill(&world->operators[0], "to miss that the tag is absent");
+        cc_memory_registry_set_hook(world->store, deny_everything, NULL);
+        sim_sleep(world, 5000);
+        cc_memory_registry_set_hook(world->store, NULL, NULL);
+    }
+    story_settle(world);
+    story_expect_memory(world, "a-tb", memory);
+    story_delete_set(world);
+}
+
+/* The operator's cache still shows the failure when the longest delay before a rebuild ends. */
+void story_recovered_unseen(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){0});
+    fake_host_fail_always(world->hosts[0], "vm clone", (struct fake_fault){.kind = FAKE_FAIL});
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':1}}}");
+    sim_sleep(world, 13000);
+    world->operators[0].held = "/pods";
+    fake_host_clear_faults(world->hosts[0]);
+    sim_sleep(world, 45000);
+    world->operators[0].held = NULL;
+    story_settle(world);
+    story_delete_set(world);
 }
 
 /* Sub-agents and toolboxes are judged only beside a Ready main, so the main resumes and the others do not. */

@@ -25,7 +25,7 @@ MUTANTS = [
     },
     {
         "name": "suspended-list-cleared-first",
-        "scenario": "deleted-asleep",
+        "scenario": "tag-denied",
         "why": "a VM whose pod goes before it wakes is owed nothing",
         "edits": [(OP + "create.c",
                    "(blueprint->force_restore || forks(blueprint) || op_reclaim_has(&pass->record, "
@@ -65,7 +65,7 @@ MUTANTS = [
     },
     {
         "name": "stale-failure-believed",
-        "scenario": "exits",
+        "scenario": "recovered-unseen",
         "why": "a VM that came up again is rebuilt",
         "edits": [(OP + "rebuild.c", "    if (rc == 0 && !is_bad)\n", "    if (rc == 0 && !is_bad && !matches)\n"),
                   (OP + "rebuild.c", "int rc = op_pass_delete_pod_unchanged(pass, owned->pod, err);",

@@ -284,7 +284,7 @@ def main():
 if __name__ == "__main__":
     reason = "" if os.environ.get("E2E_MACHINE") else why_not()
     if reason:
-        print(f"e2e was not run: {reason}\ne2e: 0 passed, 0 failed")
+        print(f"e2e: skipped: {reason}\ne2e: 0 passed, 0 failed")
         sys.exit(0)
     enter_machine()
     sys.exit(main())

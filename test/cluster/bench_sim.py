@@ -8,7 +8,7 @@ import sys
 from cluster import REPO
 
 SEEDS = os.environ.get("BENCH_SEEDS", "200")
-BAR = 10
+BAR = 5
 
 
 def main():

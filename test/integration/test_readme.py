@@ -90,12 +90,17 @@ def readme_commands():
                                      if not any(line.startswith(start) for start in known)])
 
 
+def anchors_of(path):
+    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in re.findall(r"^#+ (.*)", path.read_text(), re.M)}
+
+
 def links():
     problems = []
     for document in sorted([*(ROOT / "docs").glob("*.md"), ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]):
-        for target in re.findall(r"\]\(([^)#]+)(?:#[^)]*)?\)", document.read_text()):
-            if "://" not in target and not (document.parent / target).exists():
-                problems.append(f"{document.relative_to(ROOT)}: {target}")
+        for target, anchor in re.findall(r"\]\(([^)#]*)(?:#([^)]*))?\)", document.read_text()):
+            path = document.parent / target if target else document
+            if "://" not in target and (not path.exists() or anchor and anchor not in anchors_of(path)):
+                problems.append(f"{document.relative_to(ROOT)}: {target}#{anchor}")
     check("links", problems)
 
 

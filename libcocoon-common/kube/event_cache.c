@@ -83,6 +83,21 @@ void cc_event_cache_free(struct cc_event_cache *cache) {
     free(cache);
 }
 
+static void drop_matching(struct table *table, const char *part) {
+    struct entry *entry, *next;
+
+    HASH_ITER (hh, table->entries, entry, next) {
+        if (strstr(entry->key, part))
+            drop_entry(table, entry);
+    }
+}
+
+void cc_event_cache_forget(struct cc_event_cache *cache, const char *part) {
+    drop_matching(&cache->groups, part);
+    drop_matching(&cache->events, part);
+    drop_matching(&cache->budgets, part);
+}
+
 unsigned cc_event_cache_count(const struct cc_event_cache *cache) {
     return HASH_COUNT(cache->groups.entries) + HASH_COUNT(cache->events.entries) + HASH_COUNT(cache->budgets.entries);
 }

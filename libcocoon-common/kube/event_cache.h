@@ -30,6 +30,8 @@ struct cc_event_verdict {
  * that is made if it is new. The cache remembers the event as sent. */
 void cc_event_cache_add(struct cc_event_cache *cache, const char *spam_key, const char *group_key, const char *message,
                         const char *name, struct cc_wall now, struct cc_event_verdict *ret);
+/* Drops every entry whose key contains part. */
+void cc_event_cache_forget(struct cc_event_cache *cache, const char *part);
 /* How many of the three tables' entries there are, for tests. */
 unsigned cc_event_cache_count(const struct cc_event_cache *cache);
 

@@ -24,7 +24,7 @@ static const struct cc_kube_resource event_resource = {"v1", "Event", "events", 
 struct event {
     char *api_version, *kind, *namespace, *name, *uid, *resource_version;
     enum cc_event_type type;
-    char *reason, *message;
+    char *reason, *message; /* NULL: no event, but a request to forget the object */
     struct cc_wall at;
     int64_t name_ns; /* `at`, made unique */
 };
@@ -227,7 +227,12 @@ static void drain(void *arg) {
 
     while (cc_channel_receive(recorder->queue, &item, NULL) == 0) {
         struct event *event cc_cleanup(free_event_p) = item;
-        correlate_and_send(recorder, event);
+        char *field cc_cleanup(cc_free_p) = event->reason ? NULL : cc_xasprintf("\x1f%s\x1f", event->uid);
+
+        if (field)
+            cc_event_cache_forget(recorder->cache, field);
+        else
+            correlate_and_send(recorder, event);
     }
     cc_event_set(&recorder->drained);
 }
@@ -271,6 +276,16 @@ void cc_event_recorder_set_tap(struct cc_event_recorder *recorder,
                                void *ctx) {
     recorder->tap = tap;
     recorder->tap_ctx = ctx;
+}
+
+void cc_event_recorder_forget(struct cc_event_recorder *recorder, const char *uid) {
+    if (!recorder || cc_text_is_empty(uid))
+        return;
+    struct event *event = CC_NEW(struct event);
+
+    event->uid = cc_xstrdup(uid);
+    if (!cc_channel_try_send(recorder->queue, event))
+        free_event(event); /* the cache is bounded anyway */
 }
 
 static void warn_of_drop(struct cc_event_recorder *recorder, const struct event *event) {

@@ -29,6 +29,9 @@ struct cc_event_object {
 /* A NULL recorder is silent. The message is made publishable (decision 46) and cut. */
 void cc_event_record(struct cc_event_recorder *recorder, const struct cc_event_object *object, enum cc_event_type type,
                      const char *reason, const char *format, ...) CC_PRINTF(5, 6);
+/* The object is gone for good: once its queued events are sent, their counts and rate limits are freed. Does not yield.
+ */
+void cc_event_recorder_forget(struct cc_event_recorder *recorder, const char *uid);
 /* Tests and simulators: called for every recorded event, before correlation. */
 void cc_event_recorder_set_tap(struct cc_event_recorder *recorder,
                                void (*tap)(void *ctx, const struct cc_event_object *object, enum cc_event_type type,

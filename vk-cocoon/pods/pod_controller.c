@@ -254,8 +254,10 @@ static int tear_down_predecessors(struct vk_pod_controller *controller, struct p
     const struct cc_pod *pod;
     while ((pod = next_predecessor(controller, state))) {
         int rc = tear_down_gone(controller, state, pod, err);
-        if (!rc)
+        if (!rc) {
+            cc_event_recorder_forget(controller->options.events, pod->base.meta.uid);
             departed_remove(state, pod->base.meta.uid);
+        }
         cc_pod_unref(pod);
         if (rc)
             return rc;

@@ -256,11 +256,30 @@ FIBER_TEST(recorder__repeats_of_one_reason_do_not_suppress_another) {
     world_close(&w);
 }
 
+FIBER_TEST(recorder__forgets_only_the_object_that_is_gone) {
+    const struct cc_event_object other = {&sets, "ns", "other", "uid-10", "7"};
+    struct world w;
+
+    world_open(&w);
+    cc_event_record(w.recorder, &demo, CC_EVENT_NORMAL, "R", "m");
+    cc_event_record(w.recorder, &other, CC_EVENT_NORMAL, "R", "m");
+    cc_event_recorder_forget(w.recorder, demo.uid);
+    settle();
+    fake_kube_forget_requests(w.fake);
+    cc_event_record(w.recorder, &demo, CC_EVENT_NORMAL, "R", "m");
+    cc_event_record(w.recorder, &other, CC_EVENT_NORMAL, "R", "m");
+    settle();
+    ck_assert_uint_eq(fake_kube_requests(w.fake, "POST", NULL), 1);
+    ck_assert_uint_eq(fake_kube_requests(w.fake, "PATCH", "/events/other."), 1);
+    world_close(&w);
+}
+
 int main(void) {
     Suite *suite = suite_create("kube/event_recorder");
     TCase *tcase = tcase_create("event_recorder");
 
     tcase_add_test(tcase, recorder__writes_a_core_event);
+    tcase_add_test(tcase, recorder__forgets_only_the_object_that_is_gone);
     tcase_add_test(tcase, recorder__raises_the_count_of_a_repeated_event);
     tcase_add_test(tcase, recorder__merges_similar_events_and_keeps_to_a_budget);
     tcase_add_test(tcase, recorder__tries_again_what_never_arrived_but_no_refusal);

@@ -250,9 +250,9 @@ START_TEST(post_clone__windows_argv) {
     ck_assert_str_eq(command.argv[1], "-nop");
     ck_assert_str_eq(command.argv[2], "-c");
     ck_assert_str_eq(command.argv[3], "$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice -Confirm:$false;"
-                              "$x|Enable-PnpDevice -Confirm:$false");
+                                      "$x|Enable-PnpDevice -Confirm:$false");
     ck_assert_str_eq(command.hint, "powershell -nop -c '$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice "
-                           "-Confirm:$false;$x|Enable-PnpDevice -Confirm:$false'");
+                                   "-Confirm:$false;$x|Enable-PnpDevice -Confirm:$false'");
     cc_arena_done(&arena);
     CC_VECTOR("07-L3");
     CC_VECTOR("06-80");

@@ -463,7 +463,8 @@ BENCH_TEST(delete__left_baseline_blocks, left_baseline_blocks)
  * nothing of it. The baseline of its last life would be forked when it comes back (seed 2026113407017). */
 static void lone_baseline_goes(struct provider_bench *bench) {
     make(bench, NEVER_POD);
-    AS_WORKER(vk_entry_find(bench->provider, "ns", "demo-0"), vk_entry_annotate(vk_entry_find(bench->provider, "ns", "demo-0"), CC_KEY_HIBERNATE, "true"));
+    AS_WORKER(vk_entry_find(bench->provider, "ns", "demo-0"),
+              vk_entry_annotate(vk_entry_find(bench->provider, "ns", "demo-0"), CC_KEY_HIBERNATE, "true"));
     provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE "=true");
     fake_host_set_vm_state(bench->host, N, "stopped", false);
     fake_host_fail_nth(bench->host, "snapshot inspect", 1, (struct fake_fault){.kind = FAKE_FAIL});

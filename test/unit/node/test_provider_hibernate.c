@@ -544,7 +544,8 @@ static void sleep_withdrawn_before_ready(struct provider_bench *bench) {
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", &err), 0);
     provider_bench_sleep(1000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "creating");
-    AS_WORKER(entry_of(bench), vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true")); /* delivered, and not yet acted on */
+    AS_WORKER(entry_of(bench),
+              vk_entry_annotate(entry_of(bench), CC_KEY_HIBERNATE, "true")); /* delivered, and not yet acted on */
     provider_bench_sleep(1000);
     fake_host_set_lease(bench->host, fake_host_vm_mac(bench->host, N, 0), "10.44.1.9");
     ck_assert_int_eq(provider_bench_update(bench, "demo-0", &err), 0);

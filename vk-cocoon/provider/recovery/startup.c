@@ -181,7 +181,7 @@ static void resume(struct startup *startup, size_t index) {
         cc_ignore(vk_inbox_await_idle(entry, NULL), "the startup is cancelled");
 }
 
-static int run(struct startup *startup, struct cc_err *err) {
+static int recover_all(struct startup *startup, struct cc_err *err) {
     const struct vk_provider_options *options = &startup->provider->options;
     size_t count = startup->pods->count;
 
@@ -222,7 +222,7 @@ int vk_startup(struct vk_provider *provider, const struct cc_object_list *pods, 
     if (runtime->ops->list(runtime->ctx, &list, err) != 0)
         return cc_err_wrap(err, "list vms");
     struct startup startup = {.provider = provider, .pods = pods, .vms = list.items, .vm_count = list.count};
-    int rc = run(&startup, err);
+    int rc = recover_all(&startup, err);
 
     vk_vm_list_done(&list);
     return rc;

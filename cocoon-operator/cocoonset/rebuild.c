@@ -239,6 +239,13 @@ CC_YIELDS static int keep_for_snapshot(struct op_pass *pass, const struct cc_pod
     return rc == 0 ? 0 : cc_err_wrap(err, "probe the snapshot of pod %s", pod->base.meta.name);
 }
 
+/* The cache may still show the pod that the last rebuild deleted. Parking that one would block its replacement. */
+CC_YIELDS static int is_staying_live(struct op_pass *pass, struct op_owned_pod *owned, bool *ret, struct cc_err *err) {
+    int rc = op_pass_read_pod(pass, owned, ret, err);
+    *ret = rc == 0 && *ret && !cc_object_is_deleting(&owned->pod->base.meta);
+    return rc;
+}
+
 /* The pod was created to fork because no snapshot was known, and its node has found one. */
 static bool is_fork_refused(const struct cc_pod *pod) {
     return !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE) &&
@@ -268,6 +275,8 @@ int op_rebuild_triage(struct op_pass *pass, struct op_owned_pod *owned, bool mat
     int rc = matches ? keep_for_snapshot(pass, owned->pod, &decision, err) : 0;
     if (rc == 0 && matches && (decision.action == OP_REBUILD_DELETE || decision.action == OP_REBUILD_UNPARK))
         rc = is_failed_live(pass, owned, &is_bad, err);
+    if (rc == 0 && decision.action == OP_REBUILD_PARK)
+        rc = matches ? is_failed_live(pass, owned, &is_bad, err) : is_staying_live(pass, owned, &is_bad, err);
     if (rc == 0 && !is_bad)
         decision.action = OP_REBUILD_NOTHING; /* the watch brings the rest */
     switch (rc == 0 ? decision.action : OP_REBUILD_NOTHING) {

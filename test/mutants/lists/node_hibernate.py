@@ -172,8 +172,8 @@ MUTANTS = [
         "scenario": "local-deleted",
         "why": "without a registry the guest goes with its pod",
         "edits": [(VK + "ops/delete.c",
-                   "return (is_hibernated || cc_role_of_pod(",
-                   "return !op->pod && (is_hibernated || cc_role_of_pod(")],
+                   "return (is_hibernated || is_not_resumed || cc_role_of_pod(",
+                   "return !op->pod && (is_hibernated || is_not_resumed || cc_role_of_pod(")],
     },
     {
         "name": "set-unknown-is-going",

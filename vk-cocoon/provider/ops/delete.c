@@ -180,15 +180,16 @@ static bool is_only_copy(struct vk_op *op, bool has_vm) {
 
     if (cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT))
         return false;
-    /* A guest that was asked to resume and has not come up is still in there too. A sub-agent's slot is forked again
-     * then, and its old snapshot would stand in the way. */
+    bool is_not_resumed =
+        !has_vm && !vk_pod_has_id(op->pod) && (phase == VK_PHASE_CREATING || vk_phase_is_failed(phase));
+
+    /* A sub-agent that has run since is forked again, and its old snapshot would stand in the way. */
     if (!vk_registry(op->provider))
-        return (is_hibernated || cc_role_of_pod(op->pod, op->spec.vm_name) != CC_ROLE_IS_SUB_AGENT) &&
+        return (is_hibernated || is_not_resumed || cc_role_of_pod(op->pod, op->spec.vm_name) != CC_ROLE_IS_SUB_AGENT) &&
                !set_is_going(op);
     /* A resume that never got a VM may have failed for want of the tag. */
     if (!is_hibernated)
-        return !has_vm && !vk_pod_has_id(op->pod) && (phase == VK_PHASE_CREATING || vk_phase_is_failed(phase)) &&
-               !set_is_going(op);
+        return is_not_resumed && !set_is_going(op);
     /* A hibernate that never reported may have saved without a push; the snapshot GC judges by the tag later. */
     return phase != VK_PHASE_HIBERNATED;
 }

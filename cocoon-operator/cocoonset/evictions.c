@@ -66,7 +66,11 @@ CC_YIELDS static int handle(struct op_pass *pass, struct op_owned_pod *owned, st
     bool is_movable = cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS));
     /* This is how a user lets go of a guest whose eviction cannot finish. */
     if (cc_text_equal(pass->set->disruption_policy, CC_DISRUPTION_DISCARD))
-        return op_pass_annotate_pod(pass, owned, CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_DISCARD, err);
+        return cc_pod_is_discarded_by_eviction(pod)
+                   ? 0
+                   : op_pass_annotate_pod(pass, owned, CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_DISCARD, err);
+    if (cc_pod_is_discarded_by_eviction(pod))
+        return op_pass_annotate_pod(pass, owned, CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_HIBERNATE, err);
     explain(pass, pod, is_movable);
     return is_movable && is_to_be_recorded(pass, pod) ? acknowledge(pass, owned, err) : 0;
 }
@@ -77,7 +81,7 @@ int op_step_evictions(struct op_pass *pass, struct cc_err *err) {
     int rc = 0;
     op_pass_all_pods(pass, &pods);
     for (size_t i = 0; i < pods.count && rc == 0; i++) {
-        if (cc_pod_is_hibernated_by_eviction(pods.items[i].pod))
+        if (cc_pod_is_hibernated_by_eviction(pods.items[i].pod) || cc_pod_is_discarded_by_eviction(pods.items[i].pod))
             rc = handle(pass, &pods.items[i], &failure);
         if (rc == CC_NOT_FOUND)
             rc = 0; /* the eviction has finished */

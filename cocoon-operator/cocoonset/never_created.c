@@ -1,8 +1,10 @@
 #include "cocoonset/never_created.h"
 
+#include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/status.h"
 #include "cocoonset/waiting.h"
+#include "kube/patch.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -40,9 +42,28 @@ bool op_vm_was_never_created(const struct op_pass *pass, const struct cc_pod *po
     if (cc_text_is_empty(pod->node_name))
         return cc_pod_unschedulable(pod) != NULL;
     cc_lifecycle_parse(&pod->base.meta.annotations, &lifecycle);
-    /* The node keeps retrying, and the phase must not follow each attempt. One that succeeds publishes a VM id. */
+    const char *failure = op_pod_failure(pod);
+    if (cc_pod_defers_boot(pod) &&
+        (cc_text_is_empty(lifecycle.state) || cc_text_contains(cc_text_or(failure, ""), CC_MESSAGE_BOOT_DEFERRED)))
+        return true;
+    /* An older node keeps retrying, and the phase must not follow each attempt. One that succeeds publishes a VM id. */
     bool is_retry = cc_text_equal(lifecycle.state, CC_STATE_CREATING) && op_pass_phase_is(pass, OP_PHASE_SUSPENDED);
     return (cc_text_equal(lifecycle.state, CC_STATE_FAILED) || is_retry) &&
-           lifecycle.observed_generation >= pass->set->base.meta.generation &&
-           is_failure_of_source(pod, op_pod_failure(pod));
+           lifecycle.observed_generation >= pass->set->base.meta.generation && is_failure_of_source(pod, failure);
+}
+
+int op_defer_boot(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    const struct cc_object_meta *meta = &owned->pod->base.meta;
+    if (cc_flag_is_set(&meta->annotations, CC_KEY_DEFER_BOOT))
+        return 0;
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(meta->uid);
+    cc_patch_annotation(patch, CC_KEY_DEFER_BOOT, "true");
+    cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", meta->resource_version);
+    return op_pass_patch_pod(pass, owned, patch, "annotation " CC_KEY_DEFER_BOOT, err);
+}
+
+int op_allow_boot_of_guest(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    if (!cc_pod_defers_boot(owned->pod) || !has_trace_of_guest(pass, owned->pod))
+        return 0;
+    return op_pass_annotate_pod(pass, owned, CC_KEY_DEFER_BOOT, NULL, err);
 }

@@ -217,6 +217,8 @@ int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, const
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(owned->pod->base.meta.uid);
     if (!has_generation(pass, owned->pod))
         cc_patch_annotation(patch, CC_KEY_GENERATION, generation_text(pass));
+    if (cc_text_equal(key, CC_KEY_HIBERNATE) && cc_strmap_has(&owned->pod->base.meta.annotations, CC_KEY_DEFER_BOOT))
+        cc_patch_annotation(patch, CC_KEY_DEFER_BOOT, NULL); /* it belongs to one hibernate request */
     cc_patch_annotation(patch, key, value);
     return op_pass_patch_pod(pass, owned, patch, cc_arena_printf(&pass->arena, "annotation %s", key), err);
 }

@@ -233,6 +233,8 @@ int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struc
     for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)
         if (!is_place_unknown(pass, &pass->pods.items[i]))
             rc = op_pass_hibernate_pod(pass, &pass->pods.items[i], true, err);
+    for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)
+        rc = op_allow_boot_of_guest(pass, &pass->pods.items[i], err);
     if (rc != 0)
         return cc_err_wrap(err, "suspend");
     /* After the others: they sleep also where nobody can make the main, for a quota say. */
@@ -260,7 +262,11 @@ int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struc
     }
     if (releases)
         return op_release_seats(pass, ret, err);
-    rc = op_pass_annotate_set(pass, CC_KEY_SUSPENDING_SINCE, NULL, err);
+    for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)
+        if (gate_step(pass, pass->pods.items[i].pod) == OP_GATE_NO_VM)
+            rc = op_defer_boot(pass, &pass->pods.items[i], err);
+    if (rc == 0)
+        rc = op_pass_annotate_set(pass, CC_KEY_SUSPENDING_SINCE, NULL, err);
     if (rc == 0)
         rc = op_pass_write_status(pass, OP_PHASE_SUSPENDED, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "suspend");

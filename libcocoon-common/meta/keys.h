@@ -34,6 +34,10 @@
 #define CC_KEY_DISCARD_SNAPSHOT "vm.cocoonstack.io/discard-snapshot"
 /* "true", or the name of the only node where it holds: a fresh boot of this pod is a loss that the node reports. */
 #define CC_KEY_EXPECTS_SNAPSHOT "vm.cocoonstack.io/expects-snapshot"
+/* Written by the operator on a pod of a suspended set that has never had a VM: the node boots none while the pod is
+ * asked to hibernate, and reports CC_MESSAGE_BOOT_DEFERRED. */
+#define CC_KEY_DEFER_BOOT "vm.cocoonstack.io/defer-boot"
+#define CC_MESSAGE_BOOT_DEFERRED "the first boot waits until the CocoonSet is resumed"
 /* Written by the operator: with CC_DISRUPTION_HIBERNATE the node hibernates the pod when it is evicted. */
 #define CC_KEY_DISRUPTION_POLICY "cocoonset.cocoonstack.io/disruption-policy"
 #define CC_DISRUPTION_HIBERNATE "hibernate"

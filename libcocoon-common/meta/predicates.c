@@ -57,12 +57,24 @@ bool cc_pod_is_hibernating(const struct cc_pod *pod) {
     return cc_flag_is_set(annotations_of(pod), CC_KEY_HIBERNATE);
 }
 
-bool cc_pod_is_hibernated_by_eviction(const struct cc_pod *pod) {
+static bool is_disrupted_under(const struct cc_pod *pod, const char *policy) {
     const struct cc_condition *target = cc_condition_find(pod->conditions, pod->condition_count, "DisruptionTarget");
 
     return cc_object_is_deleting(&pod->base.meta) && target && cc_text_equal(target->status, "True") &&
            cc_pod_is_managed(pod) &&
-           cc_text_equal(cc_strmap_text(annotations_of(pod), CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_HIBERNATE);
+           cc_text_equal(cc_strmap_text(annotations_of(pod), CC_KEY_DISRUPTION_POLICY), policy);
+}
+
+bool cc_pod_is_hibernated_by_eviction(const struct cc_pod *pod) {
+    return is_disrupted_under(pod, CC_DISRUPTION_HIBERNATE);
+}
+
+bool cc_pod_is_discarded_by_eviction(const struct cc_pod *pod) {
+    return is_disrupted_under(pod, CC_DISRUPTION_DISCARD);
+}
+
+bool cc_pod_defers_boot(const struct cc_pod *pod) {
+    return cc_pod_is_hibernating(pod) && cc_flag_is_set(annotations_of(pod), CC_KEY_DEFER_BOOT);
 }
 
 bool cc_pod_is_managed(const struct cc_pod *pod) {

@@ -83,6 +83,10 @@ bool cc_pod_may_hold_guest(const struct cc_pod *pod);
 bool cc_pod_is_hibernating(const struct cc_pod *pod); /* asked */
 /* Terminating with condition DisruptionTarget=True, managed, and annotated by the operator to be hibernated then. */
 bool cc_pod_is_hibernated_by_eviction(const struct cc_pod *pod);
+/* The same under the policy `discard`, which the pod's set may have changed since. */
+bool cc_pod_is_discarded_by_eviction(const struct cc_pod *pod);
+/* Asked to hibernate, and marked with CC_KEY_DEFER_BOOT. */
+bool cc_pod_defers_boot(const struct cc_pod *pod);
 bool cc_pod_is_managed(const struct cc_pod *pod);
 bool cc_pod_is_woken_at(const struct cc_pod *pod, int64_t generation);
 /* Message of PodScheduled=False/Unschedulable, NULL when schedulable (an empty message counts as schedulable). */

@@ -35,8 +35,7 @@ bool sim_user_evict_pod(struct sim_world *world, const char *name) {
     *strrchr(path, '/') = '\0';
     if (!sim_user_send(world, "DELETE", path, NULL, NULL))
         return false;
-    if (discards(sim_set(world, vm->set)) ||
-        cc_text_equal(sim_annotation(pod, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_DISCARD))
+    if (discards(sim_set(world, vm->set)))
         sim_permit_deletion(world, vm, pod);
     return true;
 }

@@ -477,7 +477,8 @@ uint64_t provider_bench_tag_memory(struct provider_bench *bench, const char *tag
 void provider_bench_own(struct provider_bench *bench, const char *name) {
     if (!fake_kube_get(bench->server, "cocoonsets", "ns", "demo"))
         fake_kube_put_text(bench->server, "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
-                                          "'metadata':{'name':'demo','namespace':'ns'},'spec':{}}");
+                                          "'metadata':{'name':'demo','namespace':'ns'},'spec':{},"
+                                          "'status':{'guests':[{'podName':'demo-0'},{'podName':'demo-1'}]}}");
     ck_assert(fake_kube_touch(bench->server, "pods", "ns", name,
                               "{'metadata':{'ownerReferences':[{'apiVersion':'cocoonset.cocoonstack.io/v1',"
                               "'kind':'CocoonSet','name':'demo','uid':'s','controller':true}]}}"));

@@ -634,6 +634,28 @@ static void local_names(struct provider_bench *bench) {
 }
 BENCH_TEST(create__local_names, local_names)
 
+/* The node's cache does not show the mark yet. */
+static void deferred_boot(struct provider_bench *bench) {
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_HIBERNATE "=true");
+    const struct cc_pod *cached = provider_bench_pod(bench, "demo-0");
+
+    provider_bench_annotate(bench, "demo-0", CC_KEY_DEFER_BOOT "=true");
+    ck_assert_int_eq(vk_provider_create(bench->provider, cached, NULL), CC_UNAVAILABLE);
+    cc_pod_unref(cached);
+    provider_bench_restart(bench);
+    provider_bench_drive(bench, 60000);
+    ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_BOOT_DEFERRED);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    provider_bench_drive(bench, 10000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+}
+
+START_TEST(create__deferred_boot_waits_for_the_resume) {
+    provider_bench_run(&(struct provider_bench_options){0}, deferred_boot);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("provider create");
     TCase *tcase = tcase_create("create");
@@ -665,6 +687,7 @@ int main(void) {
     tcase_add_test(tcase, create__failed_run_can_end_ready);
     tcase_add_test(tcase, create__gone_pod_gets_no_vm);
     tcase_add_test(tcase, create__asleep_is_not_booted);
+    tcase_add_test(tcase, create__deferred_boot_waits_for_the_resume);
     tcase_add_test(tcase, create__lost_answer_makes_no_second_vm);
     tcase_add_test(tcase, create__lost_answer_of_a_vm_that_went_down);
     tcase_add_test(tcase, create__late_writer_of_a_predecessor_is_dropped);

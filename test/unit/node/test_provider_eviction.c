@@ -62,6 +62,33 @@ static void expect_plain_delete(struct provider_bench *bench) {
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 77);
 }
 
+static void set_policy_to_discard(struct provider_bench *bench) {
+    provider_bench_own(bench, "demo-0");
+    ck_assert(fake_kube_touch(bench->server, "cocoonsets", "ns", "demo", "{'spec':{'disruptionPolicy':'discard'}}"));
+    provider_bench_annotate(bench, "demo-0", DISCARD);
+}
+
+static void policy_of_the_set_wins_over_an_outdated_discard(struct provider_bench *bench) {
+    make_as(bench, RUN_POD "," DISCARD, true);
+    evict(bench);
+    expect_held_running(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=hibernate");
+    provider_bench_drive(bench, 10000);
+    expect_hibernated(bench, 77);
+}
+
+static void pod_of_an_unlisted_guest_waits_for_the_operator(struct provider_bench *bench) {
+    make(bench);
+    ck_assert(fake_kube_touch(bench->server, "cocoonsets", "ns", "demo", "{'status':{'guests':null}}"));
+    evict(bench);
+    provider_bench_drive(bench, 120000);
+    ck_assert(has_pod(bench));
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), 77);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_EVICTION_RECORDED "=true");
+    provider_bench_drive(bench, 10000);
+    expect_hibernated(bench, 77);
+}
+
 static void overwrites_a_leftover_tag(struct provider_bench *bench) {
     make(bench);
     provider_bench_publish(bench, N, "hibernate", 5, NULL, NULL, true);
@@ -157,7 +184,7 @@ static void failed_push_is_retried(struct provider_bench *bench) {
 
 static void discard_ends_the_hold(struct provider_bench *bench) {
     hold_by_a_failed_push(bench);
-    provider_bench_annotate(bench, "demo-0", DISCARD);
+    set_policy_to_discard(bench);
     provider_bench_drive(bench, 20000);
     expect_plain_delete(bench);
 }
@@ -308,7 +335,7 @@ static void macos_keeps_running(struct provider_bench *bench) {
     provider_bench_restart(bench);
     provider_bench_drive(bench, 5000);
     ck_assert(has_pod(bench) && fake_macos_is_up(bench->macos, N));
-    provider_bench_annotate(bench, "demo-0", DISCARD);
+    set_policy_to_discard(bench);
     provider_bench_drive(bench, 2000);
     ck_assert(!has_pod(bench) && !fake_macos_has_guest(bench->macos, N));
 }
@@ -377,6 +404,8 @@ static const struct {
     {.body = guest_stays_stopped_once_the_tag_may_be_there},
     {.body = manifest_repeats_a_loss},
     {.body = discard_ends_the_hold},
+    {.body = pod_of_an_unlisted_guest_waits_for_the_operator},
+    {.body = policy_of_the_set_wins_over_an_outdated_discard},
     {.body = deleted_set_ends_the_hold},
     {.body = orphaning_set_does_not},
     {.body = forced_delete_leaves_the_tag},

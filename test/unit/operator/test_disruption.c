@@ -186,6 +186,9 @@ static void discard_reaches_a_pod_that_is_being_evicted(void *arg) {
     op_passes(&t, 3);
     ck_assert_str_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_DISRUPTION_POLICY), "discard");
     ck_assert_str_eq(pod_text(&t, "demo-1", "metadata/labels/cocoonset.cocoonstack.io~1refuses-eviction"), "");
+    op_edit_spec(&t, 3, SPEC(",'os':'macos'"));
+    op_passes(&t, 3);
+    ck_assert_str_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_DISRUPTION_POLICY), "hibernate");
     op_test_end(&t);
 }
 

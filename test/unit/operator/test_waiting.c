@@ -290,9 +290,13 @@ static void a_missing_source_does_not_hold_up_a_suspend(void *arg) {
     status_writes();
     retry_create("demo-0");
     ck_assert_uint_eq(status_writes(), 0);
+    ck_assert(op_is_flagged(t, "demo-0", CC_KEY_DEFER_BOOT));
+    fail_create("demo-0", 2, CC_MESSAGE_BOOT_DEFERRED);
+    wait_s(6);
+    ck_assert_str_eq(op_phase(t), "Suspended");
     op_edit_spec(t, 3, SPEC);
     wait_s(1);
-    ck_assert(!op_is_flagged(t, "demo-0", CC_KEY_HIBERNATE));
+    ck_assert(!op_is_flagged(t, "demo-0", CC_KEY_HIBERNATE) && !op_is_flagged(t, "demo-0", CC_KEY_DEFER_BOOT));
     op_set_state(t, "demo-0", P_RUNS, 3);
     wait_s(1);
     ck_assert_str_eq(op_phase(t), "Running");
@@ -309,6 +313,7 @@ static void a_vm_that_appears_is_waited_for(void *arg) {
     op_annotate(t, "pods", "demo-0", CC_KEY_VM_ID, "id-1");
     wait_s(1);
     EXPECT("Suspended", "False Suspending");
+    ck_assert(!op_is_flagged(t, "demo-0", CC_KEY_DEFER_BOOT));
     end();
 }
 

@@ -187,6 +187,24 @@ static int stay_hibernated(struct vk_op *op, struct cc_err *err) {
     return succeed(op, true);
 }
 
+static int defer_boot(struct cc_err *err) {
+    return cc_err_set(err, CC_UNAVAILABLE, CC_MESSAGE_BOOT_DEFERRED);
+}
+
+/* The operator may call the set Suspended as long as the pod shows no attempt, so the pod that counts is the one in the
+ * response to this attempt's `creating`. */
+static int check_boot_is_wanted(struct vk_op *op, struct cc_err *err) {
+    if (!cc_pod_is_hibernating(op->pod))
+        return 0;
+    if (vk_lifecycle_is_pending(op->entry))
+        return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not booted before its pod's lifecycle state is written",
+                          op->spec.vm_name);
+    if (!op->entry->published.defers_boot)
+        return 0;
+    vk_phase_publish(op->entry, VK_PHASE_FAILED_OPERATION, CC_MESSAGE_BOOT_DEFERRED);
+    return defer_boot(err);
+}
+
 static int bring_up(struct vk_op *op, struct cc_err *err) {
     struct vk_bring_up work = {0};
     bool is_hibernated = false;
@@ -201,6 +219,8 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
                           op->spec.vm_name);
     if (is_hibernated)
         return stay_hibernated(op, err);
+    if (!work.is_restore && check_boot_is_wanted(op, err) != 0)
+        return err->code;
     return vk_bring_up(op, &work, err) == 0 ? succeed(op, false)
                                             : fail(op, "CreateBringUpFailed", work.is_restore, err);
 }
@@ -290,6 +310,9 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     if (had_vm && !vk_entry_is(entry, op->pod->base.meta.uid))
         return cc_err_set(err, CC_CONFLICT, "pod %s: vm %s of its predecessor is still there", entry->key,
                           entry->vm->name);
+    if (!had_vm && cc_pod_defers_boot(op->pod) &&
+        cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_BOOT_DEFERRED))
+        return defer_boot(err);
     if (!had_vm && check_stray(op, err) != 0)
         return err->code;
     vk_entry_track(entry, op->pod);

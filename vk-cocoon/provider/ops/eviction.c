@@ -34,6 +34,18 @@ static bool has_set(const struct vk_op *op) {
 
 /* --- whether ------------------------------------------------------------------------------------------------------ */
 
+/* The pod's policy is the operator's copy of the set's, and may be out of date. */
+static int confirm_discard(struct vk_op *op, struct cc_err *err) {
+    bool keeps = false;
+
+    if (!cc_pod_is_discarded_by_eviction(op->pod) ||
+        cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT))
+        return 0;
+    if (vk_set_keeps_evicted_guests(op, &keeps, err) != 0)
+        return err->code;
+    return keeps ? hold(op, "the operator has not yet copied the set's disruptionPolicy to the pod", err) : 0;
+}
+
 /* The set is read first: one that was deleted with `--cascade=orphan` has released its pods before it went. */
 static int is_still_evicted(struct vk_op *op, bool *ret, struct cc_err *err) {
     const struct cc_pod *live = NULL;
@@ -45,7 +57,7 @@ static int is_still_evicted(struct vk_op *op, bool *ret, struct cc_err *err) {
         return rc == CC_CONFLICT ? 0 : rc;
     use_pod(op, live);
     *ret = vk_pod_is_evicted(live) && !(is_set_going && has_set(op));
-    return 0;
+    return confirm_discard(op, err);
 }
 
 /* A guest that is down still has its disk, and a create that failed may have left one running. */
@@ -72,9 +84,13 @@ static int keep_running(struct vk_op *op, struct cc_err *err) {
     return hold(op, "the guest cannot be hibernated", err);
 }
 
+static bool is_disrupted(const struct cc_pod *pod) {
+    return vk_pod_is_evicted(pod) || cc_pod_is_discarded_by_eviction(pod);
+}
+
 int vk_eviction_decide(struct vk_op *op, bool *ret, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
-    bool may_be = entry->is_evicted || vk_pod_is_evicted(op->pod) || vk_pod_is_evicted(vk_entry_newest(entry, op->pod));
+    bool may_be = entry->is_evicted || is_disrupted(op->pod) || is_disrupted(vk_entry_newest(entry, op->pod));
 
     *ret = false;
     if (!may_be || entry->state.deletion != VK_DELETION_NONE || cc_text_is_empty(op->spec.vm_name))
@@ -155,6 +171,18 @@ static int wait_for_operator(struct vk_op *op, struct cc_err *err) {
     return tag.is_present ? hold(op, "the operator may be deleting the tag of its last resume", err) : 0;
 }
 
+/* A pod may be created, evicted and hibernated while no operator runs. Once it is gone nothing would name its tag. */
+static int wait_until_known(struct vk_op *op, struct cc_err *err) {
+    bool is_known = false;
+
+    if (!vk_registry(op->provider) || op->entry->state.phase != VK_PHASE_HIBERNATED || !has_set(op) ||
+        cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED))
+        return 0;
+    if (vk_set_knows_guest(op, &is_known, err) != 0)
+        return err->code;
+    return is_known ? 0 : hold(op, "the operator has not yet recorded the guest", err);
+}
+
 int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool is_new = !entry->is_evicted;
@@ -176,5 +204,5 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
     if (!vk_registry(op->provider) && entry->state.phase == VK_PHASE_HIBERNATED && has_set(op) &&
         !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT))
         return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
-    return 0;
+    return wait_until_known(op, err);
 }

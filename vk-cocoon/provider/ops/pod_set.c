@@ -18,21 +18,60 @@ static bool orphans_its_pods(const json_t *metadata) {
     return false;
 }
 
+static int read_set(struct vk_op *op, json_t **ret, struct cc_err *err) {
+    struct cc_kube_ref ref = {.resource = &cc_cocoonset_resource,
+                              .namespace = op->entry->namespace,
+                              .name = cc_owner_set(&op->pod->base.meta)};
+
+    return cc_kube_get(op->provider->options.kube, &ref, ret, err);
+}
+
+static bool is_going(const json_t *set) {
+    const json_t *metadata = cc_json_member(set, "metadata");
+
+    return cc_json_member(metadata, "deletionTimestamp") && !orphans_its_pods(metadata);
+}
+
 bool vk_set_is_going(struct vk_op *op) {
-    const char *set = cc_owner_set(&op->pod->base.meta);
-    struct cc_kube_ref ref = {.resource = &cc_cocoonset_resource, .namespace = op->entry->namespace, .name = set};
-    json_t *object cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_err err = {0};
 
-    if (cc_text_is_empty(set))
+    if (cc_text_is_empty(cc_owner_set(&op->pod->base.meta)))
         return false;
-    int rc = cc_kube_get(op->provider->options.kube, &ref, &object, &err);
-    const json_t *metadata = cc_json_member(object, "metadata");
+    int rc = read_set(op, &set, &err);
 
     if (rc == CC_NOT_FOUND)
         return true;
     if (rc != 0)
         cc_log_warn("CocoonSet of a deleted pod could not be read, its guest is kept", CC_KV("pod", op->entry->key),
                     CC_KV("error", err.msg));
-    return rc == 0 && cc_json_member(metadata, "deletionTimestamp") && !orphans_its_pods(metadata);
+    return rc == 0 && is_going(set);
+}
+
+int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+
+    *ret = false;
+    if (cc_text_is_empty(cc_owner_set(&op->pod->base.meta)))
+        return 0;
+    int rc = read_set(op, &set, err);
+
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the disruptionPolicy of pod %s", op->entry->key);
+    *ret = !is_going(set) &&
+           !cc_text_equal(cc_json_text(cc_json_member(set, "spec"), "disruptionPolicy"), CC_DISRUPTION_DISCARD);
+    return 0;
+}
+
+int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *guest;
+    size_t i;
+    int rc = read_set(op, &set, err);
+
+    *ret = rc == CC_NOT_FOUND;
+    json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
+        *ret = *ret || cc_text_equal(cc_json_text(guest, "podName"), op->entry->name);
+    }
+    return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the CocoonSet of pod %s", op->entry->key);
 }

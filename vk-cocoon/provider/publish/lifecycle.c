@@ -41,12 +41,15 @@ static int patch_intent(struct vk_entry *entry, const char *message, struct cc_e
     uint64_t serial = entry->intent.serial;
 
     cc_lifecycle_patch(&lifecycle, patch);
-    /* Only a create needs the response: it makes no VM for a pod that is terminating. */
+    /* Only a create needs the response: it makes no VM for a pod that is terminating or defers its boot. */
     int rc = vk_patch_pod(entry, NULL, patch, entry->state.phase == VK_PHASE_CREATING ? &pod : NULL, err);
 
     if (rc != 0 && !vk_is_pod_gone(err))
         return rc;
     entry->published.serial = serial;
+    if (pod)
+        entry->published.defers_boot = cc_json_path(pod, "metadata", "annotations", CC_KEY_DEFER_BOOT, NULL) &&
+                                       cc_json_path(pod, "metadata", "annotations", CC_KEY_HIBERNATE, NULL);
     entry->published.result = rc != 0                                                    ? VK_WRITE_POD_GONE
                               : cc_json_path(pod, "metadata", "deletionTimestamp", NULL) ? VK_WRITE_POD_TERMINATING
                                                                                          : VK_WRITE_DONE;

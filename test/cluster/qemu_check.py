@@ -2,6 +2,7 @@
 """make qemu-check: cocoon-sim with real guests (test/cocoon-sim/qemu.c), without a cluster: two hosts, each a folder and a
 bridge. Ends with `N passed, M failed`; no guest and no tap is left."""
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -20,6 +21,28 @@ from real_guests import answers_ping, assets
 from scenario import expect
 
 PATIENCE = 60
+RAM_BYTES = 128 << 20
+PAGE_BYTES = 4096
+CHANGED_PAGES_MAX = RAM_BYTES // PAGE_BYTES // 50
+
+
+def snapshot_folder(host, name):
+    return host.root / "snapshot/localfile" / json.loads(host.cocoon("snapshot", "inspect", name))["id"]
+
+
+def pages(folder):
+    memory = (folder / "memory-ranges").read_bytes()
+    return [memory[at:at + PAGE_BYTES] for at in range(0, len(memory), PAGE_BYTES)]
+
+
+def digests(folder):
+    return {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in folder.iterdir()}
+
+
+def expect_dense(folder):
+    with open(folder / "memory-ranges", "rb") as memory:
+        expect("size of the memory file", os.fstat(memory.fileno()).st_size, RAM_BYTES)
+        expect("its first hole", os.lseek(memory.fileno(), 0, os.SEEK_HOLE), RAM_BYTES)
 
 
 class Check:
@@ -69,29 +92,64 @@ class Check:
     def is_saved_and_runs_on(self):
         self.one.cocoon("snapshot", "save", "--name", "saved", "main")
         self.seen = self.goes_on(self.one, "main")
-        [folder] = (self.one.root / "snapshot/localfile").iterdir()
+        folder = snapshot_folder(self.one, "saved")
         expect("files of the snapshot", sorted(path.name for path in folder.iterdir()),
-               ["cocoon.json", "config.json", "cow.raw", "memory-ranges", "state.json"])
-        if (folder / "memory-ranges").stat().st_size < 32 << 20:
-            raise Mismatch("the saved memory is smaller than a Linux that has booted")
+               ["cocoon.json", "config.json", "cow.raw", "device-state", "memory-ranges", "state.json"])
+        if (size := (folder / "device-state").stat().st_size) > 2 << 20:
+            raise Mismatch(f"the state of the devices has {size} bytes: the RAM is in it")
         again = self.one.run("snapshot", "save", "--name", "saved", "main")
         expect("a name twice", (again.returncode, b"already exists" in again.stderr), (1, True))
 
+    def saves_a_flat_memory(self):
+        self.one.cocoon("snapshot", "save", "--name", "later", "main")
+        folders = [snapshot_folder(self.one, name) for name in ("saved", "later")]
+        for folder in folders:
+            expect_dense(folder)
+        before, after = map(pages, folders)
+        # The BIOS keeps the port of the first serial line at the address 0x400.
+        expect("the word at 0x400", int.from_bytes(before[0][0x400:0x402], "little"), 0x3F8)
+        used = len(before) - before.count(bytes(PAGE_BYTES))
+        if used * PAGE_BYTES < 32 << 20:
+            raise Mismatch(f"{used} pages are not zero, a Linux that has booted has more")
+        changed = sum(old != new for old, new in zip(before, after, strict=True))
+        print(f"     {changed} of {len(before)} pages differ between two saves, {used} are not zero")
+        if not 0 < changed <= CHANGED_PAGES_MAX:
+            raise Mismatch(f"{changed} pages differ, want 1 to {CHANGED_PAGES_MAX}")
+        self.one.cocoon("snapshot", "rm", "later")
+
     def forks_beside_its_source(self):
         self.seen = 0  # of an earlier moment than what the source has counted since
+        saved = digests(snapshot_folder(self.one, "saved"))
         self.one.cocoon("vm", "clone", "--name", "fork", "saved")
         self.goes_on(self.one, "fork")
         for vm, address in (("main", "10.88.1.10"), ("fork", "10.88.1.11")):
             expect(f"address of {vm}", self.one.ask(vm, "address"), address)
             wait(f"{vm} answers", PATIENCE, lambda address=address: answers_ping(address))
             http_get(f"http://{address}:8080/")
+        expect("the snapshot under a running clone", digests(snapshot_folder(self.one, "saved")), saved)
+
+    def is_cloned_from_a_folder_with_holes(self):
+        folder = self.one.root / "unpacked"
+        subprocess.run(["cp", "-r", "--sparse=always", snapshot_folder(self.one, "saved"), folder], check=True)
+        config = json.loads(self.one.cocoon("snapshot", "inspect", "saved"))
+        (folder / "snapshot.json").write_text(json.dumps({"version": 1, "config": config}))
+        expect("the memory has holes", (folder / "memory-ranges").stat().st_blocks * 512 < RAM_BYTES, True)
+        given = digests(folder)
+        self.one.cocoon("vm", "clone", "--name", "unpacked", "--from-dir", folder.as_posix())
+        self.goes_on(self.one, "unpacked")
+        self.one.cocoon("snapshot", "save", "--name", "refilled", "unpacked")
+        expect_dense(snapshot_folder(self.one, "refilled"))
+        expect("the folder under a running clone", digests(folder), given)
+        self.one.cocoon("vm", "rm", "--force", "unpacked")
 
     def hibernates_and_is_restored(self):
         self.hibernate("stopped")
         expect("state", self.one.record("main")["state"], "stopped")
         expect("a hibernated guest answers", answers_ping("10.88.1.10"), False)
+        saved = digests(snapshot_folder(self.one, "stopped"))
         self.one.cocoon("vm", "restore", "main", "stopped")
         self.goes_on(self.one, "main")
+        expect("the snapshot under the restored guest", digests(snapshot_folder(self.one, "stopped")), saved)
         wait("it answers at its old address", PATIENCE, lambda: answers_ping("10.88.1.10"))
 
     def goes_on_elsewhere(self):
@@ -110,13 +168,15 @@ class Check:
                                                         self.two.cocoon("vm", "logs", "main"))), True)
 
     def refuses_a_damaged_memory(self):
-        [folder] = (self.two.root / "snapshot/localfile").iterdir()
-        os.truncate(folder / "memory-ranges", 1 << 20)
-        done = self.two.run("vm", "clone", "--name", "damaged", "moved")
-        expect("a clone of half a memory", (done.returncode, b"cannot be restored" in done.stderr or
-                                            b"does not start" in done.stderr), (1, True))
-        expect("outcome", json.loads(self.two.cocoon("vm", "reconcile-stale-create", self.record_id("damaged"), "-o", "json"))
-               ["outcome"], "collected")
+        folder = snapshot_folder(self.two, "moved")
+        for damage, reason in ((lambda: os.truncate(folder / "device-state", 1 << 10), "cannot be restored"),
+                               ((folder / "device-state").unlink, "device-state is missing"),
+                               (lambda: os.truncate(folder / "memory-ranges", 1 << 20), "memory-ranges is not a file of")):
+            damage()
+            refusal = self.two.refusal("vm", "clone", "--name", "damaged", "moved")
+            expect(f"{reason!r} in {refusal!r}", reason in refusal, True)
+            outcome = self.two.cocoon("vm", "reconcile-stale-create", self.record_id("damaged"), "-o", "json")
+            expect("outcome", json.loads(outcome)["outcome"], "collected")
         self.goes_on(self.two, "main")
 
     def record_id(self, vm):
@@ -147,9 +207,9 @@ class Check:
         links = subprocess.run(["ip", "-br", "link"], check=True, stdout=subprocess.PIPE, text=True).stdout
         expect("taps", re.findall(r"^tap\S+", links, re.M), [])
 
-    cases = [boots_and_answers, runs_commands_in_the_guest, tells_its_console, is_saved_and_runs_on, forks_beside_its_source,
-             hibernates_and_is_restored, goes_on_elsewhere, refuses_a_damaged_memory,
-             keeps_a_static_address_until_it_is_set_up, is_silent_when_it_dies, leaves_nothing]
+    cases = [boots_and_answers, runs_commands_in_the_guest, tells_its_console, is_saved_and_runs_on, saves_a_flat_memory,
+             forks_beside_its_source, is_cloned_from_a_folder_with_holes, hibernates_and_is_restored, goes_on_elsewhere,
+             refuses_a_damaged_memory, keeps_a_static_address_until_it_is_set_up, is_silent_when_it_dies, leaves_nothing]
 
 
 def main():

@@ -1,8 +1,9 @@
 /* A real guest: a machine of its own under QEMU's software emulation, with the kernel and the program that
  * hack/qemu-guest builds. Its network card is a tap on the host's bridge, its first serial port the console
  * (console.sock, console.log), its second one the agent behind `vm exec` (guest-init/init.c has the protocol), and its
- * memory is what QEMU's own migration writes: the file `memory-ranges` of a snapshot. The tap goes with the process
- * that holds it. */
+ * RAM the file `memory-ranges` of the VM's folder, mapped shared: a snapshot copies it, flat as a hypervisor writes it.
+ * The rest of the machine is saved by QEMU's migration, into `device-state`. The tap goes with the process that holds
+ * it. */
 #include "sim.h"
 
 #include <errno.h>
@@ -11,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -22,14 +24,14 @@
 #include "base/text.h"
 
 #define MEMORY_FILE "memory-ranges"
+#define DEVICES_FILE "device-state"
+#define RAM_BYTES (128 << 20)
 #define TAP_FD 3
 #define STEP_US 10000
 #define LAUNCH_STEPS 6000 /* a minute: a machine that emulates several others at once is slow */
 #define ANSWER_S 60
 #define REQUEST_BYTES 900
 #define ANSWER_BYTES 4096
-/* The guest stands still while its memory is written: nothing is to be spared for. */
-#define MIGRATION_BYTES_PER_S (INT64_C(1) << 33)
 
 bool qemu_is_wanted(const json_t *vm) {
     return cc_text_equal(env_or("COCOON_SIM_GUEST", ""), "qemu") &&
@@ -41,15 +43,50 @@ bool qemu_is(const json_t *vm) {
     return cc_json_bool(cc_json_member(vm, "sim"), "qemu");
 }
 
-static void memory_path(char path[PATH_BYTES], const json_t *vm) {
-    guest_dir(path, vm);
-    strncat(path, "/" MEMORY_FILE, PATH_BYTES - strlen(path) - 1);
+static void file_path(char path[PATH_BYTES], const json_t *vm, const char *name) {
+    char directory[PATH_BYTES];
+    guest_dir(directory, vm);
+    path_of(path, "%s/%s", directory, name);
+}
+
+/* -1 when there is no such file. */
+static off_t file_bytes(const json_t *vm, const char *name) {
+    char path[PATH_BYTES];
+    struct stat status;
+    file_path(path, vm, name);
+    return stat(path, &status) ? -1 : status.st_size;
+}
+
+static void remove_file(const json_t *vm, const char *name) {
+    char path[PATH_BYTES];
+    file_path(path, vm, name);
+    unlink(path);
 }
 
 void qemu_forget_memory(const json_t *vm) {
+    remove_file(vm, MEMORY_FILE);
+    remove_file(vm, DEVICES_FILE);
+}
+
+/* Makes the RAM of a new guest, and fills the holes that an import may have left in that of a restored one: a
+ * hypervisor's memory file is dense, and a copy keeps holes. fallocate() would not do, its blocks count as holes. */
+static void make_memory_dense(const json_t *vm) {
+    static const char zeros[1 << 16];
     char path[PATH_BYTES];
-    memory_path(path, vm);
-    unlink(path);
+    file_path(path, vm, MEMORY_FILE);
+    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0640);
+    if (fd < 0 || ftruncate(fd, RAM_BYTES))
+        die("launch: %s: %s", path, strerror(errno));
+    for (off_t at = lseek(fd, 0, SEEK_HOLE); at >= 0 && at < RAM_BYTES; at = lseek(fd, at, SEEK_HOLE)) {
+        off_t data = lseek(fd, at, SEEK_DATA);
+        for (off_t end = data < 0 ? RAM_BYTES : data; at < end;) {
+            ssize_t written = pwrite(fd, zeros, end - at < (off_t)sizeof zeros ? (size_t)(end - at) : sizeof zeros, at);
+            if (written <= 0)
+                die("launch: %s: %s", path, strerror(errno));
+            at += written;
+        }
+    }
+    close(fd);
 }
 
 /* --- sockets of a machine -------------------------------------------------------------------------------------------
@@ -130,6 +167,13 @@ static int monitor_open(const json_t *vm) {
     return fd;
 }
 
+/* The migration leaves out memory that is mapped shared. Writer and reader must agree on that. */
+static bool migrate_devices(int monitor, const char *command, const char *uri) {
+    json_t *without_ram = json_pack("{s:[{s:s,s:b}]}", "capabilities", "capability", "x-ignore-shared", "state", true);
+    return monitor_do(monitor, "migrate-set-capabilities", without_ram) &&
+           monitor_do(monitor, command, json_pack("{s:s}", "uri", uri));
+}
+
 /* Exit status of a command in the guest, -1 when the agent does not answer; text gets its output. */
 static int agent_call(const json_t *vm, const char *command, char text[ANSWER_BYTES]) {
     int fd = connect_to(vm, "agent.sock"), status = -1;
@@ -169,6 +213,8 @@ CC_NORETURN static void become_machine(const json_t *vm, int tap, const char *ip
                     : cc_xstrdup("console=ttyS0 quiet panic=-1");
     char *card = cc_xasprintf("virtio-net-pci,netdev=net0,romfile=,mac=%s", mac);
     char *wire = tap >= 0 ? cc_xasprintf("tap,id=net0,fd=%d", TAP_FD) : cc_xstrdup("hubport,id=net0,hubid=0");
+    char *size = cc_xasprintf("%dB", RAM_BYTES);
+    char *ram = cc_xasprintf("memory-backend-file,id=ram,share=on,mem-path=" MEMORY_FILE ",size=%s", size);
     const char *words[] = {"qemu-system-x86_64",
                            "-nodefaults",
                            "-no-user-config",
@@ -176,11 +222,13 @@ CC_NORETURN static void become_machine(const json_t *vm, int tap, const char *ip
                            "-display",
                            "none",
                            "-M",
-                           "pc",
+                           "pc,memory-backend=ram",
                            "-accel",
                            "tcg",
                            "-m",
-                           "128",
+                           size,
+                           "-object",
+                           ram,
                            "-kernel",
                            kernel,
                            "-initrd",
@@ -204,7 +252,7 @@ CC_NORETURN static void become_machine(const json_t *vm, int tap, const char *ip
                            "-device",
                            card,
                            is_restored ? "-incoming" : NULL,
-                           "exec:cat " MEMORY_FILE,
+                           "defer",
                            NULL};
     setsid();
     int null = open("/dev/null", O_RDWR);
@@ -267,6 +315,8 @@ bool qemu_set_address(const json_t *vm, const char *ip) {
  * its MAC and the address of guest_address(), and is off the bridge until then. */
 static void settle_restored(const json_t *vm, pid_t pid, int monitor, const char *ip) {
     char status[64] = "";
+    if (!migrate_devices(monitor, "migrate-incoming", "exec:cat " DEVICES_FILE))
+        fail_launch(vm, pid, "the memory cannot be restored");
     for (int step = 0; step < LAUNCH_STEPS; step++) {
         monitor_status(monitor, "query-status", status);
         if (!cc_text_equal(status, "inmigrate") || has_ended(pid))
@@ -276,16 +326,21 @@ static void settle_restored(const json_t *vm, pid_t pid, int monitor, const char
     /* Saved while it stood still, so it stands still. */
     if ((!cc_text_equal(status, "running") && !cc_text_equal(status, "paused")) || !monitor_do(monitor, "cont", NULL))
         fail_launch(vm, pid, "the memory cannot be restored");
-    qemu_forget_memory(vm);
+    remove_file(vm, DEVICES_FILE);
     if (ip && !qemu_set_address(vm, ip))
         fail_launch(vm, pid, "the guest does not take its address");
 }
 
 pid_t qemu_start(const json_t *vm) {
     const json_t *nic = json_array_get(json_object_get(vm, "network_configs"), 0);
-    char memory[PATH_BYTES];
-    memory_path(memory, vm);
-    bool is_restored = access(memory, F_OK) == 0;
+    off_t memory = file_bytes(vm, MEMORY_FILE), devices = file_bytes(vm, DEVICES_FILE);
+    bool is_restored = memory >= 0 || devices >= 0;
+    /* QEMU takes whatever it finds in the file for the RAM, and half a snapshot must not pass for a cold boot. */
+    if (is_restored && memory != RAM_BYTES)
+        die("launch: the memory cannot be restored: " MEMORY_FILE " is not a file of %d bytes", RAM_BYTES);
+    if (is_restored && devices <= 0)
+        die("launch: the memory cannot be restored: " DEVICES_FILE " is missing or empty");
+    make_memory_dense(vm);
     char *ip cc_cleanup(cc_free_p) = guest_address(vm);
     int tap = nic ? network_tap_open(nic) : -1;
     pid_t pid = fork();
@@ -308,16 +363,15 @@ pid_t qemu_start(const json_t *vm) {
  * ----------------------------------------------------------------------------------
  */
 
-static bool write_memory(int monitor) {
-    json_t *speed = json_object(), *target = json_object();
-    cc_json_set_int(speed, "max-bandwidth", MIGRATION_BYTES_PER_S);
-    cc_json_set_text(target, "uri", "exec:cat > " MEMORY_FILE);
-    bool is_begun = monitor_do(monitor, "migrate-set-parameters", speed);
-    is_begun = monitor_do(monitor, "migrate", target) && is_begun;
+/* QEMU says "completed" when the last byte is in the pipe, so the file gets its name only when `cat` has ended. */
+static bool write_devices(const json_t *vm, int monitor) {
+    remove_file(vm, DEVICES_FILE);
+    bool is_begun =
+        migrate_devices(monitor, "migrate", "exec:cat > " DEVICES_FILE ".new && mv " DEVICES_FILE ".new " DEVICES_FILE);
     for (int step = 0; is_begun && step < LAUNCH_STEPS; step++) {
         char status[64];
         monitor_status(monitor, "query-migrate", status);
-        if (cc_text_equal(status, "completed"))
+        if (cc_text_equal(status, "completed") && file_bytes(vm, DEVICES_FILE) > 0)
             return true;
         if (!*status || cc_text_equal(status, "failed") || cc_text_equal(status, "cancelled"))
             return false;
@@ -330,12 +384,12 @@ void qemu_capture(const json_t *vm) {
     int monitor = monitor_open(vm);
     if (monitor < 0)
         die("save: vm %s: its monitor does not answer", cc_json_text(vm, "id"));
-    bool is_written = monitor_do(monitor, "stop", NULL) && write_memory(monitor);
+    bool is_written = monitor_do(monitor, "stop", NULL) && write_devices(vm, monitor);
     if (!is_written)
         monitor_do(monitor, "cont", NULL);
     close(monitor);
     if (!is_written)
-        die("save: vm %s: its memory cannot be written", cc_json_text(vm, "id"));
+        die("save: vm %s: the state of its devices cannot be written", cc_json_text(vm, "id"));
 }
 
 void qemu_go_on(const json_t *vm) {
@@ -343,7 +397,7 @@ void qemu_go_on(const json_t *vm) {
     if (monitor < 0 || !monitor_do(monitor, "cont", NULL))
         die("save: vm %s does not go on", cc_json_text(vm, "id"));
     close(monitor);
-    qemu_forget_memory(vm);
+    remove_file(vm, DEVICES_FILE);
 }
 
 int qemu_command(const json_t *vm, int count, char **words) {

@@ -136,12 +136,13 @@ int guest_address_set_up(const json_t *vm, const char *script);
 bool qemu_is_wanted(const json_t *vm);
 /* Whether the recorded guest is one. */
 bool qemu_is(const json_t *vm);
-/* Boots, or goes on from the file memory-ranges of the VM's folder, and returns its pid. Dies on failure. */
+/* Boots, or goes on from memory-ranges and device-state in the VM's folder, and returns its pid. Dies on failure. */
 pid_t qemu_start(const json_t *vm);
-/* Stops the guest and writes its memory to memory-ranges; dies, and the guest goes on, when that fails. */
+/* Stops the guest and writes device-state beside its RAM; dies, and the guest goes on, when that fails. */
 void qemu_capture(const json_t *vm);
-/* The guest runs again, and its written memory, a past one now, is removed. */
+/* The guest runs again, and its device-state, a past one now, is removed. */
 void qemu_go_on(const json_t *vm);
+/* Of a guest that does not run: its next start is a boot. */
 void qemu_forget_memory(const json_t *vm);
 bool qemu_set_address(const json_t *vm, const char *ip);
 /* Runs one line in the guest, prints what it says and returns its exit status. */

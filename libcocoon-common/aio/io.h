@@ -43,10 +43,12 @@ struct cc_writer {
 
 /* Runs fn(arg) on a worker thread of the process-wide pool and awaits it. fn must not touch fibers, the loop or
  * anything that the loop thread may change meanwhile. The fiber's cancellation does not abandon fn: the call returns
- * when fn has returned. On a simulated loop fn runs inline. Threads: min(CPUs, 4), started on first use. Returns fn's
+ * when fn has returned. On a simulated loop fn runs inline. Threads: min(CPUs, 16), started on first use. Returns fn's
  * code. */
 typedef int (*cc_work_fn)(void *arg, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int cc_work(cc_work_fn fn, void *arg, struct cc_err *err);
+/* How many calls of cc_work can run at once; 1 on a simulated loop. */
+size_t cc_work_threads(void);
 /* Joins the pool's threads, at process end; no work may be running. */
 void cc_work_shutdown(void);
 

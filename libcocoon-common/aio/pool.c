@@ -2,6 +2,7 @@
  * one global that a process-wide thread pool needs; it is touched under its mutex only. */
 #include <ev.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -11,7 +12,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 
-#define WORKERS_MAX 4
+#define WORKERS_MAX 16 /* more would only wait for the one pipe that a snapshot comes through */
 #define WORKER_STACK_BYTES ((size_t)1024 * 1024)
 
 struct job {
@@ -74,7 +75,9 @@ static void *worker_main(void *arg CC_UNUSED) {
 }
 
 static size_t workers_wanted(void) {
-    long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+    cpu_set_t allowed;
+    long cpus =
+        sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : sysconf(_SC_NPROCESSORS_ONLN);
     return cpus < 1 ? 1 : cpus > WORKERS_MAX ? WORKERS_MAX : (size_t)cpus;
 }
 
@@ -164,6 +167,10 @@ int cc_work(cc_work_fn fn, void *arg, struct cc_err *err) {
     if (job.rc != 0 && err)
         *err = job.error;
     return job.rc;
+}
+
+size_t cc_work_threads(void) {
+    return cc_loop_current()->ev ? workers_wanted() : 1;
 }
 
 void cc_work_shutdown(void) {

@@ -41,6 +41,16 @@ void cc_sha256_of(const void *bytes, size_t count, uint8_t ret[CC_SHA256_BYTES])
     cc_assert(EVP_Digest(bytes, count, ret, &length, EVP_sha256(), NULL) == 1);
 }
 
+void cc_sha256_of_each(const void *bytes, size_t piece_bytes, size_t count, uint8_t *ret) {
+    struct cc_sha256 *hash cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
+    for (size_t i = 0; i < count; i++) {
+        /* Without a type, libcrypto does not look the algorithm up again. */
+        cc_assert(EVP_DigestInit_ex(hash->context, NULL, NULL) == 1);
+        cc_sha256_update(hash, (const char *)bytes + i * piece_bytes, piece_bytes);
+        cc_sha256_final(hash, ret + i * CC_SHA256_BYTES);
+    }
+}
+
 void cc_hex_encode(const uint8_t *bytes, size_t count, char *ret) {
     static const char alphabet[] = "0123456789abcdef";
     for (size_t i = 0; i < count; i++) {

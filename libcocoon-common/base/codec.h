@@ -21,6 +21,8 @@ void cc_sha256_update(struct cc_sha256 *hash, const void *bytes, size_t count);
 void cc_sha256_final(struct cc_sha256 *hash, uint8_t ret[CC_SHA256_BYTES]);
 
 void cc_sha256_of(const void *bytes, size_t count, uint8_t ret[CC_SHA256_BYTES]);
+/* The hashes of `count` pieces of piece_bytes each, one after another in ret. */
+void cc_sha256_of_each(const void *bytes, size_t piece_bytes, size_t count, uint8_t *ret);
 void cc_sha256_hex_of(const void *bytes, size_t count, char ret[CC_SHA256_HEX_BYTES]);
 /* "sha256:<hex>" */
 void cc_digest_of(const void *bytes, size_t count, char ret[CC_DIGEST_BYTES]);

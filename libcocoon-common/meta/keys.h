@@ -89,6 +89,8 @@
 
 #define CC_KEY_POOL "cocoonstack.io/pool"
 #define CC_KEY_SNAPSHOT_CPU_CLASS "cocoonstack.io/snapshot-cpu-class"
+/* A label, "true", of Nodes that read snapshot format v3. A pod that is to resume from it selects the label. */
+#define CC_KEY_SNAPSHOT_V3 "cocoonstack.io/snapshot-v3"
 #define CC_KEY_NODE_ROLE "node-role.kubernetes.io/cocoon-vm"
 #define CC_KEY_PROVIDER_TAINT "virtual-kubelet.io/provider"
 #define CC_KEY_HOSTNAME "kubernetes.io/hostname"

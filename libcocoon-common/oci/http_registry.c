@@ -248,6 +248,8 @@ static const struct cc_registry_ops http_ops = {
     .put_blob = cc_registry_put_blob,
     .stream_blob = cc_registry_stream_blob,
     .get_blob = cc_registry_get_blob,
+    .stat_blob = cc_registry_stat_blob,
+    .mount_blob = cc_registry_mount_blob,
 };
 
 static const char *system_getenv(void *ctx, const char *name) {

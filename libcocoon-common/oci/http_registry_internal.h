@@ -106,6 +106,9 @@ struct cc_registry_session {
 CC_YIELDS CC_MUST_USE int cc_registry_session_open(struct cc_http_registry *registry, const char *repository,
                                                    enum cc_registry_action action, struct cc_registry_session *session,
                                                    struct cc_err *err);
+/* Lets the session also read another repository, as a mount must. *ret_path: its whole path, in the session's arena. */
+CC_YIELDS CC_MUST_USE int cc_registry_session_add_source(struct cc_registry_session *session, const char *repository,
+                                                         const char **ret_path, struct cc_err *err);
 void cc_registry_session_close(struct cc_registry_session *session);
 /* Sends with the session's authorization. A 401 with a challenge: new authorization and the same request once more. A
  * read or DELETE that is still refused: once more with a wider scope (contract/05 11.6).
@@ -135,6 +138,10 @@ const char *cc_registry_basic(struct cc_registry_session *session, const struct 
 
 CC_YIELDS int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, bool *ret_present,
                                    struct cc_err *err);
+CC_YIELDS int cc_registry_stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
+                                    struct cc_err *err);
+CC_YIELDS int cc_registry_mount_blob(void *ctx, const char *repository, const char *digest, const char *from,
+                                     bool *ret_mounted, struct cc_err *err);
 CC_YIELDS int cc_registry_put_blob(void *ctx, const char *repository, const char *digest, int64_t size,
                                    const struct cc_reader *body, int (*rewind)(void *ctx), bool force,
                                    struct cc_err *err);

@@ -13,6 +13,11 @@
 #define CC_TYPE_CLOUD_IMAGE_LEGACY "application/vnd.cocoonstack.windows-image.v1+json"
 #define CC_TYPE_SNAPSHOT_V1 "application/vnd.cocoonstack.snapshot.v1+json"
 #define CC_TYPE_SNAPSHOT_V2 "application/vnd.cocoonstack.snapshot.v2+json"
+#define CC_TYPE_SNAPSHOT_V3 "application/vnd.cocoonstack.snapshot.v3+json"
+#define CC_TYPE_BASE_V3 "application/vnd.cocoonstack.snapshot-base.v3+json"
+#define CC_TYPE_PAGE_MAP "application/vnd.cocoonstack.pages.map.v3+zstd"
+#define CC_TYPE_PACK_INDEX "application/vnd.cocoonstack.pages.index.v3"
+#define CC_TYPE_PACK "application/vnd.cocoonstack.pages.pack.v3+zstd"
 #define CC_TYPE_SNAPSHOT_CONFIG "application/vnd.cocoonstack.snapshot.config.v1+json"
 #define CC_TYPE_TOMBSTONE "application/vnd.cocoonstack.tombstone.v1+json" /* decision 63 */
 #define CC_TYPE_VM_CONFIG "application/vnd.cocoonstack.vm.config+json"
@@ -30,6 +35,8 @@
 #define CC_ANNOTATION_TITLE "org.opencontainers.image.title"
 #define CC_ANNOTATION_CHUNK_INDEX "cocoonstack.chunk.index"
 #define CC_ANNOTATION_CHUNK_COUNT "cocoonstack.chunk.count"
+#define CC_ANNOTATION_PACK_GENERATION "cocoonstack.pack.generation"
+#define CC_ANNOTATION_PACK_ORIGIN "cocoonstack.pack.origin"
 #define CC_ANNOTATION_CREATED "org.opencontainers.image.created"
 
 /* Digest and size of the blob "{}". */

@@ -10,6 +10,11 @@
 
 #define CC_TAG_HIBERNATE "hibernate"
 #define CC_TAG_LATEST "latest"
+/* Bases of incremental snapshots (oci/pages.h): of the VM's last hibernate, of the snapshot that its forks are cloned
+ * from, and the prefix of the base of another tag. */
+#define CC_TAG_BASE "base"
+#define CC_TAG_FORK_BASE "base-for-forks"
+#define CC_TAG_BASE_OF "base-of-"
 
 struct cc_registry_base {
     const char *host; /* host[:port] as written */

@@ -1,5 +1,6 @@
 #include "oci/registry.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -80,6 +81,20 @@ int cc_registry_delete_tag_if_present(const struct cc_registry *registry, const 
         rc = cc_registry_delete_tag(registry, repository, tag, err);
     if (rc == 0 && ret_was_present)
         *ret_was_present = present;
+    return rc;
+}
+
+int cc_registry_check_blob(const struct cc_registry *registry, const char *repository, const char *digest, int64_t size,
+                           struct cc_err *err) {
+    int64_t bytes = -1;
+    bool present = true;
+    int rc = registry->ops->stat_blob ? registry->ops->stat_blob(registry->ctx, repository, digest, &bytes, err)
+                                      : registry->ops->has_blob(registry->ctx, repository, digest, &present, err);
+    if (rc == CC_NOT_FOUND || (rc == 0 && !present))
+        return cc_err_set(err, CC_PROTOCOL, "blob %s is missing in the registry", digest);
+    if (rc == 0 && bytes >= 0 && bytes != size)
+        return cc_err_set(err, CC_PROTOCOL, "blob %s has %" PRId64 " bytes in the registry, not %" PRId64, digest,
+                          bytes, size);
     return rc;
 }
 

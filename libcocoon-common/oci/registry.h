@@ -63,6 +63,12 @@ struct cc_registry_ops {
      */
     CC_YIELDS int (*get_blob)(void *ctx, const char *repository, const char *digest, int64_t size,
                               const struct cc_writer *sink, struct cc_err *err);
+    /* HEAD. *ret_bytes is -1 when the registry sent no size. NOT_FOUND when absent. NULL: has_blob is used instead. */
+    CC_YIELDS int (*stat_blob)(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
+                               struct cc_err *err);
+    /* Makes a blob of repository `from` one of this repository too. A refusal is no error. NULL: always refused. */
+    CC_YIELDS int (*mount_blob)(void *ctx, const char *repository, const char *digest, const char *from,
+                                bool *ret_mounted, struct cc_err *err);
 };
 struct cc_registry {
     const struct cc_registry_ops *ops;
@@ -89,6 +95,9 @@ CC_YIELDS CC_MUST_USE int cc_registry_delete_tag(const struct cc_registry *regis
 /* Probe, then delete when present: the form that never creates an empty repository. *ret_was_present may be NULL. */
 CC_YIELDS CC_MUST_USE int cc_registry_delete_tag_if_present(const struct cc_registry *registry, const char *repository,
                                                             const char *tag, bool *ret_was_present, struct cc_err *err);
+/* Without reading it. PROTOCOL, naming the blob, when it is missing or of another size. */
+CC_YIELDS CC_MUST_USE int cc_registry_check_blob(const struct cc_registry *registry, const char *repository,
+                                                 const char *digest, int64_t size, struct cc_err *err);
 /* A small blob whole (limit bounds it); `into` initialised by the caller. */
 CC_YIELDS CC_MUST_USE int cc_registry_read_blob(const struct cc_registry *registry, const char *repository,
                                                 const char *digest, int64_t size, struct cc_buf *into,

@@ -165,6 +165,17 @@ int cc_registry_session_open(struct cc_http_registry *registry, const char *repo
     return rc;
 }
 
+int cc_registry_session_add_source(struct cc_registry_session *session, const char *repository, const char **ret_path,
+                                   struct cc_err *err) {
+    const struct cc_http_registry *registry = session->registry;
+    *ret_path = cc_arena_printf(&session->arena, "%s%s%s", registry->path, *registry->path ? "/" : "", repository);
+    if (!cc_repository_is_valid(*ret_path))
+        return cc_err_set(err, CC_INVALID, "\"%s\" is not a repository", *ret_path);
+    if (registry->challenge.scheme != CC_CHALLENGE_BEARER)
+        return 0;
+    return authorize(session, cc_arena_printf(&session->arena, "repository:%s:pull", *ret_path), err);
+}
+
 void cc_registry_session_close(struct cc_registry_session *session) {
     cc_arena_done(&session->arena);
 }

@@ -36,7 +36,8 @@ static CC_YIELDS int send_small(struct cc_registry_session *session, struct cc_r
 /* --- has blob
  * --------------------------------------------------------------------------------------------------------- */
 
-int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, bool *ret_present, struct cc_err *err) {
+static CC_YIELDS int head_blob(void *ctx, const char *repository, const char *digest, bool *ret_present,
+                               int64_t *ret_bytes, struct cc_err *err) {
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_registry_fetch fetch = {.method = "HEAD"};
@@ -53,7 +54,52 @@ int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, 
     if (status != 200 && (status != 404 || fetch.redirected))
         return cc_registry_status_error(response, "has blob", false, NULL, err);
     *ret_present = status == 200;
+    /* No blob that is asked for is empty, and some proxies say so of every response to HEAD. */
+    *ret_bytes = cc_http_content_length(response) > 0 ? cc_http_content_length(response) : -1;
     return 0;
+}
+
+int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, bool *ret_present, struct cc_err *err) {
+    int64_t bytes;
+    return head_blob(ctx, repository, digest, ret_present, &bytes, err);
+}
+
+int cc_registry_stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
+                          struct cc_err *err) {
+    bool present = false;
+    int rc = head_blob(ctx, repository, digest, &present, ret_bytes, err);
+    return rc || present ? rc : cc_err_set(err, CC_NOT_FOUND, "no blob %s in %s", digest, repository);
+}
+
+/* --- mount blob --------------------------------------------------------------------------------------------------- */
+
+/* A registry that does not mount opens an upload instead (202), which it drops when it is not used. */
+int cc_registry_mount_blob(void *ctx, const char *repository, const char *digest, const char *from, bool *ret_mounted,
+                           struct cc_err *err) {
+    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+    struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
+    struct cc_buf url cc_cleanup(cc_buf_done);
+    const char *source = NULL;
+    bool first = true;
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    cc_buf_init(&url, CC_URL_BYTES_MAX);
+    *ret_mounted = false;
+    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PUSH, &session, err);
+    if (rc == 0)
+        rc = cc_registry_session_add_source(&session, from, &source, err);
+    if (rc)
+        return rc == CC_DENIED ? 0 : rc;
+    cc_ignore(cc_buf_printf(&url, "%s/v2/%s/blobs/uploads/", cc_registry_origin(session.registry, &session.arena),
+                            session.repository),
+              "checked below");
+    cc_url_add_query(&url, &first, "mount", digest);
+    cc_url_add_query(&url, &first, "from", source);
+    rc = cc_buf_check(&url, "mount URL", err);
+    struct cc_registry_fetch fetch = {.method = "POST", .url = url.data, .content_type = "application/json"};
+    if (rc == 0)
+        rc = cc_registry_send_retrying(&session, &fetch, &response, err);
+    *ret_mounted = rc == 0 && cc_http_status(response) == 201;
+    return rc;
 }
 
 /* --- put blob

@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "base/strmap.h"
 #include "base/time.h"
+#include "oci/pack_cache.h"
 #include "oci/registry.h"
 #include "oci/transfer_plan.h"
 
@@ -24,6 +25,14 @@
 #define CC_ANNOTATION_EVICTED_POD "cocoonstack.snapshot.evicted-pod"
 /* That pod's state-loss annotation, for an operator that has not seen the pod's last version. */
 #define CC_ANNOTATION_STATE_LOSS "cocoonstack.snapshot.state-loss"
+/* Of v3 manifests only. The sizes are decimal numbers: of all files with their holes, and of the layers that the push
+ * uploaded. */
+#define CC_ANNOTATION_FORMAT "cocoonstack.snapshot.format"
+#define CC_FORMAT_V3 "v3"
+#define CC_ANNOTATION_LOGICAL_BYTES "cocoonstack.snapshot.logical-bytes"
+#define CC_ANNOTATION_UPLOADED_BYTES "cocoonstack.snapshot.uploaded-bytes"
+/* The digest of the manifest that this one was made from, by conversion or as its base. */
+#define CC_ANNOTATION_MADE_FROM "cocoonstack.snapshot.made-from"
 
 enum cc_artifact_kind {
     CC_ARTIFACT_UNKNOWN,
@@ -64,6 +73,7 @@ struct cc_snapshot_identity {
     const char *base_image;  /* "" when not recorded */
     const char *from_node;
     struct cc_wall pushed; /* by the clock of that node; not set when not recorded */
+    bool is_incremental;   /* format v3 */
 };
 CC_YIELDS CC_MUST_USE int cc_snapshot_identify(const struct cc_registry *registry, const char *repository,
                                                const char *tag, struct cc_arena *arena,
@@ -95,6 +105,8 @@ struct cc_snapshot_push_options {
 struct cc_snapshot_push_result {
     char digest[CC_DIGEST_BYTES]; /* of the manifest that was put */
     int64_t bytes;                /* of all layers */
+    int64_t uploaded_bytes;       /* v3: of the layers that were sent */
+    uint32_t repacked;            /* v3: packs of the base that were given up to limit fragmentation */
 };
 /* Reads a tar archive (contract/05 5) from `archive`, sends every layer, then the config, then the manifest: the tag is
  * the commit point. Reading, compressing, hashing, spooling and sending overlap. `finish(ctx)` is called after the last
@@ -112,15 +124,28 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_push(const struct cc_registry *registry,
 CC_YIELDS CC_MUST_USE int cc_snapshot_read_back(const struct cc_registry *registry, const char *repository,
                                                 const char *tag, const char *digest, struct cc_err *err);
 
+/* Asks the registry for each blob of the tag's snapshot, without reading it. PROTOCOL names one that is missing or of
+ * another size. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_check_blobs(const struct cc_registry *registry, const char *repository,
+                                                  const char *tag, struct cc_err *err);
+
+/* Bytes of the layers of a v3 snapshot, by where they came from. */
+struct cc_pull_counts {
+    int64_t fetched_bytes, cached_bytes;
+    CC_NO_YIELD void (*on_fetch)(struct cc_pull_counts *counts, size_t bytes); /* NULL = none */
+};
 struct cc_snapshot_pull_options {
     const char *repository, *tag;
     const char *spool_directory; /* 0700, on disk: pieces of large files are fetched there ahead of their turn; NULL =
                                   * one after another */
     int64_t concurrency;         /* pieces at once; <= 0 = 8 */
     int64_t budget_mib;          /* what pieces under way may take on that disk, roughly; <= 0 = 4096 */
-    struct cc_semaphore *gate;   /* taken once for a v2 artifact or an index, before the first output byte; NULL = none
+    struct cc_semaphore *gate;   /* taken once for v2, v3 or an index, before the first output byte; NULL = none
                                   */
     char *ret_digest; /* CC_DIGEST_BYTES, or NULL: of what the tag names; there before the gate and the first byte */
+    /* For v3, which needs a spool: without spool_directory it is $TMPDIR or /tmp. */
+    struct cc_pack_cache cache;
+    struct cc_pull_counts *counts; /* NULL = none */
 };
 /* Validates the manifest (an index leads to its child for linux/amd64) and every layer before the first output byte,
  * then streams an import archive into sink; its order and bytes are the same whatever the options are. Any digest or

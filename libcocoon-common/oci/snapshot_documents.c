@@ -94,6 +94,7 @@ int cc_snapshot_describe(const struct cc_registry *registry, const char *reposit
         .snapshot_id = ret_config->snapshot_id,
         .base_image = cc_arena_strdup(arena, cc_strmap_text(&manifest->annotations, CC_ANNOTATION_BASE_IMAGE)),
         .from_node = cc_arena_strdup(arena, cc_strmap_text(&manifest->annotations, CC_ANNOTATION_FROM_NODE)),
+        .is_incremental = strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0,
     };
     if (!cc_rfc3339_parse(ret_config->created_at, &ret->pushed))
         ret->pushed = (struct cc_wall){0};
@@ -114,6 +115,7 @@ int cc_snapshot_identify(const struct cc_registry *registry, const char *reposit
         .base_image = cc_arena_strdup(arena, identity.base_image),
         .from_node = cc_arena_strdup(arena, identity.from_node),
         .pushed = identity.pushed,
+        .is_incremental = identity.is_incremental,
     };
     return 0;
 }
@@ -136,4 +138,47 @@ int cc_snapshot_read_back(const struct cc_registry *registry, const char *reposi
     if (rc)
         cc_err_wrap(err, "read back %s:%s", repository, tag);
     return rc;
+}
+
+/* --- whether the blobs are there ---------------------------------------------------------------------------------- */
+
+#define CHECKS_AT_ONCE 4
+
+struct blob_check {
+    const struct cc_registry *registry;
+    const char *repository;
+    const struct cc_manifest *manifest;
+    size_t next; /* layer; the config comes last */
+};
+
+static CC_YIELDS int check_blobs(void *arg, struct cc_err *err) {
+    struct blob_check *check = arg;
+    const struct cc_manifest *manifest = check->manifest;
+    int rc = 0;
+    while (rc == 0 && check->next <= manifest->layer_count) {
+        size_t i = check->next++;
+        const struct cc_descriptor *blob = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
+        rc = cc_registry_check_blob(check->registry, check->repository, blob->digest, blob->size, err);
+    }
+    return rc;
+}
+
+int cc_manifest_check_blobs(const struct cc_registry *registry, const char *repository,
+                            const struct cc_manifest *manifest, struct cc_err *err) {
+    struct blob_check check = {registry, repository, manifest, 0};
+    struct cc_group group;
+    int rc = 0;
+    cc_group_init(&group, 0);
+    for (size_t i = 0; rc == 0 && i < CHECKS_AT_ONCE; i++)
+        rc = cc_group_go(&group, "blob check", check_blobs, &check, err);
+    int waited = cc_group_wait(&group, err);
+    return waited ? waited : rc;
+}
+
+int cc_snapshot_check_blobs(const struct cc_registry *registry, const char *repository, const char *tag,
+                            struct cc_err *err) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    bool is_index = false;
+    int rc = cc_snapshot_fetch_manifest(registry, repository, tag, &is_index, NULL, &manifest, err);
+    return rc ? rc : cc_manifest_check_blobs(registry, repository, manifest, err);
 }

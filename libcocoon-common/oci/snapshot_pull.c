@@ -1,11 +1,13 @@
 /* contract/05 chapter 9: nothing is written before manifest, config and all layers were found valid. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "aio/loop.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "oci/media_types.h"
+#include "oci/page_pull.h"
 #include "oci/snapshot.h"
 #include "oci/snapshot_config.h"
 #include "oci/snapshot_internal.h"
@@ -22,8 +24,9 @@ struct pull {
     const struct cc_writer *sink;
     const struct cc_snapshot_config *config;
     struct cc_pull_plan plan;
-    size_t window;   /* pieces that are fetched at once; 0 = one after another */
-    int64_t mtime_s; /* the same for all entries */
+    struct cc_page_pull *pages; /* of a v3 snapshot, else NULL */
+    size_t window;              /* pieces that are fetched at once; 0 = one after another */
+    int64_t mtime_s;            /* the same for all entries */
 };
 
 /* --- headers
@@ -177,7 +180,7 @@ static CC_YIELDS int write_file(const struct pull *pull, const struct cc_pull_fi
     if (rc == 0)
         rc = write_buffer(pull, &header, err);
     if (rc == 0)
-        rc = write_body(pull, file, err);
+        rc = pull->pages ? cc_page_pull_body(pull->pages, file, pull->sink, err) : write_body(pull, file, err);
     if (rc) {
         cc_err_wrap(err, "file %s", entry.name);
         return rc;
@@ -204,12 +207,23 @@ static CC_YIELDS int write_archive(const struct pull *pull, struct cc_err *err) 
 /* --- the whole ------------------------------------------------------------------------------------------------------
  */
 
+static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *manifest,
+                                const struct cc_snapshot_config *config, struct cc_arena *arena, struct cc_err *err) {
+    const struct cc_snapshot_pull_options *options = pull->options;
+    const char *directory = cc_text_or(options->spool_directory, cc_text_or(getenv("TMPDIR"), "/tmp"));
+    const struct cc_page_source source = {pull->registry, options->repository, directory, options->cache,
+                                          options->counts};
+    return cc_page_pull_open(&source, manifest, config, arena, &pull->plan, &pull->pages, err);
+}
+
 static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *manifest, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_snapshot_config config;
     int rc =
         cc_snapshot_fetch_config(pull->registry, pull->options->repository, &manifest->config, &arena, &config, err);
-    if (rc == 0)
+    if (rc == 0 && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0)
+        rc = open_pages(pull, manifest, &config, &arena, err);
+    else if (rc == 0)
         rc = cc_pull_plan_make(manifest, &config, &arena, &pull->plan, err);
     if (rc)
         return rc;
@@ -218,6 +232,7 @@ static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *
         pull->window = cc_prefetch_window(pull->plan.in_bytes, pull->plan.out_bytes, pull->options->concurrency,
                                           pull->options->budget_mib > 0 ? pull->options->budget_mib * MIB : 0);
     rc = write_archive(pull, err);
+    cc_page_pull_free(cc_take(pull->pages));
     pull->config = NULL;
     return rc;
 }
@@ -231,7 +246,7 @@ static CC_YIELDS int pull_gated(struct pull *pull, struct cc_err *err) {
     if (rc)
         return rc;
     /* contract/05 9.2: plain v1 needs no gate. */
-    if (!gate || (!is_index && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V2) != 0))
+    if (!gate || (!is_index && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V1) == 0))
         return pull_manifest(pull, manifest, err);
     rc = cc_semaphore_acquire(gate, 1, err);
     if (rc) {

@@ -1,8 +1,6 @@
 #include "oci/spool.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -12,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/file.h"
+#include "oci/scratch.h"
 
 #define CLOSE_START_MS 1000 /* once a worker has begun it is waited for */
 
@@ -21,17 +20,10 @@ bool cc_spool_has_space(const char *directory, int64_t bytes) {
 }
 
 int cc_spool_open(struct cc_spool *spool, const char *directory, struct cc_err *err) {
-    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-    if (fd < 0 && (errno == EOPNOTSUPP || errno == EISDIR)) {
-        /* File systems without nameless files: a name that lives for a moment. */
-        char *path cc_cleanup(cc_free_p) =
-            cc_xasprintf("%s/cocoon-snapshot-%016llx", directory, (unsigned long long)cc_random());
-        fd = open(path, O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
-        if (fd >= 0)
-            unlink(path);
-    }
-    if (fd < 0)
-        return cc_err_errno(err, errno, "spool file in %s", directory);
+    int fd = -1;
+    int rc = cc_scratch_open(directory, &fd, err);
+    if (rc)
+        return rc;
     spool->fd = fd;
     spool->digest[0] = '\0';
     cc_event_clear(&spool->grown);

@@ -112,7 +112,7 @@ static struct entry *find_manifest(const struct cc_memory_registry *registry, co
 static const char *const verbs[CC_REGISTRY_OP_COUNT] = {
     [CC_REGISTRY_HAS_MANIFEST] = "HEAD",      [CC_REGISTRY_GET_MANIFEST] = "GET", [CC_REGISTRY_PUT_MANIFEST] = "PUT",
     [CC_REGISTRY_DELETE_MANIFEST] = "DELETE", [CC_REGISTRY_LIST_TAGS] = "TAGS",   [CC_REGISTRY_HAS_BLOB] = "BLOB?",
-    [CC_REGISTRY_PUT_BLOB] = "BLOB+",         [CC_REGISTRY_GET_BLOB] = "BLOB",
+    [CC_REGISTRY_PUT_BLOB] = "BLOB+",         [CC_REGISTRY_GET_BLOB] = "BLOB",    [CC_REGISTRY_MOUNT_BLOB] = "MOUNT",
 };
 
 struct call {
@@ -335,6 +335,30 @@ static int has_blob(void *ctx, const char *repository, const char *digest, bool 
     return 0;
 }
 
+static int stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes, struct cc_err *err) {
+    bool is_present = false;
+    int rc = has_blob(ctx, repository, digest, &is_present, err);
+    if (rc)
+        return rc;
+    if (!is_present)
+        return cc_err_set(err, CC_NOT_FOUND, "no blob %s in %s", digest, repository);
+    *ret_bytes = (int64_t)find(ctx, ENTRY_BLOB, repository, digest)->count;
+    return 0;
+}
+
+static int mount_blob(void *ctx, const char *repository, const char *digest, const char *from, bool *ret_mounted,
+                      struct cc_err *err) {
+    CALL(call, CC_REGISTRY_MOUNT_BLOB);
+    int rc = begin(&call, repository, digest, err);
+    if (rc)
+        return rc;
+    const struct entry *blob = find(call.registry, ENTRY_BLOB, from, digest);
+    *ret_mounted = blob && !call.registry->manner.refuse_mounts;
+    if (*ret_mounted)
+        store(call.registry, ENTRY_BLOB, repository, digest, blob->bytes, blob->count, NULL);
+    return finish(&call, err);
+}
+
 static int read_whole(const struct cc_reader *body, struct cc_buf *into, struct cc_err *err) {
     for (;;) {
         char *room = cc_buf_reserve(into, 64 * 1024);
@@ -408,6 +432,8 @@ static const struct cc_registry_ops memory_ops = {
     .has_blob = has_blob,
     .put_blob = put_blob,
     .get_blob = get_blob,
+    .stat_blob = stat_blob,
+    .mount_blob = mount_blob,
 };
 
 /* --- for tests ------------------------------------------------------------------------------------------------------
@@ -580,4 +606,36 @@ void cc_memory_registry_put_snapshot(struct cc_memory_registry *registry, const 
     cc_json_set_new(manifest, "annotations", annotations);
     char *text cc_cleanup(cc_free_p) = json_dumps(manifest, JSON_INDENT(2));
     cc_memory_registry_put_tag(registry, repository, tag, text);
+}
+
+void cc_memory_registry_damage_blob(struct cc_memory_registry *registry, const char *repository, const char *digest,
+                                    size_t offset) {
+    struct entry *blob = find(registry, ENTRY_BLOB, repository, digest);
+    cc_assert(blob && offset < blob->count);
+    blob->bytes[offset] ^= 0x55;
+}
+
+static bool is_in_repository_of(const struct entry *a, const struct entry *b) {
+    return a->name - a->key == b->name - b->key && memcmp(a->key + 1, b->key + 1, (size_t)(a->name - a->key) - 1) == 0;
+}
+
+/* Whether an entry of that kind in the same repository mentions its digest. */
+static bool is_named_by(const struct cc_memory_registry *registry, const struct entry *entry, enum entry_kind kind) {
+    for (const struct entry *other = registry->entries; other; other = other->hh.next)
+        if (other->key[0] == (char)kind && is_in_repository_of(other, entry) && strstr(other->bytes, entry->name))
+            return true;
+    return false;
+}
+
+static void sweep(struct cc_memory_registry *registry, enum entry_kind kind, enum entry_kind holder) {
+    struct entry *entry, *next;
+    HASH_ITER (hh, registry->entries, entry, next) {
+        if (entry->key[0] == (char)kind && !is_named_by(registry, entry, holder))
+            drop(registry, entry);
+    }
+}
+
+void cc_memory_registry_collect(struct cc_memory_registry *registry) {
+    sweep(registry, ENTRY_MANIFEST, ENTRY_TAG);
+    sweep(registry, ENTRY_BLOB, ENTRY_MANIFEST);
 }

@@ -18,6 +18,7 @@ enum cc_registry_op {
     CC_REGISTRY_HAS_BLOB,
     CC_REGISTRY_PUT_BLOB,
     CC_REGISTRY_GET_BLOB,
+    CC_REGISTRY_MOUNT_BLOB,
     CC_REGISTRY_OP_COUNT,
 };
 
@@ -27,7 +28,8 @@ struct cc_memory_registry_manner {
     bool refuse_all_deletes; /* every DELETE: UNSUPPORTED, reason UNSUPPORTED, status 405 */
     bool hide_digest;        /* HEAD and GET give "" as digest */
     bool hide_size;          /* HEAD gives -1 as size */
-    bool accept_dangling;    /* PUT of a manifest does not look whether its blobs are there */
+    bool refuse_mounts;
+    bool accept_dangling; /* PUT of a manifest does not look whether its blobs are there */
 };
 
 struct cc_memory_registry;
@@ -77,6 +79,11 @@ void cc_memory_registry_drop_tag(struct cc_memory_registry *registry, const char
 const char *cc_memory_registry_put_blob(struct cc_memory_registry *registry, const char *repository, const void *bytes,
                                         size_t count);
 void cc_memory_registry_drop_blob(struct cc_memory_registry *registry, const char *repository, const char *digest);
+/* Changes one byte of the stored blob. */
+void cc_memory_registry_damage_blob(struct cc_memory_registry *registry, const char *repository, const char *digest,
+                                    size_t offset);
+/* As `registry garbage-collect --delete-untagged`: manifests without a tag go, then blobs without a manifest. */
+void cc_memory_registry_collect(struct cc_memory_registry *registry);
 /* A small v1 snapshot (config blob, four layers, manifest of a real one's size) under the tag. base_image, from_node:
  * NULL = no annotation. */
 void cc_memory_registry_put_snapshot(struct cc_memory_registry *registry, const char *repository, const char *tag,

@@ -73,6 +73,15 @@ struct real_registry *real_registry_start(bool deletes_enabled) {
     return registry;
 }
 
+void real_registry_collect(struct real_registry *registry) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/config.yml", registry->directory);
+    const char *const argv[] = {PROGRAM, "garbage-collect", "--delete-untagged", path, NULL};
+    struct cc_buf output cc_cleanup(cc_buf_done);
+    struct cc_exit ended;
+    cc_buf_init(&output, 4096);
+    cc_assert(cc_process_run(argv, NULL, 0, &output, NULL, &ended, NULL) == 0 && ended.status == 0);
+}
+
 static int remove_one(const char *path, const struct stat *info, int kind, struct FTW *walk) {
     (void)info;
     (void)kind;

@@ -14,6 +14,8 @@ bool real_registry_is_installed(void);
 CC_YIELDS struct real_registry *real_registry_start(bool deletes_enabled);
 /* Ends the process (by its id) and removes the store. NULL is fine. */
 CC_YIELDS void real_registry_stop(struct real_registry *registry);
+/* `registry garbage-collect --delete-untagged`, beside the running server. */
+CC_YIELDS void real_registry_collect(struct real_registry *registry);
 /* "127.0.0.1:<port>" */
 const char *real_registry_host(const struct real_registry *registry);
 

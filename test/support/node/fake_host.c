@@ -355,6 +355,10 @@ uint64_t fake_host_snapshot_memory(const struct fake_host *host, const char *nam
     return snapshot->memory;
 }
 
+void fake_host_set_memory_noise(struct fake_host *host, size_t bytes) {
+    host->memory_noise = bytes;
+}
+
 void fake_host_set_memory_padding(struct fake_host *host, size_t bytes) {
     host->memory_padding = bytes;
 }

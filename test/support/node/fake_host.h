@@ -87,6 +87,8 @@ const char *fake_host_snapshot_id(const struct fake_host *host, const char *name
 uint64_t fake_host_snapshot_memory(const struct fake_host *host, const char *name); /* abort()s when absent */
 /* Bytes of padding in the exported memory file (default 0), for tests of large streams. */
 void fake_host_set_memory_padding(struct fake_host *host, size_t bytes);
+/* So many further bytes, which do not compress and change with the memory. */
+void fake_host_set_memory_noise(struct fake_host *host, size_t bytes);
 /* digest NULL = "sha256:" + a value made from the name. */
 void fake_host_add_image(struct fake_host *host, const char *name, const char *digest);
 bool fake_host_has_image(const struct fake_host *host, const char *name_or_digest);

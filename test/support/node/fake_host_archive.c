@@ -58,8 +58,12 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
     json_decref(envelope);
 
     put_entry(into, "config.json", 0640, "{\"cpus\":2}", 10);
-    cc_buf_init(&memory, host->memory_padding + 64);
+    cc_buf_init(&memory, host->memory_padding + host->memory_noise + 64);
     cc_buf_printf(&memory, "memory=%" PRIu64 "\n", snapshot->memory);
+    for (uint64_t i = 0, noise = snapshot->memory; i < host->memory_noise; i++) {
+        noise = noise * UINT64_C(6364136223846793005) + 1;
+        cc_buf_putc(&memory, (char)(noise >> 56));
+    }
     for (size_t i = 0; i < host->memory_padding; i++)
         cc_buf_putc(&memory, (char)('a' + i % 26));
     put_entry(into, cc_text_equal(snapshot->hypervisor, "firecracker") ? "mem" : "memory-ranges", 0600, memory.data,

@@ -75,7 +75,7 @@ struct fake_host {
     bool (*answers)(void *ctx, const char *ip);
     void *answers_ctx;
     char neighbour[64];
-    size_t memory_padding;
+    size_t memory_padding, memory_noise;
     bool can_hibernate;
 
     struct cc_buf log;

@@ -1,0 +1,32 @@
+/* Packs and indexes that this host has pushed or pulled, kept on its disk so that a pull fetches only what is missing.
+ * It is never the only copy of anything: every failure here is a miss. All calls wait for the worker pool. */
+#ifndef CC_OCI_PACK_CACHE_H
+#define CC_OCI_PACK_CACHE_H
+
+#include <stdint.h>
+
+#include "base/attributes.h"
+
+/* Packs are guest memory, which must not stay for long on a host that the guest has left. */
+#define CC_PACK_CACHE_UNUSED_S_MAX INT64_C(86400)
+
+/* Zeroed: there is no cache. */
+struct cc_pack_cache {
+    const char *directory; /* borrowed; 0700, on the spool's file system; made on first use */
+    int64_t bytes_max;
+};
+
+/* origin: the repository that the blob was first pushed to. */
+
+/* A descriptor of the blob, whose size and digest were checked; the caller's. -1 when it is absent. */
+CC_YIELDS int cc_pack_cache_open(const struct cc_pack_cache *cache, const char *origin, const char *digest,
+                                 int64_t bytes);
+/* Gives a name in the cache to the file of cc_scratch_open, which must not change any more. */
+CC_YIELDS void cc_pack_cache_put(const struct cc_pack_cache *cache, const char *origin, const char *digest, int fd);
+/* Removes what was not used for CC_PACK_CACHE_UNUSED_S_MAX, then the least recently used blobs until the cache is
+ * within its limit and a fifth of the file system is free. */
+CC_YIELDS void cc_pack_cache_trim(const struct cc_pack_cache *cache);
+/* Removes the blobs of that origin; NULL = all. */
+CC_YIELDS void cc_pack_cache_forget(const struct cc_pack_cache *cache, const char *origin);
+
+#endif

@@ -1,0 +1,199 @@
+#include "oci/pack_writer.h"
+
+#include <string.h>
+#include <zstd.h>
+
+#include "aio/loop.h"
+#include "base/alloc.h"
+#include "base/assert.h"
+#include "oci/page_job.h"
+#include "oci/scratch.h"
+
+#define ZSTD_LEVEL 1 /* level 3 saves 5 % of a guest's bytes and takes more than twice as long */
+/* Small packs let an upload begin early and a repack be precise. They double in size each time a snapshot has this many
+ * more, so that a large guest stays within CC_PACKS_MAX. */
+#define FIRST_PACK_BYTES (INT64_C(16) << 20)
+#define PACKS_OF_A_SIZE 256U
+#define DOUBLINGS_MAX 4U
+
+struct frame {
+    uint32_t count;
+    uint8_t *pages, *stored;
+    size_t stored_bytes;
+    uint8_t hashes[CC_FRAME_PAGES][CC_SHA256_BYTES];
+    ZSTD_CCtx *context;
+    struct cc_page_job job;
+};
+
+struct cc_pack_writer {
+    struct cc_pack_target target;
+    uint32_t generation;
+    struct frame *lanes; /* a ring; the one after `lane` is the oldest */
+    size_t lane, lane_count;
+    struct cc_spool *pack; /* NULL between packs */
+    struct cc_buf index;   /* of that pack, without the ends of its frames */
+    uint32_t pages;
+    uint8_t frame_ends[4 * CC_PACK_FRAMES_MAX];
+};
+
+struct cc_pack_writer *cc_pack_writer_new(const struct cc_pack_target *target) {
+    struct cc_pack_writer *writer = CC_NEW(struct cc_pack_writer);
+    writer->target = *target;
+    for (uint32_t i = 0; i < target->table->pack_count; i++)
+        if (target->table->packs[i].generation >= writer->generation)
+            writer->generation = target->table->packs[i].generation + 1;
+    writer->generation &= INT32_MAX;
+    writer->lane_count = cc_page_job_lanes();
+    writer->lanes = cc_xcalloc(writer->lane_count, sizeof *writer->lanes);
+    cc_buf_init(&writer->index, (size_t)cc_index_bytes(CC_PACK_PAGES_MAX));
+    return writer;
+}
+
+void cc_pack_writer_free(struct cc_pack_writer *writer) {
+    if (!writer)
+        return;
+    cc_spool_let_go(writer->pack);
+    for (struct frame *frame = writer->lanes; frame < writer->lanes + writer->lane_count; frame++) {
+        cc_ignore(cc_page_job_wait(&frame->job, NULL), "the push has failed already");
+        ZSTD_freeCCtx(frame->context);
+        free(frame->pages);
+        free(frame->stored);
+    }
+    cc_buf_done(&writer->index);
+    free(writer->lanes);
+    free(writer);
+}
+
+/* --- packs -------------------------------------------------------------------------------------------------------- */
+
+static CC_YIELDS int append(struct cc_spool *spool, const void *bytes, size_t count, struct cc_err *err) {
+    int rc = cc_spool_write(spool, bytes, count, err);
+    return rc ? rc : cc_spool_wait(spool, err);
+}
+
+static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *err) {
+    uint8_t header[CC_PAGE_HEADER_BYTES];
+    uint64_t salt_a = cc_random(), salt_b = cc_random();
+    cc_page_header_encode(CC_BLOB_INDEX, salt_a, salt_b, header);
+    cc_buf_clear(&writer->index);
+    cc_assert(cc_buf_append(&writer->index, header, sizeof header) == 0);
+    writer->pages = 0;
+    writer->pack = cc_spool_new();
+    writer->pack->make_room = cc_outbox_make_room;
+    writer->pack->make_room_ctx = writer->target.outbox;
+    cc_page_header_encode(CC_BLOB_PACK, salt_a, salt_b, header);
+    int rc = cc_spool_open(writer->pack, writer->target.spool_directory, err);
+    return rc ? rc : append(writer->pack, header, sizeof header, err);
+}
+
+static CC_YIELDS int upload(struct cc_pack_writer *writer, struct cc_spool *take_spool,
+                            char ret_digest[CC_DIGEST_BYTES], struct cc_err *err) {
+    const struct cc_pack_target *target = &writer->target;
+    int rc = cc_spool_seal(take_spool, err);
+    if (rc) {
+        cc_spool_let_go(take_spool);
+        return rc;
+    }
+    memcpy(ret_digest, take_spool->digest, CC_DIGEST_BYTES);
+    *target->uploaded_bytes += take_spool->size;
+    cc_pack_cache_put(&target->cache, target->outbox->repository, take_spool->digest, take_spool->fd);
+    return cc_outbox_send(target->outbox, take_spool, "of pages", err);
+}
+
+static int store_index(void *arg, struct cc_err *err) {
+    const struct cc_pack_writer *writer = arg;
+    const struct cc_page_table *table = writer->target.table;
+    struct cc_pack *pack = &table->packs[table->pack_count - 1];
+    int rc = cc_scratch_write(table->indexes, pack->index_at, writer->index.data, writer->index.len, err);
+    return rc ? rc : cc_page_table_read_index(table, pack, err);
+}
+
+static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err) {
+    struct cc_page_table *table = writer->target.table;
+    struct cc_pack *pack = cc_page_table_add(table, writer->pages);
+    pack->origin = cc_arena_strdup(&table->arena, writer->target.outbox->repository);
+    pack->generation = writer->generation;
+    pack->bytes = writer->pack->size;
+    cc_assert(cc_buf_append(&writer->index, writer->frame_ends, 4 * (size_t)cc_frames_of(writer->pages)) == 0);
+    int rc = upload(writer, cc_take(writer->pack), pack->digest, err);
+    if (rc == 0)
+        rc = cc_work(store_index, writer, err);
+    if (rc)
+        return rc;
+    struct cc_spool *index = cc_spool_new();
+    rc = cc_spool_open(index, writer->target.spool_directory, err);
+    if (rc == 0)
+        rc = append(index, writer->index.data, writer->index.len, err);
+    if (rc == 0)
+        return upload(writer, index, pack->index_digest, err);
+    cc_spool_let_go(index);
+    return rc;
+}
+
+static bool is_pack_full(const struct cc_pack_writer *writer) {
+    uint32_t doublings = writer->target.table->pack_count / PACKS_OF_A_SIZE;
+    int64_t bytes = FIRST_PACK_BYTES << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX);
+    return writer->pages == CC_PACK_PAGES_MAX ||
+           writer->pack->size >= (writer->target.pack_bytes > 0 ? writer->target.pack_bytes : bytes);
+}
+
+static CC_YIELDS int store_frame(struct cc_pack_writer *writer, const struct frame *frame, struct cc_err *err) {
+    int rc = writer->pack ? 0 : begin_pack(writer, err);
+    if (rc == 0)
+        rc = append(writer->pack, frame->stored, frame->stored_bytes, err);
+    if (rc)
+        return rc;
+    cc_le32_put(writer->frame_ends + 4 * (size_t)(writer->pages / CC_FRAME_PAGES), (uint32_t)writer->pack->size);
+    cc_assert(cc_buf_append(&writer->index, frame->hashes, (size_t)frame->count * CC_SHA256_BYTES) == 0);
+    writer->pages += frame->count;
+    return is_pack_full(writer) ? end_pack(writer, err) : 0;
+}
+
+/* --- frames ------------------------------------------------------------------------------------------------------- */
+
+static int compress(void *arg, struct cc_err *err) {
+    struct frame *frame = arg;
+    if (!frame->context) {
+        frame->context = ZSTD_createCCtx();
+        frame->stored = cc_xmalloc(CC_FRAME_STORED_BYTES_MAX);
+    }
+    cc_assert(frame->context);
+    frame->stored_bytes = ZSTD_compressCCtx(frame->context, frame->stored, CC_FRAME_STORED_BYTES_MAX, frame->pages,
+                                            frame->count * CC_PAGE_BYTES, ZSTD_LEVEL);
+    if (ZSTD_isError(frame->stored_bytes))
+        return cc_err_set(err, CC_IO, "compress pages: %s", ZSTD_getErrorName(frame->stored_bytes));
+    return 0;
+}
+
+static CC_YIELDS int next_lane(struct cc_pack_writer *writer, struct cc_err *err) {
+    writer->lane = (writer->lane + 1) % writer->lane_count;
+    struct frame *frame = &writer->lanes[writer->lane];
+    int rc = cc_page_job_wait(&frame->job, err);
+    if (rc == 0 && frame->count > 0)
+        rc = store_frame(writer, frame, err);
+    frame->count = 0;
+    return rc;
+}
+
+int cc_pack_writer_add(struct cc_pack_writer *writer, const uint8_t page[CC_PAGE_BYTES],
+                       const uint8_t hash[CC_SHA256_BYTES], struct cc_err *err) {
+    struct frame *frame = &writer->lanes[writer->lane];
+    if (!frame->pages)
+        frame->pages = cc_xmalloc(CC_FRAME_BYTES);
+    memcpy(frame->pages + frame->count * CC_PAGE_BYTES, page, CC_PAGE_BYTES);
+    memcpy(frame->hashes[frame->count++], hash, CC_SHA256_BYTES);
+    if (frame->count < CC_FRAME_PAGES)
+        return 0;
+    cc_page_job_start(&frame->job, compress, frame);
+    return next_lane(writer, err);
+}
+
+int cc_pack_writer_finish(struct cc_pack_writer *writer, struct cc_err *err) {
+    struct frame *last = &writer->lanes[writer->lane];
+    int rc = 0;
+    if (last->count > 0)
+        cc_page_job_start(&last->job, compress, last);
+    for (size_t i = 0; rc == 0 && i < writer->lane_count; i++)
+        rc = next_lane(writer, err);
+    return rc == 0 && writer->pack ? end_pack(writer, err) : rc;
+}

@@ -1,0 +1,145 @@
+/* Bases: their tags, and the check of their packs before a push relies on them. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "obs/log.h"
+#include "oci/manifest_use.h"
+#include "oci/media_types.h"
+#include "oci/page_fetch.h"
+#include "oci/pages.h"
+#include "oci/snapshot_config.h"
+#include "oci/snapshot_internal.h"
+#include "oci/tombstone.h"
+
+/* --- tags --------------------------------------------------------------------------------------------------------- */
+
+int cc_base_tag_read(const struct cc_registry *registry, const char *repository, const char *tag,
+                     struct cc_base_tag *ret, struct cc_err *err) {
+    struct cc_manifest_bytes bytes cc_cleanup(cc_manifest_bytes_done) = {0};
+    *ret = (struct cc_base_tag){0};
+    int rc = registry->ops->get_manifest(registry->ctx, repository, tag, &bytes, err);
+    if (rc)
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    if (cc_bytes_are_tombstone(bytes.body.data, bytes.body.len) ||
+        cc_manifest_parse(bytes.body.data, bytes.body.len, &ret->manifest, NULL) != 0)
+        return 0;
+    cc_digest_of(bytes.body.data, bytes.body.len, ret->digest);
+    ret->kind = strcmp(ret->manifest->artifact_type, CC_TYPE_BASE_V3) == 0 ? CC_BASE_TAG_BASE : CC_BASE_TAG_OTHER;
+    return 0;
+}
+
+void cc_base_tag_done(struct cc_base_tag *tag) {
+    cc_manifest_free(tag->manifest);
+    *tag = (struct cc_base_tag){0};
+}
+
+int cc_base_tag_write(const struct cc_registry *registry, const char *repository, const char *tag, const char *digest,
+                      struct cc_err *err) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    struct cc_buf bytes cc_cleanup(cc_buf_done);
+    bool is_index = false;
+    cc_buf_init(&bytes, CC_MANIFEST_BYTES_MAX);
+    int rc = cc_snapshot_fetch_manifest(registry, repository, digest, &is_index, NULL, &manifest, err);
+    if (rc)
+        return rc;
+    manifest->artifact_type = CC_TYPE_BASE_V3;
+    cc_snapshot_manifest_encode(manifest, &bytes);
+    rc = cc_buf_check(&bytes, "manifest", err);
+    return rc ? rc
+              : registry->ops->put_manifest(registry->ctx, repository, tag, CC_TYPE_OCI_MANIFEST, bytes.data, bytes.len,
+                                            err);
+}
+
+int cc_base_tag_release(const struct cc_registry *registry, const char *repository, const struct cc_base_tag *replaced,
+                        struct cc_err *err) {
+    bool is_used = true;
+    if (replaced->kind != CC_BASE_TAG_BASE)
+        return 0;
+    int rc = cc_manifest_is_used(registry, repository, replaced->digest, NULL, &is_used, err);
+    return rc || is_used ? rc : registry->ops->delete_manifest(registry->ctx, repository, replaced->digest, err);
+}
+
+/* --- packs -------------------------------------------------------------------------------------------------------- */
+
+struct opening {
+    const struct cc_base_options *options;
+    struct cc_page_source target;
+    struct cc_page_table *table;
+    uint32_t *left_out;
+};
+
+static CC_NO_YIELD int discard(void *ctx CC_UNUSED, const void *bytes CC_UNUSED, size_t count CC_UNUSED,
+                               struct cc_err *err CC_UNUSED) {
+    return 0;
+}
+
+static CC_YIELDS int mount(const struct opening *opening, const char *digest, struct cc_err *err) {
+    const struct cc_registry *registry = opening->target.registry;
+    const struct cc_base_options *options = opening->options;
+    bool is_mounted = strcmp(options->repository, options->target) == 0;
+    int rc =
+        is_mounted || !registry->ops->mount_blob
+            ? 0
+            : registry->ops->mount_blob(registry->ctx, options->target, digest, options->repository, &is_mounted, err);
+    return rc || is_mounted ? rc : cc_err_set(err, CC_PROTOCOL, "the registry did not mount blob %s", digest);
+}
+
+static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *pack, struct cc_err *err) {
+    const struct cc_page_source *target = &opening->target;
+    int rc = mount(opening, pack->index_digest, err);
+    if (rc == 0)
+        rc = mount(opening, pack->digest, err);
+    if (rc)
+        return rc;
+    if (opening->options->check == CC_BASE_CHECK_CONTENT) {
+        rc = cc_page_fetch_blob(target, pack->digest, pack->bytes, &(struct cc_writer){discard, NULL}, err);
+    } else {
+        rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
+        if (rc == 0)
+            rc = cc_registry_check_blob(target->registry, target->repository, pack->index_digest,
+                                        cc_index_bytes(pack->pages), err);
+    }
+    return rc ? rc : cc_page_fetch_index(target, opening->table, pack, err);
+}
+
+/* Damage costs one pack. A registry that does not respond ends the check: it would do the same for each pack. */
+static CC_YIELDS int take_pack(const void *ctx, struct cc_pack *pack, struct cc_err *err) {
+    const struct opening *opening = ctx;
+    struct cc_err failure = {0};
+    int rc = check_pack(opening, pack, &failure);
+    if (rc != CC_PROTOCOL) {
+        if (rc && err)
+            *err = failure;
+        return rc;
+    }
+    if ((*opening->left_out)++ == 0)
+        cc_log_warn("a pack of the base cannot be used, its pages are uploaded again",
+                    CC_KV("repository", opening->options->repository), CC_KV("error", failure.msg));
+    return 0;
+}
+
+int cc_base_open(const struct cc_registry *registry, const struct cc_manifest *manifest,
+                 const struct cc_base_options *options, struct cc_page_table **ret, uint32_t *ret_left_out,
+                 struct cc_err *err) {
+    struct cc_page_table *table cc_cleanup(cc_page_table_free_p) = NULL;
+    struct cc_page_source source = {registry, options->repository, options->spool_directory, {0}, options->counts};
+    struct opening opening = {.options = options, .target = source, .left_out = ret_left_out};
+    *ret_left_out = 0;
+    opening.target.repository = options->target;
+    /* An index from the cache says nothing about the registry's copy. */
+    if (options->check == CC_BASE_CHECK_SIZE)
+        opening.target.cache = options->cache;
+    int rc = cc_page_table_new(options->spool_directory, &table, err);
+    opening.table = table;
+    if (rc == 0)
+        rc = cc_page_table_take_layers(table, manifest, err);
+    if (rc == 0)
+        rc = cc_page_table_for_each(table, take_pack, &opening, err);
+    if (rc == 0)
+        rc = cc_page_fetch_map(&source, &manifest->layers[0], table, err);
+    if (rc == 0)
+        *ret = cc_take(table);
+    return rc;
+}

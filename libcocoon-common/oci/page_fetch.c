@@ -1,0 +1,148 @@
+#include "oci/page_fetch.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/file.h"
+#include "oci/scratch.h"
+#include "oci/snapshot_config.h"
+#include "oci/zstd_stream.h"
+
+struct counted {
+    const struct cc_writer *sink;
+    struct cc_pull_counts *counts;
+};
+
+static CC_YIELDS int write_counted(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
+    const struct counted *counted = ctx;
+    if (counted->counts)
+        counted->counts->fetched_bytes += (int64_t)count;
+    if (counted->counts && counted->counts->on_fetch)
+        counted->counts->on_fetch(counted->counts, count);
+    return counted->sink->write(counted->sink->ctx, bytes, count, err);
+}
+
+static int name_blob(int rc, const char *digest, struct cc_err *err) {
+    if (rc == CC_NOT_FOUND)
+        return cc_err_set(err, CC_PROTOCOL, "blob %s is missing in the registry", digest);
+    if (rc && err && !strstr(err->msg, digest))
+        cc_err_wrap(err, "blob %s", digest);
+    return rc;
+}
+
+int cc_page_fetch_blob(const struct cc_page_source *source, const char *digest, int64_t bytes,
+                       const struct cc_writer *sink, struct cc_err *err) {
+    struct counted counted = {sink, source->counts};
+    const struct cc_writer into = {write_counted, &counted};
+    return name_blob(
+        source->registry->ops->get_blob(source->registry->ctx, source->repository, digest, bytes, &into, err), digest,
+        err);
+}
+
+/* --- an index ----------------------------------------------------------------------------------------------------- */
+
+struct index_job {
+    const struct cc_page_table *table;
+    struct cc_pack *pack;
+    int fd;
+};
+
+static int copy_index(void *arg, struct cc_err *err) {
+    const struct index_job *job = arg;
+    size_t count = (size_t)cc_index_bytes(job->pack->pages);
+    char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(count);
+    int rc = cc_scratch_read(job->fd, 0, bytes, count, err);
+    if (rc == 0)
+        rc = cc_scratch_write(job->table->indexes, job->pack->index_at, bytes, count, err);
+    return rc ? rc : cc_page_table_read_index(job->table, job->pack, err);
+}
+
+static CC_YIELDS int download_index(const struct cc_page_source *source, const struct cc_pack *pack, int *ret_fd,
+                                    struct cc_err *err) {
+    int rc = cc_scratch_open(source->spool_directory, ret_fd, err);
+    struct cc_scratch_sink file = {*ret_fd, 0, cc_index_bytes(pack->pages)};
+    if (rc == 0)
+        rc = cc_page_fetch_blob(source, pack->index_digest, file.end, &(struct cc_writer){cc_scratch_sink_write, &file},
+                                err);
+    if (rc == 0)
+        cc_pack_cache_put(&source->cache, pack->origin, pack->index_digest, *ret_fd);
+    return rc;
+}
+
+int cc_page_fetch_index(const struct cc_page_source *source, const struct cc_page_table *table, struct cc_pack *pack,
+                        struct cc_err *err) {
+    int64_t bytes = cc_index_bytes(pack->pages);
+    int fd cc_cleanup(cc_fd_close_p) = cc_pack_cache_open(&source->cache, pack->origin, pack->index_digest, bytes);
+    if (fd >= 0 && source->counts)
+        source->counts->cached_bytes += bytes;
+    int rc = fd >= 0 ? 0 : download_index(source, pack, &fd, err);
+    return rc ? rc : name_blob(cc_work(copy_index, &(struct index_job){table, pack, fd}, err), pack->index_digest, err);
+}
+
+/* --- the map ------------------------------------------------------------------------------------------------------ */
+
+struct map_job {
+    struct cc_page_table *table;
+    struct cc_zstd_decoder *decoder;
+    struct cc_scratch_sink file;
+};
+
+static CC_YIELDS int decode_map(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
+    struct map_job *job = ctx;
+    return cc_zstd_decoder_write(job->decoder, bytes, count, &(struct cc_writer){cc_scratch_sink_write, &job->file},
+                                 err);
+}
+
+static int read_map(void *arg, struct cc_err *err) {
+    struct map_job *job = arg;
+    int fd = job->file.fd;
+    job->file.fd = -1;
+    return cc_page_table_read_map(job->table, fd, job->file.offset, err);
+}
+
+int cc_page_fetch_map(const struct cc_page_source *source, const struct cc_descriptor *layer,
+                      struct cc_page_table *table, struct cc_err *err) {
+    struct cc_zstd_decoder *decoder cc_cleanup(cc_zstd_decoder_free_p) = cc_zstd_decoder_new();
+    struct map_job job = {table, decoder, {-1, 0, CC_MAP_FILES_OFFSET + CC_SNAPSHOT_FILES_MAX * CC_MAP_FILE_BYTES}};
+    /* An extent has at least one page, and no page is used twice. */
+    for (uint32_t i = 0; i < table->pack_count; i++)
+        job.file.end += (int64_t)(table->packs[i].pages * CC_MAP_EXTENT_BYTES);
+    int rc = cc_scratch_open(source->spool_directory, &job.file.fd, err);
+    if (rc)
+        return rc;
+    rc = cc_page_fetch_blob(source, layer->digest, layer->size, &(struct cc_writer){decode_map, &job}, err);
+    if (rc == 0)
+        rc = cc_zstd_decoder_finish(decoder, err);
+    if (rc == 0)
+        rc = cc_work(read_map, &job, err);
+    cc_fd_close(job.file.fd);
+    return name_blob(rc, layer->digest, err);
+}
+
+/* --- all packs ---------------------------------------------------------------------------------------------------- */
+
+struct walk {
+    struct cc_page_table *table;
+    cc_pack_fn fn;
+    const void *ctx;
+    uint32_t next;
+};
+
+static CC_YIELDS int take_packs(void *arg, struct cc_err *err) {
+    struct walk *walk = arg;
+    int rc = 0;
+    while (rc == 0 && walk->next < walk->table->pack_count)
+        rc = walk->fn(walk->ctx, &walk->table->packs[walk->next++], err);
+    return rc;
+}
+
+int cc_page_table_for_each(struct cc_page_table *table, cc_pack_fn fn, const void *ctx, struct cc_err *err) {
+    struct walk walk = {table, fn, ctx, 0};
+    struct cc_group group;
+    int rc = 0;
+    cc_group_init(&group, 0);
+    for (uint32_t i = 0; rc == 0 && i < CC_PAGE_FETCHES_AT_ONCE && i < table->pack_count; i++)
+        rc = cc_group_go(&group, "packs", take_packs, &walk, err);
+    int waited = cc_group_wait(&group, err);
+    return waited ? waited : rc;
+}

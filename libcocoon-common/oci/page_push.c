@@ -1,0 +1,294 @@
+/* The push of a v3 snapshot: new packs, the map, the config, the manifest, and a check of all its blobs. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "oci/media_types.h"
+#include "oci/pack_writer.h"
+#include "oci/page_diff.h"
+#include "oci/pages.h"
+#include "oci/repack.h"
+#include "oci/scratch.h"
+#include "oci/snapshot_draft.h"
+#include "oci/snapshot_internal.h"
+#include "oci/zstd_stream.h"
+
+#define READ_BYTES ((size_t)256 * 1024) /* stays in the CPU's cache while it is searched for zero pages */
+#define UPLOADS_AT_ONCE 4
+
+struct push {
+    const struct cc_registry *registry;
+    const struct cc_pages_push_options *options;
+    struct cc_page_table *table;
+    struct cc_snapshot_draft draft;
+    struct cc_outbox outbox;
+    char *buffer;
+    int64_t uploaded_bytes, logical_bytes;
+};
+
+/* One reading of the archive. */
+struct pass {
+    struct push *push;
+    struct cc_tar_reader *tar;
+    struct cc_page_scan *scan;
+    struct cc_page_diff *diff;
+    struct cc_pack_writer *packs;
+    struct cc_arena layout; /* of the present file */
+    bool in_file;
+    const struct cc_page_batch *batch;
+    bool is_new[CC_FRAME_PAGES];
+};
+
+static CC_YIELDS void push_done(struct push *push) {
+    cc_outbox_done(&push->outbox);
+    cc_draft_done(&push->draft);
+    cc_page_table_free(push->table);
+    free(push->buffer);
+}
+
+static CC_YIELDS void pass_done(struct pass *pass) {
+    cc_page_scan_free(pass->scan);
+    cc_pack_writer_free(pass->packs);
+    cc_page_diff_free(pass->diff);
+    cc_tar_reader_free(pass->tar);
+    cc_arena_done(&pass->layout);
+}
+
+/* --- a pass ------------------------------------------------------------------------------------------------------- */
+
+static int compare_batch(void *arg, struct cc_err *err) {
+    struct pass *pass = arg;
+    return cc_page_diff_take(pass->diff, pass->batch, pass->is_new, err);
+}
+
+static CC_YIELDS int take_batch(void *ctx, const struct cc_page_batch *batch, struct cc_err *err) {
+    struct pass *pass = ctx;
+    pass->batch = batch;
+    int rc = cc_work(compare_batch, pass, err);
+    for (uint32_t i = 0; rc == 0 && i < batch->count; i++)
+        if (pass->is_new[i])
+            rc = cc_pack_writer_add(pass->packs, batch->pages + i * CC_PAGE_BYTES, batch->hashes[i], err);
+    return rc;
+}
+
+static int begin_entry(struct pass *pass, struct cc_err *err) {
+    const struct cc_tar_entry *entry = cc_tar_reader_entry(pass->tar);
+    struct cc_snapshot_file *file = NULL;
+    struct cc_file_layout layout;
+    int rc = cc_draft_begin_entry(&pass->push->draft, entry, &file, err);
+    if (rc || !file)
+        return rc;
+    file->size = entry->size;
+    cc_arena_done(&pass->layout);
+    rc = cc_file_layout_parse(entry->sparse_map, entry->sparse_size, entry->size, &pass->layout, &layout, err);
+    if (rc) {
+        cc_err_wrap(err, "file %s", file->name);
+        return rc;
+    }
+    pass->push->logical_bytes += layout.file_bytes;
+    pass->in_file = true;
+    cc_page_scan_begin_file(pass->scan, file->name, &layout);
+    return 0;
+}
+
+static CC_YIELDS int take_events(struct pass *pass, struct cc_err *err) {
+    for (;;) {
+        enum cc_tar_event event;
+        const char *data = NULL;
+        size_t count = 0;
+        int rc = cc_tar_reader_next(pass->tar, &event, &data, &count, err);
+        if (rc || event == CC_TAR_NEED_INPUT || event == CC_TAR_END)
+            return rc;
+        if (event == CC_TAR_ENTRY) {
+            rc = begin_entry(pass, err);
+        } else if (event == CC_TAR_DATA) {
+            rc = pass->in_file ? cc_page_scan_write(pass->scan, data, count, err)
+                               : cc_draft_take_data(&pass->push->draft, data, count, err);
+        } else if (pass->in_file) {
+            pass->in_file = false;
+            rc = cc_page_scan_end_file(pass->scan, err);
+        }
+        if (rc)
+            return rc;
+    }
+}
+
+static CC_YIELDS int take_archive(struct pass *pass, const struct cc_archive_source *source, struct cc_err *err) {
+    struct cc_reader archive;
+    int rc = source->open(source->ctx, &archive, err);
+    if (rc)
+        return rc;
+    for (size_t count = 1; rc == 0 && count > 0;) {
+        rc = archive.read(archive.ctx, pass->push->buffer, READ_BYTES, &count, err);
+        if (rc == 0 && count > 0) {
+            cc_tar_reader_feed(pass->tar, pass->push->buffer, count);
+            rc = take_events(pass, err);
+        }
+    }
+    rc = source->close(source->ctx, rc, err);
+    return rc ? rc : cc_tar_reader_finish(pass->tar, err);
+}
+
+static int commit_map(void *diff, struct cc_err *err) {
+    return cc_page_diff_commit(diff, err);
+}
+
+/* Afterwards the table describes the archive. */
+static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source *source, struct cc_err *err) {
+    const struct cc_pages_push_options *options = push->options;
+    const struct cc_pack_target target = {.table = push->table,
+                                          .outbox = &push->outbox,
+                                          .spool_directory = options->snapshot.spool_directory,
+                                          .cache = options->cache,
+                                          .pack_bytes = options->pack_bytes,
+                                          .uploaded_bytes = &push->uploaded_bytes};
+    struct pass pass cc_cleanup(pass_done) = {.push = push, .tar = cc_tar_reader_new()};
+    pass.scan = cc_page_scan_new(take_batch, &pass);
+    pass.packs = cc_pack_writer_new(&target);
+    cc_draft_done(&push->draft);
+    cc_draft_init(&push->draft, push->registry, &options->snapshot);
+    push->logical_bytes = 0;
+    int rc = cc_page_diff_new(push->table, target.spool_directory, &pass.diff, err);
+    if (rc == 0)
+        rc = take_archive(&pass, source, err);
+    if (rc == 0)
+        rc = cc_page_scan_finish(pass.scan, err);
+    if (rc == 0)
+        rc = cc_pack_writer_finish(pass.packs, err);
+    return rc ? rc : cc_work(commit_map, pass.diff, err);
+}
+
+/* --- the documents ------------------------------------------------------------------------------------------------ */
+
+struct map_piece {
+    const struct push *push;
+    int64_t at;
+    size_t count;
+};
+
+static int read_map_piece(void *arg, struct cc_err *err) {
+    const struct map_piece *piece = arg;
+    return cc_scratch_read(piece->push->table->map, piece->at, piece->push->buffer, piece->count, err);
+}
+
+static CC_YIELDS int write_spool(void *spool, const void *bytes, size_t count, struct cc_err *err) {
+    int rc = cc_spool_write(spool, bytes, count, err);
+    return rc ? rc : cc_spool_wait(spool, err);
+}
+
+static CC_YIELDS int compress_map(const struct push *push, struct cc_spool *spool, struct cc_err *err) {
+    struct cc_zstd_encoder *encoder cc_cleanup(cc_zstd_encoder_free_p) = cc_zstd_encoder_new(1);
+    const struct cc_writer into = {write_spool, spool};
+    int64_t bytes = push->table->map_bytes;
+    int rc = cc_zstd_encoder_begin(encoder, bytes, err);
+    for (struct map_piece piece = {push, 0, 0}; rc == 0 && piece.at < bytes; piece.at += (int64_t)piece.count) {
+        piece.count = bytes - piece.at < (int64_t)READ_BYTES ? (size_t)(bytes - piece.at) : READ_BYTES;
+        rc = cc_work(read_map_piece, &piece, err);
+        if (rc == 0)
+            rc = cc_zstd_encoder_write(encoder, push->buffer, piece.count, &into, err);
+    }
+    if (rc == 0)
+        rc = cc_zstd_encoder_end(encoder, &into, err);
+    return rc ? rc : cc_spool_seal(spool, err);
+}
+
+static CC_YIELDS int send_map(struct push *push, struct cc_err *err) {
+    struct cc_spool *spool = cc_spool_new();
+    int rc = cc_spool_open(spool, push->options->snapshot.spool_directory, err);
+    if (rc == 0)
+        rc = compress_map(push, spool, err);
+    if (rc) {
+        cc_spool_let_go(spool);
+        return rc;
+    }
+    cc_draft_add_layer(&push->draft, CC_TYPE_PAGE_MAP, spool->digest, spool->size);
+    push->uploaded_bytes += spool->size;
+    return cc_outbox_send(&push->outbox, spool, "of the page map", err);
+}
+
+static void set_number(struct cc_strmap *annotations, struct cc_arena *arena, const char *key, int64_t value) {
+    cc_strmap_set(annotations, arena, key, cc_arena_printf(arena, "%" PRId64, value));
+}
+
+static int seal(struct push *push, struct cc_err *err) {
+    struct cc_snapshot_draft *draft = &push->draft;
+    struct cc_strmap *annotations = &draft->manifest.annotations;
+    for (uint32_t i = 0; i < push->table->pack_count; i++) {
+        const struct cc_pack *pack = &push->table->packs[i];
+        cc_draft_add_layer(draft, CC_TYPE_PACK_INDEX, pack->index_digest, cc_index_bytes(pack->pages));
+        struct cc_descriptor *layer = cc_draft_add_layer(draft, CC_TYPE_PACK, pack->digest, pack->bytes);
+        set_number(&layer->annotations, &draft->arena, CC_ANNOTATION_PACK_GENERATION, pack->generation);
+        cc_strmap_set(&layer->annotations, &draft->arena, CC_ANNOTATION_PACK_ORIGIN, pack->origin);
+    }
+    cc_strmap_set(annotations, &draft->arena, CC_ANNOTATION_FORMAT, CC_FORMAT_V3);
+    set_number(annotations, &draft->arena, CC_ANNOTATION_LOGICAL_BYTES, push->logical_bytes);
+    set_number(annotations, &draft->arena, CC_ANNOTATION_UPLOADED_BYTES, push->uploaded_bytes);
+    return cc_draft_seal(draft, CC_FORMAT_V3, push->options->as_base ? CC_TYPE_BASE_V3 : CC_TYPE_SNAPSHOT_V3, err);
+}
+
+/* A garbage collection may have run since a blob was uploaded or checked. Once the tag names it, it is safe. */
+static CC_YIELDS int publish(struct push *push, struct cc_err *err) {
+    struct cc_err failure = {0};
+    int rc = cc_draft_put_manifest(&push->draft, &failure);
+    bool lacks_blob = rc && cc_err_is_blob_unknown(&failure);
+    if (rc == 0) {
+        rc = cc_manifest_check_blobs(push->registry, push->options->snapshot.repository, &push->draft.manifest,
+                                     &failure);
+        lacks_blob = rc == CC_PROTOCOL;
+    }
+    if (lacks_blob)
+        snprintf(failure.reason, sizeof failure.reason, "MANIFEST_BLOB_UNKNOWN");
+    if (rc && err)
+        *err = failure;
+    return rc;
+}
+
+static CC_YIELDS int commit(struct push *push, struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    const struct cc_snapshot_draft *draft = &push->draft;
+    if (push->table->pack_count > CC_PACKS_MAX)
+        return cc_err_set(err, CC_LIMIT, "more than %u packs; unset SNAPSHOT_FORMAT for a guest of this size",
+                          CC_PACKS_MAX);
+    int rc = send_map(push, err);
+    if (rc == 0)
+        rc = seal(push, err);
+    if (rc == 0)
+        rc = cc_draft_send_config(&push->draft, true, err);
+    if (rc == 0)
+        rc = cc_outbox_wait(&push->outbox, err);
+    if (rc == 0)
+        rc = publish(push, err);
+    if (rc)
+        return rc;
+    cc_digest_of(draft->manifest_bytes.data, draft->manifest_bytes.len, ret->digest);
+    ret->uploaded_bytes = push->uploaded_bytes;
+    for (size_t i = 0; i < draft->manifest.layer_count; i++)
+        ret->bytes += draft->manifest.layers[i].size;
+    return 0;
+}
+
+int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push_options *options,
+                  const struct cc_archive_source *archive, struct cc_page_table *take_base,
+                  struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    const struct cc_snapshot_push_options *snapshot = &options->snapshot;
+    struct push push cc_cleanup(push_done) = {
+        .registry = registry, .options = options, .table = take_base, .buffer = cc_xmalloc(READ_BYTES)};
+    *ret = (struct cc_snapshot_push_result){0};
+    cc_draft_init(&push.draft, registry, snapshot);
+    /* No registry has a blob that begins with fresh random bytes, so it is not asked. */
+    cc_outbox_init(&push.outbox, registry, snapshot->repository, true, UPLOADS_AT_ONCE);
+    int rc = push.table ? 0 : cc_page_table_new(snapshot->spool_directory, &push.table, err);
+    if (rc == 0) {
+        ret->repacked += cc_repack_choose(push.table);
+        rc = run_pass(&push, archive, err);
+    }
+    if (rc == 0 && cc_repack_is_overdue(push.table)) {
+        ret->repacked += cc_repack_choose(push.table);
+        rc = run_pass(&push, archive, err);
+    }
+    if (rc == 0)
+        rc = commit(&push, ret, err);
+    if (rc)
+        cc_err_wrap(err, "push snapshot %s:%s", snapshot->repository, snapshot->tag);
+    return rc;
+}

@@ -1,0 +1,148 @@
+#include "oci/page_scan.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/assert.h"
+
+struct cc_page_scan {
+    cc_page_batch_fn receiver;
+    void *ctx;
+    struct cc_page_batch *lanes; /* a ring; the one after `lane` is the oldest */
+    size_t lane, lane_count;
+    const char *file;
+    struct cc_file_layout layout;
+    size_t segment;
+    int64_t done;    /* of that segment */
+    int64_t partial; /* the page that is being put together after the last of the batch; -1 = none */
+};
+
+struct cc_page_scan *cc_page_scan_new(cc_page_batch_fn receiver, void *ctx) {
+    struct cc_page_scan *scan = CC_NEW(struct cc_page_scan);
+    *scan = (struct cc_page_scan){.receiver = receiver, .ctx = ctx, .lane_count = cc_page_job_lanes(), .partial = -1};
+    scan->lanes = cc_xcalloc(scan->lane_count, sizeof *scan->lanes);
+    return scan;
+}
+
+void cc_page_scan_free(struct cc_page_scan *scan) {
+    if (!scan)
+        return;
+    for (size_t i = 0; i < scan->lane_count; i++) {
+        cc_ignore(cc_page_job_wait(&scan->lanes[i].job, NULL), "the scan has failed already");
+        free(scan->lanes[i].pages);
+    }
+    free(scan->lanes);
+    free(scan);
+}
+
+/* --- the ring ----------------------------------------------------------------------------------------------------- */
+
+static int hash_batch(void *arg, struct cc_err *err CC_UNUSED) {
+    struct cc_page_batch *batch = arg;
+    cc_sha256_of_each(batch->pages, CC_PAGE_BYTES, batch->count, batch->hashes[0]);
+    return 0;
+}
+
+static CC_YIELDS int next_lane(struct cc_page_scan *scan, struct cc_err *err) {
+    scan->lane = (scan->lane + 1) % scan->lane_count;
+    struct cc_page_batch *batch = &scan->lanes[scan->lane];
+    int rc = cc_page_job_wait(&batch->job, err);
+    if (rc == 0 && batch->is_pending)
+        rc = scan->receiver(scan->ctx, batch, err);
+    batch->is_pending = false;
+    batch->count = 0;
+    return rc;
+}
+
+static CC_YIELDS int submit(struct cc_page_scan *scan, bool is_last, struct cc_err *err) {
+    struct cc_page_batch *batch = &scan->lanes[scan->lane];
+    batch->file = scan->file;
+    batch->is_last = is_last;
+    batch->is_pending = true;
+    if (batch->count > 0)
+        cc_page_job_start(&batch->job, hash_batch, batch);
+    return next_lane(scan, err);
+}
+
+int cc_page_scan_finish(struct cc_page_scan *scan, struct cc_err *err) {
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < scan->lane_count; i++)
+        rc = next_lane(scan, err);
+    return rc;
+}
+
+/* --- pages -------------------------------------------------------------------------------------------------------- */
+
+static bool is_zero(const uint8_t *page) {
+    static const uint8_t zeros[CC_PAGE_BYTES];
+    return memcmp(page, zeros, CC_PAGE_BYTES) == 0;
+}
+
+static uint8_t *free_page(struct cc_page_scan *scan) {
+    struct cc_page_batch *batch = &scan->lanes[scan->lane];
+    if (!batch->pages)
+        batch->pages = cc_xmalloc(CC_FRAME_BYTES);
+    return batch->pages + batch->count * CC_PAGE_BYTES;
+}
+
+static CC_YIELDS int keep_page(struct cc_page_scan *scan, int64_t number, struct cc_err *err) {
+    struct cc_page_batch *batch = &scan->lanes[scan->lane];
+    batch->numbers[batch->count++] = (uint32_t)number;
+    return batch->count == CC_FRAME_PAGES ? submit(scan, false, err) : 0;
+}
+
+static CC_YIELDS int close_partial(struct cc_page_scan *scan, struct cc_err *err) {
+    int64_t number = scan->partial;
+    scan->partial = -1;
+    return number < 0 || is_zero(free_page(scan)) ? 0 : keep_page(scan, number, err);
+}
+
+/* The bytes lie within one page. What the archive does not have of a page is zero. */
+static CC_YIELDS int take_piece(struct cc_page_scan *scan, int64_t offset, const uint8_t *bytes, size_t count,
+                                struct cc_err *err) {
+    int64_t number = offset / (int64_t)CC_PAGE_BYTES;
+    int rc = scan->partial == number ? 0 : close_partial(scan, err);
+    if (rc || (count == CC_PAGE_BYTES && is_zero(bytes)))
+        return rc;
+    uint8_t *page = free_page(scan);
+    if (count < CC_PAGE_BYTES && scan->partial != number) {
+        memset(page, 0, CC_PAGE_BYTES);
+        scan->partial = number;
+    }
+    memcpy(page + offset % (int64_t)CC_PAGE_BYTES, bytes, count);
+    return count == CC_PAGE_BYTES ? keep_page(scan, number, err) : 0;
+}
+
+void cc_page_scan_begin_file(struct cc_page_scan *scan, const char *name, const struct cc_file_layout *layout) {
+    scan->file = name;
+    scan->layout = *layout;
+    scan->segment = 0;
+    scan->done = 0;
+}
+
+int cc_page_scan_write(struct cc_page_scan *scan, const void *bytes, size_t count, struct cc_err *err) {
+    const uint8_t *at = bytes;
+    int rc = 0;
+    while (rc == 0 && count > 0) {
+        cc_assert(scan->segment < scan->layout.count);
+        const struct cc_segment *segment = &scan->layout.segments[scan->segment];
+        int64_t offset = segment->offset + scan->done;
+        size_t part = CC_PAGE_BYTES - (size_t)offset % CC_PAGE_BYTES;
+        part = count < part ? count : part;
+        part = segment->length - scan->done < (int64_t)part ? (size_t)(segment->length - scan->done) : part;
+        rc = take_piece(scan, offset, at, part, err);
+        at += part;
+        count -= part;
+        scan->done += (int64_t)part;
+        if (scan->done == segment->length) {
+            scan->segment++;
+            scan->done = 0;
+        }
+    }
+    return rc;
+}
+
+int cc_page_scan_end_file(struct cc_page_scan *scan, struct cc_err *err) {
+    int rc = close_partial(scan, err);
+    return rc ? rc : submit(scan, true, err);
+}

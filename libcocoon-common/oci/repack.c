@@ -1,0 +1,81 @@
+#include "oci/repack.h"
+
+#include "base/alloc.h"
+
+/* The live bytes of a pack that is given up return in a new one. */
+static bool exceeds(const struct cc_page_table *table, int64_t percent) {
+    int64_t stored = 0, live = 0;
+    for (uint32_t i = 0; i < table->pack_count; i++) {
+        const struct cc_pack *pack = &table->packs[i];
+        live += pack->live_bytes;
+        stored += pack->is_usable && pack->live_pages > 0 ? cc_pack_stored_bytes(pack) : pack->live_bytes;
+    }
+    return stored * 100 > live * percent;
+}
+
+bool cc_repack_is_overdue(const struct cc_page_table *table) {
+    return exceeds(table, CC_REPACK_PERCENT_MAX);
+}
+
+static uint32_t drop_emptiest(struct cc_page_table *table) {
+    uint32_t dropped = 0;
+    while (exceeds(table, CC_REPACK_PERCENT_GOAL)) {
+        struct cc_pack *worst = NULL;
+        for (struct cc_pack *pack = table->packs; pack < table->packs + table->pack_count; pack++)
+            if (pack->is_usable && (!worst || pack->live_bytes * cc_pack_stored_bytes(worst) <
+                                                  worst->live_bytes * cc_pack_stored_bytes(pack)))
+                worst = pack;
+        if (!worst)
+            break;
+        worst->is_usable = false;
+        dropped++;
+    }
+    return dropped;
+}
+
+struct generation {
+    uint32_t number;
+    int64_t live_bytes;
+};
+
+static int by_size(const void *a, const void *b) {
+    const struct generation *x = a, *y = b;
+    if (x->live_bytes != y->live_bytes)
+        return x->live_bytes < y->live_bytes ? -1 : 1;
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+static uint32_t merge_generations(struct cc_page_table *table) {
+    struct generation *all = cc_xcalloc((size_t)table->pack_count + 1, sizeof *all);
+    struct cc_pack *end = table->packs + table->pack_count;
+    size_t count = 0;
+    uint32_t dropped = 0;
+    for (const struct cc_pack *pack = table->packs; pack < end; pack++) {
+        size_t i = 0;
+        if (!pack->is_usable)
+            continue;
+        while (i < count && all[i].number != pack->generation)
+            i++;
+        count += i == count;
+        all[i].number = pack->generation;
+        all[i].live_bytes += pack->live_bytes;
+    }
+    qsort(all, count, sizeof *all, by_size);
+    /* Half at once, so that most pushes merge nothing. */
+    for (size_t i = 0; count >= CC_GENERATIONS_MAX && count - i > CC_GENERATIONS_MAX / 2; i++) {
+        for (struct cc_pack *pack = table->packs; pack < end; pack++) {
+            bool goes = pack->is_usable && pack->generation == all[i].number;
+            pack->is_usable = pack->is_usable && !goes;
+            dropped += goes;
+        }
+    }
+    free(all);
+    return dropped;
+}
+
+uint32_t cc_repack_choose(struct cc_page_table *table) {
+    if (table->pack_count == 0)
+        return 0;
+    uint32_t dropped = exceeds(table, CC_REPACK_PERCENT_START) ? drop_emptiest(table) : 0;
+    return dropped + merge_generations(table);
+}

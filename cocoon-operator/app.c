@@ -213,6 +213,7 @@ static void set_up_controllers(struct app *app) {
     app->sets = new_cache(app, &cc_cocoonset_resource, NULL);
     op_vm_locks_init(&app->vm_locks);
     struct op_cocoonset_options options = {
+        .spool_directory = cc_text_or(getenv("TMPDIR"), "/tmp"),
         .kube = &app->kube,
         .sets = app->sets,
         .pods = app->pods,

@@ -271,6 +271,11 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .peer_restores_at_once = (size_t)app->options.peer_restores_at_once,
         .staging_directory = app->options.staging_directory,
         .peers = vk_peers_port(app->peers),
+        .writes_v3 = app->options.writes_v3,
+        .base_check = app->options.checks_base_size ? CC_BASE_CHECK_SIZE : CC_BASE_CHECK_CONTENT,
+        .cache_directory = cc_arena_printf(&app->arena, "%s/packs", app->options.staging_directory),
+        .cache_mib = app->options.cache_mib,
+        .metrics = app->metrics,
     };
     int rc = vk_snapshots_new(app->loop, &options, &app->snapshots, err);
     return rc ? cc_err_wrap(err, "snapshots (VK_STAGING_DIR=\"%s\", SNAPSHOT_*)", app->options.staging_directory)

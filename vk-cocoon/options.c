@@ -218,12 +218,17 @@ static int read_restore_mode(const struct reader *reader, struct cc_err *err) {
     return vk_restore_mode_parse(text_of(reader, "VK_RESTORE_MODE", "mmap"), &options->restore_mode, err);
 }
 
-static int read_hibernate_method(const struct reader *reader, struct cc_err *err) {
-    const char *method = text_of(reader, "VK_HIBERNATE_METHOD", "auto");
-    reader->options->saves_only = cc_text_equal_fold(method, "save");
-    if (!reader->options->saves_only && !cc_text_equal_fold(method, "auto"))
-        return cc_err_set(err, CC_INVALID, "VK_HIBERNATE_METHOD=\"%s\": must be auto or save", method);
+static int read_choice(const struct reader *reader, const char *name, const char *usual, const char *other,
+                       bool *ret_is_other, struct cc_err *err) {
+    const char *value = text_of(reader, name, usual);
+    *ret_is_other = cc_text_equal_fold(value, other);
+    if (!*ret_is_other && !cc_text_equal_fold(value, usual))
+        return cc_err_set(err, CC_INVALID, "%s=\"%s\": must be %s or %s", name, value, usual, other);
     return CC_OK;
+}
+
+static int read_hibernate_method(const struct reader *reader, struct cc_err *err) {
+    return read_choice(reader, "VK_HIBERNATE_METHOD", "auto", "save", &reader->options->saves_only, err);
 }
 
 /* Decision 21: what the daemon does not know it leaves alone unless told otherwise. */
@@ -267,6 +272,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         {"SNAPSHOT_TRANSFER_CONCURRENCY", 8, VK_TRANSFER_CONCURRENCY_MAX, true, &options->transfer_concurrency},
         {"SNAPSHOT_MEMORY_BUDGET_MIB", 9216, VK_BUDGET_MIB_MAX, true, &options->memory_budget_mib},
         {"SNAPSHOT_PULL_BUDGET_MIB", 2048, VK_BUDGET_MIB_MAX, true, &options->pull_budget_mib},
+        {"SNAPSHOT_CACHE_MIB", VK_PACK_CACHE_MIB, VK_BUDGET_MIB_MAX, false, &options->cache_mib},
         {"SNAPSHOT_PUSH_CONCURRENCY", VK_PUSHES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pushes_at_once},
         {"SNAPSHOT_PULL_CONCURRENCY", VK_PULLS_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pulls_at_once},
         {"SNAPSHOT_PEER_CONCURRENCY", VK_PEER_RESTORES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true,
@@ -279,7 +285,8 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         if (numbers[i].zero_is_default && *numbers[i].ret == 0)
             *numbers[i].ret = numbers[i].fallback;
     }
-    return CC_OK;
+    int rc = read_choice(reader, "SNAPSHOT_FORMAT", "auto", "v3", &options->writes_v3, err);
+    return rc ? rc : read_choice(reader, "SNAPSHOT_BASE_CHECK", "content", "size", &options->checks_base_size, err);
 }
 
 static void read_paths(const struct reader *reader) {

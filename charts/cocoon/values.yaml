@@ -95,6 +95,8 @@ node:
   restoreMode: mmap           # mmap, copy, ondemand
   # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
   hibernateMethod: auto
+  # v3: a hibernate uploads only the pages that changed. auto: whole files, as 0.1.0 and the Go implementation write them.
+  snapshotFormat: auto
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,

@@ -20,7 +20,8 @@ struct op_cocoonset_options {
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
-    size_t workers; /* >= 1 */
+    size_t workers;              /* >= 1 */
+    const char *spool_directory; /* borrowed; for the conversion of a v3 snapshot to :latest */
     const char
         *cluster_id; /* borrowed; names this cluster as the owner of snapshots. NULL = unknown: none is recorded */
 };

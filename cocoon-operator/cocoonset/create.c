@@ -42,7 +42,7 @@ struct blueprint {
     json_t *pod;
     bool managed, is_main;
     bool force_restore;
-    bool was_evicted; /* by the manifest of its snapshot */
+    bool was_evicted, needs_v3; /* by the manifest of its snapshot */
 };
 
 static json_t *annotations_of(json_t *pod) {
@@ -126,10 +126,12 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, struct blueprint *bl
     if (rc != 0)
         return rc;
     const char *recorded_image = tag.image;
+    blueprint->needs_v3 = tag.is_incremental;
     blueprint->was_evicted = !cc_text_is_empty(tag.evicted_pod);
     *ret = tag.refusal ? OP_SNAPSHOT_FOREIGN : tag.is_present ? OP_SNAPSHOT_USABLE : OP_SNAPSHOT_ABSENT;
     if (*ret != OP_SNAPSHOT_USABLE || !op_image_conflicts(recorded_image, pod_image))
         return 0;
+    blueprint->needs_v3 = false;
     rc = discard(pass, blueprint, recorded_image, ret, err);
     if (rc == 0 && *ret == OP_SNAPSHOT_ABSENT)
         cc_log_info("snapshot of another image dropped, the pod boots fresh", CC_KV("pod", blueprint->pod_name),
@@ -189,11 +191,24 @@ CC_YIELDS static int settle_without_registry(struct op_pass *pass, const struct 
     return rc;
 }
 
+/* A sub-agent is bound to its main's node past the scheduler, which is right only if that node is known to read v3. */
+static void require_v3(struct op_pass *pass, json_t *pod) {
+    json_t *spec = json_object_get(pod, "spec");
+    const char *bound = cc_json_text(spec, "nodeName");
+    if (bound && !(pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_V3)))
+        cc_pod_place(pod, NULL, cc_arena_strdup(&pass->arena, bound));
+    if (!json_object_get(spec, "nodeSelector"))
+        cc_json_set_new(spec, "nodeSelector", json_object());
+    cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_V3, "true");
+}
+
 /* The POST. */
 CC_YIELDS static int post(struct op_pass *pass, const struct blueprint *blueprint, bool restore,
                           enum op_create_outcome *ret, struct cc_err *err) {
     if (restore)
         cc_json_set_text(annotations_of(blueprint->pod), CC_KEY_RESTORE, "true");
+    if (blueprint->needs_v3)
+        require_v3(pass, blueprint->pod);
     if (blueprint->managed)
         op_owner_metadata(pass, NULL, json_object_get(blueprint->pod, "metadata"));
     struct cc_kube_ref ref = {
@@ -352,6 +367,7 @@ static int build_main(struct op_pass *pass, const char *preferred_node, json_t *
         .vm_name = name_vm(pass, pod_name, *ret_pod),
         .pod = *ret_pod,
         .managed = true,
+        .needs_v3 = pass->main_needs_v3,
     };
     return 0;
 }
@@ -360,7 +376,10 @@ int op_settle_main_snapshot(struct op_pass *pass, enum op_snapshot_state *ret, s
     json_t *pod cc_cleanup(cc_json_decref_p) = NULL;
     struct blueprint blueprint;
     int rc = build_main(pass, NULL, &pod, &blueprint, err);
-    return rc != 0 ? rc : apply_image_rule(pass, &blueprint, ret, err);
+    if (rc == 0)
+        rc = apply_image_rule(pass, &blueprint, ret, err);
+    pass->main_needs_v3 = rc == 0 && blueprint.needs_v3;
+    return rc;
 }
 
 int op_create_restored_main(struct op_pass *pass, const char *preferred_node, enum op_create_outcome *ret,

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/bases.h"
 #include "cocoonset/keep_latest.h"
 #include "cocoonset/live_pods.h"
 #include "cocoonset/orphan_marker.h"
@@ -176,7 +177,7 @@ CC_YIELDS static int drop_hibernate_tag(struct op_pass *pass, const char *vm_nam
     if (latest == OP_TAG_FOREIGN)
         return 0;
     if (rc == 0 && present && keeps_latest)
-        rc = op_keep_as_latest(registry, vm_name, pass->set->base.meta.deletion, err);
+        rc = op_keep_as_latest(pass, vm_name, err);
     if (rc == 0 && present)
         rc = op_pass_delete_tag(pass, vm_name, CC_TAG_HIBERNATE, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:%s", vm_name, CC_TAG_HIBERNATE);
@@ -195,6 +196,8 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
         }
         bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
         int rc = drop_hibernate_tag(pass, vm_name, keeps_latest, err);
+        if (rc == 0)
+            rc = op_drop_bases(pass, vm_name, keeps_latest, err);
         if (rc != 0)
             return rc;
         if (keeps_latest)

@@ -3,11 +3,16 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/media_types.h"
+#include "oci/pages.h"
 #include "oci/reference.h"
-#include "oci/snapshot.h"
 #include "oci/tombstone.h"
 
+/* Each chunk is spooled until it is sent. */
+#define CONVERTED_CHUNK_MIB 128
+#define CONVERTED_CHUNKS_AT_ONCE 2
+
 struct tagged {
+    struct cc_manifest *parsed; /* NULL when absent or malformed */
     struct cc_manifest_bytes manifest;
     bool is_present;
     char digest[CC_DIGEST_BYTES];
@@ -16,11 +21,15 @@ struct tagged {
 
 static void tagged_done(struct tagged *tagged) {
     cc_manifest_bytes_done(&tagged->manifest);
+    cc_manifest_free(tagged->parsed);
+}
+
+static const char *annotation_of(const struct tagged *tagged, const char *key) {
+    return tagged->parsed ? cc_strmap_text(&tagged->parsed->annotations, key) : "";
 }
 
 CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
                               struct tagged *ret, struct cc_err *err) {
-    struct cc_manifest *parsed cc_cleanup(cc_manifest_free_p) = NULL;
     const struct cc_buf *body = &ret->manifest.body;
     struct cc_wall pushed;
     int rc = registry->ops->get_manifest(registry->ctx, vm_name, tag, &ret->manifest, err);
@@ -28,8 +37,8 @@ CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm
         return rc == CC_NOT_FOUND ? 0 : rc;
     ret->is_present = !cc_bytes_are_tombstone(body->data, body->len);
     cc_digest_of(body->data, body->len, ret->digest);
-    if (ret->is_present && cc_manifest_parse(body->data, body->len, &parsed, NULL) == 0 &&
-        cc_rfc3339_parse(cc_strmap_text(&parsed->annotations, CC_ANNOTATION_CREATED), &pushed))
+    if (ret->is_present && cc_manifest_parse(body->data, body->len, &ret->parsed, NULL) == 0 &&
+        cc_rfc3339_parse(annotation_of(ret, CC_ANNOTATION_CREATED), &pushed))
         ret->pushed = pushed;
     return 0;
 }
@@ -44,32 +53,80 @@ static bool is_superseded(const struct tagged *hibernate, const struct tagged *l
            latest->pushed.ns >= deleted.ns - margin_ns;
 }
 
-CC_YIELDS static int put_latest(const struct cc_registry *registry, const char *vm_name, const struct tagged *source,
-                                struct cc_err *err) {
-    const struct cc_manifest_bytes *manifest = &source->manifest;
-    int rc = registry->ops->put_manifest(registry->ctx, vm_name, CC_TAG_LATEST,
-                                         cc_text_or(manifest->media_type, CC_TYPE_OCI_MANIFEST), manifest->body.data,
-                                         manifest->body.len, err);
-    if (rc == 0)
-        rc = cc_snapshot_read_back(registry, vm_name, CC_TAG_LATEST, source->digest, err);
+/* An older or Go node may have saved it for this deletion. Only our own nodes bring a leftover tag up to date. */
+static bool may_be_newer(const struct tagged *latest, struct cc_wall deleted) {
+    return cc_wall_is_set(latest->pushed) && !*annotation_of(latest, CC_ANNOTATION_OWNER_CLUSTER) &&
+           latest->pushed.ns >= deleted.ns - (int64_t)OP_CLOCK_MARGIN_MS * CC_NS_PER_MS;
+}
+
+CC_YIELDS static int read_back(const struct cc_registry *registry, const char *vm_name, const char *tag,
+                               const char *digest, struct cc_err *err) {
+    int rc = cc_snapshot_read_back(registry, vm_name, tag, digest, err);
     /* The controller takes CONFLICT for a lost optimistic lock and would not report it. */
     if (rc == CC_CONFLICT)
         return cc_err_set(err, CC_UNAVAILABLE, "the registry accepted the manifest, but the tag names another one");
     if (rc == 0)
-        cc_log_info("hibernate snapshot kept as latest", CC_KV("vm", vm_name), CC_KV("digest", source->digest));
+        cc_log_info("snapshot kept", CC_KV("vm", vm_name), CC_KV("tag", tag), CC_KV("digest", digest));
     return rc;
 }
 
-int op_keep_as_latest(const struct cc_registry *registry, const char *vm_name, struct cc_wall deleted,
-                      struct cc_err *err) {
+CC_YIELDS static int put_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
+                             const struct tagged *source, struct cc_err *err) {
+    const struct cc_manifest_bytes *manifest = &source->manifest;
+    int rc =
+        registry->ops->put_manifest(registry->ctx, vm_name, tag, cc_text_or(manifest->media_type, CC_TYPE_OCI_MANIFEST),
+                                    manifest->body.data, manifest->body.len, err);
+    return rc != 0 ? rc : read_back(registry, vm_name, tag, source->digest, err);
+}
+
+/* `:latest` is what templates are made of, so 0.1.0 and the Go implementation must be able to read it. */
+CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const struct tagged *source,
+                             struct cc_err *err) {
+    struct op_cocoonset *controller = pass->controller;
+    struct cc_strmap annotations = {0};
+    struct cc_snapshot_push_result result;
+    const struct cc_snapshot_push_options options = {
+        .repository = vm_name,
+        .tag = CC_TAG_LATEST,
+        .spool_directory = controller->options.spool_directory,
+        .knobs = {.zstd_level = 1, .chunk_mib = CONVERTED_CHUNK_MIB, .concurrency = CONVERTED_CHUNKS_AT_ONCE},
+        .annotations = &annotations};
+    if (controller->is_converting)
+        return cc_err_set(err, CC_CONFLICT, "another snapshot is being converted");
+    cc_strmap_copy(&annotations, &pass->arena, &source->parsed->annotations);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
+    cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->digest);
+    controller->is_converting = true;
+    int rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
+    controller->is_converting = false;
+    return rc != 0 ? rc : read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
+}
+
+CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
+                                    const struct tagged *latest, struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
+    struct cc_wall deleted = pass->set->base.meta.deletion;
+    if (cc_text_equal(hibernate->digest, latest->digest) || is_superseded(hibernate, latest, deleted) ||
+        cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM)))
+        return 0;
+    int rc = may_be_newer(latest, deleted) ? put_tag(registry, vm_name, OP_TAG_PREVIOUS, latest, err) : 0;
+    if (rc != 0)
+        return rc;
+    return cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3)
+               ? convert(pass, vm_name, hibernate, err)
+               : put_tag(registry, vm_name, CC_TAG_LATEST, hibernate, err);
+}
+
+int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
     struct tagged hibernate cc_cleanup(tagged_done) = {0};
     struct tagged latest cc_cleanup(tagged_done) = {0};
-    int rc = read_tag(registry, vm_name, CC_TAG_HIBERNATE, &hibernate, err);
+    int rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &hibernate, err);
     if (rc == 0 && hibernate.is_present)
-        rc = read_tag(registry, vm_name, CC_TAG_LATEST, &latest, err);
-    if (rc == 0 && hibernate.is_present && !cc_text_equal(hibernate.digest, latest.digest) &&
-        !is_superseded(&hibernate, &latest, deleted))
-        rc = put_latest(registry, vm_name, &hibernate, err);
+        rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &latest, err);
+    if (rc == 0 && hibernate.is_present)
+        rc = replace_latest(pass, vm_name, &hibernate, &latest, err);
     if (rc != 0)
         return cc_err_wrap(err, "tag it :%s first (this needs push access; spec.snapshotPolicy: never discards it)",
                            CC_TAG_LATEST);

@@ -2,17 +2,18 @@
 #ifndef OP_COCOONSET_KEEP_LATEST_H
 #define OP_COCOONSET_KEEP_LATEST_H
 
-#include "base/time.h"
-#include "oci/registry.h"
+#include "cocoonset/pass.h"
 
 #define OP_CLOCK_MARGIN_MS 300000 /* by which the clocks of nodes and API server may differ */
+/* A `:latest` that was replaced although it may have been the newer one. */
+#define OP_TAG_PREVIOUS "previous"
 
-/* Puts the manifest of `<vm_name>:hibernate` under `:latest`, byte for byte, and reads the tag back. Writes nothing
- * when
- * `:hibernate` is absent, or when `:latest` is the same manifest or clearly a later save made for this deletion.
- * deleted: the set's deletionTimestamp. After 0, `:hibernate` may be deleted; after an error it must stay. Idempotent.
- */
-CC_YIELDS CC_MUST_USE int op_keep_as_latest(const struct cc_registry *registry, const char *vm_name,
-                                            struct cc_wall deleted, struct cc_err *err);
+/* Puts the snapshot of `<vm_name>:hibernate` under `:latest`, and reads the tag back. That is the same manifest, or for
+ * format v3 a conversion to v2, which takes as long as a download and an upload. Writes nothing when `:hibernate` is
+ * absent, or when `:latest` has it already or is clearly a later save made for this deletion.
+ *
+ * After 0, `:hibernate` may be deleted; after an error it must stay. CONFLICT: another conversion is under way.
+ * Idempotent. */
+CC_YIELDS CC_MUST_USE int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err);
 
 #endif

@@ -39,6 +39,7 @@ struct op_cocoonset {
     size_t hibernations_by_namespace;
     size_t pods_by_vm, recording_sets; /* indexes of ownership.c */
     unsigned dropped_status_members;   /* enum op_status_member: the CRD of the server lacks them (F28) */
+    bool is_converting;                /* keep_latest.c: one at a time, which bounds memory and disk */
     struct op_notes notes;
     struct op_progress progress;
 };
@@ -62,6 +63,7 @@ struct op_pass {
     bool status_write_failed;
     bool deleted_pod;                  /* pods no longer shows what there is */
     bool has_started_suspend;          /* suspending-since is of this reconcile */
+    bool main_needs_v3;                /* by the snapshot that op_settle_main_snapshot found */
     bool is_past_wake;                 /* neither a migration nor a wake has claimed this reconcile */
     struct op_guests guests;           /* with this reconcile's changes; items NULL = not loaded */
     struct cc_loss_status *new_losses; /* found by this reconcile and not stored yet; in the arena */

@@ -14,6 +14,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
         return rc;
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->has_owner = !cc_text_is_empty(owner.set);
+    ret->is_incremental = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3);
     ret->image = cc_strmap_text(&annotations, CC_ANNOTATION_BASE_IMAGE);
     ret->evicted_pod = cc_strmap_text(&annotations, CC_ANNOTATION_EVICTED_POD);
     ret->state_loss = cc_strmap_text(&annotations, CC_ANNOTATION_STATE_LOSS);

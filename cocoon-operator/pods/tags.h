@@ -8,6 +8,7 @@
 /* Strings live in the arena; "" = not recorded. */
 struct op_tag {
     bool is_present, has_owner;
+    bool is_incremental; /* format v3, which older nodes cannot read */
     const char *image;
     const char *evicted_pod; /* the UID of the pod whose eviction made the snapshot */
     const char *state_loss;  /* that pod's state-loss annotation */

@@ -606,6 +606,7 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
         look_at_pod_delete(daemon, pod, body);
     } else if (strcmp(method, "POST") == 0 && pods && strcmp(pods, "/pods") == 0) {
         note_writers(daemon, cc_json_path(body, "metadata", "annotations", NULL));
+        sim_check_new_pod(daemon, body);
     } else if (strcmp(method, "PATCH") == 0) {
         if (is_deposed(daemon))
             daemon->world->two_leaders_until_ms = sim_clock_ms(&daemon->world->clock) + SIM_LAG_MAX_MS;

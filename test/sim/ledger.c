@@ -115,7 +115,10 @@ static uint64_t read_manifest(struct sim_world *world, const char *repository, c
     const char *text = cc_memory_registry_manifest(world->store, repository, digest, &bytes);
     size_t index;
     json_t *layer;
+    char page[64];
 
+    if (world->writes_v3 && sim_packs_read(world, repository, digest, page, sizeof page))
+        return number_after(page, "memory=");
     if (!text || cc_json_parse(text, bytes, MANIFEST_BYTES_MAX, &manifest, NULL) != 0)
         return 0;
     json_array_foreach (cc_json_member(manifest, "layers"), index, layer) {
@@ -128,7 +131,13 @@ static uint64_t read_manifest(struct sim_world *world, const char *repository, c
     return 0;
 }
 
-/* A manifest never changes under its digest, and blobs are never collected here. */
+void sim_ledger_forget_tags(struct sim_world *world) {
+    world->value_count = 0;
+    for (struct sim_vm *vm = world->vms; vm; vm = vm->next)
+        vm->tag_seen = 0;
+}
+
+/* A manifest never changes under its digest. */
 static uint64_t manifest_value(struct sim_world *world, const char *repository, const char *digest) {
     for (size_t i = world->value_count; i-- > 0;)
         if (strcmp(world->values[i].digest, digest) == 0)

@@ -68,6 +68,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .node_name = daemon->name,
         .spool_directory = daemon->spool,
         .peers = sim_peer_port(daemon),
+        .writes_v3 = daemon->world->writes_v3,
     };
     return vk_snapshots_new(daemon->world->loop, &options, &core->snapshots, err);
 }

@@ -59,6 +59,7 @@ static void set_up(struct sim_operator_core *core) {
     core->sets = new_cache(core, &cc_cocoonset_resource, NULL);
     op_vm_locks_init(&core->vm_locks);
     struct op_cocoonset_options options = {
+        .spool_directory = world->directory,
         .kube = &core->daemon->kube,
         .sets = core->sets,
         .pods = core->pods,

@@ -121,7 +121,7 @@ static int enter_write(struct sim_daemon *daemon, const char *verb, const char *
         rc = cc_sleep_ms(daemon->slow_write_ms, err);
     else if (rc == 0 && world->slow_write_max_ms > 0)
         rc = cc_sleep_ms(sim_random_between(&world->latency_random, 0, world->slow_write_max_ms), err);
-    if (rc == 0 && strcmp(reference, CC_TAG_LATEST) != 0)
+    if (rc == 0 && strcmp(reference, CC_TAG_LATEST) != 0 && !strstr(reference, CC_TAG_BASE))
         sim_ledger_note_tag_write(daemon, repository, sent_ms);
     return rc;
 }
@@ -136,6 +136,7 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
 
     if (rc != 0)
         return rc;
+    sim_check_manifest(daemon, repository, reference, bytes);
     /* A tombstone that replaces a snapshot is the deletion of its tag. */
     if (strstr(bytes, "vnd.cocoonstack.tombstone"))
         sim_check_tag_delete(daemon, repository, reference, held);
@@ -182,6 +183,29 @@ static int has_blob(void *ctx, const char *repository, const char *digest, bool 
     return leave(&call, rc, err);
 }
 
+static int stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes, struct cc_err *err) {
+    struct sim_call call;
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    int rc = enter(ctx, false, "HEAD blob", repository, NULL, &call, err);
+
+    if (rc != 0)
+        return rc;
+    rc = call.server.ops->stat_blob(call.server.ctx, repository, digest, ret_bytes, err);
+    return leave(&call, rc, err);
+}
+
+static int mount_blob(void *ctx, const char *repository, const char *digest, const char *from, bool *ret_mounted,
+                      struct cc_err *err) {
+    struct sim_call call;
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    int rc = enter(ctx, true, "MOUNT blob", repository, NULL, &call, err);
+
+    if (rc != 0)
+        return rc;
+    rc = call.server.ops->mount_blob(call.server.ctx, repository, digest, from, ret_mounted, err);
+    return leave(&call, rc, err);
+}
+
 static int put_blob(void *ctx, const char *repository, const char *digest, int64_t size, const struct cc_reader *body,
                     int (*rewind)(void *ctx), bool force, struct cc_err *err) {
     struct sim_daemon *daemon = ctx;
@@ -225,6 +249,8 @@ void sim_registry_port(struct sim_daemon *daemon) {
         .has_blob = has_blob,
         .put_blob = put_blob,
         .get_blob = get_blob,
+        .stat_blob = stat_blob,
+        .mount_blob = mount_blob,
     };
     daemon->registry = (struct cc_registry){&ops, daemon};
 }

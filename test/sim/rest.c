@@ -76,6 +76,8 @@ static bool is_gone(struct look *look, const struct sim_vm *vm, const json_t *se
     if (has_tag(look->world, vm->name) && !vm->has_late_tag && !sim_is_recorded(set, vm) && !sim_is_stashed(set, vm) &&
         !sim_hibernation_of(look->world, vm->pod))
         return not_yet(look, "tag :hibernate of %s is there without an owner", vm->name);
+    if (!set && sim_has_base(look->world, vm->name))
+        return not_yet(look, "a base of %s is there without an owner", vm->name);
     return true;
 }
 

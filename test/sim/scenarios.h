@@ -53,6 +53,16 @@ CC_YIELDS void story_drain_unseen(struct sim_world *world);
 CC_YIELDS void story_shutdown(struct sim_world *world);
 CC_YIELDS void story_carried(struct sim_world *world);
 CC_YIELDS void story_orphaned(struct sim_world *world);
+CC_YIELDS void story_policy_unseen(struct sim_world *world);
+CC_YIELDS void story_evicted_unlisted(struct sim_world *world);
+CC_YIELDS void story_boot_deferred(struct sim_world *world);
+
+/* scenarios_packs.c */
+CC_YIELDS void story_v3_delta(struct sim_world *world);
+CC_YIELDS void story_v3_repack(struct sim_world *world);
+CC_YIELDS void story_v3_damaged(struct sim_world *world);
+CC_YIELDS void story_v3_collected(struct sim_world *world);
+CC_YIELDS void story_v3_shared(struct sim_world *world);
 
 /* scenarios_old_cli.c */
 void story_use_old_cli(struct sim_world *world);

@@ -168,3 +168,45 @@ void story_orphaned(struct sim_world *world) {
     sim_user_create_set(world, "a", &spec);
     finish(world);
 }
+
+void story_policy_unseen(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_set_disruption_policy(world, "a", CC_DISRUPTION_DISCARD);
+    story_settle(world);
+    stop_operator(world, 30000);
+    sim_user_set_disruption_policy(world, "a", CC_DISRUPTION_HIBERNATE);
+    drain_node_of(world, "a-0", node);
+    finish(world);
+}
+
+void story_evicted_unlisted(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':1}}}");
+    for (int ms = 0; ms < 60000 && !sim_pod(world, "a-1"); ms++)
+        sim_sleep(world, 1);
+    stop_operator(world, 120000);
+    story_await_state(world, "a-1", CC_STATE_READY);
+    sim_user_evict_pod(world, "a-1");
+    sim_sleep(world, 60000);
+    sim_ledger_permit(world, sim_ledger_of_pod(world, "a-1"), "its set was scaled down");
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':0}}}");
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_boot_deferred(struct sim_world *world) {
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_BASE_IMAGE, .policy = "never"});
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    story_suspend(world, true);
+    bool is_suspended = story_await_phase(world, "Suspended", 120000);
+
+    sim_bases_put(world);
+    sim_sleep(world, 120000);
+    if (is_plain(world) && (!is_suspended || story_memory(world, "a-0") > 0))
+        sim_violation(world, "c", "the set is not suspended, or its guest has booted meanwhile");
+    story_suspend(world, false);
+    finish(world);
+}

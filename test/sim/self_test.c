@@ -8,6 +8,8 @@
 
 #include "base/json.h"
 #include "meta/keys.h"
+#include "oci/media_types.h"
+#include "oci/reference.h"
 #include "scenarios.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
@@ -42,6 +44,25 @@ static void one_main_asleep(struct sim_world *world) {
     one_main(world);
     story_suspend(world, true);
     story_settle(world);
+}
+
+static void latest_in_the_new_format(struct sim_world *world) {
+    sim_check_manifest(&world->operators[0], "vm", CC_TAG_LATEST, CC_TYPE_SNAPSHOT_V3);
+}
+
+static void guest_for_any_node(struct sim_world *world) {
+    json_t *pod = sim_json("{'metadata':{'annotations':{'" CC_KEY_VM_NAME "':'vm','" CC_KEY_RESTORE "':'true'}}}");
+
+    cc_memory_registry_put_tag(world->store, "vm", CC_TAG_HIBERNATE, "{\"artifactType\":\"" CC_TYPE_SNAPSHOT_V3 "\"}");
+    sim_check_new_pod(&world->operators[0], pod);
+    json_decref(pod);
+}
+
+static void base_without_an_owner(struct sim_world *world) {
+    sim_ledger_add_set(world, "a");
+    cc_memory_registry_put_tag(world->store, vm_of(world, "a-0")->name, CC_TAG_BASE,
+                               "{\"artifactType\":\"" CC_TYPE_BASE_V3 "\"}");
+    sim_await_rest(world, 60000);
 }
 
 static const char *uid_of(const struct sim_daemon *daemon, const char *pod) {
@@ -407,6 +428,7 @@ static const struct {
     {"c", {"a set is called Suspended while a guest is awake", "Suspended while", 2, suspended_while_awake}},
     {"d", {"a VM without an owner at rest", "without an owner", 2, vm_without_an_owner}},
     {"d", {"a tag without an owner at rest", "tag :hibernate", 2, tag_without_an_owner}},
+    {"f", {"a base without an owner at rest", "a base of", 2, base_without_an_owner}},
     {"e", {"both daemons write one annotation", "annotation k", 2, both_write_one_key}},
     {"e", {"a pod is created with an annotation of the nodes", "both write", 2, operator_creates_with_a_key_of_nodes}},
     {"f", {"a set that does not reach what it asks for", "not at rest", 2, never_reached}},
@@ -430,6 +452,8 @@ static const struct {
     {"h", {"a sleeper is deleted while its tag is in doubt", "which sleeps", 2, sleeper_deleted_in_doubt}},
     {"h", {"a tag is deleted while it is in doubt", "deletes the :hibernate tag", 2, tag_deleted_in_doubt}},
     {"h", {"a copy is removed while its tag is in doubt", "removes the local snapshot", 2, copy_removed_in_doubt}},
+    {"i", {":latest is written as v3", "older readers refuse", 2, latest_in_the_new_format}},
+    {"i", {"a v3 guest may land on an older node", "lets any node", 2, guest_for_any_node}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

@@ -240,6 +240,7 @@ bool sim_ledger_is_live(const struct sim_world *world, const char *vm_name);
 bool sim_ledger_has_published_vm(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
 /* Stopped at a snapshot that neither a hibernate request nor an eviction asked for: to its user it is a running pod. */
 bool sim_ledger_has_vm_saved_at_shutdown(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
+void sim_ledger_forget_tags(struct sim_world *world); /* blobs have changed under them */
 void sim_ledger_free(struct sim_world *world);
 /* losses.c. is_fresh: it booted, or was cloned from its image. */
 void sim_losses_observe(struct sim_world *world);
@@ -306,11 +307,11 @@ struct sim_world {
     struct sim_clock clock;
     struct cc_loop *loop;
     struct sim_random faults_random, users_random, cluster_random, latency_random, macos_random, clones_random,
-        singles_random;
+        singles_random, packs_random;
 
     struct fake_kube *api;
     struct cc_memory_registry *store;
-    bool has_registry, destroys_orphans, has_clones;
+    bool has_registry, destroys_orphans, has_clones, writes_v3;
     size_t extra_seats;        /* scenario: of each node */
     bool guests_idle;          /* scenario: they work only when the story says so */
     bool has_webhook;          /* admission changes the CPU request of new pods */
@@ -425,6 +426,16 @@ void sim_admit_pod(const struct sim_world *world, json_t *pod);
 /* False when its daemon is down. sim_host_power_off follows once the daemon has ended. */
 bool sim_host_shut_down(struct sim_world *world, size_t node);
 void sim_host_power_off(struct sim_world *world, size_t node);
+/* packs.c. False: the manifest is not a v3 snapshot. ret: the beginning of its memory, "" when a blob is missing or
+ * damaged. */
+bool sim_packs_read(const struct sim_world *world, const char *repository, const char *digest, char *ret, size_t bytes);
+void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);
+void sim_check_new_pod(struct sim_daemon *daemon, const json_t *pod);
+bool sim_has_base(const struct sim_world *world, const char *vm_name);
+void sim_registry_collect(struct sim_world *world);
+/* Changes a byte of one layer of the VM's :base. False when there is none, or a snapshot may share it. */
+bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choice);
+void sim_packs_tick(struct sim_world *world); /* draws both while faults are on */
 /* bases.c: puts the images that guests are cloned from into the registry. */
 CC_YIELDS void sim_bases_put(struct sim_world *world);
 const char *sim_base_with(const struct sim_world *world, uint64_t memory); /* NULL: it is none's */

@@ -84,7 +84,9 @@
     X(EDIT_DISRUPTION_POLICY, "edit the disruption policy")                                                            \
     X(EDIT_ADMISSION, "turn a mutating webhook on or off")                                                             \
     X(CREATE_SINGLE, "create a pod without a set")                                                                     \
-    X(DELETE_SINGLE, "delete a pod without a set")
+    X(DELETE_SINGLE, "delete a pod without a set")                                                                     \
+    X(COLLECT_GARBAGE, "run the registry's garbage collection")                                                        \
+    X(DAMAGE_BASE, "damage a blob of a base")
 
 enum sim_fault {
 #define X(name, text, rate, hits) SIM_##name,

@@ -19,6 +19,7 @@
 #define RANDOM_NODES 3
 #define SLOW_WRITE_MS 8000
 #define FAULTY_MS 360000 /* users and faults; then the world has to come to rest */
+#define NOISE_BYTES 5000
 #define RUN_MIN_MS 600000
 #define REST_LIMIT_MS 1500000
 #define STEPS_MAX UINT64_C(20000000)
@@ -48,6 +49,7 @@ static void draw_manners(struct sim_world *world) {
     world->destroys_orphans = sim_random_below(draw, 2) == 0;
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
+    world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
     manner->refuse_tag_delete = sim_random_below(draw, 2) == 0;
     manner->hide_digest = sim_random_below(draw, 4) == 0;
     world->lag_max_ms = lags[sim_random_below(draw, CC_ARRAY_LENGTH(lags))];
@@ -84,6 +86,8 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->macos_random, seed, "macos");
     sim_random_init(&world->clones_random, seed, "clones");
     sim_random_init(&world->singles_random, seed, "singles");
+    sim_random_init(&world->packs_random, seed, "packs");
+    world->writes_v3 = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;
     world->clock.ctx = world;
@@ -109,6 +113,9 @@ static void build(struct sim_world *world) {
         draw_manners(world);
     for (size_t i = 0; i < world->node_count; i++) {
         world->hosts[i] = fake_host_new((unsigned)i + 1);
+        /* With noise most of a pack is outdated by each hibernate, so that pushes repack. */
+        if (!scenario && world->writes_v3 && sim_random_below(&world->packs_random, 2) == 0)
+            fake_host_set_memory_noise(world->hosts[i], NOISE_BYTES);
         fake_host_set_neighbour(world->hosts[i], SIM_STATIC_IP);
         world->macos[i] = fake_macos_new();
         fake_macos_attach(world->macos[i], world->hosts[i], (unsigned)i + 1);

@@ -41,6 +41,7 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, CC_KEY_HOSTNAME, identity->name);
     cc_json_set_text(labels, CC_KEY_POOL, identity->pool);
     cc_json_set_text_nonempty(labels, CC_KEY_SNAPSHOT_CPU_CLASS, identity->cpu_class);
+    cc_json_set_text(labels, CC_KEY_SNAPSHOT_V3, "true");
     cc_json_set_text(labels, CC_KEY_NODE_ROLE, "");
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     return labels;

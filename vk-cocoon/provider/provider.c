@@ -40,6 +40,8 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
 void vk_provider_free(struct vk_provider *provider) {
     if (!provider)
         return;
+    if (provider->options.snapshots)
+        vk_snapshots_on_transfer(provider->options.snapshots, NULL, NULL);
     vk_tasks_stop(provider);
     cc_flights_free(provider->flights);
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
@@ -58,6 +60,7 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
 }
 
 void vk_provider_start(struct vk_provider *provider) {
+    vk_snapshots_on_transfer(provider->options.snapshots, vk_report_transfer, provider);
     vk_task_start(provider, "vm events", vk_vm_events_loop, provider, NULL);
     vk_task_start(provider, "lifecycle flush", vk_flush_loop, provider, NULL);
     vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);

@@ -14,6 +14,8 @@ static int import_write(void *ctx, const void *bytes, size_t count, struct cc_er
             return rc;
     }
     int rc = import->writer.write(import->writer.ctx, bytes, count, err);
+    if (rc == 0 && import->meter)
+        vk_meter_add(import->meter, count);
     if (rc == 0 && import->patience)
         import->patience->deadline = cc_mono_add_ms(cc_now_mono(), VK_FLIGHT_MS);
     return rc;

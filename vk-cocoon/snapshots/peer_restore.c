@@ -22,12 +22,17 @@ static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *con
 
 /* Whom to ask; UNSUPPORTED when there is nobody. */
 static int find_peer(struct vk_snapshots *snapshots, const char *vm_name, struct cc_arena *arena, const char **ret_node,
-                     const char **ret_url, struct cc_snapshot_config *ret_config, struct cc_err *err) {
+                     const char **ret_url, struct cc_snapshot_config *ret_config, bool *is_incremental,
+                     struct cc_err *err) {
     struct cc_snapshot_identity identity;
     int rc = cc_snapshot_describe(&snapshots->registry, vm_name, CC_TAG_HIBERNATE, arena, &identity, ret_config, err);
 
     if (rc != 0)
         return rc;
+    if (identity.is_incremental && !*is_incremental) {
+        *is_incremental = true;
+        return cc_err_set(err, CC_UNSUPPORTED, "the registry sends less");
+    }
     if (cc_text_is_empty(identity.from_node) || cc_text_equal(identity.from_node, snapshots->node_name))
         return cc_err_set(err, CC_UNSUPPORTED, "no other node pushed the snapshot");
     /* Without an id nothing would tie the peer's files to the tag. */
@@ -45,7 +50,7 @@ int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *vm_nam
     *ret_tried = false;
     if (!snapshots->has_registry || !snapshots->peers.fetch)
         return cc_err_set(err, CC_UNSUPPORTED, "snapshots are not fetched from peers");
-    int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, err);
+    int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, &ret->is_incremental, err);
     if (rc == 0)
         rc = cc_semaphore_acquire(&snapshots->peer_gate, 1, err);
     if (rc != 0)

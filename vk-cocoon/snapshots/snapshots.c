@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -10,10 +9,10 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/reference.h"
+#include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
 
-#define READ_BACK_FIRST_PAUSE_MS 500
-#define READ_BACK_LONGEST_PAUSE_MS 8000
 #define PULL_BUDGET_MIB 2048 /* the library's own default is larger (contract/05 7) */
 
 int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *options, struct vk_snapshots **ret,
@@ -40,6 +39,12 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->knobs = options->knobs;
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
     snapshots->peers = options->peers;
+    snapshots->writes_v3 = options->writes_v3;
+    snapshots->base_check = options->base_check;
+    snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
+    snapshots->cache = (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20};
+    if (options->metrics)
+        vk_meter_declare_metrics(snapshots, options->metrics);
     cc_semaphore_init(&snapshots->pull_gate, options->pulls_at_once > 0 ? options->pulls_at_once : VK_PULLS_AT_ONCE);
     cc_semaphore_init(&snapshots->peer_gate,
                       options->peer_restores_at_once > 0 ? options->peer_restores_at_once : VK_PEER_RESTORES_AT_ONCE);
@@ -59,6 +64,7 @@ void vk_snapshots_free(struct vk_snapshots *snapshots) {
     free(snapshots->node_name);
     free(snapshots->spool_directory);
     free(snapshots->staging_directory);
+    free(snapshots->cache_directory);
     free(snapshots);
 }
 
@@ -69,6 +75,8 @@ const struct cc_registry *vk_snapshots_registry(const struct vk_snapshots *snaps
 int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes, struct cc_err *err) {
     struct statvfs status;
 
+    if (bytes > 0 && !cc_spool_has_space(snapshots->spool_directory, bytes))
+        cc_pack_cache_forget(&snapshots->cache, NULL);
     if (statvfs(snapshots->spool_directory, &status) != 0)
         return cc_err_errno(err, errno, "free space of spool directory %s", snapshots->spool_directory);
     uint64_t available = (uint64_t)status.f_bavail * (uint64_t)status.f_frsize;
@@ -76,161 +84,6 @@ int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes
         return cc_err_set(err, CC_LIMIT,
                           "no space left for a push: spool directory %s has %" PRIu64 " of %" PRId64 " bytes free",
                           snapshots->spool_directory, available, bytes);
-    return 0;
-}
-
-/* --- push --------------------------------------------------------------------------------------------------------- */
-
-struct push {
-    struct vk_snapshots *snapshots;
-    struct vk_transfer *transfer;
-    struct cc_reader archive;
-};
-
-static int read_export(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
-    struct push *push = ctx;
-    int rc = push->archive.read(push->archive.ctx, bytes, capacity, ret_count, err);
-
-    if (rc == 0)
-        push->snapshots->progress.bytes += *ret_count;
-    return rc;
-}
-
-static int finish_export(void *ctx, struct cc_err *err) {
-    struct push *push = ctx;
-    const struct vk_runtime *runtime = &push->snapshots->runtime;
-
-    return runtime->ops->transfer_finish(runtime->ctx, push->transfer, err);
-}
-
-/* One export and push, not yet read back. */
-static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
-                     struct cc_snapshot_push_result *ret, struct cc_err *err) {
-    const struct vk_runtime *runtime = &snapshots->runtime;
-    struct push push = {.snapshots = snapshots};
-    const struct cc_reader archive = {read_export, &push};
-    int rc = runtime->ops->snapshot_export(runtime->ctx, options->repository, &push.transfer, &push.archive, err);
-
-    if (rc != 0)
-        return rc;
-    rc = cc_snapshot_push(&snapshots->registry, options, &archive, finish_export, &push, ret, err);
-    runtime->ops->transfer_free(runtime->ctx, push.transfer);
-    return rc;
-}
-
-/* A registry of several replicas may show a push a moment later, and each further push would begin that anew. */
-static int read_back(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options, const char *digest,
-                     struct cc_err *err) {
-    for (int64_t pause_ms = READ_BACK_FIRST_PAUSE_MS;; pause_ms *= 2) {
-        int rc = cc_snapshot_read_back(&snapshots->registry, options->repository, options->tag, digest, err);
-
-        if ((rc != CC_NOT_FOUND && rc != CC_CONFLICT) || pause_ms > READ_BACK_LONGEST_PAUSE_MS)
-            return rc;
-        rc = cc_sleep_ms(pause_ms, err);
-        if (rc != 0)
-            return rc;
-    }
-}
-
-/* All of it, without asking what the registry has. why: for the log, a literal. */
-static int push_again(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, const char *why,
-                      const char *reason, struct cc_snapshot_push_result *ret, struct cc_err *err) {
-    cc_log_warn(why, CC_KV("repository", options->repository), CC_KV("tag", options->tag), CC_KV("error", reason));
-    options->force_blobs = true;
-    int rc = push_once(snapshots, options, ret, err);
-    if (rc != 0 && rc != CC_NOT_FOUND)
-        return rc;
-    if (rc == 0)
-        rc = read_back(snapshots, options, ret->digest, err);
-    /* For the caller this is a failed push, not an absent thing. */
-    if (rc == CC_NOT_FOUND || rc == CC_CONFLICT)
-        rc = cc_err_set(err, CC_PROTOCOL, "the registry accepted the manifest %s twice and does not name it",
-                        ret->digest);
-    return rc;
-}
-
-/* Decision 42: a tag is durable only when the registry names it. */
-static int push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options,
-                         struct cc_snapshot_push_result *ret, struct cc_err *err) {
-    struct cc_snapshot_push_result result = {0};
-    struct cc_err failure = {0};
-    int rc = push_once(snapshots, options, &result, &failure);
-
-    /* F26 beyond what the push had kept to send again: asked once more, the registry would claim the same. */
-    if (rc != 0 && strcmp(failure.reason, "MANIFEST_BLOB_UNKNOWN") == 0)
-        return push_again(snapshots, options, "the registry lacks blobs that it said it has, pushing all of them",
-                          failure.msg, ret, err);
-    if (rc != 0) {
-        if (err)
-            *err = failure;
-        return rc;
-    }
-    rc = read_back(snapshots, options, result.digest, err);
-    if (rc == CC_NOT_FOUND || rc == CC_CONFLICT) {
-        return push_again(snapshots, options,
-                          "the registry does not name the snapshot that was just pushed, pushing all of it again",
-                          err ? err->msg : NULL, ret, err);
-    }
-    *ret = result;
-    return rc;
-}
-
-bool vk_snapshots_slot_try(struct vk_snapshots *snapshots) {
-    return cc_semaphore_try_acquire(&snapshots->push_gate, 1);
-}
-
-int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, struct cc_err *err) {
-    int rc = cc_semaphore_acquire(&snapshots->push_gate, 1, err);
-
-    if (rc != 0)
-        cc_ignore(cc_err_wrap(err, "wait for the push gate"), "the code is kept");
-    return rc;
-}
-
-void vk_snapshots_slot_release(struct vk_snapshots *snapshots) {
-    cc_semaphore_release(&snapshots->push_gate, 1);
-}
-
-struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {
-    return snapshots->progress;
-}
-
-int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag, const char *base_image,
-                      const struct cc_push_fence *fence, struct cc_err *err) {
-    int rc = vk_snapshots_slot_acquire(snapshots, err);
-
-    if (rc != 0)
-        return cc_err_wrap(err, "push snapshot %s", vm_name), rc;
-    rc = vk_snapshots_push_in_slot(snapshots, vm_name, tag, base_image, fence, NULL, err);
-    vk_snapshots_slot_release(snapshots);
-    return rc;
-}
-
-int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
-                              const char *base_image, const struct cc_push_fence *fence,
-                              const struct cc_strmap *annotations, struct cc_err *err) {
-    struct cc_snapshot_push_options options = {
-        .repository = vm_name,
-        .tag = tag,
-        .base_image = base_image,
-        .from_node = snapshots->node_name,
-        .spool_directory = snapshots->spool_directory,
-        .knobs = snapshots->knobs,
-        .fence = fence,
-        .annotations = annotations,
-    };
-    struct cc_snapshot_push_result result = {0};
-    char bytes[32];
-
-    if (!snapshots->has_registry)
-        return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
-    int rc = push_verified(snapshots, &options, &result, err);
-    if (rc != 0)
-        return rc;
-    snapshots->progress.pushes++;
-    snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
-    cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
-                CC_KV("bytes", bytes));
     return 0;
 }
 
@@ -257,7 +110,9 @@ static void free_pull(void *arg) {
 static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     const struct vk_runtime *runtime = &pull->snapshots->runtime;
     struct cc_scope patience cc_cleanup(cc_scope_close);
-    struct vk_import import = {.runtime = runtime, .name = pull->local, .patience = &patience};
+    const char *vm_name = strcmp(pull->tag, CC_TAG_HIBERNATE) == 0 ? pull->repository : NULL;
+    struct vk_meter meter = vk_meter_begin(pull->snapshots, vm_name, "downloading", false);
+    struct vk_import import = {.runtime = runtime, .name = pull->local, .patience = &patience, .meter = &meter};
     struct cc_writer sink = vk_import_sink(&import);
 
     cc_scope_open(&patience, VK_FLIGHT_MS, false);
@@ -277,9 +132,13 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .budget_mib = pull->snapshots->pull_budget_mib,
         .gate = &pull->snapshots->pull_gate,
         .ret_digest = pull->digest,
+        .cache = pull->snapshots->cache,
+        .counts = &meter.counts,
     };
     int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
     rc = vk_import_end(&import, rc, err);
+    vk_meter_count(pull->snapshots->moved_bytes, "downloaded", meter.counts.fetched_bytes);
+    vk_meter_count(pull->snapshots->moved_bytes, "cached", meter.counts.cached_bytes);
     if (rc != 0)
         return cc_err_wrap(err, "import as %s", pull->local), rc;
     cc_log_info("snapshot pulled", CC_KV("repository", pull->repository), CC_KV("tag", pull->tag),

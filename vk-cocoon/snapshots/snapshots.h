@@ -5,6 +5,8 @@
 
 #include "aio/loop.h"
 #include "aio/sync.h"
+#include "obs/metrics.h"
+#include "oci/pages.h"
 #include "oci/registry.h"
 #include "oci/snapshot.h"
 #include "runtime/runtime.h"
@@ -22,18 +24,26 @@ struct vk_snapshots_options {
     int64_t pull_budget_mib;        /* <= 0 = 2048 */
     const char *staging_directory;  /* of peer restores, which are swept here; "" or NULL = none */
     struct vk_peer_port peers;      /* zeroed = none */
+    bool writes_v3;                 /* for hibernates (snapshots/incremental.h) */
+    enum cc_base_check base_check;
+    const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
+    int64_t cache_mib;
+    struct cc_metrics *metrics; /* NULL = none */
 };
 #define VK_PUSHES_AT_ONCE 1
-#define VK_PULLS_AT_ONCE 2 /* of v2 artifacts; those of plain v1 do not wait */
+#define VK_PULLS_AT_ONCE 2 /* of v2 and v3 artifacts; those of plain v1 do not wait */
 #define VK_PEER_RESTORES_AT_ONCE 2
+#define VK_PACK_CACHE_MIB 4096
 /* INVALID also for knobs that no push could work with. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *options,
                                            struct vk_snapshots **ret, struct cc_err *err);
 CC_YIELDS void vk_snapshots_free(struct vk_snapshots *snapshots);
 const struct cc_registry *vk_snapshots_registry(const struct vk_snapshots *snapshots); /* NULL when registry-less */
 
-/* LIMIT, naming directory and bytes, when the spool's file system has less than `bytes` free. */
-CC_MUST_USE int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes, struct cc_err *err);
+/* LIMIT, naming directory and bytes, when the spool's file system has less than `bytes` free. The cache of packs is
+ * emptied first if that is so. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes,
+                                                   struct cc_err *err);
 
 /* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with
  * all blobs forced when the tag is not there (decision 42). Returns 0 only when the pushed tag has been seen at the
@@ -51,11 +61,16 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_push_in_slot(struct vk_snapshots *snapsho
                                                     const char *tag, const char *base_image,
                                                     const struct cc_push_fence *fence,
                                                     const struct cc_strmap *annotations, struct cc_err *err);
-/* Totals of this process: pushes that succeeded, and bytes that all pushes have read from their exports. */
+/* Totals of this process: pushes that succeeded, and bytes that all pushes have read from their exports and bases. */
 struct vk_push_progress {
     uint64_t pushes, bytes;
 };
 struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots);
+/* fn hears every VK_TRANSFER_REPORT_MS how far the transfer of a VM's :hibernate tag has come, in words such as
+ * "uploading, 120 MiB so far". NULL = nobody. */
+#define VK_TRANSFER_REPORT_MS 2000
+typedef CC_NO_YIELD void (*vk_transfer_report_fn)(void *ctx, const char *vm_name, const char *text);
+void vk_snapshots_on_transfer(struct vk_snapshots *snapshots, vk_transfer_report_fn fn, void *ctx);
 
 /* Pulls repository:tag into the local snapshot `local`. One flight per local name; it is shared by callers for whom the
  * tag names the same. A failed stream leaves no local snapshot behind. skip_if_local: inspect first inside the flight,
@@ -65,10 +80,12 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_pull(struct vk_snapshots *snapshots, cons
 
 /* The hibernated snapshot of the VM from the node that pushed it, checked against the tag: a directory to clone from,
  * with what the registry records of it. *ret_tried: a transfer was begun (it is counted). An error means: pull it
- * instead. UNSUPPORTED: there is no peer to ask. */
+ * instead. UNSUPPORTED: there is no peer to ask. A peer sends whole files, so a v3 snapshot is left to the pull, with
+ * UNSUPPORTED and ret->is_incremental, unless the caller has set that field because the pull has failed. */
 struct vk_peer_source {
     const char *directory, *node;      /* in the arena; the directory ends with vk_snapshots_drop_staged */
     struct vk_snapshot_record *record; /* the caller's */
+    bool is_incremental;
 };
 CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *vm_name,
                                                     struct cc_arena *arena, struct vk_peer_source *ret, bool *ret_tried,

@@ -23,6 +23,13 @@ struct vk_snapshots {
     struct vk_peer_port peers;
     struct cc_semaphore push_gate, pull_gate, peer_gate;
     struct vk_push_progress progress;
+    bool writes_v3;
+    enum cc_base_check base_check;
+    char *cache_directory;
+    struct cc_pack_cache cache;
+    struct cc_metric *moved_bytes, *base_uses, *repacks; /* NULL without metrics */
+    vk_transfer_report_fn report;
+    void *report_ctx;
     struct cc_flights *pulls; /* key: local name */
     struct vk_pull *running;  /* at most one of a local name; snapshots.c */
     struct cc_event pull_ended;
@@ -30,6 +37,38 @@ struct vk_snapshots {
     struct cc_strmap boot_names; /* key of the flight -> name to boot from */
     struct cc_arena boot_arena;
 };
+
+/* meter.c: counts one transfer, for the node's progress and the report on its pod. */
+struct vk_meter {
+    struct cc_pull_counts counts; /* its on_fetch counts too */
+    struct vk_snapshots *snapshots;
+    const char *vm_name; /* NULL = no pod is told */
+    const char *activity;
+    bool is_push; /* the push queue waits for it */
+    int64_t bytes;
+    struct cc_mono next_report;
+};
+struct vk_meter vk_meter_begin(struct vk_snapshots *snapshots, const char *vm_name, const char *activity, bool is_push);
+void vk_meter_add(struct vk_meter *meter, size_t bytes);
+void vk_meter_declare_metrics(struct vk_snapshots *snapshots, struct cc_metrics *metrics);
+/* metric may be NULL; label is NULL for a family without one. */
+void vk_meter_count(struct cc_metric *metric, const char *label, int64_t amount);
+
+/* push.c: an export of a local snapshot as a cc_archive_source, whose ctx it is. */
+struct vk_export {
+    const char *snapshot;
+    struct vk_meter meter;
+    struct vk_transfer *transfer;
+    struct cc_reader archive;
+};
+CC_YIELDS int vk_export_open(void *ctx, struct cc_reader *ret, struct cc_err *err);
+CC_YIELDS int vk_export_close(void *ctx, int rc, struct cc_err *err);
+/* Runs `once` until the registry names the result: a second time, with force_blobs, when it lacks blobs or the tag. */
+typedef CC_YIELDS int (*vk_push_fn)(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
+                                    void *ctx, struct cc_snapshot_push_result *ret, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options,
+                                           vk_push_fn once, void *ctx, struct cc_snapshot_push_result *ret,
+                                           struct cc_err *err);
 
 /* spool.c: makes the directory (0700, not a link) and empties it. */
 CC_YIELDS CC_MUST_USE int vk_spool_prepare(const char *directory, struct cc_err *err);
@@ -44,6 +83,7 @@ struct vk_import {
     const char *name;
     bool is_image;
     struct cc_scope *patience;    /* its deadline moves on with each write; NULL = none */
+    struct vk_meter *meter;       /* NULL = none */
     struct vk_transfer *transfer; /* NULL until the first byte */
     struct cc_writer writer;      /* of the importer */
 };

@@ -80,6 +80,9 @@ spec:
         - {name: VK_RESERVE_PERCENT, value: {{ $n.reservePercent | quote }}}
         - {name: VK_ORPHAN_POLICY, value: {{ $n.orphanPolicy | quote }}}
         - {name: VK_RESTORE_MODE, value: {{ $n.restoreMode | quote }}}
+        {{- if eq ($n.snapshotFormat | default "auto") "v3" }}
+        - {name: SNAPSHOT_FORMAT, value: v3}
+        {{- end }}
         {{- with $n.hibernateMethod }}
         - {name: VK_HIBERNATE_METHOD, value: {{ . | quote }}}
         {{- end }}

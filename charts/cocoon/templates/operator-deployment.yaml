@@ -59,6 +59,7 @@ spec:
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}
+        - {name: TMPDIR, value: /var/spool/cocoon}
         {{- if include "cocoon.followsHosts" . }}
         - {name: GUARD_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- end }}
@@ -82,8 +83,13 @@ spec:
           periodSeconds: 5
         resources: {{- toYaml $o.resources | nindent 10 }}
         securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
-        volumeMounts: {{- include "cocoon.registry.mounts" . | nindent 8 | default " []" }}
-      volumes: {{- include "cocoon.registry.volumes" . | nindent 6 | default " []" }}
+        volumeMounts:
+        - {name: spool, mountPath: /var/spool/cocoon}
+        {{- include "cocoon.registry.mounts" . | nindent 8 }}
+      volumes:
+      # For the conversion of a v3 snapshot to :latest when its set is deleted.
+      - {name: spool, emptyDir: {}}
+      {{- include "cocoon.registry.volumes" . | nindent 6 }}
 ---
 {{- if and $o.podDisruptionBudget (gt (int $o.replicas) 1) }}
 apiVersion: policy/v1

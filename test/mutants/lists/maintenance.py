@@ -3,6 +3,24 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "outdated-discard-is-obeyed",
+        "scenario": "policy-unseen",
+        "why": "an eviction costs a guest whose set has just asked to keep it",
+        "edits": [(VK + "ops/eviction.c", "return keeps ? hold(", "return !op ? hold(")],
+    },
+    {
+        "name": "unlisted-guest-leaves",
+        "scenario": "evicted-unlisted",
+        "why": "the tag of an evicted guest outlives its set",
+        "edits": [(VK + "ops/eviction.c", "return is_known ? 0 : hold(", "return op ? 0 : hold(")],
+    },
+    {
+        "name": "boot-not-deferred",
+        "scenario": "boot-deferred",
+        "why": "a guest boots while its set is Suspended",
+        "edits": [(VK + "ops/create.c", "if (!op->entry->published.defers_boot)", "if (op)")],
+    },
+    {
         "name": "eviction-is-a-delete",
         "scenario": "drain",
         "why": "a drain boots every guest fresh",

@@ -17,7 +17,7 @@ MUTANTS = [
         "name": "read-back-skipped",
         "scenario": "pretended",
         "why": "a registry that accepts a tag and forgets it",
-        "edits": [("vk-cocoon/snapshots/snapshots.c",
+        "edits": [("vk-cocoon/snapshots/push.c",
                    "    rc = read_back(snapshots, options, result.digest, err);\n"
                    "    if (rc == CC_NOT_FOUND || rc == CC_CONFLICT) {",
                    "    if (rc == CC_NOT_FOUND || rc == CC_CONFLICT) {")],
@@ -303,8 +303,8 @@ MUTANTS = [
         "scenario": "late-push",
         "why": "a node that was given up pushes an earlier life over the sleep of its successor",
         "edits": [(VK + "ops/hibernate.c",
-                   "return rc != 0 ? rc : vk_pod_confirm(",
-                   "return rc != 0 || op ? rc : vk_pod_confirm("),
+                   "    return vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);",
+                   "    return 0;"),
                   (VK + "ops/tag.c", "&fence,", "op ? NULL : &fence,")],
     },
     {
@@ -385,7 +385,7 @@ MUTANTS = [
         "scenario": "taken-back",
         "why": "a nap that nobody heard of leaves a tag, and the guest is restored from it one day",
         "edits": [(VK + "ops/hibernate.c", "    if (is_cancelled(op))\n", "    if (!op)\n"),
-                  (VK + "ops/hibernate.c", "    vk_interrupts_allow(op->entry, VK_INTERRUPT_PUSH);\n", ""),
+                  (VK + "ops/hibernate.c", "    vk_interrupts_allow(op->entry, VK_INTERRUPT_PUSH);\n    int rc", "    int rc"),
                   (VK + "ops/hibernate.c",
                    "if (!is_saved && vk_entry_is_hibernate_cancelled(op->entry))",
                    "if (!op)")],

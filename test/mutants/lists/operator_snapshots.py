@@ -109,7 +109,7 @@ MUTANTS = [
         "name": "hibernate-dropped-without-latest",
         "scenario": "kept-latest",
         "why": "a hibernated VM leaves no :latest behind, whatever its snapshotPolicy says",
-        "edits": [(OP + "deletion.c", "        rc = op_keep_as_latest(registry, vm_name, pass->set->base.meta.deletion, err);", "        rc = 0;")],
+        "edits": [(OP + "deletion.c", "        rc = op_keep_as_latest(pass, vm_name, err);", "        rc = 0;")],
     },
     {
         "name": "latest-failure-ignored",

@@ -88,6 +88,7 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
     t->hibernations = op_new_cache(t, &cc_cocoonhibernation_resource);
     op_vm_locks_init(&t->vm_locks);
     struct op_cocoonset_options options = {.kube = &t->kube,
+                                           .spool_directory = "/tmp",
                                            .sets = t->sets,
                                            .pods = t->pods,
                                            .hibernations = t->hibernations,

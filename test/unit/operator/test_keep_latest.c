@@ -176,9 +176,27 @@ static void newer_wins(void *arg) {
         mark_deleted(&t, false);
         ck_assert_int_eq(op_pass(&t), 0);
         ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), wanted);
-        ck_assert(!op_has_tag(&t, VM_M, "hibernate"));
+        ck_assert(!op_has_tag(&t, VM_M, "hibernate") && !op_has_tag(&t, VM_M, "previous"));
         op_test_end(&t);
     }
+}
+
+/* An older node has saved the guest two minutes after a tag that its resume left behind, by another clock. */
+static void unclear_order_keeps_both(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin(&t, "always");
+    put_latest_of(&t, VM_M, "2026-09-02T11:59:00Z");
+    cc_memory_registry_put_tag(t.store, VM_M, "hibernate",
+                               "{\"annotations\":{\"" CC_ANNOTATION_CREATED "\":\"2026-09-02T11:57:00Z\"}}");
+    char *saved cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "latest");
+    char *leftover cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
+    mark_deleted(&t, false);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), leftover);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "previous"), saved);
+    op_test_end(&t);
 }
 
 /* Goal: the tag of a VM that has just resumed does not replace what its node saves, whatever the clocks say. */
@@ -226,6 +244,7 @@ START_TEST(latest__the_newer_snapshot_wins) {
     cc_test_run_virtual(terminating_pod_keeps_its_tag, NULL);
     cc_test_run_virtual(newer_wins, NULL);
     cc_test_run_virtual(running_vm_wins, NULL);
+    cc_test_run_virtual(unclear_order_keeps_both, NULL);
 }
 END_TEST
 

@@ -14,7 +14,7 @@ bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapsh
            copy_created_unix_s > tag->pushed.ns / CC_NS_PER_S;
 }
 
-enum local_verdict { LOCAL_USE, LOCAL_ABSENT, LOCAL_STALE };
+enum local_verdict { LOCAL_USE, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
 
 /* The local copy against the tag. Only "the tag names another snapshot", and no earlier one, makes it stale. */
 static int judge_local(struct vk_provider *provider, const char *vm_name, const struct vk_snapshot_record *local,
@@ -43,7 +43,7 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
     }
     if (rc == 0) {
         vk_count1(provider->metrics.snapshot_verify, "stale");
-        *ret = LOCAL_STALE;
+        *ret = identity.is_incremental ? LOCAL_STALE_BY_V3 : LOCAL_STALE;
         return 0;
     }
     if (rc == CC_NOT_FOUND) {
@@ -104,15 +104,16 @@ static int pull(struct vk_provider *provider, const char *vm_name, struct cc_are
     return 0;
 }
 
-/* Best effort: false leads to the pull. */
+/* Best effort: false leads to the pull. is_incremental: as in vk_snapshots_peer_restore. */
 static bool fetch_from_peer(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                            struct cc_arena *arena, struct vk_wake_source *ret) {
+                            bool *is_incremental, struct cc_arena *arena, struct vk_wake_source *ret) {
     struct cc_mono start = cc_now_mono();
-    struct vk_peer_source source;
+    struct vk_peer_source source = {.is_incremental = *is_incremental};
     struct cc_err err = {0};
     bool was_tried = false;
     int rc = vk_snapshots_peer_restore(provider->options.snapshots, vm_name, arena, &source, &was_tried, &err);
 
+    *is_incremental = source.is_incremental;
     if (was_tried)
         vk_count1(provider->metrics.peer_restore, rc == 0 ? "ok" : "failed");
     if (rc != 0) {
@@ -126,6 +127,24 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
     ret->label = cc_arena_printf(arena, "peer %s", source.node);
     ret->release = true;
     return true;
+}
+
+static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, struct cc_arena *arena,
+                 struct vk_wake_source *ret, struct cc_err *err) {
+    bool is_incremental = false;
+
+    if (fetch_from_peer(provider, namespace, vm_name, &is_incremental, arena, ret))
+        return 0;
+    if (cc_fiber_is_canceled())
+        return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
+    int rc = pull(provider, vm_name, arena, ret, err);
+
+    if (rc == 0 || !is_incremental || cc_fiber_is_canceled())
+        return rc;
+    cc_log_warn("snapshot not pulled, the node that pushed it is asked", CC_KV("vm", vm_name),
+                CC_KV("error", err->msg));
+    *ret = (struct vk_wake_source){.snapshot = "", .directory = ""};
+    return fetch_from_peer(provider, namespace, vm_name, &is_incremental, arena, ret) ? 0 : rc;
 }
 
 int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, const char *vm_name,
@@ -152,15 +171,18 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
     }
     if (guard.check(guard.ctx, err) != 0)
         return err->code;
-    rc = verdict == LOCAL_STALE ? vk_stale_copy_remove(provider, vm_name, err)
-                                : judge_lone_baseline(provider, vm_name, arena, err);
-    if (rc != 0)
+    rc = verdict == LOCAL_STALE    ? vk_stale_copy_remove(provider, vm_name, err)
+         : verdict == LOCAL_ABSENT ? judge_lone_baseline(provider, vm_name, arena, err)
+                                   : 0;
+    if (rc == 0)
+        rc = fetch(provider, namespace, vm_name, arena, ret, err);
+    if (rc != 0 || verdict != LOCAL_STALE_BY_V3)
         return rc;
-    if (fetch_from_peer(provider, namespace, vm_name, arena, ret))
-        return 0;
-    if (cc_fiber_is_canceled())
-        return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
-    return pull(provider, vm_name, arena, ret, err);
+    /* Packs are older than their tag. Should one be damaged, the outdated copy is the best that is left. */
+    rc = vk_stale_copy_remove(provider, vm_name, err);
+    if (rc != 0)
+        vk_wake_source_release(provider, ret);
+    return rc;
 }
 
 void vk_wake_source_release(struct vk_provider *provider, struct vk_wake_source *source) {

@@ -11,6 +11,7 @@
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/eviction.h"
 #include "provider/ops/pod_set.h"
+#include "provider/ops/push_base.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -20,6 +21,7 @@
 #include "provider/publish/status_write.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
+#include "snapshots/incremental.h"
 
 static bool keeps_snapshot(const struct vk_op *op) {
     /* The operator sets it just before its delete, so the newest version counts too. */
@@ -211,6 +213,7 @@ static int remove_local_snapshots(struct vk_op *op, bool keeps_copy, struct cc_e
         return vk_lone_baseline_remove(op->provider, op->spec.vm_name, err);
     int rc = vk_local_snapshots_remove(op->provider, op->spec.vm_name, err);
 
+    vk_snapshots_forget_packs(op->provider->options.snapshots, op->spec.vm_name);
     vk_entry_set_deletion(op->entry, rc != 0 ? VK_DELETION_SNAPSHOTS : VK_DELETION_NONE);
     return rc;
 }
@@ -258,6 +261,8 @@ static int delete_with_vm(struct vk_op *op, const struct vk_vm *vm, struct cc_er
         return cc_err_wrap(err, "remove vm %s", vm->id);
     }
     vk_leases_release(op->provider, vm);
+    if (!is_flagged && !keeps_copy && !cc_pod_is_hibernating(op->pod))
+        vk_push_base_drop(op);
     rc = is_flagged ? 0 : remove_local_snapshots(op, keeps_copy, err);
     vk_entry_unbind(op->entry);
     vk_named_drop(op->provider, op->spec.vm_name, vm->id);

@@ -4,6 +4,7 @@
 #include "obs/log.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/ops/push_base.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -212,7 +213,15 @@ static int check_push_can_start(struct vk_op *op, struct cc_err *err) {
         return cc_err_wrap(err, "no space left to push vm %s", op->spec.vm_name);
     int rc = vk_tag_check_owner(op, err);
 
-    return rc != 0 ? rc : vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
+    if (rc != 0)
+        return rc;
+    /* Whatever interrupts it shows in the pod that is read next. */
+    if (vk_push_is_incremental(op)) {
+        vk_interrupts_allow(op->entry, VK_INTERRUPT_PUSH);
+        vk_push_base_prepare(op);
+        vk_interrupts_end(op->entry);
+    }
+    return vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
 }
 
 static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {

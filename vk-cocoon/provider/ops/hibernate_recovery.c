@@ -49,6 +49,13 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
     *ret = !local                                           ? DURABLE_TAG_ONLY
            : cc_text_equal(local->id, identity.snapshot_id) ? DURABLE_BOTH
                                                             : DURABLE_DIFFERENT;
+    if (*ret != DURABLE_BOTH || !identity.is_incremental)
+        return 0;
+    /* The push that wrote the tag may have ended before it had checked the blobs. */
+    rc = cc_snapshot_check_blobs(registry, op->spec.vm_name, CC_TAG_HIBERNATE, err);
+    if (rc != 0 && rc != CC_PROTOCOL)
+        return cc_err_wrap(err, "check hibernate tag of %s", op->spec.vm_name);
+    *ret = rc == 0 ? DURABLE_BOTH : DURABLE_LOCAL_ONLY;
     return 0;
 }
 

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "oci/reference.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/ops/push_base.h"
 #include "provider/publish/patch.h"
 
 int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
@@ -106,6 +107,8 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
         if (!cc_text_is_empty(loss))
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
+        return vk_push_incremental(op, fence, &annotations, err);
     return vk_snapshots_push_in_slot(op->provider->options.snapshots, op->spec.vm_name, tag, op->spec.image, fence,
                                      &annotations, err);
 }

@@ -1,5 +1,7 @@
 #include "provider/publish/refresh.h"
 
+#include "base/alloc.h"
+#include "base/text.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/loss.h"
@@ -53,6 +55,21 @@ enum vk_write vk_phase_publish(struct vk_entry *entry, enum vk_phase phase, cons
 
     vk_refresh(entry);
     return result;
+}
+
+/* A push that has failed before reports nothing: one that always fails at its end would never time out. */
+void vk_report_transfer(void *provider, const char *vm_name, const char *text) {
+    for (struct vk_entry *entry = ((struct vk_provider *)provider)->entries; entry; entry = entry->hh.next) {
+        bool is_pushing = entry->state.phase == VK_PHASE_HIBERNATING && entry->retry_delay_ms == 0;
+
+        if (!(is_pushing || entry->state.phase == VK_PHASE_CREATING) ||
+            !cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), vm_name))
+            continue;
+        char *message cc_cleanup(cc_free_p) = cc_xasprintf(CC_MESSAGE_PROGRESS "%s", text);
+
+        vk_lifecycle_set_progress(entry, message);
+        request(entry, PENDING_ANNOTATIONS);
+    }
 }
 
 void vk_flush_loop(void *argument) {

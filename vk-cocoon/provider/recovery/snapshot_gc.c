@@ -11,6 +11,7 @@
 #include "provider/host/wake_source.h"
 #include "provider/state/entry.h"
 #include "provider/state/names.h"
+#include "snapshots/incremental.h"
 
 #define OWN_PREFIX "vk-"
 #define UNTAGGED_MS ((int64_t)24 * 3600 * 1000)
@@ -215,7 +216,8 @@ void vk_snapshot_gc_once(struct vk_provider *provider) {
 void vk_snapshot_gc_loop(void *argument) {
     struct vk_provider *provider = argument;
 
-    do
+    do {
         vk_snapshot_gc_once(provider);
-    while (cc_sleep_ms(VK_SNAPSHOT_GC_PASS_MS, NULL) == 0);
+        vk_snapshots_trim_packs(provider->options.snapshots);
+    } while (cc_sleep_ms(VK_SNAPSHOT_GC_PASS_MS, NULL) == 0);
 }

@@ -119,6 +119,7 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
     if (actions[action].is_update)
         announce_delete_due(entry);
     cc_pod_unref(op.pod);
+    cc_page_table_free(op.base);
     cc_arena_done(&op.arena);
     return rc;
 }

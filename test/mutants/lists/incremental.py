@@ -1,0 +1,62 @@
+"""Mutants of incremental snapshots."""
+from edits import OP, VK
+
+OCI = "libcocoon-common/oci/"
+
+MUTANTS = [
+    {
+        "name": "changed-page-is-reused",
+        "scenario": "v3-delta",
+        "why": "a guest resumes with the memory of its last hibernate but one",
+        "edits": [(OCI + "page_diff.c", "memcmp(old_hash, batch->hashes[i], CC_SHA256_BYTES) != 0", "false")],
+    },
+    {
+        "name": "base-not-read-back",
+        "scenario": "v3-damaged",
+        "why": "a snapshot refers to a damaged pack, and its VM is removed",
+        "edits": [(OCI + "page_base.c", "if (opening->options->check == CC_BASE_CHECK_CONTENT) {", "if (!opening->options) {")],
+    },
+    {
+        "name": "blobs-not-checked-after-the-tag",
+        "scenario": "v3-collected",
+        "why": "a garbage collection during the push costs the guest",
+        "edits": [(OCI + "page_push.c", "    if (rc == 0) {\n        rc = cc_manifest_check_blobs(",
+                   "    if (rc == -1) {\n        rc = cc_manifest_check_blobs(")],
+    },
+    {
+        "name": "never-repacked",
+        "scenario": "v3-repack",
+        "why": "a snapshot grows with its history",
+        "edits": [(OCI + "page_push.c", "if (rc == 0 && cc_repack_is_overdue(push.table)) {", "if (rc == -1) {")],
+    },
+    {
+        "name": "base-not-written",
+        "scenario": "v3-delta",
+        "why": "every hibernate uploads the whole guest",
+        "edits": [(VK + "ops/push_base.c", "is_own(op, &own) ? &own : NULL", "NULL")],
+    },
+    {
+        "name": "fork-baseline-not-shared",
+        "scenario": "v3-shared",
+        "why": "every fork uploads what it has from its main",
+        "edits": [(VK + "ops/push_base.c", "    if (!baseline && !is_fork)\n", "    if (!baseline || main)\n")],
+    },
+    {
+        "name": "base-outlives-its-set",
+        "scenario": "v3-delta",
+        "why": "the memory of a deleted guest stays in the registry",
+        "edits": [(OP + "bases.c", "int rc = drop(pass, vm_name, CC_TAG_BASE, err);", "int rc = 0;")],
+    },
+    {
+        "name": "latest-stays-v3",
+        "scenario": "v3-delta",
+        "why": "older nodes and the Go implementation cannot clone what a deleted set has left",
+        "edits": [(OP + "keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)", "CC_ANNOTATION_FORMAT), vm_name)")],
+    },
+    {
+        "name": "v3-guest-for-any-node",
+        "scenario": "v3-drain",
+        "why": "a guest is given to a node that cannot read its snapshot",
+        "edits": [(OP + "create.c", "    if (blueprint->needs_v3)\n", "    if (blueprint->needs_v3 && !pass)\n")],
+    },
+]

@@ -1,0 +1,176 @@
+#include "provider/ops/push_base.h"
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "meta/snapshot_owner.h"
+#include "meta/vm_name.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "snapshots/incremental.h"
+
+#define DROP_MS 10000 /* a delete does not wait for a registry that is down */
+
+static struct vk_snapshots *snapshots_of(const struct vk_op *op) {
+    return op->provider->options.snapshots;
+}
+
+/* An operator that names the cluster also keeps v3 guests off older nodes, and deletes their bases with the set. */
+bool vk_push_is_incremental(const struct vk_op *op) {
+    return vk_snapshots_writes_v3(snapshots_of(op)) && !cc_text_is_empty(cc_pod_annotation(op->pod, CC_KEY_CLUSTER)) &&
+           !cc_text_is_empty(cc_owner_set(&op->pod->base.meta));
+}
+
+static struct cc_snapshot_owner user_of(const struct vk_op *op) {
+    struct cc_snapshot_owner user;
+
+    cc_snapshot_owner_of_pod(op->pod, &user);
+    return user;
+}
+
+/* The pod's set may use and replace it. */
+static bool is_own(struct vk_op *op, const struct vk_base *base) {
+    struct cc_snapshot_owner user = user_of(op), owner;
+
+    if (base->found.kind != CC_BASE_TAG_BASE)
+        return base->is_known && base->found.kind == CC_BASE_TAG_ABSENT;
+    cc_snapshot_owner_parse(&base->found.manifest->annotations, &owner);
+    return !cc_snapshot_owner_refusal(&owner, &user, &op->arena);
+}
+
+static bool is_made_from(const struct vk_base *base, const char *source) {
+    return base->found.kind == CC_BASE_TAG_BASE &&
+           cc_text_equal(cc_strmap_get(&base->found.manifest->annotations, CC_ANNOTATION_MADE_FROM), source);
+}
+
+static struct cc_page_table *open_for(struct vk_op *op, const struct vk_base *base, const char *target) {
+    return vk_base_open(snapshots_of(op), base, target, op->spec.vm_name);
+}
+
+static struct cc_page_table *open_own(struct vk_op *op, const char *repository, const char *target) {
+    struct vk_base base cc_cleanup(vk_base_done);
+
+    vk_base_read(snapshots_of(op), repository, CC_TAG_BASE, &base);
+    return is_own(op, &base) ? open_for(op, &base, target) : NULL;
+}
+
+/* --- templates ---------------------------------------------------------------------------------------------------- */
+
+/* A pod's annotations can name any snapshot, so the rule for clones is asked again. A :hibernate tag is a guest, whose
+ * memory must not outlive it in a base. */
+static bool may_share(struct vk_op *op, const struct vk_base *template) {
+    struct cc_snapshot_owner user = user_of(op), owner;
+
+    if (!template->found.manifest || cc_manifest_kind(template->found.manifest) != CC_ARTIFACT_SNAPSHOT)
+        return false;
+    cc_snapshot_owner_parse(&template->found.manifest->annotations, &owner);
+    return op->provider->options.allows_foreign_clones || !cc_snapshot_clone_refusal(&owner, &user, &op->arena);
+}
+
+/* The base is made from the registry's template: the host's copy may be older, or a guest's own. */
+static struct cc_page_table *open_template(struct vk_op *op, const char *target) {
+    struct vk_base template cc_cleanup(vk_base_done) = {0};
+    struct vk_base base cc_cleanup(vk_base_done) = {0};
+    const char *repository, *tag;
+
+    if (cc_text_equal_fold(op->spec.mode, "run") || !cc_ref_is_relative(op->spec.image))
+        return NULL;
+    cc_ref_split(op->spec.image, &op->arena, &repository, &tag);
+    tag = cc_text_or(tag, CC_TAG_LATEST);
+    const char *base_tag = cc_arena_printf(&op->arena, CC_TAG_BASE_OF "%s", tag);
+
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE) || !cc_tag_is_valid(base_tag))
+        return NULL;
+    vk_base_read(snapshots_of(op), repository, tag, &template);
+    if (!may_share(op, &template))
+        return NULL;
+    vk_base_read(snapshots_of(op), repository, base_tag, &base);
+    if (base.is_known && base.found.kind != CC_BASE_TAG_OTHER && !is_made_from(&base, template.found.digest)) {
+        struct cc_strmap annotations = {0};
+        struct cc_snapshot_owner owner;
+        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name};
+
+        cc_snapshot_owner_parse(&template.found.manifest->annotations, &owner);
+        cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
+        cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_MADE_FROM, template.found.digest);
+        /* Not against the older base, whose template may have had another owner. */
+        vk_base_replace(snapshots_of(op), &base, &content, NULL);
+    }
+    return is_made_from(&base, template.found.digest) ? open_for(op, &base, target) : NULL;
+}
+
+/* --- forks -------------------------------------------------------------------------------------------------------- */
+
+static void push_baseline(struct vk_op *op, struct vk_base *base, const struct vk_snapshot_record *baseline) {
+    struct cc_snapshot_owner user = user_of(op);
+    struct cc_strmap annotations = {0};
+    const struct vk_base_content content = {baseline->name, NULL, &annotations, op->spec.vm_name};
+    struct cc_page_table *pages = open_own(op, base->repository, base->repository);
+
+    if (!pages)
+        pages = open_for(op, base, base->repository);
+    if (!pages)
+        pages = open_template(op, base->repository);
+    user.role = CC_ROLE_MAIN;
+    cc_snapshot_owner_apply(&user, &annotations, &op->arena);
+    cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_MADE_FROM, baseline->id);
+    vk_base_replace(snapshots_of(op), base, &content, pages);
+}
+
+/* A main that has forks starts from their baseline too, so that the set uploads it once. */
+static struct cc_page_table *open_baseline(struct vk_op *op) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    bool is_fork = !cc_text_is_empty(op->spec.fork_from);
+    const char *main = is_fork ? op->spec.fork_from : op->spec.vm_name;
+    struct vk_snapshot_record *baseline cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    struct vk_base base cc_cleanup(vk_base_done) = {0};
+
+    if (!cc_is_vm_name_of_set(op->entry->namespace, cc_owner_set(&op->pod->base.meta), main))
+        return NULL;
+    cc_ignore(runtime->ops->snapshot_inspect(runtime->ctx, cc_arena_printf(&op->arena, CC_FORK_PREFIX "%s", main),
+                                             &baseline, NULL),
+              "without it the registry's base is the best there is");
+    if (!baseline && !is_fork)
+        return NULL;
+    vk_base_read(snapshots_of(op), main, CC_TAG_FORK_BASE, &base);
+    if (is_own(op, &base) && baseline && !is_made_from(&base, baseline->id))
+        push_baseline(op, &base, baseline);
+    return is_own(op, &base) ? open_for(op, &base, op->spec.vm_name) : NULL;
+}
+
+/* --- the whole ---------------------------------------------------------------------------------------------------- */
+
+void vk_push_base_prepare(struct vk_op *op) {
+    if (op->has_looked_for_base || !vk_push_is_incremental(op))
+        return;
+    op->has_looked_for_base = true;
+    op->base = open_own(op, op->spec.vm_name, op->spec.vm_name);
+    if (!op->base)
+        op->base = open_baseline(op);
+    if (!op->base)
+        op->base = open_template(op, op->spec.vm_name);
+}
+
+int vk_push_incremental(struct vk_op *op, const struct cc_push_fence *fence, const struct cc_strmap *annotations,
+                        struct cc_err *err) {
+    struct vk_base own cc_cleanup(vk_base_done) = {0};
+
+    vk_push_base_prepare(op);
+    vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
+    return vk_snapshots_push_pages(snapshots_of(op), op->spec.vm_name, op->spec.image, fence, annotations,
+                                   cc_take(op->base), is_own(op, &own) ? &own : NULL, err);
+}
+
+void vk_push_base_drop(struct vk_op *op) {
+    struct vk_base own cc_cleanup(vk_base_done) = {0};
+    struct cc_err err = {0};
+
+    if (!vk_push_is_incremental(op))
+        return;
+    CC_DEADLINE_MS(DROP_MS);
+
+    vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
+    if (own.found.kind == CC_BASE_TAG_BASE && is_own(op, &own) &&
+        cc_registry_delete_tag(vk_registry(op->provider), op->spec.vm_name, CC_TAG_BASE, &err) != 0)
+        cc_log_warn("base of a deleted vm stays until its set is deleted", CC_KV("vm", op->spec.vm_name),
+                    CC_KV("error", err.msg));
+}

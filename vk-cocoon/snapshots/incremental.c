@@ -1,0 +1,158 @@
+#include "snapshots/incremental.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "snapshots/snapshots_internal.h"
+
+bool vk_snapshots_writes_v3(const struct vk_snapshots *snapshots) {
+    return snapshots->writes_v3 && snapshots->has_registry;
+}
+
+void vk_snapshots_forget_packs(struct vk_snapshots *snapshots, const char *vm_name) {
+    cc_pack_cache_forget(&snapshots->cache, vm_name);
+}
+
+void vk_snapshots_trim_packs(struct vk_snapshots *snapshots) {
+    cc_pack_cache_trim(&snapshots->cache);
+}
+
+/* --- bases -------------------------------------------------------------------------------------------------------- */
+
+/* what: a literal. */
+static void warn(const struct vk_base *base, const char *what, const struct cc_err *err) {
+    if (err->code != CC_CANCELED)
+        cc_log_warn(what, CC_KV("repository", base->repository), CC_KV("tag", base->tag), CC_KV("error", err->msg));
+}
+
+void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag, struct vk_base *ret) {
+    struct cc_err err = {0};
+
+    *ret = (struct vk_base){.repository = repository, .tag = tag};
+    ret->is_known = cc_base_tag_read(&snapshots->registry, repository, tag, &ret->found, &err) == 0;
+    if (!ret->is_known)
+        warn(ret, "base could not be read; if that persists, delete its tag", &err);
+}
+
+void vk_base_done(struct vk_base *base) {
+    cc_base_tag_done(&base->found);
+}
+
+struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base, const char *target,
+                                   const char *vm_name) {
+    struct vk_meter meter = vk_meter_begin(snapshots, vm_name, "checking the base", true);
+    const struct cc_base_options options = {.repository = base->repository,
+                                            .target = target,
+                                            .spool_directory = snapshots->spool_directory,
+                                            .cache = snapshots->cache,
+                                            .check = base->is_fresh ? CC_BASE_CHECK_SIZE : snapshots->base_check,
+                                            .counts = &meter.counts};
+    struct cc_page_table *pages = NULL;
+    struct cc_err err = {0};
+    uint32_t left_out = 0;
+
+    if (base->found.kind != CC_BASE_TAG_BASE)
+        return NULL;
+    if (cc_base_open(&snapshots->registry, base->found.manifest, &options, &pages, &left_out, &err) != 0)
+        warn(base, "base cannot be used, all pages are uploaded", &err);
+    vk_meter_count(snapshots->moved_bytes, "checked", meter.counts.fetched_bytes);
+    vk_meter_count(snapshots->base_uses, !pages ? "unusable" : left_out > 0 ? "partial" : "intact", 1);
+    return pages;
+}
+
+/* Without this, a registry that keeps untagged manifests would keep every pack for ever. */
+static void release(struct vk_snapshots *snapshots, const struct vk_base *replaced) {
+    struct cc_err err = {0};
+
+    if (cc_base_tag_release(&snapshots->registry, replaced->repository, &replaced->found, &err) != 0)
+        warn(replaced, "the manifest of a replaced base stays until untagged manifests are collected", &err);
+}
+
+/* --- pushes ------------------------------------------------------------------------------------------------------- */
+
+struct push {
+    struct vk_base_content content;
+    bool as_base;
+    struct cc_page_table *pages; /* for the first attempt */
+};
+
+static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *snapshot, void *ctx,
+                     struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    struct push *push = ctx;
+    const struct cc_pages_push_options options = {
+        .snapshot = *snapshot, .cache = snapshots->cache, .as_base = push->as_base};
+    const char *activity = push->as_base ? "uploading a shared base" : "comparing and uploading";
+    struct vk_export export = {.snapshot = push->content.snapshot,
+                               .meter = vk_meter_begin(snapshots, push->content.vm_name, activity, true)};
+    const struct cc_archive_source archive = {vk_export_open, vk_export_close, &export};
+    const struct cc_snapshot_pull_options source = {.repository = snapshot->repository,
+                                                    .tag = push->content.digest,
+                                                    .spool_directory = snapshots->spool_directory,
+                                                    .counts = &export.meter.counts};
+    int rc = export.snapshot
+                 ? cc_pages_push(&snapshots->registry, &options, &archive, cc_take(push->pages), ret, err)
+                 : cc_pages_convert(&snapshots->registry, &source, &options, cc_take(push->pages), ret, err);
+
+    vk_meter_count(snapshots->moved_bytes, "uploaded", ret->uploaded_bytes);
+    vk_meter_count(snapshots->moved_bytes, "reused", ret->bytes - ret->uploaded_bytes);
+    vk_meter_count(snapshots->repacks, NULL, ret->repacked);
+    return rc;
+}
+
+static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, struct push *push,
+               struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    char bytes[32], uploaded[32];
+
+    options->from_node = snapshots->node_name;
+    options->spool_directory = snapshots->spool_directory;
+    options->annotations = push->content.annotations;
+    int rc = vk_push_verified(snapshots, options, push_once, push, ret, err);
+
+    if (rc != 0)
+        return rc;
+    snprintf(bytes, sizeof bytes, "%" PRId64, ret->bytes);
+    snprintf(uploaded, sizeof uploaded, "%" PRId64, ret->uploaded_bytes);
+    cc_log_info("snapshot pushed", CC_KV("repository", options->repository), CC_KV("tag", options->tag),
+                CC_KV("digest", ret->digest), CC_KV("bytes", bytes), CC_KV("uploaded", uploaded));
+    return 0;
+}
+
+void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const struct vk_base_content *content,
+                     struct cc_page_table *take_pages) {
+    struct cc_snapshot_push_options options = {.repository = base->repository, .tag = base->tag};
+    struct cc_snapshot_push_result result = {0};
+    struct cc_err err = {0};
+
+    if (run(snapshots, &options, &(struct push){*content, true, take_pages}, &result, &err) != 0) {
+        warn(base, "shared base not pushed", &err);
+        return;
+    }
+    release(snapshots, base);
+    vk_base_done(base);
+    vk_base_read(snapshots, options.repository, options.tag, base);
+    base->is_fresh = cc_text_equal(base->found.digest, result.digest);
+}
+
+int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const char *vm_name, const char *base_image,
+                            const struct cc_push_fence *fence, const struct cc_strmap *annotations,
+                            struct cc_page_table *take_pages, const struct vk_base *own_base, struct cc_err *err) {
+    struct cc_snapshot_push_options options = {
+        .repository = vm_name, .tag = CC_TAG_HIBERNATE, .base_image = base_image, .fence = fence};
+    struct push push = {{.snapshot = vm_name, .annotations = annotations, .vm_name = vm_name}, false, take_pages};
+    struct cc_snapshot_push_result result = {0};
+    struct cc_err why = {0};
+    int rc = run(snapshots, &options, &push, &result, err);
+
+    if (rc != 0)
+        return rc;
+    snapshots->progress.pushes++;
+    if (own_base && cc_base_tag_write(&snapshots->registry, vm_name, own_base->tag, result.digest, &why) != 0)
+        warn(own_base, "base not written, the next hibernate uploads more", &why);
+    else if (own_base)
+        release(snapshots, own_base);
+    return 0;
+}

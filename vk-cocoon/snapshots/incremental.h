@@ -1,0 +1,50 @@
+/* Pushes in format v3, and the bases that they refer to. The caller holds a push slot, and decides whose bases may be
+ * used. A base only saves bytes: what fails about one is logged, and is no error of the push. */
+#ifndef VK_SNAPSHOTS_INCREMENTAL_H
+#define VK_SNAPSHOTS_INCREMENTAL_H
+
+#include "snapshots/snapshots.h"
+
+/* Whether this node is set to write v3. */
+bool vk_snapshots_writes_v3(const struct vk_snapshots *snapshots);
+
+/* A base as it was read from the registry. */
+struct vk_base {
+    const char *repository, *tag; /* borrowed */
+    struct cc_base_tag found;
+    bool is_known; /* false: the tag could not be read */
+    bool is_fresh; /* this push has just written it, so its content is not read back */
+};
+/* The caller calls vk_base_done. */
+CC_YIELDS void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag,
+                            struct vk_base *ret);
+void vk_base_done(struct vk_base *base);
+/* Checks its packs for a push to repository `target`. NULL when it is no base, or of no use. vm_name: whose pod hears
+ * of the progress. */
+CC_YIELDS struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base,
+                                             const char *target, const char *vm_name);
+
+/* Gives a base that is absent or outdated new content, and reads it again. */
+struct vk_base_content {
+    const char *snapshot; /* a local one; or, when NULL, */
+    const char *digest;   /* a snapshot of the base's repository */
+    const struct cc_strmap *annotations;
+    const char *vm_name; /* whose pod hears of the progress */
+};
+CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
+                               const struct vk_base_content *content, struct cc_page_table *take_pages);
+
+/* As vk_snapshots_push_in_slot for the :hibernate tag. take_pages: of vk_base_open; NULL = a full upload. When the
+ * registry lacks a blob afterwards, everything is uploaded. own_base: the VM's :base, which then gets the same layers;
+ * NULL = it is left alone. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const char *vm_name,
+                                                  const char *base_image, const struct cc_push_fence *fence,
+                                                  const struct cc_strmap *annotations, struct cc_page_table *take_pages,
+                                                  const struct vk_base *own_base, struct cc_err *err);
+
+/* Drops the cached packs that came from this VM. */
+CC_YIELDS void vk_snapshots_forget_packs(struct vk_snapshots *snapshots, const char *vm_name);
+/* cc_pack_cache_trim, for a periodic caller. */
+CC_YIELDS void vk_snapshots_trim_packs(struct vk_snapshots *snapshots);
+
+#endif

@@ -1,0 +1,178 @@
+/* The push of a local snapshot, read back until it is durable, and the slots that pushes wait for. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "snapshots/snapshots_internal.h"
+
+#define READ_BACK_FIRST_PAUSE_MS 500
+#define READ_BACK_LONGEST_PAUSE_MS 8000
+
+static int read_export(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
+    struct vk_export *export = ctx;
+    int rc = export->archive.read(export->archive.ctx, bytes, capacity, ret_count, err);
+
+    if (rc == 0)
+        vk_meter_add(&export->meter, *ret_count);
+    return rc;
+}
+
+int vk_export_open(void *ctx, struct cc_reader *ret, struct cc_err *err) {
+    struct vk_export *export = ctx;
+    const struct vk_runtime *runtime = &export->meter.snapshots->runtime;
+
+    *ret = (struct cc_reader){read_export, export};
+    return runtime->ops->snapshot_export(runtime->ctx, export->snapshot, &export->transfer, &export->archive, err);
+}
+
+static int finish_export(void *ctx, struct cc_err *err) {
+    struct vk_export *export = ctx;
+    const struct vk_runtime *runtime = &export->meter.snapshots->runtime;
+
+    return runtime->ops->transfer_finish(runtime->ctx, export->transfer, err);
+}
+
+int vk_export_close(void *ctx, int rc, struct cc_err *err) {
+    struct vk_export *export = ctx;
+    const struct vk_runtime *runtime = &export->meter.snapshots->runtime;
+
+    if (rc == 0)
+        rc = finish_export(export, err);
+    runtime->ops->transfer_free(runtime->ctx, export->transfer);
+    return rc;
+}
+
+/* Format v1 or v2. */
+static int push_whole(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
+                      void *ctx CC_UNUSED, struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    const char *vm_name = strcmp(options->tag, CC_TAG_HIBERNATE) == 0 ? options->repository : NULL;
+    struct vk_export export = {.snapshot = options->repository,
+                               .meter = vk_meter_begin(snapshots, vm_name, "uploading", true)};
+    struct cc_reader archive;
+    int rc = vk_export_open(&export, &archive, err);
+
+    if (rc != 0)
+        return rc;
+    rc = cc_snapshot_push(&snapshots->registry, options, &archive, finish_export, &export, ret, err);
+    snapshots->runtime.ops->transfer_free(snapshots->runtime.ctx, export.transfer);
+    return rc;
+}
+
+/* A registry of several replicas may show a push a moment later, and each further push would begin that anew. */
+static int read_back(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options, const char *digest,
+                     struct cc_err *err) {
+    for (int64_t pause_ms = READ_BACK_FIRST_PAUSE_MS;; pause_ms *= 2) {
+        int rc = cc_snapshot_read_back(&snapshots->registry, options->repository, options->tag, digest, err);
+
+        if ((rc != CC_NOT_FOUND && rc != CC_CONFLICT) || pause_ms > READ_BACK_LONGEST_PAUSE_MS)
+            return rc;
+        rc = cc_sleep_ms(pause_ms, err);
+        if (rc != 0)
+            return rc;
+    }
+}
+
+/* All of it, without asking what the registry has. why: for the log, a literal. */
+static int push_again(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, vk_push_fn once,
+                      void *ctx, const char *why, const char *reason, struct cc_snapshot_push_result *ret,
+                      struct cc_err *err) {
+    cc_log_warn(why, CC_KV("repository", options->repository), CC_KV("tag", options->tag), CC_KV("error", reason));
+    options->force_blobs = true;
+    int rc = once(snapshots, options, ctx, ret, err);
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
+    if (rc == 0)
+        rc = read_back(snapshots, options, ret->digest, err);
+    /* For the caller this is a failed push, not an absent thing. */
+    if (rc == CC_NOT_FOUND || rc == CC_CONFLICT)
+        rc = cc_err_set(err, CC_PROTOCOL, "the registry accepted the manifest %s twice and does not name it",
+                        ret->digest);
+    return rc;
+}
+
+/* Decision 42: a tag is durable only when the registry names it. */
+int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, vk_push_fn once,
+                     void *ctx, struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    struct cc_snapshot_push_result result = {0};
+    struct cc_err failure = {0};
+    int rc = once(snapshots, options, ctx, &result, &failure);
+
+    /* F26 beyond what the push had kept to send again: asked once more, the registry would claim the same. */
+    if (rc != 0 && strcmp(failure.reason, "MANIFEST_BLOB_UNKNOWN") == 0)
+        return push_again(snapshots, options, once, ctx,
+                          "the registry lacks blobs that it said it has, pushing all of them", failure.msg, ret, err);
+    if (rc != 0) {
+        if (err)
+            *err = failure;
+        return rc;
+    }
+    rc = read_back(snapshots, options, result.digest, err);
+    if (rc == CC_NOT_FOUND || rc == CC_CONFLICT) {
+        return push_again(snapshots, options, once, ctx,
+                          "the registry does not name the snapshot that was just pushed, pushing all of it again",
+                          err ? err->msg : NULL, ret, err);
+    }
+    *ret = result;
+    return rc;
+}
+
+bool vk_snapshots_slot_try(struct vk_snapshots *snapshots) {
+    return cc_semaphore_try_acquire(&snapshots->push_gate, 1);
+}
+
+int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, struct cc_err *err) {
+    int rc = cc_semaphore_acquire(&snapshots->push_gate, 1, err);
+
+    if (rc != 0)
+        cc_ignore(cc_err_wrap(err, "wait for the push gate"), "the code is kept");
+    return rc;
+}
+
+void vk_snapshots_slot_release(struct vk_snapshots *snapshots) {
+    cc_semaphore_release(&snapshots->push_gate, 1);
+}
+
+struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {
+    return snapshots->progress;
+}
+
+int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag, const char *base_image,
+                      const struct cc_push_fence *fence, struct cc_err *err) {
+    int rc = vk_snapshots_slot_acquire(snapshots, err);
+
+    if (rc != 0)
+        return cc_err_wrap(err, "push snapshot %s", vm_name), rc;
+    rc = vk_snapshots_push_in_slot(snapshots, vm_name, tag, base_image, fence, NULL, err);
+    vk_snapshots_slot_release(snapshots);
+    return rc;
+}
+
+int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
+                              const char *base_image, const struct cc_push_fence *fence,
+                              const struct cc_strmap *annotations, struct cc_err *err) {
+    struct cc_snapshot_push_options options = {
+        .repository = vm_name,
+        .tag = tag,
+        .base_image = base_image,
+        .from_node = snapshots->node_name,
+        .spool_directory = snapshots->spool_directory,
+        .knobs = snapshots->knobs,
+        .fence = fence,
+        .annotations = annotations,
+    };
+    struct cc_snapshot_push_result result = {0};
+    char bytes[32];
+
+    if (!snapshots->has_registry)
+        return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
+    int rc = vk_push_verified(snapshots, &options, push_whole, NULL, &result, err);
+    if (rc != 0)
+        return rc;
+    snapshots->progress.pushes++;
+    snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
+    cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
+                CC_KV("bytes", bytes));
+    return 0;
+}

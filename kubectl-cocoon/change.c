@@ -6,6 +6,7 @@
 #include "api/cocoonset.h"
 #include "api/node.h"
 #include "apply.h"
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster.h"
@@ -112,6 +113,16 @@ static int check_still_wanted(const struct kc_change *change, const struct cc_co
     return 0;
 }
 
+CC_YIELDS static void add_transfers(struct kc_change *change, struct kc_progress *progress) {
+    struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
+    char *selector cc_cleanup(cc_free_p) = cc_xasprintf("%s=%s", CC_KEY_SET_NAME, change->name);
+    struct cc_err err = {0};
+
+    cc_ignore(kc_list(change->app, &cc_pod_resource, selector, &pods, &err), "the wait goes on without this detail");
+    for (size_t i = 0; i < pods.count; i++)
+        kc_progress_add_transfer(progress, cc_pod_of(pods.items[i]));
+}
+
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const struct cc_cocoonset *set = NULL;
@@ -129,6 +140,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     rc = check_still_wanted(change, set, err);
     if (rc == 0 && is_seen)
         rc = is_complete(change, set, &ret->is_done, err);
+    if (rc == 0 && is_seen && !ret->is_done)
+        add_transfers(change, ret);
     cc_object_unref(&set->base);
     return rc;
 }

@@ -30,6 +30,12 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     if (!cc_text_equal(hibernation->desire, wake ? "Wake" : "Hibernate"))
         rc = cc_err_set(err, CC_INVALID, "stopped waiting: another client changed spec.desire of CocoonHibernation %s",
                         change->name);
+    const struct cc_object *pod = NULL;
+    struct cc_err ignored = {0};
+    if (rc == 0 && is_seen && !ret->is_done &&
+        kc_get(change->app, &cc_pod_resource, hibernation->pod_name, &pod, &ignored) == 0)
+        kc_progress_add_transfer(ret, cc_pod_of(pod));
+    cc_object_unref(pod);
     cc_object_unref(object);
     return rc;
 }

@@ -15,6 +15,9 @@
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
+#include "oci/media_types.h"
+#include "oci/pages.h"
+#include "oci/snapshot_config.h"
 #include "output.h"
 #include "registry.h"
 
@@ -22,6 +25,66 @@ struct table {
     struct kc_app *app;
     json_t *rows;
 };
+
+/* v1 and v2 have it in their config only. -1 when that cannot be read. */
+CC_YIELDS static int64_t logical_bytes(const struct cc_registry *registry, const char *vm, const char *tag,
+                                       const struct cc_manifest *manifest) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_snapshot_identity identity;
+    struct cc_snapshot_config config;
+    uint64_t sum = 0;
+
+    if (cc_snapshot_describe(registry, vm, tag, &arena, &identity, &config, NULL) != 0)
+        return -1;
+    for (size_t i = 0; i < config.file_count; i++)
+        sum += (uint64_t)(config.files[i].sparse_map ? config.files[i].sparse_size : config.files[i].size);
+    for (size_t i = 0; i < manifest->layer_count; i++) {
+        const struct cc_snapshot_file *file =
+            cc_snapshot_config_file(&config, cc_strmap_text(&manifest->layers[i].annotations, CC_ANNOTATION_TITLE));
+        sum += !file || (!file->sparse_map && file->size == 0) ? (uint64_t)manifest->layers[i].size : 0;
+    }
+    return (int64_t)sum;
+}
+
+static const char *format_of(const struct cc_manifest *manifest) {
+    static const struct cc_pair formats[] = {{CC_TYPE_SNAPSHOT_V1, "v1"},
+                                             {CC_TYPE_SNAPSHOT_V2, "v2"},
+                                             {CC_TYPE_SNAPSHOT_V3, "v3"},
+                                             {CC_TYPE_BASE_V3, "base"}};
+
+    for (size_t i = 0; manifest && i < CC_ARRAY_LENGTH(formats); i++)
+        if (strcmp(manifest->artifact_type, formats[i].key) == 0)
+            return formats[i].value;
+    return NULL;
+}
+
+static void set_size(json_t *row, const char *key, int64_t bytes) {
+    if (bytes >= 0)
+        cc_json_set_int(row, key, bytes);
+}
+
+/* What is unknown is left out. */
+CC_YIELDS static void add_sizes(json_t *row, const struct cc_registry *registry, const char *vm, const char *tag) {
+    struct cc_base_tag found cc_cleanup(cc_base_tag_done) = {0};
+    int64_t logical = -1, uploaded = -1;
+
+    if (cc_base_tag_read(registry, vm, tag, &found, NULL) != 0 || !format_of(found.manifest))
+        return;
+    const struct cc_manifest *manifest = found.manifest;
+    const struct cc_strmap *annotations = &manifest->annotations;
+    uint64_t stored = (uint64_t)manifest->config.size;
+
+    for (size_t i = 0; i < manifest->layer_count; i++)
+        stored += (uint64_t)manifest->layers[i].size;
+    if (!cc_parse_int64(cc_strmap_text(annotations, CC_ANNOTATION_LOGICAL_BYTES), 0, INT64_MAX, &logical))
+        logical = logical_bytes(registry, vm, tag, manifest);
+    if (!cc_parse_int64(cc_strmap_text(annotations, CC_ANNOTATION_UPLOADED_BYTES), 0, INT64_MAX, &uploaded))
+        uploaded = -1;
+    cc_json_set_text(row, "format", format_of(manifest));
+    set_size(row, "logicalBytes", logical);
+    set_size(row, "storedBytes", (int64_t)stored);
+    set_size(row, "uploadedBytes", uploaded);
+}
 
 CC_YIELDS static int look_at_tag(struct table *table, const struct cc_registry *registry, const char *pod,
                                  const char *vm, const char *tag, struct cc_err *err) {
@@ -43,6 +106,7 @@ CC_YIELDS static int look_at_tag(struct table *table, const struct cc_registry *
     cc_json_set_text(row, "tag", tag);
     cc_json_set_text_nonempty(row, "digest", digest);
     cc_json_set_text_nonempty(row, "image", image);
+    add_sizes(row, registry, vm, tag);
     cc_json_append_new(table->rows, row);
     return 0;
 }
@@ -100,10 +164,21 @@ static int wider(int width, const char *text) {
     return length > width ? length : width;
 }
 
+static const char *size_text(const json_t *row, const char *key, struct cc_arena *arena) {
+    static const char *const units[] = {"Ki", "Mi", "Gi", "Ti"};
+    double size = (double)cc_json_int(row, key, -1) / 1024;
+    size_t unit = 0;
+
+    for (; size >= 1000 && unit + 1 < CC_ARRAY_LENGTH(units); unit++)
+        size /= 1024;
+    return size < 0 ? "-" : cc_arena_printf(arena, "%.*f%s", size < 10, size, units[unit]);
+}
+
 static void print(const struct table *table) {
     size_t i;
     const json_t *row;
-    int pod = 3, repository = 10, tag = 3;
+    int pod = 3, repository = 10, tag = 3, image = 5;
+    struct cc_arena *arena = &table->app->arena;
     const struct kc_arguments *arguments = &table->app->arguments;
     int digest = arguments->output == KC_OUTPUT_WIDE ? CC_DIGEST_BYTES - 1 : 19;
 
@@ -111,14 +186,18 @@ static void print(const struct table *table) {
         pod = wider(pod, cc_json_text(row, "pod"));
         repository = wider(repository, cc_json_text(row, "repository"));
         tag = wider(tag, cc_json_text(row, "tag"));
+        image = wider(image, cc_text_or(cc_json_text(row, "image"), "-"));
     }
     if (!arguments->no_headers)
-        fprintf(table->app->out, "%-*s   %-*s   %-*s   %-*s   IMAGE\n", pod, "POD", repository, "REPOSITORY", tag,
-                "TAG", digest, "DIGEST");
+        fprintf(table->app->out, "%-*s   %-*s   %-*s   %-*s   %-*s   FORMAT   SIZE     STORED   UPLOADED\n", pod, "POD",
+                repository, "REPOSITORY", tag, "TAG", digest, "DIGEST", image, "IMAGE");
     json_array_foreach (table->rows, i, row) {
-        fprintf(table->app->out, "%-*s   %-*s   %-*s   %-*.*s   %s\n", pod, cc_json_text(row, "pod"), repository,
-                cc_json_text(row, "repository"), tag, cc_json_text(row, "tag"), digest, digest,
-                cc_text_or(cc_json_text(row, "digest"), "-"), cc_text_or(cc_json_text(row, "image"), "-"));
+        fprintf(table->app->out, "%-*s   %-*s   %-*s   %-*.*s   %-*s   %-6s   %-6s   %-6s   %s\n", pod,
+                cc_json_text(row, "pod"), repository, cc_json_text(row, "repository"), tag, cc_json_text(row, "tag"),
+                digest, digest, cc_text_or(cc_json_text(row, "digest"), "-"), image,
+                cc_text_or(cc_json_text(row, "image"), "-"), cc_text_or(cc_json_text(row, "format"), "-"),
+                size_text(row, "logicalBytes", arena), size_text(row, "storedBytes", arena),
+                size_text(row, "uploadedBytes", arena));
     }
 }
 

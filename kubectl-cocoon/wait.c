@@ -4,6 +4,8 @@
 
 #include "aio/fiber.h"
 #include "base/text.h"
+#include "meta/keys.h"
+#include "meta/vm_spec.h"
 #include "output.h"
 
 /* A terminal shows one line that changes; elsewhere each change is a line. */
@@ -19,6 +21,15 @@ static void tell(struct kc_app *app, const struct kc_progress *progress, char la
     }
     fflush(app->progress);
     memcpy(last, progress->text, sizeof progress->text);
+}
+
+void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod) {
+    const char *message = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE);
+    size_t used = strlen(progress->text);
+
+    if (cc_text_starts_with(message, CC_MESSAGE_PROGRESS))
+        snprintf(progress->text + used, sizeof progress->text - used, "; %s: %s", pod->base.meta.name,
+                 message + strlen(CC_MESSAGE_PROGRESS));
 }
 
 static bool is_final(int rc) {

@@ -2,6 +2,7 @@
 #ifndef KC_WAIT_H
 #define KC_WAIT_H
 
+#include "api/pod.h"
 #include "app.h"
 
 #define KC_WAIT_POLL_MS 1000
@@ -11,6 +12,8 @@ struct kc_progress {
     bool is_done;
     char text[400]; /* "demo: Suspending, 1/3 ready" */
 };
+/* Appends what the pod's node reports of a transfer of its snapshot, if anything. */
+void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod);
 /* One poll. NOT_FOUND, DENIED and INVALID end the wait, other errors are tried again. */
 typedef CC_YIELDS int (*kc_probe_fn)(void *ctx, struct kc_progress *ret, struct cc_err *err);
 

@@ -275,7 +275,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_drain bench_kubelet bench_snapshots bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_drain bench_kubelet bench_incremental bench_snapshots bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench VARIANT=release
@@ -288,10 +288,11 @@ bench-kubelet: deps ## exec, port-forward and idle sessions of the kubelet API; 
 	@hack/kube build > /dev/null
 	@python3 test/cluster/bench_kubelet.py
 .PHONY: bench-snapshots
-bench-snapshots: deps ## a guest of 4 GiB to a registry and back beside raw copies; BENCH_SNAPSHOT_MIB, BENCH_RUNS
+bench-snapshots: deps ## v3 on images of a real guest; v1 and v2 beside raw copies; BENCH_SNAPSHOT_MIB, BENCH_RUNS
 	@hack/deps bench
-	@$(MAKE) --no-print-directory -j$(shell nproc) $(SNAPSHOT_BENCH) VARIANT=release
-	@python3 test/cluster/bench_snapshots.py
+	@$(MAKE) --no-print-directory -j$(shell nproc) all $(SNAPSHOT_BENCH) VARIANT=release
+	@hack/kube build > /dev/null
+	@python3 test/cluster/bench_incremental.py; first=$$?; python3 test/cluster/bench_snapshots.py && exit $$first
 .PHONY: bench-cost plot-cost
 bench-cost: deps ## CPU, API requests and memory beside the last release, and by namespace size; BENCH_COST_PARTS
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release

@@ -15,14 +15,14 @@ SETS = int(os.environ.get("BENCH_SETS", "100"))
 rows, missed = [], 0
 
 
-def row(what, value, unit, bar=None):
+def row(what, value, unit, bar=None, least=None):
+    """bar: the most that is accepted."""
     global missed
-    verdict = ""
-    if bar is not None:
-        verdict = "ok" if value <= bar else "MISSED"
-        missed += verdict == "MISSED"
-    rows.append((what, f"{value:.3g}" if isinstance(value, float) else str(value), unit,
-                 f"<= {bar}" if bar is not None else "", verdict))
+    limit = f"<= {bar}" if bar is not None else f">= {least}" if least is not None else ""
+    holds = (bar is None or value <= bar) and (least is None or value >= least)
+    verdict = "" if not limit else "ok" if holds else "MISSED"
+    missed += not holds
+    rows.append((what, f"{value:.3g}" if isinstance(value, float) else str(value), unit, limit, verdict))
     print(f"{what:64} {rows[-1][1]:>9} {unit:8} {rows[-1][3]:10} {verdict}", flush=True)
 
 

@@ -88,6 +88,7 @@ def main():
     real = os.environ.get("GUEST") == "qemu"
     if real:
         os.environ["KUBE_APISERVER_FLAGS"] = kubelet_access(directory)
+    os.environ.setdefault("SNAPSHOT_FORMAT", "v3")
     cluster = Cluster(directory, variant, nodes=2 if real else 1)
     failed = None
     try:

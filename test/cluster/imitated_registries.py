@@ -78,6 +78,9 @@ class Registry:
         repository, kind, reference = route.groups() if route else (None, None, None)
         if refusal := self.refusal(request, repository, ACTIONS.get(request.command, "push")):
             return refusal
+        for source in urllib.parse.parse_qs(urllib.parse.urlsplit(request.path).query).get("from", []):
+            if refusal := self.refusal(request, source, "pull"):  # a blob mount
+                return refusal
         if request.command == "DELETE" and kind == "manifests":
             return (self.delete_digest if ":" in reference else self.delete_tag)(repository, reference)
         if request.command == "GET" and kind == "blobs":

@@ -10,9 +10,7 @@ from cluster import IMAGE, REPO, Mismatch, wait
 from guest_watch import ask
 from scenario import NAMESPACE, SET, Scenario, expect
 
-TITLE = "org.opencontainers.image.title"
-MEMORY_LAYER = "memory-ranges"
-MEMORY_BYTES_MIN = 32 << 20  # a Linux that has booted has touched more than that
+MEMORY_BYTES_MIN = 8 << 20  # a Linux that has booted has more than that, also compressed
 SLOW_PUSH_SECONDS = 20
 
 
@@ -142,15 +140,12 @@ class RealGuests(Scenario):
         expect("VMs on the hosts", sorted(self.host_vms()), [])
         self.expect_no_leases()
         for vm, (node, address) in sorted(self.places.items()):
-            manifest, digest = self.cluster.manifest(vm, "hibernate")
-            size = sum(layer["size"] for layer in manifest["layers"]
-                       if layer.get("annotations", {}).get(TITLE) == MEMORY_LAYER)
+            size = sum(layer["size"] for layer in self.cluster.manifest(vm, "hibernate")[0]["layers"])
             if size < MEMORY_BYTES_MIN:
                 raise Mismatch(f"the memory of {vm} in the registry has {size} bytes, a Linux has more")
             if answers_ping(address):
                 raise Mismatch(f"{vm} sleeps, and {address} still answers pings")
-            self.say(f"  {vm}:hibernate {digest[:19]}: {size >> 20} MiB of memory in the registry (last counter"
-                     f" {self.watch.history(vm).highest} on {node}); {address} is silent")
+            self.say(f"  {self.describe_tag(vm)} (last counter {self.watch.history(vm).highest} on {node}); {address} is silent")
 
     def wake_elsewhere(self):
         target = self.cluster.nodes[1]
@@ -161,7 +156,7 @@ class RealGuests(Scenario):
         expect("node", self.addresses()[pod][1].name, target.name)
         self.tell_move(pod)
         self.note_places()
-        wait("the hibernate tags are reclaimed", self.patience, lambda: self.cluster.tags() == {}, 0.2)
+        self.await_reclaim()
 
     def fork(self):
         self.say("spec.hibernatePolicy: retain, spec.agent.replicas: 1 (a sub-agent, forked from the running main)")

@@ -19,6 +19,7 @@ class Scenario:
     def __init__(self, cluster, say=print, patience=60, may_leave_leases=False):
         self.cluster, self.say, self.patience = cluster, say, patience
         self.may_leave_leases = may_leave_leases
+        self.format = "v3" if cluster.env.get("SNAPSHOT_FORMAT") == "v3" else "v1"
         self.replicas = 2
         self.toolboxes = ["shell"]
         self.left_nodes = set()  # where a guest moved away from: its copy there stays for a day (docs/lifecycle.md)
@@ -67,6 +68,19 @@ class Scenario:
         self.watch.check()
         return {name: self.watch.read(node, record) for name, (node, record) in self.host_vms().items()
                 if record["state"] == "running"}
+
+    def await_reclaim(self):
+        """Only the bases of format v3 stay while the guests run."""
+        bases = {"base", "base-for-forks"} if self.format == "v3" else set()
+        wait("the hibernate tags are reclaimed", self.patience,
+             lambda: all(set(tags) <= bases for tags in self.cluster.tags().values()), 0.2)
+
+    def describe_tag(self, vm, tag="hibernate"):
+        """Its sizes in words."""
+        manifest, digest = self.cluster.manifest(vm, tag)
+        size = sum(layer["size"] for layer in manifest["layers"])
+        uploaded = int(manifest["annotations"].get("cocoonstack.snapshot.uploaded-bytes", size))
+        return f"{vm}:{tag} {digest[:19]} {size >> 10} KiB, of which {uploaded >> 10} KiB were uploaded"
 
     def phase(self):
         return self.cluster.cocoonset(SET, NAMESPACE).get("status", {}).get("phase")
@@ -156,12 +170,9 @@ class Scenario:
         tags = self.cluster.tags()
         expect("hibernate tags", sorted(r for r, t in tags.items() if "hibernate" in t), sorted(names.values()))
         for pod, vm in sorted(names.items()):
-            manifest, digest = self.cluster.manifest(vm, "hibernate")
-            expect(f"artifactType of {vm}:hibernate", manifest["artifactType"],
-                   "application/vnd.cocoonstack.snapshot.v1+json")
-            size = sum(layer["size"] for layer in manifest["layers"])
-            self.say(f"  {vm}:hibernate {digest[:19]} {len(manifest['layers'])} layers, {size >> 10} KiB"
-                     f" (last counter {self.watch.history(vm).highest})")
+            expect(f"artifactType of {vm}:hibernate", self.cluster.manifest(vm, "hibernate")[0]["artifactType"],
+                   f"application/vnd.cocoonstack.snapshot.{self.format}+json")
+            self.say(f"  {self.describe_tag(vm)} (last counter {self.watch.history(vm).highest})")
         expect("pods still there", sorted(self.cluster.pods(NAMESPACE)), sorted(self.pod_names()))
 
     def wake(self):
@@ -169,7 +180,7 @@ class Scenario:
         self.patch(suspend=False)
         for vm in sorted(self.check_running()):
             self.tell_resume(vm)
-        wait("the hibernate tags are reclaimed", self.patience, lambda: self.cluster.tags() == {}, 0.2)
+        self.await_reclaim()
 
     def scale_up(self):
         self.replicas = 3
@@ -227,7 +238,7 @@ class Scenario:
         expect("status.stateLosses", self.cluster.cocoonset(SET, NAMESPACE)["status"].get("stateLosses", []), [])
         self.cluster.kubectl("uncordon", source.name)
         self.say(f"  the main and its fork run on {target.name}, and the set reports no loss")
-        wait("the hibernate tags are reclaimed", self.patience, lambda: self.cluster.tags() == {}, 0.2)
+        self.await_reclaim()
         self.left_nodes = {source.name}
         return vms
 

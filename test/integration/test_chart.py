@@ -301,7 +301,7 @@ class Suite:
         return text
 
     def check_document(self, texts):
-        """docs/kubectl-cocoon.md shows what these commands print; ids, digests and ages are those of its own run."""
+        """docs/kubectl-cocoon.md shows what these commands print; ids, digests, sizes and ages are those of its own run."""
         path = REPO / "docs/kubectl-cocoon.md"
         document = path.read_text()
         for name, text in texts.items():
@@ -312,7 +312,7 @@ class Suite:
             if os.environ.get("CHART_UPDATE_DOCS"):
                 document = pattern.sub(lambda m, text=text: m.group(1) + text + m.group(3), document)
                 continue
-            have, want = ([re.sub(r"\d+[smh]\S*|sha256:\S+|\s+", " ", line).strip() for line in t.splitlines()]
+            have, want = ([re.sub(r"\d+[smh]\S*|sha256:\S+|\s*[\d.]+[KMG]i|\s+", " ", line).strip() for line in t.splitlines()]
                           for t in (text, found.group(2)))
             expect(f"docs/kubectl-cocoon.md, block {name} (CHART_UPDATE_DOCS=1 writes it anew)", want, have)
         if os.environ.get("CHART_UPDATE_DOCS"):

@@ -83,12 +83,14 @@ class Story:
             warnings = [line for line in log if "storage was not freed" in line and digests[name] in line]
             expect(f"warnings about the storage of {name}", len(warnings), 0 if self.registry.frees_storage else 1)
 
-    def run(self):
+    def log_in(self):
         config = self.cluster.dir / "docker/config.json"
         config.with_suffix(".new").write_text(json.dumps(self.registry.docker_config()))
         config.with_suffix(".new").replace(config)
         self.front.registry = self.registry
 
+    def run(self):
+        self.log_in()
         first = self.create()
         digests = self.suspend()
         if isinstance(self.registry, Ecr):
@@ -106,6 +108,32 @@ class Story:
         expect("new sets with the old memory", [name for name in self.sets if second[name] == first[name]], [])
         self.delete()
         expect("DELETE requests without a snapshot", [r for r in self.front.requests if r[0] == "DELETE"], [])
+
+
+class IncrementalStory(Story):
+    """Format v3: a main and its fork share a base by blob mounts, resume from the registry, and leave no base behind."""
+
+    def __init__(self, cluster, front, name):
+        super().__init__(cluster, front, name)
+        self.sets = [f"{name}-forked"]
+
+    def run(self):
+        [name], node = self.sets, self.cluster.nodes[0]
+        self.log_in()
+        first = self.create()
+        self.api.merge(f"{SETS}/{name}", {"spec": {"agent": {"replicas": 1}}})
+        self.wait_phase(name, "Running")
+        self.front.requests.clear()
+        self.suspend()
+        expect("artifact type", self.stored(name, "hibernate"), "application/vnd.cocoonstack.snapshot.v3+json")
+        expect("responses to blob mounts", {status for _, path, status in self.front.requests if "mount=" in path}, {201})
+        for snapshot in node.snapshots():
+            node.cocoon("snapshot", "rm", snapshot)
+        self.api.merge(f"{SETS}/{name}", {"spec": {"suspend": False}})
+        expect("boot id after the wake", self.boot_id(name), first[name])
+        self.delete()
+        expect("what the tags hold", {self.stored(name, tag) for tag in ("hibernate", "base", "base-for-forks")},
+               {TOMBSTONE if self.registry.keeps_tombstone else None})
 
 
 def configure(cluster, front):
@@ -130,10 +158,15 @@ def main():
         front = Front(cluster, NODE_ADDRESS)
         configure(cluster, front)
         cluster.start_daemons()
-        for name in sys.argv[1:] or REGISTRIES:
-            print(name, flush=True)
-            Story(cluster, front, name).run()
-            passed += 1
+        for story, snapshot_format in ((Story, "auto"), (IncrementalStory, "v3")):
+            node = cluster.nodes[0]
+            expect("exit status of vk-cocoon", node.vk.stop(), 0)
+            node.vk.env.update(SNAPSHOT_FORMAT=snapshot_format, SNAPSHOT_CACHE_MIB="0")
+            node.vk.start()
+            for name in sys.argv[1:] or REGISTRIES:
+                print(name, snapshot_format, flush=True)
+                story(cluster, front, name).run()
+                passed += 1
     except Mismatch as problem:
         failed = problem
         print(f"FAILED: {problem}\n{cluster.logs_tail()}\nlogs: {cluster.dir}", file=sys.stderr)

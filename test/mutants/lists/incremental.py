@@ -24,6 +24,12 @@ MUTANTS = [
                    "    if (rc == -1) {\n        rc = cc_manifest_check_blobs(")],
     },
     {
+        "name": "restart-trusts-a-v3-tag",
+        "scenario": "v3-collected",
+        "why": "a node that is killed between the tag and the check of its blobs removes the VM of an incomplete snapshot",
+        "edits": [(VK + "ops/hibernate_recovery.c", "*ret = rc == 0 ? DURABLE_BOTH : DURABLE_LOCAL_ONLY;", "*ret = DURABLE_BOTH;")],
+    },
+    {
         "name": "never-repacked",
         "scenario": "v3-repack",
         "why": "a snapshot grows with its history",

@@ -283,6 +283,23 @@ START_TEST(options__malformed_numbers_are_fatal_with_their_range) {
 }
 END_TEST
 
+START_TEST(options__incremental_snapshots_are_off_and_check_content_by_default) {
+    struct vk_options options;
+    struct cc_err err;
+    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
+    ck_assert(!options.writes_v3 && !options.checks_base_size && options.cache_mib == 4096);
+    vk_options_done(&options);
+    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "V3", "SNAPSHOT_BASE_CHECK", "size",
+                                         "SNAPSHOT_CACHE_MIB", "0"),
+                               &options, &err),
+                     CC_OK);
+    ck_assert(options.writes_v3 && options.checks_base_size && options.cache_mib == 0);
+    vk_options_done(&options);
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "v4"), "must be auto or v3");
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "off"), "must be content or size");
+}
+END_TEST
+
 START_TEST(options__staging_is_not_where_the_guests_are) {
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "VK_STAGING_DIR", "/var/lib/cocoon/"),
                       "VK_STAGING_DIR /var/lib/cocoon/ must not be, or contain, COCOON_ROOT_DIR /var/lib/cocoon");
@@ -352,6 +369,7 @@ int main(void) {
     tcase_add_test(tests, options__registry_is_required_and_none_is_explicit);
     tcase_add_test(tests, options__request_rates_shape_the_queue_buckets);
     tcase_add_test(tests, options__malformed_numbers_are_fatal_with_their_range);
+    tcase_add_test(tests, options__incremental_snapshots_are_off_and_check_content_by_default);
     tcase_add_test(tests, options__staging_is_not_where_the_guests_are);
     tcase_add_test(tests, options__booleans_and_the_control_socket);
     tcase_add_test(tests, options__host_node_shutdown_and_owner_check);

@@ -1,0 +1,197 @@
+#!/usr/bin/env python3
+"""Snapshot format v3 on real servers: what moves, what is shared, and what damage costs. Words on the command line choose
+cases."""
+import json
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, cocoonset, expect, expect_in, run_suite  # noqa: E402
+from cluster import enter_namespace, wait  # noqa: E402
+
+LABEL = "cocoonstack.io/snapshot-v3"
+DATA = 2 << 20
+DELTA = DATA // 10
+RELEASING = cocoonset(hibernatePolicy="release")
+
+
+def add_nodes(case, count):
+    return [case.add_node(SNAPSHOT_FORMAT="v3") for _ in range(count)]
+
+
+def memory_of(case, pod="demo-0"):
+    node, record = case.vm_of(case.pods()[pod])
+    return node.root / "run/cloudhypervisor" / record["id"] / "memory-ranges"
+
+
+def start_with_data(case, manifest):
+    """(guests, the incompressible bytes that the main now has in its memory)"""
+    guests = case.start(manifest)
+    with open("/dev/urandom", "rb") as source, memory_of(case).open("r+b") as memory:
+        data = source.read(DATA)
+        memory.seek(1 << 20)
+        memory.write(data)
+    return guests, data
+
+
+def expect_data(case, data, pod="demo-0"):
+    expect(f"the data of {pod} is unchanged", memory_of(case, pod).read_bytes()[1 << 20:(1 << 20) + DATA] == data, True)
+
+
+def plugin(case, *words):
+    done = subprocess.run([case.cluster.build / "kubectl-cocoon", "-n", case.namespace, *words], text=True, check=True,
+                          capture_output=True, env=dict(case.cluster.env, OCI_REGISTRY=case.cluster.oci_registry))
+    return done.stdout + done.stderr
+
+
+def listed(case, pod="demo-0", tag="hibernate", name="demo"):
+    rows = json.loads(plugin(case, "snapshots", name, "-o", "json"))["snapshots"]
+    return next(row for row in rows if (row["pod"], row["tag"]) == (pod, tag))
+
+
+def moved(case, node, kind):
+    prefix = f'cocoon_vk_incremental_bytes_total{{kind="{kind}"}} '
+    return sum(float(line.split()[1]) for line in case.cluster.metrics(node).splitlines() if line.startswith(prefix))
+
+
+def resume(case, node):
+    case.edit(suspend=False, nodeName=node.name)
+    case.await_running_on(node)
+    wait("the tag is reclaimed", PATIENCE, lambda: not case.snapshot_digest())
+
+
+def damage_first_pack(case, tag):
+    """Returns its digest, and a function that repairs it."""
+    digest = case.cluster.manifest(case.vm_name(), tag)[0]["layers"][2]["digest"]
+    path = case.cluster.dir / "registry/docker/registry/v2/blobs/sha256" / digest[7:9] / digest[7:] / "data"
+    intact = path.read_bytes()
+    path.write_bytes(intact[:DATA // 2] + bytes(16) + intact[DATA // 2 + 16:])
+    return digest, lambda: path.write_bytes(intact)
+
+
+def only_changes_move(case):
+    home, away = add_nodes(case, 2)
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
+    case.suspend()
+    first = listed(case)
+    expect("format", first["format"], "v3")
+    assert first["logicalBytes"] > first["storedBytes"] > first["uploadedBytes"] > DATA, first
+    resume(case, away)
+    assert moved(case, away, "downloaded") > DATA
+    case.suspend()
+    assert 0 < listed(case)["uploadedBytes"] < DELTA
+    resume(case, home)
+    assert 0 < moved(case, home, "downloaded") < DELTA and moved(case, home, "cached") > DATA
+    case.expect_kept(guests)
+    expect_data(case, data)
+    case.delete()
+    expect("tags", case.cluster.tags().get(case.vm_name()), None)
+
+
+def damaged_base_is_not_used(case):
+    home, away = add_nodes(case, 2)
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
+    case.suspend()
+    resume(case, home)
+    damage_first_pack(case, "base")
+    case.suspend()
+    assert listed(case)["uploadedBytes"] > DATA
+    home.cocoon("snapshot", "rm", case.vm_name())
+    resume(case, away)
+    case.expect_kept(guests)
+    expect_data(case, data)
+
+
+def damaged_snapshot_is_kept(case):
+    home, away = add_nodes(case, 2)
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
+    case.suspend()
+    home.cocoon("snapshot", "rm", case.vm_name())
+    snapshot = case.snapshot_digest()
+    digest, repair = damage_first_pack(case, "hibernate")
+    case.edit(suspend=False, nodeName=away.name)
+    expect_in("the Warning", digest, case.await_warning("CreateBringUpFailed"))
+    expect("VMs, and the tag", (sorted(away.vms()), case.snapshot_digest()), ([], snapshot))
+    repair()
+    case.await_running_on(away)
+    case.expect_kept(guests)
+    expect_data(case, data)
+
+
+def peer_stands_in_for_a_damaged_snapshot(case):
+    home, away = add_nodes(case, 2)
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
+    case.suspend()
+    damage_first_pack(case, "hibernate")
+    resume(case, away)
+    case.expect_kept(guests)
+    expect_data(case, data)
+
+
+def older_node_does_not_get_it(case):
+    [home] = add_nodes(case, 1)
+    guests = case.start(RELEASING)
+    case.suspend()
+    usual = case.api.must("GET", f"/api/v1/nodes/{home.name}")
+    labels = {**{key: value for key, value in usual["metadata"]["labels"].items() if key != LABEL},
+              "kubernetes.io/hostname": "older"}
+    case.api.must("POST", "/api/v1/nodes", {"metadata": {"name": "older", "labels": labels}, "status": usual["status"]})
+    case.api.merge("/api/v1/nodes/older", {"spec": {"taints": None}})
+    case.kubectl("cordon", home.name)
+    case.edit(suspend=False)
+    expect_in("the Warning", "didn't match Pod's node affinity/selector", case.await_warning("WakeNoCapacity"))
+    expect("selector", case.pods()["demo-0"]["spec"]["nodeSelector"][LABEL], "true")
+    case.kubectl("delete", "node", "older")
+    case.kubectl("uncordon", home.name)
+    case.await_running_on(home)
+    case.expect_kept(guests)
+
+
+def forks_share_their_baseline(case):
+    home, away = add_nodes(case, 2)
+    _, data = start_with_data(case, cocoonset(nodeName=home.name))
+    case.edit(agent={"replicas": 2}, nodeName=None)
+    case.await_running()
+    guests = case.mark_forks()
+    case.drain(home)
+    case.await_running_on(away)
+    assert DATA < moved(case, home, "uploaded") < 2 * DATA  # once, with what the guest had of its own
+    case.expect_kept(guests)
+    expect_data(case, data, "demo-2")
+    case.delete()
+    expect("tags", [name for name in case.cluster.tags() if case.namespace in name], [])
+
+
+def latest_is_a_template(case):
+    home, away = add_nodes(case, 2)
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", snapshotPolicy="always", nodeName=home.name))
+    case.suspend()
+    case.delete()
+    template = case.vm_name()
+    expect("tags", case.cluster.tags()[template], ["latest"])
+    expect_in("artifactType", "snapshot.v2+json", case.cluster.manifest(template, "latest")[0]["artifactType"])
+    for name in ("one", "two"):
+        case.apply(cocoonset(name, agent={"mode": "clone", "image": template}, nodeName=away.name))
+        case.await_running(name)
+        expect("boot id of the clone", case.boot_ids()[f"{name}-0"], guests["demo-0"])
+        expect_data(case, data, f"{name}-0")
+        case.suspend(name)
+        assert listed(case, f"{name}-0", name=name)["uploadedBytes"] < DELTA
+    assert DATA < moved(case, away, "uploaded") < 2 * DATA  # once, with what the guest had of its own
+    expect("tags", case.cluster.tags()[template], ["base-of-latest", "latest"])
+
+
+def wait_shows_progress(case):
+    [node] = add_nodes(case, 1)
+    start_with_data(case, cocoonset())
+    # The export begins after the first report is due, and the remove keeps the report there for the plugin's next poll.
+    node.faults("snapshot.export 1 hang 2500\nvm.rm 1 hang 8000\n")
+    expect_in("progress", "demo-0: comparing and uploading, ", plugin(case, "suspend", "demo", "--wait"))
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([only_changes_move, damaged_base_is_not_used, damaged_snapshot_is_kept,
+                        peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
+                        latest_is_a_template, wait_shows_progress]))

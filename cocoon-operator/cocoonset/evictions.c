@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/losses.h"
 #include "kube/patch.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
@@ -14,15 +15,6 @@ int op_record_return(struct op_pass *pass, const struct op_owned_pod *owned, str
     return rc;
 }
 
-/* Without a registry status.guests is the only place that names the node of a sub-agent or toolbox. */
-CC_YIELDS static int record_node(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    const struct cc_cocoonset_status *history = op_pass_history(pass);
-    if (op_pass_registry(pass))
-        return 0;
-    op_guests_put_hibernated(&pass->guests, pod, &pass->arena);
-    return op_pass_write_history(pass, history->losses, history->loss_count, err);
-}
-
 /* A deletion of the tag from the guest's last resume holds the VM's lock. If it arrived after the node's push, it would
  * delete the guest. */
 CC_YIELDS static int acknowledge(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
@@ -31,8 +23,9 @@ CC_YIELDS static int acknowledge(struct op_pass *pass, struct op_owned_pod *owne
     int rc = op_pass_confirm_set(pass, err);
     if (rc == 0)
         rc = op_record_return(pass, owned, err);
-    if (rc == 0)
-        rc = record_node(pass, owned->pod, err);
+    /* Without a registry status.guests is the only place that names the node of a sub-agent or toolbox. */
+    if (rc == 0 && !op_pass_registry(pass))
+        rc = op_losses_store_evicted(pass, owned, err);
     if (rc == 0)
         rc = cc_mutex_lock(lock, err);
     if (rc != 0)

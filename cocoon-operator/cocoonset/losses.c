@@ -135,6 +135,13 @@ static bool left_hibernated(const struct cc_pod *pod) {
            (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)) && cc_pod_is_hibernating(pod));
 }
 
+/* The end of this very VM is recorded already: its pod went during the reconcile that found it missing. */
+static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *report) {
+    const struct cc_loss_status *known = latest_loss(pass, report->pod_name);
+    return known && !cc_text_is_empty(report->vm_id) && cc_text_equal(known->vm_id, report->vm_id) &&
+           cc_text_equal(known->cause, OP_LOSS_POD_REPLACED);
+}
+
 /* A pod may go right after its node's last annotation. True when that changes its guest, which must then be stored: the
  * last state of such a pod is known in memory only. */
 static bool read_departed(struct op_pass *pass) {
@@ -144,7 +151,7 @@ static bool read_departed(struct op_pass *pass) {
         const struct cc_pod *pod = notes->departed[i].pod;
         struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
         struct cc_loss_status loss;
-        if (read_report(pass, pod, &loss))
+        if (read_report(pass, pod, &loss) && !is_superseded(pass, &loss))
             add_loss(pass, loss);
         /* After a relist the last version that the cache had may be older than what the status was made from. */
         bool is_outdated =
@@ -353,5 +360,17 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
         forget_departed(pass);
     else
         pass->guests = (struct op_guests){0}; /* no later write may drop an entry whose loss is not stored */
+    return rc;
+}
+
+int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    bool must_store = true;
+    int rc = observe_pod(pass, owned, &must_store, err);
+    if (rc != 0)
+        return rc;
+    op_guests_put_hibernated(&pass->guests, owned->pod, &pass->arena);
+    rc = store(pass, err);
+    if (rc != 0)
+        pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
     return rc;
 }

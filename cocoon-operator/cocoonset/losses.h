@@ -13,6 +13,10 @@
  */
 CC_YIELDS CC_MUST_USE int op_losses_observe(struct op_pass *pass, struct cc_err *err);
 
+/* Stores the hibernated guest of a terminating pod in status.guests. If that replaces the entry of an earlier pod, the
+ * loss of that guest is stored with it. After an error the reconcile must end. */
+CC_YIELDS CC_MUST_USE int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err);
+
 /* Notes that the guest of that pod is lost for good: call it after its snapshot was deleted. The loss is stored and
  * announced, once, by the end of the reconcile, and the pod's replacement is not reported again. The strings are
  * copied. Does not yield, so it is safe from concurrent creates. */

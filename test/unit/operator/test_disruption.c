@@ -174,6 +174,20 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     op_test_end(&t);
 }
 
+static void eviction_of_an_unseen_replacement_does_not_hide_the_loss(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin_running(&t, false, SPEC(""));
+    op_drop_pod(&t, "demo-1");
+    op_put_agent(&t, 1, P_SLEEPS);
+    evict(&t, "demo-1");
+    op_passes(&t, 3);
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_EVICTION_RECORDED));
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/cause"), "PodReplaced");
+    ck_assert_int_eq(op_count_events(&t, "Warning GuestStateLost"), 1);
+    op_test_end(&t);
+}
+
 static void discard_reaches_a_pod_that_is_being_evicted(void *arg) {
     struct op_test t;
     (void)arg;
@@ -378,6 +392,7 @@ static void (*const CASES[])(void *) = {
     field_removed_by_another_leader_is_not_taken_for_an_old_crd,
     edit_right_after_a_migration_replaces_the_pod,
     eviction_without_a_registry_returns_to_the_node,
+    eviction_of_an_unseen_replacement_does_not_hide_the_loss,
     discard_reaches_a_pod_that_is_being_evicted,
     harmless_edits_are_patched_in_place,
     refused_pod_metadata_stops_nothing,

@@ -502,6 +502,29 @@ static void a_late_watch_does_not_hide_a_resume(void *arg) {
     op_test_end(&t);
 }
 
+/* The pod has left the cache after the reconcile read the pods that had departed. */
+static void an_old_report_does_not_replace_the_end_of_its_vm(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMStopped", T1));
+    reconcile(&t, 2);
+    const struct cc_object *pod = cc_cache_get(t.pods, "ns", "demo-0");
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 3);
+    const struct cc_object *set = cc_cache_get(t.sets, "ns", "demo");
+    struct op_set_notes *notes = op_notes_put(&t.controller->notes, cc_cocoonset_of(set));
+    cc_object_unref(set);
+    ck_assert_uint_eq(notes->departed_count, 0);
+    notes->departed = cc_xrealloc(notes->departed, sizeof *notes->departed);
+    notes->departed[notes->departed_count++] = (struct op_departed_pod){.pod = cc_pod_of(pod)};
+    reconcile(&t, 2);
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/cause"), "PodReplaced");
+    ck_assert_int_eq(op_count_events(&t, LOST), 2);
+    op_test_end(&t);
+}
+
 static void (*const cases[])(void *) = {
     a_deleted_pod_of_any_role,
     a_restart_after_every_reconcile,
@@ -522,6 +545,7 @@ static void (*const cases[])(void *) = {
     an_older_crd_causes_no_loop,
     a_tag_that_the_node_pushed_for_a_vanished_vm_is_reclaimed,
     a_late_watch_does_not_hide_a_resume,
+    an_old_report_does_not_replace_the_end_of_its_vm,
 };
 
 START_TEST(losses__cases) {

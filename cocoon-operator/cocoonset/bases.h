@@ -5,7 +5,7 @@
 #include "cocoonset/pass.h"
 
 /* Deletes the VM's own base, that of a main's forks, and unless keeps_latest that of its `:latest`. A tag of another
- * owner or kind stays. Only a transient failure is an error: a base that can never be deleted holds no set back. */
+ * owner or kind stays. After an error the finalizer must stay, since a base holds a guest's memory. */
 CC_YIELDS CC_MUST_USE int op_drop_bases(struct op_pass *pass, const char *vm_name, bool keeps_latest,
                                         struct cc_err *err);
 

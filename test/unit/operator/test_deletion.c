@@ -2,6 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/deletion.h"
+#include "oci/media_types.h"
 
 /* A deleted set with that policy, whose status lists the VMs ("slot" of its name, or a toolbox); no pods. */
 static void put_deleted_set(struct op_test *t, const char *policy, const char *const *vms) {
@@ -192,6 +193,16 @@ static void registry_failures_keep_everything(void *arg) {
         op_test_end(&t);
     }
     CC_VECTOR("03-9");
+    op_test_begin(&t, true);
+    put_deleted_set(&t, NULL, (const char *[]){VM_M, NULL});
+    cc_memory_registry_put_tag(t.store, VM_M, "base", "{\"artifactType\":\"" CC_TYPE_BASE_V3 "\"}");
+    op_refuse_deletes(&t);
+    ck_assert_int_ne(op_pass(&t), 0);
+    ck_assert(!set_is_gone(&t));
+    cc_memory_registry_heal(t.store);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(set_is_gone(&t) && !op_has_tag(&t, VM_M, "base"));
+    op_test_end(&t);
 }
 
 START_TEST(deletion__registry_failures_keep_everything) {

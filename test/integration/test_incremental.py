@@ -25,14 +25,17 @@ def memory_of(case, pod="demo-0"):
     return node.root / "run/cloudhypervisor" / record["id"] / "memory-ranges"
 
 
-def start_with_data(case, manifest):
-    """(guests, the incompressible bytes that the main now has in its memory)"""
-    guests = case.start(manifest)
+def write_data(case):
+    """Returns the incompressible bytes that the main now has in its memory."""
     with open("/dev/urandom", "rb") as source, memory_of(case).open("r+b") as memory:
         data = source.read(DATA)
         memory.seek(1 << 20)
         memory.write(data)
-    return guests, data
+    return data
+
+
+def start_with_data(case, manifest):
+    return case.start(manifest), write_data(case)
 
 
 def expect_data(case, data, pod="demo-0"):
@@ -87,6 +90,21 @@ def only_changes_move(case):
     expect_data(case, data)
     case.delete()
     expect("tags", case.cluster.tags().get(case.vm_name()), None)
+
+
+def outdated_packs_are_dropped(case):
+    home, away = add_nodes(case, 2)
+    guests, _ = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
+    case.suspend()
+    full = listed(case)["storedBytes"]
+    resume(case, home)
+    data = write_data(case)
+    case.suspend()
+    assert listed(case)["storedBytes"] < 1.5 * full
+    expect_in("metrics", "\ncocoon_vk_incremental_repacked_total 1\n", case.cluster.metrics(home))
+    resume(case, away)
+    case.expect_kept(guests)
+    expect_data(case, data)
 
 
 def damaged_base_is_not_used(case):
@@ -192,6 +210,6 @@ def wait_shows_progress(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([only_changes_move, damaged_base_is_not_used, damaged_snapshot_is_kept,
+    sys.exit(run_suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
                         peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
                         latest_is_a_template, wait_shows_progress]))

@@ -48,6 +48,9 @@ operator:
   affinity: {}                # default: replicas prefer different machines
   priorityClassName: system-cluster-critical
   extraEnv: []                # further variables, as in a container
+  # A volume source for /tmp, where v3 snapshots are converted, such as {emptyDir: {sizeLimit: 2Gi}}. Without one,
+  # node.snapshotFormat=v3 makes the container's root file system writable; its user may write only to /tmp.
+  tmpVolume: {}
   podDisruptionBudget: true   # with 2 replicas and more
   service: true               # a Service for the metrics
   networkPolicy:

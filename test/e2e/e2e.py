@@ -243,6 +243,23 @@ class Walk:
         expect("pids", self.pids(), before)
         self.scenario.delete()
 
+    def incremental_snapshots(self):
+        """The node writes v3, and the operator's container has the space to convert it when the set is deleted."""
+        m = self.machine
+        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--set", "node.snapshotFormat=v3",
+                  "--wait", "--timeout", "180s")
+        self.rolled_out("daemonset/vk-cocoon", "cocoon-node")
+        m.kubectl("create", "namespace", "examples-v3")
+        m.kubectl("apply", "-n", "examples-v3", "-f", str(REPO / "examples/minimal.yaml"))
+        for phase in ("Running", "Suspended"):
+            m.patch("cocoonset", "minimal", {"spec": {"suspend": phase == "Suspended"}}, "examples-v3")
+            wait(f"phase {phase}", PATIENCE,
+                 lambda phase=phase: m.cocoonset("minimal", "examples-v3").get("status", {}).get("phase") == phase, 0.3)
+        vm = m.pods("examples-v3")["minimal-0"]["metadata"]["annotations"]["vm.cocoonstack.io/name"]
+        expect("format", m.manifest(vm, "hibernate")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v3+json")
+        m.kubectl("delete", "cocoonset", "minimal", "-n", "examples-v3", "--timeout=120s")
+        expect("format of :latest", m.manifest(vm, "latest")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v2+json")
+
     def no_request_was_denied(self):
         """Except while the release is uninstalled, when its roles go first: the Lease, the event about it, and the reads
         with which the operator reacts to the deletion of its guards."""
@@ -269,7 +286,8 @@ class Walk:
 
 STAGES = ("install", "main_job", "examples", "upgrade_of_the_schema", "agent_restarts", "the_host_shuts_down",
           "the_host_is_drained", "operator_restarts_amid_a_suspend",
-          "a_node_without_the_binary", "a_missing_secret", "uninstall", "install_again", "no_request_was_denied")
+          "a_node_without_the_binary", "a_missing_secret", "uninstall", "install_again", "incremental_snapshots",
+          "no_request_was_denied")
 
 
 def start(machine):

@@ -139,10 +139,8 @@ class Suite:
         expect("image", container["image"], manager["image"])
         expect("variables that the operator lacks", [variable for variable in container["env"] if variable not in manager["env"]], [])
         contains("variables", [variable["name"] for variable in container["env"]], "OCI_REGISTRY", "DOCKER_CONFIG")
-        expect("mounts that only the operator has",
-               [mount["name"] for mount in manager["volumeMounts"] if mount not in container["volumeMounts"]], ["spool"])
-        expect("volumes that only the operator has",
-               [volume for volume in operator["volumes"] if volume not in pod["volumes"]], [{"name": "spool", "emptyDir": {}}])
+        expect("the operator's mounts", [mount for mount in manager["volumeMounts"] if mount not in container["volumeMounts"]], [])
+        expect("the operator's volumes", [volume for volume in operator["volumes"] if volume not in pod["volumes"]], [])
         done = self.run_hook("-v=6", "-ojson")
         expect("findings", [(f["check"], f["status"]) for f in json.loads(done.stdout)["checks"]], [(name, "ok") for name in CHECKS])
         expect("denied requests", re.findall(r".* 40[13] in .*", done.stderr), [])

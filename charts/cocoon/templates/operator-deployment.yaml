@@ -59,7 +59,6 @@ spec:
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}
-        - {name: TMPDIR, value: /var/spool/cocoon}
         {{- if include "cocoon.followsHosts" . }}
         - {name: GUARD_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- end }}
@@ -82,14 +81,19 @@ spec:
           initialDelaySeconds: 1
           periodSeconds: 5
         resources: {{- toYaml $o.resources | nindent 10 }}
-        securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
-        volumeMounts:
-        - {name: spool, mountPath: /var/spool/cocoon}
-        {{- include "cocoon.registry.mounts" . | nindent 8 }}
-      volumes:
-      # For the conversion of a v3 snapshot to :latest when its set is deleted.
-      - {name: spool, emptyDir: {}}
-      {{- include "cocoon.registry.volumes" . | nindent 6 }}
+        {{- $security := include "cocoon.restricted.container" . | fromYaml }}
+        {{- $mounts := include "cocoon.registry.mounts" . | fromYamlArray }}
+        {{- $volumes := include "cocoon.registry.volumes" . | fromYamlArray }}
+        {{- /* The conversion of a v3 snapshot to :latest needs /tmp. With an emptyDir, a drain would need an extra flag. */}}
+        {{- if $o.tmpVolume }}
+        {{- $mounts = append $mounts (dict "name" "tmp" "mountPath" "/tmp") }}
+        {{- $volumes = append $volumes (merge (dict "name" "tmp") $o.tmpVolume) }}
+        {{- else if eq (.Values.node.snapshotFormat | default "auto") "v3" }}
+        {{- $_ := set $security "readOnlyRootFilesystem" false }}
+        {{- end }}
+        securityContext: {{- toYaml $security | nindent 10 }}
+        volumeMounts: {{ toJson $mounts }}
+      volumes: {{ toJson $volumes }}
 ---
 {{- if and $o.podDisruptionBudget (gt (int $o.replicas) 1) }}
 apiVersion: policy/v1

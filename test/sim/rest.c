@@ -86,6 +86,10 @@ static bool is_asleep(struct look *look, const struct sim_vm *vm, const json_t *
 
     if (!pod) /* made, and restored, when the set is resumed; its memory is watched by the ledger */
         return true;
+    /* A suspend does not boot a guest in order to hibernate it: nothing runs, and there is no memory to keep. */
+    if (*sim_annotation(pod, CC_KEY_DEFER_BOOT) && (vm->value == 0 || vm->may_lose) && !node_of_live(look->world, vm) &&
+        !has_tag(look->world, vm->name))
+        return true;
     if (!cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
         return not_yet(look, "pod %s is %s, not hibernated", vm->pod, sim_annotation(pod, CC_KEY_LIFECYCLE_STATE));
     if (node_of_live(look->world, vm))

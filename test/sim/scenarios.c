@@ -332,6 +332,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-repack", "a base that is mostly outdated is given up", 1, story_v3_repack},
     {"v3-damaged", "a pack of the base is damaged", 1, story_v3_damaged},
     {"v3-collected", "a garbage collection takes new packs just before their manifest", 1, story_v3_collected},
+    {"v3-unchecked", "a restarted node finds a tag whose blobs it has not checked", 1, story_v3_unchecked},
     {"v3-shared", "a clone and its fork refer to shared bases", 1, story_v3_shared},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"old-running", "taken over from an older operator: running", 2, story_takeover_running},

@@ -62,6 +62,7 @@ CC_YIELDS void story_v3_delta(struct sim_world *world);
 CC_YIELDS void story_v3_repack(struct sim_world *world);
 CC_YIELDS void story_v3_damaged(struct sim_world *world);
 CC_YIELDS void story_v3_collected(struct sim_world *world);
+CC_YIELDS void story_v3_unchecked(struct sim_world *world);
 CC_YIELDS void story_v3_shared(struct sim_world *world);
 
 /* scenarios_old_cli.c */

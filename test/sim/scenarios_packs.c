@@ -1,6 +1,7 @@
 /* Stories of incremental snapshots. Nodes write format v3 in every story whose name begins with "v3-". */
 #include <string.h>
 
+#include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "oci/pages.h"
@@ -8,6 +9,7 @@
 #include "scenarios.h"
 
 #define NOISE_BYTES 12000
+#define STALL_MS 10000
 
 struct sizes {
     int64_t stored, uploaded;
@@ -118,6 +120,48 @@ void story_v3_collected(struct sim_world *world) {
     cc_memory_registry_manner(world->store)->accept_dangling = true;
     cc_memory_registry_set_hook(world->store, collect_before_the_tag, world);
     suspend(world, true);
+    story_delete_set(world);
+}
+
+static CC_YIELDS int stall_after_the_tag(void *ctx, enum cc_registry_op op, const char *repository,
+                                         const char *reference CC_UNUSED, struct cc_err *err) {
+    const struct sim_world *world = ctx;
+    bool is_check = op == CC_REGISTRY_HAS_BLOB && cc_memory_registry_tag(world->store, repository, CC_TAG_HIBERNATE);
+
+    return is_check ? cc_sleep_ms(STALL_MS, err) : 0;
+}
+
+static void strike_before_the_check(struct sim_world *world, bool takes_config) {
+    const char *vm = vm_of(world, "a-0");
+    char *text cc_cleanup(cc_free_p) = story_tagged_manifest(world, vm);
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+
+    if (!text || cc_manifest_parse(text, strlen(text), &manifest, NULL) != 0) {
+        sim_violation(world, "i", "a-0 has no tag");
+        return;
+    }
+    cc_memory_registry_drop_blob(
+        world->store, vm, takes_config ? manifest->config.digest : manifest->layers[manifest->layer_count - 1].digest);
+    sim_ledger_forget_tags(world);
+    sim_daemon_kill(&world->nodes[0], "before it has checked the blobs");
+    fake_host_lose_vm(world->hosts[0], vm, true);
+}
+
+/* The node is killed between the tag and the check of its blobs. The config or a pack is missing, and the stopped VM
+ * vanishes. */
+void story_v3_unchecked(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    for (int round = 0; round < 2; round++) {
+        cc_memory_registry_set_hook(world->store, stall_after_the_tag, world);
+        story_suspend(world, true);
+        sim_sleep(world, STALL_MS / 2);
+        cc_memory_registry_set_hook(world->store, NULL, NULL);
+        if (is_plain(world))
+            strike_before_the_check(world, round == 0);
+        story_settle(world);
+        lose_local_copies(world, "a-0");
+        suspend(world, false);
+    }
     story_delete_set(world);
 }
 

@@ -25,8 +25,8 @@ MUTANTS = [
     },
     {
         "name": "restart-trusts-a-v3-tag",
-        "scenario": "v3-collected",
-        "why": "a node that is killed between the tag and the check of its blobs removes the VM of an incomplete snapshot",
+        "scenario": "v3-unchecked",
+        "why": "a node that is killed between the tag and the check of its blobs calls an incomplete snapshot durable",
         "edits": [(VK + "ops/hibernate_recovery.c", "*ret = rc == 0 ? DURABLE_BOTH : DURABLE_LOCAL_ONLY;", "*ret = DURABLE_BOTH;")],
     },
     {

@@ -42,7 +42,8 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
     rc = cc_snapshot_identify(registry, op->spec.vm_name, CC_TAG_HIBERNATE, &op->arena, &identity, err);
     if (rc == CC_NOT_FOUND && local && is_of_earlier_guest(op, local, *ret_save))
         *ret = DURABLE_NO;
-    if (rc == CC_NOT_FOUND)
+    /* A tag that has lost its config is pushed again from the VM's own save, like one that names another snapshot. */
+    if (rc == CC_NOT_FOUND || (rc == CC_PROTOCOL && *ret_save != VK_SAVE_NONE))
         return 0;
     if (rc != 0)
         return cc_err_wrap(err, "identify hibernate tag of %s", op->spec.vm_name);

@@ -31,7 +31,7 @@ static bool damage(struct scene *scene, size_t layer, enum damage kind, char ret
 
 static void damaged_layers(void *arg CC_UNUSED) {
     size_t cases = 0;
-    for (bool is_damaged = true; is_damaged; cases++) {
+    for (bool is_damaged = true; is_damaged; cases += (size_t)cc_test_sweep_step()) {
         struct scene scene;
         struct cc_err failure = {0};
         char digest[CC_DIGEST_BYTES];
@@ -72,7 +72,7 @@ static int collect_once(void *ctx, enum cc_registry_op op CC_UNUSED, const char 
 static void collection_at_every_call(void *arg CC_UNUSED) {
     for (int dangling = 0; dangling < 2; dangling++) {
         struct trap trap = {.calls_left = -1};
-        for (int call = 0; trap.calls_left < 0; call++) {
+        for (int call = 0; trap.calls_left < 0; call += cc_test_sweep_step()) {
             struct scene scene;
             open_with_history(&scene);
             trap = (struct trap){&scene, call, NULL};
@@ -102,7 +102,7 @@ static int fail_once(void *ctx, enum cc_registry_op op CC_UNUSED, const char *re
 static void failure_at_every_call(void *arg CC_UNUSED) {
     for (int way = 0; way < 4; way++) {
         struct trap trap = {.calls_left = -1};
-        for (int call = 0; trap.calls_left < 0; call++) {
+        for (int call = 0; trap.calls_left < 0; call += cc_test_sweep_step()) {
             struct scene scene;
             open_with_history(&scene);
             struct cc_page_table *base = way < 2 ? open_base(&scene, VM, VM) : NULL;

@@ -129,7 +129,8 @@ int cc_page_scan_write(struct cc_page_scan *scan, const void *bytes, size_t coun
         int64_t offset = segment->offset + scan->done;
         size_t part = CC_PAGE_BYTES - (size_t)offset % CC_PAGE_BYTES;
         part = count < part ? count : part;
-        part = segment->length - scan->done < (int64_t)part ? (size_t)(segment->length - scan->done) : part;
+        size_t rest_of_segment = (size_t)(segment->length - scan->done);
+        part = rest_of_segment < part ? rest_of_segment : part;
         rc = take_piece(scan, offset, at, part, err);
         at += part;
         count -= part;

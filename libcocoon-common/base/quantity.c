@@ -310,6 +310,9 @@ int cc_quantity_canonical(const char *text, struct cc_arena *arena, const char *
         *ret = format_decimal(&number, CC_QUANTITY_DECIMAL, arena);
     else
         *ret = format_binary(&quantity, arena);
+    /* Zeros and a suffix can take the text past the limits of its length or exponent. It must stay readable. */
+    if (number_parse(*ret, &number, &(struct cc_err){0}) < 0)
+        *ret = cc_arena_strdup(arena, text);
     return 0;
 }
 

@@ -24,7 +24,8 @@ struct cc_quantity {
 CC_MUST_USE int cc_quantity_parse(const char *text, struct cc_quantity *ret, struct cc_err *err);
 
 /* Canonical text (02 section 21.2): largest suffix that leaves an integer, family kept; text that is already canonical
- * keeps its form. Result lives in the arena; NULL and err on malformed text. */
+ * keeps its form, as does one whose canonical form would be too long to parse. Result lives in the arena; NULL and err
+ * on malformed text. */
 CC_MUST_USE int cc_quantity_canonical(const char *text, struct cc_arena *arena, const char **ret, struct cc_err *err);
 
 /* -1, 0, 1 by value. */

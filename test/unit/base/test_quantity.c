@@ -94,6 +94,11 @@ START_TEST(quantity__prints_what_the_go_parts_print) {
 END_TEST
 
 START_TEST(quantity__a_canonical_text_is_its_own_canonical_text) {
+    char longest[CC_QUANTITY_TEXT_BYTES + 1] = "";
+    memset(longest, '7', CC_QUANTITY_TEXT_BYTES);
+    longest[CC_QUANTITY_TEXT_BYTES - 2] = '.';
+    ck_assert_str_eq(canonical(longest), longest);
+    ck_assert_str_eq(canonical("1000e2147483647"), "1000e2147483647");
     static const char *const TEXTS[] = {"1.5Gi", "0.1Gi", "2048Ki", "1000e3", "12e-1",
                                         "1e40",  "16Ei",  "1.1Ki",  "3.000G"};
 

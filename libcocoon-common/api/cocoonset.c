@@ -23,6 +23,7 @@ static const struct cc_api_field SET_FIELDS[] = {
     {"nodePool", CC_API_TEXT, offsetof(struct cc_cocoonset, node_pool)},
     {"snapshotCompatibilityClass", CC_API_TEXT, offsetof(struct cc_cocoonset, snapshot_class)},
     {"nodeName", CC_API_TEXT, offsetof(struct cc_cocoonset, node_name)},
+    {"fromSnapshot", CC_API_TEXT, offsetof(struct cc_cocoonset, from_snapshot)},
 };
 /* contract/01 2.2 */
 static const struct cc_api_field AGENT_FIELDS[] = {
@@ -111,6 +112,7 @@ static int decode_spec(const json_t *spec, struct cc_arena *arena, struct cc_coc
         rc = decode_toolboxes(spec, arena, set, err);
     cc_json_strmap(cc_json_path(spec, "podMetadata", "labels", NULL), arena, &set->pod_labels);
     cc_json_strmap(cc_json_path(spec, "podMetadata", "annotations", NULL), arena, &set->pod_annotations);
+    cc_cocoonset_snapshot_spec_decode(spec, arena, set);
     set->has_spec = rc == 0 && spec != NULL;
     return rc;
 }
@@ -130,9 +132,16 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
         set->toolbox_count = 0;
         rc = decode_spec(NULL, arena, set, err);
     }
-    if (rc == 0)
-        cc_cocoonset_status_decode(cc_json_member(json, "status"), arena, &set->status);
-    return rc;
+    if (rc < 0)
+        return rc;
+    cc_cocoonset_status_decode(cc_json_member(json, "status"), arena, &set->status);
+    cc_restore_status_decode(cc_json_path(json, "status", "fromSnapshot", NULL), arena, &set->origin_status);
+    cc_restore_status_decode(cc_json_path(json, "status", "restore", NULL), arena, &set->restore_status);
+    return 0;
+}
+
+bool cc_cocoonset_is_suspended(const struct cc_cocoonset *set) {
+    return set->suspend || cc_cocoonset_is_restoring(set);
 }
 
 int cc_cocoonset_decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {

@@ -76,6 +76,28 @@ struct cc_cocoonset_status {
     bool lacks_counters;  /* as decoded: one of the four is absent, which `kubectl get` shows as a blank, not as 0 */
 };
 
+#define CC_RESTORE_PENDING "Pending" /* refused for now; no guest is touched */
+#define CC_RESTORE_HIBERNATING "Hibernating"
+#define CC_RESTORE_REPLACING "Replacing"
+#define CC_RESTORE_COMPLETED "Completed"
+#define CC_RESTORE_SKIPPED "Skipped"
+#define CC_RESTORE_FAILED "Failed"
+#define CC_RESTORE_HISTORY_MAX 32
+struct cc_restore_request {
+    const char *snapshot_name, *request_id; /* no name = no request */
+};
+/* How far spec.restore or spec.fromSnapshot has come. cc_cocoonset_status_patch leaves both alone. */
+struct cc_restore_status {
+    struct cc_restore_request request;
+    const char *phase, *reason, *message;
+    const char *replaced;   /* the CocoonSnapshot with the state from before */
+    struct cc_strlist done; /* "<snapshot>/<request id>" of the latest requests that are never repeated */
+};
+struct cc_checkpoint_spec {
+    int64_t interval_s; /* 0 = off */
+    int32_t keep;       /* >= 1 */
+};
+
 struct cc_cocoonset {
     struct cc_object base;
     bool has_spec;
@@ -87,11 +109,22 @@ struct cc_cocoonset {
     struct cc_toolbox_spec *toolboxes;
     size_t toolbox_count;
     struct cc_cocoonset_status status;
+    const char *from_snapshot;
+    struct cc_restore_request restore;
+    struct cc_checkpoint_spec checkpoints;
+    struct cc_restore_status origin_status, restore_status; /* status.fromSnapshot and status.restore */
 };
 static inline const struct cc_cocoonset *cc_cocoonset_of(const struct cc_object *object) {
     return (const struct cc_cocoonset *)object;
 }
 int cc_cocoonset_decode(const json_t *json, struct cc_object **ret, struct cc_err *err);
+
+/* A rollback keeps the VMs hibernated. */
+bool cc_cocoonset_is_restoring(const struct cc_cocoonset *set);
+/* The VMs are to be hibernated: by spec.suspend, or for a reason that the operator has stored in the status. */
+bool cc_cocoonset_is_suspended(const struct cc_cocoonset *set);
+/* A merge patch that replaces every field. New reference. */
+json_t *cc_restore_status_encode(const struct cc_restore_status *status);
 
 /* Status to JSON as 3.1 writes it: counters always, empty texts and lists left out. New reference. */
 json_t *cc_cocoonset_status_encode(const struct cc_cocoonset_status *status);

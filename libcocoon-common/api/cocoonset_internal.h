@@ -6,5 +6,8 @@
 
 /* Tolerant: a member of a wrong type reads as absent, since the next status write repairs it. NULL = no status. */
 void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, struct cc_cocoonset_status *ret);
+/* spec.restore and spec.checkpoints. What the CRD would refuse reads as absent. */
+void cc_cocoonset_snapshot_spec_decode(const json_t *spec, struct cc_arena *arena, struct cc_cocoonset *set);
+void cc_restore_status_decode(const json_t *json, struct cc_arena *arena, struct cc_restore_status *ret);
 
 #endif

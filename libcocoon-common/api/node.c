@@ -43,6 +43,11 @@ int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *er
     cc_conditions_decode(cc_json_member(status, "conditions"), arena, &node->conditions, &node->condition_count);
     decode_addresses(cc_json_member(status, "addresses"), arena, node);
     node->unschedulable = cc_json_bool(cc_json_member(json, "spec"), "unschedulable");
+    const json_t *taints = cc_json_path(json, "spec", "taints", NULL);
+
+    for (size_t i = 0; i < json_array_size(taints); i++)
+        node->is_out_of_service |=
+            cc_text_equal(cc_json_text(json_array_get(taints, i), "key"), "node.kubernetes.io/out-of-service");
     node->provider_id = cc_json_text_dup(cc_json_member(json, "spec"), "providerID", arena);
     node->kubelet_version = cc_json_text_dup(cc_json_member(status, "nodeInfo"), "kubeletVersion", arena);
     *ret = &node->base;

@@ -137,3 +137,24 @@ const char *cc_rfc3339_micros(struct cc_wall time, char buffer[CC_RFC3339_BYTES]
 const char *cc_rfc3339_nanos(struct cc_wall time, char buffer[CC_RFC3339_BYTES]) {
     return format(time, 9, true, buffer);
 }
+
+bool cc_duration_parse(const char *text, int64_t *ret_seconds) {
+    int64_t total = 0;
+
+    if (!text)
+        return false;
+    do {
+        const char *digits = text;
+        int64_t count = 0;
+
+        while (*text >= '0' && *text <= '9' && count <= CC_DURATION_SECONDS_MAX)
+            count = count * 10 + (*text++ - '0');
+        int64_t unit = *text == 'h' ? 3600 : *text == 'm' ? 60 : *text == 's' ? 1 : 0;
+
+        total += count * unit;
+        if (text == digits || unit == 0 || total > CC_DURATION_SECONDS_MAX)
+            return false;
+    } while (*++text);
+    *ret_seconds = total;
+    return true;
+}

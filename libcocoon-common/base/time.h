@@ -38,4 +38,8 @@ const char *cc_rfc3339_micros(struct cc_wall time, char buffer[CC_RFC3339_BYTES]
 /* UTC with up to nine fractional digits, trailing zeros trimmed (Go's RFC3339Nano). */
 const char *cc_rfc3339_nanos(struct cc_wall time, char buffer[CC_RFC3339_BYTES]);
 
+#define CC_DURATION_SECONDS_MAX INT64_C(315360000) /* ten years */
+/* Whole hours, minutes and seconds as Kubernetes writes them: "90s", "1h30m". False leaves *ret_seconds alone. */
+bool cc_duration_parse(const char *text, int64_t *ret_seconds);
+
 #endif

@@ -73,6 +73,19 @@
 /* Written by the node: the latest loss of this pod's guest memory (meta/state_loss.h). */
 #define CC_KEY_STATE_LOSS "vm.cocoonstack.io/state-loss"
 
+/* Written by the operator, one annotation for each request: the rest of the key is the tag that the node is to push a
+ * snapshot of the running guest to, and the value is the id of that VM. */
+#define CC_KEY_CAPTURE_PREFIX "capture.cocoonstack.io/"
+/* Written by the node: "<tag>" of the latest capture, or "<tag> <error>" while it is retried. */
+#define CC_KEY_CAPTURE_RESULT "vm.cocoonstack.io/capture-result"
+/* A label of the CocoonSnapshots that the operator makes itself. */
+#define CC_KEY_SNAPSHOT_KIND "cocoonset.cocoonstack.io/snapshot-kind"
+#define CC_KIND_CHECKPOINT "checkpoint"
+#define CC_KIND_DISCARDED "discarded"
+#define CC_KIND_REPLACED "replaced"
+/* Of a checkpoint: the digest of a :hibernate manifest that is older than it. */
+#define CC_KEY_SUPERSEDES "cocoonset.cocoonstack.io/supersedes"
+
 #define CC_KEY_POST_CLONE_HINT "vm.cocoonstack.io/post-clone-hint"
 #define CC_KEY_POST_CLONE_STATE "vm.cocoonstack.io/post-clone-state"
 #define CC_KEY_POST_CLONE_ERRORS "vm.cocoonstack.io/post-clone-errors"
@@ -86,6 +99,7 @@
 
 #define CC_FINALIZER_SET "cocoonset.cocoonstack.io/finalizer"
 #define CC_FINALIZER_HIBERNATION "cocoonhibernation.cocoonset.cocoonstack.io/finalizer"
+#define CC_FINALIZER_SNAPSHOT "cocoonsnapshot.cocoonset.cocoonstack.io/finalizer"
 
 #define CC_KEY_POOL "cocoonstack.io/pool"
 #define CC_KEY_SNAPSHOT_CPU_CLASS "cocoonstack.io/snapshot-cpu-class"
@@ -107,6 +121,7 @@
 #define CC_STATE_FAILED "failed"
 
 #define CC_IMPORT_SUFFIX "-hibernate-import"
+#define CC_CAPTURE_SUFFIX "-capture"
 #define CC_FORK_PREFIX "fork-"
 
 #endif

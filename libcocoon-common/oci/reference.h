@@ -15,6 +15,9 @@
 #define CC_TAG_BASE "base"
 #define CC_TAG_FORK_BASE "base-for-forks"
 #define CC_TAG_BASE_OF "base-of-"
+/* Followed by the UID of a CocoonSnapshot. */
+#define CC_TAG_SNAPSHOT_PREFIX "snapshot-"
+#define CC_TAG_CHECKPOINT_PREFIX "checkpoint-"
 
 struct cc_registry_base {
     const char *host; /* host[:port] as written */

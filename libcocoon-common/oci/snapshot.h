@@ -33,6 +33,10 @@
 #define CC_ANNOTATION_UPLOADED_BYTES "cocoonstack.snapshot.uploaded-bytes"
 /* The digest of the manifest that this one was made from, by conversion or as its base. */
 #define CC_ANNOTATION_MADE_FROM "cocoonstack.snapshot.made-from"
+/* The tag of a CocoonSnapshot. It gives each of them a digest of its own, so that deleting one never hits another. */
+#define CC_ANNOTATION_KEPT_AS "cocoonstack.snapshot.kept-as"
+/* Of a :hibernate manifest that the operator has copied from a CocoonSnapshot: identifies that request. */
+#define CC_ANNOTATION_COPIED_FROM "cocoonstack.snapshot.copied-from"
 
 enum cc_artifact_kind {
     CC_ARTIFACT_UNKNOWN,
@@ -74,6 +78,7 @@ struct cc_snapshot_identity {
     const char *from_node;
     struct cc_wall pushed; /* by the clock of that node; not set when not recorded */
     bool is_incremental;   /* format v3 */
+    bool is_copy;          /* of a CocoonSnapshot */
 };
 CC_YIELDS CC_MUST_USE int cc_snapshot_identify(const struct cc_registry *registry, const char *repository,
                                                const char *tag, struct cc_arena *arena,

@@ -95,6 +95,7 @@ int cc_snapshot_describe(const struct cc_registry *registry, const char *reposit
         .base_image = cc_arena_strdup(arena, cc_strmap_text(&manifest->annotations, CC_ANNOTATION_BASE_IMAGE)),
         .from_node = cc_arena_strdup(arena, cc_strmap_text(&manifest->annotations, CC_ANNOTATION_FROM_NODE)),
         .is_incremental = strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0,
+        .is_copy = cc_strmap_has(&manifest->annotations, CC_ANNOTATION_COPIED_FROM),
     };
     if (!cc_rfc3339_parse(ret_config->created_at, &ret->pushed))
         ret->pushed = (struct cc_wall){0};
@@ -116,6 +117,7 @@ int cc_snapshot_identify(const struct cc_registry *registry, const char *reposit
         .from_node = cc_arena_strdup(arena, identity.from_node),
         .pushed = identity.pushed,
         .is_incremental = identity.is_incremental,
+        .is_copy = identity.is_copy,
     };
     return 0;
 }

@@ -1,0 +1,30 @@
+/* Giving a snapshot that is in the registry another tag, in its own repository or in another. Any format. */
+#ifndef CC_OCI_SNAPSHOT_COPY_H
+#define CC_OCI_SNAPSHOT_COPY_H
+
+#include "oci/snapshot.h"
+
+/* *ret is the caller's, and stays NULL when the reference is absent or a tombstone. PROTOCOL or INVALID: it is
+ * no snapshot. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_read_manifest(const struct cc_registry *registry, const char *repository,
+                                                    const char *reference, struct cc_manifest **ret,
+                                                    char ret_digest[CC_DIGEST_BYTES], struct cc_err *err);
+
+struct cc_snapshot_facts {
+    const char *hypervisor; /* in the manifest's arena; "" = not recorded */
+    struct cc_wall created; /* by the clock of the node that pushed it; not set when not recorded */
+    int64_t stored_bytes, uploaded_bytes;
+};
+/* Reads the config, and asks for every blob. PROTOCOL names one that is missing or of another size. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_examine(const struct cc_registry *registry, const char *repository,
+                                              struct cc_manifest *manifest, struct cc_snapshot_facts *ret,
+                                              struct cc_err *err);
+
+/* Writes the manifest, whose annotations the caller may have changed, to repository:tag and reads it back. Blobs of
+ * another repository are mounted, or else streamed through this process without a spool. PROTOCOL: a blob is missing or
+ * damaged, and the tag is unchanged. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_copy(const struct cc_registry *registry, const char *from_repository,
+                                           const struct cc_manifest *manifest, const char *repository, const char *tag,
+                                           char ret_digest[CC_DIGEST_BYTES], struct cc_err *err);
+
+#endif

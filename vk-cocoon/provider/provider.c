@@ -8,6 +8,7 @@
 #include "provider/host/address.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
+#include "provider/ops/capture.h"
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
 #include "provider/recovery/snapshot_gc.h"
@@ -198,6 +199,8 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
         vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
     if (entry && cc_object_is_deleting(&pod->base.meta))
         vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
+    if (entry)
+        vk_capture_end_if_unwanted(entry);
 }
 
 void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod *pod) {
@@ -206,6 +209,7 @@ void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod 
     if (!entry)
         return;
     entry->has_left = true;
+    vk_capture_end_if_unwanted(entry);
     vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
     vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
 }

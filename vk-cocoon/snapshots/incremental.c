@@ -137,19 +137,20 @@ void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const
     base->is_fresh = cc_text_equal(base->found.digest, result.digest);
 }
 
-int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const char *vm_name, const char *base_image,
-                            const struct cc_push_fence *fence, const struct cc_strmap *annotations,
+int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push_target *target,
                             struct cc_page_table *take_pages, const struct vk_base *own_base, struct cc_err *err) {
+    const char *vm_name = target->vm_name;
     struct cc_snapshot_push_options options = {
-        .repository = vm_name, .tag = CC_TAG_HIBERNATE, .base_image = base_image, .fence = fence};
-    struct push push = {{.snapshot = vm_name, .annotations = annotations, .vm_name = vm_name}, false, take_pages};
+        .repository = vm_name, .tag = target->tag, .base_image = target->base_image, .fence = target->fence};
+    struct push push = {
+        {.snapshot = target->snapshot, .annotations = target->annotations, .vm_name = vm_name}, false, take_pages};
     struct cc_snapshot_push_result result = {0};
     struct cc_err why = {0};
     int rc = run(snapshots, &options, &push, &result, err);
 
     if (rc != 0)
         return rc;
-    snapshots->progress.pushes++;
+    snapshots->progress.pushes += cc_text_equal(target->tag, CC_TAG_HIBERNATE);
     if (own_base && cc_base_tag_write(&snapshots->registry, vm_name, own_base->tag, result.digest, &why) != 0)
         warn(own_base, "base not written, the next hibernate uploads more", &why);
     else if (own_base)

@@ -34,13 +34,12 @@ struct vk_base_content {
 CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
                                const struct vk_base_content *content, struct cc_page_table *take_pages);
 
-/* As vk_snapshots_push_in_slot for the :hibernate tag. take_pages: of vk_base_open; NULL = a full upload. When the
+/* As vk_snapshots_push_as. take_pages: of vk_base_open; NULL = a full upload. When the
  * registry lacks a blob afterwards, everything is uploaded. own_base: the VM's :base, which then gets the same layers;
  * NULL = it is left alone. */
-CC_YIELDS CC_MUST_USE int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const char *vm_name,
-                                                  const char *base_image, const struct cc_push_fence *fence,
-                                                  const struct cc_strmap *annotations, struct cc_page_table *take_pages,
-                                                  const struct vk_base *own_base, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push_target *target,
+                                                  struct cc_page_table *take_pages, const struct vk_base *own_base,
+                                                  struct cc_err *err);
 
 /* Drops the cached packs that came from this VM. */
 CC_YIELDS void vk_snapshots_forget_packs(struct vk_snapshots *snapshots, const char *vm_name);

@@ -45,10 +45,10 @@ int vk_export_close(void *ctx, int rc, struct cc_err *err) {
 }
 
 /* Format v1 or v2. */
-static int push_whole(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
-                      void *ctx CC_UNUSED, struct cc_snapshot_push_result *ret, struct cc_err *err) {
+static int push_whole(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options, void *ctx,
+                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
     const char *vm_name = strcmp(options->tag, CC_TAG_HIBERNATE) == 0 ? options->repository : NULL;
-    struct vk_export export = {.snapshot = options->repository,
+    struct vk_export export = {.snapshot = ((const struct vk_push_target *)ctx)->snapshot,
                                .meter = vk_meter_begin(snapshots, vm_name, "uploading", true)};
     struct cc_reader archive;
     int rc = vk_export_open(&export, &archive, err);
@@ -134,6 +134,10 @@ void vk_snapshots_slot_release(struct vk_snapshots *snapshots) {
     cc_semaphore_release(&snapshots->push_gate, 1);
 }
 
+bool vk_snapshots_is_pushing(const struct vk_snapshots *snapshots) {
+    return snapshots->push_gate.free < snapshots->push_slots;
+}
+
 struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {
     return snapshots->progress;
 }
@@ -152,25 +156,34 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
 int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
                               const char *base_image, const struct cc_push_fence *fence,
                               const struct cc_strmap *annotations, struct cc_err *err) {
+    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations};
+    int rc = vk_snapshots_push_as(snapshots, &target, err);
+
+    snapshots->progress.pushes += rc == 0;
+    return rc;
+}
+
+int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
+    struct vk_push_target source = *target;
+    const char *vm_name = target->vm_name, *tag = target->tag;
     struct cc_snapshot_push_options options = {
         .repository = vm_name,
         .tag = tag,
-        .base_image = base_image,
+        .base_image = target->base_image,
         .from_node = snapshots->node_name,
         .spool_directory = snapshots->spool_directory,
         .knobs = snapshots->knobs,
-        .fence = fence,
-        .annotations = annotations,
+        .fence = target->fence,
+        .annotations = target->annotations,
     };
     struct cc_snapshot_push_result result = {0};
     char bytes[32];
 
     if (!snapshots->has_registry)
         return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
-    int rc = vk_push_verified(snapshots, &options, push_whole, NULL, &result, err);
+    int rc = vk_push_verified(snapshots, &options, push_whole, &source, &result, err);
     if (rc != 0)
         return rc;
-    snapshots->progress.pushes++;
     snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
     cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
                 CC_KV("bytes", bytes));

@@ -48,7 +48,8 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     cc_semaphore_init(&snapshots->pull_gate, options->pulls_at_once > 0 ? options->pulls_at_once : VK_PULLS_AT_ONCE);
     cc_semaphore_init(&snapshots->peer_gate,
                       options->peer_restores_at_once > 0 ? options->peer_restores_at_once : VK_PEER_RESTORES_AT_ONCE);
-    cc_semaphore_init(&snapshots->push_gate, options->pushes_at_once > 0 ? options->pushes_at_once : VK_PUSHES_AT_ONCE);
+    snapshots->push_slots = options->pushes_at_once > 0 ? options->pushes_at_once : VK_PUSHES_AT_ONCE;
+    cc_semaphore_init(&snapshots->push_gate, snapshots->push_slots);
     snapshots->pulls = cc_flights_new(loop);
     snapshots->images = cc_flights_new(loop);
     *ret = snapshots;

@@ -45,6 +45,13 @@ const struct cc_registry *vk_snapshots_registry(const struct vk_snapshots *snaps
 CC_YIELDS CC_MUST_USE int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes,
                                                    struct cc_err *err);
 
+struct vk_push_target {
+    const char *snapshot; /* the local one */
+    const char *vm_name, *tag, *base_image;
+    const struct cc_push_fence *fence;   /* NULL = none */
+    const struct cc_strmap *annotations; /* further ones of the manifest; NULL = none */
+};
+
 /* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with
  * all blobs forced when the tag is not there (decision 42). Returns 0 only when the pushed tag has been seen at the
  * registry. fence: NULL = none. */
@@ -61,6 +68,11 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_push_in_slot(struct vk_snapshots *snapsho
                                                     const char *tag, const char *base_image,
                                                     const struct cc_push_fence *fence,
                                                     const struct cc_strmap *annotations, struct cc_err *err);
+/* The same for a local snapshot of another name, and without a slot. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_target *target,
+                                               struct cc_err *err);
+/* Some push slot is held. */
+bool vk_snapshots_is_pushing(const struct vk_snapshots *snapshots);
 /* Totals of this process: pushes that succeeded, and bytes that all pushes have read from their exports and bases. */
 struct vk_push_progress {
     uint64_t pushes, bytes;

@@ -22,6 +22,7 @@ struct vk_snapshots {
     int64_t pull_budget_mib;
     struct vk_peer_port peers;
     struct cc_semaphore push_gate, pull_gate, peer_gate;
+    size_t push_slots; /* of push_gate, free or not */
     struct vk_push_progress progress;
     bool writes_v3;
     enum cc_base_check base_check;

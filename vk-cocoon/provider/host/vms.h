@@ -8,6 +8,9 @@
 
 #include "provider/state/context.h"
 
+/* The description of a snapshot that was taken for a CocoonSnapshot. Later releases read it. */
+#define VK_CAPTURE_DESCRIPTION "vk-cocoon capture"
+
 /* What the local snapshot of a VM's name is to that VM. */
 enum vk_save {
     VK_SAVE_NONE,    /* absent, or of another VM: the one that this VM was cloned from, for example */

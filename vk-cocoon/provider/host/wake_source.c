@@ -75,7 +75,9 @@ static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name
         rc = cc_snapshot_identify(registry, vm_name, CC_TAG_HIBERNATE, arena, &identity, err);
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "verify fork baseline %s", name);
-    if (cc_text_is_empty(identity.from_node) || cc_text_equal(identity.from_node, provider->options.node_name))
+    if (cc_text_is_empty(identity.from_node) && !identity.is_copy)
+        return 0;
+    if (cc_text_equal(identity.from_node, provider->options.node_name))
         return 0;
     return vk_baseline_remove(provider, vm_name, err);
 }

@@ -20,9 +20,18 @@ void vk_push_slot_release(struct vk_entry *entry) {
     entry->slot = VK_SLOT_NONE;
 }
 
+/* A checkpoint uses no slot, but the same disk, processors and link. It begins again later. */
+static void interrupt_checkpoints(struct vk_provider *provider) {
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+        if (entry->capture.tag && entry->capture.is_checkpoint)
+            vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
+    }
+}
+
 int vk_push_slot_wait(struct vk_entry *entry, struct cc_err *err) {
     int rc = 0;
 
+    interrupt_checkpoints(entry->provider);
     if (entry->slot == VK_SLOT_NONE || entry->slot == VK_SLOT_QUEUED) {
         vk_push_slot_release(entry);
         rc = vk_snapshots_slot_acquire(entry->provider->options.snapshots, err);
@@ -51,6 +60,7 @@ static void grant_slots(void *argument) {
 bool vk_push_slot_take_or_queue(struct vk_entry *entry) {
     struct vk_provider *provider = entry->provider;
 
+    interrupt_checkpoints(provider);
     /* No caller waits for the hibernate of an evicted pod, so only the slots keep a drain from saving all at once. */
     if ((!vk_registry(provider) && !entry->is_evicted) || entry->slot == VK_SLOT_QUEUED)
         return entry->slot != VK_SLOT_QUEUED;

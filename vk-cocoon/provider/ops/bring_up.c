@@ -98,6 +98,10 @@ static void suspect(struct vk_provider *provider, const char *name, struct cc_wa
     named->suspect = true;
 }
 
+static bool lacks_nic(const struct vk_op *op, const struct vk_bring_up *work) {
+    return work->is_restore && op->type->drop_nic && !work->is_of_capture;
+}
+
 static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snapshot, const char *dir, bool pull,
                     struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
@@ -110,7 +114,7 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
                                        .from_dir = dir,
                                        .no_direct_io = spec->no_direct_io,
                                        .pull = pull,
-                                       .nics = work->is_restore && op->type->drop_nic ? 1 : -1};
+                                       .nics = lacks_nic(op, work) ? 1 : -1};
     struct cc_wall began = cc_now_wall();
     int rc;
 
@@ -171,6 +175,7 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         return rc;
     }
     work->label = source.label;
+    work->is_of_capture = cc_text_equal(source.record->description, VK_CAPTURE_DESCRIPTION);
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
     rc = ensure_base_image(op->provider, source.record, err);
     if (rc == 0)
@@ -328,7 +333,7 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
 }
 
 static enum vk_setup setup_of_new(const struct vk_op *op, const struct vk_bring_up *work) {
-    if (!vk_post_clone_applies(op->pod, work->vm) || (work->path == VK_PATH_RESTORE && op->type->drop_nic))
+    if (!vk_post_clone_applies(op->pod, work->vm) || lacks_nic(op, work))
         return VK_SETUP_NONE;
     if (work->path != VK_PATH_RUN)
         return VK_SETUP_PENDING;

@@ -12,6 +12,7 @@ struct vk_bring_up {
     bool pull_failed;  /* its snapshot could not be had */
 
     enum vk_path path;
+    bool is_of_capture;           /* the snapshot was taken of a guest that kept running, and its NIC */
     const char *source_image;     /* of the snapshot, "" = unknown */
     const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */
     const struct vk_vm *vm;

@@ -23,13 +23,15 @@ struct source {
 
 /* --- names -------------------------------------------------------------------------------------------------------- */
 
-/* Of a local copy, a fork baseline or an import. */
+/* Of a local copy, a fork baseline, an import or a capture. */
 static const char *vm_name_of(const char *snapshot, struct cc_arena *arena) {
     const char *start = snapshot + (cc_text_starts_with(snapshot, CC_FORK_PREFIX) ? strlen(CC_FORK_PREFIX) : 0);
     char *name = cc_arena_strndup(arena, start, strcspn(start, ":"));
 
     if (cc_text_ends_with(name, CC_IMPORT_SUFFIX))
         name[strlen(name) - strlen(CC_IMPORT_SUFFIX)] = '\0';
+    else if (cc_text_ends_with(name, CC_CAPTURE_SUFFIX))
+        name[strlen(name) - strlen(CC_CAPTURE_SUFFIX)] = '\0';
     return name;
 }
 

@@ -150,14 +150,12 @@ void vk_push_base_prepare(struct vk_op *op) {
         op->base = open_template(op, op->spec.vm_name);
 }
 
-int vk_push_incremental(struct vk_op *op, const struct cc_push_fence *fence, const struct cc_strmap *annotations,
-                        struct cc_err *err) {
+int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, struct cc_err *err) {
     struct vk_base own cc_cleanup(vk_base_done) = {0};
 
     vk_push_base_prepare(op);
     vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
-    return vk_snapshots_push_pages(snapshots_of(op), op->spec.vm_name, op->spec.image, fence, annotations,
-                                   cc_take(op->base), is_own(op, &own) ? &own : NULL, err);
+    return vk_snapshots_push_pages(snapshots_of(op), target, cc_take(op->base), is_own(op, &own) ? &own : NULL, err);
 }
 
 void vk_push_base_drop(struct vk_op *op) {

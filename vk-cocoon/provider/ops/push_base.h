@@ -10,9 +10,9 @@ bool vk_push_is_incremental(const struct vk_op *op);
 /* Finds and checks the base, once for each operation, and keeps it in op->base. That may take as long as a download of
  * the guest, so it is best done while the guest runs. The caller holds a push slot. A failure leaves no base. */
 CC_YIELDS void vk_push_base_prepare(struct vk_op *op);
-/* Pushes the local snapshot to :hibernate, and then makes it the VM's base. */
-CC_YIELDS CC_MUST_USE int vk_push_incremental(struct vk_op *op, const struct cc_push_fence *fence,
-                                              const struct cc_strmap *annotations, struct cc_err *err);
+/* Pushes the local snapshot, and then makes it the VM's base. */
+CC_YIELDS CC_MUST_USE int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target,
+                                              struct cc_err *err);
 /* For a guest that ends with its pod. Best effort: the deletion of the set drops what is left. */
 CC_YIELDS void vk_push_base_drop(struct vk_op *op);
 

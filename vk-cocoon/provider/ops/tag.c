@@ -108,7 +108,9 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
-        return vk_push_incremental(op, fence, &annotations, err);
+        return vk_push_incremental(
+            op, &(struct vk_push_target){op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence, &annotations},
+            err);
     return vk_snapshots_push_in_slot(op->provider->options.snapshots, op->spec.vm_name, tag, op->spec.image, fence,
                                      &annotations, err);
 }

@@ -183,6 +183,15 @@ static void judge(struct vk_provider *provider, const char *id, const char *name
     char *base cc_cleanup(cc_free_p) = cc_xstrdup(name);
     bool is_import = cc_text_ends_with(name, CC_IMPORT_SUFFIX);
 
+    if (cc_text_starts_with(name, OWN_PREFIX) && cc_text_ends_with(name, CC_CAPTURE_SUFFIX) &&
+        !is_used(provider, name)) {
+        base[strlen(name) - strlen(CC_CAPTURE_SUFFIX)] = '\0';
+        const struct vk_entry *entry = vk_entry_of_vm(provider, NULL, base);
+
+        if (!entry || entry->inbox.action != VK_ACTION_CAPTURE)
+            remove_one(provider, name);
+        return;
+    }
     if (is_import)
         base[strlen(name) - strlen(CC_IMPORT_SUFFIX)] = '\0';
     if (!cc_text_starts_with(base, OWN_PREFIX) || is_used(provider, base))

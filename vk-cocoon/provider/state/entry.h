@@ -88,6 +88,16 @@ struct vk_published {
     struct cc_mono last_recheck;
 };
 
+/* Snapshots of the running guest (ops/capture.h). */
+struct vk_capture {
+    json_t *next_tries;           /* by tag, monotonic nanoseconds; NULL = none has been tried */
+    int64_t delay_ms;             /* after the last failure; 0 = none */
+    const char *tag;              /* that is being captured; borrowed from the operation; NULL = none */
+    bool is_checkpoint;           /* that one, or the one that waits */
+    struct cc_mono waiting_since; /* for its turn; 0 = it does not */
+    bool may_be_paused;           /* by a save that was killed with the last process */
+};
+
 enum vk_slot { VK_SLOT_NONE, VK_SLOT_QUEUED, VK_SLOT_GRANTED, VK_SLOT_HELD };
 
 enum vk_shutdown { VK_SHUTDOWN_NONE, VK_SHUTDOWN_REQUESTED, VK_SHUTDOWN_SAFE /* no running guest is left */ };
@@ -115,6 +125,7 @@ struct vk_entry {
     struct cc_mono operator_wait_ends;    /* of an evicted pod (ops/eviction.c); 0 = it has not begun */
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
     char *pulled_source;                  /* the local snapshot that a forced pull gave this pod; NULL = none */
+    struct vk_capture capture;
 
     const struct cc_pod *observed; /* the newest version seen of the tracked pod, by anybody; may be NULL */
     bool has_left;                 /* the watch shows that the tracked pod has left the API server */

@@ -87,6 +87,7 @@ enum vk_pod_event {
     VK_ON_VM_SILENT, /* the guest does not answer its probe */
     VK_ON_RECHECK,   /* the delay after a check of the VM has passed */
     VK_ON_STEP,      /* the next step towards ready is due */
+    VK_ON_CAPTURE,   /* a snapshot of the running guest is requested, and may be due */
     VK_ON_COUNT,
 };
 
@@ -110,6 +111,7 @@ enum vk_action {
     VK_ACTION_SET_UP,
     VK_ACTION_CHECK_VM,
     VK_ACTION_REPAIR, /* the check of a guest that the cocoon CLI does not run */
+    VK_ACTION_CAPTURE,
     VK_ACTION_COUNT,
 };
 

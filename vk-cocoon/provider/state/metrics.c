@@ -16,6 +16,7 @@ static const char *const kind_result[] = {"kind", "result", NULL};
 
 static const double boot_bounds[] = {0.5, 1, 2, 5, 10, 30, 60, 120, 300};
 static const double save_bounds[] = {1, 2, 5, 10, 30, 60, 120};
+static const double pause_bounds[] = {0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60};
 static const double transfer_bounds[] = {1, 5, 10, 30, 60, 120, 300};
 static const double peer_bounds[] = {1, 2.5, 5, 7.5, 10, 15, 30, 60, 120};
 static const double attempt_bounds[] = {1, 2, 5, 10, 20, 40, 60};
@@ -35,6 +36,9 @@ static void declare_transfers(struct cc_metrics *metrics, struct vk_provider_met
         HISTOGRAM("snapshot_push_duration_seconds", "Time to push a snapshot.", by_namespace, transfer_bounds);
     ret->pull_seconds =
         HISTOGRAM("snapshot_pull_duration_seconds", "Time to pull a snapshot.", no_labels, transfer_bounds);
+    ret->captures = COUNTER("capture_total", "Snapshots of running guests.", kind_result);
+    ret->capture_pause_seconds =
+        HISTOGRAM("capture_pause_seconds", "Time for which a snapshot paused its guest.", no_labels, pause_bounds);
     ret->peer_restore = COUNTER("snapshot_peer_restore_total", "Snapshots fetched from other nodes.", by_result);
     ret->peer_seconds = HISTOGRAM("snapshot_peer_restore_duration_seconds", "Time to fetch a snapshot from a node.",
                                   by_namespace, peer_bounds);

@@ -10,6 +10,7 @@ static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_VNC_PORT,
                                        CC_KEY_POST_CLONE_STATE,
                                        CC_KEY_STATE_LOSS,
+                                       CC_KEY_CAPTURE_RESULT,
                                        CC_KEY_LIFECYCLE_STATE,
                                        CC_KEY_LIFECYCLE_GENERATION,
                                        CC_KEY_LIFECYCLE_MESSAGE};
@@ -99,6 +100,8 @@ void vk_entry_untrack(struct vk_entry *entry) {
     entry->is_evicted = entry->has_left = false;
     entry->next_eviction_warning = entry->operator_wait_ends = (struct cc_mono){0};
     vk_text_replace(&entry->pulled_source, NULL);
+    json_decref(entry->capture.next_tries);
+    entry->capture = (struct vk_capture){0};
     entry->probe = (struct vk_probe){.serial = entry->probe.serial + 1};
     vk_text_replace(&entry->published.endpoint, NULL);
     entry->published.is_loss_pending = false;

@@ -5,6 +5,7 @@
 #include "obs/log.h"
 #include "provider/guest/guest.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/ops/capture.h"
 #include "provider/ops/check_vm.h"
 #include "provider/ops/create.h"
 #include "provider/ops/delete.h"
@@ -45,6 +46,7 @@ static const struct {
     [VK_ACTION_SET_UP] = {.run = vk_op_set_up},
     [VK_ACTION_CHECK_VM] = {.run = vk_op_check_vm},
     [VK_ACTION_REPAIR] = {.run = vk_op_repair},
+    [VK_ACTION_CAPTURE] = {.run = vk_op_capture},
 };
 
 bool vk_worker_is_operating(const struct vk_entry *entry) {
@@ -118,6 +120,8 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
     entry->inbox.action = VK_ACTION_NONE;
     if (actions[action].is_update)
         announce_delete_due(entry);
+    if (action != VK_ACTION_CAPTURE)
+        vk_capture_notice(entry, event);
     cc_pod_unref(op.pod);
     cc_page_table_free(op.base);
     cc_arena_done(&op.arena);

@@ -1,0 +1,333 @@
+#include "provider/ops/capture.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/quantity.h"
+#include "base/text.h"
+#include "kube/patch.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "provider/host/vms.h"
+#include "provider/ops/push_base.h"
+#include "provider/ops/tag.h"
+#include "provider/publish/events.h"
+#include "provider/publish/patch.h"
+#include "provider/state/backoff.h"
+#include "provider/state/transition.h"
+#include "runtime/resources.h"
+
+#define TURN_RECHECK_MS 2000
+#define DONE_RECHECK_MS 60000 /* a request that is still there then may mean that the registry has lost the tag */
+#define REMOVE_MS 10000       /* what is left then goes with the next collection of local snapshots */
+#define RESULT_BYTES 1024
+
+/* --- requests ----------------------------------------------------------------------------------------------------- */
+
+static bool is_checkpoint(const char *tag) {
+    return cc_text_starts_with(tag, CC_TAG_CHECKPOINT_PREFIX);
+}
+
+/* NULL unless the annotation is a request for the pod's present VM. */
+static const char *tag_of(const struct vk_entry *entry, const struct cc_pair *annotation) {
+    if (!entry->vm || !cc_text_starts_with(annotation->key, CC_KEY_CAPTURE_PREFIX) ||
+        !cc_text_equal(annotation->value, entry->vm->id))
+        return NULL;
+    const char *tag = annotation->key + strlen(CC_KEY_CAPTURE_PREFIX);
+
+    return cc_tag_is_valid(tag) && (is_checkpoint(tag) || cc_text_starts_with(tag, CC_TAG_SNAPSHOT_PREFIX)) ? tag
+                                                                                                            : NULL;
+}
+
+/* tag NULL = any. */
+static bool is_requested(const struct vk_entry *entry, const struct cc_pod *pod, const char *tag) {
+    const struct cc_strmap *annotations = &pod->base.meta.annotations;
+
+    if (entry->has_left || cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernating(pod))
+        return false;
+    for (size_t i = 0; i < annotations->count; i++) {
+        const char *found = tag_of(entry, &annotations->items[i]);
+
+        if (found && (!tag || cc_text_equal(found, tag)))
+            return true;
+    }
+    return false;
+}
+
+void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
+    bool has_request = entry->pod && vk_registry(entry->provider) && is_requested(entry, entry->pod, NULL);
+
+    entry->capture.may_be_paused |= has_request && event == VK_ON_RESTART;
+    if (has_request)
+        vk_inbox_post(entry, VK_ON_CAPTURE);
+    else
+        entry->capture.waiting_since = (struct cc_mono){0};
+}
+
+void vk_capture_end_if_unwanted(struct vk_entry *entry) {
+    if (entry->capture.tag && !is_requested(entry, vk_entry_newest(entry, entry->pod), entry->capture.tag))
+        vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
+}
+
+/* The request that is due, a named snapshot before a checkpoint; in the arena. Otherwise NULL, and the timer is set.
+ * Forgets the tags that are no longer requested. */
+static const char *choose(struct vk_op *op) {
+    struct vk_entry *entry = op->entry;
+    const struct cc_strmap *annotations = &op->pod->base.meta.annotations;
+    json_t *known cc_cleanup(cc_json_decref_p) = cc_take(entry->capture.next_tries);
+    int64_t now_ns = cc_now_mono().ns, next_ns = INT64_MAX;
+    const char *chosen = NULL;
+
+    entry->capture.next_tries = json_object();
+    for (size_t i = 0; i < annotations->count; i++) {
+        const char *tag = tag_of(entry, &annotations->items[i]);
+        int64_t due_ns = tag ? cc_json_int(known, tag, 0) : 0;
+
+        if (!tag || !is_requested(entry, vk_entry_newest(entry, op->pod), tag))
+            continue;
+        cc_json_set_int(entry->capture.next_tries, tag, due_ns);
+        if (due_ns <= now_ns && (!chosen || is_checkpoint(chosen)))
+            chosen = tag;
+        next_ns = due_ns < next_ns ? due_ns : next_ns;
+    }
+    if (!chosen && next_ns != INT64_MAX)
+        vk_timer_set(entry, VK_ON_CAPTURE, (next_ns - now_ns) / CC_NS_PER_MS + 1);
+    return chosen;
+}
+
+/* --- turns -------------------------------------------------------------------------------------------------------- */
+
+static bool is_waiting(const struct vk_entry *entry) {
+    return entry->capture.waiting_since.ns != 0 && vk_inbox_expects(entry, VK_ON_CAPTURE) &&
+           entry->inbox.action == VK_ACTION_NONE;
+}
+
+/* The pod that captures now, else the one that has waited longest; NULL when there is none. */
+static struct vk_entry *first_in_line(const struct vk_provider *provider, bool of_checkpoints) {
+    struct vk_entry *first = NULL;
+
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+        if (entry->capture.is_checkpoint != of_checkpoints)
+            continue;
+        if (entry->capture.tag)
+            return entry;
+        if (is_waiting(entry) &&
+            (!first || cc_mono_is_before(entry->capture.waiting_since, first->capture.waiting_since)))
+            first = entry;
+    }
+    return first;
+}
+
+static bool gives_way(const struct vk_op *op) {
+    return op->entry->capture.is_checkpoint &&
+           (op->provider->push_queue || vk_snapshots_is_pushing(op->provider->options.snapshots));
+}
+
+static bool has_turn(const struct vk_op *op) {
+    const struct vk_capture *own = &op->entry->capture;
+    const struct vk_entry *first = first_in_line(op->provider, own->is_checkpoint);
+
+    if (op->provider->is_quiet || gives_way(op))
+        return false;
+    return !first || (!first->capture.tag && !cc_mono_is_before(first->capture.waiting_since, own->waiting_since));
+}
+
+/* --- one capture -------------------------------------------------------------------------------------------------- */
+
+static int confirm_request(void *ctx, struct cc_err *err) {
+    struct vk_op *op = ctx;
+    const struct cc_pod *live = NULL;
+    int rc = vk_pod_read(op, &live, err);
+
+    if (rc == 0 && !is_requested(op->entry, live, op->entry->capture.tag))
+        rc = cc_err_set(err, CC_CONFLICT, "the request was withdrawn");
+    cc_pod_unref(live);
+    return rc;
+}
+
+/* An interrupted write of the manifest could still arrive after the operator has deleted the tag. */
+static int before_manifest(void *ctx, struct cc_err *err) {
+    vk_interrupts_allow(((struct vk_op *)ctx)->entry, VK_INTERRUPT_NEVER);
+    return confirm_request(ctx, err);
+}
+
+static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_SETUP);
+    vk_capture_end_if_unwanted(op->entry);
+    if (gives_way(op))
+        vk_inbox_interrupt(op->entry, VK_INTERRUPT_SETUP);
+    return cc_fiber_is_canceled() ? cc_err_set(err, CC_CANCELED, "the capture was interrupted") : 0;
+}
+
+/* A push that is bound to fail is no reason to pause the guest. */
+static int prepare(struct vk_op *op, struct cc_err *err) {
+    struct cc_quantity memory = {0};
+
+    cc_ignore(cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL), "it stays zero");
+    int rc = vk_snapshots_check_space(op->provider->options.snapshots, cc_quantity_units(&memory), err);
+
+    if (rc != 0)
+        return rc;
+    vk_push_base_prepare(op);
+    return confirm_request(op, err);
+}
+
+/* Never interrupted: whatever comes next for this VM would have to wait for the save in any case. */
+static int save(struct vk_op *op, const char *name, struct cc_err *err) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
+
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
+    /* A save that reports success and did nothing would let the leftover of an earlier one be pushed. */
+    int rc = vk_snapshot_inspect(op->provider, name, &record, err);
+    struct cc_mono start = cc_now_mono();
+
+    if (rc == 0)
+        rc = runtime->ops->snapshot_save(runtime->ctx, name, op->vm_id, VK_CAPTURE_DESCRIPTION, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name);
+    vk_observe_since(op->provider->metrics.capture_pause_seconds, start, NULL);
+    const char *leftover = cc_arena_strdup(&op->arena, record ? record->id : "");
+
+    vk_snapshot_record_free(cc_take(record));
+    rc = *leftover ? vk_snapshot_inspect(op->provider, name, &record, err) : 0;
+    if (record && cc_text_equal(record->id, leftover))
+        return cc_err_set(err, CC_PROTOCOL, "cocoon snapshot save reported success and did not replace %s", name);
+    return rc;
+}
+
+static int push(struct vk_op *op, const char *name, const char *tag, struct cc_err *err) {
+    struct cc_strmap annotations = {0};
+    struct cc_snapshot_owner owner;
+    const struct cc_push_fence fence = {before_manifest, op};
+    const struct vk_push_target target = {name, op->spec.vm_name, tag, op->spec.image, &fence, &annotations};
+
+    cc_snapshot_owner_of_pod(op->pod, &owner);
+    cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
+    cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
+    return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
+                                      : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);
+}
+
+static void remove_local(struct vk_op *op, const char *name) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    struct cc_err err = {0};
+    CC_SHIELD_MS(REMOVE_MS);
+
+    if (runtime->ops->snapshot_remove(runtime->ctx, name, &err) != 0)
+        cc_log_warn("local snapshot not removed", CC_KV("snapshot", name), CC_KV("error", err.msg));
+}
+
+/* `vm start` of a running VM ends a pause. */
+static int end_pause(struct vk_op *op, struct cc_err *err) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
+    int rc = vk_guest_inspect(op->provider, op->spec.vm_name, op->vm_id, &guest, err);
+
+    if (rc == 0 && guest.is_running)
+        rc = runtime->ops->start(runtime->ctx, op->vm_id, err);
+    op->entry->capture.may_be_paused = rc != 0;
+    return rc;
+}
+
+/* *ret_is_new false: the tag was complete already. */
+static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct cc_err *err) {
+    const char *name = cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
+    int rc = op->entry->capture.may_be_paused ? end_pause(op, err) : 0;
+
+    if (rc != 0 || allow_interrupts(op, err) != 0)
+        return err->code;
+    rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, tag, err);
+    *ret_is_new = rc != 0;
+    if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
+        return rc;
+    rc = prepare(op, err);
+    if (rc != 0)
+        return rc;
+    rc = save(op, name, err);
+    if (rc == 0)
+        rc = allow_interrupts(op, err);
+    if (rc == 0)
+        rc = push(op, name, tag, err);
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
+    remove_local(op, name);
+    return rc;
+}
+
+/* --- its result --------------------------------------------------------------------------------------------------- */
+
+static int write_result(struct vk_entry *entry, const void *text, struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->pod->base.meta.uid);
+
+    cc_patch_annotation(patch, CC_KEY_CAPTURE_RESULT, text);
+    return vk_patch_pod(entry, NULL, patch, NULL, err);
+}
+
+static void publish(struct vk_entry *entry, const char *whole) {
+    char *text cc_cleanup(cc_free_p) = cc_utf8_publishable(whole, RESULT_BYTES);
+
+    if (!cc_text_equal(text, vk_entry_annotation(entry, CC_KEY_CAPTURE_RESULT)) &&
+        vk_publish(entry, "result of a capture", 1, write_result, text) == 0)
+        vk_entry_annotate(entry, CC_KEY_CAPTURE_RESULT, text);
+}
+
+/* Returns the milliseconds until the tag is looked at again. */
+static int64_t conclude(struct vk_op *op, const char *tag, const struct cc_err *failure) {
+    struct vk_capture *state = &op->entry->capture;
+
+    if (failure->code == 0) {
+        state->delay_ms = 0;
+        publish(op->entry, tag);
+        return DONE_RECHECK_MS;
+    }
+    cc_log_warn("capture failed", CC_KV("pod", op->entry->key), CC_KV("tag", tag), CC_KV("error", failure->msg));
+    vk_event_warn(op->provider, op->pod, "CaptureFailed", "%s: %s", tag, failure->msg);
+    publish(op->entry, cc_arena_printf(&op->arena, "%s %s", tag, failure->msg));
+    state->delay_ms = vk_backoff_ms(state->delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
+    return state->delay_ms;
+}
+
+static void run(struct vk_op *op, const char *tag) {
+    struct vk_capture *state = &op->entry->capture;
+    struct cc_err failure = {0};
+    bool is_new = false;
+
+    state->tag = tag;
+    failure.code = capture(op, tag, &is_new, &failure);
+    bool is_cut_short = failure.code != 0 && (cc_fiber_is_canceled() || failure.code == CC_CONFLICT);
+    const char *result = is_cut_short ? "interrupted" : failure.code != 0 ? "failed" : "ok";
+
+    vk_interrupts_end(op->entry);
+    state->tag = NULL;
+    if (is_new)
+        vk_count2(op->provider->metrics.captures, state->is_checkpoint ? "checkpoint" : "snapshot", result);
+    struct vk_entry *next = first_in_line(op->provider, state->is_checkpoint);
+
+    if (next)
+        vk_inbox_post(next, VK_ON_CAPTURE);
+    int64_t delay_ms = is_cut_short ? TURN_RECHECK_MS : conclude(op, tag, &failure);
+
+    cc_json_set_int(state->next_tries, tag, cc_mono_add_ms(cc_now_mono(), delay_ms).ns);
+}
+
+int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
+    struct vk_capture *state = &op->entry->capture;
+    const char *tag = choose(op);
+
+    if (!tag) {
+        state->waiting_since = (struct cc_mono){0};
+        return 0;
+    }
+    state->is_checkpoint = is_checkpoint(tag);
+    if (state->waiting_since.ns == 0)
+        state->waiting_since = cc_now_mono();
+    if (!has_turn(op)) {
+        vk_timer_set(op->entry, VK_ON_CAPTURE, TURN_RECHECK_MS);
+        return 0;
+    }
+    state->waiting_since = (struct cc_mono){0};
+    run(op, tag);
+    vk_inbox_post(op->entry, VK_ON_CAPTURE);
+    return 0;
+}

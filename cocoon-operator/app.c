@@ -10,6 +10,7 @@
 #include "aio/sync.h"
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
+#include "api/cocoonsnapshot.h"
 #include "api/pod.h"
 #include "base/alloc.h"
 #include "base/text.h"
@@ -32,6 +33,7 @@
 #include "obs/metrics.h"
 #include "oci/http_registry.h"
 #include "pods/unread.h"
+#include "snapshot/controller.h"
 
 #define PROGRAM "cocoon-operator"
 #define LEASE_NAME "cocoon-operator.cocoonset.cocoonstack.io"
@@ -56,11 +58,13 @@ struct app {
     bool has_registry;
     struct cc_event_recorder *events;
     struct cc_cache *sets, *pods, *hibernations;
+    struct cc_cache *snapshots; /* NULL = the cluster has none */
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_hosts *hosts;
+    struct op_snapshot *snapshot;
     const char *lease_namespace, *identity;
     const char *cluster_id; /* NULL = unknown */
     struct cc_fiber *signals, *work, *election;
@@ -123,11 +127,12 @@ static void set_identity(struct app *app) {
 /* Decision 39: a standby is ready too, as soon as it could take over. */
 static bool is_ready(void *ctx, const char **ret_reason) {
     const struct app *app = (const struct app *)ctx;
-    *ret_reason = !app->synced                              ? "caches are not synced"
-                  : !cc_cache_is_current(app->sets)         ? "the CocoonSet cache cannot sync"
-                  : !cc_cache_is_current(app->pods)         ? "the Pod cache cannot sync"
-                  : !cc_cache_is_current(app->hibernations) ? "the CocoonHibernation cache cannot sync"
-                                                            : NULL;
+    *ret_reason = !app->synced                                             ? "caches are not synced"
+                  : !cc_cache_is_current(app->sets)                        ? "the CocoonSet cache cannot sync"
+                  : !cc_cache_is_current(app->pods)                        ? "the Pod cache cannot sync"
+                  : !cc_cache_is_current(app->hibernations)                ? "the CocoonHibernation cache cannot sync"
+                  : app->snapshots && !cc_cache_is_current(app->snapshots) ? "the CocoonSnapshot cache cannot sync"
+                                                                           : NULL;
     return !*ret_reason;
 }
 
@@ -206,13 +211,16 @@ static struct cc_cache *new_cache(struct app *app, const struct cc_kube_resource
     return cc_cache_new(app->loop, &options);
 }
 
-static void set_up_controllers(struct app *app) {
+static void set_up_controllers(struct app *app, bool has_snapshots) {
+    app->snapshots = has_snapshots ? new_cache(app, &cc_cocoonsnapshot_resource, NULL) : NULL;
     app->hibernations = new_cache(app, &cc_cocoonhibernation_resource, NULL);
     app->hibernations_by_pod = cc_cache_add_index(app->hibernations, op_hibernation_index_by_pod);
     app->pods = new_cache(app, &cc_pod_resource, keep_pod);
     app->sets = new_cache(app, &cc_cocoonset_resource, NULL);
     op_vm_locks_init(&app->vm_locks);
     struct op_cocoonset_options options = {
+        .snapshots = app->snapshots,
+        .discard_retention_s = op_options_discard_retention_s(app->options),
         .spool_directory = cc_text_or(getenv("TMPDIR"), "/tmp"),
         .kube = &app->kube,
         .sets = app->sets,
@@ -249,6 +257,17 @@ static void set_up_controllers(struct app *app) {
         .has_registry = app->has_registry,
     };
     app->hosts = op_hosts_new(app->loop, &hosts);
+    struct op_snapshot_options snapshot = {
+        .kube = &app->kube,
+        .sets = app->sets,
+        .pods = app->pods,
+        .snapshots = app->snapshots,
+        .registry = options.registry,
+        .events = app->events,
+        .metrics = app->metrics,
+        .cluster_id = app->cluster_id,
+    };
+    app->snapshot = has_snapshots ? op_snapshot_new(app->loop, &snapshot) : NULL;
 }
 
 static int set_up(struct app *app, struct cc_err *err) {
@@ -314,6 +333,8 @@ CC_YIELDS static int wait_for_cache(struct cc_cache *cache, const char *kind, st
 CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     cc_cache_start(app->hibernations);
     cc_cache_start(app->sets);
+    if (app->snapshots)
+        cc_cache_start(app->snapshots);
     /* Which pods are kept depends on the CocoonHibernations that name them. */
     int rc = wait_for_cache(app->hibernations, "CocoonHibernation", err);
     if (rc == 0) {
@@ -322,6 +343,8 @@ CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     }
     if (rc == 0)
         rc = wait_for_cache(app->sets, "CocoonSet", err);
+    if (rc == 0 && app->snapshots)
+        rc = wait_for_cache(app->snapshots, "CocoonSnapshot", err);
     return rc;
 }
 
@@ -330,9 +353,12 @@ CC_YIELDS static int prepare(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
     app->cluster_id = app->options->cluster_id;
     int rc = cc_text_is_empty(app->cluster_id) ? op_cluster_id_read(&app->kube, &app->arena, &app->cluster_id, err) : 0;
+    bool has_snapshots = false;
+    if (rc == 0)
+        rc = op_snapshots_are_served(&app->kube, &has_snapshots, err);
     if (rc != 0)
         return rc;
-    set_up_controllers(app);
+    set_up_controllers(app, has_snapshots);
     return sync_caches(app, err);
 }
 
@@ -348,6 +374,10 @@ CC_YIELDS static int run_hosts(void *arg, struct cc_err *err) {
     return op_hosts_run(((struct app *)arg)->hosts, err);
 }
 
+CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
+    return op_snapshot_run(((struct app *)arg)->snapshot, err);
+}
+
 /* Each with its own queue and workers, until this fiber is cancelled. */
 CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     struct cc_group group;
@@ -355,6 +385,8 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "cocoonsets", run_cocoonset, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "hosts", run_hosts, app, NULL), "the error comes with the wait");
+    if (app->snapshot)
+        cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
 }
 
@@ -416,6 +448,8 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_cache_free(app->pods);
     cc_cache_free(app->sets);
     cc_cache_free(app->hibernations);
+    cc_cache_free(app->snapshots);
+    op_snapshot_free(app->snapshot);
     op_hosts_free(app->hosts);
     op_hibernation_free(app->hibernation);
     op_cocoonset_free(app->cocoonset);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "base/time.h"
 
 enum flag_kind { FLAG_TEXT, FLAG_BOOL, FLAG_COUNT };
 
@@ -24,6 +25,7 @@ static const struct flag flags[] = {
      offsetof(struct op_options, hibernation_concurrency)},
     {"cluster-id", "CLUSTER_ID", FLAG_TEXT, offsetof(struct op_options, cluster_id)},
     {"guard-namespace", "GUARD_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, guard_namespace)},
+    {"discard-retention", "DISCARD_RETENTION", FLAG_TEXT, offsetof(struct op_options, discard_retention)},
     {"kubeconfig", NULL, FLAG_TEXT, offsetof(struct op_options, kubeconfig)},
 };
 
@@ -39,6 +41,8 @@ const char *op_options_usage(void) {
            "  --cluster-id ID                      owner recorded in snapshots (CLUSTER_ID, default kube-system's "
            "UID)\n"
            "  --guard-namespace NAME               of the pods that make a drain wait for VMs (GUARD_NAMESPACE)\n"
+           "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
+           "24h)\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --version, --help\n"
            "environment:\n"
@@ -200,7 +204,18 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
         rc = cc_err_set(err, CC_INVALID,
                         "--guard-namespace (GUARD_NAMESPACE) is \"%s\": must be the name of a namespace",
                         options->guard_namespace);
+    if (rc == 0 && op_options_discard_retention_s(options) < 0)
+        rc = cc_err_set(err, CC_INVALID,
+                        "--discard-retention (DISCARD_RETENTION) is \"%s\": must be a duration such as 24h, 90m or 0s, "
+                        "of at most ten years",
+                        options->discard_retention);
     return rc;
+}
+
+int32_t op_options_discard_retention_s(const struct op_options *options) {
+    int64_t seconds = -1;
+    cc_ignore(cc_duration_parse(cc_text_or(options->discard_retention, "24h"), &seconds), "it stays -1");
+    return (int32_t)seconds;
 }
 
 int op_options_registry(const struct op_options *options, bool *ret_none, struct cc_err *err) {

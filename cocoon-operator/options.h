@@ -20,6 +20,7 @@ struct op_options {
     int64_t hibernation_concurrency;
     const char *cluster_id;                /* NULL or "" = the UID of namespace kube-system */
     const char *guard_namespace;           /* NULL or "" = drains of hosts are not guarded */
+    const char *discard_retention;         /* NULL or "" = the default */
     const char *kubeconfig;                /* --kubeconfig, NULL when not given */
     const char *registry;                  /* OCI_REGISTRY as set, "" when unset */
     const char *log_level, *log_format;    /* "" = default */
@@ -43,6 +44,8 @@ CC_MUST_USE enum op_options_outcome op_options_parse(int argc, char *const *argv
 /* Concurrencies within 1..OP_CONCURRENCY_MAX, and a cluster id and a namespace that are label values; INVALID names the
  * flag. */
 CC_MUST_USE int op_options_check(const struct op_options *options, struct cc_err *err);
+/* -1 when it is malformed. */
+int32_t op_options_discard_retention_s(const struct op_options *options);
 /* Whole text, with a final line end. */
 const char *op_options_usage(void);
 

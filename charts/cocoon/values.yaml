@@ -36,6 +36,7 @@ operator:
   logFormat: json             # json, text
   cocoonsetConcurrency: 4     # CocoonSets reconciled at once
   hibernationConcurrency: 4   # CocoonHibernations reconciled at once
+  discardRetention: 24h       # for which a discarded snapshot is kept as a CocoonSnapshot; 0s = it is not
   resources:
     requests: {cpu: 50m, memory: 32Mi}
     limits: {memory: 256Mi}

@@ -41,7 +41,7 @@ CC_YIELDS static int write_status(struct op_pass *pass, const struct cc_err *fai
     int rc = failure->code == CC_OK ? 0 : op_take_care_of_leaving(pass, err);
     if (rc != 0)
         return rc;
-    if (pass->set->suspend)
+    if (cc_cocoonset_is_suspended(pass->set))
         return op_suspend_write_stalled(pass, failure, err);
     return op_pass_write_status(pass, op_standing_phase(pass), err);
 }

@@ -8,10 +8,12 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/batching.h"
+#include "cocoonset/checkpoints.h"
 #include "cocoonset/conclude.h"
 #include "cocoonset/deletion.h"
 #include "cocoonset/discard.h"
 #include "cocoonset/evictions.h"
+#include "cocoonset/failover.h"
 #include "cocoonset/leaving.h"
 #include "cocoonset/losses.h"
 #include "cocoonset/main_agent.h"
@@ -22,6 +24,7 @@
 #include "cocoonset/pod_sync.h"
 #include "cocoonset/predicates.h"
 #include "cocoonset/release.h"
+#include "cocoonset/restore.h"
 #include "cocoonset/status.h"
 #include "cocoonset/sub_agents.h"
 #include "cocoonset/suspend.h"
@@ -74,10 +77,15 @@ static void on_status(struct op_cocoonset *controller, const struct cc_cocoonset
         op_enqueue_progress(controller, key);
 }
 
+static void forget(struct op_cocoonset *controller, const struct cc_object_meta *set) {
+    json_object_del(orphaned_sets(controller), set->uid);
+    cc_metric_remove(controller->metrics.checkpoint_deadline, (const char *[]){set->namespace, set->name});
+}
+
 CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_cocoonset *controller = (struct op_cocoonset *)ctx;
     if (before && (!after || !cc_text_equal(before->meta.uid, after->meta.uid)))
-        json_object_del(orphaned_sets(controller), before->meta.uid);
+        forget(controller, &before->meta);
     if (after && op_is_being_orphaned(&after->meta))
         cc_json_set_new(orphaned_sets(controller), after->meta.uid, json_true());
     if (before && after && !op_set_is_edited(cc_cocoonset_of(before), cc_cocoonset_of(after)) &&
@@ -152,6 +160,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->pods_by_set = cc_cache_add_index(options->pods, index_pod_by_set);
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
     op_ownership_add_indexes(controller);
+    op_snapshots_watch(controller);
     op_notes_watch(&controller->notes, options->sets, options->pods);
     op_progress_watch(&controller->progress, options->pods);
     cc_cache_add_handler(options->sets, on_set, controller);
@@ -300,11 +309,16 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
         return rc;
     }
     op_pass_list_pods(pass, false);
+    op_snapshots_list(pass);
     rc = catch_up(pass, &ends, ret, err);
     if (rc == 0 && !ends)
         rc = op_stash_unwanted(pass, err);
     if (rc == 0 && !ends)
         rc = op_losses_observe(pass, err);
+    if (rc == 0 && !ends)
+        rc = op_step_failover(pass, err);
+    if (rc == 0 && !ends)
+        rc = op_losses_observe_missing(pass, err);
     if (rc == 0 && !ends)
         rc = op_sync_pods(pass, err);
     if (rc == 0 && !ends)
@@ -321,12 +335,18 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
         cc_log_warn("the CocoonSet has no spec: nothing is created or changed");
         return op_pass_write_status(pass, OP_PHASE_PENDING, err);
     }
-    rc = op_step_unscheduled(pass, &ends, ret, err);
-    if (rc == 0 && !ends && pass->set->suspend && op_releases_seats(pass))
+    rc = op_step_from_snapshot(pass, &ends, err);
+    if (rc == 0 && !ends)
+        rc = op_step_restore(pass, &ends, err);
+    if (rc == 0 && !ends)
+        rc = op_step_checkpoints(pass, err);
+    if (rc == 0 && !ends)
+        rc = op_step_unscheduled(pass, &ends, ret, err);
+    if (rc == 0 && !ends && cc_cocoonset_is_suspended(pass->set) && op_releases_seats(pass))
         rc = op_orphan_marker_ensure(pass, err);
     if (rc != 0 || ends)
         return rc;
-    rc = pass->set->suspend ? op_step_suspend(pass, ret, err) : run_set(pass, ret, err);
+    rc = cc_cocoonset_is_suspended(pass->set) ? op_step_suspend(pass, ret, err) : run_set(pass, ret, err);
     return rc == 0 ? op_sync_remaining_generations(pass, err) : rc;
 }
 

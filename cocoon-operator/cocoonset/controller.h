@@ -16,6 +16,8 @@
 struct op_cocoonset_options {
     const struct cc_kube *kube;
     struct cc_cache *sets, *pods, *hibernations; /* handlers are added here: create before cc_cache_start */
+    struct cc_cache *snapshots;                  /* likewise; NULL = the cluster has no CocoonSnapshots */
+    int32_t discard_retention_s;                 /* for which a discarded snapshot is kept; 0 = it is not */
     const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct cc_event_recorder *events;

@@ -7,6 +7,7 @@
 #include "cocoonset/losses.h"
 #include "cocoonset/ownership.h"
 #include "cocoonset/pod_sync.h"
+#include "cocoonset/undo.h"
 #include "meta/keys.h"
 #include "meta/pod_factory.h"
 #include "meta/vm_name.h"
@@ -73,6 +74,10 @@ int op_drop_stale_snapshot(struct op_pass *pass, const char *pod_name, const cha
     int rc = op_pass_confirm_set(pass, err);
     if (rc == 0)
         rc = find_live_pod(pass, pod_name, &exists, err);
+    bool is_kept = false;
+    if (rc == 0 && !exists)
+        rc = op_undo_keep_tag(pass, pod_name, vm_name, &is_kept, err);
+    exists = !is_kept;
     if (rc == 0 && !exists)
         rc = op_pass_drop_own_tag(pass, vm_name, CC_TAG_HIBERNATE, err);
     if (rc != 0)
@@ -107,8 +112,9 @@ CC_YIELDS static int discard(struct op_pass *pass, const struct blueprint *bluep
         return 0;
     if (other_image)
         op_loss_record(pass, blueprint->pod_name, blueprint->vm_name, OP_LOSS_IMAGE_CHANGED,
-                       "its snapshot was of image %s and was deleted, because the spec names %s", other_image,
-                       cc_text_or(cc_json_text(annotations_of(blueprint->pod), CC_KEY_IMAGE), ""));
+                       "its snapshot was of image %s and was deleted, because the spec names %s%s", other_image,
+                       cc_text_or(cc_json_text(annotations_of(blueprint->pod), CC_KEY_IMAGE), ""),
+                       op_undo_note(pass, blueprint->pod_name));
     else
         op_discard_report(pass, blueprint->pod_name, blueprint->vm_name);
     return forget(pass, blueprint, err);
@@ -120,6 +126,10 @@ CC_YIELDS static int apply_image_rule(struct op_pass *pass, struct blueprint *bl
     json_t *annotations = annotations_of(blueprint->pod);
     const char *pod_image = cc_text_or(cc_json_text(annotations, CC_KEY_IMAGE), "");
     struct op_tag tag;
+    if (cc_strlist_has(&pass->postponed_pods, blueprint->pod_name)) {
+        *ret = OP_SNAPSHOT_IN_USE;
+        return 0;
+    }
     if (op_reclaim_state(&pass->record, blueprint->vm_name) == OP_VM_DISCARD)
         return discard(pass, blueprint, NULL, ret, err);
     int rc = op_read_own_tag(pass, blueprint->pod_name, blueprint->vm_name, &tag, err);

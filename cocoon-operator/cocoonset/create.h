@@ -25,7 +25,7 @@ CC_YIELDS CC_MUST_USE int op_create_toolbox(struct op_pass *pass, const struct c
 enum op_snapshot_state {
     OP_SNAPSHOT_ABSENT,  /* no tag, or it was discarded or of another image and is dropped: a cold boot */
     OP_SNAPSHOT_USABLE,  /* the main can be restored from it */
-    OP_SNAPSHOT_IN_USE,  /* to be dropped, but the old pod is still there: wait */
+    OP_SNAPSHOT_IN_USE,  /* to be dropped, but not yet, or a checkpoint may replace it: wait */
     OP_SNAPSHOT_FOREIGN, /* of another set or cluster: wait */
 };
 /* The image rule for the main, and whether a snapshot is left. */
@@ -44,7 +44,7 @@ bool op_image_conflicts(const char *recorded_image, const char *pod_image);
 
 /* Drops a VM's snapshot so that its next pod boots fresh; only for a decision that is stored in the set. The pod is
  * looked for at the API server first, past the cache: its VM may be asleep on that very tag. *ret_exists true = there
- * is one and nothing was dropped. */
+ * is one, or the snapshot is not kept yet (undo.h), and nothing was dropped. */
 CC_YIELDS CC_MUST_USE int op_drop_stale_snapshot(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                                  bool *ret_exists, struct cc_err *err);
 

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/bases.h"
+#include "cocoonset/checkpoints.h"
 #include "cocoonset/keep_latest.h"
 #include "cocoonset/live_pods.h"
 #include "cocoonset/orphan_marker.h"
@@ -277,6 +278,8 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     for (size_t i = 0; i < ownerless_vms.count; i++)
         cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
     rc = drop_tags(pass, &names, err);
+    if (rc == 0)
+        rc = op_delete_checkpoints(pass, err);
     if (rc == 0)
         rc = remove_finalizer(pass, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "delete");

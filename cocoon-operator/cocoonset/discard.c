@@ -3,6 +3,7 @@
 #include "api/cocoonhibernation.h"
 #include "base/text.h"
 #include "cocoonset/losses.h"
+#include "cocoonset/undo.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
@@ -96,8 +97,8 @@ static void report_failed_wake(struct op_pass *pass, const struct cc_pod *pod) {
 
 void op_discard_report(struct op_pass *pass, const char *pod_name, const char *vm_name) {
     op_loss_record(pass, pod_name, vm_name, OP_LOSS_SNAPSHOT_DISCARDED,
-                   "its snapshot was deleted on request: by annotation %s, or by an earlier scale-down",
-                   CC_KEY_DISCARD_SNAPSHOT);
+                   "its snapshot was deleted on request: by annotation %s, or by an earlier scale-down%s",
+                   CC_KEY_DISCARD_SNAPSHOT, op_undo_note(pass, pod_name));
 }
 
 int op_step_discard(struct op_pass *pass, bool *ret_ends, struct cc_reconcile_result *ret, struct cc_err *err) {

@@ -11,7 +11,7 @@ static const char *const phase_labels[] = {"phase", NULL};
 static const char *const cause_labels[] = {"cause", NULL};
 static const char *const known_causes[] = {OP_LOSS_POD_REPLACED,       CC_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,
                                            OP_LOSS_SNAPSHOT_DISCARDED, CC_LOSS_VM_STOPPED,    CC_LOSS_VM_GONE,
-                                           CC_LOSS_OLDER_SNAPSHOT};
+                                           CC_LOSS_OLDER_SNAPSHOT,     OP_LOSS_CHECKPOINT};
 
 void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause) {
     const char *label = "Other";
@@ -45,6 +45,9 @@ void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_
     families->moves_unschedulable =
         cc_metrics_counter(metrics, "cocoon_operator_migrate_unschedulable_total",
                            "Passes that found a migrating main without a node to run on.", set_labels);
+    families->checkpoint_deadline =
+        cc_metrics_gauge(metrics, "cocoon_operator_checkpoint_deadline_timestamp_seconds",
+                         "When a checkpoint of a running guest of the set is overdue.", set_labels);
     families->losses = cc_metrics_counter(metrics, "cocoon_operator_guest_state_lost_total",
                                           "Guests whose memory was lost in whole or in part, by cause.", cause_labels);
 }

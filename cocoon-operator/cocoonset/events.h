@@ -21,6 +21,7 @@
 #define OP_LOSS_POD_REPLACED "PodReplaced"   /* the pod went away while its VM ran, and the next one boots fresh */
 #define OP_LOSS_IMAGE_CHANGED "ImageChanged" /* the snapshot was deleted because the spec names another image */
 #define OP_LOSS_SNAPSHOT_DISCARDED "SnapshotDiscarded" /* a user asked for the snapshot to be deleted */
+#define OP_LOSS_CHECKPOINT "ResumedFromCheckpoint"     /* the VM was lost, and its newest checkpoint stands in for it */
 
 /* NULL members count nowhere. */
 struct op_cocoonset_metrics {
@@ -31,6 +32,7 @@ struct op_cocoonset_metrics {
     struct cc_metric *wakes;               /* namespace, cocoonset, placement */
     struct cc_metric *wakes_unschedulable; /* namespace, cocoonset */
     struct cc_metric *moves_unschedulable; /* namespace, cocoonset */
+    struct cc_metric *checkpoint_deadline; /* namespace, cocoonset */
     struct cc_metric *losses;              /* cause */
 };
 /* Counts a loss. A cause that this program does not know counts as "Other": a node cannot add series. */

@@ -208,7 +208,7 @@ static enum verdict judge(struct op_pass *pass, const struct op_owned_pod *owned
 }
 
 /* The node has said that this very VM is gone, and then deleted its pod: that is one loss, not two. */
-static bool is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest) {
+bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest) {
     const struct cc_loss_status *loss = latest_loss(pass, guest->pod_name);
     return loss && !guest->hibernated && cc_text_equal(loss->vm_id, guest->vm_id) &&
            cc_text_equal(loss->cause, CC_LOSS_VM_GONE);
@@ -245,7 +245,7 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
         return;
     struct cc_guest_status *guest = op_guests_find(&pass->guests, owned->pod->base.meta.name);
     const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
-    bool is_reported = is_reported_gone(pass, guest);
+    bool is_reported = op_loss_is_reported_gone(pass, guest);
     *ret_store |= !is_marked(owned->pod);
     if (verdict == VERDICT_BOOTS_FRESH) {
         if (!is_reported)
@@ -292,7 +292,7 @@ CC_YIELDS static int observe_missing(struct op_pass *pass, struct cc_guest_statu
         return rc;
     const char *vm_name = op_pass_vm_name(pass, guest->pod_name);
     *ret_store = true;
-    if (!guest->hibernated && !is_reported_gone(pass, guest))
+    if (!guest->hibernated && !op_loss_is_reported_gone(pass, guest))
         has_tag ? report_older_snapshot(pass, guest, vm_name) : report_fresh_boot(pass, guest, vm_name);
     guest->hibernated = true;
     if (!has_tag)
@@ -343,17 +343,11 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
     int rc = 0;
     op_guests_load(pass->set, history, &pass->pods, &pass->record, &pass->arena, &pass->guests);
     /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
-    bool must_store = pass->guests.count > history->guest_count && !pass->set->suspend;
+    bool must_store = pass->guests.count > history->guest_count && !cc_cocoonset_is_suspended(pass->set);
     must_store |= read_departed(pass);
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
         if (cc_pod_is_managed(pass->pods.items[i].pod))
             rc = observe_pod(pass, &pass->pods.items[i], &must_store, err);
-    for (size_t i = pass->set->suspend ? pass->guests.count : 0; i-- > 0 && rc == 0;) {
-        struct cc_guest_status *guest = &pass->guests.items[i];
-        if (!guest->hibernated && op_is_managed_slot(pass->set, guest->pod_name) &&
-            !op_pods_find(&pass->pods, guest->pod_name))
-            rc = observe_missing(pass, guest, &must_store, err);
-    }
     if (rc == 0 && (must_store || pass->new_loss_count > 0))
         rc = store(pass, err);
     if (rc == 0)
@@ -363,14 +357,32 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
     return rc;
 }
 
+int op_losses_store(struct op_pass *pass, struct cc_err *err) {
+    int rc = store(pass, err);
+    if (rc != 0)
+        pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
+    return rc;
+}
+
+int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
+    bool must_store = false;
+    int rc = 0;
+    for (size_t i = cc_cocoonset_is_suspended(pass->set) ? pass->guests.count : 0; i-- > 0 && rc == 0;) {
+        struct cc_guest_status *guest = &pass->guests.items[i];
+        if (!guest->hibernated && op_is_managed_slot(pass->set, guest->pod_name) &&
+            !op_pods_find(&pass->pods, guest->pod_name) && !cc_strlist_has(&pass->postponed_pods, guest->pod_name))
+            rc = observe_missing(pass, guest, &must_store, err);
+    }
+    if (rc != 0)
+        pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
+    return rc == 0 && must_store ? op_losses_store(pass, err) : rc;
+}
+
 int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
     bool must_store = true;
     int rc = observe_pod(pass, owned, &must_store, err);
     if (rc != 0)
         return rc;
     op_guests_put_hibernated(&pass->guests, owned->pod, &pass->arena);
-    rc = store(pass, err);
-    if (rc != 0)
-        pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
-    return rc;
+    return op_losses_store(pass, err);
 }

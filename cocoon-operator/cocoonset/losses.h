@@ -13,6 +13,14 @@
  */
 CC_YIELDS CC_MUST_USE int op_losses_observe(struct op_pass *pass, struct cc_err *err);
 
+/* The same for the running guests of a suspended set whose pods have gone, unless those are postponed. */
+CC_YIELDS CC_MUST_USE int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err);
+/* Stores pass->guests and announces what op_loss_record noted, keeping those guests. After an error the reconcile must
+ * end. */
+CC_YIELDS CC_MUST_USE int op_losses_store(struct op_pass *pass, struct cc_err *err);
+/* The node has reported that this very VM vanished. */
+bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest);
+
 /* Stores the hibernated guest of a terminating pod in status.guests. If that replaces the entry of an earlier pod, the
  * loss of that guest is stored with it. After an error the reconcile must end. */
 CC_YIELDS CC_MUST_USE int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err);

@@ -38,6 +38,7 @@ static void check_history(struct op_pass *pass) {
 
 void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const struct cc_cocoonset *take_set) {
     *pass = (struct op_pass){.controller = controller, .set = take_set, .generation = take_set->base.meta.generation};
+    pass->was_suspended = cc_cocoonset_is_suspended(take_set);
     cc_arena_init(&pass->arena);
     if (!cc_reclaim_parse(cc_strmap_get(&take_set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena,
                           &pass->record))
@@ -54,6 +55,7 @@ void op_pass_done(struct op_pass *pass) {
     op_pods_done(&pass->pods);
     if (pass->hibernations_listed)
         cc_object_list_done(&pass->hibernations);
+    cc_object_list_done(&pass->snapshots);
     for (size_t i = 0; i < pass->retired_count; i++)
         cc_object_unref(pass->retired[i]);
     free(pass->retired);
@@ -150,6 +152,8 @@ static void relist_caches(const struct op_pass *pass) {
     cc_cache_relist(pass->controller->options.sets);
     cc_cache_relist(pass->controller->options.pods);
     cc_cache_relist(pass->controller->options.hibernations);
+    if (pass->controller->options.snapshots)
+        cc_cache_relist(pass->controller->options.snapshots);
 }
 
 int op_pass_replace_set(struct op_pass *pass, const json_t *json, struct cc_err *err) {
@@ -167,7 +171,8 @@ int op_pass_replace_set(struct op_pass *pass, const json_t *json, struct cc_err 
 }
 
 bool op_pass_is_overtaken(const struct op_pass *pass) {
-    return pass->set->base.meta.generation != pass->generation;
+    return pass->set->base.meta.generation != pass->generation ||
+           cc_cocoonset_is_suspended(pass->set) != pass->was_suspended;
 }
 
 static int patch_set(struct op_pass *pass, const char *subresource, const json_t *patch, struct cc_err *err) {
@@ -212,14 +217,19 @@ static const char *generation_text(struct op_pass *pass) {
     return cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation);
 }
 
-int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, const char *key, const char *value,
-                         struct cc_err *err) {
-    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(owned->pod->base.meta.uid);
-    if (!has_generation(pass, owned->pod))
+static json_t *annotation_patch(struct op_pass *pass, const struct cc_pod *pod, const char *key, const char *value) {
+    json_t *patch = cc_patch_annotations(pod->base.meta.uid);
+    if (!has_generation(pass, pod))
         cc_patch_annotation(patch, CC_KEY_GENERATION, generation_text(pass));
-    if (cc_text_equal(key, CC_KEY_HIBERNATE) && cc_strmap_has(&owned->pod->base.meta.annotations, CC_KEY_DEFER_BOOT))
+    if (cc_text_equal(key, CC_KEY_HIBERNATE) && cc_strmap_has(&pod->base.meta.annotations, CC_KEY_DEFER_BOOT))
         cc_patch_annotation(patch, CC_KEY_DEFER_BOOT, NULL); /* it belongs to one hibernate request */
     cc_patch_annotation(patch, key, value);
+    return patch;
+}
+
+int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, const char *key, const char *value,
+                         struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = annotation_patch(pass, owned->pod, key, value);
     return op_pass_patch_pod(pass, owned, patch, cc_arena_printf(&pass->arena, "annotation %s", key), err);
 }
 
@@ -252,21 +262,32 @@ int op_pass_patch_pod(struct op_pass *pass, struct op_owned_pod *owned, const js
     return 0;
 }
 
-int op_pass_hibernate_pod(struct op_pass *pass, struct op_owned_pod *owned, bool want, struct cc_err *err) {
-    if (cc_pod_is_hibernating(owned->pod) == want)
-        return 0;
-    if (!want)
-        return op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE, NULL, err);
+CC_YIELDS static int request_hibernate(struct op_pass *pass, struct op_owned_pod *owned, bool only_unchanged,
+                                       struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = annotation_patch(pass, owned->pod, CC_KEY_HIBERNATE, "true");
+    if (only_unchanged)
+        cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", owned->pod->base.meta.resource_version);
     struct cc_mutex *lock =
         op_vm_lock_of(pass->controller->options.vm_locks, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME));
     int rc = cc_mutex_lock(lock, err);
     if (rc != 0)
         return rc;
-    rc = op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE, "true", err);
+    rc = op_pass_patch_pod(pass, owned, patch, "annotation " CC_KEY_HIBERNATE, err);
     if (rc == 0)
         op_notes_set_witness(&pass->controller->notes, pass->set, owned->pod, false);
     cc_mutex_unlock(lock);
     return rc;
+}
+
+int op_pass_hibernate_pod(struct op_pass *pass, struct op_owned_pod *owned, bool want, struct cc_err *err) {
+    if (cc_pod_is_hibernating(owned->pod) == want)
+        return 0;
+    return want ? request_hibernate(pass, owned, false, err)
+                : op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE, NULL, err);
+}
+
+int op_pass_hibernate_pod_unchanged(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    return request_hibernate(pass, owned, true, err);
 }
 
 int op_pass_read_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_present, struct cc_err *err) {
@@ -372,6 +393,10 @@ int op_pass_drop_tag_of_woken(struct op_pass *pass, const struct cc_pod *pod, bo
     struct cc_snapshot_owner owner = op_pass_owner(pass);
     enum op_tag_state state = OP_TAG_ABSENT;
     bool awake = false;
+    if (cc_strlist_has(&pass->unsaved_tags, vm_name)) {
+        *ret_gone = false;
+        return 0;
+    }
     int rc = cc_mutex_lock(lock, err);
     if (rc != 0)
         return rc;
@@ -593,6 +618,19 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     if (rc == 0 && !cc_text_equal(before, wanted.phase))
         cc_log_info("phase changed", CC_KV("from", before), CC_KV("to", wanted.phase));
     return rc;
+}
+
+int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_value, struct cc_err *err) {
+    const struct cc_cocoonset *before = pass->set;
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s}, s:{s:o}}", "metadata", "resourceVersion", before->base.meta.resource_version, "status",
+                  field, take_value);
+    int rc = patch_set(pass, "status", patch, err);
+    return rc == 0 || pass->set != before ? 0 : cc_err_wrap(err, "write status.%s", field);
+}
+
+void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms) {
+    cc_work_queue_add_after(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena), delay_ms);
 }
 
 void op_pass_wait_for(struct op_pass *pass, const char *reason, const char *format, ...) {

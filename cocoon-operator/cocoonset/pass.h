@@ -37,9 +37,10 @@ struct op_cocoonset {
     struct cc_work_queue *queue;
     size_t pods_by_set; /* index of the pod cache: "namespace/set" of the name label */
     size_t hibernations_by_namespace;
-    size_t pods_by_vm, recording_sets; /* indexes of ownership.c */
-    unsigned dropped_status_members;   /* enum op_status_member: the CRD of the server lacks them (F28) */
-    bool is_converting;                /* keep_latest.c: one at a time, which bounds memory and disk */
+    size_t pods_by_vm, recording_sets;         /* indexes of ownership.c */
+    size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
+    unsigned dropped_status_members;           /* enum op_status_member: the CRD of the server lacks them (F28) */
+    bool is_converting;                        /* keep_latest.c: one at a time, which bounds memory and disk */
     struct op_notes notes;
     struct op_progress progress;
 };
@@ -49,6 +50,7 @@ struct op_pass {
     struct cc_arena arena;
     const struct cc_cocoonset *set; /* the newest version known */
     int64_t generation;             /* of the set when the pass began */
+    bool was_suspended;             /* cc_cocoonset_is_suspended then */
     struct op_pods pods;
     struct cc_reclaim_record record; /* of the set's annotation, with this pass's changes */
     struct cc_mutex record_lock;     /* for writes of the record from concurrent creates (decision 11) */
@@ -70,6 +72,10 @@ struct op_pass {
     size_t new_loss_count;
     bool hibernations_listed;
     struct cc_object_list hibernations; /* of the namespace; see op_pass_hibernations */
+    struct cc_object_list snapshots;    /* of the set; see snapshots.h */
+    struct cc_strlist postponed_pods;   /* not to be created yet: their guests may resume from a checkpoint */
+    struct cc_strlist unsaved_tags;     /* VMs whose :hibernate tag stays until a checkpoint has it */
+    struct cc_strmap kept_as;           /* by pod name: the CocoonSnapshot that has its discarded guest */
     const struct cc_object **retired;   /* replaced versions, released at the end */
     size_t retired_count, retired_capacity;
 };
@@ -96,8 +102,8 @@ const struct cc_object_list *op_pass_hibernations(struct op_pass *pass);
 
 /* Takes over a newer version of the set from JSON (an answer of the server). Reads no record. */
 CC_MUST_USE int op_pass_replace_set(struct op_pass *pass, const json_t *json, struct cc_err *err);
-/* Such an answer has brought another spec. The write that it answered is done, and yet ends the pass with CONFLICT: a
- * pass that chose its way by one spec must not walk it by another. */
+/* Such an answer has brought another spec, or begins or ends a suspend. The write that it answered is done, and yet
+ * ends the pass with CONFLICT: a pass that chose its way by one spec must not walk it by another. */
 bool op_pass_is_overtaken(const struct op_pass *pass);
 
 /* The VM of a pod that is to be created. One that sleeps keeps the name that its snapshot has, also when that is the
@@ -122,6 +128,9 @@ CC_YIELDS CC_MUST_USE int op_pass_stamp_pod(struct op_pass *pass, struct op_owne
 /* Sets or clears the hibernate request. */
 CC_YIELDS CC_MUST_USE int op_pass_hibernate_pod(struct op_pass *pass, struct op_owned_pod *owned, bool want,
                                                 struct cc_err *err);
+/* Sets it on the very version that was looked at: CONFLICT when that has changed since. */
+CC_YIELDS CC_MUST_USE int op_pass_hibernate_pod_unchanged(struct op_pass *pass, struct op_owned_pod *owned,
+                                                          struct cc_err *err);
 /* Reads the pod past the cache (decision 41) and takes its newest version over. *ret_present false: it is gone, or
  * another incarnation has its name. */
 CC_YIELDS CC_MUST_USE int op_pass_read_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_present,
@@ -170,6 +179,13 @@ const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass);
  * stale cache shows is no ground for a report. Does not end the pass over a new spec. */
 CC_YIELDS CC_MUST_USE int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, size_t count,
                                                 struct cc_err *err);
+
+/* Merges take_value into status.<field>, which must be one that op_pass_write_status leaves alone. CONFLICT when the
+ * set has changed since it was read. The caller ends the reconcile if op_pass_is_overtaken afterwards. */
+CC_YIELDS CC_MUST_USE int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_value,
+                                              struct cc_err *err);
+/* Another reconcile after that time at the latest, whatever this one returns. */
+void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms);
 
 /* Names what the set waits for in its status, unless something else is named already. */
 void op_pass_wait_for(struct op_pass *pass, const char *reason, const char *format, ...) CC_PRINTF(3, 4);

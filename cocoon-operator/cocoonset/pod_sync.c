@@ -52,9 +52,10 @@ CC_YIELDS static int send(struct op_pass *pass, struct op_owned_pod *owned, json
 
 /* A suspend or an unsuspend is about to patch it. */
 static bool is_toggled(const struct op_pass *pass, const struct cc_pod *pod) {
-    if (!pass->set->has_spec || pass->set->suspend == cc_pod_is_hibernating(pod))
+    if (!pass->set->has_spec || cc_cocoonset_is_suspended(pass->set) == cc_pod_is_hibernating(pod))
         return false;
-    return pass->set->suspend || op_reclaim_is_suspended(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+    return cc_cocoonset_is_suspended(pass->set) ||
+           op_reclaim_is_suspended(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
 }
 
 CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {

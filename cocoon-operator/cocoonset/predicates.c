@@ -22,6 +22,9 @@ bool op_set_is_edited(const struct cc_cocoonset *before, const struct cc_cocoons
     if (!cc_text_equal(before->base.meta.uid, after->base.meta.uid))
         return true;
     return before->base.meta.generation != after->base.meta.generation ||
+           cc_cocoonset_is_suspended(before) != cc_cocoonset_is_suspended(after) ||
+           !cc_text_equal(before->restore_status.phase, after->restore_status.phase) ||
+           !cc_text_equal(before->origin_status.phase, after->origin_status.phase) ||
            deletion_began(&before->base.meta, &after->base.meta) ||
            lost_finalizer(&before->base.meta, &after->base.meta) ||
            op_status_omits_ready(before) != op_status_omits_ready(after);

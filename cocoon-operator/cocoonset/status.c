@@ -115,7 +115,7 @@ bool op_status_omits_ready(const struct cc_cocoonset *set) {
 
 static void put_suspended(const struct writer *to) {
     bool was_reached = cc_text_equal(to->status->phase, OP_PHASE_SUSPENDED);
-    if (!to->set->suspend)
+    if (!cc_cocoonset_is_suspended(to->set))
         put(to, "Suspended", false, "NotRequested", "spec.suspend is false");
     else if (was_reached)
         put(to, "Suspended", true, "Suspended", "every VM of the set is hibernated");
@@ -123,9 +123,19 @@ static void put_suspended(const struct writer *to) {
         put(to, "Suspended", false, "Suspending", "not every VM of the set is hibernated yet");
 }
 
+static void put_restored(const struct writer *to) {
+    const struct cc_cocoonset *set = to->set;
+    const struct cc_restore_status *status =
+        cc_text_is_empty(set->restore_status.phase) ? &set->origin_status : &set->restore_status;
+    if (cc_text_is_empty(status->phase))
+        drop(to, "Restored");
+    else
+        put(to, "Restored", cc_text_equal(status->phase, CC_RESTORE_COMPLETED), status->reason, status->message);
+}
+
 /* Only an edit of the set makes the operator rebuild such a pod again. */
 static bool has_exhausted_rebuilds(const struct cc_cocoonset *set, const struct op_pods *pods) {
-    for (size_t i = 0; i < pods->count && !set->suspend; i++) {
+    for (size_t i = 0; i < pods->count && !cc_cocoonset_is_suspended(set); i++) {
         const struct cc_pod *pod = pods->items[i].pod;
         if (cc_pod_is_terminal(pod) &&
             cc_generation_of(&pod->base.meta.annotations, CC_KEY_DEAD_LETTER) == set->base.meta.generation)
@@ -137,7 +147,7 @@ static bool has_exhausted_rebuilds(const struct cc_cocoonset *set, const struct 
 static void put_stalled(const struct writer *to, const struct op_pods *pods, struct op_wait wait) {
     if (wait.kind >= OP_WAIT_UNSCHEDULABLE)
         put(to, OP_CONDITION_STALLED, true, op_wait_reason(wait.kind), wait.message);
-    else if (to->set->suspend && pods->main)
+    else if (cc_cocoonset_is_suspended(to->set) && pods->main)
         put(to, OP_CONDITION_STALLED, true, "SuspendTimedOut", "the suspend makes no progress; see the set's events");
     else
         put(to, OP_CONDITION_STALLED, true, "RebuildsExhausted",
@@ -152,7 +162,9 @@ static void put_reconciling(const struct writer *to, struct op_wait wait) {
         drop(to, OP_CONDITION_RECONCILING);
     if (wait.kind != OP_WAIT_NONE)
         put(to, OP_CONDITION_RECONCILING, true, op_wait_reason(wait.kind), wait.message);
-    else if (to->set->suspend)
+    else if (cc_cocoonset_is_restoring(to->set))
+        put(to, OP_CONDITION_RECONCILING, true, "Restoring", to->set->restore_status.message);
+    else if (cc_cocoonset_is_suspended(to->set))
         put(to, OP_CONDITION_RECONCILING, true, "Suspending", "not every snapshot is confirmed yet");
     else if (cc_text_equal(to->status->phase, OP_PHASE_MIGRATING))
         put(to, OP_CONDITION_RECONCILING, true, OP_PHASE_MIGRATING, "the main agent is moving to another node");
@@ -165,8 +177,9 @@ static void put_conditions(const struct writer *to, const struct op_pods *pods) 
     struct cc_cocoonset_status *status = to->status;
     const struct cc_cocoonset *set = to->set;
     bool ready = is_ready(status);
-    bool is_suspended = set->suspend && cc_text_equal(status->phase, OP_PHASE_SUSPENDED);
-    bool is_done = is_suspended || (!set->suspend && ready && cc_text_equal(status->phase, OP_PHASE_RUNNING));
+    bool is_suspended = cc_cocoonset_is_suspended(set) && cc_text_equal(status->phase, OP_PHASE_SUSPENDED);
+    bool is_done = (is_suspended && !cc_cocoonset_is_restoring(set)) ||
+                   (!cc_cocoonset_is_suspended(set) && ready && cc_text_equal(status->phase, OP_PHASE_RUNNING));
     bool is_stalled = !is_done && (cc_text_equal(status->phase, OP_PHASE_FAILED) || has_exhausted_rebuilds(set, pods));
     bool progressing = cc_text_equal(status->phase, OP_PHASE_PENDING) || cc_text_equal(status->phase, OP_PHASE_SCALING);
     struct op_wait wait = is_done ? (struct op_wait){OP_WAIT_NONE, ""} : op_wait_find(set, pods, to->now, to->arena);
@@ -180,6 +193,7 @@ static void put_conditions(const struct writer *to, const struct op_pods *pods) 
         put(to, "Ready", ready, ready ? "AllAgentsReady" : "AgentsNotReady", ready_message(status, wait, to->arena));
     put(to, "Progressing", progressing, progressing ? "Reconciling" : "Stable", status->phase);
     put_suspended(to);
+    put_restored(to);
     if (is_done || is_stalled)
         drop(to, OP_CONDITION_RECONCILING);
     else

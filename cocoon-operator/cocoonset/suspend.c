@@ -26,6 +26,8 @@ enum op_gate_step op_suspend_gate_step(const struct cc_pod *pod, int64_t generat
 
 static enum op_gate_step gate_step(const struct op_pass *pass, const struct cc_pod *pod) {
     enum op_gate_step step = op_suspend_gate_step(pod, pass->set->base.meta.generation);
+    if (step == OP_GATE_PROBE && !pass->set->suspend && !cc_pod_is_hibernating(pod))
+        return OP_GATE_NOT_YET;
     return step == OP_GATE_NOT_YET && op_vm_was_never_created(pass, pod) ? OP_GATE_NO_VM : step;
 }
 
@@ -81,6 +83,16 @@ CC_YIELDS static int make_record_durable(struct op_pass *pass, struct cc_err *er
     int rc = op_pass_annotate_set_with(pass, annotations, starts ? 2 : 1, err);
     pass->has_started_suspend = starts && rc == 0;
     return rc;
+}
+
+/* Without a new generation, only the order of the writes tells a node's report from that of the hibernate before. So a
+ * pod that still says `hibernated` is asked once its node has answered the wake, and only the version that was read. */
+CC_YIELDS static int ask(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    if (pass->set->suspend || cc_pod_is_hibernating(owned->pod))
+        return op_pass_hibernate_pod(pass, owned, true, err);
+    if (op_suspend_gate_step(owned->pod, 0) == OP_GATE_PROBE)
+        return 0;
+    return op_pass_hibernate_pod_unchanged(pass, owned, err);
 }
 
 static bool has_pod_at(const struct op_pass *pass, enum op_gate_step step) {
@@ -232,7 +244,7 @@ int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struc
         rc = note_node_of_main(pass, err);
     for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)
         if (!is_place_unknown(pass, &pass->pods.items[i]))
-            rc = op_pass_hibernate_pod(pass, &pass->pods.items[i], true, err);
+            rc = ask(pass, &pass->pods.items[i], err);
     for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)
         rc = op_allow_boot_of_guest(pass, &pass->pods.items[i], err);
     if (rc != 0)

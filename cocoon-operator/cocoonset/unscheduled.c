@@ -13,7 +13,7 @@ static bool has_outdated_pin(const struct op_pass *pass, const struct cc_pod *ma
         return false;
     if (!cc_text_is_empty(pass->set->node_name) && main->required_hostname_count == 0)
         return true;
-    return (!has_registry || pass->set->suspend) && op_is_pinned_elsewhere(pass->set, main);
+    return (!has_registry || cc_cocoonset_is_suspended(pass->set)) && op_is_pinned_elsewhere(pass->set, main);
 }
 
 /* A pod that runs may lack the CPU class of the spec; one that waits may not. */

@@ -64,7 +64,7 @@ static bool is_unacknowledged(const struct cc_cocoonset *set, const struct cc_po
     if (!cc_pod_is_managed(pod) || cc_text_is_empty(pod->node_name) || cc_pod_is_failed(pod) ||
         cc_text_equal(lifecycle.state, CC_STATE_CREATING) || cc_text_equal(lifecycle.state, CC_STATE_HIBERNATING))
         return false;
-    return (set->suspend || cc_pod_is_hibernating(pod) || !cc_pod_is_ready(pod)) &&
+    return (cc_cocoonset_is_suspended(set) || cc_pod_is_hibernating(pod) || !cc_pod_is_ready(pod)) &&
            lifecycle.observed_generation < cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION);
 }
 
@@ -106,9 +106,9 @@ int64_t op_wait_recheck_ms(const struct cc_cocoonset *set, const struct op_pods 
 static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op_owned_pod *owned, struct cc_wall now) {
     const struct cc_pod *pod = owned->pod;
     const struct cc_toolbox_spec *toolbox;
-    bool is_to_hibernate =
-        cc_pod_is_managed(pod) && (set->suspend || (cc_pod_is_hibernating(pod) && !cc_pod_is_ready(pod)));
-    if (set->suspend && (!cc_pod_is_managed(pod) || cc_pod_is_failed(pod)))
+    bool is_to_hibernate = cc_pod_is_managed(pod) &&
+                           (cc_cocoonset_is_suspended(set) || (cc_pod_is_hibernating(pod) && !cc_pod_is_ready(pod)));
+    if (cc_cocoonset_is_suspended(set) && (!cc_pod_is_managed(pod) || cc_pod_is_failed(pod)))
         return OP_WAIT_NONE;
     if (is_marked_by_node_controller(pod) || patience_left_ms(set, pod, now) == 0)
         return OP_WAIT_NODE;
@@ -119,7 +119,7 @@ static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op
     if (is_to_hibernate && !cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)))
         return OP_WAIT_HIBERNATING;
     if (is_to_hibernate)
-        return set->suspend ? OP_WAIT_NONE : OP_WAIT_HIBERNATED;
+        return cc_cocoonset_is_suspended(set) ? OP_WAIT_NONE : OP_WAIT_HIBERNATED;
     if (owned->kind != OP_POD_OTHER && set->has_spec && !op_is_in_spec(set, owned, &toolbox))
         return OP_WAIT_SURPLUS;
     return cc_pod_is_ready(pod) || owned->kind == OP_POD_OTHER ? OP_WAIT_NONE : OP_WAIT_NOT_READY;
@@ -200,7 +200,8 @@ struct op_wait op_wait_find(const struct cc_cocoonset *set, const struct op_pods
     struct choice choice = {0};
     for (size_t i = 0; i < pods->count; i++)
         consider(&choice, kind_of(set, &pods->items[i], now), pods->items[i].pod);
-    const char *missing = choice.kind < OP_WAIT_MISSING && !set->suspend ? first_missing(set, pods, arena) : NULL;
+    const char *missing =
+        choice.kind < OP_WAIT_MISSING && !cc_cocoonset_is_suspended(set) ? first_missing(set, pods, arena) : NULL;
     if (missing)
         return (struct op_wait){OP_WAIT_MISSING, cc_arena_printf(arena, "pod %s is missing or terminating", missing)};
     return wait_of(&choice, arena);

@@ -82,7 +82,7 @@ const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
         return NULL;
     const char *name = NULL;
     if (cc_text_equal(object->meta.uid, owner->uid) && !cc_object_is_deleting(&object->meta) &&
-        cc_cocoonset_of(object)->suspend)
+        cc_cocoonset_is_suspended(cc_cocoonset_of(object)))
         name = cc_arena_strdup(&pass->arena, object->meta.name);
     cc_object_unref(object);
     return name;

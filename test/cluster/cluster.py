@@ -338,7 +338,7 @@ class Cluster:
         # kubectl wait gives up on an object that has no conditions yet, so ask it again.
         wait("the CRDs are established", 30, lambda: self.kubectl(
             "wait", "--for=condition=Established", "--timeout=10s", "crd/cocoonsets.cocoonset.cocoonstack.io",
-            "crd/cocoonhibernations.cocoonset.cocoonstack.io"))
+            "crd/cocoonhibernations.cocoonset.cocoonstack.io", "crd/cocoonsnapshots.cocoonset.cocoonstack.io"))
 
     def start_daemons(self):
         self.metrics_port, self.health_port = free_ports(2)

@@ -66,6 +66,7 @@ struct fake_schemas *fake_schemas_ref(void) {
     schemas->by_kind = json_object();
     load(schemas, CC_TEST_CRDS "/cocoonsets.yaml");
     load(schemas, CC_TEST_CRDS "/cocoonhibernations.yaml");
+    load(schemas, CC_TEST_CRDS "/cocoonsnapshots.yaml");
     return schemas;
 }
 
@@ -430,6 +431,13 @@ static bool values_fit(const json_t *old, const json_t *self) {
     return bytes <= 65536;
 }
 
+static bool is_interval(const json_t *old, const json_t *self) {
+    int64_t seconds = 0;
+
+    (void)old;
+    return cc_duration_parse(json_string_value(self), &seconds) && seconds >= 10 && seconds <= 720 * 3600;
+}
+
 static const struct rule {
     const char *text;
     bool (*holds)(const json_t *old, const json_t *self);
@@ -441,6 +449,7 @@ static const struct rule {
      "self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)",
      class_stays},
     {"self == oldSelf", is_same},
+    {"duration(self) >= duration('10s') && duration(self) <= duration('720h')", is_interval},
     {"self.all(k, k.indexOf('/') <= 253 && k.matches('" KEY_PATTERN "'))", keys_are_valid},
     {"self.all(k, !k.matches('" RESERVED_PATTERN "'))", no_key_is_reserved},
     {"!('app.kubernetes.io/name' in self)", lacks_app_name},

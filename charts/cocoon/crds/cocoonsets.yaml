@@ -149,6 +149,60 @@ spec:
                   Node to which the main agent is pinned. Changing it moves the running VM. Empty leaves the choice to
                   the scheduler.
                 type: string
+              fromSnapshot:
+                description: >-
+                  A CocoonSnapshot of this namespace that the VMs of a new set start from. It has no effect on a set
+                  that has guests.
+                type: string
+                minLength: 1
+                maxLength: 253
+                pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+              restore:
+                description: >-
+                  Rolls the set back to a CocoonSnapshot, once for each request. The state that this replaces is kept as
+                  a CocoonSnapshot first.
+                type: object
+                required:
+                - snapshotName
+                properties:
+                  snapshotName:
+                    description: >-
+                      A CocoonSnapshot of this namespace.
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+                  requestID:
+                    description: >-
+                      Change it to roll back to the same snapshot again.
+                    type: string
+                    maxLength: 63
+                    pattern: '^[A-Za-z0-9._:-]*$'
+              checkpoints:
+                description: >-
+                  Takes snapshots of each running VM on a schedule. A guest that is lost with its Node resumes from the
+                  newest.
+                type: object
+                required:
+                - interval
+                properties:
+                  interval:
+                    description: >-
+                      Time between two checkpoints of a VM, such as 90s, 10m or 1h30m; from 10s to 720h.
+                    type: string
+                    maxLength: 16
+                    pattern: '^([0-9]{1,6}[hms])+$'
+                    x-kubernetes-validations:
+                    - rule: "duration(self) >= duration('10s') && duration(self) <= duration('720h')"
+                      message: must be from 10s to 720h
+                  keep:
+                    description: >-
+                      How many checkpoints of each VM are kept.
+                    type: integer
+                    format: int32
+                    default: 3
+                    minimum: 1
+                    maximum: 100
               agent:
                 description: >-
                   The main agent (slot 0) and the sub-agents that fork from it.
@@ -709,6 +763,76 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - podName
+              fromSnapshot:
+                description: >-
+                  Progress of spec.fromSnapshot.
+                type: object
+                properties:
+                  snapshotName:
+                    description: >-
+                      The CocoonSnapshot of the request.
+                    type: string
+                  phase:
+                    description: >-
+                      Pending means that the snapshot cannot be used yet, and no guest is touched.
+                    type: string
+                    enum:
+                    - Pending
+                    - Hibernating
+                    - Replacing
+                    - Completed
+                    - Skipped
+                    - Failed
+                  reason:
+                    description: >-
+                      Machine-readable reason for the phase.
+                    type: string
+                  message:
+                    description: >-
+                      Human-readable details.
+                    type: string
+              restore:
+                description: >-
+                  Progress of the latest spec.restore.
+                type: object
+                properties:
+                  snapshotName:
+                    description: >-
+                      The CocoonSnapshot of the request.
+                    type: string
+                  phase:
+                    description: >-
+                      Pending means that the snapshot cannot be used yet, and no guest is touched.
+                    type: string
+                    enum:
+                    - Pending
+                    - Hibernating
+                    - Replacing
+                    - Completed
+                    - Skipped
+                    - Failed
+                  reason:
+                    description: >-
+                      Machine-readable reason for the phase.
+                    type: string
+                  message:
+                    description: >-
+                      Human-readable details.
+                    type: string
+                  requestID:
+                    description: >-
+                      The id of the request.
+                    type: string
+                  replacedSnapshotName:
+                    description: >-
+                      The CocoonSnapshot with the state from before the rollback.
+                    type: string
+                  finishedRequests:
+                    description: >-
+                      The last 32 requests that were carried out, as snapshotName/requestID. They are not repeated.
+                    type: array
+                    items:
+                      type: string
               conditions:
                 description: >-
                   Ready, Progressing and Suspended; Reconciling or Stalled while the set waits for something.

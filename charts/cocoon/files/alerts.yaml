@@ -11,7 +11,7 @@ groups:
       description: Sets are neither suspended, woken nor repaired. Look at the operator's pods and their logs.
   - alert: CocoonReconcileErrors
     # An object that keeps failing is retried every 5 minutes.
-    expr: sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller=~"cocoonset|cocoonhibernation|host"}[20m])) > 2
+    expr: sum by (controller) (increase(controller_runtime_reconcile_errors_total{controller=~"cocoonset|cocoonhibernation|cocoonsnapshot|host"}[20m])) > 2
     for: 20m
     labels: {severity: warning}
     annotations:
@@ -71,6 +71,13 @@ groups:
     annotations:
       summary: The registry does not respond to {{ $labels.instance }}
       description: Pods wait, because the agent cannot tell whether they have a snapshot.
+  - alert: CocoonCheckpointOverdue
+    expr: time() > max by (namespace, exported_namespace, cocoonset) (cocoon_operator_checkpoint_deadline_timestamp_seconds)
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: A guest of CocoonSet {{ $labels.cocoonset }} has missed two checkpoints
+      description: If its host is lost now, so is more work than one interval. `kubectl cocoon snapshots` says what the pending one waits for.
   - alert: CocoonNodeDiskFull
     expr: cocoon_vk_node_storage_available_bytes / cocoon_vk_node_storage_total_bytes < 0.1
     for: 10m

@@ -23,7 +23,8 @@ rules:
   verbs: [create]
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
-  resourceNames: [cocoonsets.cocoonset.cocoonstack.io, cocoonhibernations.cocoonset.cocoonstack.io]
+  resourceNames: [cocoonsets.cocoonset.cocoonstack.io, cocoonhibernations.cocoonset.cocoonstack.io,
+                  cocoonsnapshots.cocoonset.cocoonstack.io]
   verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

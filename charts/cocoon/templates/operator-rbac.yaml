@@ -21,8 +21,12 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonhibernations]
   verbs: [list, watch, patch]
+# Creates checkpoints, and snapshots of what a rollback or a discard replaces. Deletes those that have expired.
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets/status, cocoonhibernations/status]
+  resources: [cocoonsnapshots]
+  verbs: [list, watch, create, patch, delete]
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonsets/status, cocoonhibernations/status, cocoonsnapshots/status]
   verbs: [patch]
 # Its pods carry owner references that block the owner's deletion; clusters that check those ask for this right.
 - apiGroups: [cocoonset.cocoonstack.io]
@@ -100,7 +104,7 @@ metadata:
     {{- include "cocoon.labels" . | nindent 4 }}
 rules:
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets, cocoonhibernations]
+  resources: [cocoonsets, cocoonhibernations, cocoonsnapshots]
   verbs: [get, list, watch, create, update, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -112,5 +116,5 @@ metadata:
     {{- include "cocoon.labels" . | nindent 4 }}
 rules:
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets, cocoonhibernations]
+  resources: [cocoonsets, cocoonhibernations, cocoonsnapshots]
   verbs: [get, list, watch]

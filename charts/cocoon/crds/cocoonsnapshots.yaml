@@ -1,0 +1,275 @@
+# docs/contract/10-named-snapshots.md has the rules. Nothing in here needs more than Kubernetes 1.29.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: cocoonsnapshots.cocoonset.cocoonstack.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: cocoonset.cocoonstack.io
+  scope: Namespaced
+  names:
+    kind: CocoonSnapshot
+    listKind: CocoonSnapshotList
+    plural: cocoonsnapshots
+    singular: cocoonsnapshot
+    shortNames:
+    - csnap
+    categories:
+    - cocoon
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Source
+      type: string
+      jsonPath: '.spec.source.name'
+    - name: ReadyToUse
+      type: boolean
+      jsonPath: '.status.readyToUse'
+    - name: Phase
+      type: string
+      jsonPath: '.status.phase'
+    - name: Bytes
+      type: integer
+      jsonPath: '.status.storedBytes'
+    - name: Age
+      type: date
+      jsonPath: '.metadata.creationTimestamp'
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A named snapshot of one VM, or of all VMs of a CocoonSet. It outlives its source, and deleting it frees its
+          storage.
+        type: object
+        properties:
+          apiVersion:
+            description: >-
+              API version of the object.
+            type: string
+          kind:
+            description: >-
+              Kind of the object.
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: >-
+              What to capture, and for how long to keep it.
+            type: object
+            required:
+            - source
+            properties:
+              source:
+                description: >-
+                  A pod, or a CocoonSet with all its VMs, in the same namespace. Immutable.
+                type: object
+                required:
+                - kind
+                - name
+                x-kubernetes-validations:
+                - rule: 'self == oldSelf'
+                  message: spec.source is immutable
+                properties:
+                  kind:
+                    description: >-
+                      Kind of the source.
+                    type: string
+                    enum:
+                    - Pod
+                    - CocoonSet
+                  name:
+                    description: >-
+                      Name of the source.
+                    type: string
+                    minLength: 1
+                    maxLength: 253
+                    pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+              ttlSecondsAfterFinished:
+                description: >-
+                  The snapshot is deleted so many seconds after it became ready or failed. Without it, it stays.
+                type: integer
+                format: int32
+                minimum: 0
+          status:
+            description: >-
+              The observed state, written by the operator.
+            type: object
+            properties:
+              phase:
+                description: >-
+                  Ready and Failed are final.
+                type: string
+                enum:
+                - Pending
+                - Ready
+                - Failed
+              readyToUse:
+                description: >-
+                  True when every VM is in the registry.
+                type: boolean
+              creationTime:
+                description: >-
+                  When the first of its guests was saved.
+                type: string
+                format: date-time
+              completionTime:
+                description: >-
+                  When it became ready or failed.
+                type: string
+                format: date-time
+              withdrawalTime:
+                description: >-
+                  When the requests to nodes were withdrawn, because it failed or was deleted.
+                type: string
+                format: date-time
+              storedBytes:
+                description: >-
+                  Sum over the members.
+                type: integer
+                format: int64
+              uploadedBytes:
+                description: >-
+                  Sum over the members.
+                type: integer
+                format: int64
+              tag:
+                description: >-
+                  Its tag in the repository of each VM.
+                type: string
+              setName:
+                description: >-
+                  The CocoonSet that the VMs belonged to.
+                type: string
+              setSpec:
+                description: >-
+                  The spec of that set, from which kubectl cocoon fork makes a new one.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              members:
+                description: >-
+                  Its VMs, in the order in which they are captured.
+                type: array
+                maxItems: 256
+                items:
+                  type: object
+                  properties:
+                    podName:
+                      description: >-
+                        The pod of the VM.
+                      type: string
+                    vmName:
+                      description: >-
+                        Name of the VM, and of its repository in the registry.
+                      type: string
+                    podUID:
+                      description: >-
+                        UID of the pod whose guest is captured.
+                      type: string
+                    vmID:
+                      description: >-
+                        Id of the VM that is captured while it runs.
+                      type: string
+                    sourceDigest:
+                      description: >-
+                        Digest of the hibernate manifest that the operator has chosen to copy.
+                      type: string
+                    state:
+                      description: >-
+                        Requested means that the node is asked to capture the running guest.
+                      type: string
+                      enum:
+                      - Pending
+                      - Requested
+                      - Ready
+                    digest:
+                      description: >-
+                        Digest of the manifest.
+                      type: string
+                    image:
+                      description: >-
+                        Image that the guest was made from.
+                      type: string
+                    backend:
+                      description: >-
+                        Hypervisor of the guest.
+                      type: string
+                    os:
+                      description: >-
+                        Operating system of the guest.
+                      type: string
+                    snapshotCompatibilityClass:
+                      description: >-
+                        CPU class that the guest needs.
+                      type: string
+                    storedBytes:
+                      description: >-
+                        Size of all layers, including those that other snapshots share.
+                      type: integer
+                      format: int64
+                    uploadedBytes:
+                      description: >-
+                        Size of the layers that were uploaded for it.
+                      type: integer
+                      format: int64
+                    creationTime:
+                      description: >-
+                        When the guest was saved.
+                      type: string
+                      format: date-time
+              conditions:
+                description: >-
+                  Standard conditions, one of each type.
+                type: array
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - type
+                items:
+                  type: object
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  properties:
+                    type:
+                      description: >-
+                        Type of the condition.
+                      type: string
+                      maxLength: 316
+                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                    status:
+                      description: >-
+                        True, False or Unknown.
+                      type: string
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                    reason:
+                      description: >-
+                        Machine-readable reason, in CamelCase.
+                      type: string
+                      minLength: 1
+                      maxLength: 1024
+                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                    message:
+                      description: >-
+                        Human-readable details. May be empty.
+                      type: string
+                      maxLength: 32768
+                    lastTransitionTime:
+                      description: >-
+                        When the status last changed.
+                      type: string
+                      format: date-time
+                    observedGeneration:
+                      description: >-
+                        The generation of the object that the condition was computed for.
+                      type: integer
+                      format: int64
+                      minimum: 0

@@ -1,0 +1,213 @@
+#include "cocoonset/checkpoints.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "meta/pod_metadata.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "pods/live.h"
+
+#define INFIX "-" CC_KIND_CHECKPOINT "-"
+#define EVENT_FAILED "CheckpointFailed"
+#define OVERDUE_MARGIN_S 60 /* beyond two intervals, for the push */
+
+int64_t op_checkpoint_number(const struct cc_cocoonsnapshot *snapshot, const char *pod_name) {
+    const char *name = snapshot->base.meta.name;
+    int64_t number = 0;
+    if (op_snapshot_is_kind(snapshot, CC_KIND_CHECKPOINT) && !cc_object_is_deleting(&snapshot->base.meta) &&
+        cc_text_starts_with(name, pod_name) && cc_text_starts_with(name + strlen(pod_name), INFIX))
+        cc_ignore(cc_parse_int64(name + strlen(pod_name) + strlen(INFIX), 1, INT32_MAX, &number), "it stays 0");
+    return number;
+}
+
+static const struct cc_cocoonsnapshot *snapshot_at(const struct op_pass *pass, size_t index) {
+    return cc_cocoonsnapshot_of(pass->snapshots.items[index]);
+}
+
+struct history {
+    const struct cc_cocoonsnapshot *last, *last_ready; /* NULL = none */
+    int64_t last_number, last_ready_number;
+};
+
+static struct history history_of(const struct op_pass *pass, const char *pod_name) {
+    struct history history = {0};
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        int64_t number = op_checkpoint_number(snapshot_at(pass, i), pod_name);
+        if (number > history.last_number) {
+            history.last = snapshot_at(pass, i);
+            history.last_number = number;
+        }
+        if (number > history.last_ready_number && cc_cocoonsnapshot_is_ready(snapshot_at(pass, i))) {
+            history.last_ready = snapshot_at(pass, i);
+            history.last_ready_number = number;
+        }
+    }
+    return history;
+}
+
+static bool is_of_vm(const struct cc_cocoonsnapshot *checkpoint, const struct cc_pod *pod) {
+    return checkpoint && cc_text_equal(checkpoint->planned[0].pod_uid, pod->base.meta.uid) &&
+           cc_text_equal(checkpoint->planned[0].vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
+}
+
+/* --- creating ----------------------------------------------------------------------------------------------------- */
+
+/* Each VM has its own second within the interval, which spreads the work of a node. */
+static int64_t due_s(const struct cc_cocoonsnapshot *last, int64_t interval_s) {
+    uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
+    for (const char *at = last->planned[0].vm_name; *at; at++)
+        hash = (hash ^ (unsigned char)*at) * UINT64_C(1099511628211);
+    int64_t began_s = last->planned[0].time.ns / CC_NS_PER_S, now_s = cc_now_wall().ns / CC_NS_PER_S;
+    if (began_s < 0 || began_s > now_s + interval_s)
+        return now_s; /* the clock has been set back */
+    return began_s + interval_s - (began_s + (int64_t)(hash % (uint64_t)interval_s)) % interval_s;
+}
+
+/* A cache that lacks the last checkpoint gives the same name again, and so no second one. */
+static const char *free_name(struct op_pass *pass, const char *pod_name, int64_t last_number) {
+    for (int64_t number = last_number + 1;; number++) {
+        const char *name = cc_arena_printf(&pass->arena, "%s" INFIX "%lld", pod_name, (long long)number);
+        const struct cc_cocoonsnapshot *taken cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, name);
+        if (!taken || op_checkpoint_number(taken, pod_name) > 0)
+            return name;
+    }
+}
+
+CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
+                            struct cc_err *err) {
+    struct op_stored tag cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct cc_snapshot_member member = op_member_of_pod(pod);
+    struct op_snapshot_plan plan = {.kind = CC_KIND_CHECKPOINT, .members = &member, .count = 1};
+    int rc = op_stored_read(op_pass_registry(pass), member.vm_name, CC_TAG_HIBERNATE, &tag, err);
+    if (rc != 0)
+        return rc;
+    member.vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
+    member.time = cc_now_wall();
+    if (tag.manifest && !op_stored_refusal(&tag, &user, &pass->arena))
+        *(is_of_vm(history->last, pod) ? &plan.supersedes : &member.source_digest) = tag.digest;
+    plan.name = free_name(pass, member.pod_name, history->last_number);
+    op_pass_recheck_after(pass, pass->set->checkpoints.interval_s * 1000);
+    return op_snapshots_create(pass, &plan, err);
+}
+
+/* Only a guest that the stored status lists is found again when its pod has gone. */
+static bool is_listed(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct cc_cocoonset_status *stored = op_pass_history(pass);
+    for (size_t i = 0; i < stored->guest_count; i++)
+        if (op_guest_is_in(&stored->guests[i], pod))
+            return true;
+    return false;
+}
+
+CC_YIELDS static int schedule(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
+                              struct cc_err *err) {
+    const struct cc_cocoonsnapshot *last = history->last;
+    if (!op_pod_is_awake(pod) || cc_cocoonset_is_suspended(pass->set) || (last && !cc_cocoonsnapshot_is_finished(last)))
+        return 0;
+    if (!is_listed(pass, pod)) {
+        op_pass_recheck_after(pass, OP_REQUEUE_WRITE_MS);
+        return 0;
+    }
+    int64_t wait_ms = is_of_vm(last, pod)
+                          ? due_s(last, pass->set->checkpoints.interval_s) * 1000 - cc_now_wall().ns / CC_NS_PER_MS
+                          : 0;
+    if (wait_ms <= 0)
+        return create(pass, pod, history, err);
+    op_pass_recheck_after(pass, wait_ms);
+    return 0;
+}
+
+/* In seconds since 1970. */
+static int64_t deadline_of(const struct op_pass *pass, const struct cc_pod *pod, const struct history *history) {
+    const struct cc_condition *ready = cc_condition_find(pod->conditions, pod->condition_count, "Ready");
+    struct cc_wall since = is_of_vm(history->last_ready, pod) ? history->last_ready->status.finished
+                           : ready                            ? ready->last_transition
+                                                              : pod->base.meta.creation;
+    return since.ns / CC_NS_PER_S + 2 * pass->set->checkpoints.interval_s + OVERDUE_MARGIN_S;
+}
+
+static void show_deadline(struct op_pass *pass, int64_t deadline_s) {
+    const char *labels[] = {op_pass_namespace(pass), op_pass_set_name(pass)};
+    if (deadline_s == INT64_MAX)
+        cc_metric_remove(pass->controller->metrics.checkpoint_deadline, labels);
+    else
+        cc_metric_set(pass->controller->metrics.checkpoint_deadline, (double)deadline_s, labels);
+}
+
+/* --- deleting ----------------------------------------------------------------------------------------------------- */
+
+static size_t count_newer_ready(const struct op_pass *pass, const char *pod_name, int64_t number) {
+    size_t count = 0;
+    for (size_t i = 0; i < pass->snapshots.count; i++)
+        count += op_checkpoint_number(snapshot_at(pass, i), pod_name) > number &&
+                 cc_cocoonsnapshot_is_ready(snapshot_at(pass, i));
+    return count;
+}
+
+/* The last one that failed stays, because it says when the next is due. */
+CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
+    const char *pod_name = snapshot->planned_count > 0 ? snapshot->planned[0].pod_name : "";
+    int64_t number = op_checkpoint_number(snapshot, pod_name);
+    if (number == 0 || cc_strlist_has(&pass->postponed_pods, pod_name))
+        return 0;
+    if (pass->set->checkpoints.interval_s == 0 || !op_is_managed_slot(pass->set, pod_name)) {
+        int rc = op_pass_confirm_set(pass, err);
+        return rc != 0 ? rc : op_snapshots_delete(pass, snapshot, err);
+    }
+    bool is_surplus = cc_cocoonsnapshot_is_ready(snapshot)
+                          ? count_newer_ready(pass, pod_name, number) >= (size_t)pass->set->checkpoints.keep
+                          : cc_cocoonsnapshot_is_finished(snapshot) && history_of(pass, pod_name).last != snapshot;
+    return is_surplus ? op_snapshots_delete(pass, snapshot, err) : 0;
+}
+
+int op_delete_checkpoints(struct op_pass *pass, struct cc_err *err) {
+    op_snapshots_list(pass);
+    if (!op_snapshots_are_on(pass) || (pass->snapshots.count == 0 && pass->set->checkpoints.interval_s == 0))
+        return 0;
+    int rc = op_snapshots_list_checkpoints(pass, err);
+    for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++) {
+        const struct cc_object_meta *meta = &pass->snapshots.items[i]->meta;
+        struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+        rc = cc_kube_delete(pass->controller->options.kube, &ref, &(struct cc_kube_delete_options){meta->uid, -1, NULL},
+                            err);
+        rc = rc == CC_NOT_FOUND ? 0 : rc;
+    }
+    return rc;
+}
+
+/* --- the step ----------------------------------------------------------------------------------------------------- */
+
+int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
+    bool is_on = pass->set->checkpoints.interval_s > 0;
+    int64_t deadline_s = INT64_MAX;
+    int rc = 0;
+    if (is_on && !op_pass_registry(pass))
+        pass->refusal = "spec.checkpoints needs a registry, and OCI_REGISTRY is \"none\": none are taken";
+    for (size_t i = 0; i < pass->pods.count && is_on; i++) {
+        const struct cc_pod *pod = pass->pods.items[i].pod;
+        if (!op_is_managed_slot(pass->set, pod->base.meta.name) ||
+            !cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)))
+            continue;
+        struct history history = history_of(pass, pod->base.meta.name);
+        if (op_pod_is_awake(pod) && deadline_of(pass, pod, &history) < deadline_s)
+            deadline_s = deadline_of(pass, pod, &history);
+        if (!op_snapshots_are_on(pass))
+            continue;
+        if (!is_of_vm(history.last_ready, pod) &&
+            !(is_of_vm(history.last, pod) && cc_cocoonsnapshot_is_finished(history.last)))
+            cc_strlist_add(&pass->unsaved_tags, &pass->arena, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+        rc = rc != 0 ? rc : schedule(pass, pod, &history, err);
+    }
+    show_deadline(pass, deadline_s);
+    for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
+        rc = prune(pass, snapshot_at(pass, i), err);
+    if (rc == 0 || rc == CC_CANCELED)
+        return rc;
+    if (rc != CC_CONFLICT)
+        op_pass_event(pass, CC_EVENT_WARNING, EVENT_FAILED, "%s", err->msg);
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    return 0;
+}

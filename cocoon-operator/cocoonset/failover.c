@@ -1,0 +1,228 @@
+#include "cocoonset/failover.h"
+
+#include "api/node.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/checkpoints.h"
+#include "cocoonset/losses.h"
+#include "cocoonset/seed.h"
+#include "cocoonset/undo.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "pods/live.h"
+
+#define NODE_RECHECK_MS 10000
+
+/* --- the node ----------------------------------------------------------------------------------------------------- */
+
+struct node_state {
+    bool exists, is_ready, is_out_of_service;
+    struct cc_wall created;
+    const char *host; /* "" = none */
+};
+
+CC_YIELDS static int read_node(struct op_pass *pass, const char *name, struct node_state *ret, struct cc_err *err) {
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *object = NULL;
+    *ret = (struct node_state){.host = ""};
+    int rc = cc_kube_get(pass->controller->options.kube,
+                         &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &json, err);
+    if (rc == 0)
+        rc = cc_node_decode(json, &object, err);
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    const struct cc_node *node = cc_node_of(object);
+    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    *ret = (struct node_state){true, ready && cc_text_equal(ready->status, "True"), node->is_out_of_service,
+                               object->meta.creation, cc_arena_strdup(&pass->arena, cc_node_host(node))};
+    cc_object_unref(object);
+    return 0;
+}
+
+/* Kubernetes does the same for the taint with effect NoExecute, but knows nothing of the host's own Node. */
+CC_YIELDS static int release_if_out_of_service(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_object_meta *meta = &pod->base.meta;
+    struct node_state node, host = {0};
+    op_pass_recheck_after(pass, NODE_RECHECK_MS);
+    int rc = read_node(pass, pod->node_name, &node, err);
+    if (rc != 0 || !node.exists || node.is_ready)
+        return rc;
+    if (!node.is_out_of_service && cc_name_is_dns1123_subdomain(node.host))
+        rc = read_node(pass, node.host, &host, err);
+    if (rc != 0 || !(node.is_out_of_service || host.is_out_of_service))
+        return rc;
+    rc = cc_kube_delete(pass->controller->options.kube,
+                        &(struct cc_kube_ref){&cc_pod_resource, meta->namespace, meta->name, NULL},
+                        &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = 0}, err);
+    if (rc == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_OUT_OF_SERVICE,
+                      "pod %s was deleted by force, because node %s is out of service", meta->name, pod->node_name);
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err) {
+    struct op_pods pods;
+    int rc = 0;
+    op_pass_all_pods(pass, &pods);
+    for (size_t i = 0; i < pods.count && rc == 0; i++) {
+        const struct cc_pod *pod = pods.items[i].pod;
+        bool is_hibernated = cc_pod_is_hibernating(pod) && cc_cocoonset_is_suspended(pass->set) &&
+                             cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
+        if (!cc_pod_is_ready(pod) && !is_hibernated && *pod->node_name &&
+            op_guests_find(&pass->guests, pod->base.meta.name))
+            rc = release_if_out_of_service(pass, pod, err);
+    }
+    op_pods_done(&pods);
+    return rc;
+}
+
+/* --- the guest ---------------------------------------------------------------------------------------------------- */
+
+static int64_t number_for(const struct cc_object *object, const struct cc_guest_status *guest) {
+    const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
+    int64_t number = op_checkpoint_number(snapshot, guest->pod_name);
+    return number > 0 && cc_text_equal(snapshot->planned[0].pod_uid, guest->pod_uid) ? number : 0;
+}
+
+/* The one with the highest number below that which has not failed; NULL = none. */
+static const struct cc_cocoonsnapshot *newest_below(const struct op_pass *pass, const struct cc_guest_status *guest,
+                                                    int64_t limit) {
+    const struct cc_cocoonsnapshot *newest = NULL;
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        const struct cc_object *object = pass->snapshots.items[i];
+        int64_t number = number_for(object, guest);
+        if (number > (newest ? number_for(&newest->base, guest) : 0) && number < limit &&
+            !cc_text_equal(cc_cocoonsnapshot_of(object)->status.phase, CC_SNAPSHOT_FAILED))
+            newest = cc_cocoonsnapshot_of(object);
+    }
+    return newest;
+}
+
+/* A Node that is younger than the checkpoint was deleted, and its agent has registered it again. */
+CC_YIELDS static int was_lost(struct op_pass *pass, const struct cc_guest_status *guest,
+                              const struct cc_cocoonsnapshot *checkpoint, bool *ret, struct cc_err *err) {
+    struct node_state node = {0};
+    *ret = op_loss_is_reported_gone(pass, guest);
+    int rc = *ret || cc_text_is_empty(guest->node_name) ? 0 : read_node(pass, guest->node_name, &node, err);
+    *ret = *ret || !node.is_ready || node.is_out_of_service || node.created.ns > checkpoint->base.meta.creation.ns;
+    return rc;
+}
+
+/* The next guest's checkpoints would soon take their place. The newest goes last, since it decides. */
+CC_YIELDS static int retire(struct op_pass *pass, const struct cc_guest_status *guest,
+                            const struct cc_cocoonsnapshot *newest, struct cc_err *err) {
+    int rc = 0;
+    for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
+        if (number_for(pass->snapshots.items[i], guest) > 0 && pass->snapshots.items[i] != &newest->base)
+            rc = op_snapshots_delete(pass, cc_cocoonsnapshot_of(pass->snapshots.items[i]), err);
+    return rc != 0 ? rc : op_undo_keep_checkpoint(pass, newest, err);
+}
+
+CC_YIELDS static int report(struct op_pass *pass, struct cc_guest_status *guest, const char *vm_name,
+                            const struct cc_cocoonsnapshot *checkpoint, struct cc_err *err) {
+    struct cc_wall taken = checkpoint->status.members[0].time;
+    char text[CC_RFC3339_BYTES];
+    op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_CHECKPOINT,
+                   "its VM on node %s was lost; it resumes from checkpoint %s of %s, which was %lld seconds old",
+                   guest->node_name, checkpoint->base.meta.name, cc_rfc3339_seconds(taken, text),
+                   (long long)(cc_now_wall().ns / CC_NS_PER_S - taken.ns / CC_NS_PER_S));
+    guest->hibernated = true;
+    return op_losses_store(pass, err);
+}
+
+/* A checkpoint that the registry has lost gives way to the one before it. */
+CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest, const char *vm_name,
+                            const struct op_stored *tag, struct cc_err *err) {
+    for (const struct cc_cocoonsnapshot *checkpoint = newest_below(pass, guest, INT64_MAX);
+         checkpoint && cc_cocoonsnapshot_is_ready(checkpoint);
+         checkpoint = newest_below(pass, guest, number_for(&checkpoint->base, guest))) {
+        const struct op_seed seed = {&checkpoint->status.members[0], guest->pod_name, vm_name};
+        const char *mark = op_seed_mark(pass, checkpoint, CC_KIND_CHECKPOINT);
+        if (cc_text_equal(op_stored_annotation(tag, CC_ANNOTATION_COPIED_FROM), mark))
+            return guest->hibernated ? 0 : report(pass, guest, vm_name, checkpoint, err);
+        /* Any other tag is a hibernate that came after the checkpoint. */
+        if (tag->manifest &&
+            !cc_text_equal(tag->digest, cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_SUPERSEDES)))
+            return 0;
+        int rc = op_seed_write(pass, checkpoint, &seed, mark, err);
+        if (rc != CC_INVALID && rc != CC_PROTOCOL)
+            return rc != 0 ? rc : report(pass, guest, vm_name, checkpoint, err);
+        cc_log_warn("checkpoint cannot be used", CC_KV("name", checkpoint->base.meta.name), CC_KV("error", err->msg));
+    }
+    return 0;
+}
+
+/* *ret_is_decided: the pod may be created. */
+CC_YIELDS static int decide(struct op_pass *pass, struct cc_guest_status *guest, bool *ret_is_decided,
+                            struct cc_err *err) {
+    const char *vm_name = op_pass_vm_name(pass, guest->pod_name);
+    const struct cc_pod *pod =
+        cc_pod_of(cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), guest->pod_name));
+    struct op_stored tag cc_cleanup(op_stored_done) = {0};
+    int rc =
+        pod ? 0 : op_read_live_pod(pass->controller->options.kube, op_pass_namespace(pass), guest->pod_name, &pod, err);
+    bool has_pod = pod != NULL, is_other = pod && !op_guest_is_in(guest, pod) && !op_pod_is_owned(pass->set, pod),
+         is_lost = true;
+    cc_pod_unref(pod);
+    *ret_is_decided = is_other; /* the create reports a pod that has taken the name */
+    if (rc == 0 && !has_pod)
+        rc = op_snapshots_list_checkpoints(pass, err);
+    if (rc != 0 || has_pod)
+        return rc;
+    const struct cc_cocoonsnapshot *newest = newest_below(pass, guest, INT64_MAX);
+    *ret_is_decided = !newest || cc_cocoonsnapshot_is_ready(newest);
+    if (!newest || !*ret_is_decided)
+        return 0;
+    rc = op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &tag, err);
+    if (rc == 0 && !tag.manifest)
+        rc = was_lost(pass, guest, newest, &is_lost, err);
+    if (rc != 0)
+        return rc;
+    bool fits = !op_seed_mismatch(pass, &newest->status.members[0], guest->pod_name, NULL) &&
+                op_reclaim_state(&pass->record, vm_name) != OP_VM_DISCARD;
+    if (is_lost && fits)
+        return resume(pass, guest, vm_name, &tag, err);
+    return tag.manifest ? 0 : retire(pass, guest, newest, err);
+}
+
+static bool may_have_checkpoint(struct op_pass *pass, const struct cc_guest_status *guest) {
+    if (op_pods_find(&pass->pods, guest->pod_name) || !op_is_managed_slot(pass->set, guest->pod_name) ||
+        (guest->hibernated && cc_cocoonset_is_suspended(pass->set)))
+        return false;
+    return pass->set->checkpoints.interval_s > 0 || newest_below(pass, guest, INT64_MAX);
+}
+
+static bool ends_reconcile(struct op_pass *pass, int rc, const struct cc_err *err) {
+    if (rc == CC_CANCELED || rc == CC_CONFLICT || !pass->guests.items)
+        return true;
+    if (rc != 0) {
+        op_pass_wait_for(pass, "FailingOver", "%s", err->msg);
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    }
+    return false;
+}
+
+int op_step_failover(struct op_pass *pass, struct cc_err *err) {
+    if (!op_snapshots_are_on(pass) || !pass->set->has_spec)
+        return 0;
+    int rc = pass->set->checkpoints.interval_s > 0 ? watch_silent_pods(pass, err) : 0;
+    for (size_t i = 0; !ends_reconcile(pass, rc, err); i++) {
+        if (i >= pass->guests.count)
+            return 0;
+        struct cc_guest_status *guest = &pass->guests.items[i];
+        const char *pod_name = guest->pod_name;
+        bool is_decided = !may_have_checkpoint(pass, guest);
+        if (is_decided) {
+            rc = 0;
+            continue;
+        }
+        rc = decide(pass, guest, &is_decided, err);
+        op_snapshots_list(pass);
+        if (rc != 0 || !is_decided) {
+            cc_strlist_add(&pass->postponed_pods, &pass->arena, pod_name);
+            op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+        }
+    }
+    return cc_err_wrap(err, "fail over");
+}

@@ -1,0 +1,240 @@
+#include "snapshot/capture.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "meta/vm_spec.h"
+#include "oci/reference.h"
+#include "pods/copies.h"
+#include "pods/live.h"
+#include "snapshot/members.h"
+
+#define REASON_CAPTURING "Capturing"
+#define REASON_CAPTURE_FAILED "CaptureFailed"
+#define REASON_SOURCE_GONE "SourceGone"
+
+struct step {
+    struct op_snapshot_reconcile *reconcile;
+    struct cc_snapshot_member *member;
+    const struct cc_pod *pod; /* a reference; NULL = there is none */
+    bool is_first;            /* no earlier member is incomplete */
+};
+
+static bool is_requested(const struct cc_snapshot_member *member) {
+    return cc_text_equal(member->state, CC_MEMBER_REQUESTED);
+}
+
+static bool is_same_pod(const struct step *step) {
+    return step->pod && (!*step->member->pod_uid || cc_text_equal(step->member->pod_uid, step->pod->base.meta.uid));
+}
+
+static const char *vm_id_of(const struct step *step) {
+    return step->pod ? cc_pod_annotation(step->pod, CC_KEY_VM_ID) : "";
+}
+
+static bool can_be_captured(const struct step *step) {
+    return is_same_pod(step) && !cc_object_is_deleting(&step->pod->base.meta) && cc_pod_is_woken_at(step->pod, 0) &&
+           cc_text_equal(cc_pod_annotation(step->pod, CC_KEY_VM_NAME), step->member->vm_name);
+}
+
+static bool has_request(const struct step *step) {
+    const char *key = cc_arena_printf(&step->reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", step->reconcile->status.tag);
+    return is_requested(step->member) && can_be_captured(step) && cc_text_equal(vm_id_of(step), step->member->vm_id) &&
+           cc_text_equal(cc_pod_annotation(step->pod, key), step->member->vm_id);
+}
+
+/* Anything but waiting and requesting rests on a live read. */
+CC_YIELDS static int read_pod(struct step *step, struct cc_err *err) {
+    const char *namespace = op_snapshot_namespace(step->reconcile);
+    step->pod = cc_pod_of(cc_cache_get(step->reconcile->options->pods, namespace, step->member->pod_name));
+    if (can_be_captured(step) && (!*step->member->vm_id || cc_text_equal(vm_id_of(step), step->member->vm_id)))
+        return 0;
+    cc_pod_unref(cc_take(step->pod));
+    return op_read_live_pod(step->reconcile->options->kube, namespace, step->member->pod_name, &step->pod, err);
+}
+
+/* --- the tag ------------------------------------------------------------------------------------------------------ */
+
+/* The request goes first: one that outlived a Ready member would have the tag written again after its deletion. */
+CC_YIELDS static int complete(struct step *step, const struct op_stored *stored, struct cc_err *err) {
+    struct cc_snapshot_member *member = step->member;
+    struct cc_arena *arena = &step->reconcile->arena;
+    struct cc_snapshot_facts facts;
+    int rc = cc_snapshot_examine(step->reconcile->options->registry, member->vm_name, stored->manifest, &facts, err);
+    if (rc == 0 && is_requested(member))
+        rc = op_snapshot_request(step->reconcile, member, false, err);
+    if (rc != 0)
+        return rc;
+    member->state = CC_SNAPSHOT_READY;
+    member->digest = cc_arena_strdup(arena, stored->digest);
+    member->image =
+        cc_arena_strdup(arena, cc_text_or(op_stored_annotation(stored, CC_ANNOTATION_BASE_IMAGE), member->image));
+    member->backend = cc_arena_strdup(arena, cc_text_or(facts.hypervisor, member->backend));
+    member->stored_bytes = facts.stored_bytes;
+    member->uploaded_bytes = facts.uploaded_bytes;
+    member->time = cc_wall_is_set(facts.created) ? facts.created : cc_now_wall();
+    return 0;
+}
+
+/* A tag with a missing blob is not complete, and its node pushes it again. */
+CC_YIELDS static int look_at_tag(struct step *step, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    int rc = op_stored_read(step->reconcile->options->registry, step->member->vm_name, step->reconcile->status.tag,
+                            &stored, err);
+    if (rc != 0 || !stored.manifest)
+        return rc;
+    rc = complete(step, &stored, err);
+    return rc == CC_PROTOCOL ? 0 : rc;
+}
+
+static struct cc_snapshot_owner user_of(struct step *step) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    const struct cc_object *set =
+        cc_cache_get(reconcile->options->sets, op_snapshot_namespace(reconcile), reconcile->status.set_name);
+    const char *adopts = set ? cc_strmap_text(&set->meta.annotations, CC_KEY_ADOPT_SNAPSHOTS) : "";
+    struct cc_snapshot_owner user = {
+        /* The set's controller has judged the cluster of what it has planned. */
+        .cluster = *step->member->source_digest ? "" : cc_text_or(reconcile->options->cluster_id, ""),
+        .namespace = op_snapshot_namespace(reconcile),
+        .set = reconcile->status.set_name,
+        .adopts = cc_arena_printf(&reconcile->arena, "%s,%s", adopts,
+                                  step->pod ? cc_pod_annotation(step->pod, CC_KEY_ADOPT_SNAPSHOTS) : "")};
+    cc_object_unref(set);
+    return user;
+}
+
+/* Leaves the member as it is when there is nothing to copy. Damage and a refusal are final: a discard may be waiting.
+ */
+CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_err *err) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    const struct cc_registry *registry = reconcile->options->registry;
+    const char *vm_name = step->member->vm_name, *tag = reconcile->status.tag;
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_owner user = user_of(step);
+    int rc = op_snapshot_write(reconcile, err);
+    if (rc != 0)
+        return rc;
+    rc = op_stored_read(registry, vm_name, reference, &stored, err);
+    const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);
+    if (refusal)
+        rc = cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", vm_name, CC_TAG_HIBERNATE, refusal);
+    if (rc == 0 && stored.manifest)
+        rc =
+            op_stored_copy(registry, vm_name, &stored, vm_name, tag, (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+    if (rc == 0)
+        return stored.manifest ? complete(step, &stored, err) : 0;
+    if (rc != CC_PROTOCOL && rc != CC_INVALID && err->status != 403)
+        return rc;
+    op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
+                         err->msg);
+    return 0;
+}
+
+/* --- the pod ------------------------------------------------------------------------------------------------------ */
+
+/* The error that the node is retrying; NULL = none. */
+static const char *node_error(const struct step *step) {
+    const char *result = cc_pod_annotation(step->pod, CC_KEY_CAPTURE_RESULT), *tag = step->reconcile->status.tag;
+    return cc_text_starts_with(result, tag) && result[strlen(tag)] == ' ' ? result + strlen(tag) + 1 : NULL;
+}
+
+/* The status says Requested before the pod does, so that a deletion finds every request. */
+CC_YIELDS static int request(struct step *step, struct cc_err *err) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    struct cc_snapshot_member *member = step->member;
+    const char *error = node_error(step);
+    bool is_there = has_request(step);
+    member->state = CC_MEMBER_REQUESTED;
+    member->pod_uid = cc_arena_strdup(&reconcile->arena, step->pod->base.meta.uid);
+    member->vm_id = cc_arena_strdup(&reconcile->arena, vm_id_of(step));
+    if (error)
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURE_FAILED,
+                             "node %s retries the capture of pod %s: %s", step->pod->node_name, member->pod_name,
+                             error);
+    else
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING,
+                             "waiting for node %s to capture pod %s, which needs a vk-cocoon later than 0.1.0",
+                             step->pod->node_name, member->pod_name);
+    int rc = op_snapshot_write(reconcile, err);
+    return rc != 0 || is_there ? rc : op_snapshot_request(reconcile, member, true, err);
+}
+
+static void give_up(struct step *step) {
+    op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_FAILED, REASON_SOURCE_GONE,
+                         "the guest of pod %s was replaced or deleted before it was captured; create a new snapshot",
+                         step->member->pod_name);
+}
+
+/* For a member that has never had a guest. */
+static bool is_still_wanted(struct step *step) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    const struct cc_object *set =
+        cc_cache_get(reconcile->options->sets, op_snapshot_namespace(reconcile), reconcile->status.set_name);
+    struct cc_strlist slots = {0};
+    if (set)
+        op_managed_slots(cc_cocoonset_of(set), &reconcile->arena, &slots);
+    /* The cache may not have a set that was created together with its snapshot. */
+    bool is_young = cc_now_wall().ns - reconcile->first->base.meta.creation.ns < 60 * CC_NS_PER_S;
+    cc_object_unref(set);
+    return is_young || cc_strlist_has(&slots, step->member->pod_name);
+}
+
+static bool is_settled(const struct step *step) {
+    return cc_text_equal(step->member->state, CC_SNAPSHOT_READY) ||
+           cc_text_equal(step->reconcile->status.phase, CC_SNAPSHOT_FAILED);
+}
+
+/* The pod is read before the tag: once its VM is known to be gone, a tag that is absent stays so. */
+CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
+    struct cc_snapshot_member *member = step->member;
+    /* A checkpoint is of one VM: its place among the others says nothing about a later one. */
+    bool is_of_one_vm = step->reconcile->first->planned_count > 0;
+    int rc = read_pod(step, err);
+    if (rc == 0 && is_requested(member))
+        rc = look_at_tag(step, err);
+    if (rc == 0 && !is_settled(step) && !is_of_one_vm && !*vm_id_of(step))
+        rc = copy(step, CC_TAG_HIBERNATE, err);
+    if (rc != 0 || is_settled(step))
+        return rc;
+    if (is_of_one_vm ? !is_same_pod(step) || !cc_text_equal(vm_id_of(step), member->vm_id)
+                     : !is_same_pod(step) && (*member->pod_uid || !is_still_wanted(step)))
+        give_up(step);
+    else if (step->is_first && can_be_captured(step))
+        return request(step, err);
+    else if (step->is_first)
+        op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_PENDING, OP_REASON_SOURCE_NOT_READY,
+                             "the guest of pod %s is neither ready nor hibernated; it is captured once it is",
+                             member->pod_name);
+    return 0;
+}
+
+CC_YIELDS static int capture_manifest(struct step *step, struct cc_err *err) {
+    int rc = look_at_tag(step, err);
+    if (rc == 0 && !is_settled(step))
+        rc = copy(step, step->member->source_digest, err);
+    if (rc == 0 && !is_settled(step))
+        give_up(step);
+    return rc;
+}
+
+int op_capture_members(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    bool is_complete = true;
+    if (cc_text_is_empty(status->phase))
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING, "the capture has begun");
+    for (size_t i = 0; i < status->member_count; i++) {
+        struct step step = {.reconcile = reconcile, .member = &status->members[i], .is_first = is_complete};
+        int rc = is_settled(&step)             ? 0
+                 : *step.member->source_digest ? capture_manifest(&step, err)
+                                               : capture_guest(&step, err);
+        cc_pod_unref(step.pod);
+        if (rc != 0)
+            return rc;
+        is_complete = is_complete && cc_text_equal(step.member->state, CC_SNAPSHOT_READY);
+    }
+    if (cc_text_equal(status->phase, CC_SNAPSHOT_FAILED))
+        return op_snapshot_withdraw(reconcile, err);
+    if (is_complete)
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_READY, "Captured", "every VM is in the registry");
+    return 0;
+}

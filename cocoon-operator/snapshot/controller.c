@@ -1,0 +1,238 @@
+#include "snapshot/controller.h"
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "kube/backoff.h"
+#include "kube/patch.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "pods/copies.h"
+#include "pods/failures.h"
+#include "snapshot/capture.h"
+#include "snapshot/deletion.h"
+#include "snapshot/members.h"
+
+#define WORKERS 4
+#define IN_USE_RECHECK_MS 2000
+
+struct op_snapshot {
+    struct cc_loop *loop;
+    struct op_snapshot_options options;
+    struct cc_work_queue *queue;
+    struct op_failures *failures;
+    struct cc_metric *finished; /* kind, result */
+    size_t by_awaited_pod, sets_by_snapshot;
+};
+
+/* --- watches ------------------------------------------------------------------------------------------------------ */
+
+CC_NO_YIELD static const char *index_by_awaited_pod(const struct cc_object *object, struct cc_arena *arena) {
+    const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
+    const char *name = snapshot->source_name;
+    if (cc_cocoonsnapshot_is_finished(snapshot))
+        return NULL;
+    for (size_t i = snapshot->status.member_count; i-- > 0;)
+        if (!cc_text_equal(snapshot->status.members[i].state, CC_SNAPSHOT_READY))
+            name = snapshot->status.members[i].pod_name;
+    return cc_arena_printf(arena, "%s/%s", object->meta.namespace, name);
+}
+
+static void enqueue(struct op_snapshot *controller, const struct cc_object *snapshot, bool initial) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    cc_work_queue_add(controller->queue, cc_object_key(&snapshot->meta, &arena), initial);
+}
+
+/* A status that this replica has written needs no reconcile. One of the previous leader may end a wait. */
+CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, const struct cc_object *after,
+                                    bool initial) {
+    struct op_snapshot *controller = ctx;
+    if (!after)
+        cc_event_recorder_forget(controller->options.events, before->meta.uid);
+    if (!before || !after || !cc_text_equal(before->meta.uid, after->meta.uid) ||
+        before->meta.generation != after->meta.generation || before->meta.deletion.ns != after->meta.deletion.ns ||
+        after->meta.finalizers.count < before->meta.finalizers.count ||
+        cc_cocoonsnapshot_is_finished(cc_cocoonsnapshot_of(before)) !=
+            cc_cocoonsnapshot_is_finished(cc_cocoonsnapshot_of(after)))
+        enqueue(controller, after ? after : before, initial);
+}
+
+static bool is_same_for_capture(const struct cc_pod *a, const struct cc_pod *b) {
+    return cc_text_equal(a->base.meta.uid, b->base.meta.uid) && cc_pod_is_woken_at(a, 0) == cc_pod_is_woken_at(b, 0) &&
+           cc_text_equal(cc_pod_annotation(a, CC_KEY_VM_ID), cc_pod_annotation(b, CC_KEY_VM_ID)) &&
+           cc_text_equal(cc_pod_annotation(a, CC_KEY_CAPTURE_RESULT), cc_pod_annotation(b, CC_KEY_CAPTURE_RESULT));
+}
+
+CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
+    struct op_snapshot *controller = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_object_list waiting;
+    if (initial || cc_cache_count(controller->options.snapshots) == 0 ||
+        (before && after && is_same_for_capture(cc_pod_of(before), cc_pod_of(after))))
+        return;
+    cc_cache_by_index(controller->options.snapshots, controller->by_awaited_pod,
+                      cc_object_key(&(after ? after : before)->meta, &arena), &waiting);
+    for (size_t i = 0; i < waiting.count; i++)
+        enqueue(controller, waiting.items[i], false);
+    cc_object_list_done(&waiting);
+}
+
+/* --- reconcile ---------------------------------------------------------------------------------------------------- */
+
+/* A set is copying its tags. */
+static bool is_in_use(const struct op_snapshot *controller, const char *key) {
+    struct cc_object_list sets;
+    bool is_found = false;
+    cc_cache_by_index(controller->options.sets, controller->sets_by_snapshot, key, &sets);
+    for (size_t i = 0; i < sets.count; i++) {
+        const struct cc_cocoonset *set = cc_cocoonset_of(sets.items[i]);
+        is_found |=
+            !cc_object_is_deleting(&set->base.meta) && (cc_text_equal(set->origin_status.phase, CC_RESTORE_REPLACING) ||
+                                                        cc_text_equal(set->restore_status.phase, CC_RESTORE_REPLACING));
+    }
+    cc_object_list_done(&sets);
+    return is_found;
+}
+
+static void announce(const struct op_snapshot *controller, struct op_snapshot_reconcile *reconcile) {
+    const struct cc_cocoonsnapshot *snapshot = reconcile->snapshot;
+    bool is_checkpoint =
+        cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_CHECKPOINT);
+    bool is_ready = cc_cocoonsnapshot_is_ready(snapshot);
+    cc_metric_add(controller->finished, 1,
+                  (const char *[]){is_checkpoint ? "checkpoint" : "snapshot", is_ready ? "ready" : "failed"});
+    /* A checkpoint that a hibernate has overtaken is routine. */
+    if (!is_ready && !is_checkpoint)
+        op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotFailed", cc_cocoonsnapshot_message(snapshot));
+}
+
+CC_YIELDS static int take(const struct op_snapshot *controller, struct op_snapshot_reconcile *reconcile,
+                          struct cc_err *err) {
+    int rc = 0;
+    if (!controller->options.registry)
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, "RegistryRequired",
+                             "a snapshot needs a registry, and OCI_REGISTRY is \"none\"");
+    else if (reconcile->status.member_count == 0)
+        rc = op_members_resolve(reconcile, err);
+    if (rc == 0 && controller->options.registry && reconcile->status.member_count > 0)
+        rc = op_capture_members(reconcile, err);
+    if (rc == 0)
+        rc = op_snapshot_write(reconcile, err);
+    if (rc == 0 && cc_cocoonsnapshot_is_finished(reconcile->snapshot))
+        announce(controller, reconcile);
+    else if (rc == 0 && controller->options.registry)
+        reconcile->requeue_after_ms = OP_SNAPSHOT_POLL_MS;
+    return rc;
+}
+
+CC_YIELDS static int run_steps(const struct op_snapshot *controller, struct op_snapshot_reconcile *reconcile,
+                               const char *key, struct cc_err *err) {
+    const struct cc_object_meta *meta = &reconcile->first->base.meta;
+    if (cc_object_is_deleting(meta) && is_in_use(controller, key)) {
+        reconcile->requeue_after_ms = IN_USE_RECHECK_MS;
+        return 0;
+    }
+    if (cc_object_is_deleting(meta))
+        return op_snapshot_delete(reconcile, err);
+    int rc = op_snapshot_patch(reconcile, cc_patch_add_finalizer(meta, CC_FINALIZER_SNAPSHOT), err);
+    if (rc != 0)
+        return rc;
+    return cc_cocoonsnapshot_is_finished(reconcile->first) ? op_snapshot_expire(reconcile, err)
+                                                           : take(controller, reconcile, err);
+}
+
+CC_YIELDS static void report_failure(struct op_snapshot_reconcile *reconcile, const struct cc_err *failure) {
+    op_snapshot_event(reconcile, CC_EVENT_WARNING, OP_EVENT_RECONCILE_FAILED, failure->msg);
+    if (cc_cocoonsnapshot_is_finished(reconcile->snapshot) ||
+        cc_text_equal(reconcile->status.phase, CC_SNAPSHOT_FAILED) ||
+        cc_text_equal(reconcile->status.phase, CC_SNAPSHOT_READY))
+        return;
+    op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, OP_EVENT_RECONCILE_FAILED, "%s", failure->msg);
+    cc_ignore(op_snapshot_write(reconcile, &(struct cc_err){0}), "the reconcile has failed already, and is retried");
+}
+
+CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconcile_result *ret, struct cc_err *err) {
+    struct op_snapshot *controller = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct op_snapshot_reconcile reconcile;
+    const char *namespace, *name;
+    cc_object_key_split(key, &arena, &namespace, &name);
+    const struct cc_object *snapshot = cc_cache_get(controller->options.snapshots, namespace, name);
+    if (!snapshot) {
+        op_failures_clear(controller->failures, key);
+        return 0;
+    }
+    op_snapshot_begin(&reconcile, &controller->options, cc_cocoonsnapshot_of(snapshot));
+    int rc = run_steps(controller, &reconcile, key, err);
+    /* The object has changed or gone, and the cache is about to show that. */
+    ret->requeue = rc == CC_CONFLICT || rc == CC_NOT_FOUND;
+    ret->requeue_after_ms = rc == 0 ? reconcile.requeue_after_ms : 0;
+    if (rc == 0)
+        op_failures_clear(controller->failures, key);
+    else if (!ret->requeue && op_failures_note(controller->failures, key, err))
+        report_failure(&reconcile, err);
+    op_snapshot_end(&reconcile);
+    return ret->requeue ? 0 : rc;
+}
+
+/* --- life --------------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static int ignore_item(void *ctx CC_UNUSED, const json_t *item CC_UNUSED, struct cc_err *err CC_UNUSED) {
+    return 0;
+}
+
+int op_snapshots_are_served(const struct cc_kube *kube, bool *ret, struct cc_err *err) {
+    const struct cc_kube_selection few = {
+        .resource = &cc_cocoonsnapshot_resource, .namespace = "", .field_selector = "metadata.name=none"};
+    struct cc_kube_backoff backoff = {0};
+    for (;;) {
+        struct cc_err cause = {0};
+        *ret = cc_kube_list(kube, &few, ignore_item, NULL, NULL, NULL, &cause) == 0;
+        bool is_refused = cause.status == 403 || cause.status == 404;
+        if (!*ret && is_refused)
+            cc_log_warn("CocoonSnapshots, checkpoints and the undo for discards are off; install the CRD and the "
+                        "rights of the chart, and restart the operator",
+                        CC_KV("error", cause.msg));
+        if (*ret || is_refused)
+            return 0;
+        int rc = cc_sleep_ms(cc_kube_backoff_next(&backoff), NULL);
+        if (rc != 0)
+            return cc_err_set(err, rc, "list CocoonSnapshots: %s", cause.msg);
+    }
+}
+
+struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapshot_options *options) {
+    static const char *const labels[] = {"kind", "result", NULL};
+    struct op_snapshot *controller = CC_NEW(struct op_snapshot);
+    controller->loop = loop;
+    controller->options = *options;
+    controller->failures = op_failures_new();
+    controller->queue =
+        cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});
+    if (options->metrics)
+        controller->finished = cc_metrics_counter(options->metrics, "cocoon_operator_snapshot_total",
+                                                  "CocoonSnapshots that became ready or failed.", labels);
+    controller->by_awaited_pod = cc_cache_add_index(options->snapshots, index_by_awaited_pod);
+    controller->sets_by_snapshot = cc_cache_add_index(options->sets, op_index_by_awaited_snapshot);
+    cc_cache_add_handler(options->snapshots, on_snapshot, controller);
+    cc_cache_add_handler(options->pods, on_pod, controller);
+    return controller;
+}
+
+int op_snapshot_run(struct op_snapshot *controller, struct cc_err *err) {
+    struct cc_controller_options options = {.name = "cocoonsnapshot",
+                                            .kind = "CocoonSnapshot",
+                                            .queue = controller->queue,
+                                            .workers = WORKERS,
+                                            .reconcile = reconcile_key,
+                                            .ctx = controller,
+                                            .metrics = controller->options.metrics};
+    return cc_controller_run(controller->loop, &options, err);
+}
+
+void op_snapshot_free(struct op_snapshot *controller) {
+    if (!controller)
+        return;
+    cc_work_queue_free(controller->queue);
+    op_failures_free(controller->failures);
+    free(controller);
+}

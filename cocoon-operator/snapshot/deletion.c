@@ -1,0 +1,58 @@
+#include "snapshot/deletion.h"
+
+#include "base/text.h"
+#include "kube/patch.h"
+#include "meta/keys.h"
+#include "oci/delete_tag.h"
+
+static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
+    return duration_ms - (cc_now_wall().ns / CC_NS_PER_MS - since.ns / CC_NS_PER_MS);
+}
+
+/* Only the version that was read is deleted: its user may have extended the time since. */
+int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_cocoonsnapshot *snapshot = reconcile->snapshot;
+    const struct cc_object_meta *meta = &snapshot->base.meta;
+    if (snapshot->ttl_seconds < 0 || !cc_wall_is_set(snapshot->status.finished))
+        return 0;
+    reconcile->requeue_after_ms = left_ms(snapshot->status.finished, snapshot->ttl_seconds * 1000);
+    if (reconcile->requeue_after_ms > 0)
+        return 0;
+    reconcile->requeue_after_ms = 0;
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
+    return cc_kube_delete(reconcile->options->kube, &ref, &options, err);
+}
+
+/* *ret_wait_ms > 0: the tag is absent, and a node may still be writing it. */
+CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
+                              int64_t *ret_wait_ms, struct cc_err *err) {
+    const struct cc_registry *registry = reconcile->options->registry;
+    int64_t wait_ms =
+        cc_text_equal(member->state, CC_MEMBER_REQUESTED) ? left_ms(reconcile->status.withdrawn, OP_LATE_WRITE_MS) : 0;
+    struct cc_tag_deletion deletion = {0};
+    bool is_present = false;
+    int rc = cc_registry_has_tag(registry, member->vm_name, reconcile->status.tag, &is_present, err);
+    if (rc == 0 && is_present)
+        rc = cc_registry_delete_tag_reporting(registry, member->vm_name, reconcile->status.tag, &deletion, err);
+    if (deletion.storage_kept)
+        op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotStorageNotFreed", deletion.message);
+    if (!is_present && wait_ms > 0)
+        *ret_wait_ms = wait_ms;
+    return rc;
+}
+
+int op_snapshot_delete(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    if (!cc_strlist_has(&reconcile->snapshot->base.meta.finalizers, CC_FINALIZER_SNAPSHOT))
+        return 0;
+    int rc = op_snapshot_withdraw(reconcile, err);
+    if (rc == 0)
+        rc = op_snapshot_write(reconcile, err);
+    for (size_t i = 0; i < status->member_count && rc == 0 && reconcile->options->registry; i++)
+        rc = drop_tag(reconcile, &status->members[i], &reconcile->requeue_after_ms, err);
+    if (rc != 0 || reconcile->requeue_after_ms > 0)
+        return rc;
+    return op_snapshot_patch(reconcile,
+                             cc_patch_remove_finalizer(&reconcile->snapshot->base.meta, CC_FINALIZER_SNAPSHOT), err);
+}

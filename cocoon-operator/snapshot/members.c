@@ -1,0 +1,177 @@
+#include "snapshot/members.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/pod_metadata.h"
+#include "meta/records.h"
+#include "meta/vm_spec.h"
+#include "oci/reference.h"
+#include "pods/copies.h"
+#include "pods/live.h"
+
+#define REASON_UNSUPPORTED "Unsupported"
+
+/* The strings are copied. A guest that cannot be saved fails the whole snapshot. */
+static void add(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_member member) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    const char **texts[] = {&member.pod_name, &member.vm_name, &member.pod_uid,       &member.image,
+                            &member.backend,  &member.os,      &member.snapshot_class};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(texts); i++)
+        *texts[i] = cc_arena_strdup(&reconcile->arena, *texts[i]);
+    member.state = CC_SNAPSHOT_PENDING;
+    if (!cc_os_can_hibernate(member.os))
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
+                             "pod %s is a macOS guest, which cannot be saved; take snapshots of other pods one by one",
+                             member.pod_name);
+    else if (!cc_repository_is_valid(member.vm_name))
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
+                             "pod %s has no VM that a node manages; the source must be such a pod, or a CocoonSet",
+                             member.pod_name);
+    status->members[status->member_count++] = member;
+}
+
+static void reserve(struct op_snapshot_reconcile *reconcile, size_t count) {
+    reconcile->status.members = CC_ARENA_ARRAY(&reconcile->arena, struct cc_snapshot_member, count + 1);
+}
+
+static void report_missing(struct op_snapshot_reconcile *reconcile) {
+    op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, OP_REASON_SOURCE_NOT_FOUND,
+                         "%s %s does not exist in namespace %s; the snapshot is taken once it does",
+                         reconcile->first->source_kind, reconcile->first->source_name,
+                         op_snapshot_namespace(reconcile));
+}
+
+/* *ret: a reference, or NULL. Keeps the spec for the status, so that a fork can be made when the set is gone. */
+CC_YIELDS static int read_set(struct op_snapshot_reconcile *reconcile, const char *name, struct cc_object **ret,
+                              struct cc_err *err) {
+    struct cc_kube_ref ref = {&cc_cocoonset_resource, op_snapshot_namespace(reconcile), name, NULL};
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = cc_kube_get(reconcile->options->kube, &ref, &json, err);
+    if (rc == 0)
+        rc = cc_cocoonset_decode(json, ret, err);
+    if (rc == 0)
+        reconcile->set_spec = json_deep_copy(cc_json_member(json, "spec"));
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+CC_YIELDS static int resolve_pod(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_pod *pod = NULL;
+    struct cc_object *set = NULL;
+    int rc = op_read_live_pod(reconcile->options->kube, op_snapshot_namespace(reconcile), reconcile->first->source_name,
+                              &pod, err);
+    const char *set_name = pod ? cc_owner_set(&pod->base.meta) : "";
+    if (rc == 0 && *set_name)
+        rc = read_set(reconcile, set_name, &set, err);
+    if (rc == 0 && !pod)
+        report_missing(reconcile);
+    if (rc == 0 && pod) {
+        struct cc_snapshot_member member = op_member_of_pod(pod);
+        member.vm_name = cc_pod_is_managed(pod) ? member.vm_name : "";
+        reserve(reconcile, 1);
+        add(reconcile, member);
+        reconcile->status.set_name = cc_arena_strdup(&reconcile->arena, set_name);
+    }
+    cc_object_unref(set);
+    cc_pod_unref(pod);
+    return rc;
+}
+
+static const struct cc_guest_status *find_guest(const struct cc_cocoonset *set, const char *pod_name) {
+    for (size_t i = 0; i < set->status.guest_count; i++)
+        if (cc_text_equal(set->status.guests[i].pod_name, pod_name))
+            return &set->status.guests[i];
+    return NULL;
+}
+
+/* A suspended set creates no VM, so a slot without a guest would be waited for in vain. */
+static void add_slot(struct op_snapshot_reconcile *reconcile, const struct cc_cocoonset *set,
+                     const struct cc_reclaim_record *record, const char *pod_name) {
+    const char *namespace = op_snapshot_namespace(reconcile);
+    const struct cc_guest_status *guest = find_guest(set, pod_name);
+    const struct cc_pod *pod = cc_pod_of(cc_cache_get(reconcile->options->pods, namespace, pod_name));
+    const char *vm_name = cc_reclaim_vm_name(record, namespace, pod_name, &reconcile->arena);
+    bool is_own = pod && cc_text_equal(cc_owner_set(&pod->base.meta), set->base.meta.name);
+    struct cc_snapshot_member member = is_own ? op_member_of_pod(pod) : op_member_of_slot(set, pod_name, vm_name);
+    member.pod_uid = guest ? guest->pod_uid : "";
+    if (guest || !cc_cocoonset_is_suspended(set) || cc_strlist_has(&record->restore, vm_name) ||
+        (is_own && *cc_pod_annotation(pod, CC_KEY_VM_ID)))
+        add(reconcile, member);
+    cc_pod_unref(pod);
+}
+
+static void add_slots(struct op_snapshot_reconcile *reconcile, const struct cc_cocoonset *set) {
+    struct cc_reclaim_record record = {0};
+    struct cc_strlist slots;
+    op_managed_slots(set, &reconcile->arena, &slots);
+    if (slots.count > CC_SNAPSHOT_MEMBERS_MAX) {
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
+                             "the set has %zu VMs, and a snapshot holds at most %d; take snapshots of single pods",
+                             slots.count, CC_SNAPSHOT_MEMBERS_MAX);
+        return;
+    }
+    cc_ignore(cc_reclaim_parse(cc_strmap_get(&set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &reconcile->arena,
+                               &record),
+              "the set's own reconciles report it");
+    reserve(reconcile, slots.count);
+    for (size_t i = 0; i < slots.count; i++)
+        add_slot(reconcile, set, &record, slots.items[i]);
+    if (reconcile->status.member_count == 0)
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, OP_REASON_SOURCE_NOT_READY,
+                             "the set is suspended and has never had a VM; the snapshot is taken once it is resumed");
+}
+
+CC_YIELDS static int resolve_set(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    struct cc_object *set = NULL;
+    int rc = read_set(reconcile, reconcile->first->source_name, &set, err);
+    if (rc == 0 && (!set || !cc_cocoonset_of(set)->has_spec))
+        report_missing(reconcile);
+    else if (rc == 0)
+        add_slots(reconcile, cc_cocoonset_of(set));
+    reconcile->status.set_name = reconcile->first->source_name;
+    cc_object_unref(set);
+    return rc;
+}
+
+/* Users can write that annotation too, and the registry holds the guests of every namespace. */
+static void resolve_planned(struct op_snapshot_reconcile *reconcile) {
+    const struct cc_cocoonsnapshot *snapshot = reconcile->first;
+    const char *set_name = cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SET_NAME);
+    reserve(reconcile, snapshot->planned_count);
+    for (size_t i = 0; i < snapshot->planned_count; i++) {
+        const struct cc_snapshot_member *member = &snapshot->planned[i];
+        if (!cc_is_vm_name_of_set(op_snapshot_namespace(reconcile), set_name, member->vm_name) ||
+            !cc_name_is_dns1123_subdomain(member->pod_name) ||
+            (!cc_digest_is_valid(member->source_digest) && (*member->source_digest || !*member->pod_uid)))
+            op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
+                                 "annotation " CC_KEY_SNAPSHOT_MEMBERS
+                                 " is the operator's; create the snapshot without it");
+        add(reconcile, *member);
+    }
+    reconcile->status.set_name = set_name;
+}
+
+int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_cocoonsnapshot *snapshot = reconcile->first;
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    bool is_checkpoint =
+        cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_CHECKPOINT);
+    int rc = 0;
+    if (snapshot->planned_count > 0)
+        resolve_planned(reconcile);
+    else if (!cc_name_is_dns1123_subdomain(snapshot->source_name))
+        report_missing(reconcile);
+    else if (cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind))
+        rc = resolve_set(reconcile, err);
+    else
+        rc = resolve_pod(reconcile, err);
+    if (rc != 0 || cc_text_equal(status->phase, CC_SNAPSHOT_FAILED))
+        status->member_count = 0;
+    if (status->member_count == 0) {
+        json_decref(cc_take(reconcile->set_spec));
+        return rc;
+    }
+    status->tag =
+        cc_arena_printf(&reconcile->arena, "%s%s", is_checkpoint ? CC_TAG_CHECKPOINT_PREFIX : CC_TAG_SNAPSHOT_PREFIX,
+                        snapshot->base.meta.uid);
+    return 0;
+}

@@ -1,0 +1,131 @@
+#include "snapshot/reconcile.h"
+
+#include <stdarg.h>
+
+#include "api/conditions.h"
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "kube/patch.h"
+#include "meta/keys.h"
+
+#define MESSAGE_BYTES_MAX 1024
+
+void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_snapshot_options *options,
+                       const struct cc_cocoonsnapshot *take_snapshot) {
+    const struct cc_cocoonsnapshot_status *stored = &take_snapshot->status;
+    *reconcile = (struct op_snapshot_reconcile){.options = options,
+                                                .first = take_snapshot,
+                                                .snapshot = cc_cocoonsnapshot_of(cc_object_ref(&take_snapshot->base)),
+                                                .status = *stored};
+    reconcile->status.members = CC_ARENA_ARRAY(&reconcile->arena, struct cc_snapshot_member, stored->member_count + 1);
+    for (size_t i = 0; i < stored->member_count; i++)
+        reconcile->status.members[i] = stored->members[i];
+}
+
+void op_snapshot_end(struct op_snapshot_reconcile *reconcile) {
+    json_decref(reconcile->set_spec);
+    cc_object_unref(&reconcile->snapshot->base);
+    cc_object_unref(&reconcile->first->base);
+    cc_arena_done(&reconcile->arena);
+}
+
+const char *op_snapshot_namespace(const struct op_snapshot_reconcile *reconcile) {
+    return reconcile->first->base.meta.namespace;
+}
+
+void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *phase, const char *reason,
+                          const char *format, ...) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    va_list arguments;
+    va_start(arguments, format);
+    char *whole cc_cleanup(cc_free_p) = cc_xvasprintf(format, arguments);
+    va_end(arguments);
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(whole, MESSAGE_BYTES_MAX);
+    struct cc_condition ready = {.type = "Ready",
+                                 .status = cc_text_equal(phase, CC_SNAPSHOT_READY) ? "True" : "False",
+                                 .reason = reason,
+                                 .message = cc_arena_strdup(&reconcile->arena, message)};
+    status->phase = phase;
+    if (!cc_text_equal(phase, CC_SNAPSHOT_PENDING))
+        status->finished = cc_now_wall();
+    cc_condition_merge(&status->conditions, &status->condition_count, &reconcile->arena, &ready, cc_now_wall());
+}
+
+CC_YIELDS static int send(struct op_snapshot_reconcile *reconcile, const char *subresource, const json_t *patch,
+                          struct cc_err *err) {
+    const struct cc_object_meta *meta = &reconcile->first->base.meta;
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, subresource};
+    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *newer = NULL;
+    int rc = cc_kube_patch(reconcile->options->kube, &ref, CC_PATCH_MERGE, patch, &response, err);
+    if (rc == 0)
+        rc = cc_cocoonsnapshot_decode(response, &newer, err);
+    if (rc != 0)
+        return rc;
+    cc_object_unref(&reconcile->snapshot->base);
+    reconcile->snapshot = cc_cocoonsnapshot_of(newer);
+    cc_cache_observe(reconcile->options->snapshots, newer);
+    return 0;
+}
+
+int op_snapshot_write(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    json_t *stored cc_cleanup(cc_json_decref_p) = cc_cocoonsnapshot_status_encode(&reconcile->snapshot->status);
+    json_t *wanted cc_cleanup(cc_json_decref_p) = cc_cocoonsnapshot_status_encode(&reconcile->status);
+    json_t *changes = cc_patch_difference(stored, wanted);
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s}, s:o}", "metadata", "resourceVersion", reconcile->snapshot->base.meta.resource_version,
+                  "status", changes);
+    if (reconcile->set_spec)
+        cc_json_set_new(changes, "setSpec", cc_take(reconcile->set_spec));
+    int rc = json_object_size(changes) > 0 ? send(reconcile, "status", patch, err) : 0;
+    return rc == 0 ? 0 : cc_err_wrap(err, "write status");
+}
+
+int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patch, struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = take_patch;
+    return patch ? send(reconcile, NULL, patch, err) : 0;
+}
+
+int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
+                        bool is_wanted, struct cc_err *err) {
+    struct cc_kube_ref ref = {&cc_pod_resource, op_snapshot_namespace(reconcile), member->pod_name, NULL};
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(member->pod_uid);
+    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *pod = NULL;
+    struct cc_err failure = {0};
+    cc_patch_annotation(patch, cc_arena_printf(&reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", reconcile->status.tag),
+                        is_wanted ? member->vm_id : NULL);
+    int rc = cc_kube_patch(reconcile->options->kube, &ref, CC_PATCH_MERGE, patch, &response, &failure);
+    if (rc == 0 && cc_pod_decode(response, &pod, NULL) == 0)
+        cc_cache_observe(reconcile->options->pods, pod);
+    cc_object_unref(pod);
+    if (rc == 0 || rc == CC_NOT_FOUND || failure.uid_mismatch)
+        return 0;
+    *err = failure;
+    return cc_err_wrap(err, "%s the capture of pod %s", is_wanted ? "request" : "withdraw", member->pod_name);
+}
+
+int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    bool has_request = false;
+    for (size_t i = 0; i < status->member_count && !cc_wall_is_set(status->withdrawn); i++) {
+        if (!cc_text_equal(status->members[i].state, CC_MEMBER_REQUESTED))
+            continue;
+        int rc = op_snapshot_request(reconcile, &status->members[i], false, err);
+        if (rc != 0)
+            return rc;
+        has_request = true;
+    }
+    if (has_request)
+        status->withdrawn = cc_now_wall();
+    return 0;
+}
+
+void op_snapshot_event(struct op_snapshot_reconcile *reconcile, enum cc_event_type type, const char *reason,
+                       const char *message) {
+    const struct cc_object_meta *meta = &reconcile->snapshot->base.meta;
+    struct cc_event_object object = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, meta->uid,
+                                     meta->resource_version};
+    cc_event_record(reconcile->options->events, &object, type, reason, "%s", message);
+}

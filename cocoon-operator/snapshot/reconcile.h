@@ -1,0 +1,44 @@
+/* One reconcile of a CocoonSnapshot: what its steps share, and the requests that they make. */
+#ifndef OP_SNAPSHOT_RECONCILE_H
+#define OP_SNAPSHOT_RECONCILE_H
+
+#include "api/cocoonsnapshot.h"
+#include "snapshot/controller.h"
+
+/* A pod that changes causes a reconcile sooner. */
+#define OP_SNAPSHOT_POLL_MS 10000
+
+struct op_snapshot_reconcile {
+    const struct op_snapshot_options *options;
+    struct cc_arena arena;
+    const struct cc_cocoonsnapshot *first;    /* as the reconcile began, which status borrows from; a reference */
+    const struct cc_cocoonsnapshot *snapshot; /* the newest version; a reference */
+    struct cc_cocoonsnapshot_status status;   /* with this reconcile's changes; its members may be changed */
+    json_t *set_spec;                         /* for status.setSpec in the next write; NULL = leave it */
+    int64_t requeue_after_ms;
+};
+
+/* take_snapshot: a reference. */
+void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_snapshot_options *options,
+                       const struct cc_cocoonsnapshot *take_snapshot);
+void op_snapshot_end(struct op_snapshot_reconcile *reconcile);
+const char *op_snapshot_namespace(const struct op_snapshot_reconcile *reconcile);
+
+/* Sets the phase and the condition Ready, in memory. Ready and Failed are final. */
+void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *phase, const char *reason,
+                          const char *format, ...) CC_PRINTF(4, 5);
+/* Writes the status if it has changed. CONFLICT when the object has changed since it was read. */
+CC_YIELDS CC_MUST_USE int op_snapshot_write(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
+/* A merge patch of the object itself; NULL sends nothing. */
+CC_YIELDS CC_MUST_USE int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patch,
+                                            struct cc_err *err);
+/* Adds or removes the request on the member's pod. A pod that is gone or replaced is no error. */
+CC_YIELDS CC_MUST_USE int op_snapshot_request(struct op_snapshot_reconcile *reconcile,
+                                              const struct cc_snapshot_member *member, bool is_wanted,
+                                              struct cc_err *err);
+/* Removes every request that is open, and notes when, in memory. */
+CC_YIELDS CC_MUST_USE int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
+void op_snapshot_event(struct op_snapshot_reconcile *reconcile, enum cc_event_type type, const char *reason,
+                       const char *message);
+
+#endif

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "cocoonset/undo.h"
 #include "meta/pod_metadata.h"
+#include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
@@ -147,6 +149,24 @@ static size_t count_newer_ready(const struct op_pass *pass, const char *pod_name
     return count;
 }
 
+/* A guest that was booted again in its own pod, after a reboot of its host for example, resumes from no checkpoint. Its
+ * user may want the last one from before. */
+static bool is_last_before_loss(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
+                                const char *pod_name) {
+    const struct cc_cocoonset_status *stored = op_pass_history(pass);
+    const struct cc_loss_status *loss = op_loss_find(stored->losses, stored->loss_count, pod_name);
+    if (!loss || !cc_cocoonsnapshot_is_ready(checkpoint) || checkpoint->status.members[0].time.ns > loss->time.ns ||
+        !(cc_text_equal(loss->cause, CC_LOSS_VM_STOPPED) || cc_text_equal(loss->cause, CC_LOSS_VM_GONE)))
+        return false;
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        const struct cc_cocoonsnapshot *other = snapshot_at(pass, i);
+        if (op_checkpoint_number(other, pod_name) > op_checkpoint_number(checkpoint, pod_name) &&
+            cc_cocoonsnapshot_is_ready(other) && other->status.members[0].time.ns <= loss->time.ns)
+            return false;
+    }
+    return true;
+}
+
 /* The last one that failed stays, because it says when the next is due. */
 CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
     const char *pod_name = snapshot->planned_count > 0 ? snapshot->planned[0].pod_name : "";
@@ -160,6 +180,8 @@ CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot 
     bool is_surplus = cc_cocoonsnapshot_is_ready(snapshot)
                           ? count_newer_ready(pass, pod_name, number) >= (size_t)pass->set->checkpoints.keep
                           : cc_cocoonsnapshot_is_finished(snapshot) && history_of(pass, pod_name).last != snapshot;
+    if (is_surplus && is_last_before_loss(pass, snapshot, pod_name))
+        return op_undo_keep_checkpoint(pass, snapshot, err);
     return is_surplus ? op_snapshots_delete(pass, snapshot, err) : 0;
 }
 

@@ -18,7 +18,7 @@
 
 struct node_state {
     bool exists, is_ready, is_out_of_service;
-    struct cc_wall created;
+    struct cc_wall ready_since;
     const char *host; /* "" = none */
 };
 
@@ -35,7 +35,9 @@ CC_YIELDS static int read_node(struct op_pass *pass, const char *name, struct no
     const struct cc_node *node = cc_node_of(object);
     const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
     *ret = (struct node_state){true, ready && cc_text_equal(ready->status, "True"), node->is_out_of_service,
-                               object->meta.creation, cc_arena_strdup(&pass->arena, cc_node_host(node))};
+                               ready && ready->last_transition.ns > object->meta.creation.ns ? ready->last_transition
+                                                                                             : object->meta.creation,
+                               cc_arena_strdup(&pass->arena, cc_node_host(node))};
     cc_object_unref(object);
     return 0;
 }
@@ -99,13 +101,13 @@ static const struct cc_cocoonsnapshot *newest_below(const struct op_pass *pass, 
     return newest;
 }
 
-/* A Node that is younger than the checkpoint was deleted, and its agent has registered it again. */
+/* The Node may be back by now: registered again, or Ready again, since the checkpoint. */
 CC_YIELDS static int was_lost(struct op_pass *pass, const struct cc_guest_status *guest,
                               const struct cc_cocoonsnapshot *checkpoint, bool *ret, struct cc_err *err) {
     struct node_state node = {0};
     *ret = op_loss_is_reported_gone(pass, guest);
     int rc = *ret || cc_text_is_empty(guest->node_name) ? 0 : read_node(pass, guest->node_name, &node, err);
-    *ret = *ret || !node.is_ready || node.is_out_of_service || node.created.ns > checkpoint->base.meta.creation.ns;
+    *ret = *ret || !node.is_ready || node.is_out_of_service || node.ready_since.ns > checkpoint->base.meta.creation.ns;
     return rc;
 }
 

@@ -218,6 +218,8 @@ void sim_check_fork(struct sim_daemon *daemon, const char *vm_name, const char *
     bool is_fork = strncmp(snapshot, CC_FORK_PREFIX, strlen(CC_FORK_PREFIX)) == 0;
     struct sim_vm *main = is_fork ? sim_ledger_vm(world, snapshot + strlen(CC_FORK_PREFIX)) : NULL;
 
+    if (fork)
+        fork->lineage.is_forking = is_fork;
     /* It stays one through its sleeps: the image of its main is not that of its own pod while an edit is on its way. */
     if (fork && !cc_text_starts_with(snapshot, vm_name) && *snapshot && !fork->is_stray[daemon->index])
         fork->is_of_any_image = is_fork;
@@ -603,6 +605,7 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
     if (*pod && strcmp(method, "PATCH") == 0) {
         look_at_pod_patch(daemon, pod, body);
     } else if (*pod && strcmp(method, "DELETE") == 0) {
+        sim_named_check_pod_delete(daemon, pod, body);
         look_at_pod_delete(daemon, pod, body);
     } else if (strcmp(method, "POST") == 0 && pods && strcmp(pods, "/pods") == 0) {
         note_writers(daemon, cc_json_path(body, "metadata", "annotations", NULL));

@@ -98,6 +98,8 @@ CC_YIELDS static void supervise(void *arg) {
         live_once(daemon);
         if (!daemon->world->is_over)
             cc_ignore(cc_sleep_ms(pause_ms(daemon), NULL), "cancelled at the end");
+        while (daemon->is_lost && !daemon->world->is_over)
+            sim_sleep(daemon->world, 1000);
     }
 }
 

@@ -76,6 +76,9 @@ static void permit(struct sim_world *world, struct sim_vm *vm, const char *why) 
     if (!vm->may_lose)
         sim_trace(world, "ledger", "%s may lose memory: %s", vm->name, why);
     vm->may_lose = true;
+    vm->lineage.restored = 0;
+    vm->lineage.lost_pod[0] = '\0';
+    vm->lineage.breaks++;
     snprintf(vm->why, sizeof vm->why, "%s", why);
 }
 
@@ -166,9 +169,13 @@ uint64_t sim_ledger_tag_value(struct sim_world *world, const char *vm_name) {
     return vm ? tag_value(world, vm) : 0;
 }
 
-uint64_t sim_ledger_latest_value(struct sim_world *world, const char *vm_name) {
-    const char *digest = cc_memory_registry_tag(world->store, vm_name, CC_TAG_LATEST);
+uint64_t sim_ledger_value_at(struct sim_world *world, const char *vm_name, const char *tag) {
+    const char *digest = cc_memory_registry_tag(world->store, vm_name, tag);
     return digest ? manifest_value(world, vm_name, digest) : 0;
+}
+
+uint64_t sim_ledger_latest_value(struct sim_world *world, const char *vm_name) {
+    return sim_ledger_value_at(world, vm_name, CC_TAG_LATEST);
 }
 
 static void newer(uint64_t *best, uint64_t value) {
@@ -348,6 +355,7 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
         live->memory = 0;
     else if (image)
         note_clone(world, vm, live, host, image);
+    sim_named_note_birth(world, vm, live->memory, is_adopted);
     sim_losses_note_birth(vm, live->memory, live->memory == 0);
     if (live->memory == 0) {
         live->memory = ++world->counter; /* a fresh boot */

@@ -70,7 +70,13 @@ static void judge_pod(struct sim_world *world, const json_t *pod) {
     const json_t *node = fake_kube_get(world->api, "nodes", "", node_name);
 
     if (!node) {
-        sim_user_force_pod(world, cc_json_text(cc_json_member(pod, "metadata"), "name"));
+        const char *name = cc_json_text(cc_json_member(pod, "metadata"), "name");
+        struct sim_vm *vm = sim_ledger_of_pod(world, name);
+        bool is_protected = vm && sim_named_is_protected(world, vm);
+
+        sim_user_force_pod(world, name);
+        if (is_protected)
+            sim_named_note_node_loss(vm, pod);
     } else if (!is_ready(node) && is_ready(pod)) {
         json_t *copy cc_cleanup(cc_json_decref_p) = json_deep_copy(pod);
 

@@ -3,6 +3,7 @@
 
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
+#include "api/cocoonsnapshot.h"
 #include "api/pod.h"
 #include "base/alloc.h"
 #include "base/text.h"
@@ -15,6 +16,7 @@
 #include "obs/metrics.h"
 #include "pods/unread.h"
 #include "sim.h"
+#include "snapshot/controller.h"
 
 #define SYNC_LIMIT_MS 120000
 #define WORKERS 4
@@ -23,11 +25,12 @@ struct sim_operator_core {
     struct sim_daemon *daemon;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
-    struct cc_cache *sets, *pods, *hibernations;
+    struct cc_cache *sets, *pods, *hibernations, *snapshots;
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
+    struct op_snapshot *snapshot;
     struct cc_event elected;
     char identity[48];
     struct cc_fiber *election, *work;
@@ -57,8 +60,11 @@ static void set_up(struct sim_operator_core *core) {
     core->hibernations_by_pod = cc_cache_add_index(core->hibernations, op_hibernation_index_by_pod);
     core->pods = new_cache(core, &cc_pod_resource, keep_pod);
     core->sets = new_cache(core, &cc_cocoonset_resource, NULL);
+    core->snapshots = new_cache(core, &cc_cocoonsnapshot_resource, NULL);
     op_vm_locks_init(&core->vm_locks);
     struct op_cocoonset_options options = {
+        .snapshots = core->snapshots,
+        .discard_retention_s = 24 * 3600,
         .spool_directory = world->directory,
         .kube = &core->daemon->kube,
         .sets = core->sets,
@@ -86,17 +92,31 @@ static void set_up(struct sim_operator_core *core) {
         .cluster_id = "sim",
     };
     core->hibernation = op_hibernation_new(world->loop, &hibernation);
+    struct op_snapshot_options snapshot = {
+        .kube = &core->daemon->kube,
+        .sets = core->sets,
+        .pods = core->pods,
+        .snapshots = core->snapshots,
+        .registry = options.registry,
+        .events = core->events,
+        .metrics = core->metrics,
+        .cluster_id = "sim",
+    };
+    core->snapshot = op_snapshot_new(world->loop, &snapshot);
 }
 
 CC_YIELDS static int sync_caches(struct sim_operator_core *core, struct cc_err *err) {
     CC_DEADLINE_MS(SYNC_LIMIT_MS);
     cc_cache_start(core->hibernations);
     cc_cache_start(core->sets);
+    cc_cache_start(core->snapshots);
     int rc = cc_cache_wait_synced(core->hibernations, err);
     if (rc == 0) {
         cc_cache_start(core->pods);
         rc = cc_cache_wait_synced(core->pods, err);
     }
+    if (rc == 0)
+        rc = cc_cache_wait_synced(core->snapshots, err);
     return rc == 0 ? cc_cache_wait_synced(core->sets, err) : rc;
 }
 
@@ -140,12 +160,17 @@ CC_YIELDS static int run_hibernation(void *arg, struct cc_err *err) {
     return op_hibernation_run(((struct sim_operator_core *)arg)->hibernation, err);
 }
 
+CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
+    return op_snapshot_run(((struct sim_operator_core *)arg)->snapshot, err);
+}
+
 CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_err *err) {
     struct cc_group group;
 
     cc_group_init(&group, 0);
     cc_ignore(cc_group_go(&group, "cocoonsets", run_cocoonset, core, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, core, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, core, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
 }
 
@@ -187,6 +212,8 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->pods);
     cc_cache_free(core->sets);
     cc_cache_free(core->hibernations);
+    cc_cache_free(core->snapshots);
+    op_snapshot_free(core->snapshot);
     op_hibernation_free(core->hibernation);
     op_cocoonset_free(core->cocoonset);
     cc_fiber_join_p(&core->election);

@@ -83,7 +83,9 @@ bool sim_packs_read(const struct sim_world *world, const char *repository, const
 /* --- invariant (i), and (d) for bases ----------------------------------------------------------------------------- */
 
 void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text) {
-    if (strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0)
+    if (strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0 &&
+        !cc_text_starts_with(reference, CC_TAG_SNAPSHOT_PREFIX) &&
+        !cc_text_starts_with(reference, CC_TAG_CHECKPOINT_PREFIX))
         sim_violation(daemon->world, "i", "%s writes %s:%s in a format that older readers refuse", daemon->name,
                       repository, reference);
 }
@@ -116,7 +118,10 @@ bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choi
         manifest_of(world, vm_name, cc_memory_registry_tag(world->store, vm_name, CC_TAG_BASE));
     const struct cc_descriptor *layer = base && base->layer_count ? &base->layers[choice % base->layer_count] : NULL;
 
-    if (!layer || !intact(world, vm_name, layer) || cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE))
+    json_t *named cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    if (!layer || !intact(world, vm_name, layer) || cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE) ||
+        world->has_named || json_array_size(named) > 0)
         return false;
     sim_trace(world, "registry", "blob %s of %s:%s is damaged", layer->digest, vm_name, CC_TAG_BASE);
     cc_memory_registry_damage_blob(world->store, vm_name, layer->digest, (size_t)layer->size - 1);

@@ -292,7 +292,7 @@ static bool set_rests(struct look *look, const char *name) {
 
     if (set && cc_json_text(cc_json_member(set, "metadata"), "deletionTimestamp"))
         return not_yet(look, "set %s is being deleted", name);
-    if (set && is_excused(look, set, name, suspended))
+    if (set && is_excused(look, set, name, suspended || sim_named_is_restoring(set)))
         return true;
     for (const struct sim_vm *vm = look->world->vms; vm; vm = vm->next)
         if (strcmp(vm->set, name) == 0 && !vm_rests(look, vm, set, suspended))
@@ -301,6 +301,8 @@ static bool set_rests(struct look *look, const char *name) {
         return false;
     if (!set)
         return true;
+    if (sim_named_is_restoring(set))
+        return not_yet(look, "set %s is being rolled back", name);
     if (!phase_rests(look, name, set, suspended))
         return false;
     if (cc_json_int(cc_json_member(set, "status"), "observedGeneration", 0) !=
@@ -324,6 +326,8 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         if (!seen && !set_rests(&look, vm->set))
             return buffer;
     }
+    if (!sim_named_rest(world, buffer, bytes))
+        return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }
 
@@ -387,6 +391,7 @@ void sim_await_rest(struct sim_world *world, int64_t limit_ms) {
         sim_user_remove_strays(world);
         sim_singles_remove_strays(world);
         sim_user_discard_stranded(world);
+        sim_user_give_up_forks(world);
         sim_sleep(world, POLL_MS);
     }
 }

@@ -65,6 +65,17 @@ CC_YIELDS void story_v3_collected(struct sim_world *world);
 CC_YIELDS void story_v3_unchecked(struct sim_world *world);
 CC_YIELDS void story_v3_shared(struct sim_world *world);
 
+/* scenarios_named.c */
+CC_YIELDS void story_restore_snapshot(struct sim_world *world);
+CC_YIELDS void story_fork_from_snapshot(struct sim_world *world);
+CC_YIELDS void story_snapshot_withdrawn(struct sim_world *world);
+CC_YIELDS void story_undo(struct sim_world *world);
+CC_YIELDS void story_failover(struct sim_world *world);
+CC_YIELDS void story_out_of_service(struct sim_world *world);
+CC_YIELDS void story_silent_node(struct sim_world *world);
+CC_YIELDS void story_hibernate_wins(struct sim_world *world);
+CC_YIELDS void story_checkpoint_kept(struct sim_world *world);
+
 /* scenarios_old_cli.c */
 void story_use_old_cli(struct sim_world *world);
 CC_YIELDS void story_old_cli_half_done(struct sim_world *world);

@@ -108,6 +108,7 @@ struct sim_daemon {
     bool is_running;
     struct cc_event ended;    /* set by both, and by the core when it fails */
     struct cc_event killed;   /* calls that hang end with it: one that is stopped waits for them as long as it drains */
+    bool is_lost;             /* with its host: it does not start again until that is replaced */
     bool is_cut_off;          /* partition */
     bool sees_registry;       /* it is cut off from the API server only */
     const char *held;         /* scenario: watches of this plural deliver nothing; NULL = none */
@@ -116,7 +117,8 @@ struct sim_daemon {
     int64_t slow_write_ms;    /* scenario: what it writes there takes effect after so long */
     int64_t restart_ms;       /* pause before the next start; 0 = drawn */
     unsigned starts;
-    json_t *forced; /* its keys: the pods that were deleted by force on this node; NULL = none */
+    unsigned losses; /* of its host */
+    json_t *forced;  /* its keys: the pods that were deleted by force on this node; NULL = none */
     struct cc_fiber *supervisor;
     struct sim_doubt *doubts;
 
@@ -188,6 +190,14 @@ struct sim_loss {                /* losses.c */
     char before[SIM_LOSS_BYTES]; /* its entry of status.stateLosses when the guest was first listed */
 };
 
+struct sim_lineage {     /* named.c */
+    uint64_t checkpoint; /* memory of the guest's newest durable checkpoint; 0 = none */
+    uint64_t restored;   /* what it must come up with, by a rollback or fork; 0 = nothing in particular */
+    char lost_pod[40];   /* UID of the pod that was lost with its node: the next one must resume; "" = none */
+    bool is_forking;     /* its last clone was of its main's baseline */
+    unsigned breaks;     /* times that its memory went back, or may have */
+};
+
 struct sim_vm {
     char name[64], set[16], pod[32];
     bool is_sub_agent;
@@ -209,6 +219,7 @@ struct sim_vm {
     char ids[SIM_NODES_MAX][32];      /* of its VM on each host, "" = none */
     char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
     struct sim_loss loss;
+    struct sim_lineage lineage;
     struct sim_vm *next;
 };
 struct sim_vm *sim_ledger_vm(struct sim_world *world, const char *vm_name); /* NULL = not of a set */
@@ -234,7 +245,8 @@ void sim_ledger_grow(struct sim_world *world);
 /* Memory that the tag's snapshot holds; 0 when there is none. */
 uint64_t sim_ledger_tag_value(struct sim_world *world, const char *vm_name);
 uint64_t sim_ledger_latest_value(struct sim_world *world, const char *vm_name); /* the same behind its :latest tag */
-uint64_t sim_ledger_local_value(struct sim_world *world, const char *vm_name);  /* the newest of all hosts */
+uint64_t sim_ledger_value_at(struct sim_world *world, const char *vm_name, const char *tag);
+uint64_t sim_ledger_local_value(struct sim_world *world, const char *vm_name); /* the newest of all hosts */
 bool sim_ledger_is_live(const struct sim_world *world, const char *vm_name);
 /* The VM whose id the pod carries is on a host, running or not. */
 bool sim_ledger_has_published_vm(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
@@ -307,11 +319,14 @@ struct sim_world {
     struct sim_clock clock;
     struct cc_loop *loop;
     struct sim_random faults_random, users_random, cluster_random, latency_random, macos_random, clones_random,
-        singles_random, packs_random;
+        singles_random, packs_random, named_random;
 
     struct fake_kube *api;
     struct cc_memory_registry *store;
     bool has_registry, destroys_orphans, has_clones, writes_v3;
+    bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */
+    json_t *named;             /* named.c: what each CocoonSnapshot holds and has to hold; NULL = nothing yet */
+    uint64_t named_seen;       /* changes of the API server and the registry, when that was last checked */
     size_t extra_seats;        /* scenario: of each node */
     bool guests_idle;          /* scenario: they work only when the story says so */
     bool has_webhook;          /* admission changes the CPU request of new pods */
@@ -389,6 +404,7 @@ struct sim_set_spec {
     const char *image, *node; /* node: pinned there; NULL = nowhere */
     const char *os;           /* of the agents; NULL = linux */
     const char *policy;       /* what is saved before a deletion; NULL = any */
+    const char *more;         /* further fields of the spec, single-quoted, each followed by a comma; NULL = none */
 };
 bool sim_user_create_set(struct sim_world *world, const char *name, const struct sim_set_spec *spec);
 bool sim_user_patch_set(struct sim_world *world, const char *name, const char *single_quoted_patch);
@@ -436,6 +452,34 @@ void sim_registry_collect(struct sim_world *world);
 /* Changes a byte of one layer of the VM's :base. False when there is none, or a snapshot may share it. */
 bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choice);
 void sim_packs_tick(struct sim_world *world); /* draws both while faults are on */
+/* named_users.c: users of CocoonSnapshots, and hosts that are lost for good. */
+CC_YIELDS void sim_named_run(void *arg);
+void sim_named_settle(struct sim_world *world);
+const json_t *sim_snapshot(const struct sim_world *world, const char *name);
+json_t *sim_snapshots(const struct sim_world *world); /* a new array of all */
+bool sim_user_snapshot(struct sim_world *world, const char *name, const char *kind, const char *source, int ttl_s);
+bool sim_user_delete_snapshot(struct sim_world *world, const char *name);
+bool sim_user_restore(struct sim_world *world, const char *set, const char *snapshot); /* NULL withdraws the request */
+bool sim_user_checkpoints(struct sim_world *world, const char *set, int interval_s, int keep); /* 0 s = off */
+/* A user gives up a spec.fromSnapshot that cannot be met. */
+void sim_user_give_up_forks(struct sim_world *world);
+/* Its VMs and its disk are gone. sim_host_replace brings an empty host of that name. */
+void sim_host_lose(struct sim_world *world, size_t node);
+void sim_host_replace(struct sim_world *world, size_t node);
+void sim_user_taint_out_of_service(struct sim_world *world, const char *node, bool on);
+/* named.c: invariant (j). */
+void sim_named_expect(struct sim_world *world, const char *name, const char *source_set); /* it was just created */
+void sim_named_check(struct sim_world *world);
+void sim_named_before_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);
+void sim_named_after_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);
+/* memory: 0 = it booted, or was cloned from its image. */
+void sim_named_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t memory, bool is_adopted);
+/* A guest that is protected when its node is lost must resume from its checkpoint. */
+bool sim_named_is_protected(const struct sim_world *world, const struct sim_vm *vm);
+void sim_named_note_node_loss(struct sim_vm *vm, const json_t *pod);
+void sim_named_check_pod_delete(struct sim_daemon *daemon, const char *pod, const json_t *options);
+bool sim_named_is_restoring(const json_t *set);
+bool sim_named_rest(struct sim_world *world, char *buffer, size_t bytes);
 /* bases.c: puts the images that guests are cloned from into the registry. */
 CC_YIELDS void sim_bases_put(struct sim_world *world);
 const char *sim_base_with(const struct sim_world *world, uint64_t memory); /* NULL: it is none's */

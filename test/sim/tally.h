@@ -49,6 +49,7 @@
     X(VM_EXIT, "host: VM stops", 0, WORLD)                                                                             \
     X(HOST_REBOOT, "host: reboot", 0, WORLD)                                                                           \
     X(HOST_SHUTDOWN, "host: orderly shutdown", 0, WORLD)                                                               \
+    X(HOST_LOST, "host: lost for good", 0, WORLD)                                                                      \
     X(CLOCK_JUMP, "clock: wall time jumps", 0, WORLD)
 
 #define SIM_ACTIONS(X)                                                                                                 \
@@ -85,6 +86,11 @@
     X(EDIT_ADMISSION, "turn a mutating webhook on or off")                                                             \
     X(CREATE_SINGLE, "create a pod without a set")                                                                     \
     X(DELETE_SINGLE, "delete a pod without a set")                                                                     \
+    X(SNAPSHOT, "create a CocoonSnapshot")                                                                             \
+    X(DELETE_SNAPSHOT, "delete a CocoonSnapshot")                                                                      \
+    X(ROLL_BACK, "request or withdraw a rollback")                                                                     \
+    X(FORK, "create a set from a snapshot")                                                                            \
+    X(EDIT_CHECKPOINTS, "edit the checkpoints of a set")                                                               \
     X(COLLECT_GARBAGE, "run the registry's garbage collection")                                                        \
     X(DAMAGE_BASE, "damage a blob of a base")
 

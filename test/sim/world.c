@@ -50,6 +50,7 @@ static void draw_manners(struct sim_world *world) {
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
+    world->has_named = world->has_registry && sim_random_below(&world->named_random, 3) == 0;
     manner->refuse_tag_delete = sim_random_below(draw, 2) == 0;
     manner->hide_digest = sim_random_below(draw, 4) == 0;
     world->lag_max_ms = lags[sim_random_below(draw, CC_ARRAY_LENGTH(lags))];
@@ -87,6 +88,7 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->clones_random, seed, "clones");
     sim_random_init(&world->singles_random, seed, "singles");
     sim_random_init(&world->packs_random, seed, "packs");
+    sim_random_init(&world->named_random, seed, "named");
     world->writes_v3 = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;
@@ -143,6 +145,7 @@ static void tear_down(struct sim_world *world) {
     cc_memory_registry_free(world->store);
     sim_ledger_free(world);
     free(world->writers);
+    json_decref(world->named);
 }
 
 /* --- the story ------------------------------------------------------------------------------------------------------
@@ -152,6 +155,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *users = cc_fiber_start(world->loop, "users", sim_users_run, world);
     struct cc_fiber *macos = cc_fiber_start(world->loop, "macOS users", sim_macos_run, world);
     struct cc_fiber *singles = cc_fiber_start(world->loop, "users of single pods", sim_singles_run, world);
+    struct cc_fiber *named = cc_fiber_start(world->loop, "users of snapshots", sim_named_run, world);
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -162,7 +166,9 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&macos);
     cc_fiber_join_p(&singles);
     cc_fiber_join_p(&disasters);
+    cc_fiber_join_p(&named);
     sim_users_settle(world);
+    sim_named_settle(world);
     sim_macos_settle(world);
     do
         sim_await_rest(world, REST_LIMIT_MS);

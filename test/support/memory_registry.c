@@ -315,12 +315,7 @@ static int list_tags(void *ctx, const char *repository, struct cc_arena *arena, 
         rc = finish(&call, err);
     if (rc)
         return rc;
-    struct entry *entry, *next;
-    HASH_ITER (hh, call.registry->entries, entry, next) {
-        if (entry_is_of(entry, ENTRY_TAG, repository))
-            cc_strlist_add(ret, arena, entry->name);
-    }
-    cc_strlist_sort(ret);
+    cc_memory_registry_tags(call.registry, repository, arena, ret);
     return 0;
 }
 
@@ -515,6 +510,16 @@ const char *cc_memory_registry_tag(const struct cc_memory_registry *registry, co
 
 uint64_t cc_memory_registry_tag_changes(const struct cc_memory_registry *registry) {
     return registry->tag_changes;
+}
+
+void cc_memory_registry_tags(const struct cc_memory_registry *registry, const char *repository, struct cc_arena *arena,
+                             struct cc_strlist *ret) {
+    struct entry *entry, *next;
+    HASH_ITER (hh, registry->entries, entry, next) {
+        if (entry_is_of(entry, ENTRY_TAG, repository))
+            cc_strlist_add(ret, arena, entry->name);
+    }
+    cc_strlist_sort(ret);
 }
 
 size_t cc_memory_registry_tag_count(const struct cc_memory_registry *registry) {

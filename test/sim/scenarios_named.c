@@ -1,0 +1,217 @@
+/* Stories of CocoonSnapshots: snapshot, rollback, fork, checkpoints, failover and the undo for discards. */
+#include <string.h>
+
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "scenarios.h"
+
+#define PATIENCE_MS 900000
+#define QUIET_INTERVAL_S (720 * 3600)
+
+static bool is_ready(const json_t *snapshot) {
+    return cc_json_bool(cc_json_member(snapshot, "status"), "readyToUse");
+}
+
+/* A registry that refuses the copy of a hibernated guest fails the snapshot, and its user takes another. */
+CC_YIELDS static void take_snapshot(struct sim_world *world, const char *kind, const char *source) {
+    for (int attempt = 0; attempt < 2 && !is_ready(sim_snapshot(world, "s")); attempt++) {
+        if (sim_user_delete_snapshot(world, "s"))
+            story_settle(world);
+        sim_user_snapshot(world, "s", kind, source, 0);
+        story_settle(world);
+    }
+    if (!is_ready(sim_snapshot(world, "s")))
+        sim_violation(world, "j", "snapshot s is not ready: %s",
+                      sim_condition(sim_snapshot(world, "s"), "Ready", "message"));
+}
+
+CC_YIELDS static void expect_restored(struct sim_world *world, const char *set, const char *field) {
+    story_settle(world);
+    const json_t *status = cc_json_path(sim_set(world, set), "status", field, NULL);
+
+    if (!cc_text_equal(cc_json_text(status, "phase"), "Completed"))
+        sim_violation(world, "j", "status.%s of %s is not Completed: %s", field, set,
+                      cc_text_or(cc_json_text(status, "message"), ""));
+}
+
+/* The name of a snapshot of that kind that is ready; NULL = none. Valid until it changes. */
+static const char *find_ready(const struct sim_world *world, const char *kind) {
+    json_t *all cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *metadata = cc_json_member(json_array_get(all, i), "metadata");
+
+        if (is_ready(json_array_get(all, i)) &&
+            cc_text_equal(cc_json_text(cc_json_member(metadata, "labels"), CC_KEY_SNAPSHOT_KIND), kind))
+            return cc_json_text(metadata, "name");
+    }
+    return NULL;
+}
+
+CC_YIELDS static void end(struct sim_world *world) {
+    story_delete_set(world);
+    json_t *all cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    for (size_t i = 0; i < json_array_size(all); i++)
+        sim_user_delete_snapshot(world, cc_json_text(cc_json_member(json_array_get(all, i), "metadata"), "name"));
+    story_settle(world);
+}
+
+void story_restore_snapshot(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = !world->writes_v3, .policy = "never"});
+    take_snapshot(world, "CocoonSet", "a");
+    sim_user_restore(world, "a", "s");
+    expect_restored(world, "a", "restore");
+    unsigned breaks = sim_ledger_of_pod(world, "a-0")->lineage.breaks;
+
+    sim_user_patch_set(world, "a", "{'spec':{'snapshotPolicy':'main-only'}}");
+    story_settle(world);
+    if (sim_ledger_of_pod(world, "a-0")->lineage.breaks != breaks)
+        sim_violation(world, "j", "one request was carried out twice");
+    end(world);
+}
+
+void story_fork_from_snapshot(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    take_snapshot(world, "CocoonSet", "a");
+    story_delete_set(world);
+    sim_ledger_add_set(world, "b");
+    sim_user_create_set(world, "b",
+                        &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'fromSnapshot':'s',"});
+    expect_restored(world, "b", "fromSnapshot");
+    sim_user_delete_set(world, "b");
+    end(world);
+}
+
+/* The write of its manifest is under way when the snapshot is deleted. */
+void story_snapshot_withdrawn(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    world->nodes[0].slow_write_ms = 20000;
+    sim_user_snapshot(world, "s", "Pod", "a-0", 0);
+    sim_sleep(world, 5000);
+    sim_user_delete_snapshot(world, "s");
+    story_settle(world);
+    world->nodes[0].slow_write_ms = 0;
+    end(world);
+}
+
+void story_undo(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    uint64_t memory = story_memory(world, "a-0");
+
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    story_settle(world);
+    const char *name = find_ready(world, CC_KIND_DISCARDED);
+    const char *tag = name ? cc_json_text(cc_json_member(sim_snapshot(world, name), "status"), "tag") : NULL;
+
+    if (!tag || sim_ledger_value_at(world, sim_ledger_of_pod(world, "a-0")->name, tag) != memory)
+        sim_violation(world, "j", "the discarded guest is not kept");
+    end(world);
+}
+
+/* --- checkpoints -------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static void await_checkpoint(struct sim_world *world, uint64_t at_least) {
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    for (int64_t ms = 0; vm->lineage.checkpoint < at_least && !world->is_failed; ms += 50) {
+        if (ms > PATIENCE_MS)
+            sim_violation(world, "j", "no checkpoint has memory %llu", (unsigned long long)at_least);
+        sim_sleep(world, 50);
+    }
+}
+
+/* Returns right after the node has written the second one. */
+CC_YIELDS static void begin_checkpoints(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_checkpoints(world, "a", 30, 1);
+    await_checkpoint(world, 1);
+    await_checkpoint(world, sim_ledger_of_pod(world, "a-0")->lineage.checkpoint + 1);
+}
+
+CC_YIELDS static void lose_host(struct sim_world *world, bool deletes_node) {
+    size_t node = story_index_of(world, "a-0");
+
+    sim_host_lose(world, node);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    sim_sleep(world, deletes_node ? 0 : 120000);
+    if (deletes_node)
+        sim_user_delete_node(world, world->nodes[node].name);
+    else
+        sim_user_taint_out_of_service(world, world->nodes[node].name, true);
+    sim_sleep(world, 150000);
+    if (cc_text_equal(story_node_of(world, "a-0"), world->nodes[node].name))
+        sim_violation(world, "j", "pod a-0 is still on its lost node");
+    sim_host_replace(world, node);
+    story_settle(world);
+}
+
+void story_failover(struct sim_world *world) {
+    begin_checkpoints(world);
+    lose_host(world, true);
+    end(world);
+}
+
+void story_out_of_service(struct sim_world *world) {
+    begin_checkpoints(world);
+    lose_host(world, false);
+    end(world);
+}
+
+/* A node that is only silent keeps its guest. When it is given up and comes back, its capture must not count. */
+void story_silent_node(struct sim_world *world) {
+    begin_checkpoints(world);
+    struct sim_daemon *node = &world->nodes[story_index_of(world, "a-0")];
+
+    node->is_cut_off = node->sees_registry = true;
+    sim_sleep(world, 120000);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    sim_user_delete_node(world, node->name);
+    sim_sleep(world, 100000);
+    node->is_cut_off = false;
+    story_settle(world);
+    end(world);
+}
+
+/* A hibernate is newer than the last checkpoint, before and after the guest has resumed from it. */
+void story_hibernate_wins(struct sim_world *world) {
+    begin_checkpoints(world);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    sim_sleep(world, 20000);
+    story_suspend(world, true);
+    story_settle(world);
+    struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+    size_t node = story_index_of(world, "a-0");
+
+    world->nodes[1 - node].is_unpushed = true;
+    sim_host_lose(world, node);
+    story_suspend(world, false);
+    sim_user_delete_node(world, world->nodes[node].name);
+    vm->lineage.checkpoint = vm->value;
+    for (int64_t ms = 0; ms < PATIENCE_MS && sim_ledger_tag_value(world, vm->name) > 0; ms += 50)
+        sim_sleep(world, 50);
+    sim_host_replace(world, node);
+    lose_host(world, true);
+    world->nodes[1 - node].is_unpushed = false;
+    end(world);
+}
+
+/* `kubectl delete pod` boots a new guest, and keeps the last checkpoint of the old one. */
+void story_checkpoint_kept(struct sim_world *world) {
+    begin_checkpoints(world);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    story_settle(world);
+    uint64_t memory = story_memory(world, "a-0");
+
+    sim_user_delete_pod(world, "a-0");
+    story_settle(world);
+    if (!find_ready(world, CC_KIND_DISCARDED) || sim_ledger_of_pod(world, "a-0")->birth <= memory)
+        sim_violation(world, "j", "the deleted guest has resumed, or its last checkpoint is not kept");
+    end(world);
+}

@@ -7,6 +7,7 @@
 #include "api/decode_internal.h"
 #include "base/alloc.h"
 #include "base/json.h"
+#include "base/text.h"
 
 const struct cc_kube_resource cc_cocoonset_resource = {.api_version = "cocoonset.cocoonstack.io/v1",
                                                        .kind = "CocoonSet",
@@ -137,11 +138,17 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
     cc_cocoonset_status_decode(cc_json_member(json, "status"), arena, &set->status);
     cc_restore_status_decode(cc_json_path(json, "status", "fromSnapshot", NULL), arena, &set->origin_status);
     cc_restore_status_decode(cc_json_path(json, "status", "restore", NULL), arena, &set->restore_status);
+    cc_cocoonset_sandbox_decode(set->has_spec ? spec : NULL, cc_json_member(json, "status"), arena, set);
     return 0;
 }
 
 bool cc_cocoonset_is_suspended(const struct cc_cocoonset *set) {
-    return set->suspend || cc_cocoonset_is_restoring(set);
+    return set->suspend || cc_cocoonset_is_restoring(set) || !cc_text_is_empty(set->activity.suspend_reason);
+}
+
+bool cc_cocoonset_is_idle_suspended(const struct cc_cocoonset *set) {
+    return !set->suspend && !cc_cocoonset_is_restoring(set) &&
+           cc_text_equal(set->activity.suspend_reason, CC_SUSPEND_IDLE);
 }
 
 int cc_cocoonset_decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {

@@ -98,6 +98,34 @@ struct cc_checkpoint_spec {
     int32_t keep;       /* >= 1 */
 };
 
+#define CC_SUSPEND_IDLE "Idle"
+#define CC_SUSPEND_EXPIRED "Expired"
+struct cc_idle_spec {
+    int64_t suspend_after_s; /* 0 = off */
+    int64_t cpu_millis, network_bytes_per_s;
+};
+struct cc_expiry_spec {
+    struct cc_wall time; /* not set = never */
+    bool deletes;
+};
+/* cc_cocoonset_status_patch leaves these alone too. */
+struct cc_activity_status {
+    const char *suspend_reason, *wake_request;
+    struct cc_wall last_activity;
+};
+#define CC_SERVICE_PORTS_MAX 16
+struct cc_service_port {
+    const char *name;
+    int32_t port, target_port;
+    int32_t holding_port; /* of status.service; 0 = none yet */
+};
+struct cc_service {
+    struct cc_service_port *ports; /* of the spec */
+    size_t port_count;
+    const char *message;          /* of the status */
+    struct cc_wall holding_since; /* likewise; not set = connections go straight to the guest */
+};
+
 struct cc_cocoonset {
     struct cc_object base;
     bool has_spec;
@@ -113,6 +141,10 @@ struct cc_cocoonset {
     struct cc_restore_request restore;
     struct cc_checkpoint_spec checkpoints;
     struct cc_restore_status origin_status, restore_status; /* status.fromSnapshot and status.restore */
+    struct cc_idle_spec idle;
+    struct cc_expiry_spec expiry; /* spec.lifecycle */
+    struct cc_activity_status activity;
+    struct cc_service service;
 };
 static inline const struct cc_cocoonset *cc_cocoonset_of(const struct cc_object *object) {
     return (const struct cc_cocoonset *)object;
@@ -123,6 +155,8 @@ int cc_cocoonset_decode(const json_t *json, struct cc_object **ret, struct cc_er
 bool cc_cocoonset_is_restoring(const struct cc_cocoonset *set);
 /* The VMs are to be hibernated: by spec.suspend, or for a reason that the operator has stored in the status. */
 bool cc_cocoonset_is_suspended(const struct cc_cocoonset *set);
+/* Suspended for idleness and for nothing else, so that activity resumes it. */
+bool cc_cocoonset_is_idle_suspended(const struct cc_cocoonset *set);
 /* A merge patch that replaces every field. New reference. */
 json_t *cc_restore_status_encode(const struct cc_restore_status *status);
 

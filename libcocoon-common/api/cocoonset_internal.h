@@ -9,5 +9,8 @@ void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, stru
 /* spec.restore and spec.checkpoints. What the CRD would refuse reads as absent. */
 void cc_cocoonset_snapshot_spec_decode(const json_t *spec, struct cc_arena *arena, struct cc_cocoonset *set);
 void cc_restore_status_decode(const json_t *json, struct cc_arena *arena, struct cc_restore_status *ret);
+/* spec.idle, spec.lifecycle and spec.service with their status, in the same way. */
+void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struct cc_arena *arena,
+                                 struct cc_cocoonset *set);
 
 #endif

@@ -86,6 +86,16 @@
 /* Of a checkpoint: the digest of a :hibernate manifest that is older than it. */
 #define CC_KEY_SUPERSEDES "cocoonset.cocoonstack.io/supersedes"
 
+/* Written by users on a set: an RFC 3339 time until which it is not suspended for idleness. */
+#define CC_KEY_KEEP_AWAKE "cocoonset.cocoonstack.io/keep-awake-until"
+/* Written by users and the activator on a set. Each new value counts as activity, and so resumes an idle set. */
+#define CC_KEY_WAKE_REQUEST "cocoonset.cocoonstack.io/wake-request"
+#define CC_WAKE_BY_CONNECTION "connection-" /* begins the activator's values */
+/* meta/idle.h. The operator writes the first two on pods, the node the last. */
+#define CC_KEY_IDLE_POLICY "cocoonset.cocoonstack.io/idle-policy"
+#define CC_KEY_HIBERNATE_IF_IDLE "vm.cocoonstack.io/hibernate-if-idle"
+#define CC_KEY_IDLE_SINCE "vm.cocoonstack.io/idle-since"
+
 #define CC_KEY_POST_CLONE_HINT "vm.cocoonstack.io/post-clone-hint"
 #define CC_KEY_POST_CLONE_STATE "vm.cocoonstack.io/post-clone-state"
 #define CC_KEY_POST_CLONE_ERRORS "vm.cocoonstack.io/post-clone-errors"

@@ -203,6 +203,98 @@ spec:
                     default: 3
                     minimum: 1
                     maximum: 100
+              idle:
+                description: >-
+                  Suspends the set when none of its VMs is in use. A connection to its Service, kubectl exec, kubectl
+                  port-forward or kubectl cocoon wake resumes it.
+                type: object
+                required:
+                - suspendAfter
+                properties:
+                  suspendAfter:
+                    description: >-
+                      For how long every VM must have been idle, such as 90s or 10m; from 10s to 720h.
+                    type: string
+                    maxLength: 16
+                    pattern: '^([0-9]{1,6}[hms])+$'
+                    x-kubernetes-validations:
+                    - rule: "duration(self) >= duration('10s') && duration(self) <= duration('720h')"
+                      message: must be from 10s to 720h
+                  cpuThreshold:
+                    description: >-
+                      A VM that uses more processors than this is in use. The default is 50m.
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: '^[0-9]+(\.[0-9]+)?(m|k|M|G|Ki|Mi|Gi)?$'
+                    x-kubernetes-int-or-string: true
+                  networkThreshold:
+                    description: >-
+                      A VM that sends and receives more bytes per second than this is in use. The default is 1Ki.
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: '^[0-9]+(\.[0-9]+)?(m|k|M|G|Ki|Mi|Gi)?$'
+                    x-kubernetes-int-or-string: true
+              lifecycle:
+                description: >-
+                  Ends the use of the set at a given time.
+                type: object
+                properties:
+                  shutdownTime:
+                    description: >-
+                      When the set expires. Moving it into the future resumes a set that it has suspended.
+                    type: string
+                    format: date-time
+                  shutdownPolicy:
+                    description: >-
+                      What happens then. Suspend hibernates the VMs; Delete deletes the set, as kubectl delete does.
+                    type: string
+                    default: Suspend
+                    enum:
+                    - Suspend
+                    - Delete
+              service:
+                description: >-
+                  Gives the set a Service of the same name that leads to its main agent.
+                type: object
+                required:
+                - ports
+                properties:
+                  ports:
+                    description: >-
+                      Its TCP ports.
+                    type: array
+                    minItems: 1
+                    maxItems: 16
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - port
+                    items:
+                      type: object
+                      required:
+                      - port
+                      properties:
+                        name:
+                          description: >-
+                            Name of the port in the Service. The default is tcp- and its number.
+                          type: string
+                          maxLength: 63
+                          pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
+                        port:
+                          description: >-
+                            Port of the Service.
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          maximum: 65535
+                        targetPort:
+                          description: >-
+                            Port of the guest. The default is the same number.
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          maximum: 65535
               agent:
                 description: >-
                   The main agent (slot 0) and the sub-agents that fork from it.
@@ -833,6 +925,54 @@ spec:
                     type: array
                     items:
                       type: string
+              suspendReason:
+                description: >-
+                  Why the operator keeps the set suspended although spec.suspend may be false.
+                type: string
+                enum:
+                - Idle
+                - Expired
+              lastActivityTime:
+                description: >-
+                  When a VM was last in use or the set was last woken, for a set with spec.idle. It is not updated while
+                  the set is in use.
+                type: string
+                format: date-time
+              wakeRequest:
+                description: >-
+                  The value of the annotation cocoonset.cocoonstack.io/wake-request that was last acted on.
+                type: string
+              service:
+                description: >-
+                  The Service of spec.service.
+                type: object
+                properties:
+                  message:
+                    description: >-
+                      Why it does not work as requested.
+                    type: string
+                  holdingSince:
+                    description: >-
+                      Since when new connections no longer go straight to the guest.
+                    type: string
+                    format: date-time
+                  ports:
+                    description: >-
+                      The ports at which the activator holds connections for the set.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        port:
+                          description: >-
+                            Port of the Service.
+                          type: integer
+                          format: int32
+                        holdingPort:
+                          description: >-
+                            Port of the activator.
+                          type: integer
+                          format: int32
               conditions:
                 description: >-
                   Ready, Progressing and Suspended; Reconciling or Stalled while the set waits for something.

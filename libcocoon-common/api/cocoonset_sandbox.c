@@ -1,0 +1,79 @@
+/* The fields of a CocoonSet for idleness, expiry and its Service. */
+#include "api/cocoonset_internal.h"
+#include "api/decode_internal.h"
+#include "base/json.h"
+#include "base/quantity.h"
+#include "base/text.h"
+
+#define SUSPEND_AFTER_MIN_S 10
+#define CPU_THRESHOLD "50m"
+#define NETWORK_THRESHOLD "1Ki"
+#define PORT_MAX 65535
+
+/* A malformed one reads as zero, by which any use counts. */
+static struct cc_quantity threshold_of(const json_t *idle, const char *key, const char *fallback,
+                                       struct cc_arena *arena) {
+    const json_t *value = cc_json_member(idle, key);
+    const char *text = json_is_integer(value) ? cc_arena_printf(arena, "%lld", (long long)json_integer_value(value))
+                       : value                ? json_string_value(value)
+                                              : fallback;
+    struct cc_quantity quantity = {0};
+
+    return cc_quantity_parse(text, &quantity, NULL) == 0 && !quantity.negative ? quantity : (struct cc_quantity){0};
+}
+
+static void decode_idle(const json_t *idle, struct cc_arena *arena, struct cc_idle_spec *ret) {
+    int64_t seconds = 0;
+
+    if (!cc_duration_parse(cc_json_text(idle, "suspendAfter"), &seconds) || seconds < SUSPEND_AFTER_MIN_S)
+        return;
+    struct cc_quantity cpu = threshold_of(idle, "cpuThreshold", CPU_THRESHOLD, arena);
+    struct cc_quantity network = threshold_of(idle, "networkThreshold", NETWORK_THRESHOLD, arena);
+
+    *ret = (struct cc_idle_spec){seconds, cc_quantity_millis(&cpu), cc_quantity_units(&network)};
+}
+
+static int32_t port_of(const json_t *item, const char *key, int32_t fallback) {
+    int32_t port = cc_api_int32(item, key, fallback);
+
+    return port >= 1 && port <= PORT_MAX ? port : 0;
+}
+
+static void decode_service(const json_t *ports, const json_t *status, struct cc_arena *arena, struct cc_service *ret) {
+    const json_t *held = cc_json_member(status, "ports");
+
+    ret->message = cc_api_text(status, "message", arena);
+    ret->holding_since = cc_api_time(status, "holdingSince");
+    if (json_array_size(ports) == 0)
+        return;
+    size_t count = json_array_size(ports) < CC_SERVICE_PORTS_MAX ? json_array_size(ports) : CC_SERVICE_PORTS_MAX;
+
+    ret->ports = CC_ARENA_ARRAY(arena, struct cc_service_port, count);
+    for (size_t i = 0; i < count; i++) {
+        const json_t *item = json_array_get(ports, i);
+        struct cc_service_port port = {.name = cc_api_text(item, "name", arena), .port = port_of(item, "port", 0)};
+
+        port.target_port = port_of(item, "targetPort", port.port);
+        if (!*port.name)
+            port.name = cc_arena_printf(arena, "tcp-%d", (int)port.port);
+        for (size_t k = 0; k < json_array_size(held); k++)
+            if (port_of(json_array_get(held, k), "port", 0) == port.port)
+                port.holding_port = port_of(json_array_get(held, k), "holdingPort", 0);
+        if (port.port != 0 && port.target_port != 0)
+            ret->ports[ret->port_count++] = port;
+    }
+}
+
+void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struct cc_arena *arena,
+                                 struct cc_cocoonset *set) {
+    const json_t *lifecycle = cc_json_member(spec, "lifecycle");
+
+    decode_idle(cc_json_member(spec, "idle"), arena, &set->idle);
+    set->expiry = (struct cc_expiry_spec){cc_api_time(lifecycle, "shutdownTime"),
+                                          cc_text_equal(cc_json_text(lifecycle, "shutdownPolicy"), "Delete")};
+    set->activity =
+        (struct cc_activity_status){cc_api_text(status, "suspendReason", arena),
+                                    cc_api_text(status, "wakeRequest", arena), cc_api_time(status, "lastActivityTime")};
+    decode_service(cc_json_path(spec, "service", "ports", NULL), cc_json_member(status, "service"), arena,
+                   &set->service);
+}

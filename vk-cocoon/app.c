@@ -65,6 +65,7 @@ struct app {
     struct vk_kubelet_parts kubelet_parts;
     struct vk_kubelet_host kubelet_host;
     struct vk_figures *figures;
+    struct vk_figures_options figures_options;
     struct vk_serving *serving;
     struct vk_kubelet *kubelet;
 
@@ -189,14 +190,14 @@ static int open_server(struct app *app, struct cc_err *err) {
 /* Reachable before the Node says where it is (contract/08 7.1). Until then it knows no pods. */
 static int open_kubelet(struct app *app, struct cc_err *err) {
     const struct vk_options *options = &app->options;
-    struct vk_figures_options figures = {
+    app->figures_options = (struct vk_figures_options){
         .proc = "/proc",
         .cgroups = "/sys/fs/cgroup",
         .cgroup_parent = options->cgroup_parent,
         .root_directory = options->root_directory,
     };
     app->kubelet_host = vk_kubelet_host_of(&app->kubelet_parts);
-    app->figures = vk_figures_new(&figures, &app->kubelet_host, cc_now_wall());
+    app->figures = vk_figures_new(&app->figures_options, &app->kubelet_host, cc_now_wall());
     vk_figures_export(app->figures, app->metrics);
     struct vk_kubelet_options kubelet = {
         .kube = &app->kube,
@@ -320,6 +321,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .network = vk_host_network_port(app->network),
         .macos = vk_macos_cli_port(app->macos),
         .console = vk_console_socket_port(),
+        .usage = {vk_figures_read_usage, &app->figures_options},
         .snapshots = app->snapshots,
         .events = app->provider_events,
         .metrics = app->metrics,

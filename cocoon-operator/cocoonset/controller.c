@@ -14,6 +14,7 @@
 #include "cocoonset/discard.h"
 #include "cocoonset/evictions.h"
 #include "cocoonset/failover.h"
+#include "cocoonset/idle.h"
 #include "cocoonset/leaving.h"
 #include "cocoonset/losses.h"
 #include "cocoonset/main_agent.h"
@@ -59,12 +60,14 @@ static void enqueue(struct op_cocoonset *controller, const char *namespace, cons
     cc_arena_done(&arena);
 }
 
-/* Users edit these two annotations, which changes no generation. */
-static bool is_same_sharing(const struct cc_object_meta *a, const struct cc_object_meta *b) {
-    return cc_text_equal(cc_strmap_text(&a->annotations, CC_KEY_SHARE_SNAPSHOTS),
-                         cc_strmap_text(&b->annotations, CC_KEY_SHARE_SNAPSHOTS)) &&
-           cc_text_equal(cc_strmap_text(&a->annotations, CC_KEY_ADOPT_SNAPSHOTS),
-                         cc_strmap_text(&b->annotations, CC_KEY_ADOPT_SNAPSHOTS));
+/* Users edit these annotations, which changes no generation. */
+static bool has_same_requests(const struct cc_object_meta *a, const struct cc_object_meta *b) {
+    static const char *const keys[] = {CC_KEY_SHARE_SNAPSHOTS, CC_KEY_ADOPT_SNAPSHOTS, CC_KEY_KEEP_AWAKE,
+                                       CC_KEY_WAKE_REQUEST};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++)
+        if (!cc_text_equal(cc_strmap_text(&a->annotations, keys[i]), cc_strmap_text(&b->annotations, keys[i])))
+            return false;
+    return true;
 }
 
 /* The reconcile that writes Suspended has just probed every snapshot, and one more would only repeat that. */
@@ -89,7 +92,7 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
     if (after && op_is_being_orphaned(&after->meta))
         cc_json_set_new(orphaned_sets(controller), after->meta.uid, json_true());
     if (before && after && !op_set_is_edited(cc_cocoonset_of(before), cc_cocoonset_of(after)) &&
-        is_same_sharing(&before->meta, &after->meta)) {
+        has_same_requests(&before->meta, &after->meta)) {
         if (op_set_update_is_relevant(cc_cocoonset_of(before), cc_cocoonset_of(after)))
             on_status(controller, cc_cocoonset_of(before), cc_cocoonset_of(after));
         return;
@@ -338,6 +341,8 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
     rc = op_step_from_snapshot(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = op_step_restore(pass, &ends, err);
+    if (rc == 0 && !ends)
+        rc = op_step_idle(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = op_step_checkpoints(pass, err);
     if (rc == 0 && !ends)

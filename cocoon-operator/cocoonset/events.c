@@ -7,6 +7,7 @@
 
 static const char *const set_labels[] = {"namespace", "cocoonset", NULL};
 static const char *const placement_labels[] = {"namespace", "cocoonset", "placement", NULL};
+static const char *const no_labels[] = {NULL};
 static const char *const phase_labels[] = {"phase", NULL};
 static const char *const cause_labels[] = {"cause", NULL};
 static const char *const known_causes[] = {OP_LOSS_POD_REPLACED,       CC_LOSS_SNAPSHOT_GONE, OP_LOSS_IMAGE_CHANGED,
@@ -48,6 +49,10 @@ void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_
     families->checkpoint_deadline =
         cc_metrics_gauge(metrics, "cocoon_operator_checkpoint_deadline_timestamp_seconds",
                          "When a checkpoint of a running guest of the set is overdue.", set_labels);
+    families->idle_suspends = cc_metrics_counter(metrics, "cocoon_operator_idle_suspend_total",
+                                                 "Sets that were suspended because they were idle.", no_labels);
+    families->idle_wakes = cc_metrics_counter(metrics, "cocoon_operator_idle_wake_total",
+                                              "Idle sets that were resumed, by cause.", cause_labels);
     families->losses = cc_metrics_counter(metrics, "cocoon_operator_guest_state_lost_total",
                                           "Guests whose memory was lost in whole or in part, by cause.", cause_labels);
 }

@@ -33,7 +33,9 @@ struct op_cocoonset_metrics {
     struct cc_metric *wakes_unschedulable; /* namespace, cocoonset */
     struct cc_metric *moves_unschedulable; /* namespace, cocoonset */
     struct cc_metric *checkpoint_deadline; /* namespace, cocoonset */
-    struct cc_metric *losses;              /* cause */
+    struct cc_metric *idle_suspends;
+    struct cc_metric *idle_wakes; /* cause */
+    struct cc_metric *losses;     /* cause */
 };
 /* Counts a loss. A cause that this program does not know counts as "Other": a node cannot add series. */
 void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause);

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "cocoonset/status.h"
 #include "kube/patch.h"
+#include "meta/idle.h"
 #include "oci/delete_tag.h"
 #include "pods/failures.h"
 #include "pods/live.h"
@@ -223,6 +224,8 @@ static json_t *annotation_patch(struct op_pass *pass, const struct cc_pod *pod, 
         cc_patch_annotation(patch, CC_KEY_GENERATION, generation_text(pass));
     if (cc_text_equal(key, CC_KEY_HIBERNATE) && cc_strmap_has(&pod->base.meta.annotations, CC_KEY_DEFER_BOOT))
         cc_patch_annotation(patch, CC_KEY_DEFER_BOOT, NULL); /* it belongs to one hibernate request */
+    if (cc_text_equal(key, CC_KEY_HIBERNATE) && cc_strmap_has(&pod->base.meta.annotations, CC_KEY_HIBERNATE_IF_IDLE))
+        cc_patch_annotation(patch, CC_KEY_HIBERNATE_IF_IDLE, NULL); /* likewise */
     cc_patch_annotation(patch, key, value);
     return patch;
 }
@@ -265,6 +268,8 @@ int op_pass_patch_pod(struct op_pass *pass, struct op_owned_pod *owned, const js
 CC_YIELDS static int request_hibernate(struct op_pass *pass, struct op_owned_pod *owned, bool only_unchanged,
                                        struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = annotation_patch(pass, owned->pod, CC_KEY_HIBERNATE, "true");
+    if (cc_cocoonset_is_idle_suspended(pass->set))
+        cc_patch_annotation(patch, CC_KEY_HIBERNATE_IF_IDLE, "true");
     if (only_unchanged)
         cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", owned->pod->base.meta.resource_version);
     struct cc_mutex *lock =
@@ -280,6 +285,8 @@ CC_YIELDS static int request_hibernate(struct op_pass *pass, struct op_owned_pod
 }
 
 int op_pass_hibernate_pod(struct op_pass *pass, struct op_owned_pod *owned, bool want, struct cc_err *err) {
+    if (want && cc_pod_hibernates_if_idle(owned->pod) && !cc_cocoonset_is_idle_suspended(pass->set))
+        return op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE_IF_IDLE, NULL, err);
     if (cc_pod_is_hibernating(owned->pod) == want)
         return 0;
     return want ? request_hibernate(pass, owned, false, err)
@@ -620,13 +627,16 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     return rc;
 }
 
-int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_value, struct cc_err *err) {
+int op_pass_write_fields(struct op_pass *pass, json_t *take_fields, struct cc_err *err) {
     const struct cc_cocoonset *before = pass->set;
-    json_t *patch cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:{s:s}, s:{s:o}}", "metadata", "resourceVersion", before->base.meta.resource_version, "status",
-                  field, take_value);
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:o}", "metadata", "resourceVersion",
+                                                           before->base.meta.resource_version, "status", take_fields);
     int rc = patch_set(pass, "status", patch, err);
-    return rc == 0 || pass->set != before ? 0 : cc_err_wrap(err, "write status.%s", field);
+    return rc == 0 || pass->set != before ? 0 : cc_err_wrap(err, "write status");
+}
+
+int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_value, struct cc_err *err) {
+    return op_pass_write_fields(pass, json_pack("{s:o}", field, take_value), err);
 }
 
 void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms) {

@@ -125,7 +125,7 @@ CC_YIELDS CC_MUST_USE int op_pass_patch_pod(struct op_pass *pass, struct op_owne
                                             const char *what, struct cc_err *err);
 /* Writes the set's generation onto a pod that has an older one. Each annotation above does that too. */
 CC_YIELDS CC_MUST_USE int op_pass_stamp_pod(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err);
-/* Sets or clears the hibernate request. */
+/* Sets or clears the hibernate request. That of a set which is suspended for idleness holds only for an idle guest. */
 CC_YIELDS CC_MUST_USE int op_pass_hibernate_pod(struct op_pass *pass, struct op_owned_pod *owned, bool want,
                                                 struct cc_err *err);
 /* Sets it on the very version that was looked at: CONFLICT when that has changed since. */
@@ -184,6 +184,8 @@ CC_YIELDS CC_MUST_USE int op_pass_write_history(struct op_pass *pass, struct cc_
  * set has changed since it was read. The caller ends the reconcile if op_pass_is_overtaken afterwards. */
 CC_YIELDS CC_MUST_USE int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_value,
                                               struct cc_err *err);
+/* The same for an object of several fields. */
+CC_YIELDS CC_MUST_USE int op_pass_write_fields(struct op_pass *pass, json_t *take_fields, struct cc_err *err);
 /* Another reconcile after that time at the latest, whatever this one returns. */
 void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms);
 

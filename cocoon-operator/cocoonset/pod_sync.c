@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/built_from.h"
+#include "meta/idle.h"
 #include "meta/pod_metadata.h"
 
 #define ANNOTATIONS "annotations"
@@ -14,6 +15,8 @@ void op_owner_metadata(struct op_pass *pass, const struct cc_object_meta *presen
         cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_CLUSTER, owner.cluster);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_SHARE_SNAPSHOTS, owner.shared_with);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_ADOPT_SNAPSHOTS, owner.adopts);
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_IDLE_POLICY,
+                        cc_idle_policy_encode(&pass->set->idle, &pass->arena));
 }
 
 /* A pod of an older operator gets the record while it still agrees with the spec. It may lack the spec's class. */

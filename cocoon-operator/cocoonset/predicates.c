@@ -23,6 +23,7 @@ bool op_set_is_edited(const struct cc_cocoonset *before, const struct cc_cocoons
         return true;
     return before->base.meta.generation != after->base.meta.generation ||
            cc_cocoonset_is_suspended(before) != cc_cocoonset_is_suspended(after) ||
+           !cc_text_equal(before->activity.suspend_reason, after->activity.suspend_reason) ||
            !cc_text_equal(before->restore_status.phase, after->restore_status.phase) ||
            !cc_text_equal(before->origin_status.phase, after->origin_status.phase) ||
            deletion_began(&before->base.meta, &after->base.meta) ||

@@ -117,6 +117,11 @@ static void put_suspended(const struct writer *to) {
     bool was_reached = cc_text_equal(to->status->phase, OP_PHASE_SUSPENDED);
     if (!cc_cocoonset_is_suspended(to->set))
         put(to, "Suspended", false, "NotRequested", "spec.suspend is false");
+    else if (was_reached && !to->set->suspend && cc_text_equal(to->set->activity.suspend_reason, CC_SUSPEND_EXPIRED))
+        put(to, "Suspended", true, CC_SUSPEND_EXPIRED,
+            "every VM is hibernated, because spec.lifecycle.shutdownTime has passed");
+    else if (was_reached && cc_cocoonset_is_idle_suspended(to->set))
+        put(to, "Suspended", true, CC_SUSPEND_IDLE, "every VM is hibernated, because none was in use");
     else if (was_reached)
         put(to, "Suspended", true, "Suspended", "every VM of the set is hibernated");
     else

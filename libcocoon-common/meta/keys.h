@@ -94,7 +94,7 @@
 /* meta/idle.h. The operator writes the first two on pods, the node the last. */
 #define CC_KEY_IDLE_POLICY "cocoonset.cocoonstack.io/idle-policy"
 #define CC_KEY_HIBERNATE_IF_IDLE "vm.cocoonstack.io/hibernate-if-idle"
-#define CC_KEY_IDLE_SINCE "vm.cocoonstack.io/idle-since"
+#define CC_KEY_ACTIVITY "vm.cocoonstack.io/activity"
 
 #define CC_KEY_POST_CLONE_HINT "vm.cocoonstack.io/post-clone-hint"
 #define CC_KEY_POST_CLONE_STATE "vm.cocoonstack.io/post-clone-state"

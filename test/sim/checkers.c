@@ -205,6 +205,7 @@ void sim_check_save(struct sim_daemon *daemon, const char *vm_name) {
     const json_t *pod = vm ? sim_pod(world, vm->pod) : NULL;
     const struct fake_vm *live = vm_on_host(daemon, vm_name);
 
+    sim_idle_check_save(daemon, vm_name);
     if (pod && live && !sim_is_deleting(pod) && live->record->nic_count > 0 &&
         cc_text_equal(sim_annotation(pod, CC_KEY_OS), "windows") &&
         cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true"))
@@ -418,8 +419,8 @@ static void look_at_pod_patch(struct sim_daemon *daemon, const char *pod, const 
     bool migrates = cc_text_equal(cc_json_text(cc_json_member(set, "status"), "phase"), "Migrating");
     bool is_alone = !is_deposed(daemon) && sim_clock_ms(&daemon->world->clock) >= daemon->world->two_leaders_until_ms;
     if (set && !migrates && is_alone && !sim_hibernation_of(daemon->world, pod) &&
-        cc_text_equal(cc_json_text(annotations, CC_KEY_HIBERNATE), "true") &&
-        cc_json_bool(cc_json_member(set, "spec"), "suspend") && !sim_is_recorded(set, vm))
+        cc_text_equal(cc_json_text(annotations, CC_KEY_HIBERNATE), "true") && sim_is_suspended(set) &&
+        !sim_is_recorded(set, vm))
         sim_violation(daemon->world, "c", "%s asks pod %s to hibernate, which no reclaim record lists", daemon->name,
                       pod);
     /* contract/07 10.4: whoever sees it ready finds it running. What is repeated says nothing new, and a write that
@@ -576,13 +577,12 @@ static void look_at_phase(struct sim_daemon *daemon, const char *path, const jso
     size_t length = strcspn(at + 12, "/?");
     sim_macos_check_suspended(world, at + 12, length);
     snprintf(set, sizeof set, "%.*s", (int)length, at + 12);
-    const json_t *spec = cc_json_member(sim_set(world, set), "spec");
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *pod = sim_pod(world, vm->pod);
         if (strncmp(vm->set, at + 12, length) != 0 || vm->set[length] != '\0' || !pod ||
             cc_text_equal(cc_json_text(cc_json_member(pod, "status"), "phase"), "Failed") || is_pod_deleting(world, vm))
             continue;
-        if (sim_ledger_is_live(world, vm->name) && !is_deposed(daemon) && cc_json_bool(spec, "suspend"))
+        if (sim_ledger_is_live(world, vm->name) && !is_deposed(daemon) && sim_is_suspended(sim_set(world, set)))
             sim_violation(world, "c", "%s calls set %s Suspended while vm %s is awake", daemon->name, vm->set,
                           vm->name);
     }
@@ -600,6 +600,7 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
         return;
     daemon->world->writes++;
     pod_in(path, pod, sizeof pod);
+    sim_idle_check_set_write(daemon, method, path, body);
     if (*pod)
         look_at_uid(daemon, method, pod, body);
     if (*pod && strcmp(method, "PATCH") == 0) {

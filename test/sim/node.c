@@ -27,6 +27,15 @@ struct sim_node_core {
     struct vk_provider *provider;
     struct vk_node_controller *node;
     struct vk_pod_controller *pods;
+    struct session *sessions;
+};
+
+struct session {
+    struct sim_node_core *core;
+    struct sim_vm *vm;
+    int64_t ms;
+    struct cc_fiber *fiber;
+    struct session *next;
 };
 
 static int compute_capacity(struct sim_node_core *core, struct vk_capacity *ret, struct cc_err *err) {
@@ -113,6 +122,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .network = daemon->network,
         .macos = daemon->macos,
         .snapshots = core->snapshots,
+        .usage = {sim_idle_read_usage, daemon},
         .events = core->provider_events,
         .metrics = core->metrics,
         .node_name = daemon->name,
@@ -179,6 +189,39 @@ int sim_node_start(struct sim_daemon *daemon, struct cc_err *err) {
     return start_pods(core, err);
 }
 
+CC_YIELDS static void run_session(void *arg) {
+    const struct session *session = arg;
+    struct sim_daemon *daemon = session->core->daemon;
+    struct vk_entry *entry = NULL;
+    int rc = vk_provider_begin_session(session->core->provider, SIM_NAMESPACE, session->vm->pod, &entry, NULL);
+    const struct vk_vm *vm = vk_provider_vm(session->core->provider, SIM_NAMESPACE, session->vm->pod);
+
+    sim_trace(daemon->world, daemon->name, "session with %s %s", session->vm->pod, rc == 0 && vm ? "is open" : "fails");
+    if (rc == 0 && vm) {
+        session->vm->use.sessions[daemon->index]++;
+        cc_ignore(cc_sleep_ms(session->ms, NULL), "it ends with its daemon");
+        session->vm->use.sessions[daemon->index]--;
+    }
+    vk_vm_unref(vm);
+    vk_provider_end_session(entry);
+}
+
+bool sim_node_open_session(struct sim_daemon *daemon, const char *pod, int64_t ms) {
+    struct sim_node_core *core = daemon->node_core;
+    const struct cc_pod *tracked =
+        core && core->pods && !daemon->is_dead ? vk_provider_get(core->provider, SIM_NAMESPACE, pod) : NULL;
+
+    if (!tracked)
+        return false;
+    cc_pod_unref(tracked);
+    struct session *session = CC_NEW(struct session);
+
+    *session = (struct session){core, sim_ledger_of_pod(daemon->world, pod), ms, NULL, core->sessions};
+    core->sessions = session;
+    session->fiber = cc_fiber_start(daemon->world->loop, "session", run_session, session);
+    return true;
+}
+
 void sim_node_drain(struct sim_daemon *daemon) {
     if (daemon->node_core && daemon->node_core->provider)
         vk_provider_quiesce(daemon->node_core->provider);
@@ -197,6 +240,11 @@ void sim_node_free(struct sim_daemon *daemon) {
     if (!core)
         return;
     daemon->node_core = NULL;
+    for (struct session *session = core->sessions, *next; session; session = next) {
+        next = session->next;
+        cc_fiber_join_p(&session->fiber);
+        free(session);
+    }
     vk_pod_controller_free(core->pods);
     vk_provider_free(core->provider);
     vk_node_controller_free(core->node);

@@ -288,7 +288,7 @@ static bool is_excused(struct look *look, const json_t *set, const char *name, b
 
 static bool set_rests(struct look *look, const char *name) {
     const json_t *set = sim_set(look->world, name);
-    bool suspended = cc_json_bool(cc_json_member(set, "spec"), "suspend");
+    bool suspended = sim_is_suspended(set);
 
     if (set && cc_json_text(cc_json_member(set, "metadata"), "deletionTimestamp"))
         return not_yet(look, "set %s is being deleted", name);
@@ -301,6 +301,8 @@ static bool set_rests(struct look *look, const char *name) {
         return false;
     if (!set)
         return true;
+    if (!sim_idle_rest(look->world, set, look->buffer, look->bytes))
+        return false;
     if (sim_named_is_restoring(set))
         return not_yet(look, "set %s is being rolled back", name);
     if (!phase_rests(look, name, set, suspended))

@@ -76,6 +76,14 @@ CC_YIELDS void story_silent_node(struct sim_world *world);
 CC_YIELDS void story_hibernate_wins(struct sim_world *world);
 CC_YIELDS void story_checkpoint_kept(struct sim_world *world);
 
+/* scenarios_idle.c */
+CC_YIELDS void story_idle(struct sim_world *world);
+CC_YIELDS void story_idle_released(struct sim_world *world);
+CC_YIELDS void story_idle_late_session(struct sim_world *world);
+CC_YIELDS void story_idle_exec(struct sim_world *world);
+CC_YIELDS void story_idle_stale_report(struct sim_world *world);
+CC_YIELDS void story_expiry(struct sim_world *world);
+
 /* scenarios_old_cli.c */
 void story_use_old_cli(struct sim_world *world);
 CC_YIELDS void story_old_cli_half_done(struct sim_world *world);

@@ -19,6 +19,7 @@
 #include "clock.h"
 #include "kube/client.h"
 #include "oci/registry.h"
+#include "provider/state/options.h"
 #include "random.h"
 #include "support/fake_kube.h"
 #include "support/memory_registry.h"
@@ -144,6 +145,8 @@ void sim_daemon_stop(struct sim_daemon *daemon); /* SIGTERM; starts again as wel
 CC_YIELDS void sim_daemon_end(struct sim_daemon *daemon);
 
 CC_YIELDS int sim_node_start(struct sim_daemon *daemon, struct cc_err *err);
+/* A session of the kubelet API with the pod's guest, for so long once it is open. False when its node does not run. */
+bool sim_node_open_session(struct sim_daemon *daemon, const char *pod, int64_t ms);
 CC_YIELDS void sim_node_drain(struct sim_daemon *daemon);
 CC_YIELDS void sim_node_free(struct sim_daemon *daemon);
 CC_YIELDS int sim_operator_start(struct sim_daemon *daemon, struct cc_err *err);
@@ -198,6 +201,14 @@ struct sim_lineage {     /* named.c */
     unsigned breaks;     /* times that its memory went back, or may have */
 };
 
+struct sim_use { /* idle.c */
+    enum { SIM_QUIET, SIM_COMPUTES, SIM_SENDS, SIM_UNMEASURED } kind;
+    int64_t since_ms; /* of that kind */
+    struct vk_usage usage;
+    int64_t counted_ms;               /* up to when */
+    unsigned sessions[SIM_NODES_MAX]; /* that are open */
+};
+
 struct sim_vm {
     char name[64], set[16], pod[32];
     bool is_sub_agent;
@@ -220,6 +231,7 @@ struct sim_vm {
     char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
     struct sim_loss loss;
     struct sim_lineage lineage;
+    struct sim_use use;
     struct sim_vm *next;
 };
 struct sim_vm *sim_ledger_vm(struct sim_world *world, const char *vm_name); /* NULL = not of a set */
@@ -319,7 +331,7 @@ struct sim_world {
     struct sim_clock clock;
     struct cc_loop *loop;
     struct sim_random faults_random, users_random, cluster_random, latency_random, macos_random, clones_random,
-        singles_random, packs_random, named_random;
+        singles_random, packs_random, named_random, idle_random;
 
     struct fake_kube *api;
     struct cc_memory_registry *store;
@@ -327,6 +339,7 @@ struct sim_world {
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */
     json_t *named;             /* named.c: what each CocoonSnapshot holds and has to hold; NULL = nothing yet */
     uint64_t named_seen;       /* changes of the API server and the registry, when that was last checked */
+    bool has_idle;             /* sets are suspended when idle, and expire */
     size_t extra_seats;        /* scenario: of each node */
     bool guests_idle;          /* scenario: they work only when the story says so */
     bool has_webhook;          /* admission changes the CPU request of new pods */
@@ -480,6 +493,17 @@ void sim_named_note_node_loss(struct sim_vm *vm, const json_t *pod);
 void sim_named_check_pod_delete(struct sim_daemon *daemon, const char *pod, const json_t *options);
 bool sim_named_is_restoring(const json_t *set);
 bool sim_named_rest(struct sim_world *world, char *buffer, size_t bytes);
+/* idle.c: guests that are in use or not, their users, and invariant (k). */
+CC_YIELDS void sim_idle_run(void *arg);
+bool sim_idle_read_usage(void *daemon, const struct vk_vm *vm, struct vk_usage *ret);
+void sim_guest_behave(struct sim_world *world, const char *pod, int kind); /* of struct sim_use */
+bool sim_user_session(struct sim_world *world, const char *pod, int64_t ms);
+bool sim_user_connect(struct sim_world *world, const char *set); /* as the activator does it */
+bool sim_user_expire(struct sim_world *world, const char *set, int64_t in_s, const char *policy);
+bool sim_is_suspended(const json_t *set); /* by its user, for idleness or by expiry */
+void sim_idle_check_save(struct sim_daemon *daemon, const char *vm_name);
+void sim_idle_check_set_write(struct sim_daemon *daemon, const char *method, const char *path, const json_t *body);
+bool sim_idle_rest(struct sim_world *world, const json_t *set, char *buffer, size_t bytes);
 /* bases.c: puts the images that guests are cloned from into the registry. */
 CC_YIELDS void sim_bases_put(struct sim_world *world);
 const char *sim_base_with(const struct sim_world *world, uint64_t memory); /* NULL: it is none's */

@@ -91,6 +91,11 @@
     X(ROLL_BACK, "request or withdraw a rollback")                                                                     \
     X(FORK, "create a set from a snapshot")                                                                            \
     X(EDIT_CHECKPOINTS, "edit the checkpoints of a set")                                                               \
+    X(EDIT_IDLE, "edit when a set is idle")                                                                            \
+    X(SESSION, "open a session with a guest")                                                                          \
+    X(CONNECT, "connect to a set")                                                                                     \
+    X(KEEP_AWAKE, "keep a set awake")                                                                                  \
+    X(EXPIRE, "edit when a set expires")                                                                               \
     X(COLLECT_GARBAGE, "run the registry's garbage collection")                                                        \
     X(DAMAGE_BASE, "damage a blob of a base")
 

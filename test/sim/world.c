@@ -51,6 +51,7 @@ static void draw_manners(struct sim_world *world) {
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
     world->has_named = world->has_registry && sim_random_below(&world->named_random, 3) == 0;
+    world->has_idle = sim_random_below(&world->idle_random, 3) == 0;
     manner->refuse_tag_delete = sim_random_below(draw, 2) == 0;
     manner->hide_digest = sim_random_below(draw, 4) == 0;
     world->lag_max_ms = lags[sim_random_below(draw, CC_ARRAY_LENGTH(lags))];
@@ -89,6 +90,7 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->singles_random, seed, "singles");
     sim_random_init(&world->packs_random, seed, "packs");
     sim_random_init(&world->named_random, seed, "named");
+    sim_random_init(&world->idle_random, seed, "idle");
     world->writes_v3 = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;
@@ -156,6 +158,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *macos = cc_fiber_start(world->loop, "macOS users", sim_macos_run, world);
     struct cc_fiber *singles = cc_fiber_start(world->loop, "users of single pods", sim_singles_run, world);
     struct cc_fiber *named = cc_fiber_start(world->loop, "users of snapshots", sim_named_run, world);
+    struct cc_fiber *idle = cc_fiber_start(world->loop, "users of idle sets", sim_idle_run, world);
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -167,6 +170,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&singles);
     cc_fiber_join_p(&disasters);
     cc_fiber_join_p(&named);
+    cc_fiber_join_p(&idle);
     sim_users_settle(world);
     sim_named_settle(world);
     sim_macos_settle(world);

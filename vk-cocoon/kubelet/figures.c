@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "provider/provider.h"
 
 #define FILE_BYTES_MAX ((size_t)1024 * 1024)
 
@@ -115,6 +116,27 @@ static void read_vm(const struct vk_figures *figures, const struct vk_vm *vm, st
         read_cgroup(figures, vm, ret);
     ret->memory_bytes = vk_figures_rss(stat_text, sysconf(_SC_PAGESIZE));
     vk_figures_interface(net, vm->nic_count > 0 ? vm->nics[0].tap : "", &ret->rx_bytes, &ret->tx_bytes);
+}
+
+/* A VM without a cgroup of its own has the time of its process. No NIC is up without traffic, so none means that the
+ * interface was not found. */
+bool vk_figures_read_usage(void *ctx, const struct vk_vm *vm, struct vk_usage *ret) {
+    const struct vk_figures_options *options = ctx;
+    struct vk_vm_figures figures = {0};
+    char *cpu cc_cleanup(cc_free_p) =
+        read_text(cc_xasprintf("%s/%s/vm-%s.scope/cpu.stat", options->cgroups, options->cgroup_parent, vm->id));
+    char *stat_text cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/stat", options->proc, (long long)vm->pid));
+    char *net cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
+    bool is_known = *cpu || *stat_text;
+    vk_figures_cpu_stat(cpu, &figures);
+    *ret = (struct vk_usage){.cpu_us =
+                                 (int64_t)((*cpu ? figures.cpu_seconds : vk_figures_process_seconds(stat_text)) * 1e6)};
+    for (size_t i = 0; i < vm->nic_count; i++) {
+        vk_figures_interface(net, vm->nics[i].tap, &figures.rx_bytes, &figures.tx_bytes);
+        ret->network_bytes += figures.rx_bytes + figures.tx_bytes;
+        is_known = is_known && (figures.rx_bytes > 0 || figures.tx_bytes > 0);
+    }
+    return is_known;
 }
 
 static void read_vms(const struct vk_figures *figures, struct vk_sample *sample) {

@@ -38,12 +38,19 @@ static int console_of(void *ctx, const char *id, char **ret, struct cc_err *err)
     return vk_cocoon_cli_console(parts->cli, id, ret, err);
 }
 
+static int begin_session(void *ctx, const char *namespace, const char *name, struct vk_entry **ret,
+                         struct cc_err *err) {
+    return vk_provider_begin_session(((const struct vk_kubelet_parts *)ctx)->provider, namespace, name, ret, err);
+}
+
 struct vk_kubelet_host vk_kubelet_host_of(struct vk_kubelet_parts *parts) {
     static const struct vk_kubelet_host_ops ops = {.all_pods = all_pods,
                                                    .pod = pod_of,
                                                    .vm = vm_of,
                                                    .exec_start = exec_start,
                                                    .vm_logs = vm_logs,
-                                                   .console = console_of};
+                                                   .console = console_of,
+                                                   .begin_session = begin_session,
+                                                   .end_session = vk_provider_end_session};
     return (struct vk_kubelet_host){.ops = &ops, .ctx = parts};
 }

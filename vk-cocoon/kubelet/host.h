@@ -9,6 +9,7 @@
 #include "kube/watch_cache.h"
 #include "runtime/runtime.h"
 
+struct vk_entry;
 struct vk_kubelet_host_ops {
     /* References to all tracked pods. */
     void (*all_pods)(void *ctx, struct cc_object_list *ret);
@@ -21,6 +22,10 @@ struct vk_kubelet_host_ops {
                                 struct cc_process **ret, struct cc_err *err);
     CC_YIELDS int (*vm_logs)(void *ctx, const char *id, int64_t lines, struct cc_buf *into, struct cc_err *err);
     CC_YIELDS int (*console)(void *ctx, const char *id, char **ret, struct cc_err *err);
+    /* As vk_provider_begin_session and vk_provider_end_session. Both may be NULL. */
+    CC_YIELDS int (*begin_session)(void *ctx, const char *namespace, const char *name, struct vk_entry **ret,
+                                   struct cc_err *err);
+    void (*end_session)(struct vk_entry *session);
 };
 struct vk_kubelet_host {
     const struct vk_kubelet_host_ops *ops;

@@ -25,6 +25,7 @@ struct vk_kubelet {
 
 /* A request that is allowed. */
 struct call {
+    struct vk_entry *session; /* NULL = none */
     struct vk_kubelet *kubelet;
     const struct cc_http_server_request *request;
     struct cc_http_server_response *response;
@@ -82,16 +83,30 @@ static bool pod_is_ours(const struct call *call, const struct vk_session_target 
     return is_ours;
 }
 
+/* False with the response filled. The session ends with the request. */
+static bool begin_session(struct call *call, const struct vk_session_target *target) {
+    const struct vk_kubelet_host *host = &call->kubelet->options.host;
+    struct cc_err err = {0};
+    if (!pod_is_ours(call, target))
+        return false;
+    if (!host->ops->begin_session)
+        return true;
+    if (host->ops->begin_session(host->ctx, target->namespace, target->pod, &call->session, &err) == 0)
+        return pod_is_ours(call, target);
+    vk_respond_text(call->response, 503, err.msg);
+    return false;
+}
+
 static void exec(struct call *call) {
     struct vk_session_target target = target_of(call);
-    if (pod_is_ours(call, &target))
+    if (begin_session(call, &target))
         vk_exec_serve(&call->kubelet->options.host, &target, call->request, call->response);
 }
 
 static void attach(struct call *call) {
     const struct vk_kubelet_options *options = &call->kubelet->options;
     struct vk_session_target target = target_of(call);
-    if (pod_is_ours(call, &target))
+    if (begin_session(call, &target))
         vk_attach_serve(&options->host, options->root_directory, &target, call->request, call->response);
 }
 
@@ -101,7 +116,7 @@ static void port_forward(struct call *call) {
                                        .pod = call->parts[1],
                                        .uid = call->part_count == 3 ? call->parts[2] : "",
                                        .container = ""};
-    if (pod_is_ours(call, &target))
+    if (begin_session(call, &target))
         vk_port_forward_serve(&call->kubelet->options.host, &target, call->request, call->response);
 }
 
@@ -181,6 +196,8 @@ static void serve(void *ctx, const struct cc_http_server_request *request, struc
     }
     struct call call = {.kubelet = kubelet, .request = request, .response = response, .user = user};
     dispatch(&call);
+    if (call.session)
+        kubelet->options.host.ops->end_session(call.session);
 }
 
 /* --- life

@@ -23,6 +23,7 @@ static const char *const own_keys[] = {
     CC_KEY_POST_CLONE_ERRORS,
     CC_KEY_STATE_LOSS,
     CC_KEY_CAPTURE_RESULT,
+    CC_KEY_ACTIVITY,
 };
 
 static bool is_own_key(const char *key) {

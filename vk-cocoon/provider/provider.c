@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "provider/host/address.h"
+#include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
 #include "provider/ops/capture.h"
@@ -227,6 +228,21 @@ void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_po
         return;
     entry->published.last_recheck = now;
     vk_refresh(entry);
+}
+
+/* --- sessions ----------------------------------------------------------------------------------------------------- */
+
+int vk_provider_begin_session(struct vk_provider *provider, const char *namespace, const char *name,
+                              struct vk_entry **ret, struct cc_err *err) {
+    *ret = vk_entry_take(provider, namespace, name);
+    return vk_activity_begin(*ret, err);
+}
+
+void vk_provider_end_session(struct vk_entry *session) {
+    if (!session)
+        return;
+    vk_activity_end(session);
+    vk_entry_unpin(session);
 }
 
 /* --- reading ------------------------------------------------------------------------------------------------------ */

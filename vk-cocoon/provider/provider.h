@@ -50,6 +50,13 @@ void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod 
 /* The API server's status of this pod may differ from ours (another writer): compare and push when it does (F15). */
 void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_pod *pod);
 
+/* The pod's guest is in use until vk_provider_end_session(*ret), which the caller calls also after an error, and before
+ * the provider is freed. Waits for a guest that is hibernated for idleness to resume: TIMEOUT or CANCELED. */
+struct vk_entry;
+CC_YIELDS CC_MUST_USE int vk_provider_begin_session(struct vk_provider *provider, const char *namespace,
+                                                    const char *name, struct vk_entry **ret, struct cc_err *err);
+void vk_provider_end_session(struct vk_entry *session); /* NULL is fine */
+
 /* Bytes allocated by the disks of tracked VMs, for storage allocatable (08 2.4.3). */
 CC_YIELDS int64_t vk_provider_disk_bytes(struct vk_provider *provider);
 /* The daemon is about to stop: from now on no VM is started, removed or given up because it went down. When the whole

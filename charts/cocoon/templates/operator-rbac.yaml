@@ -15,9 +15,10 @@ metadata:
   labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
 rules:
 # Watched, and patched for finalizers and annotations. A set is read again before an irreversible delete (decision 41).
+# delete: a set whose spec.lifecycle asks for that.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch, patch, delete]
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonhibernations]
   verbs: [list, watch, patch]

@@ -15,6 +15,9 @@
 #define LONGEST_INTERVAL_NS (1000 * CC_NS_PER_MS)
 #define READY_INTERVAL_NS (5000 * CC_NS_PER_MS)
 #define FAILURES_TO_FLIP 3
+/* On the wire at most, with an ARP exchange; for TCP also with a short banner. */
+#define PING_BYTES 400
+#define TCP_PROBE_BYTES 1000
 #define SILENT_CHECK_MS 60000
 
 struct outcome {
@@ -71,6 +74,7 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
                  unmet ? unmet : cc_text_or(type->no_address_message, "waiting for dhcp lease"));
     else
         ret->ready = probe_guest(&entry->provider->options.network, type, ip, port, ret, &err) == 0;
+    entry->activity.probe_bytes += *port ? TCP_PROBE_BYTES : PING_BYTES;
     if (err.code != CC_CANCELED)
         vk_observe_since(entry->provider->metrics.probe_seconds, start, entry->namespace);
     return err.code != CC_CANCELED;

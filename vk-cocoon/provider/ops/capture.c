@@ -245,7 +245,9 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     rc = prepare(op, err);
     if (rc != 0)
         return rc;
+    op->entry->capture.is_saving = op->entry->activity.skips_cpu = true;
     rc = save(op, name, err);
+    op->entry->capture.is_saving = false;
     if (rc == 0)
         rc = allow_interrupts(op, err);
     if (rc == 0)

@@ -3,6 +3,7 @@
 #include "base/quantity.h"
 #include "obs/log.h"
 #include "provider/host/vms.h"
+#include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/save.h"
@@ -224,9 +225,17 @@ static int check_push_can_start(struct vk_op *op, struct cc_err *err) {
     return vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
 }
 
+/* The operator is about to take its request back. */
+static int leave_running(struct vk_op *op) {
+    vk_push_slot_release(op->entry);
+    return 0;
+}
+
 static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
     op->is_nic_dropped = is_saved && op->type->drop_nic;
     op->may_be_published = is_saved;
+    if (!is_saved && vk_activity_forbids_hibernate(op->entry, false))
+        return leave_running(op);
     vk_phase_publish(op->entry, VK_PHASE_HIBERNATING, "");
     if (!vk_push_slot_take_or_queue(op->entry)) {
         try_roll_back(op);
@@ -240,6 +249,8 @@ static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
     }
     if (!is_saved && vk_entry_is_hibernate_cancelled(op->entry))
         return cancel_hibernate(op, err);
+    if (!is_saved && vk_activity_forbids_hibernate(op->entry, true))
+        return leave_running(op);
     rc = is_saved ? 0 : drop_nic_and_save(op, err);
     return rc != 0 ? rc : push_and_remove(op, err);
 }

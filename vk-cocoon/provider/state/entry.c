@@ -57,6 +57,8 @@ static void entry_free(struct vk_entry *entry) {
                        entry->lease_mac,
                        entry->lease_ip,
                        entry->pulled_source,
+                       entry->activity.vm_id,
+                       entry->activity.published,
                        entry->published.progress,
                        entry->published.endpoint};
 

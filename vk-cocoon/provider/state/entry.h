@@ -95,7 +95,24 @@ struct vk_capture {
     const char *tag;              /* that is being captured; borrowed from the operation; NULL = none */
     bool is_checkpoint;           /* that one, or the one that waits */
     struct cc_mono waiting_since; /* for its turn; 0 = it does not */
-    bool may_be_paused;           /* by a save that was killed with the last process */
+    bool is_saving;
+    bool may_be_paused; /* by a save that was killed with the last process */
+};
+
+/* Whether the guest is in use (monitor/activity.h). */
+struct vk_activity {
+    unsigned sessions;       /* open, or waiting for the guest */
+    struct cc_event changed; /* an action of the worker has ended */
+    bool is_stopping;        /* a hibernate for idleness has passed its last check */
+    bool is_idle, is_publishing;
+    bool is_wanted;  /* it was in use, or asked for, while it was to hibernate; the operator has to hear of that */
+    bool skips_cpu;  /* the next sample includes a save, which is not the guest's work */
+    char *vm_id;     /* of the last sample; NULL = there is none */
+    char *published; /* as the API server has it; NULL = as the pod was delivered, "?" = unknown */
+    struct vk_usage usage;
+    int64_t probe_bytes; /* that this daemon's probes may have caused since */
+    struct cc_mono sampled, used;
+    struct cc_wall used_at;
 };
 
 enum vk_slot { VK_SLOT_NONE, VK_SLOT_QUEUED, VK_SLOT_GRANTED, VK_SLOT_HELD };
@@ -131,6 +148,7 @@ struct vk_entry {
     bool has_left;                 /* the watch shows that the tracked pod has left the API server */
     enum vk_shutdown shutdown;     /* ops/shutdown.h */
     struct vk_inbox inbox;         /* state/inbox.h */
+    struct vk_activity activity;   /* monitor/activity.h */
     struct vk_probe probe;         /* monitor/probe.h */
     char *lease_mac, *lease_ip;    /* host/address.h */
     struct vk_published published; /* publish/ */

@@ -13,12 +13,23 @@
 
 enum vk_orphan_policy { VK_ORPHAN_ALERT, VK_ORPHAN_KEEP, VK_ORPHAN_DESTROY };
 
+/* What a VM has used since it began. */
+struct vk_usage {
+    int64_t cpu_us, network_bytes;
+};
+struct vk_usage_port {
+    /* False when either figure is unknown. NULL: both always are. */
+    CC_NO_YIELD bool (*read)(void *ctx, const struct vk_vm *vm, struct vk_usage *ret);
+    void *ctx;
+};
+
 struct vk_provider_options {
     const struct cc_kube *kube; /* annotation and status patches, evictions */
     struct vk_runtime runtime;
     struct vk_network network;
     struct vk_macos macos;     /* ops NULL: macOS guests are refused */
     struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
+    struct vk_usage_port usage;
     struct vk_snapshots *snapshots;
     struct cc_event_recorder *events;
     struct cc_metrics *metrics; /* cocoon_vk_* families of 07 chapter 20 are declared here */

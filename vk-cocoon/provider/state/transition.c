@@ -11,6 +11,7 @@ static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_POST_CLONE_STATE,
                                        CC_KEY_STATE_LOSS,
                                        CC_KEY_CAPTURE_RESULT,
+                                       CC_KEY_ACTIVITY,
                                        CC_KEY_LIFECYCLE_STATE,
                                        CC_KEY_LIFECYCLE_GENERATION,
                                        CC_KEY_LIFECYCLE_MESSAGE};
@@ -102,6 +103,9 @@ void vk_entry_untrack(struct vk_entry *entry) {
     vk_text_replace(&entry->pulled_source, NULL);
     json_decref(entry->capture.next_tries);
     entry->capture = (struct vk_capture){0};
+    vk_text_replace(&entry->activity.vm_id, NULL);
+    vk_text_replace(&entry->activity.published, NULL);
+    entry->activity.is_idle = entry->activity.is_wanted = false;
     entry->probe = (struct vk_probe){.serial = entry->probe.serial + 1};
     vk_text_replace(&entry->published.endpoint, NULL);
     entry->published.is_loss_pending = false;

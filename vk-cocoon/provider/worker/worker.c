@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "provider/guest/guest.h"
+#include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/capture.h"
 #include "provider/ops/check_vm.h"
@@ -120,6 +121,7 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
     entry->inbox.action = VK_ACTION_NONE;
     if (actions[action].is_update)
         announce_delete_due(entry);
+    vk_activity_notice(entry);
     if (action != VK_ACTION_CAPTURE)
         vk_capture_notice(entry, event);
     cc_pod_unref(op.pod);

@@ -1,0 +1,18 @@
+/* spec.idle and spec.lifecycle. The operator never writes the spec: it stores why it suspends the set in
+ * status.suspendReason, and the suspend and resume steps follow that as they follow spec.suspend. */
+#ifndef OP_COCOONSET_IDLE_H
+#define OP_COCOONSET_IDLE_H
+
+#include "cocoonset/pass.h"
+
+#define OP_EVENT_IDLE_SUSPEND "SuspendedWhenIdle"
+#define OP_EVENT_IDLE_WAKE "ResumedFromIdle"
+#define OP_EVENT_EXPIRED "Expired"
+/* For kube-proxy to learn that new connections go to the activator, and for short ones to end. */
+#define OP_ENDPOINTS_SETTLE_MS 3000
+
+/* *ret_ends: it has begun or ended a suspend, deleted the set, or the suspend has to wait for the set's Service. Makes
+ * no request while nothing changes. */
+CC_YIELDS CC_MUST_USE int op_step_idle(struct op_pass *pass, bool *ret_ends, struct cc_err *err);
+
+#endif

@@ -45,9 +45,8 @@ MUTANTS = [
         "scenario": "sleep",
         "why": "two writers of one key",
         "edits": [(OP + "pass.c",
-                   "    rc = op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE, \"true\", err);",
-                   "    rc = op_pass_annotate_pod(pass, owned, CC_KEY_LIFECYCLE_STATE, \"\", err);\n"
-                   "    if (rc == 0)\n        rc = op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE, \"true\", err);")],
+                   "    if (only_unchanged)\n",
+                   "    cc_patch_annotation(patch, CC_KEY_LIFECYCLE_STATE, \"\");\n    if (only_unchanged)\n")],
     },
     {
         "name": "status-written-every-pass",

@@ -59,8 +59,8 @@ MUTANTS = [
         "name": "finalizer-removed-on-a-probe-error",
         "scenario": "deleted-set",
         "why": "the set goes, its tags stay",
-        "edits": [(OP + "deletion.c", "    rc = drop_tags(pass, &names, err);\n    if (rc == 0)\n        rc = remove_finalizer(",
-                   "    rc = drop_tags(pass, &names, err);\n    if (rc != CC_CANCELED)\n        rc = remove_finalizer(")],
+        "edits": [(OP + "deletion.c", "    rc = drop_tags(pass, &names, err);\n    if (rc == 0)\n",
+                   "    rc = drop_tags(pass, &names, err);\n    if (rc != CC_CANCELED)\n")],
     },
     {
         "name": "stale-failure-believed",

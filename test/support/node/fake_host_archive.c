@@ -42,6 +42,7 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
     cc_json_set_int(envelope, "version", 1);
     cc_json_set_text(config, "id", snapshot->id);
     cc_json_set_text(config, "name", snapshot->name);
+    cc_json_set_text_nonempty(config, "description", snapshot->description);
     cc_json_set_text_nonempty(config, "image", snapshot->image);
     cc_json_set_text_nonempty(config, "image_digest", snapshot->image_digest);
     cc_json_set_text_nonempty(config, "image_type", snapshot->image_type);
@@ -93,6 +94,7 @@ static bool read_envelope(const char *body, size_t bytes, struct fake_snapshot *
         return false;
     }
     const json_t *config = cc_json_member(envelope, "config");
+    snprintf(ret->description, sizeof ret->description, "%s", cc_text_or(cc_json_text(config, "description"), ""));
     snprintf(ret->image, sizeof ret->image, "%s", cc_text_or(cc_json_text(config, "image"), ""));
     snprintf(ret->image_digest, sizeof ret->image_digest, "%s", cc_text_or(cc_json_text(config, "image_digest"), ""));
     snprintf(ret->image_type, sizeof ret->image_type, "%s", cc_text_or(cc_json_text(config, "image_type"), ""));

@@ -21,7 +21,7 @@ struct fake_vm {
 };
 struct fake_snapshot {
     char id[32], name[FAKE_TEXT_BYTES], hypervisor[64], image[FAKE_TEXT_BYTES], image_digest[128], image_type[32];
-    char description[FAKE_TEXT_BYTES], vm_id[32], mac[32]; /* of a save on this host */
+    char description[FAKE_TEXT_BYTES], vm_id[32], mac[32]; /* id and MAC: of a save on this host */
     size_t nics;
     uint64_t memory;
     int64_t created_unix_s;

@@ -129,13 +129,16 @@ static int register_snapshot(struct vk_transfer *transfer, struct cc_err *err) {
     if (fake_snapshot_find(transfer->host, transfer->name))
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: snapshot name \"%s\" already in use)",
                           transfer->name);
-    fake_snapshot_create(transfer->host, &(struct fake_snapshot_spec){.name = transfer->name,
-                                                                      .hypervisor = read.hypervisor,
-                                                                      .image = read.image,
-                                                                      .image_digest = read.image_digest,
-                                                                      .image_type = read.image_type,
-                                                                      .nics = read.nics,
-                                                                      .memory = read.memory});
+    struct fake_snapshot *made =
+        fake_snapshot_create(transfer->host, &(struct fake_snapshot_spec){.name = transfer->name,
+                                                                          .hypervisor = read.hypervisor,
+                                                                          .image = read.image,
+                                                                          .image_digest = read.image_digest,
+                                                                          .image_type = read.image_type,
+                                                                          .nics = read.nics,
+                                                                          .memory = read.memory});
+
+    snprintf(made->description, sizeof made->description, "%s", read.description);
     return 0;
 }
 

@@ -178,6 +178,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                        .registry = bench->options.no_registry ? NULL : &bench->registry,
                                        .node_name = "n1",
                                        .spool_directory = bench->spool,
+                                       .writes_v3 = bench->options.writes_v3,
                                        .peers = bench->options.peers},
         &bench->snapshots, err);
     ck_assert_int_eq(rc, 0);

@@ -46,6 +46,7 @@ struct provider_bench_options {
     bool no_registry, allows_foreign_clones;
     bool macos, vnc;  /* the node has macOS guests, with VNC */
     bool has_console; /* of windows guests */
+    bool writes_v3;
     const char *cpu_class;
     enum vk_orphan_policy orphan_policy;
     struct vk_peer_port peers; /* zeroed = none */

@@ -50,6 +50,17 @@ static void check_status(const json_t *json, const struct cc_cocoonset *set) {
     cc_object_unref(again);
 }
 
+static void check_snapshot_fields(const json_t *json, const struct cc_cocoonset *set) {
+    json_t *written cc_cleanup(cc_json_decref_p) = cc_restore_status_encode(&set->restore_status);
+    struct cc_object *again = with_status(json, json_pack("{s:O}", "restore", written));
+    json_t *rewritten cc_cleanup(cc_json_decref_p) = cc_restore_status_encode(&cc_cocoonset_of(again)->restore_status);
+    fuzz_require(json_equal(written, rewritten));
+    fuzz_require(cc_cocoonset_is_suspended(set) == cc_cocoonset_is_suspended(cc_cocoonset_of(again)));
+    fuzz_require(set->restore.snapshot_name && set->restore.request_id && set->checkpoints.keep >= 1);
+    fuzz_require(set->checkpoints.interval_s == 0 || set->checkpoints.interval_s >= 10);
+    cc_object_unref(again);
+}
+
 static void check_agent(const struct cc_cocoonset *set, int32_t slot, const struct cc_pod_build_options *options) {
     json_t *json cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *object = NULL;
@@ -98,6 +109,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     const struct cc_cocoonset *set = cc_cocoonset_of(object);
     fuzz_require(set->toolbox_count <= CC_TOOLBOXES_MAX);
     check_status(json, set);
+    check_snapshot_fields(json, set);
     check_agent(set, 0, &(struct cc_pod_build_options){.restore = true, .preferred_node = "node-1"});
     check_agent(set, 7, &(struct cc_pod_build_options){.main_vm_name = "vk-ns-main", .main_node = "node-1"});
     for (size_t i = 0; i < set->toolbox_count && i < 3; i++)

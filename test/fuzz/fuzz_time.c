@@ -1,8 +1,11 @@
-/* Two times, one a line: what was read is written so that it reads as the same time, and texts order as times do. */
+/* Two times, one a line: what was read is written so that it reads as the same time, and texts order as times do.
+ * Each line is also read as a duration. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/text.h"
 #include "base/time.h"
 #include "fuzz/fuzz.h"
 
@@ -28,11 +31,34 @@ static bool check(const char *text, struct cc_wall *ret) {
     return true;
 }
 
+/* -1 when it is none. */
+static int64_t duration_of(const char *text) {
+    int64_t seconds = -1;
+    if (!cc_duration_parse(text, &seconds)) {
+        fuzz_require(seconds == -1);
+        return -1;
+    }
+    fuzz_require(seconds >= 0 && seconds <= CC_DURATION_SECONDS_MAX && text[strspn(text, "0123456789hms")] == '\0');
+    char *written cc_cleanup(cc_free_p) =
+        cc_xasprintf("%" PRId64 "h%" PRId64 "m%" PRId64 "s", seconds / 3600, seconds / 60 % 60, seconds % 60);
+    int64_t again = -1;
+    fuzz_require(cc_duration_parse(written, &again) && again == seconds);
+    return seconds;
+}
+
+static void check_durations(const char *first, const char *second) {
+    char *joined cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", first, second);
+    int64_t a = duration_of(first), b = duration_of(second);
+    if (a >= 0 && b >= 0)
+        fuzz_require(duration_of(joined) == (a + b <= CC_DURATION_SECONDS_MAX ? a + b : -1));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input input = fuzz_input_of(data, size);
     char *first cc_cleanup(cc_free_p) = fuzz_line(&input);
     char *second cc_cleanup(cc_free_p) = fuzz_line(&input);
     struct cc_wall a, b;
+    check_durations(first, second);
     if (!check(first, &a) || !check(second, &b))
         return 0;
     char text_a[CC_RFC3339_BYTES], text_b[CC_RFC3339_BYTES];

@@ -92,7 +92,8 @@ static const struct row {
     {VK_ACTION_SET_UP, .on = ON(STEP), .step = ~NO_STEP, .goal = GOAL(RUN)},
     {VK_ACTION_REPAIR, .on = ON(VM_SILENT) | ON(RECHECK), .control = CONTROL(RUN_ONLY)},
     {VK_ACTION_CHECK_VM, .on = CHECK, .control = CONTROL(FULL), .goal = ~GOAL(HIBERNATE)},
-    {VK_ACTION_NONE, .on = CHECK | ON(STEP)},
+    {VK_ACTION_CAPTURE, .on = ON(CAPTURE), .phase = PHASE(READY), .goal = GOAL(RUN), .control = CONTROL(FULL)},
+    {VK_ACTION_NONE, .on = CHECK | ON(STEP) | ON(CAPTURE)},
 };
 
 static bool has(unsigned set, unsigned value) {
@@ -156,6 +157,7 @@ static const char *const action_names[VK_ACTION_COUNT] = {
     [VK_ACTION_RESUME_SETUP] = "resume-setup",
     [VK_ACTION_SET_UP] = "set-up",
     [VK_ACTION_CHECK_VM] = "check-vm",
+    [VK_ACTION_CAPTURE] = "capture",
 };
 
 static int index_of(const char *const *names, int count, const char *name) {

@@ -38,6 +38,7 @@ static void set_up(void) {
                                             "LEADER_ELECT",
                                             "KUBECONFIG",
                                             "KUBERNETES_SERVICE_HOST",
+                                            "DISCARD_RETENTION",
                                             "HIBERNATION_CONCURRENCY"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(variables); i++)
         unsetenv(variables[i]);
@@ -207,6 +208,8 @@ struct scene {
     char *kubeconfig;
     int lists, leases;
     bool lists_fail, pod_watch_fails;
+    int snapshot_status; /* of every request for CocoonSnapshots; 0 = they are served */
+    int snapshot_requests;
     int ready_before, ready_after; /* status of /readyz: before and after the lists were answered */
     char *lease;                   /* what the server has, when it grants it */
     bool grants_lease;
@@ -256,6 +259,11 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
         cc_buf_puts(&response->body, request->body);
         return;
     }
+    if (cc_text_ends_with(request->path, "/cocoonsnapshots") && scene->snapshot_status != 0) {
+        scene->snapshot_requests++;
+        response->status = scene->snapshot_status;
+        return;
+    }
     if (cc_text_contains(request->query, "watch=")) {
         if (scene->pod_watch_fails && cc_text_ends_with(request->path, "/pods")) {
             response->status = 403;
@@ -271,6 +279,7 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
     }
     const char *kind = cc_text_ends_with(request->path, "/pods")                 ? "PodList"
                        : cc_text_ends_with(request->path, "/cocoonhibernations") ? "CocoonHibernationList"
+                       : cc_text_ends_with(request->path, "/cocoonsnapshots")    ? "CocoonSnapshotList"
                                                                                  : "CocoonSetList";
     cc_buf_printf(&response->body,
                   "{\"kind\":\"%s\",\"apiVersion\":\"%s\",\"metadata\":{\"resourceVersion\":\"7\"},\"items\":[]}", kind,
@@ -393,29 +402,52 @@ CC_YIELDS static void watch_readiness(void *arg) {
     cc_http_server_free(scene->api);
 }
 
-START_TEST(app__not_ready_but_alive_while_a_cache_cannot_sync) {
-    struct scene scene = {.pod_watch_fails = true};
-
+static void run_without_lease(struct scene *scene, cc_fiber_fn watch) {
     cc_signal_setup();
     cc_log_set_level(CC_LOG_ERROR);
-    scene.loop = cc_loop_new();
-    scene.api = cc_http_server_new(scene.loop, NULL);
-    cc_http_server_route(scene.api, NULL, "/", answer, &scene);
-    ck_assert_int_eq(cc_http_server_listen(scene.api, "127.0.0.1:0", NULL), 0);
-    scene.kubeconfig = write_kubeconfig(cc_http_server_port(scene.api));
-    snprintf(scene.health, sizeof scene.health, "127.0.0.1:%d", free_port());
-    scene.options = (struct op_options){.metrics_address = "",
-                                        .health_address = scene.health,
-                                        .cocoonset_concurrency = 1,
-                                        .hibernation_concurrency = 1,
-                                        .kubeconfig = scene.kubeconfig,
-                                        .registry = "none",
-                                        .service_account_directory = folder};
-    cc_fiber_detach(cc_fiber_start(scene.loop, "watch-readiness", watch_readiness, &scene));
-    ck_assert_int_eq(op_app_run(scene.loop, &scene.options), 0);
-    cc_loop_free(scene.loop);
+    scene->loop = cc_loop_new();
+    scene->api = cc_http_server_new(scene->loop, NULL);
+    cc_http_server_route(scene->api, NULL, "/", answer, scene);
+    ck_assert_int_eq(cc_http_server_listen(scene->api, "127.0.0.1:0", NULL), 0);
+    scene->kubeconfig = write_kubeconfig(cc_http_server_port(scene->api));
+    snprintf(scene->health, sizeof scene->health, "127.0.0.1:%d", free_port());
+    scene->options = (struct op_options){.metrics_address = "",
+                                         .health_address = scene->health,
+                                         .cocoonset_concurrency = 1,
+                                         .hibernation_concurrency = 1,
+                                         .kubeconfig = scene->kubeconfig,
+                                         .registry = "none",
+                                         .service_account_directory = folder};
+    cc_fiber_detach(cc_fiber_start(scene->loop, "watch", watch, scene));
+    ck_assert_int_eq(op_app_run(scene->loop, &scene->options), 0);
+    cc_loop_free(scene->loop);
     cc_work_shutdown();
-    free(scene.kubeconfig);
+    free(scene->kubeconfig);
+}
+
+START_TEST(app__not_ready_but_alive_while_a_cache_cannot_sync) {
+    run_without_lease(&(struct scene){.pod_watch_fails = true}, watch_readiness);
+}
+END_TEST
+
+CC_YIELDS static void watch_until_ready(void *arg) {
+    struct scene *scene = arg;
+    char body[256] = "";
+
+    for (int i = 0; i < 600 && get_status(scene, "/readyz", body, sizeof body) != 200; i++)
+        ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
+    scene->ready_after = get_status(scene, "/readyz", body, sizeof body);
+    raise(SIGTERM);
+    cc_http_server_free(scene->api);
+}
+
+/* An operator that is upgraded before its CRDs or its role still serves the sets. */
+START_TEST(app__ready_without_the_snapshot_crd_or_the_permission) {
+    struct scene scene = {.snapshot_status = _i == 0 ? 404 : 403};
+
+    run_without_lease(&scene, watch_until_ready);
+    ck_assert_int_eq(scene.ready_after, 200);
+    ck_assert_int_eq(scene.snapshot_requests, 1);
 }
 END_TEST
 
@@ -489,6 +521,7 @@ int main(void) {
     tcase_add_test(tests, app__a_taken_port_is_1);
     tcase_add_test(tests, app__ready_once_synced_and_stops_cleanly);
     tcase_add_test(tests, app__not_ready_but_alive_while_a_cache_cannot_sync);
+    tcase_add_loop_test(tests, app__ready_without_the_snapshot_crd_or_the_permission, 0, 2);
     tcase_add_test(tests, app__leads_and_says_so);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

@@ -236,6 +236,29 @@ START_TEST(options__cluster_id_and_guard_namespace) {
 }
 END_TEST
 
+START_TEST(options__discard_retention) {
+    struct attempt attempts[] = {{.env = {NULL}},
+                                 {.env = {"DISCARD_RETENTION="}},
+                                 {.env = {"DISCARD_RETENTION=1h30m"}},
+                                 {.env = {"DISCARD_RETENTION=1h"}, .argv = {"--discard-retention=0s"}},
+                                 {.env = {"DISCARD_RETENTION=87600h"}},
+                                 {.env = {"DISCARD_RETENTION=87601h"}},
+                                 {.env = {"DISCARD_RETENTION=0"}},
+                                 {.argv = {"--discard-retention=1d"}}};
+    static const int32_t seconds[] = {86400, 86400, 5400, 0, 315360000, -1, -1, -1};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(attempts); i++) {
+        struct attempt *attempt = &attempts[i];
+
+        parse(attempt);
+        ck_assert_int_eq(op_options_discard_retention_s(&attempt->options), seconds[i]);
+        ck_assert_int_eq(op_options_check(&attempt->options, &attempt->err), seconds[i] < 0 ? CC_INVALID : 0);
+        ck_assert(seconds[i] >= 0 || strstr(attempt->err.msg, "--discard-retention (DISCARD_RETENTION)"));
+        cc_arena_done(&attempt->arena);
+    }
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("operator options");
     TCase *tests = tcase_create("all");
@@ -252,6 +275,7 @@ int main(void) {
     tcase_add_test(tests, options__version_needs_no_configuration);
     tcase_add_test(tests, options__registry);
     tcase_add_test(tests, options__cluster_id_and_guard_namespace);
+    tcase_add_test(tests, options__discard_retention);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

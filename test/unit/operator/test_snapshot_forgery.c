@@ -1,0 +1,177 @@
+/* Goal: a user who forges the annotation `members` gets no snapshot of another namespace or set, and deletes none. */
+#include "api/cocoonsnapshot.h"
+#include "meta/snapshot_owner.h"
+#include "oci/snapshot_copy.h"
+#include "op_harness.h"
+#include "snapshot/controller.h"
+
+#define TAG "snapshot-u"
+
+struct scene {
+    struct op_test t;
+    struct cc_arena arena;
+};
+
+/* As a node's hibernate. Returns the digest. */
+static const char *push(struct scene *scene, const char *vm_name, const char *namespace, const char *set) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    struct op_test *t = &scene->t;
+    char digest[CC_DIGEST_BYTES];
+
+    cc_memory_registry_put_snapshot(t->store, vm_name, "hibernate", "id", IMG, "n1");
+    ck_assert_int_eq(cc_snapshot_read_manifest(&t->registry, vm_name, "hibernate", &manifest, digest, &t->err), 0);
+    cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "here", .namespace = namespace, .set = set},
+                            &manifest->annotations, &manifest->arena);
+    ck_assert_int_eq(cc_snapshot_copy(&t->registry, vm_name, manifest, vm_name, "hibernate", digest, &t->err), 0);
+    cc_memory_registry_forget_calls(t->store);
+    return cc_arena_strdup(&scene->arena, digest);
+}
+
+static void forge(struct scene *scene, const char *set, const char *pod_name, const char *vm_name, const char *digest) {
+    json_t *snapshot = api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot',"
+                                "'metadata':{'name':'s','namespace':'ns','uid':'u','labels':{},'annotations':{}},"
+                                "'spec':{'source':{'kind':'Pod','name':'demo-0'}}}");
+
+    cc_json_set_text(api_at(snapshot, "metadata", "labels", NULL), CC_KEY_SET_NAME, set);
+    cc_json_set_text(
+        api_at(snapshot, "metadata", "annotations", NULL), CC_KEY_SNAPSHOT_MEMBERS,
+        cc_arena_printf(&scene->arena,
+                        "[{\"podName\":\"%s\",\"vmName\":\"%s\",\"sourceDigest\":\"%s\",\"state\":\"Ready\"}]",
+                        pod_name, vm_name, digest));
+    op_put(&scene->t, snapshot);
+    ck_assert_int_eq(cc_sleep_ms(30000, NULL), 0);
+}
+
+static const char *status(struct scene *scene, const char *key) {
+    return cc_json_text(cc_json_member(fake_kube_get(scene->t.api, "cocoonsnapshots", "ns", "s"), "status"), key);
+}
+
+static void delete_snapshot(struct scene *scene) {
+    ck_assert_int_eq(fake_kube_request(scene->t.api, "DELETE",
+                                       "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsnapshots/s", NULL, NULL,
+                                       NULL),
+                     200);
+    ck_assert_int_eq(cc_sleep_ms(5000, NULL), 0);
+    ck_assert_uint_eq(fake_kube_count(scene->t.api, "cocoonsnapshots"), 0);
+}
+
+static void expect_refusal(struct scene *scene, const char *text) {
+    ck_assert_pstr_eq(status(scene, "phase"), "Failed");
+    ck_assert_msg(cc_text_contains(scene->t.event_log.data, text), "%s", scene->t.event_log.data);
+    cc_buf_clear(&scene->t.event_log);
+    delete_snapshot(scene);
+    ck_assert_int_eq(cc_memory_registry_calls(scene->t.store, CC_REGISTRY_PUT_MANIFEST), 0);
+    ck_assert_int_eq(cc_memory_registry_calls(scene->t.store, CC_REGISTRY_DELETE_MANIFEST), 0);
+}
+
+/* The control: the other cases differ from it only in what they forge. */
+static void own_manifest_is_copied(struct scene *scene) {
+    const char *digest = push(scene, VM_M, "ns", "demo");
+
+    forge(scene, "demo", "demo-0", VM_M, digest);
+    ck_assert_pstr_eq(status(scene, "phase"), "Ready");
+    ck_assert_ptr_nonnull(cc_memory_registry_tag(scene->t.store, VM_M, TAG));
+    delete_snapshot(scene);
+    ck_assert_ptr_null(cc_memory_registry_tag(scene->t.store, VM_M, TAG));
+    ck_assert_pstr_eq(cc_memory_registry_tag(scene->t.store, VM_M, "hibernate"), digest);
+}
+
+static void vm_of_another_namespace_is_not_even_read(struct scene *scene) {
+    /* Namespace "ns-demo" with set "x" has the same prefix as namespace "ns" with set "demo-x". */
+    static const struct {
+        const char *namespace, *claimed_set;
+    } rows[] = {{"other", "x"}, {"other", ""}, {"ns-demo", "demo"}, {"ns-demo", "demo-x"}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        const char *vm_name = cc_vm_name(rows[i].namespace, "x-0", &scene->arena);
+
+        forge(scene, rows[i].claimed_set, "demo-x-0", vm_name, push(scene, vm_name, rows[i].namespace, "x"));
+        expect_refusal(scene, "is the operator's");
+        ck_assert_str_eq(cc_memory_registry_trace(scene->t.store), "");
+    }
+}
+
+static void names_that_are_paths_or_tags_are_refused(struct scene *scene) {
+    const char *digest = push(scene, VM_M, "ns", "demo");
+    const char *const rows[][2] = {{"../../other/pods/demo-0", digest}, {"demo-0", "hibernate"}, {"demo-0", ""}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        forge(scene, "demo", rows[i][0], VM_M, rows[i][1]);
+        expect_refusal(scene, "is the operator's");
+    }
+}
+
+/* A name without the hash can be derived by two namespaces, so only the manifest tells whose it is. */
+static void manifest_of_another_namespace_is_refused(struct scene *scene) {
+    forge(scene, "demo", "demo-x-0", "vk-ns-demo-x-0", push(scene, "vk-ns-demo-x-0", "ns-demo", "x"));
+    expect_refusal(scene, "belongs to CocoonSet ns-demo/x");
+}
+
+static void manifest_of_another_set_is_refused(struct scene *scene) {
+    forge(scene, "demo", "demo-db-0", VM_DB, push(scene, VM_DB, "ns", "demo-db"));
+    expect_refusal(scene, "belongs to CocoonSet ns/demo-db");
+}
+
+static void (*const cases[])(struct scene *scene) = {
+    own_manifest_is_copied,
+    vm_of_another_namespace_is_not_even_read,
+    names_that_are_paths_or_tags_are_refused,
+    manifest_of_another_namespace_is_refused,
+    manifest_of_another_set_is_refused,
+};
+
+static void run_controller(void *controller) {
+    cc_ignore(op_snapshot_run(controller, &(struct cc_err){0}), "it ends by cancellation");
+}
+
+static void run_case(void *index) {
+    struct scene scene = {0};
+    struct op_test *t = &scene.t;
+
+    op_test_begin(t, true);
+    struct cc_cache *caches[] = {op_new_cache(t, &cc_cocoonset_resource), op_new_cache(t, &cc_pod_resource),
+                                 op_new_cache(t, &cc_cocoonsnapshot_resource)};
+    struct op_snapshot *controller =
+        op_snapshot_new(cc_loop_current(), &(struct op_snapshot_options){.kube = &t->kube,
+                                                                         .sets = caches[0],
+                                                                         .pods = caches[1],
+                                                                         .snapshots = caches[2],
+                                                                         .registry = &t->registry,
+                                                                         .events = t->events,
+                                                                         .metrics = t->metrics,
+                                                                         .cluster_id = "here"});
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++) {
+        cc_cache_start(caches[i]);
+        ck_assert_int_eq(cc_cache_wait_synced(caches[i], NULL), 0);
+    }
+    struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "snapshots", run_controller, controller);
+
+    cases[*(int *)index](&scene);
+    cc_fiber_cancel(fiber);
+    cc_fiber_join(fiber);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++)
+        cc_cache_free(caches[i]);
+    op_snapshot_free(controller);
+    op_test_end(t);
+    cc_arena_done(&scene.arena);
+}
+
+START_TEST(forgery__gains_nothing) {
+    cc_test_run_virtual(run_case, &(int){_i});
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("snapshot forgery");
+    TCase *tcase = tcase_create("all");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, forgery__gains_nothing, 0, CC_ARRAY_LENGTH(cases));
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

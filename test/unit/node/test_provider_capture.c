@@ -354,7 +354,7 @@ static void booted_windows_guest_keeps_its_nic_and_is_set_up(struct provider_ben
 /* --- leftovers ---------------------------------------------------------------------------------------------------- */
 
 static void leftovers_are_collected(struct provider_bench *bench) {
-    static const char *const names[] = {LOCAL, OTHER CC_CAPTURE_SUFFIX, "template" CC_CAPTURE_SUFFIX, N};
+    static const char *const names[] = {LOCAL, OTHER CC_CAPTURE_SUFFIX, "template-capture", N};
 
     make(bench);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++)

@@ -4,63 +4,13 @@
 #include "aio/fiber.h"
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
-#include "api/node.h"
 #include "apply.h"
-#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster.h"
-#include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
-#include "tree.h"
-
-/* --- pods that a CocoonHibernation keeps hibernated --------------------------------------------------------------- */
-
-static bool is_held(const struct cc_object_list *hibernations, const char *pod) {
-    for (size_t i = 0; i < hibernations->count; i++) {
-        const struct cc_cocoonhibernation *hibernation = cc_cocoonhibernation_of(hibernations->items[i]);
-        if (cc_text_equal(hibernation->pod_name, pod) && cc_text_equal(hibernation->desire, "Hibernate") &&
-            !cc_object_is_deleting(&hibernation->base.meta))
-            return true;
-    }
-    return false;
-}
-
-/* Without the right to list, the result is empty: a user who may only patch sets can still use these commands. */
-CC_YIELDS static int list_if_allowed(struct kc_app *app, const struct cc_kube_resource *resource, const char *selector,
-                                     struct cc_object_list *ret, struct cc_err *err) {
-    int rc = kc_list(app, resource, selector, ret, err);
-
-    return rc == CC_DENIED ? 0 : rc;
-}
-
-static bool is_settled(const struct cc_pod *pod, const struct cc_object_list *hibernations) {
-    struct cc_lifecycle lifecycle;
-
-    cc_lifecycle_parse(&pod->base.meta.annotations, &lifecycle);
-    if (cc_object_is_deleting(&pod->base.meta))
-        return false;
-    return cc_pod_is_ready(pod) ||
-           (cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) && is_held(hibernations, pod->base.meta.name));
-}
-
-/* A set with a held pod never reaches Running. It is awake when each pod is ready or held. */
-CC_YIELDS static int all_pods_are_settled(struct kc_app *app, const struct cc_cocoonset *set, bool *ret,
-                                          struct cc_err *err) {
-    struct cc_object_list hibernations cc_cleanup(cc_object_list_done) = {0};
-    struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
-    const char *selector = cc_arena_printf(&app->arena, "%s=%s", CC_KEY_SET_NAME, set->base.meta.name);
-    int64_t settled = 0;
-    int rc = list_if_allowed(app, &cc_cocoonhibernation_resource, NULL, &hibernations, err);
-
-    if (rc == 0 && hibernations.count > 0)
-        rc = list_if_allowed(app, &cc_pod_resource, selector, &pods, err);
-    for (size_t i = 0; i < pods.count; i++)
-        settled += is_settled(cc_pod_of(pods.items[i]), &hibernations);
-    *ret = settled == (int64_t)pods.count && settled == 1 + (int64_t)set->agent.replicas + (int64_t)set->toolbox_count;
-    return rc;
-}
+#include "set_progress.h"
 
 /* --- waiting ------------------------------------------------------------------------------------------------------ */
 
@@ -82,18 +32,10 @@ CC_YIELDS static int is_complete(const struct kc_change *change, const struct cc
     bool is_running = cc_text_equal(set->status.phase, "Running");
     bool is_scaling = cc_text_equal(set->status.phase, "Scaling");
 
-    *ret = false;
-    if (set->suspend)
-        *ret = cc_text_equal(set->status.phase, "Suspended");
-    else if (change->is_deferred)
-        *ret = true;
-    else if (app->arguments.command == KC_MIGRATE)
-        return is_running || is_scaling ? main_has_arrived(app, set, ret, err) : 0;
-    else if (is_scaling || cc_text_equal(set->status.phase, "Pending"))
-        return all_pods_are_settled(app, set, ret, err);
-    else
-        *ret = is_running;
-    return 0;
+    if (set->suspend || app->arguments.command != KC_MIGRATE)
+        return kc_set_has_settled(app, set, ret, err);
+    *ret = change->is_deferred;
+    return !change->is_deferred && (is_running || is_scaling) ? main_has_arrived(app, set, ret, err) : 0;
 }
 
 /* Only an edit that undoes ours ends the wait. Others, such as an autoscaler's, do not. */
@@ -113,16 +55,6 @@ static int check_still_wanted(const struct kc_change *change, const struct cc_co
     return 0;
 }
 
-CC_YIELDS static void add_transfers(struct kc_change *change, struct kc_progress *progress) {
-    struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
-    char *selector cc_cleanup(cc_free_p) = cc_xasprintf("%s=%s", CC_KEY_SET_NAME, change->name);
-    struct cc_err err = {0};
-
-    cc_ignore(kc_list(change->app, &cc_pod_resource, selector, &pods, &err), "the wait goes on without this detail");
-    for (size_t i = 0; i < pods.count; i++)
-        kc_progress_add_transfer(progress, cc_pod_of(pods.items[i]));
-}
-
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const struct cc_cocoonset *set = NULL;
@@ -130,18 +62,14 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
 
     if (rc != 0)
         return rc;
-    const struct cc_cocoonset_status *status = &set->status;
-    bool is_seen = status->observed_generation >= change->generation;
-    const char *why = is_seen ? kc_set_explanation(set) : "";
-    snprintf(ret->text, sizeof ret->text, "%s: %s, %d/%d agents and %d/%d toolboxes ready%s%s", change->name,
-             is_seen ? cc_text_or(status->phase, "Pending") : "waiting for the operator", status->ready_agents,
-             status->desired_agents, status->ready_toolboxes, status->desired_toolboxes, *why ? ": " : "", why);
+    bool is_seen = set->status.observed_generation >= change->generation;
+    kc_progress_describe_set(ret, set, is_seen);
     ret->is_done = false;
     rc = check_still_wanted(change, set, err);
     if (rc == 0 && is_seen)
         rc = is_complete(change, set, &ret->is_done, err);
     if (rc == 0 && is_seen && !ret->is_done)
-        add_transfers(change, ret);
+        kc_progress_add_transfers(change->app, change->name, ret);
     cc_object_unref(&set->base);
     return rc;
 }
@@ -183,27 +111,19 @@ int kc_suspend(struct kc_app *app, struct cc_err *err) {
     return kc_apply(app, &kind, names.items, names.count, err);
 }
 
-/* A misspelt node would leave the main agent unschedulable. Users who may not read Nodes skip this check. */
-CC_YIELDS static int check_node(struct kc_app *app, const char *node, struct cc_err *err) {
-    struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = node};
-    int rc = cc_kube_get(&app->kube, &ref, NULL, err);
-
-    return rc == CC_DENIED ? 0 : rc;
-}
-
 CC_YIELDS static int write_node(struct kc_change *change, struct cc_err *err) {
     struct kc_app *app = change->app;
     struct cc_object_list hibernations cc_cleanup(cc_object_list_done) = {0};
-    int rc = check_node(app, app->arguments.names[1], err);
+    int rc = kc_check_node(app, app->arguments.names[1], err);
 
     if (rc == 0)
-        rc = list_if_allowed(app, &cc_cocoonhibernation_resource, NULL, &hibernations, err);
+        rc = kc_list_if_allowed(app, &cc_cocoonhibernation_resource, NULL, &hibernations, err);
     if (rc == 0)
         rc = patch_spec(change, "nodeName", json_string(app->arguments.names[1]), err);
     if (rc != 0)
         return rc;
     change->is_deferred = cc_json_bool(cc_json_member(change->object, "spec"), "suspend") ||
-                          is_held(&hibernations, cc_agent_pod_name(change->name, 0, &app->arena));
+                          kc_pod_is_held(&hibernations, cc_agent_pod_name(change->name, 0, &app->arena));
     if (change->is_deferred)
         change->result = "moves when it is woken";
     else

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "aio/fiber.h"
+#include "api/node.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -57,6 +58,20 @@ int kc_list(struct kc_app *app, const struct cc_kube_resource *resource, const c
     }
     *ret = (struct cc_object_list){.items = listing.items, .count = listing.count};
     return 0;
+}
+
+int kc_list_if_allowed(struct kc_app *app, const struct cc_kube_resource *resource, const char *label_selector,
+                       struct cc_object_list *ret, struct cc_err *err) {
+    int rc = kc_list(app, resource, label_selector, ret, err);
+
+    return rc == CC_DENIED ? 0 : rc;
+}
+
+int kc_check_node(struct kc_app *app, const char *node, struct cc_err *err) {
+    struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = node};
+    int rc = cc_kube_get(&app->kube, &ref, NULL, err);
+
+    return rc == CC_DENIED ? 0 : rc;
 }
 
 int kc_get_path(struct kc_app *app, const char *path, int64_t limit_ms, struct kc_response *ret, struct cc_err *err) {

@@ -1,4 +1,4 @@
-/* Reading sets, pods and CocoonHibernations for `kubectl cocoon`. */
+/* Reading objects of the cluster for `kubectl cocoon`. */
 #ifndef KC_CLUSTER_H
 #define KC_CLUSTER_H
 
@@ -11,6 +11,12 @@
  * app->progress. Caller cc_object_list_done()s. label_selector may be NULL. */
 CC_YIELDS CC_MUST_USE int kc_list(struct kc_app *app, const struct cc_kube_resource *resource,
                                   const char *label_selector, struct cc_object_list *ret, struct cc_err *err);
+/* Without the right to list, *ret is left alone: a user who may only patch sets can still use the commands. */
+CC_YIELDS CC_MUST_USE int kc_list_if_allowed(struct kc_app *app, const struct cc_kube_resource *resource,
+                                             const char *label_selector, struct cc_object_list *ret,
+                                             struct cc_err *err);
+/* NOT_FOUND for a misspelt node, which would leave a main agent unschedulable. Passes if Nodes may not be read. */
+CC_YIELDS CC_MUST_USE int kc_check_node(struct kc_app *app, const char *node, struct cc_err *err);
 /* One object, typed; caller cc_object_unref()s. */
 CC_YIELDS CC_MUST_USE int kc_get(struct kc_app *app, const struct cc_kube_resource *resource, const char *name,
                                  const struct cc_object **ret, struct cc_err *err);

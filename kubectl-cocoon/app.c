@@ -45,6 +45,12 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_migrate(app, err);
     case KC_HIBERNATE:
         return kc_hibernate(app, err);
+    case KC_SNAPSHOT:
+        return kc_take_snapshot(app, err);
+    case KC_RESTORE:
+        return kc_restore(app, err);
+    case KC_FORK:
+        return kc_fork(app, err);
     case KC_SNAPSHOTS:
         return kc_snapshots(app, err);
     case KC_DOCTOR:

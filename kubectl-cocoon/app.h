@@ -15,6 +15,7 @@
 #define KC_EXIT_TIMEOUT 3
 #define KC_CALL_MS 30000 /* of one read or write */
 #define KC_SET_TYPE "cocoonset.cocoonset.cocoonstack.io"
+#define KC_SNAPSHOT_TYPE "cocoonsnapshot.cocoonset.cocoonstack.io"
 
 struct kc_app {
     struct cc_loop *loop;
@@ -40,6 +41,9 @@ CC_YIELDS CC_MUST_USE int kc_status(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_suspend(struct kc_app *app, struct cc_err *err); /* and wake */
 CC_YIELDS CC_MUST_USE int kc_migrate(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_hibernate(struct kc_app *app, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int kc_take_snapshot(struct kc_app *app, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int kc_restore(struct kc_app *app, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int kc_fork(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_snapshots(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_doctor(struct kc_app *app, struct cc_err *err); /* UNAVAILABLE: a check failed */
 

@@ -49,9 +49,9 @@ static void report(struct batch *batch, const struct kc_change *change) {
 }
 
 /* As in kubectl, the command line decides between an object and a List, not the number of results. */
-static void print_objects(const struct batch *batch) {
+static void print_objects(const struct batch *batch, size_t count) {
     const struct kc_arguments *arguments = &batch->app->arguments;
-    bool is_single = arguments->name_count == 1 || arguments->command == KC_MIGRATE;
+    bool is_single = arguments->name_count > 0 && count == 1;
     json_t *list cc_cleanup(cc_json_decref_p) =
         json_pack("{s:s, s:s, s:O}", "apiVersion", "v1", "kind", "List", "items", batch->objects);
     const json_t *document = is_single ? json_array_get(batch->objects, 0) : list;
@@ -68,7 +68,7 @@ int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *
 
     for (; written < count && batch.last_error.code != CC_CANCELED; written++) {
         struct cc_err why = {0};
-        changes[written] = (struct kc_change){.app = app, .name = names[written]};
+        changes[written] = (struct kc_change){.app = app, .ctx = kind->ctx, .name = names[written]};
         int rc = kind->write(&changes[written], &why);
         if (rc != 0)
             fail(&batch, &changes[written], rc, &why);
@@ -87,7 +87,7 @@ int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *
         json_decref(changes[i].object);
     }
     if (kc_output_is_document(app->arguments.output))
-        print_objects(&batch);
+        print_objects(&batch, count);
     json_decref(batch.objects);
     if (batch.last_error.code != 0)
         *err = batch.last_error;

@@ -8,6 +8,7 @@
 /* The change of one object. */
 struct kc_change {
     struct kc_app *app;
+    const void *ctx;    /* of its kind */
     const char *name;   /* from the command line; the write may replace it by the name of the object that it wrote */
     const char *result; /* set by the write: "is being suspended" */
     json_t *object;     /* set by the write: the API server's response. kc_apply releases it */
@@ -21,6 +22,7 @@ struct kc_change_kind {
     const char *type; /* printed before the name: "cocoonset.cocoonset.cocoonstack.io" */
     CC_YIELDS int (*write)(struct kc_change *change, struct cc_err *err);
     kc_probe_fn probe; /* its ctx is the kc_change */
+    const void *ctx;   /* the command's own data for both; borrowed, may be NULL */
 };
 
 /* All objects are written before the first is waited for, and --timeout covers all of them. A failure does not stop the

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "base/time.h"
 
 #define DIGITS "0123456789"
 
@@ -81,6 +82,14 @@ static int set_request_timeout(struct kc_arguments *arguments, const char *value
         arguments->request_timeout_ms = seconds * 1000;
     else if (!parse_duration(value, &arguments->request_timeout_ms))
         return cc_err_set(err, CC_INVALID, "--request-timeout=%s: expected seconds or a duration, such as 5 or 500ms",
+                          value);
+    return 0;
+}
+
+static int set_ttl(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    if (!cc_duration_parse(value, &arguments->ttl_s) || arguments->ttl_s == 0)
+        return cc_err_set(err, CC_INVALID,
+                          "--ttl=%s: expected whole hours, minutes and seconds from 1s to 87600h, such as 24h or 1h30m",
                           value);
     return 0;
 }
@@ -169,6 +178,8 @@ static const struct flag flags[] = {
     {"timeout", .set = set_timeout},
     {"dry-run", .is_switch = true, .set = set_dry_run},
     {"wake", .is_switch = true, .offset = AT(wake)},
+    {"ttl", .set = set_ttl},
+    {"node", .offset = AT(node)},
     {"registry", .offset = AT(registry)},
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
@@ -272,6 +283,7 @@ struct type {
     const char *group; /* NULL = core */
 };
 static const struct type set_type = {"cocoonset", "cocoonsets", "cs", "cocoonset.cocoonstack.io"};
+static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "csnap", "cocoonset.cocoonstack.io"};
 static const struct type pod_type = {"pod", "pods", "po", NULL};
 static const struct type node_type = {"node", "nodes", "no", NULL};
 
@@ -279,20 +291,24 @@ static const struct command {
     const char *name;
     enum kc_command command;
     int names_min, names_max;
-    const struct type *type; /* of its names */
+    const struct type *type; /* of its first name */
     const char *syntax;
+    const struct type *other_type; /* of the names after the first */
 } commands[] = {
-    {"status", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]"},
-    {"get", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]"},
-    {"suspend", KC_SUSPEND, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all"},
-    {"wake", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all"},
-    {"resume", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all"},
-    {"migrate", KC_MIGRATE, 2, 2, &set_type, "SET NODE"},
-    {"hibernate", KC_HIBERNATE, 1, KC_NAMES_MAX, &pod_type, "POD..."},
-    {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET"},
-    {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument"},
-    {"version", KC_VERSION, 0, 0, NULL, "no argument"},
-    {"help", KC_HELP, 0, 1, NULL, "[COMMAND]"},
+    {"status", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]", &set_type},
+    {"get", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]", &set_type},
+    {"suspend", KC_SUSPEND, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"wake", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"resume", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"migrate", KC_MIGRATE, 2, 2, &set_type, "SET NODE", &node_type},
+    {"hibernate", KC_HIBERNATE, 1, KC_NAMES_MAX, &pod_type, "POD...", &pod_type},
+    {"snapshot", KC_SNAPSHOT, 1, 2, &set_type, "SET [NAME] or pod/POD [NAME]", &snapshot_type},
+    {"restore", KC_RESTORE, 2, 2, &set_type, "SET SNAPSHOT", &snapshot_type},
+    {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET...", &set_type},
+    {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
+    {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
+    {"version", KC_VERSION, 0, 0, NULL, "no argument", NULL},
+    {"help", KC_HELP, 0, 1, NULL, "[COMMAND]", NULL},
 };
 
 static int find_command(const char *name, const struct command **ret, struct cc_err *err) {
@@ -323,13 +339,21 @@ static bool is_type(const char *text, size_t length, const struct type *type) {
            cc_text_equal(word, type->short_name);
 }
 
+/* `snapshot pod/demo-1` or `snapshot pod demo-1`. */
+static bool names_a_pod(const struct kc_arguments *arguments) {
+    if (arguments->name_count == 0)
+        return false;
+    size_t length = strcspn(arguments->names[0], "/");
+    return (arguments->names[0][length] == '/' || arguments->name_count > 1) &&
+           is_type(arguments->names[0], length, &pod_type);
+}
+
 /* `suspend cocoonset demo`. A lone word stays a name, so that a set may be called "cs". */
-static void drop_leading_type(const struct command *command, struct kc_arguments *arguments) {
+static void drop_leading_type(const struct command *command, const struct type *type, struct kc_arguments *arguments) {
     bool is_selected = arguments->selector || arguments->all || arguments->all_namespaces;
     int following = is_selected ? 0 : command->names_min > 1 ? command->names_min : 1;
 
-    if (!command->type || arguments->name_count <= following ||
-        !is_type(arguments->names[0], strlen(arguments->names[0]), command->type))
+    if (!type || arguments->name_count <= following || !is_type(arguments->names[0], strlen(arguments->names[0]), type))
         return;
     arguments->name_count--;
     memmove(arguments->names, arguments->names + 1, (size_t)arguments->name_count * sizeof *arguments->names);
@@ -353,17 +377,18 @@ static int check_names(const struct command *command, struct kc_arguments *argum
     bool can_select = command->command == KC_STATUS || command->command == KC_SUSPEND || command->command == KC_WAKE;
     int rc = 0;
 
-    drop_leading_type(command, arguments);
+    arguments->source_is_pod = command->command == KC_SNAPSHOT && names_a_pod(arguments);
+    const struct type *type = arguments->source_is_pod ? &pod_type : command->type;
+    drop_leading_type(command, type, arguments);
     if (is_selected && !can_select)
         return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake");
     if (is_selected && arguments->name_count > 0)
         return cc_err_set(err, CC_INVALID, "a name cannot be combined with -l or --all");
     if (!is_selected && (arguments->name_count < command->names_min || arguments->name_count > command->names_max))
         return cc_err_set(err, CC_INVALID, "%s takes %s", command->name, command->syntax);
-    for (int i = 0; command->type && i < arguments->name_count && rc == 0; i++)
-        rc =
-            read_name(&arguments->names[i], command->command == KC_MIGRATE && i == 1 ? &node_type : command->type, err);
-    return rc;
+    for (int i = 0; type && i < arguments->name_count && rc == 0; i++)
+        rc = read_name(&arguments->names[i], i == 0 ? type : command->other_type, err);
+    return rc == 0 && arguments->node ? read_name(&arguments->node, &node_type, err) : rc;
 }
 
 static int check_connection(const struct kc_connection *connection, struct cc_err *err) {
@@ -387,6 +412,10 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         return cc_err_set(err, CC_INVALID, "only status works across all namespaces; use -n NAMESPACE");
     if (arguments->wake && command != KC_HIBERNATE)
         return cc_err_set(err, CC_INVALID, "--wake belongs to hibernate; to resume a set, use `wake SET`");
+    if (arguments->ttl_s > 0 && command != KC_SNAPSHOT)
+        return cc_err_set(err, CC_INVALID, "--ttl belongs to snapshot");
+    if (arguments->node && command != KC_FORK)
+        return cc_err_set(err, CC_INVALID, "--node belongs to fork; to move a set, use `migrate SET NODE`");
     if (arguments->wait && command == KC_STATUS)
         return cc_err_set(err, CC_INVALID, "status does not wait; use --watch, or `kubectl wait`");
     if (arguments->wait && command == KC_SNAPSHOTS)

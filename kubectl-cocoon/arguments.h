@@ -19,6 +19,9 @@ enum kc_command {
     KC_WAKE,
     KC_MIGRATE,
     KC_HIBERNATE,
+    KC_SNAPSHOT,
+    KC_RESTORE,
+    KC_FORK,
     KC_SNAPSHOTS,
     KC_DOCTOR,
     KC_VERSION,
@@ -50,15 +53,18 @@ struct kc_arguments {
     const char *namespace, *selector;
     struct kc_connection connection;
     const char *registry;
+    const char *node; /* fork --node */
     enum kc_output output;
     bool all_namespaces, all, no_headers;
     bool wait, watch, dry_run;
     bool wake;           /* hibernate --wake */
+    bool source_is_pod;  /* snapshot: the first name is that of a pod */
     bool direct_kubelet; /* doctor */
     bool client;         /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
     int64_t timeout_ms;         /* of --wait; always positive */
     int64_t request_timeout_ms; /* 0 = the client's own limit */
+    int64_t ttl_s;              /* snapshot --ttl; 0 = none */
     int32_t verbosity;
 };
 

@@ -17,6 +17,16 @@ void kc_print_inline(FILE *out, const char *text) {
         fputc((unsigned char)*text < ' ' || *text == 0x7f ? ' ' : *text, out);
 }
 
+const char *kc_size_text(int64_t bytes, struct cc_arena *arena) {
+    static const char *const units[] = {"Ki", "Mi", "Gi", "Ti"};
+    double size = (double)bytes / 1024;
+    size_t unit = 0;
+
+    for (; size >= 1000 && unit + 1 < CC_ARRAY_LENGTH(units); unit++)
+        size /= 1024;
+    return size < 0 ? "-" : cc_arena_printf(arena, "%.*f%s", size < 10, size, units[unit]);
+}
+
 /* libyaml quotes what would break the syntax, but not what a reader would take for a boolean, null, number or date. */
 static bool stays_a_string(const char *text) {
     static const char *const reserved[] = {"true", "false", "null", "yes", "no", "on", "off", "y", "n"};

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "arguments.h"
+#include "base/arena.h"
 
 /* True for -o json and -o yaml. */
 bool kc_output_is_document(enum kc_output output);
@@ -13,5 +14,7 @@ bool kc_output_is_document(enum kc_output output);
 void kc_print_document(FILE *out, enum kc_output output, const json_t *value);
 /* Control characters become spaces, so that a message stays on its line and cannot steer the terminal. */
 void kc_print_inline(FILE *out, const char *text);
+/* "1.0Mi", "12Gi"; "-" for a negative size. In the arena. */
+const char *kc_size_text(int64_t bytes, struct cc_arena *arena);
 
 #endif

@@ -1,5 +1,5 @@
-/* `kubectl cocoon snapshots SET`: the registry's tags of each VM of the set. It is asked from here, with the caller's
- * own credentials. */
+/* `kubectl cocoon snapshots SET`: the registry's tags of each VM of the set, and the set's CocoonSnapshots. The
+ * registry is asked from here, with the caller's own credentials. */
 #include "app.h"
 
 #include <inttypes.h>
@@ -8,6 +8,7 @@
 
 #include "aio/fiber.h"
 #include "api/cocoonset.h"
+#include "api/cocoonsnapshot.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -20,6 +21,7 @@
 #include "oci/snapshot_config.h"
 #include "output.h"
 #include "registry.h"
+#include "snapshot_table.h"
 
 struct table {
     struct kc_app *app;
@@ -164,16 +166,6 @@ static int wider(int width, const char *text) {
     return length > width ? length : width;
 }
 
-static const char *size_text(const json_t *row, const char *key, struct cc_arena *arena) {
-    static const char *const units[] = {"Ki", "Mi", "Gi", "Ti"};
-    double size = (double)cc_json_int(row, key, -1) / 1024;
-    size_t unit = 0;
-
-    for (; size >= 1000 && unit + 1 < CC_ARRAY_LENGTH(units); unit++)
-        size /= 1024;
-    return size < 0 ? "-" : cc_arena_printf(arena, "%.*f%s", size < 10, size, units[unit]);
-}
-
 static void print(const struct table *table) {
     size_t i;
     const json_t *row;
@@ -196,8 +188,9 @@ static void print(const struct table *table) {
                 cc_json_text(row, "pod"), repository, cc_json_text(row, "repository"), tag, cc_json_text(row, "tag"),
                 digest, digest, cc_text_or(cc_json_text(row, "digest"), "-"), image,
                 cc_text_or(cc_json_text(row, "image"), "-"), cc_text_or(cc_json_text(row, "format"), "-"),
-                size_text(row, "logicalBytes", arena), size_text(row, "storedBytes", arena),
-                size_text(row, "uploadedBytes", arena));
+                kc_size_text(cc_json_int(row, "logicalBytes", -1), arena),
+                kc_size_text(cc_json_int(row, "storedBytes", -1), arena),
+                kc_size_text(cc_json_int(row, "uploadedBytes", -1), arena));
     }
 }
 
@@ -220,31 +213,73 @@ static int open_registry(struct kc_app *app, struct cc_http_registry **ret, stru
     return kc_registry_open(app, base, ret, err);
 }
 
-int kc_snapshots(struct kc_app *app, struct cc_err *err) {
-    struct table table = {.app = app, .rows = json_array()};
+/* A cluster without the CRD has none, and a user without the right to list them sees none. */
+CC_YIELDS static int list_objects(struct kc_app *app, struct cc_object_list *ret, struct cc_err *err) {
+    int rc = kc_list_if_allowed(app, &cc_cocoonsnapshot_resource, NULL, ret, err);
+
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+/* *ret_objects: the rows of the set's CocoonSnapshots, a new reference. These outlive the set and are read without the
+ * registry, so where there are some, the lack of either is only a warning. */
+CC_YIELDS static int read_rows(struct table *table, json_t **ret_objects, struct cc_err *err) {
+    struct kc_app *app = table->app;
+    struct cc_object_list objects cc_cleanup(cc_object_list_done) = {0};
     struct cc_http_registry *registry = NULL;
     const struct cc_cocoonset *set = NULL;
-    int rc = open_registry(app, &registry, err);
+    int rc = list_objects(app, &objects, err);
 
     if (rc == 0)
         rc = kc_get_set(app, app->arguments.names[0], &set, err);
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
+    *ret_objects = kc_snapshot_rows(&objects, app->arguments.names[0], set);
+    int registry_rc = open_registry(app, &registry, err);
+    rc = registry_rc != 0 ? registry_rc : rc;
     if (rc == 0) {
         struct cc_registry port = cc_http_registry_port(registry);
-        rc = kc_list_snapshots(app, &port, set, table.rows, err);
-        cc_object_unref(&set->base);
+        rc = kc_list_snapshots(app, &port, set, table->rows, err);
+    } else if (json_array_size(*ret_objects) > 0) {
+        fprintf(app->progress, "warning: the registry's tags are not listed: %s\n", err->msg);
+        rc = 0;
     }
+    if (set)
+        cc_object_unref(&set->base);
+    cc_http_registry_free(registry);
+    return rc;
+}
+
+static void print_text(const struct table *table, const json_t *objects) {
+    struct kc_app *app = table->app;
+    bool has_tags = json_array_size(table->rows) > 0, has_objects = json_array_size(objects) > 0;
+    bool as_names = app->arguments.output == KC_OUTPUT_NAME;
+
+    if (!has_tags && !has_objects)
+        fprintf(app->progress, "The registry has no snapshot of %s.\n", app->arguments.names[0]);
+    if (has_tags && as_names)
+        print_names(table);
+    else if (has_tags)
+        print(table);
+    if (has_tags && has_objects && !as_names)
+        fputc('\n', app->out);
+    if (has_objects)
+        kc_snapshot_table_print(app, objects, cc_now_wall());
+}
+
+int kc_snapshots(struct kc_app *app, struct cc_err *err) {
+    struct table table = {.app = app, .rows = json_array()};
+    json_t *objects cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = read_rows(&table, &objects, err);
+
     if (rc == 0 && kc_output_is_document(app->arguments.output)) {
         json_t *json cc_cleanup(cc_json_decref_p) = json_object();
         cc_json_set_new(json, "snapshots", json_incref(table.rows));
+        if (json_array_size(objects) > 0)
+            cc_json_set_new(json, "cocoonSnapshots", json_incref(objects));
         kc_print_document(app->out, app->arguments.output, json);
-    } else if (rc == 0 && json_array_size(table.rows) == 0) {
-        fprintf(app->progress, "The registry has no snapshot of %s.\n", app->arguments.names[0]);
-    } else if (rc == 0 && app->arguments.output == KC_OUTPUT_NAME) {
-        print_names(&table);
     } else if (rc == 0) {
-        print(&table);
+        print_text(&table, objects);
     }
-    cc_http_registry_free(registry);
     json_decref(table.rows);
     return rc;
 }

@@ -16,15 +16,23 @@ static const struct definition {
     const char *name;
     struct {
         const char *parent, *name;
-    } fields[6]; /* ends with an empty one */
+    } fields[9];            /* ends with an empty one */
+    const char *without_it; /* what is lost when it is not installed; NULL = the operator cannot run */
 } definitions[] = {
     {"cocoonsets.cocoonset.cocoonstack.io",
      {{"spec", "hibernatePolicy"},
       {"spec", "disruptionPolicy"},
       {"status", "toolboxes"},
       {"status", "guests"},
-      {"status", "stateLosses"}}},
-    {"cocoonhibernations.cocoonset.cocoonstack.io", {{"spec", "desire"}, {"status", "conditions"}}},
+      {"status", "stateLosses"},
+      {"spec", "fromSnapshot"},
+      {"spec", "restore"},
+      {"spec", "checkpoints"}},
+     NULL},
+    {"cocoonhibernations.cocoonset.cocoonstack.io", {{"spec", "desire"}, {"status", "conditions"}}, NULL},
+    {"cocoonsnapshots.cocoonset.cocoonstack.io",
+     {{"spec", "source"}, {"status", "setSpec"}},
+     "snapshot, restore, fork and checkpoints are off"},
 };
 
 static const json_t *find(const json_t *array, const char *key, const char *value) {
@@ -86,12 +94,15 @@ void kc_doctor_check_crds(struct kc_doctor *doctor) {
             kc_doctor_add_unreadable(doctor, KC_CHECK_CRDS, &why);
             return;
         }
-        if (rc == CC_NOT_FOUND)
+        if (rc == CC_NOT_FOUND && definitions[i].without_it)
+            kc_doctor_add(doctor, KC_CHECK_CRDS, KC_WARNING, APPLY_REMEDY "; then restart the operator",
+                          "CRD %s is not installed: %s", ref.name, definitions[i].without_it);
+        else if (rc == CC_NOT_FOUND)
             kc_doctor_add(doctor, KC_CHECK_CRDS, KC_FAILED, "install the chart, or run " APPLY_COMMAND,
                           "CRD %s is not installed", ref.name);
         if (rc != 0 || !check_served(doctor, &definitions[i], crd))
             all_ok = false;
     }
     if (all_ok)
-        kc_doctor_add(doctor, KC_CHECK_CRDS, KC_OK, NULL, "CocoonSet and CocoonHibernation are served");
+        kc_doctor_add(doctor, KC_CHECK_CRDS, KC_OK, NULL, "CocoonSet, CocoonHibernation and CocoonSnapshot are served");
 }

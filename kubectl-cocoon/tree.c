@@ -183,6 +183,28 @@ static const char *set_waits_for(const struct kc_view *view, const struct cc_coc
     return "the main agent to be ready";
 }
 
+/* A request that has failed is shown for as long as the spec has it. */
+static bool is_unfinished(const struct cc_restore_status *status, struct cc_restore_request wanted) {
+    if (cc_text_equal(status->phase, CC_RESTORE_FAILED))
+        return cc_text_equal(status->request.snapshot_name, wanted.snapshot_name) &&
+               cc_text_equal(status->request.request_id, wanted.request_id);
+    return cc_text_equal(status->phase, CC_RESTORE_PENDING) || cc_text_equal(status->phase, CC_RESTORE_HIBERNATING) ||
+           cc_text_equal(status->phase, CC_RESTORE_REPLACING);
+}
+
+/* Puts an unfinished spec.fromSnapshot or spec.restore before whatever else the set waits for. */
+static const char *with_restore(const struct cc_cocoonset *set, const char *other, struct cc_arena *arena) {
+    bool is_start = is_unfinished(&set->origin_status, (struct cc_restore_request){set->from_snapshot, ""});
+    const struct cc_restore_status *status = is_start ? &set->origin_status : &set->restore_status;
+
+    if (cc_object_is_deleting(&set->base.meta) || (!is_start && !is_unfinished(status, set->restore)))
+        return other;
+    bool adds = *other && !cc_text_contains(status->message, other);
+    return cc_arena_printf(arena, "%s from %s (%s): %s%s%s", is_start ? "start" : "restore",
+                           status->request.snapshot_name, status->phase, status->message, adds ? "; " : "",
+                           adds ? other : "");
+}
+
 /* --- lines -------------------------------------------------------------------------------------------------------- */
 
 /* Pods by "namespace/name". */
@@ -239,7 +261,7 @@ static void add_set(struct builder *builder, const struct cc_cocoonset *set) {
     line->ready = cc_arena_printf(builder->arena, "%d/%d", status->ready_agents + status->ready_toolboxes,
                                   status->desired_agents + status->desired_toolboxes);
     line->age = kc_age(set->base.meta.creation, builder->view->now, builder->arena);
-    line->waits_for = set_waits_for(builder->view, set, builder->arena);
+    line->waits_for = with_restore(set, set_waits_for(builder->view, set, builder->arena), builder->arena);
 }
 
 static void add_pod(struct builder *builder, const struct cc_pod *pod) {
@@ -439,6 +461,20 @@ static json_t *losses_json(const struct cc_cocoonset_status *status) {
     return losses;
 }
 
+static void add_restore_json(json_t *set, const char *key, const struct cc_restore_status *status) {
+    if (cc_text_is_empty(status->phase))
+        return;
+    json_t *json = json_object();
+
+    cc_json_set_text(json, "snapshotName", status->request.snapshot_name);
+    cc_json_set_text_nonempty(json, "requestID", status->request.request_id);
+    cc_json_set_text(json, "phase", status->phase);
+    cc_json_set_text_nonempty(json, "reason", status->reason);
+    cc_json_set_text_nonempty(json, "message", status->message);
+    cc_json_set_text_nonempty(json, "replacedSnapshotName", status->replaced);
+    cc_json_set_new(set, key, json);
+}
+
 static json_t *set_json(const struct kc_line *line) {
     const struct cc_cocoonset *set = cc_cocoonset_of(line->object);
     json_t *json = json_object();
@@ -456,6 +492,8 @@ static json_t *set_json(const struct kc_line *line) {
     cc_json_set_text_nonempty(json, "waitsFor", line->waits_for);
     if (set->status.loss_count > 0)
         cc_json_set_new(json, "stateLosses", losses_json(&set->status));
+    add_restore_json(json, "fromSnapshot", &set->origin_status);
+    add_restore_json(json, "restore", &set->restore_status);
     cc_json_set_new(json, "pods", json_array());
     return json;
 }

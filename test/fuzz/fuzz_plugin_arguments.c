@@ -26,7 +26,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         return 0;
     fuzz_require(arguments.timeout_ms > 0 && arguments.timeout_ms <= KC_TIMEOUT_MAX_MS);
     fuzz_require(arguments.request_timeout_ms >= 0 && arguments.request_timeout_ms <= KC_TIMEOUT_MAX_MS);
-    fuzz_require(arguments.command != KC_MIGRATE || arguments.name_count == 2);
+    fuzz_require(arguments.ttl_s >= 0 && arguments.ttl_s <= INT32_MAX);
+    fuzz_require(!arguments.node || cc_name_is_dns1123_subdomain(arguments.node));
+    fuzz_require((arguments.command != KC_MIGRATE && arguments.command != KC_RESTORE) || arguments.name_count == 2);
+    fuzz_require(arguments.command != KC_SNAPSHOT || arguments.name_count == 1 || arguments.name_count == 2);
+    fuzz_require(arguments.command != KC_FORK || arguments.name_count >= 2);
     /* Without a name these commands change every set of the namespace. */
     if (arguments.command == KC_SUSPEND || arguments.command == KC_WAKE)
         fuzz_require(arguments.name_count > 0 || arguments.all || arguments.selector);

@@ -279,6 +279,45 @@ class Suite:
         wait("it has moved", 120, lambda: c.pods().get("demo-0", {}).get("spec", {}).get("nodeName") == target, 0.3)
         self.plugin("wake", "demo", "--wait", "--timeout=2m")
 
+    # --- named snapshots --------------------------------------------------------------------------------------------------
+    def test_snapshot_restore_and_fork(self):
+        c = self.cluster
+        c.kubectl("create", "namespace", "lab")
+
+        def cocoon(*words, code=0):
+            return self.plugin(*words, "-n", "lab", "--timeout=1m", code=code, program=("kubectl", "cocoon"),
+                               env={"OCI_REGISTRY": c.oci_registry})
+
+        def guest(pod_name):
+            pod = c.pods("lab")[pod_name]
+            node = next(node for node in c.nodes if node.name == pod["spec"]["nodeName"])
+            return node.name, node.boot_id(pod["metadata"]["annotations"]["vm.cocoonstack.io/name"])
+        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "demo", "namespace": "lab"},
+                 "spec": {"snapshotPolicy": "never", "agent": {"mode": "run", "image": IMAGE}}})
+        cocoon("wake", "demo", "--wait")
+        node, boot_id = guest("demo-0")
+        expect("without CocoonSnapshots", json.loads(cocoon("snapshots", "demo", "-ojson").stdout), {"snapshots": []})
+        contains("a missing snapshot", cocoon("restore", "demo", "before", code=1).stderr, "before does not exist in namespace lab")
+        contains("snapshot", cocoon("snapshot", "demo", "before", "--ttl=24h", "--wait").stdout, "/before is ready to use")
+        expect("completion", self.plugin("restore", "-n", "lab", "demo", "", program=("kubectl_complete-cocoon",)).stdout, "before\n:4\n")
+        other = next(each.name for each in c.nodes if each.name != node)
+        contains("fork", cocoon("fork", "before", "copy", "--node", other, "--wait").stdout, "/copy started from before")
+        expect("the fork's guest", guest("copy-0"), (other, boot_id))
+        contains("an existing set", cocoon("fork", "before", "copy", code=1).stderr, "CocoonSet copy already exists")
+        restored = cocoon("restore", "demo", "before", "--wait").stdout
+        kept = c.cocoonset("demo", "lab")["status"]["restore"]["replacedSnapshotName"]
+        expect("restore", restored, f"{SET} restored from before; the replaced state is CocoonSnapshot {kept}\n")
+        expect("the restored guest", guest("demo-0"), (node, boot_id))
+        tags, have = cocoon("snapshots", "demo").stdout.split("\n\n")
+        contains("the registry's table", tags, "REPOSITORY", c.get("cocoonsnapshot", "before", "-n", "lab")["status"]["tag"])
+        want = re.search(r"<!-- cocoonsnapshots -->\n```\n(.*?)```", (REPO / "docs/kubectl-cocoon.md").read_text(), re.S).group(1)
+        have, want = (re.sub(r"-[0-9a-f]{6,}|\b\d+[smh]\b|[\d.]+[KMG]i", "", text).split() for text in (have, want))
+        expect("docs/kubectl-cocoon.md, block cocoonsnapshots", want, have)
+        c.kubectl("delete", "cocoonsets", "--all", "-n", "lab", "--timeout=60s")
+        done = cocoon("snapshots", "demo", "-oname")
+        contains("without the set", done.stdout + done.stderr, "cocoonsnapshot.cocoonset.cocoonstack.io/before\n", "warning: ")
+        contains("without the set or its snapshots", cocoon("snapshots", "other", code=1).stderr, "Error from server (NotFound)")
+
     # Last, because the operator's watches do not survive it.
     def test_doctor_with_an_old_and_a_missing_crd(self):
         c = self.cluster
@@ -287,6 +326,11 @@ class Suite:
                    [{"op": "remove", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/stateLosses"}],
                    "application/json-patch+json")
         self.diagnosis("crds", "warning", "lacks status.stateLosses", "helm upgrade")
+        c.kubectl("delete", "cocoonsnapshots", "--all", "-A", "--timeout=120s")
+        c.api.must("DELETE", f"{CRDS}/cocoonsnapshots.cocoonset.cocoonstack.io")
+        self.diagnosis("crds", "warning", "cocoonsnapshots.cocoonset.cocoonstack.io is not installed", "restart the operator")
+        contains("snapshot", self.plugin("snapshot", "demo", code=1).stderr, "its CRD is not installed")
+        contains("snapshots", json.loads(self.plugin("snapshots", "demo", "-ojson", "--registry", c.oci_registry).stdout), "snapshots")
         c.api.must("DELETE", f"{CRDS}/cocoonhibernations.cocoonset.cocoonstack.io")
         self.diagnosis("crds", "failed", "cocoonhibernations.cocoonset.cocoonstack.io is not installed", "install the chart")
         c.kubectl("apply", "--server-side", "--force-conflicts", "-f", str(CHART / "crds"))

@@ -1,0 +1,528 @@
+/* `kubectl cocoon snapshot`, `restore` and `fork`, and CocoonSnapshots in the other commands, against an API server in
+ * memory that validates by the chart's CRDs. */
+#include "app.h"
+
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "aio/fiber.h"
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "support/fake_kube.h"
+#include "support/fiber_test.h"
+
+#define WORDS_MAX 12
+#define STEP_MS 2500
+#define GROUP "'apiVersion':'cocoonset.cocoonstack.io/v1'"
+#define READY(message) "'conditions':[{'type':'Ready','status':'False','reason':'R','message':'" message "'}]"
+#define MEMBER(pod) "{'podName':'" pod "','image':'old','os':'linux','backend':'cloud-hypervisor'}"
+#define SET_SPEC                                                                                                       \
+    "{'suspend':true,'nodeName':'n1','fromSnapshot':'a','restore':{'snapshotName':'b'},'nodePool':'p',"                \
+    "'agent':{'image':'i','replicas':1,'serviceAccountName':'sa','network':'a'},"                                      \
+    "'toolboxes':[{'name':'tb','image':'t','vncPort':5900,'probePort':22}]}"
+#define OF_ALL "'phase':'Ready','setName':'demo','members':[" MEMBER("demo-0") "," MEMBER("demo-1") "]"
+#define OF_ONE(pod) "'phase':'Ready','setName':'demo','setSpec':" SET_SPEC ",'members':[" MEMBER(pod) "]"
+
+/* A merge patch that the cluster applies while the command waits. "ID" stands for spec.restore.requestID of set demo.
+ */
+struct step {
+    const char *plural, *name, *patch;
+};
+#define RESTORE(members)                                                                                               \
+    { "cocoonsets", "demo", "{'status':{'restore':{'snapshotName':'s','requestID':'ID'," members "}}}" }
+#define ORIGIN(set, members)                                                                                           \
+    { "cocoonsets", set, "{'status':{'fromSnapshot':{'snapshotName':'s'," members "}}}" }
+#define PHASE(set, generation, phase)                                                                                  \
+    { "cocoonsets", set, "{'status':{'observedGeneration':" generation ",'phase':'" phase "'}}" }
+
+static struct world {
+    struct cc_loop *loop;
+    struct fake_kube *kube;
+    struct cc_arena arena;
+    const char *line;
+    const struct step *steps; /* ends with an empty one */
+    int rc;
+    struct cc_err err;
+    char *out, *progress;
+} the;
+
+static void put_snapshot(const char *name, const char *metadata, const char *spec, const char *status) {
+    fake_kube_put_text(
+        the.kube,
+        cc_arena_printf(
+            &the.arena,
+            "{" GROUP
+            ",'kind':'CocoonSnapshot','metadata':{'name':'%s','namespace':'prod'%s},'spec':{%s},'status':{%s}}",
+            name, metadata, cc_text_or(spec, "'source':{'kind':'CocoonSet','name':'demo'}"), status));
+}
+
+static void set_up(void) {
+    the = (struct world){.loop = cc_test_loop_virtual()};
+    the.kube = fake_kube_new(the.loop);
+    fake_kube_put_text(the.kube,
+                       "{" GROUP ",'kind':'CocoonSet','metadata':{'name':'demo','namespace':'prod'},"
+                       "'spec':{'agent':{'image':'live'}},'status':{'observedGeneration':1,'phase':'Running'}}");
+    fake_kube_put_text(the.kube, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'n2'}}");
+    fake_kube_put_pod(the.kube, "prod", "demo-0", "n1", "cocoonset.cocoonstack.io/name=demo", NULL);
+    unsetenv("OCI_REGISTRY");
+}
+
+static void tear_down(void) {
+    free(the.out);
+    free(the.progress);
+    fake_kube_free(the.kube);
+    cc_arena_done(&the.arena);
+    cc_loop_free(the.loop);
+}
+
+static int parse(const char *line, struct kc_arguments *ret) {
+    char *argv[WORDS_MAX + 1] = {cc_arena_strdup(&the.arena, "kubectl-cocoon")};
+    char *rest = cc_arena_strdup(&the.arena, line);
+    int argc = 1;
+
+    while (rest && argc < WORDS_MAX)
+        argv[argc++] = strsep(&rest, " ");
+    return kc_arguments_parse(argc, argv, ret, &the.err);
+}
+
+static const char *stored(const char *plural, const char *name, const char *path) {
+    return fake_kube_text(the.kube, plural, "prod", name, path);
+}
+
+static void cluster_fiber(void *arg) {
+    (void)arg;
+    for (const struct step *step = the.steps; step && step->patch; step++) {
+        const char *patch = step->patch, *id = strstr(patch, "'ID'");
+        ck_assert_int_eq(cc_sleep_ms(STEP_MS, NULL), 0);
+        if (id)
+            patch = cc_arena_printf(&the.arena, "%.*s'%s'%s", (int)(id - patch), patch,
+                                    stored("cocoonsets", "demo", "spec/restore/requestID"), id + strlen("'ID'"));
+        ck_assert(fake_kube_touch(the.kube, step->plural, "prod", step->name, patch));
+    }
+}
+
+static void command_fiber(void *arg) {
+    struct kc_app app = {.loop = the.loop, .namespace = "prod", .kube.transport = fake_kube_transport(the.kube)};
+    struct cc_fiber *cluster = cc_fiber_start(the.loop, "cluster", cluster_fiber, arg);
+    size_t out_bytes, progress_bytes;
+
+    ck_assert_msg(parse(the.line, &app.arguments) == 0, "%s", the.err.msg);
+    app.out = open_memstream(&the.out, &out_bytes);
+    app.progress = open_memstream(&the.progress, &progress_bytes);
+    the.rc = kc_run(&app, &the.err);
+    fclose(app.out);
+    fclose(app.progress);
+    cc_arena_done(&app.arena);
+    cc_fiber_join(cluster);
+}
+
+/* message: a part of the error's, or NULL. */
+static void run(const char *line, const struct step *steps, int rc, const char *message) {
+    free(the.out);
+    free(the.progress);
+    the.line = line;
+    the.steps = steps;
+    the.err = (struct cc_err){0};
+    cc_test_run_on(the.loop, command_fiber, NULL);
+    ck_assert_msg(the.rc == rc && (!message || cc_text_contains(the.err.msg, message)), "%s: %d, %s", line, the.rc,
+                  the.err.msg);
+}
+
+static void expect_json(const json_t *have, const char *single_quoted) {
+    char *text cc_cleanup(cc_free_p) = cc_json_dump_sorted(have);
+
+    for (char *at = strchr(text, '"'); at; at = strchr(at, '"'))
+        *at = '\'';
+    ck_assert_str_eq(text, single_quoted);
+}
+
+static void expect_posted_spec(const char *single_quoted) {
+    const struct fake_kube_request_log *post = fake_kube_request_at(the.kube, "POST", NULL, 0);
+
+    ck_assert_ptr_nonnull(post);
+    expect_json(cc_json_member(post->body, "spec"), single_quoted);
+}
+
+static void refuse(const char *path, int status) {
+    fake_kube_fail(the.kube,
+                   &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS, .path = path, .status = status, .count = -1});
+}
+
+/* --- the command line --------------------------------------------------------------------------------------------- */
+
+static const struct {
+    const char *line, *first, *second;
+    bool source_is_pod;
+} accepted[] = {
+    {"snapshot demo", "demo", NULL, false},
+    {"snapshot pod", "pod", NULL, false},
+    {"snapshot cs demo csnap/s", "demo", "s", false},
+    {"snapshot cs/pod s", "pod", "s", false},
+    {"snapshot pod/demo-1 s", "demo-1", "s", true},
+    {"snapshot po demo-1", "demo-1", NULL, true},
+    {"restore cs/demo cocoonsnapshot.cocoonset.cocoonstack.io/s", "demo", "s", false},
+    {"fork csnap s cs/a --node node/n2", "s", "a", false},
+    {"fork csnap a", "csnap", "a", false},
+};
+
+START_TEST(arguments__names_and_their_types) {
+    struct kc_arguments arguments;
+
+    ck_assert_msg(parse(accepted[_i].line, &arguments) == 0, "%s", the.err.msg);
+    ck_assert_str_eq(arguments.names[0], accepted[_i].first);
+    ck_assert_pstr_eq(arguments.name_count > 1 ? arguments.names[1] : NULL, accepted[_i].second);
+    ck_assert(arguments.source_is_pod == accepted[_i].source_is_pod);
+}
+END_TEST
+
+static const struct cc_pair refused[] = {
+    {"snapshot", "snapshot takes SET [NAME]"},
+    {"snapshot a b c", "snapshot takes SET [NAME]"},
+    {"snapshot node/a", "not a name of a cocoonset"},
+    {"snapshot a ../b", "not a name of a cocoonsnapshot"},
+    {"snapshot a b?c", "is not a name"},
+    {"snapshot a --ttl 0s", "from 1s"},
+    {"snapshot a --ttl 2d", "from 1s"},
+    {"snapshot a --ttl 87601h", "to 87600h"},
+    {"snapshot --all", "apply to status"},
+    {"restore a", "restore takes SET SNAPSHOT"},
+    {"restore pod/a s", "not a name of a cocoonset"},
+    {"restore a s --ttl 1h", "--ttl belongs to snapshot"},
+    {"restore a s --node n", "--node belongs to fork"},
+    {"fork s", "fork takes SNAPSHOT NEWSET"},
+    {"fork cs/a b", "not a name of a cocoonsnapshot"},
+    {"fork s a --node ../x", "not a name of a node"},
+};
+
+START_TEST(arguments__refused) {
+    struct kc_arguments arguments;
+
+    ck_assert_int_eq(parse(refused[_i].key, &arguments), CC_INVALID);
+    ck_assert_msg(cc_text_contains(the.err.msg, refused[_i].value), "%s", the.err.msg);
+}
+END_TEST
+
+/* --- snapshot ----------------------------------------------------------------------------------------------------- */
+
+START_TEST(snapshot__is_named_by_its_source_and_the_time) {
+    fake_kube_admit(the.kube);
+    run("snapshot pod/demo-0 --ttl 720h", NULL, 0, NULL);
+    ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/demo-0-20260830-120000 created\n");
+    expect_posted_spec("{'source':{'kind':'Pod','name':'demo-0'},'ttlSecondsAfterFinished':2592000}");
+    run("snapshot demo demo-0-20260830-120000", NULL, CC_EXISTS, "give another name");
+}
+END_TEST
+
+START_TEST(snapshot__a_long_source_gives_a_valid_name) {
+    const char *pod = cc_arena_printf(&the.arena, "%0236d.%016d", 0, 0);
+
+    fake_kube_put_pod(the.kube, "prod", pod, "n1", NULL, NULL);
+    run(cc_arena_printf(&the.arena, "snapshot pod/%s -o name", pod), NULL, 0, NULL);
+    ck_assert_str_eq(the.out, cc_arena_printf(&the.arena, KC_SNAPSHOT_TYPE "/%0236d-20260830-120000\n", 0));
+}
+END_TEST
+
+START_TEST(snapshot__needs_its_source_and_the_crd) {
+    run("snapshot dmeo", NULL, CC_NOT_FOUND, "dmeo");
+    run("snapshot pod/demo", NULL, CC_NOT_FOUND, "pods");
+    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
+    fake_kube_remove_resource(the.kube, "cocoonsnapshots");
+    run("snapshot demo", NULL, CC_NOT_FOUND, "its CRD is not installed");
+}
+END_TEST
+
+START_TEST(snapshot__wait_ends_when_it_is_ready_or_has_failed) {
+    static const struct step ready[] = {
+        {"cocoonsnapshots", "s", "{'status':{'phase':'Pending'," READY("capturing") "}}"},
+        {"cocoonsnapshots", "s", "{'status':{" OF_ALL "," READY("stored") "}}"},
+        {0}};
+    static const struct step failed[] = {{"cocoonsnapshots", "f", "{'status':{'phase':'Failed'," READY("macOS") "}}"},
+                                         {0}};
+
+    run("snapshot demo s --wait", ready, 0, NULL);
+    ck_assert_str_eq(the.progress, "s: waiting for the operator\ns: Pending, capturing\ns: Ready, stored\n");
+    ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/s is ready to use\n");
+    expect_posted_spec("{'source':{'kind':'CocoonSet','name':'demo'}}");
+    run("snapshot demo f --wait", failed, CC_INVALID, "CocoonSnapshot f has failed: macOS");
+}
+END_TEST
+
+/* --- restore ------------------------------------------------------------------------------------------------------ */
+
+START_TEST(restore__each_call_is_a_new_request) {
+    put_snapshot("s", "", NULL, OF_ALL);
+    fake_kube_admit(the.kube);
+    run("restore demo s", NULL, 0, NULL);
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/demo is being restored from s\n");
+    ck_assert_str_eq(stored("cocoonsets", "demo", "spec/restore/snapshotName"), "s");
+    const char *first = cc_arena_strdup(&the.arena, stored("cocoonsets", "demo", "spec/restore/requestID"));
+    refuse("/cocoonsnapshots/", 403);
+    run("restore demo s", NULL, 0, NULL);
+    ck_assert_str_ne(stored("cocoonsets", "demo", "spec/restore/requestID"), first);
+}
+END_TEST
+
+START_TEST(restore_and_fork__write_nothing_for_an_unusable_snapshot) {
+    const char *line = _i ? "fork s a" : "restore demo s";
+
+    run(line, NULL, CC_NOT_FOUND, "CocoonSnapshot s does not exist in namespace prod");
+    put_snapshot("s", "", NULL, "'phase':'Failed'," READY("macOS"));
+    run(line, NULL, CC_INVALID, "has failed (macOS)");
+    put_snapshot("s", ",'deletionTimestamp':'2026-08-30T12:00:00Z','finalizers':['x/y']", NULL, OF_ALL);
+    run(line, NULL, CC_INVALID, "is being deleted");
+    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
+}
+END_TEST
+
+START_TEST(restore_and_fork__notice_a_crd_that_drops_their_field) {
+    put_snapshot("s", "", NULL, OF_ALL);
+    fake_kube_rewrite(the.kube, _i ? "fromSnapshot" : "restore", _i ? "droppedField" : "dropped");
+    run(_i ? "fork s a" : "restore demo s", NULL, CC_UNSUPPORTED, "the CRD is older");
+}
+END_TEST
+
+START_TEST(restore__wait_follows_its_own_request_until_the_set_runs) {
+    static const struct step steps[] = {
+        {"cocoonsets", "demo",
+         "{'status':{'observedGeneration':2,'restore':{'snapshotName':'s','requestID':'old','phase':'Completed'}}}"},
+        RESTORE("'phase':'Pending','reason':'SnapshotNotReady','message':'not yet'"),
+        RESTORE("'phase':'Hibernating','message':'saving'"),
+        PHASE("demo", "2", "Suspended"),
+        RESTORE("'phase':'Completed','replacedSnapshotName':'kept'"),
+        PHASE("demo", "2", "Running"),
+        {0}};
+
+    put_snapshot("s", "", NULL, "'phase':'Pending'");
+    run("restore demo s --wait", steps, 0, NULL);
+    ck_assert_str_eq(the.progress, "demo: waiting for the operator, 0/0 agents and 0/0 toolboxes ready\n"
+                                   "demo: Running, 0/0 agents and 0/0 toolboxes ready\n"
+                                   "demo: Pending, not yet\n"
+                                   "demo: Hibernating, saving\n"
+                                   "demo: Suspended, 0/0 agents and 0/0 toolboxes ready\n"
+                                   "demo: Running, 0/0 agents and 0/0 toolboxes ready\n");
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/demo restored from s; the replaced state is CocoonSnapshot kept\n");
+}
+END_TEST
+
+static const struct {
+    struct step steps[4];
+    int rc;
+    const char *message;
+} restore_ends[] = {
+    {{{"cocoonsets", "demo", "{'spec':{'suspend':true}}"},
+      RESTORE("'phase':'Completed'"),
+      PHASE("demo", "3", "Suspended")},
+     0,
+     NULL},
+    {{RESTORE("'phase':'Completed'")}, CC_TIMEOUT, "waiting for the operator"},
+    {{RESTORE("'phase':'Failed','message':'damaged'")}, CC_INVALID, "demo was not restored (Failed): damaged"},
+    {{RESTORE("'phase':'Skipped','message':'done before'")}, CC_INVALID, "(Skipped): done before"},
+    {{RESTORE("'phase':'Pending','reason':'ImageMismatch','message':'other image'")},
+     CC_INVALID,
+     "other image. The rollback begins once that is fixed"},
+    {{RESTORE("'phase':'Pending','reason':'SnapshotNotReady'"),
+      {"cocoonsnapshots", "s", "{'status':{'phase':'Failed'}}"}},
+     CC_INVALID,
+     "CocoonSnapshot s has failed"},
+    {{{"cocoonsets", "demo", "{'spec':{'restore':{'requestID':'other'}}}"}},
+     CC_INVALID,
+     "another client changed spec.restore"},
+};
+
+START_TEST(restore__how_a_wait_ends) {
+    put_snapshot("s", "", NULL, "'phase':'Pending'");
+    run("restore demo s --wait --timeout 30s", restore_ends[_i].steps, restore_ends[_i].rc, restore_ends[_i].message);
+    ck_assert_str_eq(the.out, the.rc == 0 ? KC_SET_TYPE "/demo restored from s\n" : "");
+}
+END_TEST
+
+/* --- fork --------------------------------------------------------------------------------------------------------- */
+
+#define WHOLE_AGENT "{'agent':{'image':'i','network':'a','replicas':1,'serviceAccountName':'sa'},'fromSnapshot':'s',"
+#define WHOLE_REST "'nodePool':'p','toolboxes':[{'image':'t','name':'tb','probePort':22,'vncPort':5900}]}"
+#define ONE_AGENT                                                                                                      \
+    "{'agent':{'backend':'cloud-hypervisor','image':'old','network':'a','os':'linux','replicas':0,"                    \
+    "'serviceAccountName':'sa'},'fromSnapshot':'s','nodePool':'p'}"
+
+static const struct {
+    const char *line, *status, *spec;
+    bool set_is_gone;
+} forks[] = {
+    {"fork s a", OF_ALL ",'setSpec':" SET_SPEC, WHOLE_AGENT WHOLE_REST, false},
+    {"fork s a --node n2", OF_ALL ",'setSpec':" SET_SPEC, WHOLE_AGENT "'nodeName':'n2'," WHOLE_REST, true},
+    {"fork s a", OF_ALL, "{'agent':{'image':'live'},'fromSnapshot':'s'}", false},
+    {"fork s a", OF_ONE("demo-1"), ONE_AGENT, false},
+    {"fork s a", OF_ONE("demo-tb"),
+     "{'agent':{'backend':'cloud-hypervisor','image':'old','mode':'run','os':'linux','probePort':22,'replicas':0},"
+     "'fromSnapshot':'s','nodePool':'p'}",
+     false},
+    {"fork s a", "'setName':'demo','members':[{'podName':'demo-0','snapshotCompatibilityClass':'n2'}]",
+     "{'agent':{'image':'live','replicas':0},'fromSnapshot':'s','snapshotCompatibilityClass':'n2'}", false},
+    /* Under the name of its own set, a VM returns to its own pod. */
+    {"fork s demo", OF_ONE("demo-0"), ONE_AGENT, true},
+    {"fork s demo", OF_ONE("demo-tb"), WHOLE_AGENT WHOLE_REST, true},
+};
+
+START_TEST(fork__the_spec_of_the_new_set) {
+    put_snapshot("s", "", NULL, forks[_i].status);
+    if (forks[_i].set_is_gone)
+        ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
+    fake_kube_admit(the.kube);
+    run(forks[_i].line, NULL, 0, NULL);
+    expect_posted_spec(forks[_i].spec);
+}
+END_TEST
+
+START_TEST(fork__needs_a_spec_and_its_node) {
+    put_snapshot("s", "", NULL, "");
+    run("fork s a", NULL, CC_UNAVAILABLE, "kubectl wait --for=condition=Ready -n prod cocoonsnapshot/s");
+    put_snapshot("s", "", NULL, "'phase':'Ready','members':[" MEMBER("solo") "]");
+    run("fork s a", NULL, CC_NOT_FOUND, "its pod had no set; write a CocoonSet with spec.fromSnapshot: s");
+    put_snapshot("s", "", NULL, OF_ALL);
+    run("fork s a --node n3", NULL, CC_NOT_FOUND, "n3");
+    ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
+    run("fork s a", NULL, CC_NOT_FOUND, "CocoonSet demo is gone; write a CocoonSet");
+    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
+}
+END_TEST
+
+START_TEST(fork__leaves_an_existing_set_alone_and_creates_the_others) {
+    put_snapshot("s", "", NULL, OF_ALL);
+    run("fork s demo a", NULL, CC_EXISTS, "CocoonSet demo already exists");
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/a created from s\n");
+    expect_json(cc_json_member(fake_kube_get(the.kube, "cocoonsets", "prod", "demo"), "spec"),
+                "{'agent':{'image':'live'}}");
+    run("fork s b -o yaml", NULL, 0, NULL);
+    ck_assert(!cc_text_contains(the.out, "kind: List") && cc_text_contains(the.out, "kind: CocoonSet"));
+    run("fork s c d -o yaml", NULL, 0, NULL);
+    ck_assert(cc_text_contains(the.out, "kind: List"));
+}
+END_TEST
+
+START_TEST(fork__waits_for_each_set) {
+    static const struct step steps[] = {
+        ORIGIN("a", "'phase':'Completed'"),
+        PHASE("a", "1", "Pending"),
+        PHASE("a", "1", "Running"),
+        ORIGIN("b", "'phase':'Pending','reason':'CPUClassMismatch','message':'other class'"),
+        {0}};
+
+    put_snapshot("s", "", NULL, OF_ALL);
+    run("fork s a b --wait", steps, CC_INVALID, "CocoonSet b cannot be restored: other class. The set starts once");
+    ck_assert(cc_text_contains(the.progress, "a: Running"));
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/a started from s\n");
+}
+END_TEST
+
+/* --- snapshots and status ----------------------------------------------------------------------------------------- */
+
+#define AT(time) ",'creationTimestamp':'2026-08-30T" time "Z'"
+
+START_TEST(snapshots__lists_every_kind_of_the_set_the_oldest_first) {
+    put_snapshot(
+        "z", AT("09:00:00") ",'labels':{'cocoonset.cocoonstack.io/snapshot-kind':'replaced'}",
+        "'source':{'kind':'CocoonSet','name':'demo'},'ttlSecondsAfterFinished':86400",
+        "'phase':'Ready','tag':'t','setName':'demo','completionTime':'2026-08-30T09:00:00Z'," READY(
+            "stored") ",'members':["
+                      "{'storedBytes':1048576,'uploadedBytes':2048},{'storedBytes':2097152,'uploadedBytes':1024}]");
+    put_snapshot("c",
+                 AT("11:00:00") ",'labels':{'cocoonset.cocoonstack.io/"
+                                "snapshot-kind':'checkpoint','cocoonset.cocoonstack.io/name':'demo'}",
+                 "'source':{'kind':'Pod','name':'demo-7'}", "");
+    put_snapshot("f", AT("11:59:30"), "'source':{'kind':'Pod','name':'demo-0'}",
+                 "'phase':'Failed'," READY("two\\nlines"));
+    put_snapshot("of-another-set", "", "'source':{'kind':'CocoonSet','name':'demo-2'}", "");
+    put_snapshot("of-another-pod", "", "'source':{'kind':'Pod','name':'demo-2-0'}", "");
+    run("snapshots demo", NULL, 0, NULL);
+    ck_assert_str_eq(
+        the.out, "SNAPSHOT   KIND         SOURCE           STATE     AGE   STORED   UPLOADED   EXPIRES   MESSAGE\n"
+                 "z          replaced     cocoonset/demo   Ready     3h    3.0Mi    3.0Ki      in 21h    -\n"
+                 "c          checkpoint   pod/demo-7       Pending   60m   -        -          -         -\n"
+                 "f          named        pod/demo-0       Failed    30s   -        -          -         two lines\n");
+    ck_assert(cc_text_contains(the.progress, "the registry's tags are not listed: no registry was given"));
+    run("snapshots demo -o json", NULL, 0, NULL);
+    json_t *document cc_cleanup(cc_json_decref_p) = json_loads(the.out, 0, NULL);
+    expect_json(
+        json_array_get(cc_json_member(document, "cocoonSnapshots"), 0),
+        "{'creationTimestamp':'2026-08-30T09:00:00Z','expirationTime':'2026-08-31T09:00:00Z','kind':'replaced',"
+        "'name':'z','source':{'kind':'CocoonSet','name':'demo'},'state':'Ready','storedBytes':3145728,'tag':'t',"
+        "'uploadedBytes':3072}");
+}
+END_TEST
+
+START_TEST(snapshots__outlive_their_set) {
+    put_snapshot("s", "", NULL, OF_ALL);
+    ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
+    run("snapshots demo -o name", NULL, 0, NULL);
+    ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/s\n");
+}
+END_TEST
+
+START_TEST(snapshots__goes_on_to_the_registry_without_the_crd_or_the_right) {
+    put_snapshot("s", "", NULL, OF_ALL);
+    refuse("/cocoonsnapshots", _i ? 403 : 404);
+    run("snapshots demo", NULL, CC_INVALID, "no registry was given");
+    ck_assert_str_eq(the.progress, "");
+}
+END_TEST
+
+#define REQUEST "{'spec':{'restore':{'snapshotName':'s','requestID':'1'}},'status':{'observedGeneration':2,"
+static const struct cc_pair waits[] = {
+    {REQUEST "'restore':{'snapshotName':'s','requestID':'1','phase':'Pending','message':'m'}}}",
+     "restore from s (Pending): m"},
+    {REQUEST
+     "'phase':'Suspending','restore':{'snapshotName':'s','requestID':'1','phase':'Hibernating','message':'m'}}}",
+     "restore from s (Hibernating): m; 0 of 0 VMs to hibernate"},
+    {REQUEST "'restore':{'snapshotName':'s','requestID':'1','phase':'Failed','message':'m'}}}",
+     "restore from s (Failed): m"},
+    {REQUEST "'restore':{'snapshotName':'s','requestID':'0','phase':'Failed','message':'m'}}}", NULL},
+    {REQUEST "'restore':{'snapshotName':'s','requestID':'1','phase':'Completed','message':'m'}}}", NULL},
+    {"{'spec':{'fromSnapshot':'s'},'status':{'fromSnapshot':{'snapshotName':'s','phase':'Failed','message':'m'},"
+     "'conditions':[{'type':'Stalled','status':'True','message':'m','observedGeneration':2}]}}",
+     "start from s (Failed): m"},
+};
+
+START_TEST(status__shows_an_unfinished_restore) {
+    ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "demo", waits[_i].key));
+    run("status -o json", NULL, 0, NULL);
+    json_t *document cc_cleanup(cc_json_decref_p) = json_loads(the.out, 0, NULL);
+    const json_t *set = json_array_get(cc_json_member(document, "sets"), 0);
+    const char *field = cc_text_starts_with(waits[_i].value, "start") ? "fromSnapshot" : "restore";
+    ck_assert_pstr_eq(cc_json_text(set, "waitsFor"), waits[_i].value);
+    ck_assert_pstr_eq(cc_json_text(cc_json_member(set, field), "message"), "m");
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("named_snapshots");
+    TCase *tests = tcase_create("named_snapshots");
+
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, arguments__names_and_their_types, 0, CC_ARRAY_LENGTH(accepted));
+    tcase_add_loop_test(tests, arguments__refused, 0, CC_ARRAY_LENGTH(refused));
+    tcase_add_test(tests, snapshot__is_named_by_its_source_and_the_time);
+    tcase_add_test(tests, snapshot__a_long_source_gives_a_valid_name);
+    tcase_add_test(tests, snapshot__needs_its_source_and_the_crd);
+    tcase_add_test(tests, snapshot__wait_ends_when_it_is_ready_or_has_failed);
+    tcase_add_test(tests, restore__each_call_is_a_new_request);
+    tcase_add_loop_test(tests, restore_and_fork__write_nothing_for_an_unusable_snapshot, 0, 2);
+    tcase_add_loop_test(tests, restore_and_fork__notice_a_crd_that_drops_their_field, 0, 2);
+    tcase_add_test(tests, restore__wait_follows_its_own_request_until_the_set_runs);
+    tcase_add_loop_test(tests, restore__how_a_wait_ends, 0, CC_ARRAY_LENGTH(restore_ends));
+    tcase_add_loop_test(tests, fork__the_spec_of_the_new_set, 0, CC_ARRAY_LENGTH(forks));
+    tcase_add_test(tests, fork__needs_a_spec_and_its_node);
+    tcase_add_test(tests, fork__leaves_an_existing_set_alone_and_creates_the_others);
+    tcase_add_test(tests, fork__waits_for_each_set);
+    tcase_add_test(tests, snapshots__lists_every_kind_of_the_set_the_oldest_first);
+    tcase_add_test(tests, snapshots__outlive_their_set);
+    tcase_add_loop_test(tests, snapshots__goes_on_to_the_registry_without_the_crd_or_the_right, 0, 2);
+    tcase_add_loop_test(tests, status__shows_an_unfinished_restore, 0, CC_ARRAY_LENGTH(waits));
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? 0 : 1;
+}

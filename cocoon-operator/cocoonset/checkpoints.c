@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "cocoonset/undo.h"
+#include "cocoonset/unsuspend.h"
 #include "meta/pod_metadata.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
@@ -13,6 +14,7 @@
 
 #define INFIX "-" CC_KIND_CHECKPOINT "-"
 #define EVENT_FAILED "CheckpointFailed"
+#define FIRST_RETRY_S 60    /* for a VM that has no checkpoint yet */
 #define OVERDUE_MARGIN_S 60 /* beyond two intervals, for the push */
 
 int64_t op_checkpoint_number(const struct cc_cocoonsnapshot *snapshot, const char *pod_name) {
@@ -113,13 +115,21 @@ CC_YIELDS static int schedule(struct op_pass *pass, const struct cc_pod *pod, co
         op_pass_recheck_after(pass, OP_REQUEUE_WRITE_MS);
         return 0;
     }
-    int64_t wait_ms = is_of_vm(last, pod)
-                          ? due_s(last, pass->set->checkpoints.interval_s) * 1000 - cc_now_wall().ns / CC_NS_PER_MS
-                          : 0;
+    int64_t interval_s = pass->set->checkpoints.interval_s;
+    if (!is_of_vm(history->last_ready, pod) && interval_s > FIRST_RETRY_S)
+        interval_s = FIRST_RETRY_S;
+    int64_t wait_ms = is_of_vm(last, pod) ? due_s(last, interval_s) * 1000 - cc_now_wall().ns / CC_NS_PER_MS : 0;
     if (wait_ms <= 0)
         return create(pass, pod, history, err);
     op_pass_recheck_after(pass, wait_ms);
     return 0;
+}
+
+/* The controller of a CocoonHibernation leaves the tag of a recorded VM to this one. */
+CC_YIELDS static int claim_tag(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    bool is_news = op_is_cr_hibernated(pass, pod->base.meta.name) &&
+                   op_pass_record(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME), OP_VM_ON_SNAPSHOT);
+    return is_news ? op_pass_write_record(pass, err) : 0;
 }
 
 /* In seconds since 1970. */
@@ -174,7 +184,11 @@ CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot 
     if (number == 0 || cc_strlist_has(&pass->postponed_pods, pod_name))
         return 0;
     if (pass->set->checkpoints.interval_s == 0 || !op_is_managed_slot(pass->set, pod_name)) {
+        const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
         int rc = op_pass_confirm_set(pass, err);
+        /* Unless its guest is seen to run, the newest may be all that is left of it. */
+        if (rc == 0 && history_of(pass, pod_name).last_ready == snapshot && !(owned && cc_pod_is_ready(owned->pod)))
+            return op_undo_keep_checkpoint(pass, snapshot, err);
         return rc != 0 ? rc : op_snapshots_delete(pass, snapshot, err);
     }
     bool is_surplus = cc_cocoonsnapshot_is_ready(snapshot)
@@ -208,6 +222,10 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
     int rc = 0;
     if (is_on && !op_pass_registry(pass))
         pass->refusal = "spec.checkpoints needs a registry, and OCI_REGISTRY is \"none\": none are taken";
+    else if (is_on && !op_snapshots_are_on(pass))
+        op_pass_wait_for(
+            pass, "CheckpointsUnavailable",
+            "no checkpoints are taken: the operator was started without the CocoonSnapshot CRD, or may not read it");
     for (size_t i = 0; i < pass->pods.count && is_on; i++) {
         const struct cc_pod *pod = pass->pods.items[i].pod;
         if (!op_is_managed_slot(pass->set, pod->base.meta.name) ||
@@ -218,10 +236,10 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
             deadline_s = deadline_of(pass, pod, &history);
         if (!op_snapshots_are_on(pass))
             continue;
-        if (!is_of_vm(history.last_ready, pod) &&
-            !(is_of_vm(history.last, pod) && cc_cocoonsnapshot_is_finished(history.last)))
+        if (!is_of_vm(history.last_ready, pod))
             cc_strlist_add(&pass->unsaved_tags, &pass->arena, cc_pod_annotation(pod, CC_KEY_VM_NAME));
-        rc = rc != 0 ? rc : schedule(pass, pod, &history, err);
+        if (rc == 0)
+            rc = cc_pod_is_hibernating(pod) ? claim_tag(pass, pod, err) : schedule(pass, pod, &history, err);
     }
     show_deadline(pass, deadline_s);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)

@@ -148,7 +148,7 @@ CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest,
             !cc_text_equal(tag->digest, cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_SUPERSEDES)))
             return 0;
         int rc = op_seed_write(pass, checkpoint, &seed, mark, err);
-        if (rc != CC_INVALID && rc != CC_PROTOCOL)
+        if (!cc_snapshot_is_unusable(rc, err))
             return rc != 0 ? rc : report(pass, guest, vm_name, checkpoint, err);
         cc_log_warn("checkpoint cannot be used", CC_KV("name", checkpoint->base.meta.name), CC_KV("error", err->msg));
     }

@@ -70,10 +70,6 @@ CC_YIELDS static int abandon(struct op_pass *pass, const struct progress *progre
     return op_pass_write_field(pass, progress->field, cc_restore_status_encode(&progress->status), err);
 }
 
-static bool is_final(int rc) {
-    return rc == CC_INVALID || rc == CC_PROTOCOL;
-}
-
 /* --- spec.fromSnapshot -------------------------------------------------------------------------------------------- */
 
 /* Of a set that was orphaned and created again, or restored from a backup. */
@@ -123,7 +119,7 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     rc = advance(pass, progress, CC_RESTORE_REPLACING, "Copying", "the snapshot is being copied", err);
     for (size_t i = 0; i < seeds.count && rc == 0; i++) {
         rc = seed_if_new(pass, &seeds, &seeds.items[i], err);
-        if (is_final(rc))
+        if (cc_snapshot_is_unusable(rc, err))
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged", err->msg, err);
     }
     return rc != 0 ? rc
@@ -293,7 +289,7 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
                  describe_kept(pass, progress, "the guests are being replaced"), err);
     for (size_t i = 0; i < seeds->count && rc == 0; i++) {
         rc = work.is_replaced[i] ? 0 : op_seed_write(pass, seeds->snapshot, &seeds->items[i], mark, err);
-        if (is_final(rc))
+        if (cc_snapshot_is_unusable(rc, err))
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged",
                            describe_kept(pass, progress, err->msg), err);
     }
@@ -318,7 +314,7 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
     for (size_t i = 0; i < seeds->count && !seeds->message; i++) {
         const char *vm_name = seeds->items[i].member->vm_name, *tag = seeds->snapshot->status.tag;
         int rc = cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, tag, err);
-        if (rc != 0 && rc != CC_NOT_FOUND && !is_final(rc))
+        if (rc != 0 && rc != CC_NOT_FOUND && !cc_snapshot_is_unusable(rc, err))
             return rc;
         if (rc == 0)
             continue;

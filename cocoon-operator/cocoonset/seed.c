@@ -41,11 +41,14 @@ static const char *pod_for(struct op_pass *pass, const struct cc_cocoonsnapshot 
     const char *source = snapshot->status.set_name, *own = op_pass_set_name(pass);
     if (cc_text_equal(source, own))
         return member->pod_name;
-    if (!cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind) || snapshot->status.member_count == 1)
-        return cc_agent_pod_name(own, 0, &pass->arena);
-    return cc_text_starts_with(member->pod_name, source)
-               ? cc_arena_printf(&pass->arena, "%s%s", own, member->pod_name + strlen(source))
-               : "";
+    const char *suffix =
+        *source && cc_text_starts_with(member->pod_name, source) ? member->pod_name + strlen(source) : "";
+    const char *namesake = cc_arena_printf(&pass->arena, "%s%s", own, suffix);
+    int32_t slot;
+    bool is_toolbox = *suffix && !cc_parse_int32(suffix + 1, 0, INT32_MAX, &slot);
+    return snapshot->status.member_count > 1 || (is_toolbox && op_is_managed_slot(pass->set, namesake))
+               ? namesake
+               : cc_agent_pod_name(own, 0, &pass->arena);
 }
 
 /* NULL when every VM that has a slot fits it. */
@@ -82,7 +85,7 @@ static const char *find_obstacle(struct op_pass *pass, bool has_begun, struct op
                                          : "the operator was started without that CRD, or may not read it";
     }
     if (!cc_cocoonsnapshot_is_ready(snapshot)) {
-        seeds->reason = "SnapshotNotReady";
+        seeds->reason = cc_cocoonsnapshot_is_finished(snapshot) ? "SnapshotFailed" : "SnapshotNotReady";
         return cc_cocoonsnapshot_is_finished(snapshot) ? "it has failed; name another" : "it is not ready to use yet";
     }
     return match(pass, seeds);
@@ -133,10 +136,11 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
     if (rc != 0)
         return rc;
     if (!stored.manifest)
-        return cc_err_set(err, CC_INVALID, "snapshot %s:%s is gone from the registry", source, tag);
+        return cc_snapshot_unusable(
+            err, cc_err_set(err, CC_INVALID, "snapshot %s:%s is gone from the registry", source, tag));
     const char *refusal = op_stored_refusal(&stored, &user, &pass->arena);
     if (refusal)
-        return cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", source, tag, refusal);
+        return cc_snapshot_unusable(err, cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", source, tag, refusal));
     op_pass_record(pass, seed->vm_name, OP_VM_ON_DISCARD_CANCELLED);
     op_pass_record(pass, seed->vm_name, OP_VM_ON_POD_GONE);
     rc = op_pass_write_record(pass, err);

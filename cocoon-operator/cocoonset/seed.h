@@ -18,8 +18,9 @@ struct op_seeds {
 };
 void op_seeds_done(struct op_seeds *seeds);
 
-/* Matches the snapshot's VMs with the set's slots: by slot number or toolbox name, and the one VM of another set's pod
- * with the main. VMs without a slot are left out. has_begun: a snapshot that is being deleted still counts. */
+/* Matches the snapshot's VMs with the set's slots, by slot number or toolbox name. The only VM of another set's
+ * snapshot becomes the main, unless it is a toolbox that this set has too. VMs without a slot are left out. has_begun:
+ * a snapshot that is being deleted still counts. */
 void op_seeds_find(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret);
 /* Why that guest cannot become the pod's, in the arena; NULL = it can. *ret_reason may be NULL. */
 const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_member *member, const char *pod_name,
@@ -27,7 +28,7 @@ const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_memb
 /* The value of CC_ANNOTATION_COPIED_FROM for that snapshot and request. */
 const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const char *request_id);
 /* Records the VM, then overwrites its tag. The caller has made sure that the guest does not run, and that what the tag
- * holds may go. INVALID or PROTOCOL: the snapshot is missing, damaged or another's, and the tag is unchanged. */
+ * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                         const struct op_seed *seed, const char *mark, struct cc_err *err);
 

@@ -21,8 +21,8 @@ int op_undo_keep_tag(struct op_pass *pass, const char *pod_name, const char *vm_
                  ? op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &stored, err)
                  : 0;
     /* What is no snapshot is nothing to keep. */
-    *ret_is_done =
-        rc == CC_INVALID || (rc == 0 && (!stored.manifest || op_stored_refusal(&stored, &user, &pass->arena)));
+    *ret_is_done = cc_snapshot_is_unusable(rc, err) ||
+                   (rc == 0 && (!stored.manifest || op_stored_refusal(&stored, &user, &pass->arena)));
     if (*ret_is_done || rc != 0)
         return *ret_is_done ? 0 : rc;
     struct cc_snapshot_member member = op_snapshots_member_of_tag(pass, pod_name, stored.digest);

@@ -1,4 +1,5 @@
 #include "base/text.h"
+#include "hibernation/decide.h"
 #include "hibernation/steps.h"
 #include "pods/live.h"
 #include "meta/keys.h"
@@ -26,6 +27,16 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
     return rc == 0 ? 0 : cc_err_wrap(err, "delete hibernation snapshot %s", vm_name);
 }
 
+/* Such a set deletes the tag itself, once a checkpoint has a copy of it. */
+static bool is_left_to_set(const struct op_hibernation_pass *pass, const char *vm_name) {
+    const struct cc_object *set = cc_cache_get(pass->controller->options.sets, pass->pod->base.meta.namespace,
+                                               cc_owner_set(&pass->pod->base.meta));
+    bool is_left = set && cc_cocoonset_of(set)->checkpoints.interval_s > 0 &&
+                   op_set_records(cc_cocoonset_of(set), vm_name) != OP_RECORDED_NOT;
+    cc_object_unref(set);
+    return is_left;
+}
+
 /* Active is durable before the tag goes, and a settled CR tries again on each of its passes until the tag is gone. */
 CC_YIELDS static int finish(struct op_hibernation_pass *pass, bool settled, struct cc_err *err) {
     const char *vm_name = cc_arena_strdup(&pass->arena, cc_pod_annotation(pass->pod, CC_KEY_VM_NAME));
@@ -37,7 +48,7 @@ CC_YIELDS static int finish(struct op_hibernation_pass *pass, bool settled, stru
         if (rc != 0)
             return rc;
     }
-    return drop_tag(pass, vm_name, err);
+    return is_left_to_set(pass, vm_name) ? 0 : drop_tag(pass, vm_name, err);
 }
 
 CC_YIELDS static int give_up(struct op_hibernation_pass *pass, struct cc_err *err) {

@@ -13,12 +13,19 @@
 #define REASON_CAPTURE_FAILED "CaptureFailed"
 #define REASON_SOURCE_GONE "SourceGone"
 
+#define PATIENCE_S 60 /* with a cache that lags, and a node that says nothing */
+#define REFUSAL_PATIENCE_S 600
+
 struct step {
     struct op_snapshot_reconcile *reconcile;
     struct cc_snapshot_member *member;
     const struct cc_pod *pod; /* a reference; NULL = there is none */
     bool is_first;            /* no earlier member is incomplete */
 };
+
+static bool is_older_than(const struct op_snapshot_reconcile *reconcile, int64_t seconds) {
+    return cc_now_wall().ns - reconcile->first->base.meta.creation.ns > seconds * CC_NS_PER_S;
+}
 
 static bool is_requested(const struct cc_snapshot_member *member) {
     return cc_text_equal(member->state, CC_MEMBER_REQUESTED);
@@ -84,7 +91,7 @@ CC_YIELDS static int look_at_tag(struct step *step, struct cc_err *err) {
     if (rc != 0 || !stored.manifest)
         return rc;
     rc = complete(step, &stored, err);
-    return rc == CC_PROTOCOL ? 0 : rc;
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
 static struct cc_snapshot_owner user_of(struct step *step) {
@@ -103,7 +110,8 @@ static struct cc_snapshot_owner user_of(struct step *step) {
     return user;
 }
 
-/* Leaves the member as it is when there is nothing to copy. Damage and a refusal are final: a discard may be waiting.
+/* Leaves the member as it is when there is nothing to copy. Damage and a lasting refusal are final: a discard may be
+ * waiting.
  */
 CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_err *err) {
     struct op_snapshot_reconcile *reconcile = step->reconcile;
@@ -117,13 +125,14 @@ CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_er
     rc = op_stored_read(registry, vm_name, reference, &stored, err);
     const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);
     if (refusal)
-        rc = cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", vm_name, CC_TAG_HIBERNATE, refusal);
+        rc = cc_snapshot_unusable(err,
+                                  cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", vm_name, CC_TAG_HIBERNATE, refusal));
     if (rc == 0 && stored.manifest)
         rc =
             op_stored_copy(registry, vm_name, &stored, vm_name, tag, (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
     if (rc == 0)
         return stored.manifest ? complete(step, &stored, err) : 0;
-    if (rc != CC_PROTOCOL && rc != CC_INVALID && err->status != 403)
+    if (!cc_snapshot_is_unusable(rc, err) && !(err->status == 403 && is_older_than(reconcile, REFUSAL_PATIENCE_S)))
         return rc;
     op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
                          err->msg);
@@ -153,8 +162,8 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
                              error);
     else
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING,
-                             "waiting for node %s to capture pod %s, which needs a vk-cocoon later than 0.1.0",
-                             step->pod->node_name, member->pod_name);
+                             "waiting for node %s to capture pod %s%s", step->pod->node_name, member->pod_name,
+                             is_older_than(reconcile, PATIENCE_S) ? "; vk-cocoon 0.1.0 and the Go one never do" : "");
     int rc = op_snapshot_write(reconcile, err);
     return rc != 0 || is_there ? rc : op_snapshot_request(reconcile, member, true, err);
 }
@@ -174,7 +183,7 @@ static bool is_still_wanted(struct step *step) {
     if (set)
         op_managed_slots(cc_cocoonset_of(set), &reconcile->arena, &slots);
     /* The cache may not have a set that was created together with its snapshot. */
-    bool is_young = cc_now_wall().ns - reconcile->first->base.meta.creation.ns < 60 * CC_NS_PER_S;
+    bool is_young = !is_older_than(reconcile, PATIENCE_S);
     cc_object_unref(set);
     return is_young || cc_strlist_has(&slots, step->member->pod_name);
 }

@@ -1,6 +1,7 @@
 #include "oci/registry.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -84,6 +85,18 @@ int cc_registry_delete_tag_if_present(const struct cc_registry *registry, const 
     return rc;
 }
 
+#define REASON_UNUSABLE "SnapshotUnusable"
+
+int cc_snapshot_unusable(struct cc_err *err, int code) {
+    if (err)
+        snprintf(err->reason, sizeof err->reason, REASON_UNUSABLE);
+    return code;
+}
+
+bool cc_snapshot_is_unusable(int rc, const struct cc_err *err) {
+    return rc != 0 && cc_text_equal(err->reason, REASON_UNUSABLE);
+}
+
 int cc_registry_check_blob(const struct cc_registry *registry, const char *repository, const char *digest, int64_t size,
                            struct cc_err *err) {
     int64_t bytes = -1;
@@ -91,10 +104,11 @@ int cc_registry_check_blob(const struct cc_registry *registry, const char *repos
     int rc = registry->ops->stat_blob ? registry->ops->stat_blob(registry->ctx, repository, digest, &bytes, err)
                                       : registry->ops->has_blob(registry->ctx, repository, digest, &present, err);
     if (rc == CC_NOT_FOUND || (rc == 0 && !present))
-        return cc_err_set(err, CC_PROTOCOL, "blob %s is missing in the registry", digest);
+        return cc_snapshot_unusable(err, cc_err_set(err, CC_PROTOCOL, "blob %s is missing in the registry", digest));
     if (rc == 0 && bytes >= 0 && bytes != size)
-        return cc_err_set(err, CC_PROTOCOL, "blob %s has %" PRId64 " bytes in the registry, not %" PRId64, digest,
-                          bytes, size);
+        return cc_snapshot_unusable(err, cc_err_set(err, CC_PROTOCOL,
+                                                    "blob %s has %" PRId64 " bytes in the registry, not %" PRId64,
+                                                    digest, bytes, size));
     return rc;
 }
 

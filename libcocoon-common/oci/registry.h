@@ -95,7 +95,12 @@ CC_YIELDS CC_MUST_USE int cc_registry_delete_tag(const struct cc_registry *regis
 /* Probe, then delete when present: the form that never creates an empty repository. *ret_was_present may be NULL. */
 CC_YIELDS CC_MUST_USE int cc_registry_delete_tag_if_present(const struct cc_registry *registry, const char *repository,
                                                             const char *tag, bool *ret_was_present, struct cc_err *err);
-/* Without reading it. PROTOCOL, naming the blob, when it is missing or of another size. */
+/* PROTOCOL also stands for a response that was cut or garbled. These two mark and recognise an error that says, by a
+ * whole response, that a snapshot cannot be used, so that no retry helps. cc_snapshot_unusable returns code; err may be
+ * NULL. */
+int cc_snapshot_unusable(struct cc_err *err, int code);
+bool cc_snapshot_is_unusable(int rc, const struct cc_err *err);
+/* Without reading it. PROTOCOL, naming the blob and marked as unusable, when it is missing or of another size. */
 CC_YIELDS CC_MUST_USE int cc_registry_check_blob(const struct cc_registry *registry, const char *repository,
                                                  const char *digest, int64_t size, struct cc_err *err);
 /* A small blob whole (limit bounds it); `into` initialised by the caller. */

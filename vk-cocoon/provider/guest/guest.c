@@ -42,14 +42,15 @@ static bool boots_its_image(const struct cc_pod *pod) {
 }
 
 bool vk_post_clone_applies(const struct cc_pod *pod, const struct vk_vm *vm) {
-    const struct vk_guest_type *type = vk_guest_type_of(pod, vm);
+    /* A guest that is saved without its NIC was either booted, or woken with a new one. */
+    return !(vk_guest_type_of(pod, vm)->drop_nic && boots_its_image(pod)) && vk_clone_needs_setup(pod, vm);
+}
+
+bool vk_clone_needs_setup(const struct cc_pod *pod, const struct vk_vm *vm) {
     struct cc_vm_spec spec;
 
     cc_vm_spec_parse(&pod->base.meta.annotations, &spec);
-    /* A guest that is saved without its NIC was either booted, or woken with a new one. */
-    if (!type->setup_command || (type->drop_nic && boots_its_image(pod)))
-        return false;
-    return vk_post_clone_is_needed(&spec, vm);
+    return vk_guest_type_of(pod, vm)->setup_command && vk_post_clone_is_needed(&spec, vm);
 }
 
 enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm) {

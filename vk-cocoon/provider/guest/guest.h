@@ -13,6 +13,8 @@ const char *vk_post_clone_kind(const struct cc_vm_spec *spec);
 bool vk_post_clone_is_needed(const struct cc_vm_spec *spec, const struct vk_vm *vm);
 /* The same, and this pod can have such a clone. */
 bool vk_post_clone_applies(const struct cc_pod *pod, const struct vk_vm *vm);
+/* The same for a VM that is known to be the clone of a guest with its NIC. */
+bool vk_clone_needs_setup(const struct cc_pod *pod, const struct vk_vm *vm);
 /* Of a VM that this process did not make for this pod. Its record does not say how it was made, so the pod's
  * post-clone-state is written in one patch with the VM's id, and counts only beside that id. */
 enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm);

@@ -333,6 +333,8 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
 }
 
 static enum vk_setup setup_of_new(const struct vk_op *op, const struct vk_bring_up *work) {
+    if (work->is_of_capture)
+        return vk_clone_needs_setup(op->pod, work->vm) ? VK_SETUP_PENDING : VK_SETUP_NONE;
     if (!vk_post_clone_applies(op->pod, work->vm) || lacks_nic(op, work))
         return VK_SETUP_NONE;
     if (work->path != VK_PATH_RUN)

@@ -58,7 +58,7 @@ static bool is_requested(const struct vk_entry *entry, const struct cc_pod *pod,
 void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
     bool has_request = entry->pod && vk_registry(entry->provider) && is_requested(entry, entry->pod, NULL);
 
-    entry->capture.may_be_paused |= has_request && event == VK_ON_RESTART;
+    entry->capture.may_be_paused |= entry->vm && event == VK_ON_ADOPT;
     if (has_request)
         vk_inbox_post(entry, VK_ON_CAPTURE);
     else
@@ -234,11 +234,10 @@ static int end_pause(struct vk_op *op, struct cc_err *err) {
 /* *ret_is_new false: the tag was complete already. */
 static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct cc_err *err) {
     const char *name = cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
-    int rc = op->entry->capture.may_be_paused ? end_pause(op, err) : 0;
 
-    if (rc != 0 || allow_interrupts(op, err) != 0)
+    if (allow_interrupts(op, err) != 0)
         return err->code;
-    rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, tag, err);
+    int rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, tag, err);
     *ret_is_new = rc != 0;
     if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
         return rc;
@@ -319,6 +318,8 @@ int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
         state->waiting_since = (struct cc_mono){0};
         return 0;
     }
+    if (state->may_be_paused)
+        cc_ignore(end_pause(op, &(struct cc_err){0}), "the next capture tries again");
     state->is_checkpoint = is_checkpoint(tag);
     if (state->waiting_since.ns == 0)
         state->waiting_since = cc_now_mono();

@@ -163,8 +163,9 @@ static int64_t run_script(struct vk_op *op) {
     struct cc_err err = {0};
 
     /* A guest that never needs the script is marked failed when its static address could not be set. */
-    if ((entry->state.setup != VK_SETUP_PENDING && entry->state.setup != VK_SETUP_FAILED) ||
-        !vk_post_clone_applies(entry->pod, entry->vm))
+    if (entry->state.setup == VK_SETUP_PENDING
+            ? !vk_clone_needs_setup(entry->pod, entry->vm)
+            : entry->state.setup != VK_SETUP_FAILED || !vk_post_clone_applies(entry->pod, entry->vm))
         return VK_STEP_DONE;
     op->type->setup_command(&op->spec, entry->vm, is_cloud_image(op), &op->arena, &command);
     if (left_ms(op, SCRIPT_BUDGET_MS) <= 0)

@@ -128,8 +128,10 @@ void network_attach(const json_t *vm, pid_t pid) {
     snprintf(host_end, sizeof host_end, "v%.10s", cc_json_text(vm, "id"));
     snprintf(namespace_pid, sizeof namespace_pid, "%d", (int)pid);
     snprintf(address, sizeof address, "%s/24", cc_text_or(ip, ""));
-    if (IP(0, "link", "add", host_end, "type", "veth", "peer", "name", "eth0", "address", mac, "netns",
-           namespace_pid) ||
+    /* The node reads a guest's traffic from the counters of its tap, in the network namespace of the VM's process. */
+    const char *tap = cc_json_text(nic, "tap");
+    if (IP(0, "link", "add", host_end, "type", "veth", "peer", "name", tap, "address", mac, "netns", namespace_pid) ||
+        IP(pid, "link", "property", "add", "dev", tap, "altname", "eth0") ||
         IP(0, "link", "set", host_end, "master", bridge(), "up") ||
         (ip && IP(pid, "addr", "add", address, "dev", "eth0")) || IP(pid, "link", "set", "eth0", "up"))
         die("network of %s could not be made (needs CAP_NET_ADMIN)", cc_json_text(vm, "id"));

@@ -1,5 +1,7 @@
-/* `kubectl cocoon suspend`, `wake` and `migrate`: one patch of each set's spec, and when --wait is done. */
+/* `kubectl cocoon suspend`, `wake` and `migrate`: one patch of each set, and when --wait is done. */
 #include "app.h"
+
+#include <inttypes.h>
 
 #include "aio/fiber.h"
 #include "api/cocoonhibernation.h"
@@ -8,9 +10,23 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster.h"
+#include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 #include "set_progress.h"
+
+/* The status counts too, because the operator's clock may be ahead of this one. */
+static int check_not_expired(const struct cc_cocoonset *set, struct cc_err *err) {
+    bool is_reported = cc_text_equal(set->activity.suspend_reason, CC_SUSPEND_EXPIRED) &&
+                       set->status.observed_generation >= set->base.meta.generation;
+    char time[CC_RFC3339_BYTES];
+
+    if (!cc_wall_is_set(set->expiry.time) || (!is_reported && set->expiry.time.ns > cc_now_wall().ns))
+        return 0;
+    return cc_err_set(err, CC_INVALID,
+                      "CocoonSet %s expired at %s: to resume it, move or remove spec.lifecycle.shutdownTime",
+                      set->base.meta.name, cc_rfc3339_seconds(set->expiry.time, time));
+}
 
 /* --- waiting ------------------------------------------------------------------------------------------------------ */
 
@@ -52,7 +68,17 @@ static int check_still_wanted(const struct kc_change *change, const struct cc_co
     if (field)
         return cc_err_set(err, CC_INVALID, "stopped waiting: another client changed spec.%s of CocoonSet %s", field,
                           change->name);
-    return 0;
+    return arguments->command == KC_WAKE ? check_not_expired(set, err) : 0;
+}
+
+/* A wake request changes no generation. A later request, such as a connection's, does the work of ours. */
+static bool is_observed(const struct kc_change *change, const struct cc_cocoonset *set) {
+    const char *request = cc_strmap_text(&set->base.meta.annotations, CC_KEY_WAKE_REQUEST);
+
+    if (change->app->arguments.command == KC_WAKE && set->idle.suspend_after_s > 0 && !cc_text_is_empty(request) &&
+        !cc_text_equal(request, set->activity.wake_request))
+        return false;
+    return set->status.observed_generation >= change->generation;
 }
 
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
@@ -62,7 +88,7 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
 
     if (rc != 0)
         return rc;
-    bool is_seen = set->status.observed_generation >= change->generation;
+    bool is_seen = is_observed(change, set);
     kc_progress_describe_set(ret, set, is_seen);
     ret->is_done = false;
     rc = check_still_wanted(change, set, err);
@@ -76,11 +102,45 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
 
 /* --- writing ------------------------------------------------------------------------------------------------------ */
 
-CC_YIELDS static int patch_spec(struct kc_change *change, const char *field, json_t *take_value, struct cc_err *err) {
+CC_YIELDS static int patch_set(struct kc_change *change, json_t *take_patch, struct cc_err *err) {
     struct cc_kube_ref ref = kc_ref(change->app, &cc_cocoonset_resource, change->name);
-    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:o}}", "spec", field, take_value);
+    json_t *patch cc_cleanup(cc_json_decref_p) = take_patch;
 
     return cc_kube_patch(&change->app->kube, &ref, CC_PATCH_MERGE, patch, &change->object, err);
+}
+
+CC_YIELDS static int patch_spec(struct kc_change *change, const char *field, json_t *take_value, struct cc_err *err) {
+    return patch_set(change, json_pack("{s:{s:o}}", "spec", field, take_value), err);
+}
+
+/* New reference. Also for a set that still runs, because the operator may be about to suspend it. */
+static json_t *wake_request_patch(const struct cc_cocoonset *set, struct cc_arena *arena) {
+    json_t *patch = json_pack("{s:{s:{s:s}}}", "metadata", "annotations", CC_KEY_WAKE_REQUEST,
+                              cc_arena_printf(arena, "kubectl-%016" PRIx64, cc_random()));
+
+    if (set->suspend)
+        cc_json_set_new(patch, "spec", json_pack("{s:b}", "suspend", false));
+    return patch;
+}
+
+CC_YIELDS static int write_wake(struct kc_change *change, struct cc_err *err) {
+    const struct cc_cocoonset *set = NULL;
+    int rc = kc_get_set(change->app, change->name, &set, err);
+
+    /* The right to patch is enough for a set without spec.idle. */
+    if (rc == CC_DENIED) {
+        *err = (struct cc_err){0};
+        return patch_spec(change, "suspend", json_false(), err);
+    }
+    if (rc != 0)
+        return rc;
+    rc = check_not_expired(set, err);
+    if (rc == 0 && set->idle.suspend_after_s > 0)
+        rc = patch_set(change, wake_request_patch(set, &change->app->arena), err);
+    else if (rc == 0)
+        rc = patch_spec(change, "suspend", json_false(), err);
+    cc_object_unref(&set->base);
+    return rc;
 }
 
 CC_YIELDS static int write_suspend(struct kc_change *change, struct cc_err *err) {
@@ -90,7 +150,7 @@ CC_YIELDS static int write_suspend(struct kc_change *change, struct cc_err *err)
         change->result = suspend ? "suspended" : "woken";
     else
         change->result = suspend ? "is being suspended" : "is being woken";
-    return patch_spec(change, "suspend", json_boolean(suspend), err);
+    return suspend ? patch_spec(change, "suspend", json_true(), err) : write_wake(change, err);
 }
 
 int kc_suspend(struct kc_app *app, struct cc_err *err) {
@@ -123,6 +183,7 @@ CC_YIELDS static int write_node(struct kc_change *change, struct cc_err *err) {
     if (rc != 0)
         return rc;
     change->is_deferred = cc_json_bool(cc_json_member(change->object, "spec"), "suspend") ||
+                          !cc_text_is_empty(cc_json_text(cc_json_member(change->object, "status"), "suspendReason")) ||
                           kc_pod_is_held(&hibernations, cc_agent_pod_name(change->name, 0, &app->arena));
     if (change->is_deferred)
         change->result = "moves when it is woken";

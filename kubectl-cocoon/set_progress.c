@@ -47,10 +47,11 @@ CC_YIELDS static int all_pods_are_settled(struct kc_app *app, const struct cc_co
 
 int kc_set_has_settled(struct kc_app *app, const struct cc_cocoonset *set, bool *ret, struct cc_err *err) {
     const char *phase = set->status.phase;
+    bool is_suspended = kc_set_stays_suspended(set);
 
-    if (!set->suspend && (cc_text_equal(phase, "Scaling") || cc_text_equal(phase, "Pending")))
+    if (!is_suspended && (cc_text_equal(phase, "Scaling") || cc_text_equal(phase, "Pending")))
         return all_pods_are_settled(app, set, ret, err);
-    *ret = cc_text_equal(phase, set->suspend ? "Suspended" : "Running");
+    *ret = cc_text_equal(phase, is_suspended ? "Suspended" : "Running");
     return 0;
 }
 

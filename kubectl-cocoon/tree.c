@@ -155,6 +155,30 @@ const char *kc_set_explanation(const struct cc_cocoonset *set) {
     return "";
 }
 
+bool kc_set_stays_suspended(const struct cc_cocoonset *set) {
+    return set->suspend || !cc_text_is_empty(set->activity.suspend_reason);
+}
+
+static const char *resumed_by(const struct cc_cocoonset *set) {
+    if (cc_text_equal(set->activity.suspend_reason, CC_SUSPEND_EXPIRED))
+        return "a later spec.lifecycle.shutdownTime";
+    return cc_cocoonset_is_idle_suspended(set) ? "its next use" : "";
+}
+
+static const char *times_of(const struct cc_cocoonset *set, struct cc_wall now, struct cc_arena *arena) {
+    const struct cc_expiry_spec *expiry = &set->expiry;
+    const char *idle = "", *end = "";
+
+    if (cc_cocoonset_is_idle_suspended(set))
+        idle = cc_arena_printf(arena, "idle for %s", kc_age(set->activity.last_activity, now, arena));
+    if (cc_wall_is_set(expiry->time) && expiry->time.ns <= now.ns)
+        end = cc_arena_printf(arena, "expired %s ago", kc_age(expiry->time, now, arena));
+    else if (cc_wall_is_set(expiry->time))
+        end = cc_arena_printf(arena, "%s in %s", expiry->deletes ? "is deleted" : "expires",
+                              kc_age(now, expiry->time, arena));
+    return cc_arena_printf(arena, "%s%s%s", idle, *idle && *end ? ", " : "", end);
+}
+
 static const char *set_waits_for(const struct kc_view *view, const struct cc_cocoonset *set, struct cc_arena *arena) {
     const struct cc_cocoonset_status *status = &set->status;
     const struct cc_condition *ready = cc_condition_find(status->conditions, status->condition_count, "Ready");
@@ -166,8 +190,10 @@ static const char *set_waits_for(const struct kc_view *view, const struct cc_coc
         return "its pods and snapshots to be cleaned up";
     if (status->observed_generation != set->base.meta.generation)
         return "the operator to observe this spec";
-    if (cc_text_equal(status->phase, "Running") || cc_text_equal(status->phase, "Suspended"))
+    if (cc_text_equal(status->phase, "Running"))
         return "";
+    if (cc_text_equal(status->phase, "Suspended"))
+        return resumed_by(set);
     if (cc_text_equal(status->phase, "Suspending")) {
         int hibernated = count_in_state(view, set, CC_STATE_HIBERNATED, &all);
         return cc_arena_printf(arena, "%d of %d VMs to hibernate", all - hibernated, all);
@@ -177,7 +203,8 @@ static const char *set_waits_for(const struct kc_view *view, const struct cc_coc
     if (cc_text_equal(status->phase, "Waking"))
         return "the main agent to be restored";
     if (cc_text_equal(status->phase, "Failed"))
-        return set->suspend ? "a VM that failed to hibernate; this is retried" : "its main agent to be repaired";
+        return kc_set_stays_suspended(set) ? "a VM that failed to hibernate; this is retried"
+                                           : "its main agent to be repaired";
     if (cc_text_equal(status->phase, "Scaling") && ready)
         return ready->message;
     return "the main agent to be ready";
@@ -244,7 +271,8 @@ static struct kc_line *add_line(struct builder *builder) {
                              .address = "",
                              .node = "",
                              .age = "",
-                             .waits_for = ""};
+                             .waits_for = "",
+                             .times = ""};
     return line;
 }
 
@@ -262,6 +290,7 @@ static void add_set(struct builder *builder, const struct cc_cocoonset *set) {
                                   status->desired_agents + status->desired_toolboxes);
     line->age = kc_age(set->base.meta.creation, builder->view->now, builder->arena);
     line->waits_for = with_restore(set, set_waits_for(builder->view, set, builder->arena), builder->arena);
+    line->times = times_of(set, builder->view->now, builder->arena);
 }
 
 static void add_pod(struct builder *builder, const struct cc_pod *pod) {
@@ -411,7 +440,7 @@ static void widen(struct kc_table *table, const char *prefix, const char *const 
 }
 
 static void print_row(const struct kc_table *table, const char *prefix, const char *const cells[KC_TABLE_COLUMNS],
-                      const char *last, FILE *out) {
+                      const char *last, const char *times, FILE *out) {
     fputs(prefix, out);
     for (int column = 0; column < (table->wide ? KC_TABLE_COLUMNS : NARROW_COLUMNS); column++) {
         size_t used = width_of(cells[column]) + (column == 0 ? width_of(prefix) : 0);
@@ -419,6 +448,8 @@ static void print_row(const struct kc_table *table, const char *prefix, const ch
         fprintf(out, "%*s", (int)(table->widths[column] - used) + 3, "");
     }
     kc_print_inline(out, last);
+    if (!cc_text_is_empty(times))
+        fprintf(out, " (%s)", times);
     fputc('\n', out);
 }
 
@@ -433,10 +464,11 @@ void kc_tree_print(const struct kc_lines *lines, struct kc_table *table, FILE *o
         widen(table, prefix_of(&lines->items[i]), cells);
     }
     if (!table->no_headers)
-        print_row(table, "", titles, "WAITS FOR", out);
+        print_row(table, "", titles, "WAITS FOR", "", out);
     for (size_t i = 0; i < lines->count; i++) {
         cells_of(&lines->items[i], cells);
-        print_row(table, prefix_of(&lines->items[i]), cells, cc_text_or(lines->items[i].waits_for, "-"), out);
+        print_row(table, prefix_of(&lines->items[i]), cells, cc_text_or(lines->items[i].waits_for, "-"),
+                  lines->items[i].times, out);
     }
 }
 
@@ -475,6 +507,18 @@ static void add_restore_json(json_t *set, const char *key, const struct cc_resto
     cc_json_set_new(set, key, json);
 }
 
+static void add_times_json(json_t *json, const struct cc_cocoonset *set) {
+    char time[CC_RFC3339_BYTES];
+
+    cc_json_set_text_nonempty(json, "suspendReason", set->activity.suspend_reason);
+    if (cc_wall_is_set(set->activity.last_activity))
+        cc_json_set_text(json, "lastActivityTime", cc_rfc3339_seconds(set->activity.last_activity, time));
+    if (cc_wall_is_set(set->expiry.time)) {
+        cc_json_set_text(json, "shutdownTime", cc_rfc3339_seconds(set->expiry.time, time));
+        cc_json_set_text(json, "shutdownPolicy", set->expiry.deletes ? "Delete" : "Suspend");
+    }
+}
+
 static json_t *set_json(const struct kc_line *line) {
     const struct cc_cocoonset *set = cc_cocoonset_of(line->object);
     json_t *json = json_object();
@@ -492,6 +536,7 @@ static json_t *set_json(const struct kc_line *line) {
     cc_json_set_text_nonempty(json, "waitsFor", line->waits_for);
     if (set->status.loss_count > 0)
         cc_json_set_new(json, "stateLosses", losses_json(&set->status));
+    add_times_json(json, set);
     add_restore_json(json, "fromSnapshot", &set->origin_status);
     add_restore_json(json, "restore", &set->restore_status);
     cc_json_set_new(json, "pods", json_array());

@@ -24,6 +24,7 @@ struct kc_line {
     const char *name, *role; /* role: "set", "main", "sub-agent", "toolbox" */
     const char *state, *ready, *vm, *vm_id, *address, *node, *age;
     const char *waits_for;
+    const char *times;              /* of a set: "idle for 12m, expires in 3h". Not in JSON, which a watch compares */
     bool is_last;                   /* pod of its set */
     const struct cc_object *object; /* NULL: a pod that is not there */
 };
@@ -50,6 +51,9 @@ json_t *kc_tree_json(const struct kc_lines *lines);
 /* The message of the condition that says what the set waits for or why it is stuck; "" when no condition of this
  * generation says more than the phase. Borrowed from the set. */
 const char *kc_set_explanation(const struct cc_cocoonset *set);
+
+/* By spec.suspend, idleness or expiry; not for the moment that a restore takes. */
+bool kc_set_stays_suspended(const struct cc_cocoonset *set);
 
 /* As kubectl shows ages: 45s, 5m30s, 3h5m, 12d. In the arena. */
 const char *kc_age(struct cc_wall since, struct cc_wall now, struct cc_arena *arena);

@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "base/yaml.h"
+#include "meta/keys.h"
 #include "oci/tombstone.h"
 #include "output.h"
 #include "support/fake_kube.h"
@@ -179,6 +180,130 @@ START_TEST(commands__wake_without_waiting) {
     json_t *json = json_loads(run.out, 0, NULL);
     ck_assert(!cc_json_bool(cc_json_member(json, "spec"), "suspend"));
     json_decref(json);
+    close_run(&run);
+}
+END_TEST
+
+#define IDLE_SET(spec, status)                                                                                         \
+    SET "'spec':{" spec                                                                                                \
+        "'idle':{'suspendAfter':'10m'},'agent':{'image':'i'}},'status':{'observedGeneration':9," status "}}"
+#define IS_IDLE "'phase':'Suspended','suspendReason':'Idle'"
+
+static const char *wake_request_of(struct fake_kube *kube, size_t patch_index) {
+    const json_t *patch = fake_kube_request_at(kube, "PATCH", NULL, patch_index)->body;
+
+    return cc_json_text(cc_json_path(patch, "metadata", "annotations", NULL), CC_KEY_WAKE_REQUEST);
+}
+
+static const struct {
+    const char *set, *spec_patch;
+    bool has_request;
+} wake_patches[] = {
+    {IDLE_SET("", IS_IDLE), NULL, true},
+    {IDLE_SET("", "'phase':'Running'"), NULL, true},
+    {IDLE_SET("'suspend':true,", IS_IDLE), "{\"suspend\":false}", true},
+    {SET "'spec':{'agent':{'image':'i'}}}", "{\"suspend\":false}", false},
+};
+
+START_TEST(commands__wake_changes_the_spec_of_an_idle_set_only_to_clear_suspend) {
+    struct run run;
+
+    open_run(&run);
+    fake_kube_put_text(run.kube, wake_patches[_i].set);
+    execute(&run, "wake demo");
+    ck_assert_msg(run.rc == 0, "%s", run.err.msg);
+    ck_assert_uint_eq(fake_kube_writes(run.kube), 1);
+    const json_t *spec = cc_json_member(fake_kube_request_at(run.kube, "PATCH", NULL, 0)->body, "spec");
+    char *text = spec ? cc_json_dump(spec) : NULL;
+    ck_assert_pstr_eq(text, wake_patches[_i].spec_patch);
+    ck_assert_int_eq(wake_request_of(run.kube, 0) != NULL, wake_patches[_i].has_request);
+    free(text);
+    close_run(&run);
+}
+END_TEST
+
+START_TEST(commands__each_wake_request_is_new_and_not_a_connection) {
+    struct run run;
+
+    open_run(&run);
+    fake_kube_put_text(run.kube, IDLE_SET("", IS_IDLE));
+    execute(&run, "wake demo");
+    execute(&run, "wake demo");
+    ck_assert_str_ne(wake_request_of(run.kube, 0), wake_request_of(run.kube, 1));
+    ck_assert(!cc_text_starts_with(wake_request_of(run.kube, 0), CC_WAKE_BY_CONNECTION));
+    close_run(&run);
+}
+END_TEST
+
+static void a_connection_overtakes(struct fake_kube *kube) {
+    step(kube, 1500, "{'metadata':{'annotations':{'" CC_KEY_WAKE_REQUEST "':'connection-1'}}}");
+    step(kube, 2000, "{'status':{'wakeRequest':'connection-1','suspendReason':null}}");
+    step(kube, 2000, "{'status':{'phase':'Running'}}");
+}
+
+START_TEST(commands__wake_waits_until_the_latest_request_is_acted_on) {
+    struct run run;
+
+    open_run(&run);
+    fake_kube_put_text(run.kube, IDLE_SET("", IS_IDLE));
+    run.meanwhile = a_connection_overtakes;
+    execute(&run, "wake demo --wait");
+    ck_assert_msg(run.rc == 0, "%s", run.err.msg);
+    ck_assert_str_eq(run.progress, "demo: waiting for the operator, 0/0 agents and 0/0 toolboxes ready\n"
+                                   "demo: Suspended, 0/0 agents and 0/0 toolboxes ready\n"
+                                   "demo: Running, 0/0 agents and 0/0 toolboxes ready\n");
+    close_run(&run);
+}
+END_TEST
+
+#define EXPIRES(time) "'lifecycle':{'shutdownTime':'2026-08-30T" time "Z'},"
+#define EXPIRED_AT(time)                                                                                               \
+    "CocoonSet demo expired at 2026-08-30T" time "Z: to resume it, move or remove spec.lifecycle.shutdownTime"
+static const struct {
+    const char *set, *message;
+    size_t writes;
+} expired_wakes[] = {
+    {IDLE_SET(EXPIRES("11:00:00") "'suspend':true,", "'phase':'Suspended'"), EXPIRED_AT("11:00:00"), 0},
+    /* By the operator's clock. */
+    {IDLE_SET(EXPIRES("12:30:00"), "'suspendReason':'Expired'"), EXPIRED_AT("12:30:00"), 0},
+    /* During the wait. */
+    {IDLE_SET(EXPIRES("12:00:05"), IS_IDLE), EXPIRED_AT("12:00:05"), 1},
+};
+
+START_TEST(commands__wake_of_an_expired_set_names_the_remedy) {
+    struct run run;
+
+    open_run(&run);
+    fake_kube_put_text(run.kube, expired_wakes[_i].set);
+    execute(&run, "wake demo --wait");
+    ck_assert_int_eq(run.rc, CC_INVALID);
+    ck_assert_str_eq(run.err.msg, expired_wakes[_i].message);
+    ck_assert_uint_eq(fake_kube_writes(run.kube), expired_wakes[_i].writes);
+    close_run(&run);
+}
+END_TEST
+
+START_TEST(commands__who_may_only_patch_can_clear_suspend) {
+    struct run run;
+    struct fake_kube_fault fault = {.kind = FAKE_KUBE_STATUS, .method = "GET", .status = 403, .count = -1};
+
+    open_run(&run);
+    fake_kube_fail(run.kube, &fault);
+    execute(&run, "wake demo");
+    ck_assert_msg(run.rc == 0, "%s", run.err.msg);
+    ck_assert_uint_eq(fake_kube_writes(run.kube), 1);
+    close_run(&run);
+}
+END_TEST
+
+START_TEST(commands__migrate_of_an_idle_set_is_deferred) {
+    struct run run;
+
+    open_run(&run);
+    fake_kube_put_text(run.kube, IDLE_SET("", IS_IDLE));
+    execute(&run, "migrate demo n2 --wait");
+    ck_assert_msg(run.rc == 0, "%s", run.err.msg);
+    ck_assert_str_eq(run.out, "cocoonset.cocoonset.cocoonstack.io/demo moves when it is woken\n");
     close_run(&run);
 }
 END_TEST
@@ -643,6 +768,13 @@ int main(void) {
     tcase_add_test(tests, commands__migrate_does_not_wait_for_other_pods);
     tcase_add_test(tests, commands__migrate_of_a_held_main_agent_is_deferred);
     tcase_add_test(tests, commands__wake_waits_for_all_but_held_pods);
+    tcase_add_loop_test(tests, commands__wake_changes_the_spec_of_an_idle_set_only_to_clear_suspend, 0,
+                        CC_ARRAY_LENGTH(wake_patches));
+    tcase_add_test(tests, commands__each_wake_request_is_new_and_not_a_connection);
+    tcase_add_test(tests, commands__wake_waits_until_the_latest_request_is_acted_on);
+    tcase_add_loop_test(tests, commands__wake_of_an_expired_set_names_the_remedy, 0, CC_ARRAY_LENGTH(expired_wakes));
+    tcase_add_test(tests, commands__who_may_only_patch_can_clear_suspend);
+    tcase_add_test(tests, commands__migrate_of_an_idle_set_is_deferred);
     tcase_add_test(tests, commands__a_failure_does_not_stop_the_other_sets);
     tcase_add_test(tests, commands__request_timeout_is_not_a_timeout_of_the_wait);
     tcase_add_test(tests, commands__status_shows_state_losses);

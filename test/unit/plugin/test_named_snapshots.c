@@ -20,6 +20,7 @@
 #define MEMBER(pod) "{'podName':'" pod "','image':'old','os':'linux','backend':'cloud-hypervisor'}"
 #define SET_SPEC                                                                                                       \
     "{'suspend':true,'nodeName':'n1','fromSnapshot':'a','restore':{'snapshotName':'b'},'nodePool':'p',"                \
+    "'lifecycle':{'shutdownTime':'2026-01-01T00:00:00Z','shutdownPolicy':'Delete'},"                                   \
     "'agent':{'image':'i','replicas':1,'serviceAccountName':'sa','network':'a'},"                                      \
     "'toolboxes':[{'name':'tb','image':'t','vncPort':5900,'probePort':22}]}"
 #define OF_ALL "'phase':'Ready','setName':'demo','members':[" MEMBER("demo-0") "," MEMBER("demo-1") "]"
@@ -312,6 +313,11 @@ static const struct {
     const char *message;
 } restore_ends[] = {
     {{{"cocoonsets", "demo", "{'spec':{'suspend':true}}"},
+      RESTORE("'phase':'Completed'"),
+      PHASE("demo", "3", "Suspended")},
+     0,
+     NULL},
+    {{{"cocoonsets", "demo", "{'status':{'suspendReason':'Expired'}}"},
       RESTORE("'phase':'Completed'"),
       PHASE("demo", "3", "Suspended")},
      0,

@@ -278,6 +278,54 @@ START_TEST(tree__as_json) {
 }
 END_TEST
 
+#define TIMED_SET(spec, status)                                                                                        \
+    "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet','metadata':{'name':'demo','namespace':'prod'},"    \
+    "'spec':{" spec "'agent':{'image':'i'}},'status':{" status "}}"
+#define EXPIRES(time, policy) "'lifecycle':{'shutdownTime':'2026-08-30T" time "Z','shutdownPolicy':'" policy "'},"
+#define IS_IDLE "'suspendReason':'Idle','lastActivityTime':'2026-08-30T11:48:00Z'"
+static const struct {
+    const char *set, *line_end;
+} timed_sets[] = {
+    {TIMED_SET("", "'phase':'Suspended'," IS_IDLE), "   its next use (idle for 12m)\n"},
+    {TIMED_SET(EXPIRES("15:00:00", "Delete"), "'phase':'Suspended'," IS_IDLE),
+     "   its next use (idle for 12m, is deleted in 3h)\n"},
+    {TIMED_SET("", "'phase':'Failed'," IS_IDLE), "   a VM that failed to hibernate; this is retried (idle for 12m)\n"},
+    {TIMED_SET("'suspend':true,", "'phase':'Suspended'," IS_IDLE), "   -\n"},
+    {TIMED_SET("", "'phase':'Running','lastActivityTime':'2026-08-30T11:48:00Z'"), "   -\n"},
+    {TIMED_SET(EXPIRES("12:00:45", "Suspend"), "'phase':'Running'"), "   - (expires in 45s)\n"},
+    {TIMED_SET(EXPIRES("11:55:00", "Suspend"), "'phase':'Suspended','suspendReason':'Expired'"),
+     "   a later spec.lifecycle.shutdownTime (expired 5m ago)\n"},
+};
+
+START_TEST(tree__idle_time_and_expiry) {
+    struct fixture f;
+
+    start(&f);
+    add_set(&f, timed_sets[_i].set);
+    build(&f);
+    ck_assert_msg(cc_text_contains(f.text, timed_sets[_i].line_end), "%s", f.text);
+    end(&f);
+}
+END_TEST
+
+START_TEST(tree__json_has_times_and_no_ages) {
+    struct fixture f;
+
+    start(&f);
+    add_set(&f, TIMED_SET(EXPIRES("15:00:00", "Delete"), "'phase':'Suspended'," IS_IDLE));
+    build(&f);
+    json_t *json = kc_tree_json(&f.lines);
+    const json_t *set = json_array_get(cc_json_member(json, "sets"), 0);
+    ck_assert_str_eq(cc_json_text(set, "waitsFor"), "its next use");
+    ck_assert_str_eq(cc_json_text(set, "suspendReason"), "Idle");
+    ck_assert_str_eq(cc_json_text(set, "lastActivityTime"), "2026-08-30T11:48:00Z");
+    ck_assert_str_eq(cc_json_text(set, "shutdownTime"), "2026-08-30T15:00:00Z");
+    ck_assert_str_eq(cc_json_text(set, "shutdownPolicy"), "Delete");
+    json_decref(json);
+    end(&f);
+}
+END_TEST
+
 START_TEST(tree__ages) {
     static const struct {
         int64_t seconds;
@@ -310,6 +358,8 @@ int main(void) {
     tcase_add_test(tests, tree__what_a_set_waits_for);
     tcase_add_test(tests, tree__a_condition_says_what_a_set_waits_for);
     tcase_add_test(tests, tree__as_json);
+    tcase_add_loop_test(tests, tree__idle_time_and_expiry, 0, CC_ARRAY_LENGTH(timed_sets));
+    tcase_add_test(tests, tree__json_has_times_and_no_ages);
     tcase_add_test(tests, tree__ages);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

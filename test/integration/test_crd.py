@@ -289,6 +289,50 @@ def disruption_policy_has_no_default(s):
     s.refused({'disruptionPolicy': 'keep', **with_agent()}, 'Unsupported value', 'spec.disruptionPolicy')
 
 
+@case()
+def idle_rules(s):
+    def idle(after, **more):
+        return {'idle': {'suspendAfter': after, **more}, **with_agent()}
+    for spec in (idle('10s'), idle('1h30m', cpuThreshold='250m', networkThreshold='4Ki'),
+                 idle('720h', cpuThreshold=1, networkThreshold=0)):
+        assert s.created(spec)['spec']['idle'] == spec['idle']
+    for after in ('0s', '9s', '720h1s'):
+        s.refused(idle(after), 'must be from 10s to 720h', 'spec.idle.suspendAfter')
+    for after in ('', '10', '1d', '-10m'):
+        s.refused(idle(after), 'should match', 'spec.idle.suspendAfter')
+    s.refused({'idle': {}, **with_agent()}, 'Required value', 'spec.idle.suspendAfter')
+    for field in ('cpuThreshold', 'networkThreshold'):
+        for value in ('-1', '1KB'):
+            s.refused(idle('10m', **{field: value}), 'should match', f'spec.idle.{field}')
+        s.refused(idle('10m', **{field: -1}), 'greater than or equal to 0', f'spec.idle.{field}')
+
+
+@case()
+def expiry_suspends_by_default(s):
+    time = '2030-01-31T18:00:00Z'
+    made = s.created({'lifecycle': {'shutdownTime': time}, **with_agent()})
+    assert made['spec']['lifecycle'] == {'shutdownTime': time, 'shutdownPolicy': 'Suspend'}, made
+    refused(s.patch(made, {'spec': {'lifecycle': {'shutdownPolicy': 'Retain'}}}), 'Unsupported value')
+    refused(s.patch(made, {'spec': {'lifecycle': {'shutdownTime': 'tomorrow'}}}), 'must be of type date-time')
+    status = {'observedGeneration': 1, 'suspendReason': 'Expired', 'lastActivityTime': time, 'wakeRequest': 'a'}
+    assert s.patched(made, {'status': status}, '/status')['status'] == status
+    refused(s.patch(made, {'status': {'suspendReason': 'Tired'}}, '/status'), 'Unsupported value')
+
+
+@case()
+def service_ports(s):
+    def ports(*items):
+        return {'service': {'ports': list(items)}, **with_agent()}
+    spec = ports({'port': 80}, {'name': 'ssh', 'port': 2222, 'targetPort': 22})
+    assert s.created(spec)['spec']['service'] == spec['service']
+    s.refused(ports(), 'at least 1 items')
+    s.refused(ports(*({'port': port} for port in range(1, 18))), 'at most 16 items')
+    s.refused(ports({'port': 80}, {'port': 80}), 'Duplicate value')
+    s.refused(ports({'port': 0}), 'greater than or equal to 1')
+    s.refused(ports({'port': 80, 'targetPort': 65536}), 'less than or equal to 65535')
+    s.refused(ports({'port': 80, 'name': 'Web'}), 'should match')
+
+
 def with_metadata(**fields):
     return {'podMetadata': fields, **with_agent()}
 

@@ -226,6 +226,7 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
+                    minimum: 0
                     pattern: '^[0-9]+(\.[0-9]+)?(m|k|M|G|Ki|Mi|Gi)?$'
                     x-kubernetes-int-or-string: true
                   networkThreshold:
@@ -234,6 +235,7 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
+                    minimum: 0
                     pattern: '^[0-9]+(\.[0-9]+)?(m|k|M|G|Ki|Mi|Gi)?$'
                     x-kubernetes-int-or-string: true
               lifecycle:

@@ -318,6 +318,13 @@ class Suite:
         if os.environ.get("CHART_UPDATE_DOCS"):
             path.write_text(document)
 
+    def test_an_expired_set_is_deleted(self):
+        c = self.cluster
+        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "expired"},
+                 "spec": {"agent": {"image": "x", "mode": "run"},
+                          "lifecycle": {"shutdownTime": "2020-01-01T00:00:00Z", "shutdownPolicy": "Delete"}}})
+        wait("the set is gone", 60, lambda: not c.kubectl("get", "cocoonset", "expired", "--ignore-not-found"), 0.2)
+
     # --- what was asked for, and what was granted --------------------------------------------------------------------------
     def requests(self):
         for line in self.audit.read_text().splitlines():

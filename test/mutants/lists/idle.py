@@ -1,0 +1,66 @@
+"""Mutants of idle suspend and expiry."""
+from edits import OP, VK
+
+ACTIVITY = VK + "monitor/activity.c"
+
+MUTANTS = [
+    {
+        "name": "idle-ignores-a-late-session",
+        "scenario": "idle-late-session",
+        "why": "a guest is stopped under a session that opened after the operator had asked",
+        "edits": [(ACTIVITY, "    if (!is_conditional(entry) || !entry->vm)\n        return false;",
+                   "    if (!is_conditional(entry) || entry->vm)\n        return false;")],
+    },
+    {
+        "name": "idle-ignores-the-processor",
+        "scenario": "idle",
+        "why": "a guest that computes is hibernated",
+        "edits": [(ACTIVITY, "(double)cpu_us / 1000 > ", "(double)cpu_us / 1000000 > ")],
+    },
+    {
+        "name": "idle-ignores-traffic",
+        "scenario": "idle",
+        "why": "a guest that serves requests is hibernated",
+        "edits": [(ACTIVITY, "(double)(bytes - activity->probe_bytes) > ", "(double)-activity->probe_bytes > ")],
+    },
+    {
+        "name": "unknown-use-is-idle",
+        "scenario": "idle-released",
+        "why": "a guest whose use cannot be measured is hibernated",
+        "edits": [(ACTIVITY, "port->read && port->read(port->ctx, entry->vm, &usage);",
+                   "port->read && (port->read(port->ctx, entry->vm, &usage) || true);")],
+    },
+    {
+        "name": "one-idle-vm-suspends-its-set",
+        "scenario": "idle",
+        "why": "a set is suspended while a sub-agent works",
+        "edits": [(OP + "idle.c", "        has_report = true;\n", "        return true;\n")],
+    },
+    {
+        "name": "exec-wakes-nothing",
+        "scenario": "idle-exec",
+        "why": "kubectl exec waits for a guest that nobody resumes",
+        "edits": [(OP + "idle.c", 'return is_any_in_use(pass) ? "activity" : NULL;', "return NULL;")],
+    },
+    {
+        "name": "connection-wakes-nothing",
+        "scenario": "idle",
+        "why": "a held connection waits in vain",
+        "edits": [(OP + "idle.c", "wake_cause(pass, is_requested ? request : NULL);", "wake_cause(pass, NULL);")],
+    },
+    {
+        "name": "stale-report-completes-an-expiry",
+        "scenario": "idle-stale-report",
+        "why": "without a new generation, the report of the last hibernate passes for that of the next",
+        "edits": [(OP + "suspend.c", "    if (pass->set->suspend || cc_pod_is_hibernating(owned->pod))\n"
+                   "        return op_pass_hibernate_pod(pass, owned, true, err);",
+                   "    if (pass->set || cc_pod_is_hibernating(owned->pod))\n"
+                   "        return op_pass_hibernate_pod(pass, owned, true, err);")],
+    },
+    {
+        "name": "every-expiry-deletes",
+        "scenario": "expiry",
+        "why": "a set that asks to be suspended is deleted",
+        "edits": [(OP + "idle.c", "is_expired && expiry->deletes;", "is_expired;")],
+    },
+]

@@ -44,6 +44,17 @@ static bool can_be_captured(const struct step *step) {
            cc_text_equal(cc_pod_annotation(step->pod, CC_KEY_VM_NAME), step->member->vm_name);
 }
 
+/* A node that is bringing a guest up may have it running before it can say so, and the hibernate tag is then behind.
+ * That does not matter once the guest was seen running: the tag was written after the snapshot was asked for. */
+static bool is_at_rest(const struct step *step) {
+    if (!step->pod || *vm_id_of(step))
+        return !step->pod;
+    const char *state = cc_pod_annotation(step->pod, CC_KEY_LIFECYCLE_STATE);
+    return is_requested(step->member) || cc_text_is_empty(step->pod->node_name) ||
+           cc_text_equal(state, CC_STATE_FAILED) ||
+           (cc_text_equal(state, CC_STATE_HIBERNATED) && cc_pod_is_hibernating(step->pod));
+}
+
 static bool has_request(const struct step *step) {
     const char *key = cc_arena_printf(&step->reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", step->reconcile->status.tag);
     return is_requested(step->member) && can_be_captured(step) && cc_text_equal(vm_id_of(step), step->member->vm_id) &&
@@ -199,9 +210,13 @@ CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
     /* A checkpoint is of one VM: its place among the others says nothing about a later one. */
     bool is_of_one_vm = step->reconcile->first->planned_count > 0;
     int rc = read_pod(step, err);
+    /* A pod that resumes the guest has the same guest. */
+    if (rc == 0 && !is_of_one_vm && !is_requested(member) && step->pod && *member->pod_uid &&
+        *cc_pod_annotation(step->pod, CC_KEY_RESTORE))
+        member->pod_uid = cc_arena_strdup(&step->reconcile->arena, step->pod->base.meta.uid);
     if (rc == 0 && is_requested(member))
         rc = look_at_tag(step, err);
-    if (rc == 0 && !is_settled(step) && !is_of_one_vm && !*vm_id_of(step))
+    if (rc == 0 && !is_settled(step) && !is_of_one_vm && is_at_rest(step))
         rc = copy(step, CC_TAG_HIBERNATE, err);
     if (rc != 0 || is_settled(step))
         return rc;

@@ -142,6 +142,13 @@ static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *rep
            cc_text_equal(known->cause, OP_LOSS_POD_REPLACED);
 }
 
+/* Its pod went during the reconcile that wrote the checkpoint to its tag, so that pod's last version is no news. */
+static bool has_failed_over(struct op_pass *pass, const struct cc_guest_status *guest) {
+    const struct cc_loss_status *known = latest_loss(pass, guest->pod_name);
+    return known && guest->hibernated && cc_text_equal(known->vm_id, guest->vm_id) &&
+           cc_text_equal(known->cause, OP_LOSS_CHECKPOINT);
+}
+
 /* A pod may go right after its node's last annotation. True when that changes its guest, which must then be stored: the
  * last state of such a pod is known in memory only. */
 static bool read_departed(struct op_pass *pass) {
@@ -158,7 +165,7 @@ static bool read_departed(struct op_pass *pass) {
             cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
         bool has_vm = !cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID));
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
-            (has_vm || (!guest->hibernated && !is_outdated))) {
+            (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
             guest->hibernated = left_hibernated(pod);
             is_changed = true;
         }

@@ -45,6 +45,8 @@ spec:
           A named snapshot of one VM, or of all VMs of a CocoonSet. It outlives its source, and deleting it frees its
           storage.
         type: object
+        required:
+        - spec
         properties:
           apiVersion:
             description: >-

@@ -35,6 +35,11 @@ def all_roles(name="demo", **spec):
     return cocoonset(name, replicas=1, toolboxes=["shell"], **spec)
 
 
+def cocoonsnapshot(name, source="demo", kind="CocoonSet", **spec):
+    return {"apiVersion": SET + "v1", "kind": "CocoonSnapshot", "metadata": {"name": name},
+            "spec": {"source": {"kind": kind, "name": source}, **spec}}
+
+
 def is_ready(pod):
     return ("deletionTimestamp" not in pod["metadata"]
             and pod["metadata"].get("annotations", {}).get(VM + "lifecycle-state") == "ready"
@@ -133,6 +138,7 @@ class Case:
         self.watch = GuestWatch(self, interval, prefix=f"vk-{self.namespace}-")
         self.core = f"/api/v1/namespaces/{self.namespace}"
         self.sets = f"/apis/{SET}v1/namespaces/{self.namespace}/cocoonsets"
+        self.snapshots = f"/apis/{SET}v1/namespaces/{self.namespace}/cocoonsnapshots"
         self.stack = contextlib.ExitStack()
 
     def __enter__(self):
@@ -312,6 +318,7 @@ class Case:
         """What a person would look at after a failure."""
         lines = []
         for words in (["get", "cocoonsets,pods", "-o", "wide"], ["get", "cocoonsets", "-o", "jsonpath={.items[*].status}"],
+                      ["get", "cocoonsnapshots", "-o", "custom-columns=NAME:.metadata.name,CONDITIONS:.status.conditions"],
                       ["get", "events", "--sort-by=.lastTimestamp"]):
             with contextlib.suppress(Mismatch):
                 lines.append(self.kubectl(*words))

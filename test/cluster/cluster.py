@@ -337,8 +337,7 @@ class Cluster:
         self.kubectl("apply", "-f", str(self.crds))
         # kubectl wait gives up on an object that has no conditions yet, so ask it again.
         wait("the CRDs are established", 30, lambda: self.kubectl(
-            "wait", "--for=condition=Established", "--timeout=10s", "crd/cocoonsets.cocoonset.cocoonstack.io",
-            "crd/cocoonhibernations.cocoonset.cocoonstack.io", "crd/cocoonsnapshots.cocoonset.cocoonstack.io"))
+            "wait", "--for=condition=Established", "--timeout=10s", "-f", str(self.crds)))
 
     def start_daemons(self):
         self.metrics_port, self.health_port = free_ports(2)
@@ -362,6 +361,12 @@ class Cluster:
         node.start()
         wait(f"node {node.name} Ready", 30, lambda: self.node_is_ready(node.name))
         return node
+
+    def lose_node(self, node):
+        """Its host goes down for good. The Node object stays."""
+        node.power_off()
+        node.net.kill()
+        self.nodes.remove(node)
 
     def forward(self):
         """Makes the API server reachable from outside of the namespace; returns the path of a kubeconfig for it."""

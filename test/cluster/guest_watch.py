@@ -44,7 +44,7 @@ class GuestWatch:
     def __init__(self, cluster, interval=0.04, timeout=0.25, prefix=""):
         """Follows the VMs whose names have the prefix; interval and timeout of a reading are in seconds."""
         self.cluster, self.interval, self.timeout, self.prefix = cluster, interval, timeout, prefix
-        self.ignored = set()
+        self.ignored, self.going_back = set(), set()
         self.guests = {}  # VM name -> History
         self.losses = []
         self.places = {}  # VM name -> (node, record, address) of the VMs that are recorded as running
@@ -59,7 +59,7 @@ class GuestWatch:
         if guest.boot_id and boot_id != guest.boot_id:
             self.losses.append(f"guest {name} was cold-booted: boot id {boot_id} after {guest.boot_id},"
                                f" counter {counter} after {guest.highest}")
-        elif counter < guest.highest:
+        elif counter < guest.highest and name not in self.going_back:
             self.losses.append(f"guest {name} went back: counter {counter} after {guest.highest}")
         if guest.boot_id and record["started_at"] != guest.started_at:
             guest.resume = Resume(guest.highest, counter, now - guest.read_at)
@@ -88,6 +88,14 @@ class GuestWatch:
     def ignore(self, name):
         """For a guest that the test has asked to be replaced."""
         self.ignored.add(name)
+
+    @contextlib.contextmanager
+    def may_go_back(self, *names):
+        """For a rollback or a failover: the counters may fall meanwhile, and the boot ids must stay. The caller reads each
+        guest once it has resumed."""
+        self.going_back.update(names)
+        yield
+        self.going_back.difference_update(names)
 
     def find_places(self):
         places = {}

@@ -1,0 +1,442 @@
+#!/usr/bin/env python3
+"""CocoonSnapshots on real servers: rollback, forks, bad input, the undo for discards, checkpoints and failover. Words on the
+command line choose cases."""
+import pathlib
+import re
+import struct
+import sys
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, SET, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
+from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
+
+STEP = 1_000_000  # more than a guest counts in five hours
+V1, V2, V3 = {}, {"SNAPSHOT_ZSTD_LEVEL": "1"}, {"SNAPSHOT_FORMAT": "v3"}
+EVERY_10S = {"interval": "10s", "keep": 2}
+
+
+def steps(case, name="demo"):
+    """{pod name: how often work() was done in the state that its guest has}"""
+    return {pod_name: case.watch.read(*case.vm_of(pod)) // STEP for pod_name, pod in case.pods(name).items()}
+
+
+def work(case, name="demo"):
+    """Advances each guest's counter so far that its states can be told apart without a clock."""
+    def advance(node, record, wanted):
+        if case.watch.read(node, record) >= wanted:
+            return True
+        with open(node.root / "run/cloudhypervisor" / record["id"] / "memory-ranges", "r+b") as memory:
+            memory.write(struct.pack("=Q", wanted))  # the guest's own increment may overwrite it
+        return False
+
+    for pod_name, done in steps(case, name).items():
+        place = case.vm_of(case.pods(name)[pod_name])
+        wait(f"{pod_name} has worked", PATIENCE, lambda place=place, done=done: advance(*place, (done + 1) * STEP))
+
+
+def snapshots(case, kind=None):
+    query = f"?labelSelector={SET}snapshot-kind%3D{kind}" if kind else ""
+    return {found["metadata"]["name"]: found for found in case.api.must("GET", case.snapshots + query)["items"]}
+
+
+def await_snapshot(case, name, phase="Ready", reason="Captured"):
+    """Returns its status."""
+    def is_reached():
+        status = (case.api.get(f"{case.snapshots}/{name}") or {}).get("status", {})
+        expect("phase, readyToUse and conditions",
+               (status.get("phase"), status.get("readyToUse", False),
+                [(c["type"], c["status"], c["reason"]) for c in status.get("conditions", [])]),
+               (phase, phase == "Ready", [("Ready", str(phase == "Ready"), reason)]))
+        return status
+    return wait(f"CocoonSnapshot {name}", PATIENCE, is_reached, 0.2)
+
+
+def take(case, name, *source, **spec):
+    case.api.must("POST", case.snapshots, cocoonsnapshot(name, *source, **spec))
+    return await_snapshot(case, name)
+
+
+def await_gone(case, *names):
+    wait(f"{names} are gone", PATIENCE, lambda: not snapshots(case).keys() & names, 0.2)
+
+
+def delete_snapshots(case):
+    names = list(snapshots(case))
+    case.api.must("DELETE", case.snapshots)
+    await_gone(case, *names)
+
+
+def tags(case):
+    """{VM name: tags} of the case's namespace."""
+    return {vm: found for vm, found in case.cluster.tags().items() if vm.startswith(case.watch.prefix)}
+
+
+def await_restore(case, snapshot, phase="Completed", field="restore", name="demo"):
+    """Returns that field of the set's status."""
+    def is_reached():
+        status = case.set_history.latest.get(name, {}).get("status", {}).get(field, {})
+        expect(f"status.{field}", (status.get("snapshotName"), status.get("phase")), (snapshot, phase))
+        return status
+    return wait(f"{name} has dealt with {snapshot}", PATIENCE, is_reached)
+
+
+def roll_back(case, snapshot):
+    """Returns the name of the snapshot with the state from before."""
+    with case.watch.may_go_back(*map(case.vm_name, case.pods("demo"))):
+        case.edit(restore={"snapshotName": snapshot})
+        status = await_restore(case, snapshot)
+        case.await_running()
+        case.boot_ids()
+    return status["replacedSnapshotName"]
+
+
+def await_event(case, reason, part):
+    wait(f"an event {reason} with {part!r}", PATIENCE, lambda: any(
+        part in event["message"]
+        for event in case.api.must("GET", f"{case.core}/events?fieldSelector=reason%3D{reason}")["items"]), 0.2)
+
+
+def await_metric(case, node, series):
+    """node None: the operator."""
+    wait(series, PATIENCE, lambda: re.search(rf"^{re.escape(series)} [1-9]", case.cluster.metrics(node), re.M), 0.2)
+
+
+def delete_layer(case, vm, tag):
+    digest = case.cluster.manifest(vm, tag)[0]["layers"][-1]["digest"]
+    url = f"{case.cluster.registry_url}/v2/{case.cluster.oci_registry.split('/', 1)[1]}/{vm}/blobs/{digest}"
+    urllib.request.urlopen(urllib.request.Request(url, method="DELETE"), timeout=60).close()
+
+
+# --- snapshots, rollback and forks ------------------------------------------------------------------------------------
+def rollback(case, environment, version):
+    node = case.add_node(**environment)
+    guests = case.start(cocoonset(replicas=1))
+    work(case)
+    pids = node.guest_pids()
+    status = take(case, "before")
+    expect("processes of the guests", node.guest_pids(), pids)
+    expect("members", [member["podName"] for member in status["members"]], ["demo-0", "demo-1"])
+    expect("storedBytes", status["storedBytes"], sum(member["storedBytes"] for member in status["members"]))
+    for member in status["members"]:
+        manifest, digest = case.cluster.manifest(case.vm_name(member["podName"]), status["tag"])
+        expect("digest and size", (member["digest"], member["storedBytes"]),
+               (digest, sum(layer["size"] for layer in manifest["layers"])))
+        expect_in("artifactType", f"snapshot.{version}+json", manifest["artifactType"])
+    await_metric(case, node, 'cocoon_vk_capture_total{kind="snapshot",result="ok"}')
+    await_metric(case, node, "cocoon_vk_capture_pause_seconds_count")
+    await_metric(case, None, 'cocoon_operator_snapshot_total{kind="snapshot",result="ready"}')
+
+    work(case)
+    replaced = roll_back(case, "before")
+    expect("states after the rollback", steps(case), {"demo-0": 1, "demo-1": 1})
+    case.expect_kept(guests)
+    case.await_condition("Restored: ", "rolled back to CocoonSnapshot before")
+    await_event(case, "SnapshotRestored", replaced)
+
+    # The edit beside the request shows when the operator has reconciled the manifest.
+    pids = node.guest_pids()
+    case.apply(cocoonset(replicas=1, restore={"snapshotName": "before"}, podMetadata={"labels": {"applied": "again"}}))
+    case.await_running(where=lambda pod: "applied" in pod["metadata"]["labels"])
+    expect("processes and snapshots after the same request", (node.guest_pids(), sorted(snapshots(case))), (pids, ["before", replaced]))
+
+    roll_back(case, replaced)
+    expect("states after the rollback was undone", steps(case), {"demo-0": 2, "demo-1": 2})
+    case.edit(restore={"snapshotName": "before"})
+    await_restore(case, "before", "Skipped")
+    expect("states after an earlier request was applied again", steps(case), {"demo-0": 2, "demo-1": 2})
+    case.expect_kept(guests)
+    case.delete()
+    delete_snapshots(case)
+    expect("tags", tags(case), {})
+
+
+def rollback_v1(case):
+    rollback(case, V1, "v1")
+
+
+def rollback_v3(case):
+    rollback(case, V3, "v3")
+
+
+def fork(case, environment):
+    home, away = case.add_node(**environment), case.add_node(**environment)
+    guests = case.start(cocoonset(nodeName=home.name))
+    work(case)
+    tag = take(case, "template")["tag"]
+    work(case)
+    case.delete()
+    expect("tags without the set", tags(case), {case.vm_name(): [tag]})
+    expect("boot id of the fork", case.start(cocoonset("copy", fromSnapshot="template", nodeName=away.name)),
+           {"copy-0": guests["demo-0"]})
+    expect("state and node of the fork", (steps(case, "copy"), case.placement()), ({"copy-0": 1}, {"copy-0": away.name}))
+    delete_snapshots(case)
+    expect("tags of the deleted snapshot", tags(case).get(case.vm_name()), None)
+    case.edit("copy", nodeName=home.name)
+    case.await_running_on(home, "copy")
+    case.expect_kept({"copy-0": guests["demo-0"]})
+    case.delete(name="copy")
+    expect("tags", tags(case), {})
+
+
+def fork_v2(case):
+    fork(case, V2)
+
+
+def fork_v3(case):
+    fork(case, V3)
+
+
+def hibernated_source(case):
+    node = case.add_node(**V3)
+    guests = case.start(cocoonset())
+    work(case)
+    case.suspend()
+    hibernated = case.snapshot_digest()
+    expect("uploadedBytes", take(case, "asleep", "demo-0", "Pod").get("uploadedBytes", 0), 0)
+    expect("resumes, and the hibernate tag", (node.calls("vm.clone") + node.calls("vm.restore"), case.snapshot_digest()), (0, hibernated))
+    case.edit(suspend=False)
+    case.await_running()
+    work(case)
+    roll_back(case, "asleep")
+    expect("state", steps(case), {"demo-0": 1})
+    case.expect_kept(guests)
+
+
+def expiry(case):
+    case.add_node()
+    case.start(cocoonset())
+    lasting, brief = take(case, "lasting", ttlSecondsAfterFinished=3600), take(case, "brief", ttlSecondsAfterFinished=3600)
+    expect("tags", tags(case), {case.vm_name(): sorted([lasting["tag"], brief["tag"]])})
+    case.api.merge(f"{case.snapshots}/brief", {"spec": {"ttlSecondsAfterFinished": 3}})
+    await_gone(case, "brief")
+    expect("what is left", (list(snapshots(case)), tags(case)), (["lasting"], {case.vm_name(): [lasting["tag"]]}))
+
+
+def failed_capture_is_retried(case):
+    node = case.add_node()
+    guests = case.start(cocoonset())
+    node.faults("snapshot.save 1 fail no space left on device\n")
+    case.apply(cocoonsnapshot("late"))
+    expect_in("the Warning", "no space left", case.await_warning("CaptureFailed"))
+    await_metric(case, node, 'cocoon_vk_capture_total{kind="snapshot",result="failed"}')
+    await_snapshot(case, "late")
+    case.expect_kept(guests)
+
+
+# --- bad input --------------------------------------------------------------------------------------------------------
+def unusable_snapshots(case):
+    node = case.add_node()
+    guests = case.start(cocoonset(), cocoonset("other", agent={"image": TOOLBOX_IMAGE}))
+    pids = node.guest_pids()
+    take(case, "of-other", "other")
+    delete_layer(case, case.vm_name(), take(case, "damaged")["tag"])
+    case.apply(cocoonsnapshot("of-nothing", "nothing"))
+    await_snapshot(case, "of-nothing", "Pending", "SourceNotFound")
+    case.api.must("POST", case.snapshots.replace(case.namespace, "default"), cocoonsnapshot("elsewhere"))
+    for snapshot, reason in (("missing", "SnapshotNotFound"), ("elsewhere", "SnapshotNotFound"), ("of-nothing", "SnapshotNotReady"),
+                             ("of-other", "ImageMismatch"), ("damaged", "SnapshotDamaged")):
+        case.edit(restore={"snapshotName": snapshot})
+        message = await_restore(case, snapshot, "Pending")["message"]
+        case.await_condition(f"{reason}: {message}")
+        await_event(case, "SnapshotRestoreRefused", message)
+    case.await_running()
+    expect("processes of the guests, and hibernates", (node.guest_pids(), node.calls("vm.hibernate")), (pids, 0))
+    case.expect_kept(guests)
+
+
+def other_kind_of_host(case):
+    node = case.add_node(VK_SNAPSHOT_CPU_CLASS="old")
+    guests = case.start(cocoonset(snapshotCompatibilityClass="old"))
+    take(case, "template")
+    case.apply(cocoonset("backend", fromSnapshot="template", snapshotCompatibilityClass="old", agent={"backend": "firecracker"}),
+               cocoonset("class", fromSnapshot="template", snapshotCompatibilityClass="new"),
+               cocoonset("early", fromSnapshot="later", snapshotCompatibilityClass="old"))
+    case.await_condition("BackendMismatch", '"cloud-hypervisor"', '"firecracker"', name="backend")
+    case.await_condition("CPUClassMismatch", '"old"', '"new"', name="class")
+    case.await_condition("SnapshotNotFound", name="early")
+    expect("pods and VMs", (list(case.pods()), list(node.vms())), (["demo-0"], [case.vm_name()]))
+    take(case, "later")
+    case.await_running("early")
+    case.expect_kept({**guests, "early-0": guests["demo-0"]})
+
+
+def macos_source(case):
+    program = case.cluster.dir / "cocoon-macos"
+    program.symlink_to(case.cluster.build / "cocoon-sim")
+    node = case.add_node(VK_COCOON_MACOS_BIN=str(program), COCOON_MACOS_VNC_PASSWORD="s3cret")
+    case.apply(cocoonset(agent={"os": "macos", "image": "macos:15"}))
+    case.stack.callback(case.delete)  # the cluster's own clean-up knows no macOS guests
+    case.await_running()
+    [before] = node.records("macos")
+    case.apply(cocoonsnapshot("mac"))
+    expect_in("the condition", "macOS", await_snapshot(case, "mac", "Failed", "Unsupported")["conditions"][0]["message"])
+    expect_in("the Warning", "macOS", case.await_warning("SnapshotFailed"))
+    await_metric(case, None, 'cocoon_operator_snapshot_total{kind="snapshot",result="failed"}')
+    case.await_running()
+    expect("the guest's process", [guest["pid"] for guest in node.records("macos")], [before["pid"]])
+
+
+# --- the undo for discards --------------------------------------------------------------------------------------------
+def edit_image(case):
+    """Of a suspended set. Returns the message of the loss."""
+    case.watch.ignore(case.vm_name())
+    case.edit(suspend=False, agent={"image": TOOLBOX_IMAGE})
+    case.await_running(where=lambda pod: pod["metadata"]["annotations"][SET + "image"] == TOOLBOX_IMAGE)
+    return case.await_loss("demo-0", "ImageChanged")["message"]
+
+
+def undo_image_edit(case):
+    case.add_node(**V3)
+    guests = case.start(cocoonset())
+    work(case)
+    case.suspend()
+    loss = edit_image(case)
+    expect("the guest is new", (case.boot_ids() != guests, steps(case)), (True, {"demo-0": 0}))
+    [(name, kept)] = snapshots(case, "discarded").items()
+    expect("ttlSecondsAfterFinished", kept["spec"]["ttlSecondsAfterFinished"], 24 * 3600)
+    expect_in("message of the loss", name, loss)
+    await_event(case, "SnapshotKept", name)
+    case.edit(agent={"image": IMAGE}, restore={"snapshotName": name})
+    await_restore(case, name)
+    case.await_running(where=lambda pod: pod["metadata"]["annotations"][SET + "image"] == IMAGE)
+    expect("the guest from before the edit", (case.boot_ids(), steps(case)), (guests, {"demo-0": 1}))
+
+
+def damaged_discard_is_not_kept(case):
+    case.add_node()
+    case.start(cocoonset(hibernatePolicy="release"))
+    case.suspend()
+    delete_layer(case, case.vm_name(), "hibernate")
+    expect("the loss promises a snapshot", "CocoonSnapshot" in edit_image(case), False)
+    expect_in("the Warning", "demo-0", case.await_warning("SnapshotNotKept"))
+    expect("tags", tags(case), {})
+
+
+# --- checkpoints ------------------------------------------------------------------------------------------------------
+def checkpoints(case):
+    """{number: status}"""
+    return {int(name.rsplit("-", 1)[1]): found.get("status", {}) for name, found in snapshots(case, "checkpoint").items()}
+
+
+def await_checkpoint(case, least):
+    wait(f"checkpoint {least} is ready", PATIENCE, lambda: any(
+        number >= least and status.get("readyToUse") for number, status in checkpoints(case).items()), 0.3)
+
+
+def await_new_checkpoint(case):
+    """One that has the guest's present state."""
+    await_checkpoint(case, max(checkpoints(case), default=0) + 1)
+
+
+def checkpoints_rotate(case):
+    node = case.add_node(**V3)
+    guests = case.start(cocoonset(checkpoints=EVERY_10S))
+    pids = node.guest_pids()
+    await_checkpoint(case, 3)
+    case.edit(checkpoints={"interval": "720h"})
+    case.await_running()
+
+    def two_are_kept():
+        found = checkpoints(case)
+        expect("checkpoints", {number: status.get("phase") for number, status in found.items()},
+               {max(found) - 1: "Ready", max(found): "Ready"})
+        expect("tags", tags(case), {case.vm_name(): sorted(["base", *(status["tag"] for status in found.values())])})
+        return True
+    wait("the newest two are kept", PATIENCE, two_are_kept, 0.3)
+    await_metric(case, node, 'cocoon_vk_capture_total{kind="checkpoint",result="ok"}')
+    deadline = f'cocoon_operator_checkpoint_deadline_timestamp_seconds{{namespace="{case.namespace}",cocoonset="demo"}}'
+    await_metric(case, None, deadline)
+    case.cluster.observe()  # the series goes with its set
+    expect("processes of the guests", node.guest_pids(), pids)
+    case.expect_kept(guests)
+    case.delete()
+    wait("checkpoints, tags and the deadline go with the set", PATIENCE,
+         lambda: not checkpoints(case) and not tags(case) and deadline not in case.cluster.metrics(None), 0.3)
+
+
+def mark_unreachable(case, node):
+    """What the node lifecycle controller does after its grace period."""
+    patch = "application/strategic-merge-patch+json"
+    case.api.must("PATCH", f"/api/v1/nodes/{node.name}/status",
+                  {"status": {"conditions": [{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]}}, patch)
+    for name in case.pods():
+        case.api.must("PATCH", f"{case.core}/pods/{name}/status", {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}, patch)
+
+
+def failover(case):
+    home = case.add_node(**V3)
+    guests = case.start(cocoonset(checkpoints=EVERY_10S))
+    away = case.add_node(**V3)
+    work(case)
+    await_new_checkpoint(case)
+    uids = case.uids()
+    home.power_off()
+    try:
+        mark_unreachable(case, home)
+        case.await_condition(home.name)
+        expect("pods, VMs elsewhere and losses while the node is only silent",
+               (case.uids(), "deletionTimestamp" in case.pods()["demo-0"]["metadata"], away.vms(), case.losses()), (uids, False, {}, {}))
+        with case.watch.may_go_back(case.vm_name()):
+            # With NoExecute the pod garbage collector could delete the pod before the operator does.
+            case.kubectl("taint", "node", home.name, "node.kubernetes.io/out-of-service=nodeshutdown:NoSchedule")
+            case.await_running_on(away)
+            state = case.watch.read(away, away.vms()[case.vm_name()]) // STEP
+        expect("boot id and state", (case.watch.history(case.vm_name()).boot_id, state), (guests["demo-0"], 1))
+    finally:
+        home.vk.start()
+        wait(f"{home.name} is back", PATIENCE, lambda: case.cluster.node_is_ready(home.name))
+    expect_in("the Warning", home.name, case.await_warning("NodeOutOfService"))
+    message = case.await_loss("demo-0", "ResumedFromCheckpoint")["message"]
+    assert re.search(r"checkpoint demo-0-checkpoint-\d+ of \S+, which was \d+ seconds old", message), message
+    expect("guests on the host that came back", home.guest_pids(), [])
+
+
+def refused_checkpoint_is_retried(case):
+    case.add_node()
+    guests = case.start(cocoonset())
+    admission = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "no-snapshots"}}
+    rule = {"apiGroups": [SET[:-1]], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["cocoonsnapshots"]}
+    case.apply({**admission, "kind": "ValidatingAdmissionPolicy", "spec": {
+                    "matchConstraints": {"resourceRules": [rule],
+                                         "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": case.namespace}}},
+                    "validations": [{"expression": "false", "message": "no snapshots here"}]}},
+               {**admission, "kind": "ValidatingAdmissionPolicyBinding",
+                "spec": {"policyName": "no-snapshots", "validationActions": ["Deny"]}})
+    wait("the policy is in force", PATIENCE, lambda: "no snapshots here" in case.api.call(
+        "POST", f"{case.snapshots}?dryRun=All", cocoonsnapshot("probe"))[1].get("message", ""), 0.3)
+    case.edit(checkpoints={"interval": "1h"})
+    expect_in("the Warning", "no snapshots here", case.await_warning("CheckpointFailed"))
+    case.await_running()
+    case.kubectl("delete", "validatingadmissionpolicybinding", "no-snapshots")
+    await_checkpoint(case, 1)
+    case.expect_kept(guests)
+
+
+def without_the_crd(case):
+    crd = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsnapshots.{SET[:-1]}"
+    case.cluster.observe()  # the operator's counters start again
+    with case.cluster.operator_stopped():
+        # Without its finalizer the definition goes at once, whatever the other cases have left.
+        case.api.must("DELETE", crd)
+        case.api.call("PATCH", crd, {"metadata": {"finalizers": None}}, "application/merge-patch+json")
+        wait("CocoonSnapshots are not served", PATIENCE, lambda: case.api.call("GET", case.snapshots)[0] == 404)
+    case.add_node()
+    guests = case.start(cocoonset(checkpoints=EVERY_10S))
+    case.edit(restore={"snapshotName": "any"})
+    case.await_condition("SnapshotNotFound", "without that CRD")
+    case.suspend()
+    case.edit(suspend=False)
+    case.await_running()
+    case.expect_kept(guests)
+    case.suspend()
+    edit_image(case)
+    case.delete()
+    expect("tags", tags(case), {})
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
+                        hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
+                        damaged_discard_is_not_kept, refused_checkpoint_is_retried], alone=[without_the_crd]))

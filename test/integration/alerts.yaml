@@ -34,3 +34,21 @@ tests:
     eval_time: 100m
     exp_samples:
     - {labels: '{alertname="CocoonReconcileErrors",controller="cocoonset"}', value: 1}
+# The deadline of `stuck` stays at 10 minutes, that of `regular` moves on with each checkpoint, and `suspended` has none
+# after 5 minutes.
+- interval: 30s
+  input_series:
+  - {series: 'cocoon_operator_checkpoint_deadline_timestamp_seconds{namespace="a",cocoonset="stuck"}', values: '600x40 3000x20'}
+  - {series: 'cocoon_operator_checkpoint_deadline_timestamp_seconds{namespace="a",cocoonset="regular"}', values: '120+30x60'}
+  - {series: 'cocoon_operator_checkpoint_deadline_timestamp_seconds{namespace="a",cocoonset="suspended"}', values: '400x10 stale'}
+  promql_expr_test:
+  - expr: count by (cocoonset) (ALERTS{alertname="CocoonCheckpointOverdue"})
+    eval_time: 9m
+    exp_samples: []
+  - expr: count by (cocoonset) (ALERTS{alertname="CocoonCheckpointOverdue",alertstate="firing"})
+    eval_time: 12m
+    exp_samples:
+    - {labels: '{cocoonset="stuck"}', value: 1}
+  - expr: count by (cocoonset) (ALERTS{alertname="CocoonCheckpointOverdue"})
+    eval_time: 22m
+    exp_samples: []

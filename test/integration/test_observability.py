@@ -121,6 +121,11 @@ class Run:
         self.cluster.patch("cocoonhibernation", "demo-1", {"spec": {"desire": "Wake"}})
         wait("demo-1 is awake", 60, lambda: asleep("Active"), 0.3)
 
+    def take_snapshot(self):
+        self.cluster.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSnapshot", "metadata": {"name": "demo"},
+                            "spec": {"source": {"kind": "CocoonSet", "name": "demo"}}})
+        wait("the snapshot is ready", 60, lambda: self.cluster.get("cocoonsnapshot", "demo").get("status", {}).get("readyToUse"), 0.3)
+
     def all_documented(self):
         events, metrics = document()
         unknown = []
@@ -142,6 +147,8 @@ class Run:
                   "metric node cocoon_vk_hibernate_total{namespace,phase,result}", "metric node cocoon_vk_wake_total{result}",
                   "metric node cocoon_vk_snapshot_push_total{result}", "metric node cocoon_vk_vm_table_size{namespace}",
                   "metric node cocoon_vk_vm_memory_rss_bytes{vm,pod,namespace,backend}",
+                  "metric node cocoon_vk_capture_total{kind,result}", "metric node cocoon_vk_capture_pause_seconds{}",
+                  "metric operator cocoon_operator_snapshot_total{kind,result}",
                   "metric operator cocoon_operator_hibernate_phase_duration_seconds{result}",
                   "metric operator cocoon_operator_wake_phase_duration_seconds{result}"]
 
@@ -168,6 +175,7 @@ def main():
         cluster.start_daemons()
         run.one("families that are there from the start", run.starts_with)
         run.one("a set sleeps and wakes, and one pod of it by itself", run.sleep_and_wake)
+        run.one("a snapshot of it is taken", run.take_snapshot)
         run.one("events and metrics tell of it", run.tells_of_the_work)
         run.one("expositions hold together", run.expositions_hold)
         run.one("everything shown has a row in the document", run.all_documented)

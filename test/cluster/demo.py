@@ -1,6 +1,6 @@
 """make demo: the main job on real servers, narrated. Every value that it prints was read back and compared; a mismatch ends
 it with exit 1. KEEP=1 leaves everything running. VARIANT=asan uses the sanitizer build. GUEST=qemu: two hosts with real
-guests (real_guests.py)."""
+guests (real_guests.py). --no-host-loss leaves out the stage that waits for checkpoints and kills a host."""
 import json
 import os
 import pathlib
@@ -101,9 +101,10 @@ def main():
         scenario = (RealGuests if real else Scenario)(cluster, say, patience)
         with scenario.watch.running():
             for name, stage in scenario.stages:
-                if kept and name in ("scale up", "delete"):
+                if kept and name in ("scale up", "roll back"):
                     break
-                stage()
+                if name != "lose a host" or "--no-host-loss" not in sys.argv:
+                    stage()
         for daemon in [cluster.operator] + [node.vk for node in cluster.nodes]:
             if not daemon.alive():
                 raise Mismatch(f"{daemon.name} ended by itself with status {daemon.process.returncode}")

@@ -42,6 +42,8 @@ def first_line(connection):
 
 
 class RealGuests(Scenario):
+    work_seconds = 8
+
     def __init__(self, cluster, say=print, patience=120):
         super().__init__(cluster, say, patience)
         self.replicas, self.toolboxes = 0, []
@@ -50,7 +52,8 @@ class RealGuests(Scenario):
         self.stages = [("create", self.create), ("talk", self.talk), ("release", self.release),
                        ("wake elsewhere", self.wake_elsewhere), ("fork", self.fork), ("suspend", self.suspend),
                        ("wake", self.wake), ("go home", self.go_home), ("drain", self.fork_and_drain),
-                       ("delete", self.delete)]
+                       ("roll back", self.roll_back), ("fork sets", self.fork_sets), ("expire", self.expire_snapshots),
+                       ("lose a host", self.lose_host), ("delete", self.delete)]
 
     # --- what a guest says ------------------------------------------------------------------------------------------
     def addresses(self):
@@ -199,3 +202,12 @@ class RealGuests(Scenario):
         self.drain(*self.cluster.nodes)
         for pod in self.pod_names():
             self.tell_move(pod)
+
+    def collect_pods(self):
+        self.say("  the pod garbage collector deletes its pods after 40 to 60 s")
+
+    def lose_host(self):
+        super().lose_host()
+        for vm, _, address in self.addresses().values():
+            self.check_answers(vm, address)
+        self.say("  and both answer pings, SSH and HTTP")

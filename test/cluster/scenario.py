@@ -1,6 +1,7 @@
 """The main job as stages. Each stage changes what is asked for and then checks, by reading back from kubectl, the registry
 and the host, that it has come true. Demo and kill-test walk the same stages."""
 import contextlib
+import datetime
 import json
 
 from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, wait
@@ -8,6 +9,10 @@ from guest_watch import GuestWatch
 
 SET = "demo"
 NAMESPACE = "default"
+API_VERSION = "cocoonset.cocoonstack.io/v1"
+SNAPSHOT = "before-work"
+COUNTS_PER_SECOND = 50
+CHECKPOINT_SECONDS = 10
 
 
 def expect(what, have, want):
@@ -15,7 +20,13 @@ def expect(what, have, want):
         raise Mismatch(f"{what}: have {have!r}, want {want!r}")
 
 
+def seconds_between(first, last):
+    return (datetime.datetime.fromisoformat(last) - datetime.datetime.fromisoformat(first)).total_seconds()
+
+
 class Scenario:
+    work_seconds = 4  # far more than passes between a resume and the first reading of the guest
+
     def __init__(self, cluster, say=print, patience=60, may_leave_leases=False):
         self.cluster, self.say, self.patience = cluster, say, patience
         self.may_leave_leases = may_leave_leases
@@ -23,10 +34,12 @@ class Scenario:
         self.replicas = 2
         self.toolboxes = ["shell"]
         self.left_nodes = set()  # where a guest moved away from: its copy there stays for a day (docs/lifecycle.md)
+        self.before_snapshot = {}  # VM name -> its counter just before the CocoonSnapshot was requested
         self.watch = GuestWatch(cluster)
         self.stages = [("create", self.create), ("suspend", self.suspend), ("wake", self.wake),
                        ("scale up", self.scale_up), ("scale down", self.scale_down), ("migrate", self.migrate),
-                       ("drain", self.fork_and_drain), ("delete", self.delete)]
+                       ("drain", self.fork_and_drain), ("roll back", self.roll_back), ("fork sets", self.fork_sets),
+                       ("expire", self.expire_snapshots), ("lose a host", self.lose_host), ("delete", self.delete)]
 
     # --- what the world looks like ----------------------------------------------------------------------------------
     def pod_names(self):
@@ -241,6 +254,118 @@ class Scenario:
         self.await_reclaim()
         self.left_nodes = {source.name}
         return vms
+
+    def snapshots(self):
+        return {found["metadata"]["name"]: found for found in self.cluster.get("cocoonsnapshots", "-n", NAMESPACE)["items"]}
+
+    def await_snapshot(self, name):
+        return wait(f"CocoonSnapshot {name} is ready", self.patience,
+                    lambda: (found := self.snapshots().get(name, {})).get("status", {}).get("readyToUse") and found, 0.2)
+
+    def work(self):
+        """Returns the counters afterwards."""
+        goals = {vm: counter + self.work_seconds * COUNTS_PER_SECOND for vm, counter in self.read_counters().items()}
+        return wait("the guests have worked", self.patience,
+                    lambda: (now := self.read_counters()) and all(now[vm] >= goals[vm] for vm in goals) and now, 0.5)
+
+    def roll_back(self):
+        self.say(f"applying CocoonSnapshot {SNAPSHOT} of the running set")
+        self.before_snapshot = self.read_counters()
+        processes = {vm: record["pid"] for vm, (_, record) in self.host_vms().items()}
+        self.cluster.apply({"apiVersion": API_VERSION, "kind": "CocoonSnapshot", "metadata": {"name": SNAPSHOT, "namespace": NAMESPACE},
+                            "spec": {"source": {"kind": "CocoonSet", "name": SET}}})
+        tag = self.await_snapshot(SNAPSHOT)["status"]["tag"]
+        expect("processes of the guests", {vm: record["pid"] for vm, (_, record) in self.host_vms().items()}, processes)
+        for vm, counter in sorted(self.before_snapshot.items()):
+            self.say(f"  {self.describe_tag(vm, tag)} (counter {counter} just before)")
+        worked = self.work()
+        self.say(f"the guests have worked on to {', '.join(map(str, worked.values()))}; spec.restore.snapshotName: {SNAPSHOT}")
+        with self.watch.may_go_back(*worked):
+            self.patch(restore={"snapshotName": SNAPSHOT})
+            restore = wait("the rollback is completed", self.patience, lambda: (
+                found := self.cluster.cocoonset(SET, NAMESPACE)["status"].get("restore", {})).get("phase") == "Completed" and found, 0.2)
+            wait("the guests run again", self.patience, self.check_running, 0.2)
+        for vm in sorted(worked):
+            self.tell_resume(vm)
+            if not self.before_snapshot[vm] <= self.watch.history(vm).resume.after < worked[vm]:
+                raise Mismatch(f"guest {vm} did not return to the snapshot, which was taken at {self.before_snapshot[vm]}")
+        expect("snapshots", sorted(self.snapshots()), sorted([SNAPSHOT, restore["replacedSnapshotName"]]))
+        self.say(f"  the state that this replaced is CocoonSnapshot {restore['replacedSnapshotName']}")
+
+    def home_and_other(self):
+        """The main's host, and the other one."""
+        home = self.host_vms()[self.vm_names()[f"{SET}-0"]][0]
+        return home, next(node for node in self.cluster.nodes if node is not home)
+
+    def fork_sets(self):
+        main, (_, other) = self.vm_names()[f"{SET}-0"], self.home_and_other()
+        names = ["fork-a", "fork-b", "fork-c"]
+        self.say(f"applying three sets with spec.fromSnapshot: {SNAPSHOT}, spec.nodeName: {other.name}")
+        agent = {**self.cluster.cocoonset(SET, NAMESPACE)["spec"]["agent"], "replicas": 0}
+        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": [
+            {"apiVersion": API_VERSION, "kind": "CocoonSet", "metadata": {"name": name, "namespace": NAMESPACE},
+             "spec": {"fromSnapshot": SNAPSHOT, "nodeName": other.name, "snapshotPolicy": "never", "agent": agent}} for name in names]})
+        for name in names:
+            status = wait(f"{name} runs", self.patience, lambda name=name: (
+                found := self.cluster.cocoonset(name, NAMESPACE).get("status", {})).get("phase") == "Running" and found, 0.2)
+            vm = status["agents"][0]["vmName"]
+            node, record = self.host_vms()[vm]
+            counter, boot_id = self.watch.read(node, record), self.watch.history(vm).boot_id
+            expect(f"host and boot id of {vm}", (node.name, boot_id), (other.name, self.watch.history(main).boot_id))
+            if counter < self.before_snapshot[main]:
+                raise Mismatch(f"guest {vm} counts {counter}, and the snapshot was taken at {self.before_snapshot[main]}")
+            self.say(f"  {name} runs on {node.name} at {status['agents'][0]['ip']}: boot id {boot_id}, counter {counter}")
+        self.cluster.kubectl("-n", NAMESPACE, "delete", "cocoonset", *names, f"--timeout={self.patience}s")
+        self.check_running()
+
+    def expire_snapshots(self):
+        self.say("spec.ttlSecondsAfterFinished: 0 on both snapshots")
+        for name in self.snapshots():
+            self.cluster.patch("cocoonsnapshot", name, {"spec": {"ttlSecondsAfterFinished": 0}}, NAMESPACE)
+        wait("the snapshots are gone", self.patience, lambda: not self.snapshots(), 0.2)
+        self.await_reclaim()
+        self.say("  they are deleted, and so are their tags")
+
+    def collect_pods(self):
+        self.say("  deleting its pods by force, as the pod garbage collector would after 40 to 60 s")
+        self.cluster.kubectl("-n", NAMESPACE, "delete", "pod", *self.pod_names(), "--force", "--wait=false")
+
+    def lose_host(self):
+        home, other = self.home_and_other()
+        self.say(f"spec.checkpoints.interval: {CHECKPOINT_SECONDS}s")
+        self.patch(checkpoints={"interval": f"{CHECKPOINT_SECONDS}s"})
+        names, push_seconds = self.vm_names(), 0
+        for pod, vm in sorted(names.items()):
+            checkpoint = self.await_snapshot(f"{pod}-checkpoint-2")
+            self.say(f"  {self.describe_tag(vm, checkpoint['status']['tag'])}")
+        self.work()
+        for checkpoint in self.snapshots().values():
+            if finished := checkpoint.get("status", {}).get("completionTime"):  # both times are rounded down
+                push_seconds = max(push_seconds, seconds_between(checkpoint["metadata"]["creationTimestamp"], finished) + 1)
+        expect(f"VMs on {home.name}", sorted(home.vms()), sorted(names.values()))
+        self.cluster.observe()
+        self.say(f"killing {home.name} with its agent and its VMs; kubectl delete node {home.name}")
+        with self.watch.may_go_back(*names.values()):
+            self.cluster.lose_node(home)
+            self.cluster.kubectl("delete", "node", home.name)
+            self.collect_pods()
+            wait(f"the guests run on {other.name}", self.patience, lambda: sorted(
+                vm["config"]["name"] for vm in other.records("vms") if vm["state"] == "running") == sorted(names.values()), 0.2)
+            wait("the set runs", self.patience, self.check_running, 0.2)
+        losses = {loss["podName"]: loss for loss in self.cluster.cocoonset(SET, NAMESPACE)["status"].get("stateLosses", [])}
+        expect("status.stateLosses", {pod: loss["cause"] for pod, loss in losses.items()}, dict.fromkeys(names, "ResumedFromCheckpoint"))
+        for pod, vm in sorted(names.items()):
+            self.tell_resume(vm)
+            resume = self.watch.history(vm).resume
+            lost_seconds = max(resume.before - resume.after, 0) / COUNTS_PER_SECOND
+            self.say(f"    lost {lost_seconds:.1f} s of work; allowed are the interval of {CHECKPOINT_SECONDS} s and a push of"
+                     f" {push_seconds:.0f} s")
+            self.say(f"    status.stateLosses: {losses[pod]['message']}")
+            if lost_seconds > CHECKPOINT_SECONDS + push_seconds:
+                raise Mismatch(f"guest {vm} lost more than one interval and one push of work")
+        self.patch(checkpoints=None)
+        self.await_reclaim()
+        self.left_nodes = set()
 
     def delete(self):
         self.say("deleting the CocoonSet")

@@ -499,6 +499,32 @@ def other_pods_and_updates_pass(s):
     allowed(s.merge('CocoonHibernation', 'pod-a', {'spec': {'desire': 'Wake'}}))
 
 
+MEMBERS = f'{GROUP}/members'
+NOT_THE_OPERATOR = f'only the operator writes the annotation {MEMBERS}; remove it'
+
+
+def snapshot(s, name, user, members=None):
+    return s.create('CocoonSnapshot', name, {'source': {'kind': 'Pod', 'name': 'demo-0'}}, user,
+                    **({'annotations': {MEMBERS: members}} if members else {}))
+
+
+@case()
+def only_the_operator_names_the_members_of_a_snapshot(s):
+    def annotate(name, annotations):
+        return s.merge('CocoonSnapshot', name, {'metadata': {'annotations': annotations}}, 'alice')
+    allowed(snapshot(s, 'own', 'alice'))
+    allowed(snapshot(s, 'checkpoint', OPERATOR, '[1]'))
+    allowed(snapshot(s, 'from-a-backup', 'friend', '[1]'))
+    for user in ('alice', AGENT):
+        denied(snapshot(s, 'copy', user, '[1]'), NOT_THE_OPERATOR)
+    denied(annotate('own', {MEMBERS: '[1]'}), NOT_THE_OPERATOR)
+    denied(annotate('checkpoint', {MEMBERS: '[2]'}), NOT_THE_OPERATOR)
+    allowed(annotate('checkpoint', {'example.com/note': 'keep'}))
+    allowed(s.merge('CocoonSnapshot', 'checkpoint', {'spec': {'ttlSecondsAfterFinished': 60}}, 'alice'))
+    allowed(annotate('checkpoint', {MEMBERS: None}))
+    denied(annotate('checkpoint', {MEMBERS: '[1]'}), NOT_THE_OPERATOR)
+
+
 @contextlib.contextmanager
 def scale_subresource(api, path):
     """Only meanwhile, since it bounds replicas before any policy does. `path` is that of a set."""
@@ -563,10 +589,10 @@ def install(api, kubectl):
     patience = time.monotonic() + 60
     probes = [lambda: s.api.call('POST', s.path('CocoonSet') + '?dryRun=All', {
                   'apiVersion': f'{GROUP}/v1', 'kind': 'CocoonSet', 'metadata': {'name': 'x'}, 'spec': {'agent': {'image': 'A'}}}),
-              lambda: s.pod('x', 'mallory'), lambda: hibernation(s, 'x', 'y')]
+              lambda: s.pod('x', 'mallory'), lambda: hibernation(s, 'x', 'y'), lambda: snapshot(s, 'x', 'alice', '[1]')]
     for probe in probes:
         while probe()[0] in (200, 201):
-            for kind in ('Pod', 'CocoonHibernation'):
+            for kind in ('Pod', 'CocoonHibernation', 'CocoonSnapshot'):
                 s.api.call('DELETE', s.path(kind, 'x'), {'gracePeriodSeconds': 0})
             assert time.monotonic() < patience, 'a policy never came into force'
             time.sleep(0.1)

@@ -780,6 +780,10 @@ def image_edited_while_suspended(lane):
     lane.settled("edit", "Running")
     wait("the new image", 30, lambda: lane.node.vms().get(vm_name, {"config": {}})["config"].get("image") == "ghcr.io/cocoonstack/cocoon/ubuntu:25.10")
     lane.said("snapshot of another image|image", "edit-0")
+    snapshots = SETS.replace("cocoonsets", "cocoonsnapshots")
+    [kept] = lane.api.get(f"{snapshots}?labelSelector=cocoonset.cocoonstack.io/name%3Dedit")["items"]
+    wait("only the copy for the undo is left", 20, lambda: lane.world.tags().get(vm_name) == [kept["status"]["tag"]])
+    lane.api.must("DELETE", f"{snapshots}/{kept['metadata']['name']}")
     wait("the tag is dropped", 20, lambda: vm_name not in lane.world.tags())
     lane.delete("edit", [vm_name])
 

@@ -17,6 +17,7 @@ import ssl
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cluster import REPO, Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
+from kubelet_suite import tools  # noqa: E402
 from scenario import Scenario, describe_failure, expect  # noqa: E402
 
 CHART = REPO / "charts/cocoon"
@@ -164,10 +165,9 @@ class Suite:
                 problems += [f"{file.name}: {name} has no label {label}" for label in re.findall(r'(\w+)=~?"', labels)
                              if label not in ("job", "instance") and f"`{label}`" not in rows[family]]
         expect("alerts and dashboard", problems, [])
-        promtool = shutil.which("promtool")
-        if promtool:
-            subprocess.run([promtool, "check", "rules", CHART / "files/alerts.yaml"], check=True, stdout=subprocess.DEVNULL)
-            subprocess.run([promtool, "test", "rules", REPO / "test/integration/alerts.yaml"], check=True, stdout=subprocess.DEVNULL)
+        promtool = tools() / "promtool"
+        subprocess.run([promtool, "check", "rules", CHART / "files/alerts.yaml"], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([promtool, "test", "rules", REPO / "test/integration/alerts.yaml"], check=True, stdout=subprocess.DEVNULL)
 
     # --- rendered objects and the real API server -----------------------------------------------------------------------
     def test_all_objects_are_accepted_by_the_server(self):
@@ -193,7 +193,7 @@ class Suite:
         expect("node name", env["VK_NODE_NAME"], "$(HOST_NODE_NAME)-cocoon")
         c.kubectl("delete", "node", "host-1")
         policies = [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]]
-        expect("policies", len([p for p in policies if "cocoonstack" in p]), 9)
+        expect("policies", len([p for p in policies if "cocoonstack" in p]), 10)
         expect("warnings of the type checker", [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]
                                                if p.get("status", {}).get("typeChecking", {}).get("expressionWarnings")], [])
 
@@ -218,8 +218,27 @@ class Suite:
         self.plugin_flows(scenario)
         scenario.scale_up()
         scenario.scale_down()
+        scenario.roll_back()
+        self.snapshot_rights()
+        scenario.expire_snapshots()
         scenario.delete()
         wait("the agent mended its label", 60, lambda: c.get("node", "cocoon-node-1")["metadata"]["labels"].get("cocoonstack.io/pool"))
+
+    def snapshot_rights(self):
+        """Of the roles `edit` and `view`. The status says which tags the operator copies and deletes."""
+        c = self.cluster
+        c.kubectl("create", "rolebinding", "viewer", "--clusterrole=view", "--serviceaccount=default:viewer", "-n", "default")
+
+        def may(account, verb, subresource=""):
+            review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": {
+                "user": f"system:serviceaccount:default:{account}",
+                "resourceAttributes": {"namespace": "default", "group": "cocoonset.cocoonstack.io", "resource": "cocoonsnapshots",
+                                       "subresource": subresource, "verb": verb}}}
+            return json.loads(c.kubectl("create", "-o", "json", "-f", "-", input=json.dumps(review)))["status"]["allowed"]
+        wait("the viewer may list snapshots", 20, lambda: may("viewer", "list"))
+        expect("the editor may create, delete and write the status, the viewer may create",
+               [may("editor", "create"), may("editor", "delete"), may("editor", "patch", "status"), may("viewer", "create")],
+               [True, True, False, False])
 
     # --- the plugin, as somebody with the role `edit` --------------------------------------------------------------------
     def plugin(self, *words, check=True, complete=False, admin=False):
@@ -357,7 +376,7 @@ class Suite:
                  "spec": {"agent": {"image": "x", "mode": "run"}}})
         self.helm("uninstall", "cocoon", "-n", "cocoon-system")
         expect("set", c.get("cocoonset", "kept")["metadata"].get("deletionTimestamp"), None)
-        expect("definitions", len([d for d in c.get("crd")["items"] if "cocoonstack" in d["metadata"]["name"]]), 2)
+        expect("definitions", len([d for d in c.get("crd")["items"] if "cocoonstack" in d["metadata"]["name"]]), 3)
         expect("namespace of the agents, with users' Secrets", c.get("namespace", "cocoon-node")["status"]["phase"], "Active")
         expect("roles left", [r["metadata"]["name"] for r in c.get("clusterroles")["items"] if "cocoon" in r["metadata"]["name"]], [])
         expect("policies left", c.get("validatingadmissionpolicies")["items"], [])
@@ -426,5 +445,6 @@ def main():
 
 
 if __name__ == "__main__":
+    tools()  # fetched here, where the package mirror can be reached
     enter_namespace()
     sys.exit(main())

@@ -49,7 +49,7 @@ class Api:
 
 
 class Space:
-    """A namespace with CocoonSets and CocoonHibernations in it."""
+    """A namespace with CocoonSets, CocoonHibernations and CocoonSnapshots in it."""
 
     def __init__(self, api, name):
         self.api, self.name, self.count = api, name, 0
@@ -323,6 +323,46 @@ def pod_metadata_is_checked(s):
 
 
 @case()
+def checkpoint_intervals(s):
+    def every(interval, **more):
+        return {'checkpoints': {'interval': interval, **more}, **with_agent()}
+    for interval in ('10s', '90s', '1h30m', '720h'):
+        assert s.created(every(interval))['spec']['checkpoints'] == {'interval': interval, 'keep': 3}
+    for interval in ('0s', '9s', '720h1s', '999999h'):
+        s.refused(every(interval), 'must be from 10s to 720h', 'spec.checkpoints.interval')
+    for interval in ('', '10', '1d', '1.5h', '-10m', '10000ms'):
+        s.refused(every(interval), 'should match', 'spec.checkpoints.interval')
+    s.refused({'checkpoints': {}, **with_agent()}, 'Required value', 'spec.checkpoints.interval')
+    s.refused(every('10m', keep=0), 'greater than or equal to 1')
+    s.refused(every('10m', keep=101), 'less than or equal to 100')
+
+
+@case()
+def a_set_names_snapshots_of_its_own_namespace(s):
+    s.refused({'fromSnapshot': 'other/name', **with_agent()}, 'should match', 'spec.fromSnapshot')
+    s.refused({'restore': {'snapshotName': 'other/name'}, **with_agent()}, 'should match', 'spec.restore.snapshotName')
+    s.refused({'restore': {'requestID': '1'}, **with_agent()}, 'Required value', 'spec.restore.snapshotName')
+    s.refused({'restore': {'snapshotName': 'a', 'requestID': 'a/b'}, **with_agent()}, 'should match', 'spec.restore.requestID')
+
+
+@case()
+def snapshot_rules(s):
+    source = {'kind': 'CocoonSet', 'name': 'demo'}
+    made = s.created({'source': source}, 'CocoonSnapshot')
+    assert made['spec'] == {'source': source}, made
+    for change in ({'name': 'other'}, {'kind': 'Pod'}):
+        refused(s.patch(made, {'spec': {'source': change}}), 'spec.source is immutable', 'spec.source')
+    refused(s.patch(made, {'spec': {'source': None}}), 'Required value', 'spec.source')
+    refused(s.patch(made, {'spec': None}), 'Required value', 'spec')
+    assert s.patched(made, {'spec': {'ttlSecondsAfterFinished': 0}})['metadata']['generation'] == 2
+    refused(s.patch(made, {'spec': {'ttlSecondsAfterFinished': -1}}), 'greater than or equal to 0')
+    assert 'status' not in s.patched(made, {'status': {'readyToUse': True}})
+    s.refused(None, 'Required value', 'spec', 'CocoonSnapshot')
+    s.refused({'source': {**source, 'kind': 'Deployment'}}, 'Unsupported value', 'spec.source.kind', 'CocoonSnapshot')
+    s.refused({'source': {**source, 'name': 'other/demo'}}, 'should match', 'spec.source.name', 'CocoonSnapshot')
+
+
+@case()
 def scale_follows_the_rules_of_the_spec(s):
     made = s.created(with_agent())
     scale = s.api.call('GET', s.path('cocoonsets', made['metadata']['name'], '/scale'))[1]
@@ -350,12 +390,14 @@ def names_columns_and_subresources(s):
     assert status == 200
     found = {r['name']: r for r in resources['resources']}
     assert set(found) == {'cocoonsets', 'cocoonsets/status', 'cocoonsets/scale', 'cocoonhibernations',
-                          'cocoonhibernations/status'}, found
+                          'cocoonhibernations/status', 'cocoonsnapshots', 'cocoonsnapshots/status'}, found
     assert found['cocoonsets']['shortNames'] == ['cs', 'cocoonsets'] and found['cocoonsets']['categories'] == ['cocoon']
     assert found['cocoonhibernations']['shortNames'] == ['ch', 'cocoonhibernations']
-    assert found['cocoonhibernations']['namespaced'] and found['cocoonsets']['namespaced']
+    assert found['cocoonsnapshots']['shortNames'] == ['csnap'] and found['cocoonsnapshots']['categories'] == ['cocoon']
+    assert all(resource['namespaced'] for resource in found.values())
     for plural, columns in (('cocoonsets', ['Phase', 'Ready', 'Desired', 'Age']),
-                            ('cocoonhibernations', ['Pod', 'Desire', 'Phase', 'Age'])):
+                            ('cocoonhibernations', ['Pod', 'Desire', 'Phase', 'Age']),
+                            ('cocoonsnapshots', ['Source', 'ReadyToUse', 'Phase', 'Bytes', 'Age'])):
         _, crd, _ = s.api.call('GET', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.{GROUP}')
         version, = crd['spec']['versions']
         assert [c['name'] for c in version['additionalPrinterColumns']] == columns
@@ -371,7 +413,8 @@ def every_field_of_the_schema_is_kept(s):
           'probePort': 22, 'storage': '40Gi', 'resources': {'limits': {'cpu': 2}, 'requests': {'cpu': '1'},
                                                            'claims': [{'name': 'c', 'request': 'r'}]}}
     spec = {'suspend': True, 'snapshotPolicy': 'main-only', 'hibernatePolicy': 'retain', 'nodePool': 'gpu',
-            'snapshotCompatibilityClass': 'n2-cascade-lake-v1', 'nodeName': 'node-b',
+            'snapshotCompatibilityClass': 'n2-cascade-lake-v1', 'nodeName': 'node-b', 'fromSnapshot': 'a',
+            'restore': {'snapshotName': 'b', 'requestID': '2026-08-12T04:11:05Z'}, 'checkpoints': {'interval': '10m', 'keep': 5},
             'agent': {'image': 'i', 'replicas': 3, 'mode': 'run', 'serviceAccountName': 'b', **vm,
                       'envFrom': [{'configMapRef': {'name': 'c'}}, {'prefix': 'P_', 'secretRef': {'name': 's', 'optional': True}}]},
             'toolboxes': [{'name': 'w', 'image': 'i', 'mode': 'static', 'staticIP': '10.20.0.15', 'staticVMID': 'q', 'vncPort': 5901,
@@ -395,7 +438,7 @@ def every_field_of_the_schema_is_kept(s):
 @case()
 def texts_are_our_own_and_complete(s):
     """Each field has a description; those of metadata are the API server's."""
-    for plural in ('cocoonsets', 'cocoonhibernations'):
+    for plural in ('cocoonsets', 'cocoonhibernations', 'cocoonsnapshots'):
         _, crd, _ = s.api.call('GET', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.{GROUP}')
         schema = crd['spec']['versions'][0]['schema']['openAPIV3Schema']
 

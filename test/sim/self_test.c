@@ -50,6 +50,15 @@ static void latest_in_the_new_format(struct sim_world *world) {
     sim_check_manifest(&world->operators[0], "vm", CC_TAG_LATEST, CC_TYPE_SNAPSHOT_V3);
 }
 
+static void ready_snapshot_is_gone(struct sim_world *world) {
+    one_main(world);
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_settle(world);
+    cc_memory_registry_drop_tag(world->store, vm_of(world, MAIN_VM)->name,
+                                cc_json_text(cc_json_member(sim_snapshot(world, "s"), "status"), "tag"));
+    sim_named_check(world);
+}
+
 static void guest_for_any_node(struct sim_world *world) {
     json_t *pod = sim_json("{'metadata':{'annotations':{'" CC_KEY_VM_NAME "':'vm','" CC_KEY_RESTORE "':'true'}}}");
 
@@ -454,6 +463,7 @@ static const struct {
     {"h", {"a copy is removed while its tag is in doubt", "removes the local snapshot", 2, copy_removed_in_doubt}},
     {"i", {":latest is written as v3", "older readers refuse", 2, latest_in_the_new_format}},
     {"i", {"a v3 guest may land on an older node", "lets any node", 2, guest_for_any_node}},
+    {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

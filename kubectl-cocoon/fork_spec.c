@@ -59,6 +59,7 @@ json_t *kc_fork_spec(const json_t *source_spec, const struct cc_cocoonsnapshot *
     json_object_del(spec, "suspend");
     json_object_del(spec, "nodeName");
     json_object_del(spec, "restore");
+    json_object_del(spec, "lifecycle"); /* its time may have passed, and would end the fork at once */
     cc_json_set_text(spec, "fromSnapshot", snapshot->base.meta.name);
     cc_json_set_text_nonempty(spec, "nodeName", node);
     if (becomes_main(&snapshot->status, name))

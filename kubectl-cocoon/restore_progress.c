@@ -13,7 +13,7 @@ CC_YIELDS static int check_can_complete(const struct kc_change *change, const st
                           status->message);
     if (!cc_text_equal(status->phase, CC_RESTORE_PENDING))
         return 0;
-    /* The operator gives this reason also for a snapshot that has failed, and will never be ready. */
+    /* The snapshot may have failed since the operator last looked. */
     if (cc_text_equal(status->reason, REASON_NOT_READY))
         return kc_named_snapshot_check(change->app, status->request.snapshot_name, err);
     return cc_err_set(err, CC_INVALID, "CocoonSet %s cannot be restored: %s. %s", change->name, status->message,

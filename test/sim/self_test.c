@@ -59,6 +59,12 @@ static void ready_snapshot_is_gone(struct sim_world *world) {
     sim_named_check(world);
 }
 
+static void spec_is_written(struct sim_world *world) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = sim_json("{'spec':{'suspend':true}}");
+
+    sim_idle_check_set_write(&world->operators[0], "PATCH", "/namespaces/ns/cocoonsets/a", patch);
+}
+
 static void guest_for_any_node(struct sim_world *world) {
     json_t *pod = sim_json("{'metadata':{'annotations':{'" CC_KEY_VM_NAME "':'vm','" CC_KEY_RESTORE "':'true'}}}");
 
@@ -464,6 +470,7 @@ static const struct {
     {"i", {":latest is written as v3", "older readers refuse", 2, latest_in_the_new_format}},
     {"i", {"a v3 guest may land on an older node", "lets any node", 2, guest_for_any_node}},
     {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
+    {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

@@ -20,6 +20,7 @@
 #define MEMBER(pod) "{'podName':'" pod "','image':'old','os':'linux','backend':'cloud-hypervisor'}"
 #define SET_SPEC                                                                                                       \
     "{'suspend':true,'nodeName':'n1','fromSnapshot':'a','restore':{'snapshotName':'b'},'nodePool':'p',"                \
+    "'lifecycle':{'shutdownPolicy':'Delete'},"                                                                         \
     "'agent':{'image':'i','replicas':1,'serviceAccountName':'sa','network':'a'},"                                      \
     "'toolboxes':[{'name':'tb','image':'t','vncPort':5900,'probePort':22}]}"
 #define OF_ALL "'phase':'Ready','setName':'demo','members':[" MEMBER("demo-0") "," MEMBER("demo-1") "]"

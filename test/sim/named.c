@@ -199,6 +199,7 @@ void sim_named_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t m
                       is_new ? "as a new guest with" : "with", (unsigned long long)memory,
                       (unsigned long long)lineage->checkpoint);
     *lineage = (struct sim_lineage){.checkpoint = is_new || is_adopted ? 0 : lineage->checkpoint,
+                                    .is_fresh = is_new,
                                     .breaks = lineage->breaks + (is_new || memory < vm->value)};
 }
 

@@ -82,6 +82,8 @@ void story_fork_from_snapshot(struct sim_world *world) {
     sim_user_create_set(world, "b",
                         &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'fromSnapshot':'s',"});
     expect_restored(world, "b", "fromSnapshot");
+    if (sim_ledger_of_pod(world, "b-0")->lineage.is_fresh)
+        sim_violation(world, "j", "the set has booted a new guest instead of starting from its snapshot");
     sim_user_delete_set(world, "b");
     end(world);
 }

@@ -198,6 +198,7 @@ struct sim_lineage {     /* named.c */
     uint64_t restored;   /* what it must come up with, by a rollback or fork; 0 = nothing in particular */
     char lost_pod[40];   /* UID of the pod that was lost with its node: the next one must resume; "" = none */
     bool is_forking;     /* its last clone was of its main's baseline */
+    bool is_fresh;       /* its last VM started as a new guest */
     unsigned breaks;     /* times that its memory went back, or may have */
 };
 

@@ -25,6 +25,7 @@ struct cc_agent_spec {
     int32_t replicas;
     const char *image, *mode;
     const char *env_from; /* canonical JSON, "[]" when absent */
+    const char *env;      /* the same */
     const char *service_account;
     struct cc_vm_options vm;
 };

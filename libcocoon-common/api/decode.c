@@ -134,7 +134,7 @@ void cc_api_resources(const json_t *resources, struct cc_arena *arena, struct cc
     resource_list(cc_json_member(resources, "requests"), arena, &ret->requests);
 }
 
-/* ---- envFrom ---- */
+/* ---- envFrom and env ---- */
 
 /* An unset name and an empty one are the same to Kubernetes; absent and false `optional` are not. */
 static void env_source(const json_t *item, const char *key, json_t *into) {
@@ -172,6 +172,45 @@ const char *cc_api_env_from(const json_t *env_from, struct cc_arena *arena) {
     text = cc_json_dump_sorted(canonical);
     json_decref(canonical);
     ret = cc_arena_strdup(arena, text);
+    free(text);
+    return ret;
+}
+
+static void env_key_source(const json_t *from, const char *kind, json_t *into) {
+    env_source(from, kind, into);
+    if (cc_json_member(into, kind))
+        cc_json_set_text(cc_json_member(into, kind), "key",
+                         cc_text_or(cc_json_text(cc_json_member(from, kind), "key"), ""));
+}
+
+const char *cc_api_env(const json_t *env, struct cc_arena *arena) {
+    size_t i;
+    json_t *item;
+
+    if (json_array_size(env) == 0)
+        return "[]";
+    json_t *canonical cc_cleanup(cc_json_decref_p) = json_array();
+
+    json_array_foreach (env, i, item) {
+        const json_t *from = cc_json_member(item, "valueFrom"), *value = cc_json_member(item, "value");
+        json_t *copy = json_object();
+
+        cc_json_set_text(copy, "name", cc_text_or(cc_json_text(item, "name"), ""));
+        /* With its length: a value is not cut short at a NUL. */
+        if (json_string_length(value) > 0)
+            cc_json_set_new(copy, "value", json_stringn_nocheck(json_string_value(value), json_string_length(value)));
+        if (json_is_object(from)) {
+            json_t *source = json_object();
+
+            env_key_source(from, "configMapKeyRef", source);
+            env_key_source(from, "secretKeyRef", source);
+            cc_json_set_new(copy, "valueFrom", source);
+        }
+        cc_json_append_new(canonical, copy);
+    }
+    char *text = cc_json_dump_sorted(canonical);
+    const char *ret = cc_arena_strdup(arena, text);
+
     free(text);
     return ret;
 }
@@ -222,7 +261,7 @@ static int check_resources(const json_t *value, const char *path, const char *ke
     return 0;
 }
 
-static int check_env_from(const json_t *value, const char *path, const char *key, struct cc_err *err) {
+static int check_objects(const json_t *value, const char *path, const char *key, struct cc_err *err) {
     size_t i;
     json_t *item;
 
@@ -263,9 +302,14 @@ static int read_field(const json_t *value, const char *path, const struct cc_api
             cc_api_resources(value, arena, target);
         return rc;
     case CC_API_ENV_FROM:
-        rc = check_env_from(value, path, field->key, err);
+        rc = check_objects(value, path, field->key, err);
         if (rc == 0)
             *(const char **)target = cc_api_env_from(value, arena);
+        return rc;
+    case CC_API_ENV:
+        rc = check_objects(value, path, field->key, err);
+        if (rc == 0)
+            *(const char **)target = cc_api_env(value, arena);
         return rc;
     }
     return 0;
@@ -279,6 +323,7 @@ static void set_absent(const struct cc_api_field *field, void *target) {
         *(const char **)target = "";
         return;
     case CC_API_ENV_FROM:
+    case CC_API_ENV:
         *(const char **)target = "[]";
         return;
     case CC_API_BOOL:

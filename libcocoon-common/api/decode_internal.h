@@ -24,6 +24,8 @@ struct cc_wall cc_api_time(const json_t *object, const char *key);
 void cc_api_resources(const json_t *resources, struct cc_arena *arena, struct cc_resources *ret);
 /* Canonical JSON of an envFrom list: known members only, empty ones left out, keys sorted. "[]" when absent. */
 const char *cc_api_env_from(const json_t *env_from, struct cc_arena *arena);
+/* The same of an env list. A valueFrom of another kind than a ConfigMap or Secret key is an empty object. */
+const char *cc_api_env(const json_t *env, struct cc_arena *arena);
 
 /* ---- Strict: members of our own specs ---- */
 
@@ -34,6 +36,7 @@ enum cc_api_type {
     CC_API_QUANTITY,  /* const char *: a string, or an integer as text */
     CC_API_RESOURCES, /* struct cc_resources */
     CC_API_ENV_FROM,  /* const char *, see cc_api_env_from */
+    CC_API_ENV,       /* const char *, see cc_api_env */
 };
 struct cc_api_field {
     const char *key;

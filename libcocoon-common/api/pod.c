@@ -101,6 +101,7 @@ static void decode_containers(const json_t *array, struct cc_arena *arena, struc
         container->image = cc_api_text(item, "image", arena);
         cc_api_resources(cc_json_member(item, "resources"), arena, &container->resources);
         container->env_from = cc_api_env_from(cc_json_member(item, "envFrom"), arena);
+        container->env = cc_api_env(cc_json_member(item, "env"), arena);
     }
 }
 

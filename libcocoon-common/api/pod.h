@@ -31,6 +31,7 @@ struct cc_container {
     const char *name, *image;
     struct cc_resources resources;
     const char *env_from; /* canonical JSON (sorted keys) of envFrom, "[]" when absent: comparisons */
+    const char *env;      /* the same of env; the operator does not read it */
 };
 
 struct cc_toleration {

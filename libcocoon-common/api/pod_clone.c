@@ -60,6 +60,7 @@ static void copy_spec(struct cc_pod *pod, const struct cc_pod *from, struct cc_a
         copy_text(&pod->containers[i].name, arena);
         copy_text(&pod->containers[i].image, arena);
         copy_text(&pod->containers[i].env_from, arena);
+        copy_text(&pod->containers[i].env, arena);
         copy_resource_list(&pod->containers[i].resources.limits, arena);
         copy_resource_list(&pod->containers[i].resources.requests, arena);
     }

@@ -26,11 +26,12 @@ static const struct {
     {"memoryRequest", offsetof(struct cc_built_from, memory.request)},
     {"serviceAccountName", offsetof(struct cc_built_from, service_account)},
     {"envFrom", offsetof(struct cc_built_from, env_from)},
+    {"env", offsetof(struct cc_built_from, env)},
     {"nodePool", offsetof(struct cc_built_from, pool)},
     {"class", offsetof(struct cc_built_from, snapshot_class)},
 };
 
-static const char *digest_of_env_from(const char *canonical, struct cc_arena *arena) {
+static const char *digest_of_list(const char *canonical, struct cc_arena *arena) {
     char digest[CC_DIGEST_BYTES];
 
     if (cc_text_is_empty(canonical) || cc_text_equal(canonical, "[]"))
@@ -52,12 +53,23 @@ int cc_built_from_spec(const struct cc_cocoonset *set, const struct cc_toolbox_s
         .cpu = compute_of(resources, "cpu"),
         .memory = compute_of(resources, "memory"),
         .service_account = cc_text_or(toolbox ? "" : set->agent.service_account, "default"),
-        .env_from = digest_of_env_from(toolbox ? "" : set->agent.env_from, arena),
+        .env_from = digest_of_list(toolbox ? "" : set->agent.env_from, arena),
+        .env = digest_of_list(toolbox ? "" : set->agent.env, arena),
         .pool = cc_text_or(set->node_pool, CC_DEFAULT_POOL),
         .snapshot_class = cc_text_or(set->snapshot_class, ""),
     };
     return toolbox ? cc_vm_spec_of_toolbox(set, toolbox, "", arena, &ret->vm, err)
                    : cc_vm_spec_of_agent(set, "", "", arena, &ret->vm, err);
+}
+
+/* The container's own env does not count: admission adds to it, also in pods from before the field existed. */
+static const char *recorded_env(const struct cc_pod *pod, struct cc_arena *arena) {
+    const char *record = cc_pod_annotation(pod, CC_KEY_BUILT_FROM);
+    struct cc_built_from recorded = {.env = ""};
+
+    if (strstr(record, "\"env\""))
+        cc_built_from_parse(record, arena, &recorded);
+    return recorded.env;
 }
 
 void cc_built_from_pod(const struct cc_pod *pod, struct cc_arena *arena, struct cc_built_from *ret) {
@@ -68,7 +80,8 @@ void cc_built_from_pod(const struct cc_pod *pod, struct cc_arena *arena, struct 
         .cpu = compute_of(&container->resources, "cpu"),
         .memory = compute_of(&container->resources, "memory"),
         .service_account = cc_text_or(pod->service_account, "default"),
-        .env_from = digest_of_env_from(container->env_from, arena),
+        .env_from = digest_of_list(container->env_from, arena),
+        .env = recorded_env(pod, arena),
         .pool = cc_pod_pool(pod),
         .snapshot_class = cc_strmap_text(&pod->node_selector, CC_KEY_SNAPSHOT_CPU_CLASS),
     };

@@ -17,6 +17,7 @@ struct cc_built_from {
     struct cc_compute cpu, memory;
     const char *service_account; /* "default" when none is named */
     const char *env_from;        /* a digest, since the list may be longer than an annotation */
+    const char *env;             /* the same; of a pod always as its record has it */
     const char *pool, *snapshot_class;
 };
 

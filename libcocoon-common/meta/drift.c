@@ -28,6 +28,7 @@ enum field {
     POOL,
     SERVICE_ACCOUNT,
     ENV_FROM,
+    ENV,
     CLASS,
     FIELD_COUNT,
 };
@@ -56,6 +57,7 @@ static const struct {
     [POOL] = {CC_DRIFT_REASON_POOL, CC_DRIFT_POD},
     [SERVICE_ACCOUNT] = {"serviceAccountName", CC_DRIFT_POD},
     [ENV_FROM] = {"envFrom", CC_DRIFT_POD},
+    [ENV] = {"env", CC_DRIFT_POD},
     [CLASS] = {"snapshotCompatibilityClass", CC_DRIFT_VM},
 };
 
@@ -130,6 +132,7 @@ static unsigned compare(const struct subject *subject, const struct cc_built_fro
         [POOL] = cc_text_equal(wanted->pool, present->pool),
         [SERVICE_ACCOUNT] = toolbox || cc_text_equal(wanted->service_account, present->service_account),
         [ENV_FROM] = toolbox || !has_container || cc_text_equal(wanted->env_from, present->env_from),
+        [ENV] = toolbox || cc_text_equal(wanted->env, present->env),
         [CLASS] = is_same_class(wanted->snapshot_class, present->snapshot_class, subject->pod),
     };
     for (unsigned field = 0; field < FIELD_COUNT; field++)

@@ -138,15 +138,15 @@ static int build_resources(const struct cc_resources *resources, const char *sto
     return 0;
 }
 
-static void add_env_from(json_t *container, const char *env_from) {
+static void add_list(json_t *container, const char *key, const char *canonical) {
     json_t *list = NULL;
 
-    if (cc_text_is_empty(env_from) || cc_text_equal(env_from, "[]"))
+    if (cc_text_is_empty(canonical) || cc_text_equal(canonical, "[]"))
         return;
     /* Our own canonical text. */
-    list = json_loads(env_from, 0, NULL);
+    list = json_loads(canonical, JSON_ALLOW_NUL, NULL);
     cc_assert(json_is_array(list));
-    cc_json_set_new(container, "envFrom", list);
+    cc_json_set_new(container, key, list);
 }
 
 static int build_container(const struct cc_vm_options *options, const char *storage, const char *env_from, json_t **ret,
@@ -159,7 +159,7 @@ static int build_container(const struct cc_vm_options *options, const char *stor
     *ret = object_of_text("name", AGENT_CONTAINER);
     cc_json_set_text(*ret, "image", PLACEHOLDER_IMAGE);
     set_nonempty(*ret, "resources", resources);
-    add_env_from(*ret, env_from);
+    add_list(*ret, "envFrom", env_from);
     /* No process ever runs as this container, so it can promise all that Pod Security `restricted` asks for. */
     cc_json_set_new(*ret, "securityContext",
                     json_pack("{s:b, s:b, s:{s:[s]}, s:{s:s}}", "allowPrivilegeEscalation", false, "runAsNonRoot", true,
@@ -269,6 +269,7 @@ static int build_agent(const struct cc_cocoonset *set, int32_t slot, const struc
         cc_ignore(cc_err_wrap(err, "spec.agent"), "only the message changes");
         return CC_INVALID;
     }
+    add_list(container, "env", set->agent.env);
     stamp(set, options->restore, &annotations, arena);
     cc_vm_spec_apply(&vm_spec, &annotations, arena);
     spec = build_spec(set, container);

@@ -326,10 +326,94 @@ spec:
                     enum:
                     - clone
                     - run
+                  env:
+                    description: >-
+                      Environment variables of Linux guests, delivered like those of envFrom, which they override.
+                    type: array
+                    maxItems: 256
+                    items:
+                      type: object
+                      required:
+                      - name
+                      x-kubernetes-validations:
+                      - rule: "!has(self.valueFrom) || !has(self.value) || self.value == ''"
+                        message: set either value or valueFrom
+                      properties:
+                        name:
+                          description: >-
+                            Name of the variable: letters, digits and underscores, not starting with a digit.
+                          type: string
+                          maxLength: 253
+                          pattern: '^[A-Za-z_][A-Za-z0-9_]*$'
+                        value:
+                          description: >-
+                            The value, as it is: $(NAME) is not expanded. Anybody who can read the set or its pods can
+                            read it, so use secretKeyRef for a secret.
+                          type: string
+                          maxLength: 32768
+                        valueFrom:
+                          description: >-
+                            Where the value is read from: exactly one of configMapKeyRef and secretKeyRef.
+                          type: object
+                          minProperties: 1
+                          maxProperties: 1
+                          properties:
+                            configMapKeyRef:
+                              description: >-
+                                A key of a ConfigMap in the set's namespace.
+                              type: object
+                              required:
+                              - name
+                              - key
+                              properties:
+                                name:
+                                  description: >-
+                                    Name of the ConfigMap.
+                                  type: string
+                                  maxLength: 253
+                                  pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'
+                                key:
+                                  description: >-
+                                    The key to read.
+                                  type: string
+                                  maxLength: 253
+                                  pattern: '^\.?[-_a-zA-Z0-9][-._a-zA-Z0-9]*$'
+                                optional:
+                                  description: >-
+                                    Whether the ConfigMap or its key may be missing.
+                                  type: boolean
+                              x-kubernetes-map-type: atomic
+                            secretKeyRef:
+                              description: >-
+                                A key of a Secret in the set's namespace.
+                              type: object
+                              required:
+                              - name
+                              - key
+                              properties:
+                                name:
+                                  description: >-
+                                    Name of the Secret.
+                                  type: string
+                                  maxLength: 253
+                                  pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'
+                                key:
+                                  description: >-
+                                    The key to read.
+                                  type: string
+                                  maxLength: 253
+                                  pattern: '^\.?[-_a-zA-Z0-9][-._a-zA-Z0-9]*$'
+                                optional:
+                                  description: >-
+                                    Whether the Secret or its key may be missing.
+                                  type: boolean
+                              x-kubernetes-map-type: atomic
                   envFrom:
                     description: >-
-                      Sources of environment variables. They are copied to the pod's container, but do not reach the
-                      guest.
+                      ConfigMaps and Secrets whose keys become environment variables of Linux guests, in the file
+                      /run/cocoon/env and in exec sessions. The namespace must be in the chart value
+                      node.environmentNamespaces. Delivered values are part of the guest's snapshots and forks. The
+                      condition EnvironmentDelivered shows the result.
                     type: array
                     items:
                       type: object

@@ -185,6 +185,29 @@ START_TEST(drift__service_account) {
 }
 END_TEST
 
+START_TEST(drift__env) {
+    static const char *const OLD = "{'agent':{'env':[{'name':'A','value':'1'}]},'toolboxes':[{'name':'tb'}]}";
+    static const char *const NEW =
+        "{'agent':{'env':[{'name':'A','valueFrom':{'secretKeyRef':{'name':'s','key':'k'}}}]},"
+        "'toolboxes':[{'name':'tb'}]}";
+    static const char *const NONE = "{'agent':{'env':[]}}";
+    json_t *pod = build(NONE, MAIN);
+
+    ck_assert_pstr_eq(drift_between(NEW, NEW, MAIN), NULL);
+    ck_assert_pstr_eq(drift_between(OLD, NEW, SUB_AGENT), "env");
+    ck_assert_pstr_eq(drift_between(OLD, NEW, TOOLBOX), NULL);
+    ck_assert_pstr_eq(drift_between(OLD, NONE, MAIN), "env");
+    ck_assert_pstr_eq(drift_between(NONE, OLD, MAIN), "env");
+    /* What admission adds is no drift, also in a pod without a record. */
+    json_object_set_new(container(pod), "env", api_json("[{'name':'INJECTED','value':'1'}]"));
+    ck_assert_pstr_eq(drift(NONE, MAIN, pod), NULL);
+    annotate(pod, CC_KEY_BUILT_FROM, "");
+    ck_assert_pstr_eq(drift(NONE, MAIN, pod), NULL);
+    ck_assert_pstr_eq(drift(OLD, MAIN, pod), "env");
+    json_decref(pod);
+}
+END_TEST
+
 START_TEST(drift__environment) {
     static const char *const OLD =
         "{'agent':{'envFrom':[{'configMapRef':{'name':'old'}}]},'toolboxes':[{'name':'tb'}]}";
@@ -339,6 +362,7 @@ int main(void) {
     tcase_add_test(tcase, drift__ignores_what_others_filled_in);
     tcase_add_test(tcase, drift__service_account);
     tcase_add_test(tcase, drift__environment);
+    tcase_add_test(tcase, drift__env);
     tcase_add_test(tcase, drift__node_pool);
     tcase_add_test(tcase, drift__pin_never_counts);
     tcase_add_test(tcase, drift__fork_source);

@@ -72,6 +72,8 @@
 #define CC_MESSAGE_PROGRESS "in progress: "
 /* Written by the node: the latest loss of this pod's guest memory (meta/state_loss.h). */
 #define CC_KEY_STATE_LOSS "vm.cocoonstack.io/state-loss"
+/* Written by the node: whether the guest has the variables of its pod (meta/env_report.h). */
+#define CC_KEY_ENVIRONMENT "vm.cocoonstack.io/environment"
 
 /* Written by the operator, one annotation for each request: the rest of the key is the tag that the node is to push a
  * snapshot of the running guest to, and the value is the id of that VM. */

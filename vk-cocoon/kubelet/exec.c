@@ -13,8 +13,11 @@
 #include "kubelet/respond.h"
 #include "kubelet/session.h"
 #include "kubelet/spdy_link.h"
+#include "meta/env_report.h"
+#include "meta/keys.h"
 #include "obs/log.h"
 #include "runtime/cocoon_cli.h"
+#include "runtime/env_file.h"
 
 struct exec_job {
     const struct vk_kubelet_host *host;
@@ -144,6 +147,15 @@ static int stream(struct exec_job *job, int *ret_exit_code, struct cc_err *err) 
 /* --- the session ----------------------------------------------------------------------------------------------------
  */
 
+static bool has_environment(struct exec_job *job) {
+    const struct cc_pod *pod = job->host->ops->pod(job->host->ctx, job->target->namespace, job->target->pod);
+    struct cc_env_report report;
+
+    cc_env_report_parse(pod ? cc_pod_annotation(pod, CC_KEY_ENVIRONMENT) : "", &job->arena, &report);
+    cc_pod_unref(pod);
+    return cc_text_equal(report.reason, CC_ENV_DELIVERED);
+}
+
 static int run_command(struct exec_job *job, int *ret_exit_code, struct cc_err *err) {
     const struct vk_session_target *target = job->target;
     const struct vk_vm *vm = job->host->ops->vm(job->host->ctx, target->namespace, target->pod);
@@ -155,6 +167,8 @@ static int run_command(struct exec_job *job, int *ret_exit_code, struct cc_err *
                           "a macOS guest has no agent of cocoon: forward a port to its SSH server");
     }
     struct vk_exec_options options = {.vm_id = vm->id, .argv = job->argv, .argc = job->argc};
+    if (has_environment(job))
+        vk_env_wrap_command(VK_ENV_DIRECTORY, &job->arena, &options);
     int rc = job->host->ops->exec_start(job->host->ctx, &options, job->wants.channels[VK_STDIN], &job->process, err);
     vk_vm_unref(vm);
     if (rc == 0 && job->is_stopping)

@@ -22,6 +22,7 @@ static const char *const own_keys[] = {
     CC_KEY_POST_CLONE_STATE,
     CC_KEY_POST_CLONE_ERRORS,
     CC_KEY_STATE_LOSS,
+    CC_KEY_ENVIRONMENT,
     CC_KEY_CAPTURE_RESULT,
     CC_KEY_ACTIVITY,
 };

@@ -213,7 +213,7 @@ static int vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_b
     struct cc_exit exit = {0};
 
     vk_cli_call_init(&call, "vm exec", options->vm_id);
-    int rc = vk_arguments_exec(&call.arguments, options, false, err);
+    int rc = vk_arguments_exec(&call.arguments, options, options->input_bytes > 0, err);
     if (rc == 0)
         rc = vk_cli_options(cli, &call, &process, err);
     if (rc != 0)
@@ -224,7 +224,7 @@ static int vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_b
     }
     /* The command is not logged: its environment may hold secrets. */
     cc_log_debug("cocoon vm exec", CC_KV("vm", options->vm_id));
-    rc = cc_process_run_with(&process, NULL, 0, output, NULL, &exit, err);
+    rc = cc_process_run_with(&process, options->input, options->input_bytes, output, NULL, &exit, err);
     if (rc != 0)
         return vk_cli_start_failed(cli, call.verb, rc, err);
     *ret_exit_code = vk_exec_code_of(&exit);

@@ -105,6 +105,8 @@ struct vk_exec_options {
     const char *const *argv;
     size_t argc;
     const struct cc_strmap *env; /* may be NULL */
+    const char *input;           /* the standard input of vk_runtime_ops.exec; borrowed, and never logged */
+    size_t input_bytes;          /* 0 = none */
 };
 
 /* A running export or import: a byte stream and a verdict. */
@@ -127,7 +129,7 @@ struct vk_runtime_ops {
     /* vm rm --force. CC_NOT_FOUND when the host says that there is no such VM (callers: decision 28). */
     CC_YIELDS int (*remove)(void *ctx, const char *id, struct cc_err *err);
     CC_YIELDS int (*resize_nics)(void *ctx, const char *id, int nics, struct cc_err *err);
-    /* Guest command, no stdin; output (may be NULL) keeps the first bytes up to its limit. *ret_exit_code is set when
+    /* Guest command; output (may be NULL) keeps the first bytes up to its limit. *ret_exit_code is set when
      * the command ran; only a spawn failure, timeout or cancel is an error. */
     CC_YIELDS int (*exec)(void *ctx, const struct vk_exec_options *options, struct cc_buf *output, int *ret_exit_code,
                           struct cc_err *err);

@@ -69,6 +69,8 @@ void fake_host_set_vm_reclaim(struct fake_host *host, const char *id_or_name, en
 typedef int (*fake_exec_fn)(void *ctx, const char *vm_name, const char *const *argv, size_t argc,
                             struct cc_buf *output);
 void fake_host_on_exec(struct fake_host *host, fake_exec_fn fn, void *ctx);
+/* For a fake_exec_fn: the standard input of its command, "" when it has none. */
+const char *fake_host_exec_input(const struct fake_host *host);
 
 /* --- snapshots, images, directories ------------------------------------------------------------------------------- */
 

@@ -86,6 +86,7 @@ struct fake_host {
     void *decide_ctx;
     fake_exec_fn exec;
     void *exec_ctx;
+    const char *exec_input;
 
     struct fake_queued_event *events;
     struct cc_event event_arrived;

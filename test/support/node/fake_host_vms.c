@@ -230,6 +230,10 @@ int fake_vm_resize_nics(void *ctx, const char *id, int nics, struct cc_err *err)
     return fake_call_end(host, &call, err);
 }
 
+const char *fake_host_exec_input(const struct fake_host *host) {
+    return host->exec_input;
+}
+
 int fake_vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf *output, int *ret_exit_code,
                  struct cc_err *err) {
     struct fake_host *host = ctx;
@@ -252,6 +256,7 @@ int fake_vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf
     /* cocoon's own failures are exit code 1 as well (06 6.1). */
     struct fake_vm *vm = fake_vm_find(host, options->vm_id);
     int code = 1;
+    host->exec_input = options->input_bytes > 0 ? options->input : "";
     if (vm && vk_vm_is_running(vm->record))
         code = host->exec ? host->exec(host->exec_ctx, vm->record->name, options->argv, options->argc, output) : 0;
     if (code == 0)

@@ -92,6 +92,9 @@ static const struct row {
     {VK_ACTION_SET_UP, .on = ON(STEP), .step = ~NO_STEP, .goal = GOAL(RUN)},
     {VK_ACTION_REPAIR, .on = ON(VM_SILENT) | ON(RECHECK), .control = CONTROL(RUN_ONLY)},
     {VK_ACTION_CHECK_VM, .on = CHECK, .control = CONTROL(FULL), .goal = ~GOAL(HIBERNATE)},
+    {VK_ACTION_DELIVER_ENVIRONMENT, .on = ON(ENVIRONMENT), .phase = PHASE(READY), .goal = GOAL(RUN),
+     .control = CONTROL(FULL)},
+    {VK_ACTION_NONE, .on = ON(ENVIRONMENT)},
     {VK_ACTION_CAPTURE, .on = ON(CAPTURE), .phase = PHASE(READY), .goal = GOAL(RUN), .control = CONTROL(FULL)},
     {VK_ACTION_NONE, .on = CHECK | ON(STEP) | ON(CAPTURE)},
 };
@@ -158,6 +161,7 @@ static const char *const action_names[VK_ACTION_COUNT] = {
     [VK_ACTION_SET_UP] = "set-up",
     [VK_ACTION_CHECK_VM] = "check-vm",
     [VK_ACTION_CAPTURE] = "capture",
+    [VK_ACTION_DELIVER_ENVIRONMENT] = "deliver-environment",
 };
 
 static int index_of(const char *const *names, int count, const char *name) {

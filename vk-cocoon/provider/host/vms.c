@@ -20,10 +20,14 @@ static enum vk_save classify_as(enum vk_save kind, const char *description, cons
     return !started || cc_text_equal(description + strlen(prefix), started) ? kind : VK_SAVE_EARLIER;
 }
 
-enum vk_save vk_save_classify(const char *description, const char *vm_id, const char *started) {
-    enum vk_save save = classify_as(VK_SAVE_FINAL, cc_text_or(description, ""), vm_id, started);
+enum vk_save vk_save_classify(const char *marked, const char *vm_id, const char *started) {
+    char *description cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(marked, ""));
 
-    return save != VK_SAVE_NONE ? save : classify_as(VK_SAVE_LIVE, cc_text_or(description, ""), vm_id, started);
+    if (cc_text_ends_with(description, VK_DESCRIPTION_HAS_ENV))
+        description[strlen(description) - strlen(VK_DESCRIPTION_HAS_ENV)] = '\0';
+    enum vk_save save = classify_as(VK_SAVE_FINAL, description, vm_id, started);
+
+    return save != VK_SAVE_NONE ? save : classify_as(VK_SAVE_LIVE, description, vm_id, started);
 }
 
 int vk_snapshot_inspect(struct vk_provider *provider, const char *name, struct vk_snapshot_record **ret,

@@ -10,6 +10,8 @@
 
 /* The description of a snapshot that was taken for a CocoonSnapshot. Later releases read it. */
 #define VK_CAPTURE_DESCRIPTION "vk-cocoon capture"
+/* Ends the description of any snapshot whose guest may hold a file of variables (ops/environment.h). */
+#define VK_DESCRIPTION_HAS_ENV " +env"
 
 /* What the local snapshot of a VM's name is to that VM. */
 enum vk_save {
@@ -21,7 +23,8 @@ enum vk_save {
 /* The description for a LIVE or FINAL save. The caller frees it. */
 char *vk_save_describe(enum vk_save kind, const char *vm_id, const char *started);
 /* Pure. started: of the VM's record; NULL when the VM is gone, and then any run of it counts. */
-enum vk_save vk_save_classify(const char *description, const char *vm_id, const char *started);
+/* marked: a description, with or without VK_DESCRIPTION_HAS_ENV. */
+enum vk_save vk_save_classify(const char *marked, const char *vm_id, const char *started);
 /* *ret is the caller's, and stays NULL when there is no such snapshot. An error means that this is unknown. */
 CC_YIELDS CC_MUST_USE int vk_snapshot_inspect(struct vk_provider *provider, const char *name,
                                               struct vk_snapshot_record **ret, struct cc_err *err);

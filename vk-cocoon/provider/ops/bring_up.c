@@ -13,6 +13,7 @@
 #include "provider/host/wake_source.h"
 #include "provider/monitor/probe.h"
 #include "provider/ops/clone_source.h"
+#include "provider/ops/environment.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -175,7 +176,8 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         return rc;
     }
     work->label = source.label;
-    work->is_of_capture = cc_text_equal(source.record->description, VK_CAPTURE_DESCRIPTION);
+    work->is_of_capture = cc_text_starts_with(cc_text_or(source.record->description, ""), VK_CAPTURE_DESCRIPTION);
+    vk_environment_inherit(op, source.record->description);
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
     rc = ensure_base_image(op->provider, source.record, err);
     if (rc == 0)
@@ -228,6 +230,15 @@ static int find_fork_source(struct vk_provider *provider, const char *source, co
     return rc == 0 ? 0 : cc_err_wrap(err, "inspect fork source vm %s", source);
 }
 
+/* Also of a hibernated pod. NULL when no pod has that VM name. */
+static struct vk_entry *entry_of_name(const struct vk_provider *provider, const char *vm_name) {
+    struct vk_entry *entry = provider->entries;
+
+    while (entry && !cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), vm_name))
+        entry = entry->hh.next;
+    return entry;
+}
+
 /* contract/07 5.5 C: one baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is
  * no baseline of it. */
 static int save_baseline(void *argument, struct cc_err *err) {
@@ -239,9 +250,16 @@ static int save_baseline(void *argument, struct cc_err *err) {
 
     if (rc != 0)
         return rc;
+    const char *mark = vk_environment_mark(entry_of_name(flight->provider, flight->source));
+
     if (runtime->ops->snapshot_inspect(runtime->ctx, flight->snapshot, &record, NULL) != 0)
-        rc = vm ? runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, "", err)
+        rc = vm ? runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, mark, err)
                 : cc_err_set(err, CC_NOT_FOUND, "it is hibernated");
+    struct vk_entry *source = entry_of_name(flight->provider, flight->source);
+
+    if (source)
+        source->baseline_has_env =
+            cc_text_ends_with(record ? cc_text_or(record->description, "") : mark, VK_DESCRIPTION_HAS_ENV);
     vk_vm_unref(vm);
     return rc == 0 ? 0 : cc_err_wrap(err, "snapshot fork source vm %s as %s", flight->source, flight->snapshot);
 }
@@ -254,6 +272,10 @@ static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err 
     *flight = (struct fork_flight){op->provider, cc_xstrdup(op->spec.fork_from), cc_xstrdup(snapshot)};
     /* No limit of its own: a save of much memory takes its time, and all callers share it. */
     rc = cc_flights_do(op->provider->flights, snapshot, 0, save_baseline, flight, fork_flight_free, err);
+    const struct vk_entry *source = entry_of_name(op->provider, op->spec.fork_from);
+
+    if (rc == 0 && source && source->baseline_has_env)
+        vk_environment_inherit(op, VK_DESCRIPTION_HAS_ENV);
     return rc != 0 ? rc : clone_vm(op, work, snapshot, "", false, err);
 }
 
@@ -273,6 +295,7 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
     if (rc != 0)
         return rc;
     work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
+    vk_environment_inherit(op, record ? record->description : NULL);
     return clone_vm(op, work, local, "", record && !cc_text_is_empty(record->image), err);
 }
 

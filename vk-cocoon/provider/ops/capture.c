@@ -10,6 +10,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "provider/host/vms.h"
+#include "provider/ops/environment.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/events.h"
@@ -184,7 +185,9 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     struct cc_mono start = cc_now_mono();
 
     if (rc == 0)
-        rc = runtime->ops->snapshot_save(runtime->ctx, name, op->vm_id, VK_CAPTURE_DESCRIPTION, err);
+        rc = runtime->ops->snapshot_save(
+            runtime->ctx, name, op->vm_id,
+            cc_arena_printf(&op->arena, VK_CAPTURE_DESCRIPTION "%s", vk_environment_mark(op->entry)), err);
     if (rc != 0)
         return cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name);
     vk_observe_since(op->provider->metrics.capture_pause_seconds, start, NULL);

@@ -1,7 +1,9 @@
 #include "provider/ops/check_vm.h"
 
+#include "base/text.h"
 #include "obs/log.h"
 #include "provider/host/vms.h"
+#include "provider/ops/environment.h"
 #include "provider/ops/ready.h"
 #include "provider/publish/events.h"
 #include "provider/publish/loss.h"
@@ -120,6 +122,9 @@ static bool is_down(struct vk_op *op, struct vk_guest *ret) {
             cc_metric_add(op->provider->metrics.inspect_transient_fail, 1, NULL);
         keep_unknown(op);
     } else if (ret->is_running) {
+        /* Somebody else may have booted it: the new start time leads to a delivery. */
+        if (vk_environment_applies(op->entry) && !cc_text_equal(ret->vm->started, op->entry->vm->started))
+            vk_entry_update_vm(op->entry, ret->vm);
         note_running(op);
     }
     return rc == 0 && !ret->is_running;
@@ -161,6 +166,7 @@ static void start(struct vk_op *op) {
     op->entry->check.next_start = cc_mono_add_ms(began, RESTART_COOLDOWN_MS);
     if (runtime->ops->inspect(runtime->ctx, op->vm_id, &guest.vm, NULL) == 0)
         vk_entry_update_vm(op->entry, guest.vm);
+    vk_ready_after_cold_boot(op);
     vk_refresh(op->entry);
     note_running(op);
 }

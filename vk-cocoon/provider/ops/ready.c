@@ -2,6 +2,7 @@
 
 #include "obs/log.h"
 #include "provider/monitor/probe.h"
+#include "provider/ops/environment.h"
 #include "provider/ops/ready_steps.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/refresh.h"
@@ -110,8 +111,17 @@ void vk_ready_begin_if_needed(struct vk_op *op, enum vk_step first, bool needs_l
     if (needs_lease || (entry->state.setup != VK_SETUP_NONE && entry->state.setup != VK_SETUP_DONE) ||
         op->type->control == VK_CONTROL_RUN_ONLY || (op->type->needs_addresses && op->type->needs_addresses(entry)))
         vk_ready_begin(op, first, false);
+    else if (vk_environment_applies(entry))
+        vk_ready_begin(op, VK_STEP_ENVIRONMENT, false);
     else
         vk_phase_publish(entry, VK_PHASE_READY, "");
+}
+
+void vk_ready_after_cold_boot(struct vk_op *op) {
+    if (op->entry->state.phase != VK_PHASE_READY || !vk_environment_applies(op->entry))
+        return;
+    vk_phase_publish(op->entry, VK_PHASE_CREATING, "");
+    vk_ready_begin(op, VK_STEP_ENVIRONMENT, false);
 }
 
 void vk_ready_again(struct vk_op *op) {

@@ -9,6 +9,8 @@
 CC_YIELDS void vk_ready_begin(struct vk_op *op, enum vk_step first, bool is_wake);
 /* The same for a VM that was just bound, except that a pod with nothing to wait for is ready at once. */
 CC_YIELDS void vk_ready_begin_if_needed(struct vk_op *op, enum vk_step first, bool needs_lease);
+/* A ready pod whose guest has lost its variables with its memory is `creating` until it has them again. */
+CC_YIELDS void vk_ready_after_cold_boot(struct vk_op *op);
 /* For a VM that was there before and is to run: `creating`, its id, a check that it is up, and all steps. */
 CC_YIELDS void vk_ready_again(struct vk_op *op);
 /* Runs the steps until one has to wait. Always 0: a step publishes its own failure. */

@@ -9,6 +9,7 @@
 #include "provider/guest/guest.h"
 #include "provider/host/address.h"
 #include "provider/host/evidence.h"
+#include "provider/ops/environment.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
@@ -270,6 +271,8 @@ int64_t vk_step_try(struct vk_op *op) {
         return set_static_addresses(op);
     case VK_STEP_LEASE:
         return await_lease(op);
+    case VK_STEP_ENVIRONMENT:
+        return vk_environment_step(op);
     case VK_STEP_PROBE:
         return await_probe(op);
     case VK_STEP_NONE:

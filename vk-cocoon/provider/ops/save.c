@@ -6,15 +6,22 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "provider/host/vms.h"
+#include "provider/ops/environment.h"
 #include "provider/publish/events.h"
 #include "provider/state/transition.h"
 
 #define CANCELED_ROLLBACK_MS 45000
 
+static char *describe(const struct vk_op *op, enum vk_save kind, const struct vk_vm *vm) {
+    char *text cc_cleanup(cc_free_p) = vk_save_describe(kind, vm->id, vm->started);
+
+    return cc_xasprintf("%s%s", text, vk_environment_mark(op->entry));
+}
+
 static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
-    char *final cc_cleanup(cc_free_p) = vk_save_describe(VK_SAVE_FINAL, vm->id, vm->started);
-    char *live cc_cleanup(cc_free_p) = vk_save_describe(VK_SAVE_LIVE, vm->id, vm->started);
+    char *final cc_cleanup(cc_free_p) = describe(op, VK_SAVE_FINAL, vm);
+    char *live cc_cleanup(cc_free_p) = describe(op, VK_SAVE_LIVE, vm);
     int rc;
 
     vk_entry_set_vm_state(op->entry, VK_VM_SAVED);

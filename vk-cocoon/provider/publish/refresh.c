@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "provider/publish/endpoint.h"
+#include "provider/publish/env_annotation.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/loss.h"
 #include "provider/publish/patch.h"
@@ -20,6 +21,7 @@ static void refresh_once(struct vk_entry *entry) {
     published->refresh = RUNNING;
     if (flushes) {
         vk_loss_flush(entry);
+        vk_env_annotation_flush(entry);
         vk_lifecycle_flush(entry);
     }
     vk_endpoint_sync(entry);
@@ -77,7 +79,8 @@ void vk_flush_loop(void *argument) {
 
     while (cc_sleep_ms(VK_FLUSH_PASS_MS, NULL) == 0) {
         for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-            if (vk_lifecycle_is_pending(entry) || entry->published.is_loss_pending)
+            if (vk_lifecycle_is_pending(entry) || entry->published.is_loss_pending ||
+                entry->published.is_environment_pending)
                 request(entry, PENDING_ANNOTATIONS);
         }
     }

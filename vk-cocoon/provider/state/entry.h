@@ -82,6 +82,7 @@ struct vk_published {
     uint64_t progress_serial;
     char *endpoint; /* id, address, mark and VNC port in one string; NULL = none, "" = unknown */
     bool is_loss_pending;
+    bool is_environment_pending;
     struct vk_status_memory times;
     unsigned refresh; /* publish/refresh.c */
     bool status_failed;
@@ -143,6 +144,8 @@ struct vk_entry {
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
     char *pulled_source;                  /* the local snapshot that a forced pull gave this pod; NULL = none */
     struct vk_capture capture;
+    int64_t environment_delay_ms; /* after the last failed delivery (ops/environment.h); 0 = none */
+    bool baseline_has_env;        /* of its forks, as the last of them found it; that may be older than the pod */
 
     const struct cc_pod *observed; /* the newest version seen of the tracked pod, by anybody; may be NULL */
     bool has_left;                 /* the watch shows that the tracked pod has left the API server */

@@ -82,6 +82,11 @@ enum vk_action vk_next_action(const struct vk_state *state, struct vk_desired de
             desired.goal == VK_GOAL_RUN)
             return VK_ACTION_SET_UP;
         break;
+    case VK_ON_ENVIRONMENT:
+        if (desired.control == VK_CONTROL_FULL && desired.goal == VK_GOAL_RUN && state->vm == VK_VM_UP &&
+            state->deletion == VK_DELETION_NONE && state->phase == VK_PHASE_READY)
+            return VK_ACTION_DELIVER_ENVIRONMENT;
+        break;
     case VK_ON_CAPTURE:
         if (state->vm == VK_VM_UP && state->phase == VK_PHASE_READY && state->deletion == VK_DELETION_NONE &&
             desired.goal == VK_GOAL_RUN && desired.control == VK_CONTROL_FULL)

@@ -44,6 +44,7 @@ enum vk_step {
     VK_STEP_SCRIPT,
     VK_STEP_STATIC_ADDRESS,
     VK_STEP_LEASE,
+    VK_STEP_ENVIRONMENT,
     VK_STEP_PROBE,
     VK_STEP_COUNT,
 };
@@ -81,13 +82,14 @@ enum vk_pod_event {
     VK_ON_SHUTDOWN, /* the host is shutting down */
     VK_ON_RESTART,  /* startup is complete: work that the last process left may continue */
     VK_ON_UPDATE,
-    VK_ON_ECHO,      /* an update with nothing but this daemon's own writes, while an operation waits for its turn */
-    VK_ON_RETRY,     /* the delay after a failure has passed, or a push slot is free */
-    VK_ON_VM_EXIT,   /* the host says that the VM stopped or vanished */
-    VK_ON_VM_SILENT, /* the guest does not answer its probe */
-    VK_ON_RECHECK,   /* the delay after a check of the VM has passed */
-    VK_ON_STEP,      /* the next step towards ready is due */
-    VK_ON_CAPTURE,   /* a snapshot of the running guest is requested, and may be due */
+    VK_ON_ECHO,        /* an update with nothing but this daemon's own writes, while an operation waits for its turn */
+    VK_ON_RETRY,       /* the delay after a failure has passed, or a push slot is free */
+    VK_ON_VM_EXIT,     /* the host says that the VM stopped or vanished */
+    VK_ON_VM_SILENT,   /* the guest does not answer its probe */
+    VK_ON_RECHECK,     /* the delay after a check of the VM has passed */
+    VK_ON_STEP,        /* the next step towards ready is due */
+    VK_ON_ENVIRONMENT, /* the guest of a ready pod may lack its variables */
+    VK_ON_CAPTURE,     /* a snapshot of the running guest is requested, and may be due */
     VK_ON_COUNT,
 };
 
@@ -111,6 +113,7 @@ enum vk_action {
     VK_ACTION_SET_UP,
     VK_ACTION_CHECK_VM,
     VK_ACTION_REPAIR, /* the check of a guest that the cocoon CLI does not run */
+    VK_ACTION_DELIVER_ENVIRONMENT,
     VK_ACTION_CAPTURE,
     VK_ACTION_COUNT,
 };

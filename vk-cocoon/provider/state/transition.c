@@ -10,6 +10,7 @@ static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_VNC_PORT,
                                        CC_KEY_POST_CLONE_STATE,
                                        CC_KEY_STATE_LOSS,
+                                       CC_KEY_ENVIRONMENT,
                                        CC_KEY_CAPTURE_RESULT,
                                        CC_KEY_ACTIVITY,
                                        CC_KEY_LIFECYCLE_STATE,
@@ -109,6 +110,8 @@ void vk_entry_untrack(struct vk_entry *entry) {
     entry->probe = (struct vk_probe){.serial = entry->probe.serial + 1};
     vk_text_replace(&entry->published.endpoint, NULL);
     entry->published.is_loss_pending = false;
+    entry->published.is_environment_pending = false;
+    entry->environment_delay_ms = 0;
     entry->published.times = (struct vk_status_memory){0};
 }
 

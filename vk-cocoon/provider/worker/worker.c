@@ -10,6 +10,7 @@
 #include "provider/ops/check_vm.h"
 #include "provider/ops/create.h"
 #include "provider/ops/delete.h"
+#include "provider/ops/environment.h"
 #include "provider/ops/hibernate.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/ready.h"
@@ -47,6 +48,7 @@ static const struct {
     [VK_ACTION_SET_UP] = {.run = vk_op_set_up},
     [VK_ACTION_CHECK_VM] = {.run = vk_op_check_vm},
     [VK_ACTION_REPAIR] = {.run = vk_op_repair},
+    [VK_ACTION_DELIVER_ENVIRONMENT] = {.run = vk_op_deliver_environment},
     [VK_ACTION_CAPTURE] = {.run = vk_op_capture},
 };
 
@@ -122,6 +124,7 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
     if (actions[action].is_update)
         announce_delete_due(entry);
     vk_activity_notice(entry);
+    vk_environment_notice(entry);
     if (action != VK_ACTION_CAPTURE)
         vk_capture_notice(entry, event);
     cc_pod_unref(op.pod);

@@ -1,0 +1,44 @@
+/* The annotation CC_KEY_ENVIRONMENT: whether the node has delivered the variables of a pod to its guest. It names
+ * sources and variables, and never holds a value. Pure. */
+#ifndef CC_META_ENV_REPORT_H
+#define CC_META_ENV_REPORT_H
+
+#include <stdbool.h>
+
+#include "api/pod.h"
+#include "base/arena.h"
+
+#define CC_ENV_REPORT_BYTES_MAX ((size_t)8192)
+#define CC_ENV_MESSAGE_BYTES 1024
+
+/* Reasons. They become those of the set's condition. */
+#define CC_ENV_DELIVERED "Delivered"
+#define CC_ENV_PENDING "Pending"
+#define CC_ENV_FORBIDDEN "Forbidden"
+#define CC_ENV_SOURCE_NOT_FOUND "SourceNotFound"
+#define CC_ENV_SOURCE_UNAVAILABLE "SourceUnavailable"
+#define CC_ENV_TOO_LARGE "TooLarge"
+#define CC_ENV_GUEST_FAILED "GuestCommandFailed"
+
+/* Whose values the guest's file may hold. */
+enum cc_env_file { CC_ENV_FILE_NONE, CC_ENV_FILE_OWN, CC_ENV_FILE_INHERITED };
+
+struct cc_env_report {
+    const char *reason;          /* 1 to 64 letters */
+    const char *message;         /* cut to CC_ENV_MESSAGE_BYTES */
+    const char *vm_id, *started; /* the run of the VM that it is about; "" = none yet */
+    enum cc_env_file file;
+};
+
+/* Strings of *ret are in the arena. False when the text is absent or malformed: *ret is then a Pending report about no
+ * VM and no file. */
+bool cc_env_report_parse(const char *text, struct cc_arena *arena, struct cc_env_report *ret);
+/* In the arena. */
+const char *cc_env_report_encode(const struct cc_env_report *report, struct cc_arena *arena);
+
+/* Either canonical list (api/pod.h) has an item. NULL counts as empty. */
+bool cc_env_is_declared(const char *env_from, const char *env);
+/* The pod is managed and its guest is Linux. No other guest gets variables. */
+bool cc_env_is_deliverable(const struct cc_pod *pod);
+
+#endif

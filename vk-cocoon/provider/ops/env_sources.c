@@ -1,0 +1,190 @@
+#include "provider/ops/env_sources.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "runtime/env_file.h"
+
+static const struct kind {
+    struct cc_kube_resource resource;
+    const char *ref, *key_ref; /* members of an item of envFrom, and of valueFrom */
+    bool is_base64;
+} KINDS[] = {
+    {{.api_version = "v1", .kind = "ConfigMap", .plural = "configmaps", .namespaced = true},
+     "configMapRef",
+     "configMapKeyRef",
+     false},
+    {{.api_version = "v1", .kind = "Secret", .plural = "secrets", .namespaced = true},
+     "secretRef",
+     "secretKeyRef",
+     true},
+};
+
+struct resolution {
+    const struct cc_kube *kube;
+    const char *namespace;
+    struct cc_arena *arena;
+    struct vk_env_values *values;
+    json_t *sources; /* the data of each, by "<kind>/<name>"; null for one that does not exist */
+    size_t assignments, assigned_bytes;
+};
+
+static const char *text_of(const json_t *object, const char *key) {
+    return cc_text_or(cc_json_text(object, key), "");
+}
+
+/* --- sources ------------------------------------------------------------------------------------------------------ */
+
+/* The client's own message may quote the response. */
+static int explain(const struct resolution *run, const struct kind *kind, const char *name, const struct cc_err *cause,
+                   struct cc_err *err) {
+    if (cause->code == CC_CANCELED)
+        return cc_err_set(err, CC_CANCELED, "read %s %s/%s: cancelled", kind->resource.kind, run->namespace, name);
+    if (cause->status == 403)
+        return cc_err_set(err, CC_DENIED,
+                          "read %s %s/%s: forbidden; an administrator must add the namespace to the chart value "
+                          "node.environmentNamespaces",
+                          kind->resource.kind, run->namespace, name);
+    return cc_err_set(err, CC_UNAVAILABLE,
+                      "read %s %s/%s: %s (HTTP status %d); check the node's access to the API server",
+                      kind->resource.kind, run->namespace, name, cc_code_name(cause->code), cause->status);
+}
+
+/* *ret is a new reference: an object, or JSON null when there is no such source. */
+static int fetch(const struct resolution *run, const struct kind *kind, const char *name, json_t **ret,
+                 struct cc_err *err) {
+    struct cc_kube_ref ref = {.resource = &kind->resource, .namespace = run->namespace, .name = name};
+    json_t *object cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_err cause = {0};
+    /* No object has any other name, and an empty one would ask for the whole list. */
+    int rc = cc_name_is_dns1123_subdomain(name) ? cc_kube_get(run->kube, &ref, &object, &cause) : CC_NOT_FOUND;
+
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return explain(run, kind, name, &cause, err);
+    json_t *data = cc_json_member(object, "data");
+
+    *ret = rc != 0 ? json_null() : json_is_object(data) ? json_incref(data) : json_object();
+    return 0;
+}
+
+/* *ret is borrowed; NULL when an optional source does not exist. */
+static int read_source(struct resolution *run, const struct kind *kind, const json_t *ref, json_t **ret,
+                       struct cc_err *err) {
+    const char *name = text_of(ref, "name");
+    char *key cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", kind->resource.kind, name);
+    json_t *data = json_object_get(run->sources, key);
+
+    if (!data) {
+        if (json_object_size(run->sources) == VK_ENV_SOURCES_MAX)
+            return cc_err_set(err, CC_LIMIT, "there are more than %d Secrets and ConfigMaps", VK_ENV_SOURCES_MAX);
+        int rc = fetch(run, kind, name, &data, err);
+
+        if (rc != 0)
+            return rc;
+        cc_json_set_new(run->sources, key, data);
+    }
+    *ret = json_is_object(data) ? data : NULL;
+    if (!*ret && !cc_json_bool(ref, "optional"))
+        return cc_err_set(err, CC_NOT_FOUND, "read %s %s/%.253s: not found; create it, or mark it optional",
+                          kind->resource.kind, run->namespace, name);
+    return 0;
+}
+
+/* --- variables ---------------------------------------------------------------------------------------------------- */
+
+/* why NULL: the name gets the value. Otherwise it has none, also not an earlier one that this was to override. */
+static int record(struct resolution *run, const char *name, const char *value, const char *why, struct cc_err *err) {
+    struct vk_env_values *values = run->values;
+
+    run->assigned_bytes += strlen(name) + strlen(value);
+    if (++run->assignments > VK_ENV_ASSIGNMENTS_MAX)
+        return cc_err_set(err, CC_LIMIT, "there are more than %d variables", VK_ENV_ASSIGNMENTS_MAX);
+    if (run->assigned_bytes > VK_ENV_ASSIGNED_BYTES_MAX)
+        return cc_err_set(err, CC_LIMIT, "the sources hold more than %zu bytes", VK_ENV_ASSIGNED_BYTES_MAX);
+    cc_strmap_remove(why ? &values->variables : &values->skipped, name);
+    cc_strmap_set(why ? &values->skipped : &values->variables, run->arena, name, why ? why : value);
+    return 0;
+}
+
+static int assign(struct resolution *run, const char *name, const json_t *value, bool is_base64, struct cc_err *err) {
+    const char *text = cc_text_or(json_string_value(value), "");
+    size_t length = json_string_length(value);
+    uint8_t *bytes = NULL;
+
+    if (!vk_env_name_is_valid(name))
+        return record(run, name, "", "not a name that a shell can export", err);
+    if (is_base64 && !cc_base64_decode(text, &bytes, &length))
+        return record(run, name, "", "the value is not base64", err);
+    char *decoded cc_cleanup(cc_free_p) = (char *)bytes;
+
+    if (decoded)
+        text = decoded;
+    return strlen(text) == length ? record(run, name, text, NULL, err)
+                                  : record(run, name, "", "the value contains a NUL byte", err);
+}
+
+static int assign_all(struct resolution *run, const struct kind *kind, const json_t *item, struct cc_err *err) {
+    const json_t *ref = cc_json_member(item, kind->ref);
+    json_t *data = NULL, *value;
+    const char *key;
+    int rc = ref ? read_source(run, kind, ref, &data, err) : 0;
+
+    if (rc != 0)
+        return rc;
+    json_object_foreach (data, key, value) {
+        char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", text_of(item, "prefix"), key);
+
+        rc = assign(run, name, value, kind->is_base64, err);
+        if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
+static int assign_key(struct resolution *run, const struct kind *kind, const char *name, const json_t *ref,
+                      struct cc_err *err) {
+    json_t *data = NULL;
+    int rc = read_source(run, kind, ref, &data, err);
+    const json_t *value = cc_json_member(data, text_of(ref, "key"));
+
+    if (rc != 0 || (!value && cc_json_bool(ref, "optional")))
+        return rc;
+    if (!value)
+        return cc_err_set(err, CC_NOT_FOUND, "read %s %s/%s: it has no key %.100s; add the key, or mark it optional",
+                          kind->resource.kind, run->namespace, text_of(ref, "name"), text_of(ref, "key"));
+    return assign(run, name, value, kind->is_base64, err);
+}
+
+static int assign_one(struct resolution *run, const json_t *item, struct cc_err *err) {
+    const json_t *from = cc_json_member(item, "valueFrom");
+    const char *name = text_of(item, "name");
+
+    if (!from)
+        return assign(run, name, cc_json_member(item, "value"), false, err);
+    for (const struct kind *kind = KINDS; kind < KINDS + CC_ARRAY_LENGTH(KINDS); kind++) {
+        if (cc_json_member(from, kind->key_ref))
+            return assign_key(run, kind, name, cc_json_member(from, kind->key_ref), err);
+    }
+    return record(run, name, "", "only configMapKeyRef and secretKeyRef are supported", err);
+}
+
+int vk_env_resolve(const struct cc_kube *kube, const char *namespace, const struct cc_container *container,
+                   struct cc_arena *arena, struct vk_env_values *ret, struct cc_err *err) {
+    json_t *env_from cc_cleanup(cc_json_decref_p) = json_loads(container->env_from, 0, NULL);
+    json_t *env cc_cleanup(cc_json_decref_p) = json_loads(container->env, JSON_ALLOW_NUL, NULL);
+    json_t *sources cc_cleanup(cc_json_decref_p) = json_object();
+    struct resolution run = {.kube = kube, .namespace = namespace, .arena = arena, .values = ret, .sources = sources};
+    int rc = 0;
+
+    *ret = (struct vk_env_values){0};
+    for (size_t i = 0; rc == 0 && i < json_array_size(env_from); i++) {
+        for (size_t k = 0; rc == 0 && k < CC_ARRAY_LENGTH(KINDS); k++)
+            rc = assign_all(&run, &KINDS[k], json_array_get(env_from, i), err);
+    }
+    for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)
+        rc = assign_one(&run, json_array_get(env, i), err);
+    return rc;
+}

@@ -1,0 +1,26 @@
+/* Resolves envFrom and env of a container as a kubelet does: the sources of envFrom in their order, then env in its
+ * order, and the last value of a name wins. $(NAME) in a value is not expanded. */
+#ifndef VK_PROVIDER_OPS_ENV_SOURCES_H
+#define VK_PROVIDER_OPS_ENV_SOURCES_H
+
+#include "api/pod.h"
+#include "kube/client.h"
+
+#define VK_ENV_SOURCES_MAX 64                       /* different Secrets and ConfigMaps */
+#define VK_ENV_ASSIGNMENTS_MAX 4096                 /* with those that are overridden or skipped */
+#define VK_ENV_ASSIGNED_BYTES_MAX ((size_t)4 << 20) /* their names and values */
+
+/* Strings are in the arena of the call. */
+struct vk_env_values {
+    struct cc_strmap variables;
+    struct cc_strmap skipped; /* why, by name */
+};
+
+/* Reads each source once. Errors: DENIED; NOT_FOUND for a source or key that is not optional; LIMIT; CANCELED; and
+ * UNAVAILABLE for any other failure of a read. Messages name the source and the remedy, and have no part of a response
+ * in them. */
+CC_YIELDS CC_MUST_USE int vk_env_resolve(const struct cc_kube *kube, const char *namespace,
+                                         const struct cc_container *container, struct cc_arena *arena,
+                                         struct vk_env_values *ret, struct cc_err *err);
+
+#endif

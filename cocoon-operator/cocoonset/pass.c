@@ -1,3 +1,4 @@
+#include "cocoonset/environment.h"
 #include "cocoonset/pass.h"
 
 #include <stdarg.h>
@@ -621,7 +622,10 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     if (!patch)
         return 0;
     const char *before = present->phase;
+    const char *undelivered = op_environment_warning(present, &wanted);
     int rc = send_status(pass, patch, &wanted, err);
+    if (rc == 0 && undelivered)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_ENVIRONMENT_NOT_DELIVERED, "%s", undelivered);
     if (rc == 0 && !cc_text_equal(before, wanted.phase))
         cc_log_info("phase changed", CC_KV("from", before), CC_KV("to", wanted.phase));
     return rc;

@@ -2,6 +2,7 @@
 
 #include "api/conditions.h"
 #include "base/text.h"
+#include "cocoonset/environment.h"
 #include "cocoonset/waiting.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
@@ -227,6 +228,7 @@ void op_status_compute(const struct cc_cocoonset *set, const struct op_pods *pod
     list_toolboxes(pods, arena, &status);
     status.phase = phase ? phase : op_derived_phase(&status, pods->main != NULL);
     put_conditions(&(struct writer){set, &status, now, arena}, pods);
+    op_environment_put_condition(set, pods, now, arena, &status);
     *ret = status;
 }
 

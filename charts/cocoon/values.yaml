@@ -103,6 +103,9 @@ node:
   snapshotFormat: auto
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
+  # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env and envFrom. They must exist. Whoever may
+  # create a CocoonSet there can then read each of its Secrets, and so can every VM host.
+  environmentNamespaces: []
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
   # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
   defaultNetwork: auto

@@ -240,6 +240,17 @@ class Suite:
                [may("editor", "create"), may("editor", "delete"), may("editor", "patch", "status"), may("viewer", "create")],
                [True, True, False, False])
 
+    def test_environment_with_the_charts_rights(self):
+        c = self.cluster
+        c.kubectl("create", "secret", "generic", "keys", "--from-literal=KEY=value")
+        c.kubectl("create", "configmap", "settings", "--from-literal=COLOR=blue")
+        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "reader"},
+                 "spec": {"snapshotPolicy": "never",
+                          "agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04",
+                                    "envFrom": [{"secretRef": {"name": "keys"}}, {"configMapRef": {"name": "settings"}}]}}})
+        c.kubectl("wait", "cocoonset/reader", "--for=condition=EnvironmentDelivered", "--timeout=60s")
+        c.kubectl("delete", "cocoonset", "reader", "--timeout=60s")
+
     # --- the plugin, as somebody with the role `edit` --------------------------------------------------------------------
     def plugin(self, *words, check=True, complete=False, admin=False):
         env = dict(self.cluster.env, KUBECONFIG=str(self.cluster.kubeconfig if admin else self.editor), OCI_REGISTRY=self.cluster.oci_registry,
@@ -368,7 +379,7 @@ class Suite:
         for user, roles in ((OPERATOR, [("clusterrole", "cocoon-operator", None), ("role", "cocoon-operator-leader", "cocoon-system"),
                                         ("role", "cocoon-host-guard", "cocoon-system")]),
                             (AGENT, [("clusterrole", "vk-cocoon", None), ("role", "vk-cocoon", "kube-node-lease"),
-                                     ("role", "vk-cocoon", "kube-system")])):
+                                     ("role", "vk-cocoon", "kube-system"), ("role", "vk-cocoon-environment", "default")])):
             for kind, name, namespace in roles:
                 for rule in self.cluster.get(kind, name, *(["-n", namespace] if namespace else []))["rules"]:
                     granted |= {(user, resource, verb) for resource in rule["resources"] for verb in rule["verbs"]}
@@ -418,7 +429,8 @@ def main():
             cluster.kubectl("delete", "crd", "--all")  # the chart brings them
             cluster.kubectl("create", "namespace", "cocoon-system")
             cluster.kubectl("label", "namespace", "cocoon-system", "pod-security.kubernetes.io/enforce=restricted")
-            suite.helm("install", "cocoon", CHART, "-n", "cocoon-system", "--set", f"registry.url={cluster.oci_registry}")
+            suite.helm("install", "cocoon", CHART, "-n", "cocoon-system", "--set", f"registry.url={cluster.oci_registry}",
+                       "--set", "node.environmentNamespaces={default}")
             cluster.start_daemons()
         for name in names:
             try:

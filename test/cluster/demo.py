@@ -11,6 +11,7 @@ import tempfile
 import time
 
 from cluster import Cluster, Mismatch, enter_namespace
+from demo_secret import read_secret
 from real_guests import RealGuests, assets, kubelet_access
 from scenario import Scenario, describe_failure
 
@@ -99,6 +100,8 @@ def main():
         cluster.start_daemons()
         patience = int(os.environ.get("DEMO_PATIENCE", "180" if real else "60"))
         scenario = (RealGuests if real else Scenario)(cluster, say, patience)
+        if real:
+            read_secret(cluster, say, patience)
         with scenario.watch.running():
             for name, stage in scenario.stages:
                 if kept and name in ("scale up", "roll back"):

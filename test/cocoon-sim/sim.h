@@ -132,6 +132,12 @@ void guest_address_store(const char *directory, const char *address);
 /* Does what the post-clone script does to the network of a running guest; returns its exit status. */
 int guest_address_set_up(const json_t *vm, const char *script);
 
+/* --- guest_env.c -------------------------------------------------------------------------------------------------- */
+#define NOT_AN_ENV_COMMAND (-1)
+/* Runs a command that writes, removes or reads the guest's file of variables, and returns its exit status. For any
+ * other it returns NOT_AN_ENV_COMMAND, with the words advanced past the wrapper of an exec session. */
+int guest_env_command(const json_t *vm, int *count, char ***words, bool has_stdin);
+
 /* --- qemu.c: a guest that is a real machine ----------------------------------------------------------------------- */
 bool qemu_is_wanted(const json_t *vm);
 /* Whether the recorded guest is one. */
@@ -147,6 +153,8 @@ void qemu_forget_memory(const json_t *vm);
 bool qemu_set_address(const json_t *vm, const char *ip);
 /* Runs one line in the guest, prints what it says and returns its exit status. */
 int qemu_command(const json_t *vm, int count, char **words);
+/* The same for a program of the guest's busybox, with any bytes in its words, input and output. */
+int qemu_program(const json_t *vm, int count, char **words, bool has_stdin);
 
 /* --- archive.c --------------------------------------------------------------------------------------------------- */
 /* Writes snapshot.json (envelope) and the files of directory as a tar on out (contract/05 chapter 5). */

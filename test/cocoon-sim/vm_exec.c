@@ -12,6 +12,9 @@
 
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
 static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    int status_of_env = guest_env_command(vm, &count, &words, has_stdin);
+    if (status_of_env != NOT_AN_ENV_COMMAND)
+        return status_of_env;
     const char *command = count > 0 && words[0] ? words[0] : "";
     if (qemu_is(vm) && strcmp(command, "sh") != 0 && strcmp(command, "cat") != 0 && strcmp(command, "hostname") != 0)
         return qemu_command(vm, count, words);
@@ -54,8 +57,9 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
 
 int vm_exec(struct arguments *arguments) {
     bool has_stdin = take_flag(arguments, "--interactive");
-    while (take_option(arguments, "--env"))
-        continue;
+    for (const char *pair; (pair = take_option(arguments, "--env"));)
+        if (pair[0] == '=' || !strchr(pair, '='))
+            die("--env \"%s\" must be KEY=VALUE", pair);
     if (arguments->count < 3 || strcmp(arguments->words[1], "--") != 0)
         die("usage: vm exec [-i] [-e K=V]... VM -- COMMAND...");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("exec: ", arguments->words[0]);

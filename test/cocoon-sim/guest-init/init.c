@@ -10,7 +10,9 @@
  * with a MAC and an address of its own.
  *
  * Agent: a request is one line "TOKEN COMMAND WORD...", its answer one line "TOKEN EXIT-STATUS TEXT". A line without a
- * command is ignored, so that a caller can end with a line feed what another left half-written. */
+ * command is ignored, so that a caller can end with a line feed what another left half-written. A program of
+ * busybox is run in steps: `append` fills the files /words and /stdin, `run` starts it, `read` fetches /stdout and
+ * /stderr, and `clear` removes the four. Their bytes travel in hex. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -25,12 +27,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mount.h>
 #include <sys/random.h>
 #include <sys/reboot.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/wait.h>
 #include <termios.h>
 #include <time.h>
 #include <unistd.h>
@@ -39,6 +43,7 @@
 #define NEWS_TICKS 250 /* the console tells the counter every five seconds */
 #define LINE_BYTES 1024
 #define WORDS_MAX 16
+#define PROGRAM_BYTES 8192 /* all its words */
 #define PORT_SSH 22
 #define PORT_HTTP 8080
 #define CARD "eth0"
@@ -235,6 +240,59 @@ static void answer_console(char *line) {
         say(fd, "console: %s\r\n", line);
 }
 
+static int append_hex(const char *path, const char *hex) {
+    FILE *file = fopen(path, "ae");
+    if (!file)
+        return 1;
+    for (; hex[0] && hex[1]; hex += 2)
+        fputc((int)strtoul((char[]){hex[0], hex[1], '\0'}, NULL, 16), file);
+    return fclose(file) != 0;
+}
+
+static int read_hex(const char *path, long offset, char *text, size_t bytes) {
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return 1;
+    int status = fseek(file, offset, SEEK_SET) != 0, byte;
+    for (size_t used = 0; status == 0 && used + 3 <= bytes && (byte = fgetc(file)) != EOF; used += 2)
+        snprintf(text + used, 3, "%02x", (unsigned char)byte);
+    fclose(file);
+    return status;
+}
+
+static void become_program(void) {
+    static char block[PROGRAM_BYTES];
+    char *words[WORDS_MAX + 1] = {0};
+    const char *streams[] = {"/stdin", "/stdout", "/stderr"};
+    ssize_t length = read(open("/words", O_RDONLY | O_CLOEXEC), block, sizeof block - 1);
+    size_t count = 0;
+    for (ssize_t at = 0; at < length && count < WORDS_MAX; at += (ssize_t)strlen(block + at) + 1)
+        words[count++] = block + at;
+    for (int fd = 0; fd < 3; fd++)
+        dup2(open(streams[fd], O_RDWR | O_CREAT | O_CLOEXEC, 0600), fd);
+    setenv("PATH", "/bin", 1);
+    if (words[0])
+        execvp(words[0], words);
+    _exit(127);
+}
+
+static int run_program(void) {
+    int status = 0;
+    pid_t pid = fork();
+    if (pid == 0)
+        become_program();
+    if (pid < 0 || waitpid(pid, &status, 0) != pid)
+        return 1;
+    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+static int clear_program(void) {
+    const char *paths[] = {"/words", "/stdin", "/stdout", "/stderr"};
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++)
+        unlink(paths[i]);
+    return 0;
+}
+
 /* Exit status of a command as a shell has it; its output in text. */
 static int run_command(int count, char **words, char *text, size_t bytes) {
     const char *command = words[0];
@@ -251,6 +309,14 @@ static int run_command(int count, char **words, char *text, size_t bytes) {
         return 1;
     if (strcmp(command, "exit") == 0 && count == 2)
         return (int)(strtoul(words[1], NULL, 10) & 255);
+    if (strcmp(command, "append") == 0 && count == 3)
+        return append_hex(words[1], words[2]);
+    if (strcmp(command, "read") == 0 && count == 3)
+        return read_hex(words[1], strtol(words[2], NULL, 10), text, bytes);
+    if (strcmp(command, "run") == 0)
+        return run_program();
+    if (strcmp(command, "clear") == 0)
+        return clear_program();
     if (strcmp(command, "network") == 0 && count == 4) {
         if (set_network(words[1], words[2], words[3]))
             return 0;
@@ -309,6 +375,8 @@ int main(void) {
     guest.counter = 1;
     draw_boot_id();
     load_modules();
+    if (mount("tmpfs", "/run", "tmpfs", MS_NOSUID | MS_NODEV, "mode=755"))
+        give_up("mount /run");
     int local = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     set_flags(local, "lo", true);
     close(local);

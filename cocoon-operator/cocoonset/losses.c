@@ -3,6 +3,7 @@
 #include <stdarg.h>
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
@@ -10,6 +11,8 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "pods/live.h"
+
+#define FLUSH_RETRIES 2
 
 /* --- noting and storing ------------------------------------------------------------------------------------------- */
 
@@ -85,11 +88,31 @@ static void forget_departed(struct op_pass *pass) {
             op_notes_forget_departed(notes, i);
 }
 
+/* True when the set has changed, but not its guests or losses. The pass then has the new version. */
+CC_YIELDS static bool catch_up(struct op_pass *pass) {
+    const struct cc_object_meta *meta = &pass->set->base.meta;
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *live = NULL;
+    if (cc_kube_get(pass->controller->options.kube,
+                    &(struct cc_kube_ref){&cc_cocoonset_resource, meta->namespace, meta->name, NULL}, &json,
+                    NULL) != 0 ||
+        cc_cocoonset_decode(json, &live, NULL) != 0)
+        return false;
+    json_t *changes cc_cleanup(cc_json_decref_p) =
+        cc_cocoonset_status_patch(&pass->set->status, &cc_cocoonset_of(live)->status);
+    bool is_same = cc_text_equal(live->meta.uid, meta->uid) && !cc_json_path(changes, "status", "guests", NULL) &&
+                   !cc_json_path(changes, "status", "stateLosses", NULL);
+    cc_object_unref(live);
+    return is_same && op_pass_replace_set(pass, json, NULL) == 0;
+}
+
 /* When the response is lost the entry may be stored, and would then never be announced: twice is better than never. */
-CC_YIELDS static int store(struct op_pass *pass, struct cc_err *err) {
+CC_YIELDS static int store(struct op_pass *pass, int retries, struct cc_err *err) {
     size_t count;
     struct cc_loss_status *merged = merge_losses(pass, &count);
     int rc = op_pass_write_history(pass, merged, count, err);
+    while (rc == CC_CONFLICT && retries-- > 0 && catch_up(pass))
+        rc = op_pass_write_history(pass, merged, count, err);
     for (size_t i = 0; i < pass->new_loss_count && (rc == 0 || rc == CC_OUTCOME_UNKNOWN || rc == CC_TIMEOUT); i++)
         announce(pass, &pass->new_losses[i]);
     pass->new_loss_count = 0;
@@ -101,7 +124,8 @@ int op_losses_flush(struct op_pass *pass, struct cc_err *err) {
         return 0;
     for (size_t i = 0; i < pass->new_loss_count; i++)
         op_guests_remove(&pass->guests, pass->new_losses[i].pod_name);
-    int rc = store(pass, err);
+    /* These losses are this reconcile's own doing, and the next one could not tell their cause. */
+    int rc = store(pass, FLUSH_RETRIES, err);
     if (rc == 0)
         forget_departed(pass);
     return rc;
@@ -356,7 +380,7 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
         if (cc_pod_is_managed(pass->pods.items[i].pod))
             rc = observe_pod(pass, &pass->pods.items[i], &must_store, err);
     if (rc == 0 && (must_store || pass->new_loss_count > 0))
-        rc = store(pass, err);
+        rc = store(pass, 0, err);
     if (rc == 0)
         forget_departed(pass);
     else
@@ -365,7 +389,7 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
 }
 
 int op_losses_store(struct op_pass *pass, struct cc_err *err) {
-    int rc = store(pass, err);
+    int rc = store(pass, 0, err);
     if (rc != 0)
         pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
     return rc;

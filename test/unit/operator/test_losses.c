@@ -375,6 +375,8 @@ static void a_step_names_the_cause(void *arg) {
     op_pass_list_pods(&pass, false);
     ck_assert_int_eq(op_losses_observe(&pass, &t.err), 0);
     op_loss_record(&pass, "demo-0", VM_M, OP_LOSS_IMAGE_CHANGED, "it was of image %s", IMG);
+    /* Another controller writes the set meanwhile. */
+    ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'status':{'service':{'message':'new'}}}"));
     ck_assert_int_eq(op_conclude(&pass, 0, &t.result, &t.err), 0);
     op_pass_done(&pass);
     op_edit_spec(&t, 3, "{" AGENT ",'hibernatePolicy':'release'}");

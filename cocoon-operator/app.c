@@ -33,6 +33,7 @@
 #include "obs/metrics.h"
 #include "oci/http_registry.h"
 #include "pods/unread.h"
+#include "service/controller.h"
 #include "snapshot/controller.h"
 
 #define PROGRAM "cocoon-operator"
@@ -64,6 +65,7 @@ struct app {
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_hosts *hosts;
+    struct op_service *service;
     struct op_snapshot *snapshot;
     const char *lease_namespace, *identity;
     const char *cluster_id; /* NULL = unknown */
@@ -257,6 +259,15 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .has_registry = app->has_registry,
     };
     app->hosts = op_hosts_new(app->loop, &hosts);
+    struct op_service_options service = {
+        .kube = &app->kube,
+        .sets = app->sets,
+        .pods = app->pods,
+        .events = app->events,
+        .metrics = app->metrics,
+        .activator_namespace = app->options->activator_namespace,
+    };
+    app->service = op_service_new(app->loop, &service);
     struct op_snapshot_options snapshot = {
         .kube = &app->kube,
         .sets = app->sets,
@@ -374,6 +385,10 @@ CC_YIELDS static int run_hosts(void *arg, struct cc_err *err) {
     return op_hosts_run(((struct app *)arg)->hosts, err);
 }
 
+CC_YIELDS static int run_service(void *arg, struct cc_err *err) {
+    return op_service_run(((struct app *)arg)->service, err);
+}
+
 CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
     return op_snapshot_run(((struct app *)arg)->snapshot, err);
 }
@@ -385,6 +400,7 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "cocoonsets", run_cocoonset, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "hosts", run_hosts, app, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
     if (app->snapshot)
         cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
@@ -450,6 +466,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_cache_free(app->hibernations);
     cc_cache_free(app->snapshots);
     op_snapshot_free(app->snapshot);
+    op_service_free(app->service);
     op_hosts_free(app->hosts);
     op_hibernation_free(app->hibernation);
     op_cocoonset_free(app->cocoonset);

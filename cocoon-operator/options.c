@@ -25,6 +25,7 @@ static const struct flag flags[] = {
      offsetof(struct op_options, hibernation_concurrency)},
     {"cluster-id", "CLUSTER_ID", FLAG_TEXT, offsetof(struct op_options, cluster_id)},
     {"guard-namespace", "GUARD_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, guard_namespace)},
+    {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, activator_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_TEXT, offsetof(struct op_options, discard_retention)},
     {"kubeconfig", NULL, FLAG_TEXT, offsetof(struct op_options, kubeconfig)},
 };
@@ -33,6 +34,7 @@ const char *op_options_usage(void) {
     return "usage: cocoon-operator [flags]\n"
            "       cocoon-operator apply-crds [--check] [--kubeconfig FILE] DIRECTORY\n"
            "       cocoon-operator guard\n"
+           "       cocoon-operator activator [flags]\n"
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (METRICS_ADDR, default :8080)\n"
            "  --health-probe-bind-address ADDRESS  /healthz and /readyz, 0 = off (PROBE_ADDR, default :8081)\n"
            "  --leader-elect[=BOOL]                run only while holding the lease (LEADER_ELECT, default true)\n"
@@ -41,6 +43,7 @@ const char *op_options_usage(void) {
            "  --cluster-id ID                      owner recorded in snapshots (CLUSTER_ID, default kube-system's "
            "UID)\n"
            "  --guard-namespace NAME               of the pods that make a drain wait for VMs (GUARD_NAMESPACE)\n"
+           "  --activator-namespace NAME           of the pods that hold connections (ACTIVATOR_NAMESPACE)\n"
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
@@ -204,6 +207,10 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
         rc = cc_err_set(err, CC_INVALID,
                         "--guard-namespace (GUARD_NAMESPACE) is \"%s\": must be the name of a namespace",
                         options->guard_namespace);
+    if (rc == 0 && !cc_name_is_label_value(cc_text_or(options->activator_namespace, "")))
+        rc = cc_err_set(err, CC_INVALID,
+                        "--activator-namespace (ACTIVATOR_NAMESPACE) is \"%s\": must be the name of a namespace",
+                        options->activator_namespace);
     if (rc == 0 && op_options_discard_retention_s(options) < 0)
         rc = cc_err_set(err, CC_INVALID,
                         "--discard-retention (DISCARD_RETENTION) is \"%s\": must be a duration such as 24h, 90m or 0s, "

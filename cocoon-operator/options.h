@@ -20,6 +20,7 @@ struct op_options {
     int64_t hibernation_concurrency;
     const char *cluster_id;                /* NULL or "" = the UID of namespace kube-system */
     const char *guard_namespace;           /* NULL or "" = drains of hosts are not guarded */
+    const char *activator_namespace;       /* NULL or "" = no activator holds connections */
     const char *discard_retention;         /* NULL or "" = the default */
     const char *kubeconfig;                /* --kubeconfig, NULL when not given */
     const char *registry;                  /* OCI_REGISTRY as set, "" when unset */

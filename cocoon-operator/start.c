@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "activator/process.h"
 #include "aio/io.h"
 #include "aio/loop.h"
 #include "aio/signal.h"
@@ -15,6 +16,8 @@
 int op_main(int argc, char **argv) {
     if (argc > 1 && cc_text_equal(argv[1], "apply-crds"))
         return op_apply_crds_main(argc - 1, argv + 1);
+    if (argc > 1 && cc_text_equal(argv[1], "activator"))
+        return op_activator_main(argc - 1, argv + 1);
     if (argc == 2 && cc_text_equal(argv[1], "guard"))
         return op_guard_main();
     struct cc_arena arena;

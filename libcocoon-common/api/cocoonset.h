@@ -124,6 +124,8 @@ struct cc_service {
     size_t port_count;
     const char *message;          /* of the status */
     struct cc_wall holding_since; /* likewise; not set = connections go straight to the guest */
+    bool has_status;
+    size_t holding_port_count; /* in the status, including those of ports that the spec no longer has */
 };
 
 struct cc_cocoonset {

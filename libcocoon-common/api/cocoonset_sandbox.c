@@ -44,6 +44,8 @@ static void decode_service(const json_t *ports, const json_t *status, struct cc_
 
     ret->message = cc_api_text(status, "message", arena);
     ret->holding_since = cc_api_time(status, "holdingSince");
+    ret->has_status = status != NULL;
+    ret->holding_port_count = json_array_size(held);
     if (json_array_size(ports) == 0)
         return;
     size_t count = json_array_size(ports) < CC_SERVICE_PORTS_MAX ? json_array_size(ports) : CC_SERVICE_PORTS_MAX;

@@ -254,6 +254,8 @@ def man_pages():
                         ("kubectl-cocoon.1", [build / "kubectl-cocoon", "help"])):
         text = (ROOT / "packaging/man" / page).read_text().replace("\\-", "-")
         printed = subprocess.run(words, capture_output=True, text=True, check=True).stdout
+        if page == "cocoon-operator.8":
+            printed += subprocess.run([words[0], "activator", "--help"], capture_output=True, text=True, check=True).stdout
         problems += [f"{page} lacks {flag}" for flag in sorted(set(re.findall(r"--[a-z][a-z-]+", printed))) if flag not in text]
         problems += [f"{page} has {flag}, which the program does not know" for flag in sorted(set(re.findall(r"--[a-z][a-z-]+", text)))
                      if flag not in printed]

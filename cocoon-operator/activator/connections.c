@@ -1,0 +1,154 @@
+#include "activator/connections.h"
+
+#include <unistd.h>
+#include <utlist.h>
+
+#include "activator/relay.h"
+#include "activator/sockets.h"
+#include "base/alloc.h"
+#include "obs/log.h"
+
+#define FDS_PER_CONNECTION 2
+#define UNWIND_MS 5000
+
+enum result { RELAYED, REFUSED, OVER_LIMIT, TIMED_OUT, SHUT_DOWN, RESULT_COUNT };
+static const char *const result_names[RESULT_COUNT] = {"relayed", "refused", "over_limit", "timeout", "shutdown"};
+
+struct connection {
+    struct op_connections *all;
+    struct op_target *target;
+    int fd;
+    int32_t port;
+    struct cc_mono accepted;
+    struct cc_fiber *fiber;
+    struct connection *prev, *next;
+};
+
+struct op_connections {
+    struct cc_loop *loop;
+    const struct op_activator_options *options;
+    struct connection *list;
+    size_t count;
+    struct cc_event is_empty;
+    struct cc_metric *held, *results, *first_byte;
+    size_t held_count;
+};
+
+struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_activator_options *options,
+                                          struct cc_metrics *metrics) {
+    static const char *const no_labels[] = {NULL}, *const by_result[] = {"result", NULL};
+    static const double bounds[] = {0.01, 0.025, 0.05, 0.1, 0.15, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120};
+    struct op_connections *all = CC_NEW(struct op_connections);
+
+    all->loop = loop;
+    all->options = options;
+    cc_event_set(&all->is_empty);
+    all->held = cc_metrics_gauge(metrics, "cocoon_operator_activator_held_connections",
+                                 "Connections that wait for a guest.", no_labels);
+    all->results = cc_metrics_counter(metrics, "cocoon_operator_activator_connections_total",
+                                      "Accepted connections, by how their wait ended.", by_result);
+    all->first_byte = cc_metrics_histogram(metrics, "cocoon_operator_activator_first_byte_seconds",
+                                           "Time from accepting a connection to sending it the guest's first byte.",
+                                           no_labels, bounds, CC_ARRAY_LENGTH(bounds));
+    cc_metric_set(all->held, 0, NULL);
+    for (size_t i = 0; i < RESULT_COUNT; i++)
+        cc_metric_add(all->results, 0, &result_names[i]);
+    return all;
+}
+
+static void count_result(struct op_connections *all, enum result result) {
+    cc_metric_add(all->results, 1, &result_names[result]);
+}
+
+CC_NO_YIELD static void on_first_byte(void *ctx) {
+    const struct connection *connection = ctx;
+    cc_metric_observe(connection->all->first_byte, (double)(cc_now_mono().ns - connection->accepted.ns) / 1e9, NULL);
+}
+
+/* Nothing is read meanwhile: the client's bytes stay in the socket's buffer, and TCP stops it when that is full. */
+CC_YIELDS static int hold(struct connection *connection, int *ret_guest, struct cc_err *err) {
+    struct op_connections *all = connection->all;
+    CC_DEADLINE_MS(all->options->hold_timeout_s * 1000);
+
+    cc_metric_set(all->held, (double)++all->held_count, NULL);
+    int rc = op_target_connect(connection->target, connection->port, ret_guest, err);
+    cc_metric_set(all->held, (double)--all->held_count, NULL);
+    count_result(all, rc == 0 ? RELAYED : rc == CC_TIMEOUT ? TIMED_OUT : rc == CC_CANCELED ? SHUT_DOWN : REFUSED);
+    if (rc == CC_TIMEOUT)
+        cc_log_warn("connection reset after --hold-timeout", CC_KV("error", err->msg));
+    return rc;
+}
+
+static void end_socket(int fd, bool is_orderly) {
+    if (is_orderly)
+        close(fd);
+    else if (fd >= 0)
+        op_socket_reset(fd);
+}
+
+CC_YIELDS static void serve(void *arg) {
+    struct connection *connection = arg;
+    struct op_connections *all = connection->all;
+    const struct cc_cocoonset *set = connection->target->set;
+    struct cc_err err = {0};
+    int guest = -1;
+
+    cc_fiber_context_set("namespace", set ? set->base.meta.namespace : NULL);
+    cc_fiber_context_set("name", set ? set->base.meta.name : NULL);
+    int rc = hold(connection, &guest, &err);
+    if (rc == 0)
+        rc = op_relay(connection->fd, guest, on_first_byte, connection, &err);
+    if (rc != 0)
+        cc_log_debug("connection reset", CC_KV("error", err.msg));
+    end_socket(guest, rc == 0);
+    end_socket(connection->fd, rc == 0);
+    connection->target->connections--;
+    op_target_unref(connection->target);
+    DL_DELETE(all->list, connection);
+    free(connection);
+    if (--all->count == 0)
+        cc_event_set(&all->is_empty);
+}
+
+static bool start(struct op_connections *all, int fd, struct op_target *target, int32_t port) {
+    struct connection *connection = CC_NEW(struct connection);
+    *connection = (struct connection){.all = all, .fd = fd, .port = port, .accepted = cc_now_mono()};
+    connection->fiber = cc_fiber_start(all->loop, "connection", serve, connection);
+    if (!connection->fiber) {
+        free(connection);
+        return false;
+    }
+    cc_fiber_detach(connection->fiber);
+    connection->target = op_target_ref(target);
+    target->connections++;
+    DL_APPEND(all->list, connection);
+    all->count++;
+    cc_event_clear(&all->is_empty);
+    return true;
+}
+
+void op_connections_add(struct op_connections *all, int take_fd, struct op_target *target, int32_t port,
+                        size_t spare_fds) {
+    bool has_room = target && target->connections < (size_t)all->options->max_connections_per_set &&
+                    all->count < (size_t)all->options->max_connections && all->count < spare_fds / FDS_PER_CONNECTION;
+    if (has_room && start(all, take_fd, target, port))
+        return;
+    count_result(all, target ? OVER_LIMIT : REFUSED);
+    op_socket_reset(take_fd);
+}
+
+int op_connections_drain(struct op_connections *all, struct cc_err *err) {
+    return cc_event_wait(&all->is_empty, err);
+}
+
+void op_connections_free(struct op_connections *all) {
+    if (!all)
+        return;
+    for (struct connection *connection = all->list; connection; connection = connection->next)
+        cc_fiber_cancel(connection->fiber);
+    while (all->count > 0) {
+        CC_SHIELD_MS(UNWIND_MS);
+        cc_ignore(op_connections_drain(all, NULL), "the loop checks the count");
+    }
+    free(all);
+}

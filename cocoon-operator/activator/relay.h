@@ -1,0 +1,16 @@
+/* Copies bytes between two connected sockets. */
+#ifndef OP_ACTIVATOR_RELAY_H
+#define OP_ACTIVATOR_RELAY_H
+
+#include "base/attributes.h"
+#include "base/error.h"
+
+#define OP_RELAY_BUFFER_BYTES 16384 /* for each direction */
+
+/* Runs until both directions have ended; the end of one is passed on as a half-close. The sockets are non-blocking and
+ * stay the caller's. on_first_byte (may be NULL) is called once, when the client has been sent its first byte.
+ * UNAVAILABLE when a peer has reset its connection; CANCELED; TIMEOUT. */
+CC_YIELDS CC_MUST_USE int op_relay(int client, int guest, CC_NO_YIELD void (*on_first_byte)(void *ctx), void *ctx,
+                                   struct cc_err *err);
+
+#endif

@@ -1,0 +1,19 @@
+/* The activator's TCP sockets: IPv4, non-blocking, with keepalive and without Nagle's delay. The caller closes them. */
+#ifndef OP_ACTIVATOR_SOCKETS_H
+#define OP_ACTIVATOR_SOCKETS_H
+
+#include <stdint.h>
+
+#include "base/attributes.h"
+#include "base/error.h"
+
+/* receive_bytes: the kernel's buffer for each accepted connection. INVALID for a malformed address, otherwise the
+ * errors of cc_err_errno. */
+CC_MUST_USE int op_socket_listen(const char *address, int32_t port, int32_t receive_bytes, int *ret,
+                                 struct cc_err *err);
+/* Errors as above; CANCELED; TIMEOUT at the scope's deadline. */
+CC_YIELDS CC_MUST_USE int op_socket_connect(const char *address, int32_t port, int *ret, struct cc_err *err);
+/* Closes it so that the peer sees an error, not an empty response. */
+void op_socket_reset(int fd);
+
+#endif

@@ -1,0 +1,26 @@
+/* One reconcile of a set's Service. */
+#ifndef OP_SERVICE_RECONCILE_H
+#define OP_SERVICE_RECONCILE_H
+
+#include "kube/work_queue.h"
+#include "service/controller.h"
+#include "service/holding_ports.h"
+
+#define OP_EVENT_SERVICE_FAILED "ServiceFailed"
+/* No watch reports that a right was granted, or that somebody else's Service is gone. */
+#define OP_SERVICE_RETRY_MS 60000
+
+struct op_service_context {
+    struct op_service_options options;
+    struct cc_cache *services, *slices;
+    struct cc_cache *activators; /* NULL = there is no activator */
+    struct op_holding_ports ports;
+    struct cc_err denial; /* code 0 = the caches above are synced; otherwise why the operator may not list */
+};
+
+/* key: of the set, which may be gone. What the API server refuses goes into the set's status; other errors of
+ * kube/client.h are returned. */
+CC_YIELDS CC_MUST_USE int op_service_reconcile(struct op_service_context *context, const char *key,
+                                               struct cc_reconcile_result *ret, struct cc_err *err);
+
+#endif

@@ -60,6 +60,21 @@ operator:
     # always allowed.
     metricsFrom: []
 
+# Holds connections to the Service of an idle CocoonSet, and wakes the set. It has the operator's image and log settings.
+activator:
+  enabled: false
+  replicas: 2
+  maxConnections: 2048        # held or relayed by one replica
+  maxConnectionsPerSet: 256
+  bufferBytes: 65536          # of a held connection; the client then has to wait
+  holdTimeoutSeconds: 120     # also for how long a stopping replica waits for its connections
+  resources:
+    requests: {cpu: 50m, memory: 32Mi}
+    limits: {memory: 512Mi}   # socket buffers count
+  podAnnotations: {}
+  nodeSelector: {}            # default: the operator's. Its pods must be able to reach the guests' addresses
+  tolerations: []             # default: the operator's
+
 node:
   # vk-cocoon as a DaemonSet. Turn it off where it runs as a systemd service of the hosts.
   enabled: true

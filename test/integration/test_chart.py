@@ -26,9 +26,13 @@ OPERATOR, AGENT = "system:serviceaccount:cocoon-system:cocoon-operator", "system
 # The operator's permissions for drains of hosts. test_hosts.py shows that each is used.
 USED_FOR_HOSTS = [("nodes", "get"), ("nodes", "patch"), ("pods/eviction", "create"), ("podtemplates", "get"),
                   ("poddisruptionbudgets", "create"), ("poddisruptionbudgets", "delete")]
+# Its permissions for spec.service. test_activator.py shows that each is used.
+USED_FOR_SERVICES = [(resource, verb) for resource, change in (("services", "patch"), ("endpointslices", "update"))
+                     for verb in ("get", "list", "watch", "create", change, "delete")]
 # Rights that the flows below do not use, each with the reason for granting it.
 UNUSED = {
     **{(OPERATOR, *permission): "test_hosts" for permission in USED_FOR_HOSTS},
+    **{(OPERATOR, *permission): "test_activator" for permission in USED_FOR_SERVICES},
     (OPERATOR, "cocoonsets/finalizers", "update"): "asked by OwnerReferencesPermissionEnforcement inside the API server, which "
                                                    "is on here: without the right no pod is created",
     (OPERATOR, "leases", "create"): "leader election, which needs a Pod: make e2e",
@@ -395,11 +399,11 @@ OFFLINE = ("test_examples_lint_and_render", "test_every_namespace_is_there_or_ma
            "test_alerts_and_dashboard_use_what_the_daemons_export", "test_wrong_values_fail_with_the_schemas_words")
 
 
-def audit_flags(directory):
+def audit_flags(directory, users=(OPERATOR, AGENT)):
     policy = directory / "audit-policy.json"
     policy.write_text(json.dumps({
         "apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"],
-        "rules": [{"level": "Metadata", "users": [OPERATOR, AGENT]}, {"level": "None"}]}))
+        "rules": [{"level": "Metadata", "users": users}, {"level": "None"}]}))
     return (f"--allow-privileged=true --audit-policy-file={policy} --audit-log-path={directory}/audit.log "
             "--enable-admission-plugins=OwnerReferencesPermissionEnforcement")
 

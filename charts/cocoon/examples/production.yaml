@@ -7,6 +7,8 @@ operator:
   networkPolicy:
     metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+activator:
+  enabled: true
 node:
   pool: gpu
   snapshotCpuClass: n2-cascade-lake-v1

@@ -12,6 +12,16 @@ app.kubernetes.io/component: controller
 {{ include "cocoon.labels" . }}
 {{- end }}
 
+{{- define "cocoon.activator.labels" -}}
+app.kubernetes.io/name: cocoon-activator
+app.kubernetes.io/component: activator
+{{ include "cocoon.labels" . }}
+{{- end }}
+
+{{- define "cocoon.activator.enabled" -}}
+{{- if (.Values.activator | default dict).enabled }}yes{{ end -}}
+{{- end }}
+
 {{- define "cocoon.node.labels" -}}
 app.kubernetes.io/name: vk-cocoon
 app.kubernetes.io/component: node-agent

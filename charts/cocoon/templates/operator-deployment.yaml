@@ -62,6 +62,9 @@ spec:
         {{- if include "cocoon.followsHosts" . }}
         - {name: GUARD_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- end }}
+        {{- if include "cocoon.activator.enabled" . }}
+        - {name: ACTIVATOR_NAMESPACE, value: {{ .Release.Namespace | quote }}}
+        {{- end }}
         {{- with $o.discardRetention }}
         - {name: DISCARD_RETENTION, value: {{ . | quote }}}
         {{- end }}

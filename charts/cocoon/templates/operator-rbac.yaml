@@ -46,6 +46,13 @@ rules:
 - apiGroups: [apps]
   resources: [controllerrevisions]
   verbs: [get, create]
+# The Service of a set with spec.service, and its endpoints.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [get, list, watch, create, update, delete]
 # Hosts and their virtual Nodes: passes on a cordon, and sets the annotations that keep autoscalers from removing a host.
 - apiGroups: [""]
   resources: [nodes]

@@ -338,7 +338,7 @@ def run_case(cluster, function):
     return True
 
 
-def run_suite(side_by_side, alone=(), prepare=lambda cluster: None):
+def run_suite(side_by_side, alone=(), prepare=lambda cluster: None, cluster_class=SharedCluster):
     """Runs functions of a Case, in the network namespace of enter_namespace(), and returns the exit status. Those in
     `alone` follow one by one and may restart the operator. Words on the command line choose cases."""
     unknown = set(sys.argv[1:]) - {function.__name__ for function in [*side_by_side, *alone]}
@@ -348,7 +348,7 @@ def run_suite(side_by_side, alone=(), prepare=lambda cluster: None):
     def chosen(functions):
         return [function for function in functions if function.__name__ in sys.argv[1:] or not sys.argv[1:]]
 
-    cluster, results, is_complete = SharedCluster(tempfile.mkdtemp(prefix="cocoon-cases-")), [], False
+    cluster, results, is_complete = cluster_class(tempfile.mkdtemp(prefix="cocoon-cases-")), [], False
     try:
         prepare(cluster)
         cluster.start_servers()

@@ -16,12 +16,13 @@ import time
 
 from machine import HOST, VMHost, Machine, enter_machine, why_not  # noqa: E402
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cluster import REPO, Mismatch, wait  # noqa: E402
+from cluster import IMAGE, REPO, Mismatch, wait  # noqa: E402
 from scenario import Scenario, describe_failure, expect  # noqa: E402
 
 CHART = REPO / "charts/cocoon"
 PREFIX, TAG = "localhost/cocoonstack", "e2e"
 OPERATOR, AGENT = "system:serviceaccount:cocoon-system:cocoon-operator", "system:serviceaccount:cocoon-node:vk-cocoon"
+ACTIVATOR = "system:serviceaccount:cocoon-system:cocoon-activator"
 JOBS = ["system:serviceaccount:cocoon-system:cocoon-apply-crds", "system:serviceaccount:cocoon-system:cocoon-test"]
 STARTED = time.monotonic()
 PATIENCE = int(os.environ.get("E2E_PATIENCE", "120"))
@@ -246,8 +247,8 @@ class Walk:
     def incremental_snapshots(self):
         """The node writes v3, and the operator's container has the space to convert it when the set is deleted."""
         m = self.machine
-        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values, "--set", "node.snapshotFormat=v3",
-                  "--wait", "--timeout", "180s")
+        self.helm("upgrade", "cocoon", CHART, "-n", "cocoon-system", "-f", self.values,
+                  "--set", "node.snapshotFormat=v3,activator.enabled=true", "--wait", "--timeout", "180s")
         self.rolled_out("daemonset/vk-cocoon", "cocoon-node")
         m.kubectl("create", "namespace", "examples-v3")
         m.kubectl("apply", "-n", "examples-v3", "-f", str(REPO / "examples/minimal.yaml"))
@@ -259,6 +260,26 @@ class Walk:
         expect("format", m.manifest(vm, "hibernate")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v3+json")
         m.kubectl("delete", "cocoonset", "minimal", "-n", "examples-v3", "--timeout=120s")
         expect("format of :latest", m.manifest(vm, "latest")[0]["artifactType"], "application/vnd.cocoonstack.snapshot.v2+json")
+
+    def wake_on_a_connection(self):
+        """Through kube-proxy. The previous stage's upgrade has enabled the activator."""
+        m, namespace = self.machine, "examples-wake"
+        m.kubectl("create", "namespace", namespace)
+        m.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "web", "namespace": namespace},
+                 "spec": {"snapshotPolicy": "never", "agent": {"image": IMAGE, "mode": "run"}, "idle": {"suspendAfter": "10s"},
+                          "service": {"ports": [{"port": 80, "targetPort": 8080}]}}})
+        address = wait("the Service", PATIENCE, lambda: m.get("service", "web", "-n", namespace), 0.3)["spec"]["clusterIP"]
+
+        def boot_id(seconds):
+            return subprocess.run(["curl", "-sSf", "--noproxy", "*", "--max-time", str(seconds), f"http://{address}/state"],
+                                  check=True, capture_output=True, text=True).stdout.split()[1]
+        before = wait("the guest answers", PATIENCE, lambda: boot_id(3), 0.3)
+        wait("the set is suspended", PATIENCE, lambda: m.cocoonset("web", namespace)["status"]["phase"] == "Suspended", 0.5)
+        expect("reason and VMs", (m.cocoonset("web", namespace)["status"]["suspendReason"], self.pids()), ("Idle", {}))
+        begin = time.monotonic()
+        expect("boot id in the response to one curl", boot_id(PATIENCE), before)
+        say(f"  woken by curl in {time.monotonic() - begin:.2f} s")
+        m.kubectl("delete", "cocoonset", "web", "-n", namespace, "--timeout=120s")
 
     def no_request_was_denied(self):
         """Except while the release is uninstalled, when its roles go first: the Lease, the event about it, and the reads
@@ -287,12 +308,12 @@ class Walk:
 STAGES = ("install", "main_job", "examples", "upgrade_of_the_schema", "agent_restarts", "the_host_shuts_down",
           "the_host_is_drained", "operator_restarts_amid_a_suspend",
           "a_node_without_the_binary", "a_missing_secret", "uninstall", "install_again", "incremental_snapshots",
-          "no_request_was_denied")
+          "wake_on_a_connection", "no_request_was_denied")
 
 
 def start(machine):
     say("etcd, kube-apiserver, controller-manager, scheduler, registry")
-    machine.start_control_plane([OPERATOR, AGENT, *JOBS])
+    machine.start_control_plane([OPERATOR, AGENT, ACTIVATOR, *JOBS])
     say("containerd and the images")
     machine.start_containerd()
     for line in machine.load_images(PREFIX, TAG).splitlines():

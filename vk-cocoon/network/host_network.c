@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "http/client.h"
+#include "network/file_watch.h"
 #include "network/icmp.h"
 #include "network/lease_file.h"
 #include "network/mac.h"
@@ -24,6 +25,7 @@
 struct vk_host_network {
     struct cc_loop *loop;
     struct vk_lease_file *leases;   /* NULL = no lease file */
+    struct vk_file_watch *changes;  /* of that file */
     struct cc_http_client *control; /* NULL = off */
     bool can_ping;
 };
@@ -33,8 +35,10 @@ struct vk_host_network *vk_host_network_new(struct cc_loop *loop, const struct v
     struct cc_err err;
 
     network->loop = loop;
-    if (!cc_text_is_empty(options->leases_path))
+    if (!cc_text_is_empty(options->leases_path)) {
         network->leases = vk_lease_file_new(options->leases_path);
+        network->changes = vk_file_watch_new(options->leases_path);
+    }
     if (!cc_text_is_empty(options->control_socket))
         network->control = cc_http_client_new(loop, &(struct cc_http_client_options){
                                                         .user_agent = "vk-cocoon",
@@ -53,6 +57,7 @@ void vk_host_network_free(struct vk_host_network *network) {
     if (!network)
         return;
     vk_lease_file_free(network->leases);
+    vk_file_watch_free(network->changes);
     cc_http_client_free(network->control);
     free(network);
 }
@@ -63,6 +68,14 @@ static int network_lease(void *ctx, const char *mac, struct cc_arena *arena, con
     if (!network->leases)
         return cc_err_set(err, CC_UNSUPPORTED, "no lease file is configured");
     return vk_lease_file_lookup(network->leases, mac, cc_loop_now_wall(network->loop), arena, ret_ip, err);
+}
+
+static int network_await_leases(void *ctx, struct cc_err *err) {
+    struct vk_host_network *network = ctx;
+
+    if (!network->changes)
+        return cc_err_set(err, CC_UNSUPPORTED, "no lease file is configured");
+    return vk_file_watch_wait(network->changes, err);
 }
 
 static int read_answer(struct cc_http_response *response, const char *mac, struct cc_err *err) {
@@ -170,6 +183,7 @@ static int network_tcp_banner(void *ctx, const char *ip, int port, const char *s
 
 static const struct vk_network_ops network_ops = {
     .lease = network_lease,
+    .await_leases = network_await_leases,
     .release = network_release,
     .ping = network_ping,
     .tcp_connect = network_tcp_connect,

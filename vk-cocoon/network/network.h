@@ -14,6 +14,9 @@ struct vk_network_ops {
      * error, never "no lease" (06 9.1). Does not yield. */
     CC_NO_YIELD int (*lease)(void *ctx, const char *mac, struct cc_arena *arena, const char **ret_ip,
                              struct cc_err *err);
+    /* Waits until the leases may have changed since the previous call returned; for one fiber at a time. NULL = they
+     * can only be polled. */
+    CC_YIELDS int (*await_leases)(void *ctx, struct cc_err *err);
     /* DELETE of one lease over the control socket; absent = success. 5 s of its own. */
     CC_YIELDS int (*release)(void *ctx, const char *mac, struct cc_err *err);
     /* One echo request and its reply from that address, until the scope's deadline. */

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "provider/host/address.h"
 #include "provider/monitor/activity.h"
+#include "provider/monitor/new_leases.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
 #include "provider/ops/capture.h"
@@ -64,6 +65,8 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
 void vk_provider_start(struct vk_provider *provider) {
     vk_snapshots_on_transfer(provider->options.snapshots, vk_report_transfer, provider);
     vk_task_start(provider, "vm events", vk_vm_events_loop, provider, NULL);
+    if (provider->options.network.has_leases && provider->options.network.ops->await_leases)
+        vk_task_start(provider, "new leases", vk_new_leases_loop, provider, NULL);
     vk_task_start(provider, "lifecycle flush", vk_flush_loop, provider, NULL);
     vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);
     vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);

@@ -14,6 +14,7 @@
 #include "base/buf.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "network/file_watch.h"
 #include "network/host_network.h"
 #include "network/icmp.h"
 #include "network/mac.h"
@@ -424,6 +425,45 @@ START_TEST(network__ping) {
 }
 END_TEST
 
+static void write_empty(const char *path) {
+    FILE *file = fopen(path, "w");
+
+    ck_assert_ptr_nonnull(file);
+    fclose(file);
+}
+
+static int wait_briefly(struct vk_file_watch *watch) {
+    CC_DEADLINE_MS(300);
+    return vk_file_watch_wait(watch, NULL);
+}
+
+static void watch_a_file(void *argument CC_UNUSED) {
+    char directory[] = "/tmp/cocoon-watch-XXXXXX", path[64], other[64];
+
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+    snprintf(path, sizeof path, "%s/leases.json", directory);
+    snprintf(other, sizeof other, "%s/other", directory);
+    struct vk_file_watch *watch = vk_file_watch_new(path);
+
+    ck_assert_int_eq(vk_file_watch_wait(watch, NULL), 0);
+    write_empty(other);
+    ck_assert_int_eq(wait_briefly(watch), CC_TIMEOUT);
+    ck_assert_int_eq(rename(other, path), 0);
+    ck_assert_int_eq(vk_file_watch_wait(watch, NULL), 0);
+    write_empty(path);
+    ck_assert_int_eq(vk_file_watch_wait(watch, NULL), 0);
+    ck_assert_int_eq(unlink(path), 0);
+    ck_assert_int_eq(rmdir(directory), 0);
+    ck_assert_int_eq(vk_file_watch_wait(watch, NULL), 0);
+    ck_assert_int_eq(vk_file_watch_wait(watch, NULL), CC_NOT_FOUND);
+    vk_file_watch_free(watch);
+}
+
+START_TEST(file_watch__writes_renames_and_a_lost_directory) {
+    cc_test_run(watch_a_file, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("network_host_network");
     TCase *cases = tcase_create("network");
@@ -440,6 +480,7 @@ int main(void) {
     tcase_add_test(cases, network__tcp_probe);
     tcase_add_test(cases, network__banner);
     tcase_add_test(cases, network__ping);
+    tcase_add_test(cases, file_watch__writes_renames_and_a_lost_directory);
     suite_add_tcase(suite, cases);
 
     SRunner *runner = srunner_create(suite);

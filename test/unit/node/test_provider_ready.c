@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "provider/monitor/new_leases.h"
 #include "provider/publish/refresh.h"
+#include "provider/state/tasks.h"
 #include "support/node/provider_bench.h"
 
 #define POD(os, backend, mode)                                                                                         \
@@ -302,6 +304,34 @@ static void late_lease(struct provider_bench *bench) {
 }
 BENCH_TEST(late_lease)
 
+static struct cc_event leases_changed;
+
+static int await_leases(void *ctx CC_UNUSED, struct cc_err *err) {
+    int rc = cc_event_wait(&leases_changed, err);
+
+    cc_event_clear(&leases_changed);
+    return rc;
+}
+
+static void new_lease_needs_no_poll(struct provider_bench *bench) {
+    static struct vk_network_ops ops;
+
+    ops = *bench->provider->options.network.ops;
+    ops.await_leases = await_leases;
+    bench->provider->options.network.ops = &ops;
+    vk_task_start(bench->provider, "new leases", vk_new_leases_loop, bench->provider, NULL);
+    provider_bench_publish(bench, N, "hibernate", 9, NULL, NULL, false);
+    fake_host_set_auto_lease(bench->host, false);
+    provider_bench_make(bench, "demo-0", CLONE_POD);
+    provider_bench_sleep(3050);
+    ck_assert_str_eq(state(bench), "creating");
+    give_lease(bench);
+    cc_event_set(&leases_changed);
+    ck_assert_int_eq(cc_sleep_ms(5, NULL), 0);
+    expect_ready(bench);
+}
+BENCH_TEST(new_lease_needs_no_poll)
+
 static void late_lease_after_a_restart(struct provider_bench *bench) {
     wake_without_a_lease(bench);
     provider_bench_restart(bench);
@@ -504,6 +534,7 @@ int main(void) {
     tcase_add_test(tcase, ready__failed_push_does_not_end_the_setup);
     tcase_add_test(tcase, ready__failed_push_and_restart_do_not_end_the_setup);
     tcase_add_test(tcase, ready__late_lease);
+    tcase_add_test(tcase, ready__new_lease_needs_no_poll);
     tcase_add_test(tcase, ready__late_lease_after_a_restart);
     tcase_add_test(tcase, ready__late_lease_does_not_hide_a_failed_hibernate);
     tcase_add_test(tcase, ready__late_setup);

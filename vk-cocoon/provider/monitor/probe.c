@@ -84,6 +84,7 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
 static bool judge(struct vk_probe *probe, const struct outcome *outcome) {
     bool was_ready = probe->ready;
 
+    probe->lacks_address = outcome->has_no_address;
     if (outcome->ready) {
         probe->failures = 0;
         probe->ready = true;
@@ -127,14 +128,26 @@ static void report_silence(struct prober *prober, bool is_urgent) {
         prober->check_due = cc_mono_add_ms(now, SILENT_CHECK_MS);
 }
 
+/* False when this prober is to end. */
+static bool await_turn(const struct prober *prober) {
+    struct vk_entry *entry = prober->entry;
+    struct cc_scope interval cc_cleanup(cc_scope_close);
+
+    cc_scope_open(&interval, 0, false);
+    interval.deadline = (struct cc_mono){cc_now_mono().ns + entry->probe.interval_ns};
+    if (cc_event_wait(&entry->is_probe_due, NULL) == CC_CANCELED || entry->probe.serial != prober->serial)
+        return false;
+    cc_event_clear(&entry->is_probe_due);
+    return true;
+}
+
 static void run(void *argument) {
     struct prober *prober = argument;
     struct vk_entry *entry = prober->entry;
     struct vk_probe *probe = &entry->probe;
     struct outcome outcome;
 
-    while (cc_sleep_until((struct cc_mono){cc_now_mono().ns + probe->interval_ns}, NULL) == 0 &&
-           probe->serial == prober->serial && probe_once(entry, &outcome) && probe->serial == prober->serial) {
+    while (await_turn(prober) && probe_once(entry, &outcome) && probe->serial == prober->serial) {
         bool is_flip = judge(probe, &outcome);
 
         if (is_flip)
@@ -163,6 +176,11 @@ void vk_probe_start(struct vk_entry *entry) {
     *prober = (struct prober){vk_entry_pin(entry), serial, cc_mono_add_ms(cc_now_mono(), SILENT_CHECK_MS)};
     report_silence(prober, outcome.is_unmet);
     vk_task_start(entry->provider, "pod probe", run, prober, prober_free);
+}
+
+void vk_probe_now(struct vk_entry *entry) {
+    entry->probe.interval_ns = 0;
+    cc_event_set(&entry->is_probe_due);
 }
 
 void vk_probe_stop(struct vk_entry *entry) {

@@ -7,6 +7,8 @@
 
 /* Probes once, then goes on in a fiber until the pod has no VM, or until the next call. */
 CC_YIELDS void vk_probe_start(struct vk_entry *entry);
+/* Ends the wait for the next probe, and starts its backoff again. Does not yield. */
+void vk_probe_now(struct vk_entry *entry);
 /* The guest counts as not ready from now on. */
 void vk_probe_stop(struct vk_entry *entry);
 

@@ -55,8 +55,9 @@ struct vk_inbox {
 
 struct vk_probe {
     bool active;
-    unsigned serial; /* a later probe has another one */
-    bool ready;      /* debounced */
+    unsigned serial;    /* a later probe has another one */
+    bool ready;         /* debounced */
+    bool lacks_address; /* at the latest probe */
     unsigned failures;
     int64_t interval_ns;
     char message[200];
@@ -150,6 +151,7 @@ struct vk_entry {
     struct vk_inbox inbox;         /* state/inbox.h */
     struct vk_activity activity;   /* monitor/activity.h */
     struct vk_probe probe;         /* monitor/probe.h */
+    struct cc_event is_probe_due;  /* likewise; it outlives each probe */
     char *lease_mac, *lease_ip;    /* host/address.h */
     struct vk_published published; /* publish/ */
     enum vk_slot slot;             /* monitor/push_queue.h */

@@ -23,6 +23,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <sys/file.h>
 #include <time.h>
 #include <unistd.h>
@@ -49,7 +50,34 @@ static long count_call(const char *verb) {
     return count;
 }
 
+static struct {
+    const char *path;
+    char verb[64];
+    struct timespec begin;
+} timed;
+
+static void log_duration(void) {
+    struct timespec end;
+    clock_gettime(CLOCK_MONOTONIC, &end);
+    FILE *log = fopen(timed.path, "ae");
+    if (!log)
+        return;
+    fprintf(log, "%s %.3f\n", timed.verb,
+            (double)(end.tv_sec - timed.begin.tv_sec) * 1e3 + (double)(end.tv_nsec - timed.begin.tv_nsec) / 1e6);
+    fclose(log);
+}
+
+/* With COCOON_SIM_TIMES, each call appends its verb and its milliseconds to that file when it exits. */
+static void time_call(const char *verb) {
+    timed.path = getenv("COCOON_SIM_TIMES");
+    snprintf(timed.verb, sizeof timed.verb, "%s", verb);
+    clock_gettime(CLOCK_MONOTONIC, &timed.begin);
+    if (timed.path)
+        atexit(log_duration);
+}
+
 static void log_call(const char *verb, long count, int argc, char **argv) {
+    time_call(verb);
     char path[PATH_BYTES];
     path_of(path, "%s/sim/call.log", root_dir());
     FILE *log = fopen(path, "ae");

@@ -36,13 +36,13 @@ void vk_file_watch_free(struct vk_file_watch *watch) {
 }
 
 static int begin(struct vk_file_watch *watch, struct cc_err *err) {
-    int fd cc_cleanup(cc_fd_close_p) = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    watch->fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    if (watch->fd >= 0 && inotify_add_watch(watch->fd, watch->directory, IN_CLOSE_WRITE | IN_MOVED_TO) >= 0)
+        return 0;
+    int rc = cc_err_errno(err, errno, "watch %s", watch->directory);
 
-    if (fd < 0 || inotify_add_watch(fd, watch->directory, IN_CLOSE_WRITE | IN_MOVED_TO) < 0)
-        return cc_err_errno(err, errno, "watch %s", watch->directory);
-    watch->fd = fd;
-    fd = -1;
-    return 0;
+    cc_fd_close_p(&watch->fd);
+    return rc;
 }
 
 /* An event without a name says that events were lost, or that the directory is gone. */

@@ -14,7 +14,7 @@
 static const struct {
     const char *before;
     struct op_port_claim claims[2];
-    int32_t published;
+    size_t published;
     const char *after;
     bool is_stored;
 } updates[] = {
@@ -32,7 +32,8 @@ static const struct {
 };
 
 START_TEST(ledger__updates) {
-    struct op_port_demand demand = {updates[_i].claims, 0, &updates[_i].published, 1};
+    int32_t published = (int32_t)updates[_i].published;
+    struct op_port_demand demand = {updates[_i].claims, 0, &published, 1};
     struct op_ledger *ledger = NULL;
 
     while (demand.claim_count < 2 && demand.claims[demand.claim_count].uid)

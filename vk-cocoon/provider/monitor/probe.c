@@ -129,7 +129,7 @@ static void report_silence(struct prober *prober, bool is_urgent) {
 }
 
 /* False when this prober is to end. */
-static bool await_turn(const struct prober *prober) {
+CC_YIELDS static bool await_turn(const struct prober *prober) {
     struct vk_entry *entry = prober->entry;
     struct cc_scope interval cc_cleanup(cc_scope_close);
 

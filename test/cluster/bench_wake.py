@@ -1,5 +1,7 @@
 """make bench, waking on a connection: the time to the first byte with a real node agent, and what 1,000 idle-suspended
 sets cost with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets."""
+import concurrent.futures
+import hashlib
 import json
 import os
 import sys
@@ -12,10 +14,11 @@ from bench import idle, memory, row
 from bench_scale import SET_PATH, percentile
 from cases import cocoonset
 from cluster import REPO, Mismatch, enter_namespace, wait
-from played_nodes import STARTED, PlayedNodes, follow
+from played_nodes import PODS, STARTED, PlayedNodes, follow
 
 WAKE_SETS = int(os.environ.get("BENCH_WAKE_SETS", "50"))
 IDLE_SETS = int(os.environ.get("BENCH_IDLE_SETS", "1000"))
+MODEL = "idle-model"
 
 
 class BenchCluster(ActivatorCluster):
@@ -32,7 +35,7 @@ class BenchCluster(ActivatorCluster):
 class IdleNodes(PlayedNodes):
     def start(self, pod):
         super().start(pod)
-        stored = self.api.must("GET", f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}")
+        stored = self.api.must("GET", f"{PODS}/{pod['metadata']['name']}")
         self.annotate(pod, activity=f"idle {STARTED} {stored['metadata']['annotations']['vm.cocoonstack.io/id']}")
 
 
@@ -52,9 +55,9 @@ def first_bytes(cluster):
 
     def bind(kind, pod):
         if kind == "ADDED" and pod["metadata"]["name"].startswith("wake-"):
-            cluster.api.must("POST", f"/api/v1/namespaces/default/pods/{pod['metadata']['name']}/binding", {
+            cluster.api.must("POST", f"{PODS}/{pod['metadata']['name']}/binding", {
                 "metadata": {"name": pod["metadata"]["name"]}, "target": {"kind": "Node", "name": node.name}})
-    follow(cluster.api, "/api/v1/namespaces/default/pods", bind)
+    follow(cluster.api, PODS, bind)
     create_idle_sets(cluster, names)
     totals = []
     for name in names:
@@ -80,9 +83,34 @@ def first_bytes(cluster):
     node.vk.stop()
 
 
+def vm_name(set_name):
+    return f"vk-default-{set_name}-0-" + hashlib.sha256(f"default/{set_name}-0".encode()).hexdigest()[:6]
+
+
+def copy_set(api, models, name):
+    """Stores a suspended set and its pod under another name; the played nodes add the snapshot and the pod's status."""
+    text = json.dumps(models).replace(vm_name(MODEL), vm_name(name)).replace(MODEL, name)
+    stored_set, pod = json.loads(text)
+    for found in (stored_set, pod):
+        found["metadata"] = {key: value for key, value in found["metadata"].items()
+                             if key in ("name", "labels", "annotations", "finalizers", "ownerReferences")}
+    pod["metadata"]["ownerReferences"][0]["uid"] = api.must("POST", SET_PATH, stored_set)["metadata"]["uid"]
+    api.merge(f"{SET_PATH}/{name}/status", {"status": {**stored_set["status"], "service": None}})
+    api.must("POST", PODS, pod)
+
+
 def idle_sets(cluster):
-    nodes = IdleNodes(cluster)
-    create_idle_sets(cluster, [f"idle-{number}" for number in range(IDLE_SETS)])
+    """One set goes idle, and the others are copies: a thousand suspends would keep the API server busy for minutes."""
+    api, nodes = cluster.api, IdleNodes(cluster)
+    create_idle_sets(cluster, [MODEL])
+    models = [api.must("GET", f"{SET_PATH}/{MODEL}"), api.must("GET", f"{PODS}/{MODEL}-0")]
+    with cluster.operator_stopped(), concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda number: copy_set(api, models, f"idle-{number}"), range(1, IDLE_SETS)))
+        wait("the pods are hibernated", 300, lambda: IDLE_SETS == sum(
+            "containerStatuses" in pod["status"] for pod in cluster.pods().values()), 2)
+    wait("every set is suspended and leads to the activator", 300, lambda: IDLE_SETS == sum(
+        (found["status"]["phase"], found["status"].get("suspendReason")) == ("Suspended", "Idle")
+        and {"holdingSince", "ports"} == set(found["status"].get("service", {})) for found in api.must("GET", SET_PATH)["items"]), 3)
     if nodes.problems:
         raise Mismatch(f"played nodes: {nodes.problems[:3]}")
     time.sleep(3)

@@ -323,11 +323,12 @@ static void answer_at_once(void *ctx, const struct fake_http_request *request, s
     fake_http_set_text(reply, "{\"kind\":\"Pod\",\"metadata\":{\"name\":\"a\"}}");
 }
 
-/* On a busy machine some requests stop waiting, so the bound is far above the usual four. */
-REAL_TEST(transport__a_burst_shares_its_connections) {
+#define BURST 40
+
+static int connections_of_a_burst(void) {
     struct fake_http_script script = {.handle = answer_at_once};
     struct fake_http *server = fake_http_start(&script);
-    struct cc_fiber *burst[40];
+    struct cc_fiber *burst[BURST];
     struct world w;
     char url[64];
 
@@ -340,9 +341,20 @@ REAL_TEST(transport__a_burst_shares_its_connections) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(burst); i++)
         cc_fiber_join(burst[i]);
     ck_assert_int_eq(ended_pod_requests, CC_ARRAY_LENGTH(burst));
-    ck_assert_int_lt(fake_http_connection_count(server), CC_ARRAY_LENGTH(burst));
+    int connections = (int)fake_http_connection_count(server);
     fake_http_stop(server);
     world_close(&w);
+    return connections;
+}
+
+/* Requests stop waiting for a connection when the process stalls, as it does under valgrind while code runs for the
+ * first time. Without sharing, every burst takes a connection for each request. */
+REAL_TEST(transport__a_burst_shares_its_connections) {
+    int connections = BURST;
+
+    for (int attempt = 0; attempt < 5 && connections >= BURST; attempt++)
+        connections = connections_of_a_burst();
+    ck_assert_int_lt(connections, BURST);
 }
 
 struct failover {

@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "cocoonset/evictions.h"
 #include "cocoonset/suspend.h"
+#include "cocoonset/unsuspend.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -72,9 +73,11 @@ CC_YIELDS static int carry_over(struct op_pass *pass, struct op_owned_pod *owned
     /* A first boot that is under way ends in a guest or in a failure. */
     if (!cc_pod_may_hold_guest(owned->pod))
         return 0;
-    /* A VM that has vanished never reports `hibernated`. Without the request its node brings up what is left of it. */
+    /* A VM that has vanished never reports `hibernated`. Without the request its node brings up what is left of it.
+     * A CocoonHibernation would put the request back at once, so the edit waits for that to end. */
     if (cc_pod_is_lifecycle_failed(owned->pod) && op_pod_reports_vm_gone(owned->pod))
-        return op_pass_hibernate_pod(pass, owned, false, err);
+        return op_is_cr_hibernated(pass, owned->pod->base.meta.name) ? 0
+                                                                     : op_pass_hibernate_pod(pass, owned, false, err);
     bool is_done = is_hibernated(owned->pod);
     int rc = is_done || !cc_pod_is_hibernating(owned->pod) ? op_pass_confirm_set(pass, err) : 0;
     if (rc == 0)

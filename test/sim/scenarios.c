@@ -252,6 +252,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"deleted-released", "a set is deleted while it sleeps without pods", 2, story_deleted_released},
     {"exits", "VMs stop and vanish", 1, story_exits},
     {"exit-amid-sleep", "a VM stops on its way to sleep", 1, story_exit_amid_sleep},
+    {"held-vm-gone", "a set is edited while a CocoonHibernation holds a pod without a VM", 1, story_held_vm_gone},
     {"reboot", "a host reboots under a family, awake and asleep", 1, story_reboot},
     {"orphans", "VMs whose pods went while their node agent was away", 1, story_orphans},
     {"away", "what is asked for changes while the node agent is away", 1, story_away},

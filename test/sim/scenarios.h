@@ -51,6 +51,7 @@ CC_YIELDS void story_drain_alone(struct sim_world *world);
 CC_YIELDS void story_drain_local(struct sim_world *world);
 CC_YIELDS void story_drain_unseen(struct sim_world *world);
 CC_YIELDS void story_shutdown(struct sim_world *world);
+CC_YIELDS void story_held_vm_gone(struct sim_world *world);
 CC_YIELDS void story_carried(struct sim_world *world);
 CC_YIELDS void story_orphaned(struct sim_world *world);
 CC_YIELDS void story_policy_unseen(struct sim_world *world);

@@ -61,6 +61,21 @@ void story_exit_amid_sleep(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The VM is gone when its node first sees the request to hibernate. */
+void story_held_vm_gone(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
+    world->nodes[0].restart_ms = 5000;
+    sim_daemon_kill(&world->nodes[0], "by the story");
+    stop_vm(world, "a-1", true);
+    sim_user_hibernate(world, "a-1", "Hibernate");
+    sim_sleep(world, 60000);
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'serviceAccountName':'agent'}}}");
+    sim_sleep(world, 60000);
+    sim_user_delete_hibernation(world, "a-1");
+    story_settle(world);
+    story_delete_set(world);
+}
+
 void story_reboot_host(struct sim_world *world) {
     world->nodes[0].restart_ms = 5000;
     sim_daemon_kill(&world->nodes[0], "by a reboot");

@@ -119,4 +119,11 @@ MUTANTS = [
                    " || is_marker_orphaned ||",
                    " ||")],
     },
+    {
+        "name": "edit-fights-a-hibernation",
+        "scenario": "held-vm-gone",
+        "why": "two controllers remove and restore the request to hibernate without end",
+        "edits": [(OP + "carry_over.c", "op_is_cr_hibernated(pass, owned->pod->base.meta.name) ? 0",
+                   'op_is_cr_hibernated(pass, "") ? 0')],
+    },
 ]

@@ -111,7 +111,7 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
     if (cc_text_equal(hibernate->digest, latest->digest) || is_superseded(hibernate, latest, deleted) ||
         cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM)))
         return 0;
-    int rc = may_be_newer(latest, deleted) ? put_tag(registry, vm_name, OP_TAG_PREVIOUS, latest, err) : 0;
+    int rc = may_be_newer(latest, deleted) ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err) : 0;
     if (rc != 0)
         return rc;
     return cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3)

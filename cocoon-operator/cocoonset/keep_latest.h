@@ -5,8 +5,6 @@
 #include "cocoonset/pass.h"
 
 #define OP_CLOCK_MARGIN_MS 300000 /* by which the clocks of nodes and API server may differ */
-/* A `:latest` that was replaced although it may have been the newer one. */
-#define OP_TAG_PREVIOUS "previous"
 
 /* Puts the snapshot of `<vm_name>:hibernate` under `:latest`, and reads the tag back. That is the same manifest, or for
  * format v3 a conversion to v2, which takes as long as a download and an upload. Writes nothing when `:hibernate` is

@@ -10,6 +10,7 @@
 
 #define CC_TAG_HIBERNATE "hibernate"
 #define CC_TAG_LATEST "latest"
+#define CC_TAG_PREVIOUS "previous" /* gave way to `:latest`, although it may be the newer one */
 /* Bases of incremental snapshots (oci/pages.h): of the VM's last hibernate, of the snapshot that its forks are cloned
  * from, and the prefix of the base of another tag. */
 #define CC_TAG_BASE "base"

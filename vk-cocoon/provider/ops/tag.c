@@ -2,10 +2,13 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/media_types.h"
 #include "oci/reference.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/push_base.h"
 #include "provider/publish/patch.h"
+
+#define CLOCK_MARGIN_S 5 /* a pod is created right after its predecessor's push, by another clock, in whole seconds */
 
 int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
@@ -54,6 +57,14 @@ const char *vk_tag_judge_owner(struct vk_op *op, const char *tag, const struct c
     return refusal ? cc_arena_printf(&op->arena, "snapshot %s:%s %s", op->spec.vm_name, tag, refusal) : NULL;
 }
 
+static bool is_of_later_pod(const struct vk_op *op, const struct cc_strmap *annotations) {
+    struct cc_wall pushed;
+
+    return !cc_text_equal(cc_strmap_get(annotations, CC_ANNOTATION_FROM_NODE), op->pod->node_name) &&
+           cc_rfc3339_parse(cc_strmap_text(annotations, CC_ANNOTATION_CREATED), &pushed) &&
+           pushed.ns - CLOCK_MARGIN_S * CC_NS_PER_S > op->pod->base.meta.creation.ns;
+}
+
 int vk_tag_look_up(struct vk_op *op, const char *tag, struct vk_tag *ret, struct cc_err *err) {
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
@@ -67,6 +78,7 @@ int vk_tag_look_up(struct vk_op *op, const char *tag, struct vk_tag *ret, struct
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->refusal = vk_tag_judge_owner(op, tag, &owner);
     ret->is_of_eviction = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_EVICTED_POD), op->pod->base.meta.uid);
+    ret->is_of_later_pod = ret->is_present && is_of_later_pod(op, &annotations);
     return 0;
 }
 

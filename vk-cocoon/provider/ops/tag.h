@@ -17,8 +17,9 @@ CC_YIELDS CC_MUST_USE int vk_pod_read(struct vk_op *op, const struct cc_pod **re
 
 struct vk_tag {
     bool is_present;
-    bool is_of_eviction; /* the eviction of this very pod made it */
-    const char *refusal; /* why it is not this pod's, with the remedy, in op->arena; NULL = it is, or it is absent */
+    bool is_of_eviction;  /* the eviction of this very pod made it */
+    bool is_of_later_pod; /* another node pushed it after this pod was created */
+    const char *refusal;  /* why it is not this pod's, with the remedy, in op->arena; NULL = it is, or it is absent */
 };
 /* The refusal for a tag whose owner has been read already. */
 const char *vk_tag_judge_owner(struct vk_op *op, const char *tag, const struct cc_snapshot_owner *owner);

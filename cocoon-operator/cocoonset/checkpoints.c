@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "cocoonset/node_state.h"
 #include "cocoonset/undo.h"
 #include "cocoonset/unsuspend.h"
 #include "meta/pod_metadata.h"
@@ -79,15 +80,29 @@ static const char *free_name(struct op_pass *pass, const char *pod_name, int64_t
     }
 }
 
+/* Only a guest that the stored status lists is found again when its pod has gone. NULL = it is not listed. */
+static const struct cc_guest_status *listed_guest(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct cc_cocoonset_status *stored = op_pass_history(pass);
+    for (size_t i = 0; i < stored->guest_count; i++)
+        if (op_guest_is_in(&stored->guests[i], pod))
+            return &stored->guests[i];
+    return NULL;
+}
+
 CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
                             struct cc_err *err) {
     struct op_stored tag cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = op_pass_owner(pass);
     struct cc_snapshot_member member = op_member_of_pod(pod);
     struct op_snapshot_plan plan = {.kind = CC_KIND_CHECKPOINT, .members = &member, .count = 1};
-    int rc = op_stored_read(op_pass_registry(pass), member.vm_name, CC_TAG_HIBERNATE, &tag, err);
+    struct op_node_state node;
+    int rc = op_node_read(pass, pod->node_name, &node, err);
+    if (rc == 0)
+        rc = op_stored_read(op_pass_registry(pass), member.vm_name, CC_TAG_HIBERNATE, &tag, err);
     if (rc != 0)
         return rc;
+    plan.node_epoch = node.epoch;
+    plan.guest = op_guest_id(listed_guest(pass, pod));
     member.vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     member.time = cc_now_wall();
     if (tag.manifest && !op_stored_refusal(&tag, &user, &pass->arena))
@@ -97,21 +112,12 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     return op_snapshots_create(pass, &plan, err);
 }
 
-/* Only a guest that the stored status lists is found again when its pod has gone. */
-static bool is_listed(struct op_pass *pass, const struct cc_pod *pod) {
-    const struct cc_cocoonset_status *stored = op_pass_history(pass);
-    for (size_t i = 0; i < stored->guest_count; i++)
-        if (op_guest_is_in(&stored->guests[i], pod))
-            return true;
-    return false;
-}
-
 CC_YIELDS static int schedule(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
                               struct cc_err *err) {
     const struct cc_cocoonsnapshot *last = history->last;
     if (!op_pod_is_awake(pod) || cc_cocoonset_is_suspended(pass->set) || (last && !cc_cocoonsnapshot_is_finished(last)))
         return 0;
-    if (!is_listed(pass, pod)) {
+    if (!listed_guest(pass, pod)) {
         op_pass_recheck_after(pass, OP_REQUEUE_WRITE_MS);
         return 0;
     }

@@ -1,10 +1,10 @@
 #include "cocoonset/failover.h"
 
-#include "api/node.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/checkpoints.h"
 #include "cocoonset/losses.h"
+#include "cocoonset/node_state.h"
 #include "cocoonset/seed.h"
 #include "cocoonset/undo.h"
 #include "meta/vm_spec.h"
@@ -16,44 +16,25 @@
 
 /* --- the node ----------------------------------------------------------------------------------------------------- */
 
-struct node_state {
-    bool exists, is_ready, is_out_of_service;
-    struct cc_wall ready_since;
-    const char *host; /* "" = none */
-};
-
-CC_YIELDS static int read_node(struct op_pass *pass, const char *name, struct node_state *ret, struct cc_err *err) {
-    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *object = NULL;
-    *ret = (struct node_state){.host = ""};
-    int rc = cc_kube_get(pass->controller->options.kube,
-                         &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &json, err);
-    if (rc == 0)
-        rc = cc_node_decode(json, &object, err);
-    if (rc != 0)
-        return rc == CC_NOT_FOUND ? 0 : rc;
-    const struct cc_node *node = cc_node_of(object);
-    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
-    *ret = (struct node_state){true, ready && cc_text_equal(ready->status, "True"), node->is_out_of_service,
-                               ready && ready->last_transition.ns > object->meta.creation.ns ? ready->last_transition
-                                                                                             : object->meta.creation,
-                               cc_arena_strdup(&pass->arena, cc_node_host(node))};
-    cc_object_unref(object);
-    return 0;
-}
-
 /* Kubernetes does the same for the taint with effect NoExecute, but knows nothing of the host's own Node. */
 CC_YIELDS static int release_if_out_of_service(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     const struct cc_object_meta *meta = &pod->base.meta;
-    struct node_state node, host = {0};
+    struct op_node_state node, host = {0};
     op_pass_recheck_after(pass, NODE_RECHECK_MS);
-    int rc = read_node(pass, pod->node_name, &node, err);
+    int rc = op_node_read(pass, pod->node_name, &node, err);
     if (rc != 0 || !node.exists || node.is_ready)
         return rc;
     if (!node.is_out_of_service && cc_name_is_dns1123_subdomain(node.host))
-        rc = read_node(pass, node.host, &host, err);
+        rc = op_node_read(pass, node.host, &host, err);
     if (rc != 0 || !(node.is_out_of_service || host.is_out_of_service))
         return rc;
+    /* The pod of a hibernated guest leads to its local copy, so it stays while the registry does not answer. */
+    bool has_tag = false;
+    if (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)))
+        rc = cc_registry_has_tag(op_pass_registry(pass), op_pass_vm_name(pass, meta->name), CC_TAG_HIBERNATE, &has_tag,
+                                 err);
+    if (rc != 0)
+        return cc_err_wrap(err, "read the snapshot of pod %s", meta->name);
     rc = cc_kube_delete(pass->controller->options.kube,
                         &(struct cc_kube_ref){&cc_pod_resource, meta->namespace, meta->name, NULL},
                         &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = 0}, err);
@@ -81,10 +62,15 @@ CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err)
 
 /* --- the guest ---------------------------------------------------------------------------------------------------- */
 
+/* Those of its earlier pods count too: it may have lost the tag that it resumed from before it got one in this pod. */
 static int64_t number_for(const struct cc_object *object, const struct cc_guest_status *guest) {
     const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
     int64_t number = op_checkpoint_number(snapshot, guest->pod_name);
-    return number > 0 && cc_text_equal(snapshot->planned[0].pod_uid, guest->pod_uid) ? number : 0;
+    const char *of = cc_strmap_text(&object->meta.annotations, CC_KEY_CHECKPOINT_GUEST);
+    return number > 0 && (cc_text_equal(snapshot->planned[0].pod_uid, guest->pod_uid) ||
+                          (*of && cc_text_equal(of, op_guest_id(guest))))
+               ? number
+               : 0;
 }
 
 /* The one with the highest number below that which has not failed; NULL = none. */
@@ -104,10 +90,11 @@ static const struct cc_cocoonsnapshot *newest_below(const struct op_pass *pass, 
 /* The Node may be back by now: registered again, or Ready again, since the checkpoint. */
 CC_YIELDS static int was_lost(struct op_pass *pass, const struct cc_guest_status *guest,
                               const struct cc_cocoonsnapshot *checkpoint, bool *ret, struct cc_err *err) {
-    struct node_state node = {0};
+    struct op_node_state node = {0};
     *ret = op_loss_is_reported_gone(pass, guest);
-    int rc = *ret || cc_text_is_empty(guest->node_name) ? 0 : read_node(pass, guest->node_name, &node, err);
-    *ret = *ret || !node.is_ready || node.is_out_of_service || node.ready_since.ns > checkpoint->base.meta.creation.ns;
+    int rc = *ret || cc_text_is_empty(guest->node_name) ? 0 : op_node_read(pass, guest->node_name, &node, err);
+    *ret = *ret || !node.is_ready || node.is_out_of_service ||
+           !cc_text_equal(node.epoch, cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_NODE_EPOCH));
     return rc;
 }
 

@@ -47,7 +47,8 @@ void op_guests_put_hibernated(struct op_guests *guests, const struct cc_pod *pod
                                     .pod_uid = cc_arena_strdup(arena, pod->base.meta.uid),
                                     .vm_id = known ? known->vm_id : "",
                                     .node_name = cc_arena_strdup(arena, pod->node_name),
-                                    .hibernated = true};
+                                    .hibernated = true,
+                                    .first_pod_uid = known ? known->first_pod_uid : NULL};
     struct cc_guest_status *items = CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->count + 1);
     op_guests_remove(guests, guest.pod_name);
     memcpy(items, guests->items, guests->count * sizeof *items);
@@ -62,6 +63,10 @@ void op_guests_remove(struct op_guests *guests, const char *pod_name) {
         return;
     guests->count--;
     memmove(guest, guest + 1, (guests->count - (size_t)(guest - guests->items)) * sizeof *guest);
+}
+
+const char *op_guest_id(const struct cc_guest_status *guest) {
+    return guest ? cc_text_or(guest->first_pod_uid, guest->pod_uid) : NULL;
 }
 
 bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod) {

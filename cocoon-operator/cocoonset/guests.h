@@ -30,6 +30,8 @@ void op_guests_remove(struct op_guests *guests, const char *pod_name);
  * pod. An entry of another pod of the same name is left alone. */
 void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
                        struct cc_arena *arena);
+/* Stays the same from pod to pod while checkpoints are on. Borrowed from the entry; NULL for NULL. */
+const char *op_guest_id(const struct cc_guest_status *guest);
 /* The entry is that of this very pod. */
 bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod);
 

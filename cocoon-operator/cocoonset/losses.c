@@ -103,7 +103,7 @@ CC_YIELDS static bool catch_up(struct op_pass *pass) {
     bool is_same = cc_text_equal(live->meta.uid, meta->uid) && !cc_json_path(changes, "status", "guests", NULL) &&
                    !cc_json_path(changes, "status", "stateLosses", NULL);
     cc_object_unref(live);
-    return is_same && op_pass_replace_set(pass, json, NULL) == 0;
+    return is_same && op_pass_replace_set(pass, json, &(struct cc_err){0}) == 0;
 }
 
 /* When the response is lost the entry may be stored, and would then never be announced: twice is better than never. */
@@ -288,6 +288,8 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
      * better than a silent loss. */
     if (!is_reported && !guest->hibernated)
         report_older_snapshot(pass, guest, vm_name);
+    if (pass->set->checkpoints.interval_s > 0)
+        guest->first_pod_uid = op_guest_id(guest);
     guest->pod_uid = owned->pod->base.meta.uid;
     guest->hibernated = true;
 }

@@ -102,11 +102,12 @@ int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *pla
     char *text cc_cleanup(cc_free_p) = cc_json_dump(members);
     bool is_of_set = cc_text_equal(plan->kind, CC_KIND_REPLACED);
     json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
-        "{s:s, s:s, s:{s:s, s:{s:s, s:s}, s:{s:s, s:s*}, s:[s]}, s:{s:{s:s, s:s}}}", "apiVersion",
+        "{s:s, s:s, s:{s:s, s:{s:s, s:s}, s:{s:s, s:s*, s:s*, s:s*}, s:[s]}, s:{s:{s:s, s:s}}}", "apiVersion",
         resource->api_version, "kind", resource->kind, "metadata", "name", plan->name, "labels", CC_KEY_SET_NAME,
         op_pass_set_name(pass), CC_KEY_SNAPSHOT_KIND, plan->kind, "annotations", CC_KEY_SNAPSHOT_MEMBERS, text,
-        CC_KEY_SUPERSEDES, plan->supersedes, "finalizers", CC_FINALIZER_SNAPSHOT, "spec", "source", "kind",
-        is_of_set ? "CocoonSet" : "Pod", "name", is_of_set ? op_pass_set_name(pass) : plan->members[0].pod_name);
+        CC_KEY_SUPERSEDES, plan->supersedes, CC_KEY_CHECKPOINT_GUEST, plan->guest, CC_KEY_NODE_EPOCH, plan->node_epoch,
+        "finalizers", CC_FINALIZER_SNAPSHOT, "spec", "source", "kind", is_of_set ? "CocoonSet" : "Pod", "name",
+        is_of_set ? op_pass_set_name(pass) : plan->members[0].pod_name);
     struct cc_kube_ref ref = {resource, op_pass_namespace(pass), plan->name, NULL};
     if (plan->ttl_s > 0)
         cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", plan->ttl_s);

@@ -22,8 +22,9 @@ struct op_snapshot_plan {
     const char *name, *kind;
     const struct cc_snapshot_member *members;
     size_t count;
-    int32_t ttl_s;          /* 0 = none */
-    const char *supersedes; /* CC_KEY_SUPERSEDES; NULL = none */
+    int32_t ttl_s; /* 0 = none */
+    /* Of a checkpoint: CC_KEY_SUPERSEDES, CC_KEY_CHECKPOINT_GUEST and CC_KEY_NODE_EPOCH. NULL = none. */
+    const char *supersedes, *guest, *node_epoch;
 };
 /* One of that name that exists already is no error. */
 CC_YIELDS CC_MUST_USE int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan,

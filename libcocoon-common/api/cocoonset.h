@@ -48,6 +48,7 @@ struct cc_guest_status {
     const char *pod_name, *pod_uid;
     const char *vm_id, *node_name; /* of the VM that ran it last; "" = unknown */
     bool hibernated;
+    const char *first_pod_uid; /* of a guest that has changed its pod while checkpoints were on; "" or NULL otherwise */
 };
 /* The latest loss of a guest's memory in one slot. */
 struct cc_loss_status {

@@ -64,6 +64,7 @@ static void decode_guests(const json_t *array, struct cc_arena *arena, struct cc
 
         guest->pod_name = cc_api_text(item, "podName", arena);
         guest->pod_uid = cc_api_text(item, "podUID", arena);
+        guest->first_pod_uid = cc_api_text(item, "firstPodUID", arena);
         guest->vm_id = cc_api_text(item, "vmID", arena);
         guest->node_name = cc_api_text(item, "nodeName", arena);
         guest->hibernated = json_is_true(cc_json_member(item, "hibernated"));
@@ -148,6 +149,7 @@ static json_t *encode_guests(const struct cc_cocoonset_status *status) {
 
         cc_json_set_text(object, "podName", cc_text_or(guest->pod_name, ""));
         cc_json_set_text_nonempty(object, "podUID", guest->pod_uid);
+        cc_json_set_text_nonempty(object, "firstPodUID", guest->first_pod_uid);
         cc_json_set_text_nonempty(object, "vmID", guest->vm_id);
         cc_json_set_text_nonempty(object, "nodeName", guest->node_name);
         if (guest->hibernated)

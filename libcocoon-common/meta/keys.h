@@ -87,6 +87,8 @@
 #define CC_KIND_REPLACED "replaced"
 /* Of a checkpoint: the digest of a :hibernate manifest that is older than it. */
 #define CC_KEY_SUPERSEDES "cocoonset.cocoonstack.io/supersedes"
+#define CC_KEY_CHECKPOINT_GUEST "cocoonset.cocoonstack.io/guest" /* on a checkpoint: the guest's first pod, by UID */
+#define CC_KEY_NODE_EPOCH "cocoonset.cocoonstack.io/node-epoch"  /* on a checkpoint: the state of the guest's Node */
 
 /* Written by users on a set: an RFC 3339 time until which it is not suspended for idleness. */
 #define CC_KEY_KEEP_AWAKE "cocoonset.cocoonstack.io/keep-awake-until"

@@ -889,6 +889,10 @@ spec:
                       description: >-
                         UID of the pod that had the guest last.
                       type: string
+                    firstPodUID:
+                      description: >-
+                        UID of an earlier pod of the guest, by which its checkpoints are found.
+                      type: string
                     vmID:
                       description: >-
                         Id of the VM that ran the guest last.

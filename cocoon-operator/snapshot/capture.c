@@ -44,14 +44,14 @@ static bool can_be_captured(const struct step *step) {
            cc_text_equal(cc_pod_annotation(step->pod, CC_KEY_VM_NAME), step->member->vm_name);
 }
 
-/* A node that is bringing a guest up may have it running before it can say so, and the hibernate tag is then behind.
- * That does not matter once the guest was seen running: the tag was written after the snapshot was asked for. */
+/* A node that is bringing a guest up, or retries that after a failure, may have it running before it can say so, and
+ * the hibernate tag is then behind. That does not matter once the guest was seen running: the tag was written after the
+ * snapshot was asked for. */
 static bool is_at_rest(const struct step *step) {
     if (!step->pod || *vm_id_of(step))
         return !step->pod;
     const char *state = cc_pod_annotation(step->pod, CC_KEY_LIFECYCLE_STATE);
     return is_requested(step->member) || cc_text_is_empty(step->pod->node_name) ||
-           cc_text_equal(state, CC_STATE_FAILED) ||
            (cc_text_equal(state, CC_STATE_HIBERNATED) && cc_pod_is_hibernating(step->pod));
 }
 

@@ -57,6 +57,13 @@ static void explain(struct op_pass *pass, const struct cc_pod *pod, bool is_mova
 CC_YIELDS static int handle(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
     const struct cc_pod *pod = owned->pod;
     bool is_movable = cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS));
+    bool is_saved = cc_pod_is_hibernated_by_eviction(pod) &&
+                    cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
+    /* A guest that is saved already holds nothing up, so no policy gives it up. */
+    if (is_saved && is_movable && is_to_be_recorded(pass, pod)) {
+        explain(pass, pod, is_movable);
+        return acknowledge(pass, owned, err);
+    }
     /* This is how a user lets go of a guest whose eviction cannot finish. */
     if (cc_text_equal(pass->set->disruption_policy, CC_DISRUPTION_DISCARD))
         return cc_pod_is_discarded_by_eviction(pod)

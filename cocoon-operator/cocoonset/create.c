@@ -182,10 +182,7 @@ CC_YIELDS static int settle_snapshot(struct op_pass *pass, struct blueprint *blu
      * its disk, it is not this new life that may have it dropped. */
     if (state == OP_SNAPSHOT_ABSENT)
         return forget(pass, blueprint, err);
-    /* A suspended set records its VMs itself, on the next pass (contract/03 6.1). */
-    if (state != OP_SNAPSHOT_USABLE || blueprint->force_restore)
-        return 0;
-    return record_restore(pass, blueprint, err);
+    return state == OP_SNAPSHOT_USABLE ? record_restore(pass, blueprint, err) : 0;
 }
 
 /* Without a registry nobody can be asked whether a snapshot exists: the node finds its own local one and restores it

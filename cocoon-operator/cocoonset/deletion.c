@@ -15,6 +15,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "pods/copies.h"
 #include "pods/live.h"
 
 #define OP_POD_GRACE_S 1             /* of the pods that we create (contract/02 16.1) */
@@ -216,6 +217,25 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
     return 0;
 }
 
+/* A slot that is waiting for its next pod may have no name in the set, and still the base of its last guest. */
+CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struct cc_strlist *names,
+                                               const struct cc_strlist *ownerless_vms, struct cc_err *err) {
+    struct cc_strlist slots = {0}, empty = {0}, others;
+    int rc = 0;
+    if (op_pass_registry(pass) && pass->set->has_spec)
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count; i++) {
+        const char *vm_name = op_pass_vm_name(pass, slots.items[i]);
+        if (!cc_strlist_has(names, vm_name) && !cc_strlist_has(ownerless_vms, vm_name))
+            cc_strlist_add(&empty, &pass->arena, vm_name);
+    }
+    op_names_of_others(pass, &empty, &others);
+    for (size_t i = 0; i < empty.count && rc == 0; i++)
+        if (is_ours(pass, &others, empty.items[i]))
+            rc = op_drop_bases(pass, empty.items[i], true, err);
+    return rc;
+}
+
 CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_remove_finalizer(&pass->set->base.meta, CC_FINALIZER_SET);
     if (!patch)
@@ -278,6 +298,8 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     for (size_t i = 0; i < ownerless_vms.count; i++)
         cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
     rc = drop_tags(pass, &names, err);
+    if (rc == 0)
+        rc = drop_bases_of_empty_slots(pass, &names, &ownerless_vms, err);
     if (rc == 0)
         rc = op_delete_checkpoints(pass, err);
     if (rc == 0)

@@ -594,6 +594,14 @@ int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, s
     return pass->status_write_failed ? rc : 0;
 }
 
+static bool has_new_guest(const struct cc_cocoonset_status *stored, const struct cc_cocoonset_status *wanted) {
+    const struct op_guests known = {stored->guests, stored->guest_count};
+    for (size_t i = 0; i < wanted->guest_count; i++)
+        if (known.count == 0 || !op_guests_find(&known, wanted->guests[i].pod_name))
+            return true;
+    return false;
+}
+
 int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err *err) {
     const struct cc_cocoonset_status *present = &pass->set->status;
     struct cc_cocoonset_status wanted;
@@ -621,6 +629,10 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(present, &wanted);
     if (!patch)
         return 0;
+    /* A status that this cache lacks may list an earlier guest of that pod, whose loss would go unreported. */
+    if (has_new_guest(history, &wanted))
+        cc_json_set_new(patch, "metadata",
+                        json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
     const char *before = present->phase;
     const char *undelivered = op_environment_warning(present, &wanted);
     int rc = send_status(pass, patch, &wanted, err);

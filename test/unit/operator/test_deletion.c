@@ -554,6 +554,24 @@ START_TEST(deletion__without_a_registry) {
 }
 END_TEST
 
+static void the_base_of_a_slot_without_a_pod(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    put_deleted_set(&t, NULL, NULL);
+    ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'spec':{'agent':{'replicas':1}}}"));
+    cc_memory_registry_put_tag(t.store, VM_S1, "base", "{\"artifactType\":\"" CC_TYPE_BASE_V3 "\"}");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(set_is_gone(&t) && !op_has_tag(&t, VM_S1, "base"));
+    op_test_end(&t);
+}
+
+START_TEST(deletion__drops_the_base_of_a_slot_without_a_pod) {
+    cc_test_run_virtual(the_base_of_a_slot_without_a_pod, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("operator deletion");
     TCase *tests = tcase_create("all");
@@ -569,6 +587,7 @@ int main(void) {
     tcase_add_test(tests, deletion__the_vm_of_somebody_else);
     tcase_add_test(tests, deletion__the_record_knows_what_no_status_lists);
     tcase_add_test(tests, deletion__finds_the_tag_of_a_guest_without_a_pod);
+    tcase_add_test(tests, deletion__drops_the_base_of_a_slot_without_a_pod);
     tcase_add_test(tests, deletion__stale_caches_drop_nothing);
     tcase_add_test(tests, deletion__without_a_registry);
     tcase_add_test(tests, deletion__a_name_that_is_no_label);

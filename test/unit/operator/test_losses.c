@@ -527,6 +527,28 @@ static void an_old_report_does_not_replace_the_end_of_its_vm(void *arg) {
     op_test_end(&t);
 }
 
+/* The previous leader listed a guest whose pod has gone since, and this one's cache lacks that status. */
+static void a_stale_status_hides_no_loss(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, SPEC, NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_new(
+        set, "status",
+        json_pack("{s:[{s:s, s:s, s:s}]}", "guests", "podName", "demo-0", "podUID", "earlier", "vmID", "old"));
+    op_put(&t, set);
+    cc_ignore(op_pass(&t), "its write is refused");
+    fake_kube_hold_watches(t.api, false);
+    reconcile(&t, 2);
+    expect_one_loss(&t, "PodReplaced");
+    op_test_end(&t);
+}
+
 static void (*const cases[])(void *) = {
     a_deleted_pod_of_any_role,
     a_restart_after_every_reconcile,
@@ -547,6 +569,7 @@ static void (*const cases[])(void *) = {
     an_older_crd_causes_no_loop,
     a_tag_that_the_node_pushed_for_a_vanished_vm_is_reclaimed,
     a_late_watch_does_not_hide_a_resume,
+    a_stale_status_hides_no_loss,
     an_old_report_does_not_replace_the_end_of_its_vm,
 };
 

@@ -313,7 +313,8 @@ static void a_missing_main_is_restored(void *arg) {
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
-    ck_assert_ptr_null(op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM));
+    /* The set may be resumed before the next reconcile, and the tag must still be deleted then. */
+    ck_assert_ptr_nonnull(strstr(op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM), VM_M));
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
     op_test_end(&t);

@@ -601,6 +601,10 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
     daemon->world->writes++;
     pod_in(path, pod, sizeof pod);
     sim_idle_check_set_write(daemon, method, path, body);
+    const char *record = cc_json_text(cc_json_path(body, "metadata", "annotations", NULL), CC_KEY_HIBERNATE_RECLAIM);
+
+    if (record)
+        sim_trace(daemon->world, daemon->name, "  record: %s", record);
     if (*pod)
         look_at_uid(daemon, method, pod, body);
     if (*pod && strcmp(method, "PATCH") == 0) {

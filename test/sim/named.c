@@ -81,6 +81,8 @@ static void check_member(struct sim_world *world, const json_t *snapshot, const 
 }
 
 void sim_named_check(struct sim_world *world) {
+    if (!world->store)
+        return; /* the comparison with a real API server has no registry */
     uint64_t changes = (uint64_t)fake_kube_resource_version(world->api) + cc_memory_registry_tag_changes(world->store);
 
     if (changes == world->named_seen)
@@ -155,6 +157,13 @@ static void note_checkpoint(struct sim_daemon *daemon, struct sim_vm *vm, const 
         vm->lineage.checkpoint = memory;
 }
 
+static bool is_of_wanted_image(const struct sim_world *world, const struct sim_vm *vm, const char *text) {
+    json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
+    const char *image = cc_json_text(cc_json_member(manifest, "annotations"), CC_ANNOTATION_BASE_IMAGE);
+
+    return !image || cc_text_equal(image, sim_wanted_image(sim_set(world, vm->set), vm));
+}
+
 void sim_named_after_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text) {
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_vm(world, repository);
@@ -167,7 +176,8 @@ void sim_named_after_put(struct sim_daemon *daemon, const char *repository, cons
     vm->birth = 0;
     vm->is_of_any_image = true;
     vm->lineage = (struct sim_lineage){.breaks = vm->lineage.breaks + 1};
-    if (!vm->is_forfeit && (!vm->may_lose_asleep || !sim_pod(world, vm->pod)))
+    /* An edit of the image gives the guest up, also one that comes while this write is on its way. */
+    if (!vm->is_forfeit && (!vm->may_lose_asleep || (!sim_pod(world, vm->pod) && is_of_wanted_image(world, vm, text))))
         vm->lineage.restored = vm->value;
     sim_trace(world, "ledger", "%s is set to memory %llu", vm->name, (unsigned long long)vm->value);
 }

@@ -49,6 +49,7 @@ CC_YIELDS void story_drain(struct sim_world *world);
 CC_YIELDS void story_drain_twice(struct sim_world *world);
 CC_YIELDS void story_drain_alone(struct sim_world *world);
 CC_YIELDS void story_drain_local(struct sim_world *world);
+CC_YIELDS void story_discard_after_save(struct sim_world *world);
 CC_YIELDS void story_drain_unseen(struct sim_world *world);
 CC_YIELDS void story_shutdown(struct sim_world *world);
 CC_YIELDS void story_held_vm_gone(struct sim_world *world);
@@ -76,6 +77,9 @@ CC_YIELDS void story_out_of_service(struct sim_world *world);
 CC_YIELDS void story_silent_node(struct sim_world *world);
 CC_YIELDS void story_hibernate_wins(struct sim_world *world);
 CC_YIELDS void story_checkpoint_kept(struct sim_world *world);
+CC_YIELDS void story_snapshot_of_failed_wake(struct sim_world *world);
+CC_YIELDS void story_earlier_checkpoint(struct sim_world *world);
+CC_YIELDS void story_failover_clock_back(struct sim_world *world);
 
 /* scenarios_idle.c */
 CC_YIELDS void story_idle(struct sim_world *world);
@@ -162,6 +166,7 @@ CC_YIELDS void story_network_late(struct sim_world *world);
 CC_YIELDS void story_late_push(struct sim_world *world);
 CC_YIELDS void story_late_rollback(struct sim_world *world);
 CC_YIELDS void story_stray(struct sim_world *world);
+CC_YIELDS void story_late_latest(struct sim_world *world);
 CC_YIELDS void story_sleepers_of_a_lost_node(struct sim_world *world);
 
 /* scenarios_snapshots.c */

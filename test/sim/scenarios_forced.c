@@ -86,3 +86,19 @@ void story_sleepers_of_a_lost_node(struct sim_world *world) {
     story_settle(world);
     story_delete_set(world);
 }
+
+/* It saves its old guest by the policy, after the set and the guest that went on elsewhere were deleted. */
+void story_late_latest(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+    struct sim_daemon *node = node_of_main(world);
+
+    give_up(world, node);
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, AWAY_MS);
+    uint64_t kept = sim_ledger_latest_value(world, vm->name);
+
+    come_back(world, node);
+    if (sim_ledger_latest_value(world, vm->name) < kept)
+        sim_violation(world, "c", "the guest of a pod that was deleted by force has replaced its successor's :latest");
+}

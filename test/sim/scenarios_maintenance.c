@@ -84,14 +84,18 @@ void story_drain_alone(struct sim_world *world) {
     finish(world);
 }
 
-void story_drain_local(struct sim_world *world) {
-    char node[NODE_BYTES];
-
+CC_YIELDS static void lose_registry(struct sim_world *world) {
     sim_sleep(world, 1000);
     world->has_registry = false;
     sim_daemon_kill(&world->operators[0], "to lose its registry");
     for (size_t i = 0; i < world->node_count; i++)
         sim_daemon_kill(&world->nodes[i], "to lose its registry");
+}
+
+void story_drain_local(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    lose_registry(world);
     story_create(world, &(struct sim_set_spec){.has_toolbox = true});
     drain_node_of(world, "a-tb", node);
     sim_sleep(world, 30000);
@@ -208,5 +212,20 @@ void story_boot_deferred(struct sim_world *world) {
     if (is_plain(world) && (!is_suspended || story_memory(world, "a-0") > 0))
         sim_violation(world, "c", "the set is not suspended, or its guest has booted meanwhile");
     story_suspend(world, false);
+    finish(world);
+}
+
+/* The eviction has saved the guest on its node, and the policy changes before any operator has recorded that. */
+void story_discard_after_save(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    lose_registry(world);
+    story_create(world, &(struct sim_set_spec){0});
+    stop_operator(world, 90000);
+    drain_node_of(world, "a-0", node);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATED);
+    sim_user_set_disruption_policy(world, "a", CC_DISRUPTION_DISCARD);
+    sim_sleep(world, 120000);
+    sim_user_cordon(world, node, false);
     finish(world);
 }

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "oci/reference.h"
 #include "scenarios.h"
 
 #define PATIENCE_MS 900000
@@ -97,6 +98,19 @@ void story_snapshot_withdrawn(struct sim_world *world) {
     sim_user_delete_snapshot(world, "s");
     story_settle(world);
     world->nodes[0].slow_write_ms = 0;
+    end(world);
+}
+
+/* The clone reports a failure and has worked, so the guest runs on while its pod says that it has none. */
+void story_snapshot_of_failed_wake(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    fake_host_fail_nth(world->hosts[0], "vm clone", 1, (struct fake_fault){.kind = FAKE_FAIL_AFTER});
+    story_suspend(world, false);
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    sim_ledger_grow(world);
+    take_snapshot(world, "Pod", "a-0");
     end(world);
 }
 
@@ -215,5 +229,48 @@ void story_checkpoint_kept(struct sim_world *world) {
     story_settle(world);
     if (!find_ready(world, CC_KIND_DISCARDED) || sim_ledger_of_pod(world, "a-0")->birth <= memory)
         sim_violation(world, "j", "the deleted guest has resumed, or its last checkpoint is not kept");
+    end(world);
+}
+
+/* The guest has resumed in a new pod, and its node drops the tag, as for a cancelled hibernate, before a checkpoint has
+ * it. Then that host is lost too. */
+void story_earlier_checkpoint(struct sim_world *world) {
+    begin_checkpoints(world);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    story_settle(world);
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+    size_t first = story_index_of(world, "a-0");
+
+    sim_user_drain(world, world->nodes[first].name);
+    for (int64_t ms = 0; ms < PATIENCE_MS && (!sim_pod(world, "a-0") || sim_is_deleting(sim_pod(world, "a-0")));
+         ms += 50)
+        sim_sleep(world, 50);
+    world->operators[0].slow_registry_ms = 20000;
+    story_await_state(world, "a-0", CC_STATE_READY);
+    sim_sleep(world, 1000);
+    if (sim_ledger_is_live(world, vm->name))
+        cc_memory_registry_drop_tag(world->store, vm->name, CC_TAG_HIBERNATE);
+    world->operators[0].slow_registry_ms = 0;
+    sim_user_cordon(world, world->nodes[first].name, false);
+    lose_host(world, true);
+    end(world);
+}
+
+/* The Node is registered again before the operator sees that the pod has gone, and seems older than the checkpoint. */
+void story_failover_clock_back(struct sim_world *world) {
+    begin_checkpoints(world);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    story_settle(world);
+    size_t node = story_index_of(world, "a-0");
+
+    world->operators[0].restart_ms = 120000;
+    sim_daemon_kill(&world->operators[0], "for a while");
+    sim_host_lose(world, node);
+    sim_user_delete_node(world, world->nodes[node].name);
+    sim_sleep(world, 30000);
+    world->clock.wall_offset_ns -= 900 * CC_NS_PER_S;
+    sim_host_replace(world, node);
+    sim_sleep(world, 100000);
+    story_settle(world);
     end(world);
 }

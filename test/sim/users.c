@@ -231,6 +231,10 @@ static bool delete_pod(struct sim_world *world, const char *name, bool by_force)
     if (!done || !vm || !pod)
         return done;
     permit_deletion(world, vm, pod, is_apart);
+    /* A pod that is deleted while its Node is Ready asks for a new guest, whatever has become of the host. */
+    if (cc_text_equal(sim_condition(fake_kube_get(world->api, "nodes", "", cc_text_or(node, "")), "Ready", "status"),
+                      "True"))
+        vm->lineage.lost_pod[0] = '\0';
     if (by_force)
         sim_ledger_disown(world, vm, node);
     return true;

@@ -103,6 +103,37 @@ MUTANTS = [
         "edits": [(OP + "failover.c", "    if (is_lost && fits)", "    if (fits)")],
     },
     {
+        "name": "checkpoints-of-earlier-pods-are-ignored",
+        "scenario": "lost-twice",
+        "why": "a guest that is lost soon after it has changed its pod boots fresh",
+        "edits": [(OP + "losses.c", "    if (pass->set->checkpoints.interval_s > 0)", "    if (pass->set->checkpoints.interval_s < 0)")],
+    },
+    {
+        "name": "returned-node-was-never-lost",
+        "scenario": "clock-back",
+        "why": "a guest boots fresh because its Node is Ready again",
+        "edits": [(OP + "node_state.c", '"%s/%lld", object->meta.uid, since_s', '"%.0s/%lld", object->meta.uid, 0 * since_s')],
+    },
+    {
+        "name": "failed-pod-is-copied-from-its-tag",
+        "scenario": "failed-wake-kept",
+        "why": "a snapshot is older than the guest that it was requested of",
+        "edits": [(SNAPSHOT + "capture.c", "    return is_requested(step->member) || cc_text_is_empty(",
+                   "    return cc_text_equal(state, CC_STATE_FAILED) || is_requested(step->member) || cc_text_is_empty(")],
+    },
+    {
+        "name": "stray-replaces-latest",
+        "scenario": "late-latest",
+        "why": "the guest of a pod that was deleted by force replaces its successor's :latest",
+        "edits": [(VK + "ops/delete.c", "is_old ? CC_TAG_PREVIOUS : CC_TAG_LATEST", "CC_TAG_LATEST")],
+    },
+    {
+        "name": "saved-guest-is-discarded",
+        "scenario": "discard-late",
+        "why": "the next pod of a guest that is saved on its node boots fresh elsewhere",
+        "edits": [(OP + "evictions.c", "    if (is_saved && is_movable &&", "    if (is_saved && !is_movable &&")],
+    },
+    {
         "name": "capture-is-left-on-the-host",
         "scenario": "restore",
         "why": "the local snapshot of a capture is left on the host",

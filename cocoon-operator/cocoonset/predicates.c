@@ -31,8 +31,17 @@ bool op_set_is_edited(const struct cc_cocoonset *before, const struct cc_cocoons
            op_status_omits_ready(before) != op_status_omits_ready(after);
 }
 
+/* A set is not idle while the record lists one of its VMs. Deleting the tag may be the last thing that happens to a
+ * woken set, after its nodes have reported the guests idle. */
+static bool may_have_become_idle(const struct cc_cocoonset *before, const struct cc_cocoonset *after) {
+    return after->idle.suspend_after_s > 0 && !cc_cocoonset_is_suspended(after) &&
+           !cc_text_equal(cc_strmap_text(&before->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM),
+                          cc_strmap_text(&after->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM));
+}
+
 bool op_set_update_is_relevant(const struct cc_cocoonset *before, const struct cc_cocoonset *after) {
-    return op_set_is_edited(before, after) || !cc_cocoonset_status_equal(&before->status, &after->status);
+    return op_set_is_edited(before, after) || !cc_cocoonset_status_equal(&before->status, &after->status) ||
+           may_have_become_idle(before, after);
 }
 
 bool op_pod_update_is_relevant(const struct cc_pod *before, const struct cc_pod *after) {

@@ -8,10 +8,11 @@
 #include "api/pod.h"
 
 /* An update of a set: its spec changed (generation), its status changed, its deletion began, our finalizer was
- * removed, or op_status_omits_ready changed. Other edits of annotations, labels and finalizers, and resyncs, are
- * dropped: each status write of ours causes one more pass and an equal status is not written, so it ends there. */
+ * removed, op_status_omits_ready changed, or the reclaim record of a running set with spec.idle changed. Other edits of
+ * annotations, labels and finalizers, and resyncs, are dropped: each status write of ours causes one more pass and an
+ * equal status is not written, so it ends there. */
 bool op_set_update_is_relevant(const struct cc_cocoonset *before, const struct cc_cocoonset *after);
-/* The same, but for a change of the status alone. */
+/* The same, but for a change of the status or the record alone. */
 bool op_set_is_edited(const struct cc_cocoonset *before, const struct cc_cocoonset *after);
 /* An update of an owned pod: deletion began, phase changed, readiness flipped, the message of the scheduler or of a
  * failure changed, labels or annotations differ. */

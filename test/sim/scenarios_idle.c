@@ -108,6 +108,19 @@ void story_idle_stale_report(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The node reports the woken guest idle before the operator has deleted its tag, and nothing happens after that. */
+void story_idle_slow_reclaim(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    sim_user_patch_set(world, "a", IDLE);
+    fall_idle(world, "a-0");
+    world->operators[0].slow_write_ms = 20000;
+    sim_user_connect(world, "a");
+    sim_sleep(world, 15000);
+    world->operators[0].slow_write_ms = 0;
+    fall_idle(world, "a-0");
+    story_delete_set(world);
+}
+
 void story_expiry(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "always"});
     sim_user_expire(world, "a", 30, "Suspend");

@@ -58,6 +58,12 @@ MUTANTS = [
                    "        return op_pass_hibernate_pod(pass, owned, true, err);")],
     },
     {
+        "name": "idle-misses-the-reclaim",
+        "scenario": "idle-slow-reclaim",
+        "why": "a woken set that was reported idle before its tag was deleted is never suspended again",
+        "edits": [(OP + "predicates.c", "after->idle.suspend_after_s > 0 &&", "after->idle.suspend_after_s < 0 &&")],
+    },
+    {
         "name": "every-expiry-deletes",
         "scenario": "expiry",
         "why": "a set that asks to be suspended is deleted",

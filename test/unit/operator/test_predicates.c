@@ -60,6 +60,21 @@ START_TEST(predicates__of_a_set) {
 }
 END_TEST
 
+#define RECORDED(record, spec, status)                                                                                 \
+    "{'metadata':{'name':'demo','namespace':'ns','uid':'u','generation':1,'annotations':{'" CC_KEY_HIBERNATE_RECLAIM   \
+    "':'" record "'}},'spec':{'agent':{'image':'i'}" spec "},'status':{" status "}}"
+#define GOES_IDLE ",'idle':{'suspendAfter':'10s'}"
+
+START_TEST(predicates__the_record_matters_to_a_set_that_can_go_idle) {
+    ck_assert(set_is_relevant(RECORDED("a", GOES_IDLE, ""), RECORDED("", GOES_IDLE, "")));
+    ck_assert(set_is_relevant(RECORDED("a,b", GOES_IDLE, ""), RECORDED("b", GOES_IDLE, "")));
+    ck_assert(!set_is_relevant(RECORDED("a", GOES_IDLE, ""), RECORDED("a", GOES_IDLE, "")));
+    ck_assert(!set_is_relevant(RECORDED("a", "", ""), RECORDED("", "", "")));
+    ck_assert(!set_is_relevant(RECORDED("", GOES_IDLE, "'suspendReason':'Idle'"),
+                               RECORDED("a", GOES_IDLE, "'suspendReason':'Idle'")));
+}
+END_TEST
+
 #define POD(more_meta, spec, status)                                                                                   \
     "{'metadata':{'name':'p','namespace':'ns','uid':'u'" more_meta "},'spec':" spec ",'status':" status "}"
 #define UP "{'phase':'Running','conditions':[{'type':'Ready','status':'True'}]}"
@@ -118,6 +133,7 @@ int main(void) {
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, predicates__of_a_set);
+    tcase_add_test(tests, predicates__the_record_matters_to_a_set_that_can_go_idle);
     tcase_add_test(tests, predicates__of_a_pod);
     tcase_add_test(tests, predicates__map_a_pod_to_its_set);
     suite_add_tcase(suite, tests);

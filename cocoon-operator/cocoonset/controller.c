@@ -403,7 +403,11 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     op_pass_init(&pass, controller, cc_cocoonset_of(set));
     rc = run_pass(&pass, ret, &failure);
     rc = op_conclude(&pass, rc, ret, &failure);
-    if (rc == CC_CONFLICT && op_pass_is_overtaken(&pass)) {
+    if (rc == CC_CONFLICT && op_pass_refresh_after_conflict(&pass)) {
+        /* A delayed retry would wait for the end of a batch, and a held connection with it. */
+        rc = 0;
+        cc_work_queue_add(controller->queue, key, false);
+    } else if (rc == CC_CONFLICT && op_pass_is_overtaken(&pass)) {
         rc = 0;
         ret->requeue_after_ms = OP_REQUEUE_WRITE_MS;
     }

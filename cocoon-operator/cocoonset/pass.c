@@ -636,7 +636,28 @@ int op_pass_write_fields(struct op_pass *pass, json_t *take_fields, struct cc_er
     json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:o}", "metadata", "resourceVersion",
                                                            before->base.meta.resource_version, "status", take_fields);
     int rc = patch_set(pass, "status", patch, err);
-    return rc == 0 || pass->set != before ? 0 : cc_err_wrap(err, "write status");
+    if (rc == 0 || pass->set != before)
+        return 0;
+    if (rc == CC_CONFLICT)
+        pass->refused_version = before->base.meta.resource_version;
+    return cc_err_wrap(err, "write status");
+}
+
+static bool is_refused_version_cached(const struct op_pass *pass) {
+    const struct cc_object *cached =
+        cc_cache_get(pass->controller->options.sets, op_pass_namespace(pass), op_pass_set_name(pass));
+    bool is_cached = cached && cc_text_equal(cached->meta.resource_version, pass->refused_version);
+    cc_object_unref(cached);
+    return is_cached;
+}
+
+bool op_pass_refresh_after_conflict(struct op_pass *pass) {
+    bool is_newest = false;
+    if (!pass->refused_version)
+        return false;
+    if (is_refused_version_cached(pass))
+        cc_ignore(compare_with_server(pass, &is_newest, NULL), "the conflict is then retried with backoff");
+    return !is_refused_version_cached(pass);
 }
 
 int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_value, struct cc_err *err) {

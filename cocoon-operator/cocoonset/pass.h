@@ -63,6 +63,7 @@ struct op_pass {
     const char *failure;
     const char *written_phase; /* of the last op_pass_write_status; NULL = there was none */
     bool status_write_failed;
+    const char *refused_version;       /* of the set, when op_pass_write_fields got a 409 for it; else NULL */
     bool deleted_pod;                  /* pods no longer shows what there is */
     bool has_started_suspend;          /* suspending-since is of this reconcile */
     bool main_needs_v3;                /* by the snapshot that op_settle_main_snapshot found */
@@ -186,6 +187,9 @@ CC_YIELDS CC_MUST_USE int op_pass_write_field(struct op_pass *pass, const char *
                                               struct cc_err *err);
 /* The same for an object of several fields. */
 CC_YIELDS CC_MUST_USE int op_pass_write_fields(struct op_pass *pass, json_t *take_fields, struct cc_err *err);
+/* After such a CONFLICT: true when the cache has another version of the set, which is read from the API server unless
+ * the watch has delivered it. A reconcile that starts now does not repeat the conflict. */
+CC_YIELDS bool op_pass_refresh_after_conflict(struct op_pass *pass);
 /* Another reconcile after that time at the latest, whatever this one returns. */
 void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms);
 

@@ -36,20 +36,25 @@ def read_boot_id(connection):
 
 
 class Activator(Daemon):
-    def __init__(self, cluster, address, *flags):
+    def __init__(self, cluster, address, kubeconfig, *flags):
         self.address, self.pod = address, None
         self.metrics_port, self.health_port = free_ports(2)
         subprocess.run(["ip", "addr", "add", f"{address}/32", "dev", "lo"], check=True)
         super().__init__(f"activator-{address}", [
             cluster.build / "cocoon-operator", "activator", f"--bind-address={address}", "--shutdown-delay=0s",
             "--drain-timeout=1s", f"--metrics-bind-address=127.0.0.1:{self.metrics_port}",
-            f"--health-probe-bind-address=127.0.0.1:{self.health_port}", f"--kubeconfig={cluster.activator_kubeconfig}",
+            f"--health-probe-bind-address=127.0.0.1:{self.health_port}", f"--kubeconfig={kubeconfig}",
             *flags], cluster.env, cluster.dir / f"activator-{address}.log")
 
     def start(self):
         super().start()
         wait(f"{self.name} is ready", PATIENCE, lambda: http_get(f"http://127.0.0.1:{self.health_port}/readyz"), 0.05)
         return self
+
+    def report(self, api, is_ready):
+        api.merge(f"/api/v1/namespaces/{SYSTEM}/pods/{self.pod}/status", {"status": {
+            "podIP": self.address, "podIPs": [{"ip": self.address}],
+            "conditions": [{"type": "Ready", "status": str(is_ready)}]}})
 
     def metrics(self):
         return http_get(f"http://127.0.0.1:{self.metrics_port}/metrics")
@@ -107,20 +112,15 @@ class ActivatorCluster(SharedCluster):
             self.env = usual
         pods = wait("the activator's pods", PATIENCE, lambda: len(found := self.pods(SYSTEM)) == 2 and found)
         for number, name in enumerate(pods, 1):
-            activator = Activator(self, f"10.99.0.{number}")
+            activator = Activator(self, f"10.99.0.{number}", self.activator_kubeconfig)
             self.activators.append(activator)
             activator.start().pod = name
-            self.report(activator, is_ready=True)
-
-    def report(self, activator, is_ready):
-        self.api.merge(f"/api/v1/namespaces/{SYSTEM}/pods/{activator.pod}/status", {"status": {
-            "podIP": activator.address, "podIPs": [{"ip": activator.address}],
-            "conditions": [{"type": "Ready", "status": str(is_ready)}]}})
+            activator.report(self.api, is_ready=True)
 
     def add_activator(self, *flags):
         """One that has no pod, and so is in no EndpointSlice."""
         with self.node_lock:
-            activator = Activator(self, f"10.99.1.{len(self.extra_activators) + 1}", *flags)
+            activator = Activator(self, f"10.99.1.{len(self.extra_activators) + 1}", self.activator_kubeconfig, *flags)
             self.extra_activators.append(activator)
             return activator.start()
 

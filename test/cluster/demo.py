@@ -10,7 +10,9 @@ import sys
 import tempfile
 import time
 
+from activators import SYSTEM
 from cluster import Cluster, Mismatch, enter_namespace
+from demo_idle import wake_on_connection
 from demo_secret import read_secret
 from real_guests import RealGuests, assets, kubelet_access
 from scenario import Scenario, describe_failure
@@ -89,6 +91,7 @@ def main():
     real = os.environ.get("GUEST") == "qemu"
     if real:
         os.environ["KUBE_APISERVER_FLAGS"] = kubelet_access(directory)
+        os.environ["ACTIVATOR_NAMESPACE"] = SYSTEM
     os.environ.setdefault("SNAPSHOT_FORMAT", "v3")
     cluster = Cluster(directory, variant, nodes=2 if real else 1)
     failed = None
@@ -102,6 +105,7 @@ def main():
         scenario = (RealGuests if real else Scenario)(cluster, say, patience)
         if real:
             read_secret(cluster, say, patience)
+            wake_on_connection(cluster, say, patience)
         with scenario.watch.running():
             for name, stage in scenario.stages:
                 if kept and name in ("scale up", "roll back"):

@@ -160,7 +160,7 @@ def killed_processes_lose_no_guest(case):
         wait("the set is asked to wake", PATIENCE, lambda: wake_requests(case))
         victim.kill()
         expect_reset("the connection of the killed activator", lost)
-        cluster.report(victim, is_ready=False)
+        victim.report(cluster.api, is_ready=False)
         held = send_request(endpoints[1])
         survivor.await_held(1)
     finally:
@@ -174,7 +174,7 @@ def killed_processes_lose_no_guest(case):
         wait(f"endpoints {addresses}", PATIENCE, lambda addresses=addresses: addresses == [
             address for address, _ in endpoints_of(case.api.get(f"{slices_path(case.namespace)}/waiting-cocoon"))])
         if not victim.alive():
-            cluster.report(victim.start(), is_ready=True)
+            victim.start().report(cluster.api, is_ready=True)
 
 
 @undisturbed

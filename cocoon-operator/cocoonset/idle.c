@@ -187,13 +187,17 @@ static bool waits_for_service(struct op_pass *pass) {
     return true;
 }
 
+static bool has_expired(struct op_pass *pass) {
+    return cc_wall_is_set(pass->set->expiry.time) && !is_ahead(pass, pass->set->expiry.time, 0);
+}
+
+int op_step_delete_expired(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
+    *ret_ends = pass->set->expiry.deletes && has_expired(pass);
+    return *ret_ends ? delete_set(pass, err) : 0;
+}
+
 int op_step_idle(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
-    const struct cc_expiry_spec *expiry = &pass->set->expiry;
-    bool is_expired = cc_wall_is_set(expiry->time) && !is_ahead(pass, expiry->time, 0);
-    *ret_ends = is_expired && expiry->deletes;
-    if (*ret_ends)
-        return delete_set(pass, err);
-    struct decision decision = decide(pass, is_expired);
+    struct decision decision = decide(pass, !pass->set->expiry.deletes && has_expired(pass));
     int rc = store(pass, &decision, err);
     *ret_ends = op_pass_is_overtaken(pass) || waits_for_service(pass);
     return rc != 0 || *ret_ends ? rc : drop_conditions(pass, err);

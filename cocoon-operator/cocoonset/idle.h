@@ -11,7 +11,10 @@
 /* For kube-proxy to learn that new connections go to the activator, and for short ones to end. */
 #define OP_ENDPOINTS_SETTLE_MS 3000
 
-/* *ret_ends: it has begun or ended a suspend, deleted the set, or the suspend has to wait for the set's Service. Makes
+/* *ret_ends: the set has expired with shutdownPolicy Delete. Comes before the steps that wait for a snapshot, which may
+ * never exist. */
+CC_YIELDS CC_MUST_USE int op_step_delete_expired(struct op_pass *pass, bool *ret_ends, struct cc_err *err);
+/* *ret_ends: it has begun or ended a suspend, or the suspend has to wait for the set's Service. Makes
  * no request while nothing changes. */
 CC_YIELDS CC_MUST_USE int op_step_idle(struct op_pass *pass, bool *ret_ends, struct cc_err *err);
 

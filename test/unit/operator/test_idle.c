@@ -1,5 +1,5 @@
-/* The status write that wakes an idle set, against other writers of the set. The controller runs with its workers, so
- * that backoff and batching are the real ones. */
+/* The status write that wakes an idle set, against other writers of the set, and expiry. The controller runs with its
+ * workers, so that backoff and batching are the real ones. */
 #include "op_harness.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'},'idle':{'suspendAfter':'10s'}}"
@@ -103,10 +103,32 @@ static void a_conflict_without_a_newer_set_backs_off(void *arg CC_UNUSED) {
     end(&test);
 }
 
+static void a_set_that_waits_for_its_snapshot_expires(void *arg CC_UNUSED) {
+    struct op_test t;
+    char time[CC_RFC3339_BYTES];
+    char *spec cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'agent':{'image':'" IMG "'},'fromSnapshot':'absent',"
+                     "'lifecycle':{'shutdownTime':'%s','shutdownPolicy':'Delete'}}",
+                     cc_rfc3339_seconds((struct cc_wall){cc_now_wall().ns + 60 * CC_NS_PER_S}, time));
+
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, spec, NULL);
+    struct cc_fiber *workers = cc_fiber_start(cc_loop_current(), "sets", run_workers, &t);
+    wait_ms(58000);
+    ck_assert_str_eq(op_set_text(&t, "status/fromSnapshot/phase"), "Pending");
+    ck_assert(!op_has_event(&t, "Expired"));
+    wait_ms(3000);
+    ck_assert(op_has_event(&t, "Expired"));
+    ck_assert_ptr_null(fake_kube_get(t.api, "cocoonsets", "ns", "demo"));
+    cc_fiber_join_p(&workers);
+    op_test_end(&t);
+}
+
 static void (*const cases[])(void *) = {
     a_conflict_is_retried_at_once,
     a_conflict_does_not_wait_for_the_watch,
     a_conflict_without_a_newer_set_backs_off,
+    a_set_that_waits_for_its_snapshot_expires,
 };
 
 START_TEST(idle__cases) {

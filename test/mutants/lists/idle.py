@@ -27,8 +27,8 @@ MUTANTS = [
         "name": "unknown-use-is-idle",
         "scenario": "idle-released",
         "why": "a guest whose use cannot be measured is hibernated",
-        "edits": [(ACTIVITY, "port->read && port->read(port->ctx, entry->vm, &usage);",
-                   "port->read && (port->read(port->ctx, entry->vm, &usage) || true);")],
+        "edits": [(ACTIVITY, "port->measure && port->measure(port->ctx, entry->vm, &usage);",
+                   "port->measure && (port->measure(port->ctx, entry->vm, &usage) || true);")],
     },
     {
         "name": "one-idle-vm-suspends-its-set",

@@ -52,7 +52,7 @@ static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
     const struct vk_usage_port *port = &entry->provider->options.usage;
     struct vk_activity *activity = &entry->activity;
     struct vk_usage usage = {0};
-    bool is_known = port->read && port->read(port->ctx, entry->vm, &usage);
+    bool is_known = port->measure && port->measure(port->ctx, entry->vm, &usage);
 
     if (!is_known || !activity->vm_id || !cc_text_equal(activity->vm_id, entry->vm->id) || activity->sessions > 0 ||
         entry->state.phase == VK_PHASE_CREATING || exceeds(activity, &usage, policy))

@@ -19,7 +19,7 @@ struct vk_usage {
 };
 struct vk_usage_port {
     /* False when either figure is unknown. NULL: both always are. */
-    CC_NO_YIELD bool (*read)(void *ctx, const struct vk_vm *vm, struct vk_usage *ret);
+    CC_NO_YIELD bool (*measure)(void *ctx, const struct vk_vm *vm, struct vk_usage *ret);
     void *ctx;
 };
 

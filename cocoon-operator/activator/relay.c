@@ -67,8 +67,10 @@ int op_relay(int client, int guest, void (*on_first_byte)(void *ctx), void *ctx,
                 return cc_err_set(err, CC_UNAVAILABLE, "read from the %s: %s", &both[i] == up ? "client" : "guest",
                                   strerror(failure));
         }
-        if (down->has_sent && on_first_byte)
-            cc_take(on_first_byte)(ctx);
+        if (down->has_sent && on_first_byte) {
+            on_first_byte(ctx);
+            on_first_byte = NULL;
+        }
     }
     return 0;
 }

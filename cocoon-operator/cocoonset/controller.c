@@ -338,7 +338,9 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
         cc_log_warn("the CocoonSet has no spec: nothing is created or changed");
         return op_pass_write_status(pass, OP_PHASE_PENDING, err);
     }
-    rc = op_step_from_snapshot(pass, &ends, err);
+    rc = op_step_delete_expired(pass, &ends, err);
+    if (rc == 0 && !ends)
+        rc = op_step_from_snapshot(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = op_step_restore(pass, &ends, err);
     if (rc == 0 && !ends)
@@ -403,7 +405,11 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     op_pass_init(&pass, controller, cc_cocoonset_of(set));
     rc = run_pass(&pass, ret, &failure);
     rc = op_conclude(&pass, rc, ret, &failure);
-    if (rc == CC_CONFLICT && op_pass_is_overtaken(&pass)) {
+    if (rc == CC_CONFLICT && op_pass_refresh_after_conflict(&pass)) {
+        /* A delayed retry would wait for the end of a batch, and a held connection with it. */
+        rc = 0;
+        cc_work_queue_add(controller->queue, key, false);
+    } else if (rc == CC_CONFLICT && op_pass_is_overtaken(&pass)) {
         rc = 0;
         ret->requeue_after_ms = OP_REQUEUE_WRITE_MS;
     }

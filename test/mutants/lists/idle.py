@@ -27,8 +27,8 @@ MUTANTS = [
         "name": "unknown-use-is-idle",
         "scenario": "idle-released",
         "why": "a guest whose use cannot be measured is hibernated",
-        "edits": [(ACTIVITY, "port->read && port->read(port->ctx, entry->vm, &usage);",
-                   "port->read && (port->read(port->ctx, entry->vm, &usage) || true);")],
+        "edits": [(ACTIVITY, "port->measure && port->measure(port->ctx, entry->vm, &usage);",
+                   "port->measure && (port->measure(port->ctx, entry->vm, &usage) || true);")],
     },
     {
         "name": "one-idle-vm-suspends-its-set",
@@ -58,9 +58,16 @@ MUTANTS = [
                    "        return op_pass_hibernate_pod(pass, owned, true, err);")],
     },
     {
+        "name": "idle-misses-the-reclaim",
+        "scenario": "idle-slow-reclaim",
+        "why": "a woken set that was reported idle before its tag was deleted is never suspended again",
+        "edits": [(OP + "predicates.c", "after->idle.suspend_after_s > 0 &&", "after->idle.suspend_after_s < 0 &&")],
+    },
+    {
         "name": "every-expiry-deletes",
         "scenario": "expiry",
         "why": "a set that asks to be suspended is deleted",
-        "edits": [(OP + "idle.c", "is_expired && expiry->deletes;", "is_expired;")],
+        "edits": [(OP + "idle.c", "*ret_ends = pass->set->expiry.deletes && has_expired(pass);",
+                   "*ret_ends = has_expired(pass);")],
     },
 ]

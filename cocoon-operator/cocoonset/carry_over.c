@@ -78,6 +78,8 @@ CC_YIELDS static int carry_over(struct op_pass *pass, struct op_owned_pod *owned
     if (cc_pod_is_lifecycle_failed(owned->pod) && op_pod_reports_vm_gone(owned->pod))
         return op_is_cr_hibernated(pass, owned->pod->base.meta.name) ? 0
                                                                      : op_pass_hibernate_pod(pass, owned, false, err);
+    if (op_pod_has_id_of_lost_vm(owned->pod))
+        return 0; /* the node's attempt ends in a guest or in a failure */
     bool is_done = is_hibernated(owned->pod);
     int rc = is_done || !cc_pod_is_hibernating(owned->pod) ? op_pass_confirm_set(pass, err) : 0;
     if (rc == 0)

@@ -112,8 +112,17 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     return op_snapshots_create(pass, &plan, err);
 }
 
-CC_YIELDS static int schedule(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
+/* A node that comes back without the VM would boot a fresh one in the same pod. A marked pod fails instead, and its
+ * replacement resumes from a checkpoint. */
+CC_YIELDS static int forbid_fresh_boot(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    return cc_flag_is_set(&owned->pod->base.meta.annotations, CC_KEY_RESTORE)
+               ? 0
+               : op_pass_annotate_pod(pass, owned, CC_KEY_RESTORE, "true", err);
+}
+
+CC_YIELDS static int schedule(struct op_pass *pass, struct op_owned_pod *owned, const struct history *history,
                               struct cc_err *err) {
+    const struct cc_pod *pod = owned->pod;
     const struct cc_cocoonsnapshot *last = history->last;
     if (!op_pod_is_awake(pod) || cc_cocoonset_is_suspended(pass->set) || (last && !cc_cocoonsnapshot_is_finished(last)))
         return 0;
@@ -125,10 +134,12 @@ CC_YIELDS static int schedule(struct op_pass *pass, const struct cc_pod *pod, co
     if (!is_of_vm(history->last_ready, pod) && interval_s > FIRST_RETRY_S)
         interval_s = FIRST_RETRY_S;
     int64_t wait_ms = is_of_vm(last, pod) ? due_s(last, interval_s) * 1000 - cc_now_wall().ns / CC_NS_PER_MS : 0;
-    if (wait_ms <= 0)
-        return create(pass, pod, history, err);
-    op_pass_recheck_after(pass, wait_ms);
-    return 0;
+    if (wait_ms > 0) {
+        op_pass_recheck_after(pass, wait_ms);
+        return 0;
+    }
+    int rc = forbid_fresh_boot(pass, owned, err);
+    return rc != 0 || !op_pod_is_awake(owned->pod) ? rc : create(pass, owned->pod, history, err);
 }
 
 /* The controller of a CocoonHibernation leaves the tag of a recorded VM to this one. */
@@ -245,7 +256,8 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
         if (!is_of_vm(history.last_ready, pod))
             cc_strlist_add(&pass->unsaved_tags, &pass->arena, cc_pod_annotation(pod, CC_KEY_VM_NAME));
         if (rc == 0)
-            rc = cc_pod_is_hibernating(pod) ? claim_tag(pass, pod, err) : schedule(pass, pod, &history, err);
+            rc = cc_pod_is_hibernating(pod) ? claim_tag(pass, pod, err)
+                                            : schedule(pass, &pass->pods.items[i], &history, err);
     }
     show_deadline(pass, deadline_s);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)

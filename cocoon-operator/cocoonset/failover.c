@@ -5,6 +5,7 @@
 #include "cocoonset/checkpoints.h"
 #include "cocoonset/losses.h"
 #include "cocoonset/node_state.h"
+#include "cocoonset/rebuild.h"
 #include "cocoonset/seed.h"
 #include "cocoonset/undo.h"
 #include "meta/vm_spec.h"
@@ -44,6 +45,15 @@ CC_YIELDS static int release_if_out_of_service(struct op_pass *pass, const struc
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
+/* Its node has come back without the VM and refuses to boot a fresh one. Only a new pod resumes from a checkpoint. */
+CC_YIELDS static int release_if_vm_is_lost(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    if (cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) || !op_pod_has_id_of_lost_vm(pod) ||
+        !op_loss_is_reported_gone(pass, op_guests_find(&pass->guests, pod->base.meta.name)))
+        return 0;
+    int rc = op_pass_delete_pod_unchanged(pass, pod, err);
+    return rc == CC_CONFLICT ? 0 : rc; /* the change of the pod brings the next reconcile */
+}
+
 CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err) {
     struct op_pods pods;
     int rc = 0;
@@ -52,9 +62,12 @@ CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err)
         const struct cc_pod *pod = pods.items[i].pod;
         bool is_hibernated = cc_pod_is_hibernating(pod) && cc_cocoonset_is_suspended(pass->set) &&
                              cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
-        if (!cc_pod_is_ready(pod) && !is_hibernated && *pod->node_name &&
-            op_guests_find(&pass->guests, pod->base.meta.name))
-            rc = release_if_out_of_service(pass, pod, err);
+        if (cc_pod_is_ready(pod) || is_hibernated || !*pod->node_name ||
+            !op_guests_find(&pass->guests, pod->base.meta.name))
+            continue;
+        rc = release_if_out_of_service(pass, pod, err);
+        if (rc == 0)
+            rc = release_if_vm_is_lost(pass, pod, err);
     }
     op_pods_done(&pods);
     return rc;
@@ -91,7 +104,10 @@ static const struct cc_cocoonsnapshot *newest_below(const struct op_pass *pass, 
 CC_YIELDS static int was_lost(struct op_pass *pass, const struct cc_guest_status *guest,
                               const struct cc_cocoonsnapshot *checkpoint, bool *ret, struct cc_err *err) {
     struct op_node_state node = {0};
-    *ret = op_loss_is_reported_gone(pass, guest);
+    /* An eviction gives no guest up, so one that the record expects back and that left no tag was lost. */
+    bool is_expected = op_reclaim_needs_restore(&pass->record, op_pass_vm_name(pass, guest->pod_name)) &&
+                       !cc_text_equal(pass->set->disruption_policy, CC_DISRUPTION_DISCARD);
+    *ret = is_expected || op_loss_is_reported_gone(pass, guest);
     int rc = *ret || cc_text_is_empty(guest->node_name) ? 0 : op_node_read(pass, guest->node_name, &node, err);
     *ret = *ret || !node.is_ready || node.is_out_of_service ||
            !cc_text_equal(node.epoch, cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_NODE_EPOCH));

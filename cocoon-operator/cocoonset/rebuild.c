@@ -42,10 +42,20 @@ bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
     return is_gone;
 }
 
+bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_state_loss loss;
+    const char *id = cc_pod_annotation(pod, CC_KEY_VM_ID);
+    return *id && cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+           cc_text_equal(loss.cause, CC_LOSS_VM_GONE) &&
+           cc_text_starts_with(loss.message, cc_arena_printf(&arena, "vm %s ", id));
+}
+
 /* The pod has had no VM since that report. */
 static bool is_guest_reported_gone(const struct cc_pod *pod) {
-    return op_pod_reports_vm_gone(pod) && !cc_pod_is_hibernating(pod) &&
-           cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID));
+    return !cc_pod_is_hibernating(pod) &&
+           (op_pod_has_id_of_lost_vm(pod) ||
+            (op_pod_reports_vm_gone(pod) && cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID))));
 }
 
 /* Deleting the pod would remove its VM and its local snapshot, while the node keeps retrying and reports `ready` once

@@ -39,5 +39,7 @@ bool op_rebuild_is_blocked(struct op_pass *pass, const char *pod_name);
 
 /* Its node has reported that a VM of this pod vanished unsaved. The pod may have another one by now. Pure. */
 bool op_pod_reports_vm_gone(const struct cc_pod *pod);
+/* That report is of the VM whose id the pod still has, as after a restart of a node that has lost it. */
+bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod);
 
 #endif

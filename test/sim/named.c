@@ -198,8 +198,7 @@ void sim_named_note_node_loss(struct sim_vm *vm, const json_t *pod) {
 void sim_named_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t memory, bool is_adopted) {
     struct sim_lineage *lineage = &vm->lineage;
     bool is_new = memory == 0 || lineage->is_forking;
-    bool is_successor = *lineage->lost_pod && lineage->checkpoint > 0 &&
-                        !cc_text_equal(lineage->lost_pod, text_at(sim_pod(world, vm->pod), "metadata", "uid"));
+    bool is_successor = *lineage->lost_pod && lineage->checkpoint > 0;
 
     if (!is_adopted && lineage->restored > 0 && (is_new || memory != lineage->restored))
         sim_violation(world, "j", "vm %s was restored to memory %llu, and came up with %llu", vm->name,

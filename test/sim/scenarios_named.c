@@ -274,3 +274,32 @@ void story_failover_clock_back(struct sim_world *world) {
     story_settle(world);
     end(world);
 }
+
+/* A new machine takes the place of the lost one, under the same Node and before that has stopped being Ready. */
+CC_YIELDS static void replace_host(struct sim_world *world, bool is_evicted) {
+    begin_checkpoints(world);
+    size_t node = story_index_of(world, "a-0");
+
+    sim_host_lose(world, node);
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    if (is_evicted) {
+        world->operators[0].restart_ms = 60000;
+        sim_daemon_kill(&world->operators[0], "for a while");
+        sim_user_evict_pod(world, "a-0");
+    }
+    sim_sleep(world, 20000);
+    sim_host_replace(world, node);
+    sim_sleep(world, 200000);
+    story_settle(world);
+    if (!sim_ledger_is_live(world, sim_ledger_of_pod(world, "a-0")->name))
+        sim_violation(world, "j", "the guest of a replaced host has not resumed");
+    end(world);
+}
+
+void story_host_replaced(struct sim_world *world) {
+    replace_host(world, false);
+}
+
+void story_lost_and_evicted(struct sim_world *world) {
+    replace_host(world, true);
+}

@@ -115,6 +115,18 @@ MUTANTS = [
         "edits": [(OP + "node_state.c", '"%s/%lld", object->meta.uid, since_s', '"%.0s/%lld", object->meta.uid, 0 * since_s')],
     },
     {
+        "name": "replaced-host-boots-fresh",
+        "scenario": "host-replaced",
+        "why": "a node that comes back empty boots a new guest in the pod of one that has checkpoints",
+        "edits": [(OP + "checkpoints.c", 'owned, CC_KEY_RESTORE, "true", err)', 'owned, CC_KEY_RESTORE, "false", err)')],
+    },
+    {
+        "name": "lost-guest-is-evicted-unrecorded",
+        "scenario": "lost-evicted",
+        "why": "the eviction of a lost guest passes for the deletion of its pod, and it boots fresh",
+        "edits": [(VK + "ops/eviction.c", "    if (may_resume_from_checkpoint(op))", "    if (may_resume_from_checkpoint(op) && vm)")],
+    },
+    {
         "name": "failed-pod-is-copied-from-its-tag",
         "scenario": "failed-wake-kept",
         "why": "a snapshot is older than the guest that it was requested of",

@@ -183,6 +183,16 @@ static int wait_until_known(struct vk_op *op, struct cc_err *err) {
     return is_known ? 0 : hold(op, "the operator has not yet recorded the guest", err);
 }
 
+/* The operator marks a pod that has checkpoints. Only its record of the eviction tells it later that the guest was lost
+ * with its host, and not deleted. */
+static bool may_resume_from_checkpoint(const struct vk_op *op) {
+    const struct cc_strmap *annotations = &op->pod->base.meta.annotations;
+
+    return vk_registry(op->provider) && op->entry->state.phase != VK_PHASE_HIBERNATED && has_set(op) &&
+           vk_pod_has_id(op->pod) && cc_flag_is_set(annotations, CC_KEY_RESTORE) &&
+           !cc_flag_is_set(annotations, CC_KEY_EVICTION_RECORDED);
+}
+
 int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool is_new = !entry->is_evicted;
@@ -204,5 +214,7 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
     if (!vk_registry(op->provider) && entry->state.phase == VK_PHASE_HIBERNATED && has_set(op) &&
         !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT))
         return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
+    if (may_resume_from_checkpoint(op))
+        return hold(op, "the operator has not yet recorded the eviction of a guest that is lost", err);
     return wait_until_known(op, err);
 }

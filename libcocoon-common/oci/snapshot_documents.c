@@ -50,9 +50,11 @@ int cc_snapshot_fetch_manifest(const struct cc_registry *registry, const char *r
             return rc;
     }
     enum cc_artifact_kind kind = cc_manifest_kind(manifest);
-    if (kind != CC_ARTIFACT_SNAPSHOT)
-        return cc_snapshot_unusable(
-            err, cc_err_set(err, CC_INVALID, "manifest is %s, not a snapshot", cc_artifact_kind_name(kind)));
+    if (kind != CC_ARTIFACT_SNAPSHOT) {
+        rc = cc_err_set(err, CC_INVALID, "manifest is %s, not a snapshot", cc_artifact_kind_name(kind));
+        cc_ignore(cc_snapshot_unusable(err, rc), "it is rc");
+        return rc;
+    }
     *ret_is_index = is_index;
     if (ret_digest)
         cc_digest_of(bytes.body.data, bytes.body.len, ret_digest);

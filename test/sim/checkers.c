@@ -180,7 +180,9 @@ void sim_check_snapshot_remove(struct sim_daemon *daemon, const char *snapshot) 
         fake_host_has_snapshot(daemon->world->hosts[daemon->index], snapshot) && is_tag_in_doubt(daemon, vm->name))
         sim_violation(daemon->world, "h", "%s removes the local snapshot %s after an inconclusive look at its tag",
                       daemon->name, snapshot);
-    if (!pod || !sim_is_deleting(pod) || !cc_text_equal(sim_annotation(pod, CC_KEY_KEEP_SNAPSHOT), "true") ||
+    /* After a rollback the local copy is of the replaced state, which invariant (j) finds in a CocoonSnapshot. */
+    if (!pod || vm->lineage.restored > 0 || !sim_is_deleting(pod) ||
+        !cc_text_equal(sim_annotation(pod, CC_KEY_KEEP_SNAPSHOT), "true") ||
         !cc_text_equal(cc_json_text(cc_json_member(pod, "metadata"), "uid"), vm->kept_uid) ||
         vm_on_host(daemon, snapshot) || !fake_host_has_snapshot(daemon->world->hosts[daemon->index], snapshot) ||
         !cc_text_equal(cc_json_text(cc_json_member(pod, "spec"), "nodeName"), daemon->name))

@@ -189,7 +189,7 @@ static const struct sim_vm *any_vm(struct sim_world *world) {
 
     for (const struct sim_vm *each = vm; each; each = each->next)
         count++;
-    for (uint64_t left = below(world, count); left > 0; left--)
+    for (uint64_t left = below(world, count); left > 0 && vm; left--)
         vm = vm->next;
     return vm;
 }

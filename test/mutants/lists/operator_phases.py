@@ -53,9 +53,9 @@ MUTANTS = [
         "scenario": "hibernation",
         "why": "a settled set is never quiet",
         "edits": [(OP + "pass.c", "    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))\n        return 0;\n", ""),
-                  (OP + "pass.c", "    if (!patch)\n        return 0;\n    const char *before = present->phase;",
+                  (OP + "pass.c", "    if (!patch)\n        return 0;\n    /* A status that",
                    "    if (!patch)\n        return op_pass_annotate_set(pass, \"sim/again\", cc_arena_printf(&pass->arena, \"%lld\", "
-                   "(long long)cc_now_wall().ns), err);\n    const char *before = present->phase;")],
+                   "(long long)cc_now_wall().ns), err);\n    /* A status that")],
     },
     {
         "name": "old-tag-dropped-while-waking",

@@ -112,12 +112,12 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     return op_snapshots_create(pass, &plan, err);
 }
 
-/* A node that comes back without the VM would boot a fresh one in the same pod. A marked pod fails instead, and its
- * replacement resumes from a checkpoint. */
-CC_YIELDS static int forbid_fresh_boot(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
-    return cc_flag_is_set(&owned->pod->base.meta.annotations, CC_KEY_RESTORE)
+/* A node that has lost the VM would boot a fresh one in the same pod, or resume it from an old local snapshot. A marked
+ * pod fails instead, and its replacement resumes from a checkpoint. */
+CC_YIELDS static int mark(struct op_pass *pass, struct op_owned_pod *owned, bool on, struct cc_err *err) {
+    return cc_pod_is_checkpointed(owned->pod) == on
                ? 0
-               : op_pass_annotate_pod(pass, owned, CC_KEY_RESTORE, "true", err);
+               : op_pass_annotate_pod(pass, owned, CC_KEY_CHECKPOINTED, on ? "true" : NULL, err);
 }
 
 CC_YIELDS static int schedule(struct op_pass *pass, struct op_owned_pod *owned, const struct history *history,
@@ -138,7 +138,7 @@ CC_YIELDS static int schedule(struct op_pass *pass, struct op_owned_pod *owned, 
         op_pass_recheck_after(pass, wait_ms);
         return 0;
     }
-    int rc = forbid_fresh_boot(pass, owned, err);
+    int rc = mark(pass, owned, true, err);
     return rc != 0 || !op_pod_is_awake(owned->pod) ? rc : create(pass, owned->pod, history, err);
 }
 
@@ -259,6 +259,8 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
             rc = cc_pod_is_hibernating(pod) ? claim_tag(pass, pod, err)
                                             : schedule(pass, &pass->pods.items[i], &history, err);
     }
+    for (size_t i = 0; i < pass->pods.count && !is_on && rc == 0; i++)
+        rc = mark(pass, &pass->pods.items[i], false, err);
     show_deadline(pass, deadline_s);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
         rc = prune(pass, snapshot_at(pass, i), err);

@@ -87,6 +87,8 @@
 #define CC_KIND_REPLACED "replaced"
 /* Of a checkpoint: the digest of a :hibernate manifest that is older than it. */
 #define CC_KEY_SUPERSEDES "cocoonset.cocoonstack.io/supersedes"
+#define CC_KEY_CHECKPOINTED                                                                                            \
+    "cocoonset.cocoonstack.io/checkpointed" /* on a pod: if its VM is lost, a checkpoint takes over */
 #define CC_KEY_CHECKPOINT_GUEST "cocoonset.cocoonstack.io/guest" /* on a checkpoint: the guest's first pod, by UID */
 #define CC_KEY_NODE_EPOCH "cocoonset.cocoonstack.io/node-epoch"  /* on a checkpoint: the state of the guest's Node */
 

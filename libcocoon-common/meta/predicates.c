@@ -53,6 +53,10 @@ bool cc_pod_may_hold_guest(const struct cc_pod *pod) {
            cc_flag_is_set(annotations, CC_KEY_RESTORE) || cc_wall_is_set(pod->start_time);
 }
 
+bool cc_pod_is_checkpointed(const struct cc_pod *pod) {
+    return cc_flag_is_set(annotations_of(pod), CC_KEY_CHECKPOINTED);
+}
+
 bool cc_pod_is_hibernating(const struct cc_pod *pod) {
     return cc_flag_is_set(annotations_of(pod), CC_KEY_HIBERNATE);
 }

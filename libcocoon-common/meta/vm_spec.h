@@ -81,6 +81,8 @@ bool cc_pod_vm_is_live(const struct cc_pod *pod);
  * in phase Failed and for one that never had a VM and is not meant to restore one. */
 bool cc_pod_may_hold_guest(const struct cc_pod *pod);
 bool cc_pod_is_hibernating(const struct cc_pod *pod); /* asked */
+/* If its VM is lost, the operator resumes the guest from a checkpoint in a new pod. */
+bool cc_pod_is_checkpointed(const struct cc_pod *pod);
 /* Terminating with condition DisruptionTarget=True, managed, and annotated by the operator to be hibernated then. */
 bool cc_pod_is_hibernated_by_eviction(const struct cc_pod *pod);
 /* The same under the policy `discard`, which the pod's set may have changed since. */

@@ -303,3 +303,25 @@ void story_host_replaced(struct sim_world *world) {
 void story_lost_and_evicted(struct sim_world *world) {
     replace_host(world, true);
 }
+
+/* The VM vanishes unnoticed just before a suspend. Its host still has the snapshot that it was resumed from. */
+void story_lost_beside_copy(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    story_suspend(world, false);
+    story_settle(world);
+    struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    await_checkpoint(world, vm->value);
+    story_settle(world);
+    sim_ledger_permit_awake(world, vm, "its VM vanished");
+    sim_named_note_node_loss(vm, sim_pod(world, "a-0"));
+    fake_host_lose_vm(world->hosts[0], vm->name, false);
+    story_suspend(world, true);
+    sim_sleep(world, 200000);
+    story_suspend(world, false);
+    story_settle(world);
+    end(world);
+}

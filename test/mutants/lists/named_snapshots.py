@@ -118,7 +118,13 @@ MUTANTS = [
         "name": "replaced-host-boots-fresh",
         "scenario": "host-replaced",
         "why": "a node that comes back empty boots a new guest in the pod of one that has checkpoints",
-        "edits": [(OP + "checkpoints.c", 'owned, CC_KEY_RESTORE, "true", err)', 'owned, CC_KEY_RESTORE, "false", err)')],
+        "edits": [(VK + "ops/create.c", "return !cc_pod_is_checkpointed(op->pod)", "return !cc_pod_is_failed(op->pod)")],
+    },
+    {
+        "name": "old-copy-beats-checkpoint",
+        "scenario": "lost-beside-copy",
+        "why": "the local snapshot that a lost VM was resumed from is pushed, and wins over its checkpoints",
+        "edits": [(VK + "ops/hibernate_recovery.c", "    if (!is_usable || is_behind) {", "    if (!is_usable && (is_behind || !is_behind)) {")],
     },
     {
         "name": "lost-guest-is-evicted-unrecorded",

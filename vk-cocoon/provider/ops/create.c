@@ -173,7 +173,9 @@ static int account_for_vanished(struct vk_op *op, struct cc_err *err) {
         return err->code;
     if (save != VK_SAVE_FINAL) {
         vk_loss_report_gone(op->entry, id);
-        return 0;
+        return !cc_pod_is_checkpointed(op->pod)
+                   ? 0
+                   : cc_err_set(err, CC_NOT_FOUND, "vm %s is gone; a new pod resumes its guest from a checkpoint", id);
     }
     vk_loss_report_older(op->entry, id);
     return vk_tag_push(op, err);

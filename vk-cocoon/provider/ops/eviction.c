@@ -183,13 +183,12 @@ static int wait_until_known(struct vk_op *op, struct cc_err *err) {
     return is_known ? 0 : hold(op, "the operator has not yet recorded the guest", err);
 }
 
-/* The operator marks a pod that has checkpoints. Only its record of the eviction tells it later that the guest was lost
- * with its host, and not deleted. */
+/* Only its record of the eviction tells the operator later that the guest was lost with its host, and not deleted. */
 static bool may_resume_from_checkpoint(const struct vk_op *op) {
     const struct cc_strmap *annotations = &op->pod->base.meta.annotations;
 
     return vk_registry(op->provider) && op->entry->state.phase != VK_PHASE_HIBERNATED && has_set(op) &&
-           vk_pod_has_id(op->pod) && cc_flag_is_set(annotations, CC_KEY_RESTORE) &&
+           vk_pod_has_id(op->pod) && cc_pod_is_checkpointed(op->pod) &&
            !cc_flag_is_set(annotations, CC_KEY_EVICTION_RECORDED);
 }
 

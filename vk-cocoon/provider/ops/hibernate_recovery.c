@@ -99,8 +99,10 @@ int vk_op_find_snapshot(struct vk_op *op, struct cc_err *err) {
                       (durable == DURABLE_LOCAL_ONLY || (durable == DURABLE_DIFFERENT && save != VK_SAVE_NONE));
     bool is_usable =
         needs_push || durable == DURABLE_BOTH || save != VK_SAVE_NONE || (durable != DURABLE_NO && !had_id);
+    /* The snapshot that the VM was resumed from is older than its checkpoints. */
+    bool is_behind = had_id && save == VK_SAVE_NONE && cc_pod_is_checkpointed(op->pod);
 
-    if (!is_usable) {
+    if (!is_usable || is_behind) {
         if (had_id)
             vk_loss_report_gone(op->entry, id);
         op->is_final = true;

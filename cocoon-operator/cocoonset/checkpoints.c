@@ -120,6 +120,39 @@ CC_YIELDS static int mark(struct op_pass *pass, struct op_owned_pod *owned, bool
                : op_pass_annotate_pod(pass, owned, CC_KEY_CHECKPOINTED, on ? "true" : NULL, err);
 }
 
+/* Numbers order the checkpoints, so one that is free again must not be used after a higher one. The cache is enough
+ * once it has agreed with the server, as long as it has a last checkpoint to count on from. Lists pass->snapshots
+ * again. */
+CC_YIELDS static int is_cache_current(struct op_pass *pass, const char *pod_name, bool *ret, struct cc_err *err) {
+    struct history cached = history_of(pass, pod_name);
+    struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    *ret = notes && notes->knows_checkpoints && cached.last;
+    if (*ret)
+        return 0;
+    int rc = op_snapshots_list_checkpoints(pass, err);
+    int64_t live_number = history_of(pass, pod_name).last_number;
+    op_snapshots_list(pass);
+    *ret = rc == 0 && live_number == cached.last_number && live_number == history_of(pass, pod_name).last_number;
+    notes = *ret && live_number > 0 ? op_notes_put(&pass->controller->notes, pass->set) : NULL;
+    if (notes)
+        notes->knows_checkpoints = true;
+    return rc;
+}
+
+CC_YIELDS static int begin_next(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    bool is_current = false;
+    int rc = mark(pass, owned, true, err);
+    if (rc == 0)
+        rc = is_cache_current(pass, owned->pod->base.meta.name, &is_current, err);
+    if (rc == 0 && !is_current)
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    if (rc != 0 || !is_current || !op_pod_is_awake(owned->pod))
+        return rc;
+    struct history history = history_of(pass, owned->pod->base.meta.name);
+    return create(pass, owned->pod, &history, err);
+}
+
+/* *history may be invalid afterwards. */
 CC_YIELDS static int schedule(struct op_pass *pass, struct op_owned_pod *owned, const struct history *history,
                               struct cc_err *err) {
     const struct cc_pod *pod = owned->pod;
@@ -134,12 +167,10 @@ CC_YIELDS static int schedule(struct op_pass *pass, struct op_owned_pod *owned, 
     if (!is_of_vm(history->last_ready, pod) && interval_s > FIRST_RETRY_S)
         interval_s = FIRST_RETRY_S;
     int64_t wait_ms = is_of_vm(last, pod) ? due_s(last, interval_s) * 1000 - cc_now_wall().ns / CC_NS_PER_MS : 0;
-    if (wait_ms > 0) {
-        op_pass_recheck_after(pass, wait_ms);
-        return 0;
-    }
-    int rc = mark(pass, owned, true, err);
-    return rc != 0 || !op_pod_is_awake(owned->pod) ? rc : create(pass, owned->pod, history, err);
+    if (wait_ms <= 0)
+        return begin_next(pass, owned, err);
+    op_pass_recheck_after(pass, wait_ms);
+    return 0;
 }
 
 /* The controller of a CocoonHibernation leaves the tag of a recorded VM to this one. */

@@ -31,6 +31,7 @@ struct op_set_notes {
     /* status.guests and status.stateLosses as last sent, while an older CRD prunes them; a reference, or NULL. */
     const struct cc_cocoonset *pruned;
     struct cc_mono failure_shown; /* when the status last got another error message */
+    bool knows_checkpoints;       /* the cache has once agreed with the server about them */
 };
 
 /* All zero is an empty one. */

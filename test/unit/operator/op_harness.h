@@ -20,6 +20,7 @@
 
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
+#include "api/cocoonsnapshot.h"
 #include "api/pod.h"
 #include "base/alloc.h"
 #include "base/json.h"
@@ -55,7 +56,8 @@ struct op_test {
     struct cc_memory_registry *store;
     struct cc_registry registry;
     bool has_registry;
-    struct cc_cache *sets, *pods, *hibernations;
+    bool has_snapshots; /* the next op_start_operator finds the CocoonSnapshot CRD */
+    struct cc_cache *sets, *pods, *hibernations, *snapshots;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
     struct op_vm_locks vm_locks;
@@ -86,8 +88,10 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
     t->sets = op_new_cache(t, &cc_cocoonset_resource);
     t->pods = op_new_cache(t, &cc_pod_resource);
     t->hibernations = op_new_cache(t, &cc_cocoonhibernation_resource);
+    t->snapshots = t->has_snapshots ? op_new_cache(t, &cc_cocoonsnapshot_resource) : NULL;
     op_vm_locks_init(&t->vm_locks);
     struct op_cocoonset_options options = {.kube = &t->kube,
+                                           .snapshots = t->snapshots,
                                            .spool_directory = "/tmp",
                                            .sets = t->sets,
                                            .pods = t->pods,
@@ -110,10 +114,10 @@ CC_UNUSED static void op_start_operator(struct op_test *t) {
                                                  .metrics = t->metrics,
                                                  .workers = 4};
     t->hibernation = op_hibernation_new(cc_loop_current(), &hibernation);
-    struct cc_cache *caches[] = {t->sets, t->pods, t->hibernations};
-    for (size_t i = 0; i < 3; i++)
+    struct cc_cache *caches[] = {t->sets, t->pods, t->hibernations, t->snapshots};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
         cc_cache_start(caches[i]);
-    for (size_t i = 0; i < 3; i++)
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(caches) && caches[i]; i++)
         ck_assert_int_eq(cc_cache_wait_synced(caches[i], NULL), 0);
 }
 
@@ -121,6 +125,7 @@ CC_UNUSED static void op_stop_operator(struct op_test *t) {
     cc_cache_free(t->pods);
     cc_cache_free(t->sets);
     cc_cache_free(t->hibernations);
+    cc_cache_free(t->snapshots);
     op_hibernation_free(t->hibernation);
     op_cocoonset_free(t->controller);
     cc_event_recorder_free(t->events);

@@ -1,0 +1,57 @@
+/* The numbers of checkpoints, which order them for a failover, against a cache that is behind. */
+#include "op_harness.h"
+
+#define SPEC "{'agent':{'image':'" IMG "'},'checkpoints':{'interval':'10s','keep':1}}"
+
+static bool has_checkpoint(const struct op_test *t, const char *name) {
+    return fake_kube_get(t->api, "cocoonsnapshots", "ns", name) != NULL;
+}
+
+/* As the previous leader has left it. */
+static void put_failed_checkpoint(struct op_test *t) {
+    json_t *snapshot =
+        api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot','metadata':{"
+                 "'name':'demo-0-checkpoint-7','namespace':'ns','uid':'u','annotations':{},"
+                 "'labels':{'" CC_KEY_SET_NAME "':'demo','" CC_KEY_SNAPSHOT_KIND "':'" CC_KIND_CHECKPOINT "'}},"
+                 "'spec':{'source':{'kind':'Pod','name':'demo-0'}},"
+                 "'status':{'phase':'Failed','completionTime':'2026-01-01T00:00:00Z'}}");
+
+    cc_json_set_text(api_at(snapshot, "metadata", "annotations", NULL), CC_KEY_SNAPSHOT_MEMBERS,
+                     "[{\"podName\":\"demo-0\",\"vmName\":\"" VM_M "\"}]");
+    op_put(t, snapshot);
+}
+
+static void a_lower_number_never_follows(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    op_stop_operator(&t);
+    t.has_snapshots = true;
+    op_start_operator(&t);
+    op_put_set(&t, 1, SPEC, NULL);
+    op_put_agent(&t, 0, P_LIVE);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    put_failed_checkpoint(&t);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_CHECKPOINTED));
+    ck_assert(!has_checkpoint(&t, "demo-0-checkpoint-1"));
+    fake_kube_hold_watches(t.api, false);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(has_checkpoint(&t, "demo-0-checkpoint-8"));
+
+    op_edit_spec(&t, 2, "{'agent':{'image':'" IMG "'}}");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_CHECKPOINTED));
+    op_test_end(&t);
+}
+
+static void (*const cases[])(void *) = {a_lower_number_never_follows};
+
+START_TEST(checkpoints__cases) {
+    cc_test_run_virtual(cases[_i], NULL);
+}
+END_TEST
+
+OP_LOOP_MAIN("operator checkpoints", checkpoints__cases, cases)

@@ -3,6 +3,7 @@
 #include "api/node.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 
 int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret, struct cc_err *err) {
     json_t *json cc_cleanup(cc_json_decref_p) = NULL;
@@ -20,6 +21,7 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
     *ret = (struct op_node_state){.exists = true,
                                   .is_ready = ready && cc_text_equal(ready->status, "True"),
                                   .is_out_of_service = node->is_out_of_service,
+                                  .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),
                                   .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
                                   .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};
     cc_object_unref(object);

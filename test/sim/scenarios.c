@@ -355,6 +355,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"clock-back", "a lost Node returns with the clock set back", 2, story_failover_clock_back},
     {"host-replaced", "a lost host is replaced while its pod is still there", 1, story_host_replaced},
     {"lost-evicted", "the same, and the pod is evicted while no operator runs", 1, story_lost_and_evicted},
+    {"lost-and-deleted", "a set is deleted before the death of its host has shown", 1, story_deleted_after_loss},
     {"lost-beside-copy", "a VM vanishes beside a local snapshot that is older than its checkpoint", 1,
      story_lost_beside_copy},
     {"idle", "a set falls idle, and a connection wakes it", 1, story_idle},

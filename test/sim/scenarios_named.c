@@ -325,3 +325,21 @@ void story_lost_beside_copy(struct sim_world *world) {
     story_settle(world);
     end(world);
 }
+
+/* The host dies right after a wake, and the set is deleted while its pod still looks Ready. */
+void story_deleted_after_loss(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    story_suspend(world, true);
+    story_settle(world);
+    story_suspend(world, false);
+    world->operators[0].slow_registry_ms = 10000;
+    story_await_state(world, "a-0", CC_STATE_READY);
+    world->operators[0].slow_registry_ms = 0;
+    world->operators[0].restart_ms = 2000;
+    sim_daemon_kill(&world->operators[0], "before it has deleted the tag");
+    sim_host_lose(world, 0);
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, 30000);
+    sim_host_replace(world, 0);
+    story_settle(world);
+}

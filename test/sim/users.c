@@ -181,7 +181,12 @@ bool sim_user_delete_set(struct sim_world *world, const char *name) {
 /* What the owner of a pod gives up by its deletion, as it stands now. */
 static void permit_deletion(struct sim_world *world, struct sim_vm *vm, const json_t *pod, bool is_apart_from_main) {
     bool asleep = cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true");
+    const json_t *node =
+        fake_kube_get(world->api, "nodes", "", cc_text_or(cc_json_text(cc_json_member(pod, "spec"), "nodeName"), ""));
 
+    /* A pod that is deleted while its Node is Ready asks for a new guest, whatever has become of the host. */
+    if (cc_text_equal(sim_condition(node, "Ready", "status"), "True"))
+        vm->lineage.lost_pod[0] = '\0';
     /* Its VM is stopped for a hibernate that is not complete, and runs again if the push fails. */
     if (sim_ledger_has_published_vm(world, vm, pod) || sim_ledger_has_vm_saved_at_shutdown(world, vm, pod))
         sim_ledger_permit(world, vm, "its pod was deleted before it had hibernated");
@@ -231,10 +236,6 @@ static bool delete_pod(struct sim_world *world, const char *name, bool by_force)
     if (!done || !vm || !pod)
         return done;
     permit_deletion(world, vm, pod, is_apart);
-    /* A pod that is deleted while its Node is Ready asks for a new guest, whatever has become of the host. */
-    if (cc_text_equal(sim_condition(fake_kube_get(world->api, "nodes", "", cc_text_or(node, "")), "Ready", "status"),
-                      "True"))
-        vm->lineage.lost_pod[0] = '\0';
     if (by_force)
         sim_ledger_disown(world, vm, node);
     return true;

@@ -451,7 +451,11 @@ static void look_at_hint(struct sim_daemon *daemon, const char *path, const json
     snprintf(pod, sizeof pod, "%.*s-0", (int)strcspn(at + 12, "/?"), at + 12);
     const struct sim_vm *vm = sim_ledger_of_pod(world, pod);
     const json_t *main = sim_pod(world, pod);
-    bool waits = !main || cc_text_equal(sim_annotation(main, CC_KEY_RESTORE), "true");
+    const char *digest = vm ? cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE) : NULL;
+    const char *manifest = digest ? cc_memory_registry_manifest(world->store, vm->name, digest, NULL) : NULL;
+    /* One that an eviction has hibernated has lived since the sleep that the hint is of. */
+    bool has_lived = manifest && strstr(manifest, CC_ANNOTATION_EVICTED_POD);
+    bool waits = !has_lived && (!main || cc_text_equal(sim_annotation(main, CC_KEY_RESTORE), "true"));
     /* A VM that has resumed may be stopped at its next snapshot by now. */
     if (vm && waits && !vm->may_lose && !sim_ledger_is_live(world, vm->name) &&
         !is_vm_as_new(world, vm->name, vm->value) && !cc_text_equal(sim_annotation(main, CC_KEY_HIBERNATE), "true") &&

@@ -3,10 +3,12 @@ nothing of it is seen outside and all of it goes with its first process."""
 import json
 import os
 import pathlib
+import re
 import shutil
 import socket
 import subprocess
 import sys
+import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cluster import REPO, Cluster, Daemon, Mismatch, Node, wait  # noqa: E402
@@ -90,6 +92,7 @@ class Machine(Cluster):
     def __init__(self, directory, variant):
         super().__init__(directory, variant)
         self.processes, self.owned = [], []
+        self.is_ending, self.supervisor = threading.Event(), None
         self.cgroups = [path for path in self.cgroup_folders() if not path.exists()]
 
     @staticmethod
@@ -203,14 +206,26 @@ conf_dir = "{network}"
             "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
             "authorization": {"mode": "AlwaysAllow"}, "evictionHard": {"memory.available": "0%"},
             "imageGCHighThresholdPercent": 100, "nodeStatusUpdateFrequency": "5s", "maxPods": 50, "registerWithTaints": []}))
-        self.run("kubelet", f"{bin_dir}/kubelet", "--config", config, "--kubeconfig", self.kubeconfig, "--hostname-override", HOST,
-                 "--node-ip", ADDRESS, "--node-labels", "cocoonstack.io/vm-host=true", "--root-dir", "/var/lib/kubelet",
-                 "--cert-dir", self.dir / "kubelet-certs", "--v", "2")
+        kubelet = self.run("kubelet", f"{bin_dir}/kubelet", "--config", config, "--kubeconfig", self.kubeconfig,
+                           "--hostname-override", HOST, "--node-ip", ADDRESS, "--node-labels", "cocoonstack.io/vm-host=true",
+                           "--root-dir", "/var/lib/kubelet", "--cert-dir", self.dir / "kubelet-certs", "--v", "2")
+        self.supervisor = threading.Thread(target=self.supervise, args=(kubelet,), daemon=True)
+        self.supervisor.start()
         wait(f"node {HOST} Ready", 60, lambda: self.node_is_ready(HOST))
         self.run("kube-proxy", f"{bin_dir}/kube-proxy", "--kubeconfig", self.kubeconfig, "--hostname-override", HOST,
                  "--proxy-mode", "iptables", "--cluster-cidr", PODS, "--conntrack-max-per-core", "0", "--conntrack-min", "0",
                  "--conntrack-tcp-timeout-established", "0s", "--conntrack-tcp-timeout-close-wait", "0s", "--v", "1")
         wait("the service address answers", 30, self.service_answers)
+
+    def supervise(self, daemon):
+        """As systemd does on a real host: the kubelet can crash by itself, and its pods go on. The cause is printed."""
+        while not self.is_ending.wait(1):
+            if daemon.alive():
+                continue
+            causes = re.findall(r"^(?:panic: |fatal error: ).*(?:\n.*){0,12}", daemon.log.read_text(errors="replace"), re.M)
+            print(f"{daemon.name} exited with {daemon.process.returncode} and is started again:\n"
+                  f"{causes[-1] if causes else daemon.log_tail(8)}", flush=True)
+            daemon.start()
 
     @staticmethod
     def service_answers():
@@ -231,6 +246,9 @@ conf_dir = "{network}"
 
     def end(self):
         """The rest goes with the first process of the namespaces; its cgroups are removed here."""
+        self.is_ending.set()
+        if self.supervisor:
+            self.supervisor.join()
         for node in self.nodes:
             node.stop_guests()
             node.net.kill()

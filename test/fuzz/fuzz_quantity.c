@@ -21,6 +21,14 @@ static bool check(const char *text, struct cc_arena *arena, struct cc_quantity *
     fuzz_require(cc_quantity_parse(canonical, &again, &err) == 0);
     fuzz_require(cc_quantity_compare(ret, &again) == 0);
     fuzz_require(cc_quantity_canonical(canonical, arena, &second, &err) == 0);
+    /* As in Kubernetes, a binary value that no suffix divides is printed bare and then reads as decimal: 62.5Ki becomes
+     * 64000, and that becomes 64k. */
+    if (ret->format == CC_QUANTITY_BINARY && again.format == CC_QUANTITY_DECIMAL &&
+        canonical[strspn(canonical, "-0123456789")] == '\0') {
+        canonical = second;
+        fuzz_require(cc_quantity_parse(canonical, &again, &err) == 0 && cc_quantity_compare(ret, &again) == 0);
+        fuzz_require(cc_quantity_canonical(canonical, arena, &second, &err) == 0);
+    }
     fuzz_require(strcmp(canonical, second) == 0);
     fuzz_require(cc_quantity_is_zero(ret) == (strcmp(canonical, "0") == 0));
     fuzz_require(!cc_quantity_is_zero(ret) || !ret->negative);

@@ -104,6 +104,9 @@ START_TEST(quantity__a_canonical_text_is_its_own_canonical_text) {
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(TEXTS); i++)
         ck_assert_str_eq(canonical(canonical(TEXTS[i])), canonical(TEXTS[i]));
+    /* Kubernetes has one exception, and the annotation `storage` must have the text that the Go operator writes. */
+    ck_assert_str_eq(canonical("62.5Ki"), "64000");
+    ck_assert_str_eq(canonical("64000"), "64k");
 }
 END_TEST
 

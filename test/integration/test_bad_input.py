@@ -1016,7 +1016,9 @@ def set_annotation_case(key, value, says=None):
             lane.settled("marked", "Suspended")
         expect_hibernated(lane, "marked")
         lane.suspend("marked", False, "Running")
-        lane.annotate(f"{SETS}/marked", **{SET + key: None})
+        # Any other value is the operator's own record, which it needs until it has deleted the tags.
+        if lane.set("marked")["metadata"].get("annotations", {}).get(SET + key) == value:
+            lane.annotate(f"{SETS}/marked", **{SET + key: None})
         wait("no tag", 40, lambda: not [t for t in lane.world.tags() if "marked" in t])
     run.__name__ = "set_annotation_" + key.replace("-", "_") + "_malformed"
     return run

@@ -104,8 +104,9 @@ static const struct cc_cocoonsnapshot *newest_below(const struct op_pass *pass, 
 CC_YIELDS static int was_lost(struct op_pass *pass, const struct cc_guest_status *guest,
                               const struct cc_cocoonsnapshot *checkpoint, bool *ret, struct cc_err *err) {
     struct op_node_state node = {0};
-    /* An eviction gives no guest up, so one that the record expects back and that left no tag was lost. */
-    bool is_expected = op_reclaim_needs_restore(&pass->record, op_pass_vm_name(pass, guest->pod_name)) &&
+    /* An eviction gives no guest up, so one that the record expects back and that left no tag was lost. While its
+     * resume is unconfirmed, the status may still name the node that it left, which says nothing about its fate. */
+    bool is_expected = op_reclaim_has(&pass->record, op_pass_vm_name(pass, guest->pod_name)) &&
                        !cc_text_equal(pass->set->disruption_policy, CC_DISRUPTION_DISCARD);
     *ret = is_expected || op_loss_is_reported_gone(pass, guest);
     int rc = *ret || cc_text_is_empty(guest->node_name) ? 0 : op_node_read(pass, guest->node_name, &node, err);

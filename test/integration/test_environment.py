@@ -160,8 +160,10 @@ def invalid_env_is_refused(case):
 def secret_is_nowhere_else(case):
     """Runs after the other cases. The call log of a host has the command line of every call of its CLI."""
     cluster = case.cluster
-    logs = [path for path in cluster.dir.rglob("*.log") if path.is_file()]
-    places = {str(path.relative_to(cluster.dir)): path.read_bytes() for path in logs}
+    places = {}
+    for path in (pathlib.Path(top, name) for top, _, names in os.walk(cluster.dir) for name in names if name.endswith(".log")):
+        with contextlib.suppress(FileNotFoundError):  # the VM of an earlier case is being removed
+            places[str(path.relative_to(cluster.dir))] = path.read_bytes()
     places["objects"] = cluster.kubectl("get", "cocoonsets,pods,events,nodes,controllerrevisions", "-A", "-o", "json").encode()
     places["metrics"] = "".join(cluster.metrics(daemon) for daemon in [None, *cluster.nodes]).encode()
     places["manifests"] = json.dumps([cluster.manifest(name, tag) for name, tags in cluster.tags().items() for tag in tags]).encode()

@@ -111,7 +111,7 @@ static struct cc_snapshot_owner user_of(struct step *step) {
         cc_cache_get(reconcile->options->sets, op_snapshot_namespace(reconcile), reconcile->status.set_name);
     const char *adopts = set ? cc_strmap_text(&set->meta.annotations, CC_KEY_ADOPT_SNAPSHOTS) : "";
     struct cc_snapshot_owner user = {
-        /* The set's controller has judged the cluster of what it has planned. */
+        /* The set's controller has judged the cluster of what it has planned, and a backup may be of another one. */
         .cluster = *step->member->source_digest ? "" : cc_text_or(reconcile->options->cluster_id, ""),
         .namespace = op_snapshot_namespace(reconcile),
         .set = reconcile->status.set_name,
@@ -236,9 +236,17 @@ CC_YIELDS static int capture_manifest(struct step *step, struct cc_err *err) {
     int rc = look_at_tag(step, err);
     if (rc == 0 && !is_settled(step))
         rc = copy(step, step->member->source_digest, err);
-    if (rc == 0 && !is_settled(step))
+    if (rc != 0 || is_settled(step))
+        return rc;
+    if (step->reconcile->first->planned_count > 0)
         give_up(step);
-    return rc;
+    else
+        op_snapshot_conclude(
+            step->reconcile, CC_SNAPSHOT_FAILED, REASON_SOURCE_GONE,
+            "the registry no longer has %s@%s; to capture the source as it is now, create the snapshot "
+            "without the annotation " CC_KEY_SNAPSHOT_CAPTURED,
+            step->member->vm_name, step->member->source_digest);
+    return 0;
 }
 
 int op_capture_members(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
@@ -258,7 +266,9 @@ int op_capture_members(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     }
     if (cc_text_equal(status->phase, CC_SNAPSHOT_FAILED))
         return op_snapshot_withdraw(reconcile, err);
-    if (is_complete)
+    /* Before it is ready, so that every backup of a ready snapshot can be restored. */
+    int rc = is_complete ? op_members_record(reconcile, err) : 0;
+    if (rc == 0 && is_complete)
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_READY, "Captured", "every VM is in the registry");
-    return 0;
+    return rc;
 }

@@ -1,5 +1,6 @@
 #include "snapshot/members.h"
 
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/pod_metadata.h"
@@ -150,6 +151,50 @@ static void resolve_planned(struct op_snapshot_reconcile *reconcile) {
     reconcile->status.set_name = set_name;
 }
 
+static bool is_own_manifest(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member) {
+    const char *namespace = op_snapshot_namespace(reconcile);
+    return cc_name_is_dns1123_subdomain(member->pod_name) && cc_digest_is_valid(member->digest) &&
+           (cc_text_equal(member->vm_name, cc_vm_name(namespace, member->pod_name, &reconcile->arena)) ||
+            cc_is_older_vm_name(namespace, member->pod_name, member->vm_name));
+}
+
+/* The object was restored from a backup. Its manifests are copied, not taken over: the original may still exist in
+ * another cluster. */
+CC_YIELDS static int resolve_restored(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_snapshot_captured *captured = &reconcile->first->captured;
+    struct cc_object *set = NULL;
+    bool is_valid =
+        captured->member_count > 0 && (!*captured->set_name || cc_name_is_dns1123_subdomain(captured->set_name));
+    reserve(reconcile, captured->member_count);
+    for (size_t i = 0; i < captured->member_count; i++) {
+        struct cc_snapshot_member member = captured->members[i];
+        is_valid = is_valid && is_own_manifest(reconcile, &member);
+        member.source_digest = member.digest;
+        member.digest = "";
+        add(reconcile, member);
+    }
+    reconcile->status.set_name = captured->set_name;
+    if (!is_valid)
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
+                             "annotation " CC_KEY_SNAPSHOT_CAPTURED " is malformed or names VMs of another namespace; "
+                             "restore the snapshot to its own namespace, or create it without the annotation");
+    int rc = is_valid && *captured->set_name ? read_set(reconcile, captured->set_name, &set, err) : 0;
+    cc_object_unref(set);
+    return rc;
+}
+
+int op_members_record(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_object_meta *meta = &reconcile->snapshot->base.meta;
+    if (reconcile->snapshot->planned_count > 0)
+        return 0;
+    char *text cc_cleanup(cc_free_p) = cc_snapshot_captured_encode(meta->name, &reconcile->status);
+    int rc = op_snapshot_patch(reconcile,
+                               json_pack("{s:{s:s, s:{s:s}}}", "metadata", "resourceVersion", meta->resource_version,
+                                         "annotations", CC_KEY_SNAPSHOT_CAPTURED, text),
+                               err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "record the members");
+}
+
 int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     const struct cc_cocoonsnapshot *snapshot = reconcile->first;
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
@@ -158,6 +203,8 @@ int op_members_resolve(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     int rc = 0;
     if (snapshot->planned_count > 0)
         resolve_planned(reconcile);
+    else if (snapshot->captured.is_present)
+        rc = resolve_restored(reconcile, err);
     else if (!cc_name_is_dns1123_subdomain(snapshot->source_name))
         report_missing(reconcile);
     else if (cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind))

@@ -98,6 +98,22 @@ static void decode_plan(struct cc_cocoonsnapshot *snapshot) {
     cc_strmap_remove(&snapshot->base.meta.annotations, CC_KEY_SNAPSHOT_MEMBERS);
 }
 
+static void decode_captured(struct cc_cocoonsnapshot *snapshot) {
+    const char *text = cc_strmap_get(&snapshot->base.meta.annotations, CC_KEY_SNAPSHOT_CAPTURED);
+    struct cc_snapshot_captured *captured = &snapshot->captured;
+    struct cc_arena *arena = &snapshot->base.arena;
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (text)
+        cc_ignore(cc_json_parse(text, strlen(text), MEMBERS_BYTES_MAX, &json, NULL), "it then has no members");
+    const char *name = cc_api_text(json, "name", arena);
+
+    captured->is_present = text && (!*name || cc_text_equal(name, snapshot->base.meta.name));
+    captured->set_name = cc_api_text(json, "setName", arena);
+    if (captured->is_present && *name)
+        decode_members(cc_json_member(json, "members"), arena, &captured->members, &captured->member_count);
+}
+
 static int decode_spec(const json_t *json, struct cc_cocoonsnapshot *ret, struct cc_err *err) {
     const json_t *spec = NULL, *source = NULL;
     int rc = cc_api_read_object(json, "", "spec", &spec, err);
@@ -125,6 +141,7 @@ int cc_cocoonsnapshot_decode(const json_t *json, struct cc_object **ret, struct 
         return rc;
     }
     decode_plan(snapshot);
+    decode_captured(snapshot);
     decode_status(cc_json_member(json, "status"), &snapshot->base.arena, &snapshot->status);
     *ret = &snapshot->base;
     return 0;
@@ -175,6 +192,15 @@ json_t *cc_snapshot_members_encode(const struct cc_snapshot_member *members, siz
         cc_json_append_new(array, item);
     }
     return array;
+}
+
+char *cc_snapshot_captured_encode(const char *name, const struct cc_cocoonsnapshot_status *status) {
+    json_t *object cc_cleanup(cc_json_decref_p) = json_object();
+
+    cc_json_set_text(object, "name", name);
+    cc_json_set_text_nonempty(object, "setName", status->set_name);
+    cc_json_set_new(object, "members", cc_snapshot_members_encode(status->members, status->member_count));
+    return cc_json_dump(object);
 }
 
 json_t *cc_cocoonsnapshot_status_encode(const struct cc_cocoonsnapshot_status *status) {

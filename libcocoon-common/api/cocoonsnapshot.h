@@ -7,6 +7,7 @@
 
 #define CC_SNAPSHOT_MEMBERS_MAX 256
 #define CC_KEY_SNAPSHOT_MEMBERS "cocoonset.cocoonstack.io/members"
+#define CC_KEY_SNAPSHOT_CAPTURED "cocoonset.cocoonstack.io/captured"
 
 #define CC_SNAPSHOT_PENDING "Pending"
 #define CC_SNAPSHOT_READY "Ready"
@@ -37,6 +38,15 @@ struct cc_cocoonsnapshot_status {
     size_t condition_count;
 };
 
+/* Annotation CC_KEY_SNAPSHOT_CAPTURED: what a ready snapshot consists of. Backups keep annotations, but neither the UID
+ * nor the status. Users can write it, so it is not trusted. */
+struct cc_snapshot_captured {
+    bool is_present; /* false also when it names another snapshot, from whose manifest it was copied */
+    const char *set_name;
+    struct cc_snapshot_member *members; /* none when it is malformed */
+    size_t member_count;
+};
+
 struct cc_cocoonsnapshot {
     struct cc_object base;
     const char *source_kind, *source_name;
@@ -44,6 +54,7 @@ struct cc_cocoonsnapshot {
     /* Of annotation CC_KEY_SNAPSHOT_MEMBERS: what the operator has chosen for a snapshot of its own. */
     struct cc_snapshot_member *planned;
     size_t planned_count;
+    struct cc_snapshot_captured captured;
     struct cc_cocoonsnapshot_status status;
 };
 static inline const struct cc_cocoonsnapshot *cc_cocoonsnapshot_of(const struct cc_object *object) {
@@ -62,5 +73,7 @@ struct cc_snapshot_member cc_snapshot_member_empty(void);
 /* New references. The status gets readyToUse, creationTime and the sums of the sizes from its other fields. */
 json_t *cc_snapshot_members_encode(const struct cc_snapshot_member *members, size_t count);
 json_t *cc_cocoonsnapshot_status_encode(const struct cc_cocoonsnapshot_status *status);
+/* The text of annotation CC_KEY_SNAPSHOT_CAPTURED for the snapshot of that name. The caller frees it. */
+char *cc_snapshot_captured_encode(const char *name, const struct cc_cocoonsnapshot_status *status);
 
 #endif

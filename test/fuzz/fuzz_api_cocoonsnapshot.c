@@ -58,6 +58,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fuzz_require(snapshot->source_kind && snapshot->source_name && status->phase && status->tag && status->set_name);
     fuzz_require(cc_cocoonsnapshot_message(snapshot) && snapshot->ttl_seconds <= INT32_MAX);
     check_members(snapshot->planned, snapshot->planned_count);
+    check_members(snapshot->captured.members, snapshot->captured.member_count);
+    fuzz_require(snapshot->captured.set_name && (snapshot->captured.is_present || !snapshot->captured.member_count));
     check_members(status->members, status->member_count);
     check_status(snapshot);
     cc_object_unref(object);

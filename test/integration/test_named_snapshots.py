@@ -203,6 +203,26 @@ def hibernated_source(case):
     case.expect_kept(guests)
 
 
+def restored_from_a_backup(case):
+    """As after the loss of a cluster: the object goes without its clean-up, and returns without its UID and status."""
+    case.add_node(**V3)
+    guests = case.start(cocoonset())
+    work(case)
+    first = take(case, "kept")
+    backup = case.api.must("GET", f"{case.snapshots}/kept")
+    with case.cluster.operator_stopped():
+        case.api.merge(f"{case.snapshots}/kept", {"metadata": {"finalizers": None}})
+        case.api.must("DELETE", f"{case.snapshots}/kept")
+    work(case)
+    del backup["status"]
+    backup["metadata"] = {key: backup["metadata"][key] for key in ("name", "annotations", "finalizers")}
+    case.api.must("POST", case.snapshots, backup)
+    expect("creationTime", await_snapshot(case, "kept")["creationTime"], first["creationTime"])
+    roll_back(case, "kept")
+    expect("state", steps(case), {"demo-0": 1})
+    case.expect_kept(guests)
+
+
 def expiry(case):
     case.add_node()
     case.start(cocoonset())
@@ -439,4 +459,4 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                         hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
-                        damaged_discard_is_not_kept, refused_checkpoint_is_retried], alone=[without_the_crd]))
+                        damaged_discard_is_not_kept, refused_checkpoint_is_retried], alone=[restored_from_a_backup, without_the_crd]))

@@ -51,6 +51,23 @@ bool sim_user_snapshot(struct sim_world *world, const char *name, const char *ki
     return done;
 }
 
+void sim_user_lose_snapshot(struct sim_world *world, const char *name) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf(SNAPSHOTS_PATH "/%s", name);
+    json_t *patch cc_cleanup(cc_json_decref_p) = sim_json("{'metadata':{'finalizers':null}}");
+
+    if (sim_user_send(world, "PATCH", path, "application/merge-patch+json", patch))
+        sim_user_send(world, "DELETE", path, NULL, NULL);
+}
+
+bool sim_user_snapshot_from_backup(struct sim_world *world, const json_t *backup) {
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = json_deep_copy(backup);
+
+    json_object_del(snapshot, "status");
+    json_object_del(json_object_get(snapshot, "metadata"), "uid");
+    json_object_del(json_object_get(snapshot, "metadata"), "resourceVersion");
+    return sim_user_send(world, "POST", SNAPSHOTS_PATH, NULL, snapshot);
+}
+
 static void give_up_checkpoints(struct sim_world *world, const char *set) {
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next)
         if (cc_text_equal(vm->set, set))

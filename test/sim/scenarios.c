@@ -343,6 +343,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"from-snapshot", "a hibernated guest is captured, outlives its set, and starts another", 1,
      story_fork_from_snapshot},
     {"v3-from-snapshot", "the same with packs", 1, story_fork_from_snapshot},
+    {"snapshot-backup", "a snapshot is lost with its cluster, and restored from a backup", 1,
+     story_snapshot_from_backup},
     {"withdrawn", "a snapshot is deleted while its manifest is being written", 1, story_snapshot_withdrawn},
     {"undo", "an image edit keeps the hibernated guest", 1, story_undo},
     {"v3-failover", "a host is lost and its Node deleted", 2, story_failover},

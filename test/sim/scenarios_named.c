@@ -89,6 +89,32 @@ void story_fork_from_snapshot(struct sim_world *world) {
     end(world);
 }
 
+static const char *tag_of(const json_t *snapshot) {
+    return cc_text_or(cc_json_text(cc_json_member(snapshot, "status"), "tag"), "");
+}
+
+void story_snapshot_from_backup(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    take_snapshot(world, "CocoonSet", "a");
+    json_t *backup cc_cleanup(cc_json_decref_p) = json_deep_copy(sim_snapshot(world, "s"));
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+    uint64_t memory = sim_ledger_value_at(world, vm_name, tag_of(backup));
+
+    sim_user_lose_snapshot(world, "s");
+    for (int attempt = 0; attempt < 2 && !is_ready(sim_snapshot(world, "s")); attempt++) {
+        sim_user_delete_snapshot(world, "s");
+        sim_sleep(world, 60000);
+        sim_user_snapshot_from_backup(world, backup);
+        for (int64_t ms = 0; ms < PATIENCE_MS / 3 && !is_ready(sim_snapshot(world, "s")); ms += 1000)
+            sim_sleep(world, 1000);
+    }
+    if (!is_ready(sim_snapshot(world, "s")) ||
+        sim_ledger_value_at(world, vm_name, tag_of(sim_snapshot(world, "s"))) != memory)
+        sim_violation(world, "j", "snapshot s has come back without its memory %llu", (unsigned long long)memory);
+    cc_memory_registry_drop_tag(world->store, vm_name, tag_of(backup));
+    end(world);
+}
+
 /* The write of its manifest is under way when the snapshot is deleted. */
 void story_snapshot_withdrawn(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});

@@ -473,6 +473,8 @@ const json_t *sim_snapshot(const struct sim_world *world, const char *name);
 json_t *sim_snapshots(const struct sim_world *world); /* a new array of all */
 bool sim_user_snapshot(struct sim_world *world, const char *name, const char *kind, const char *source, int ttl_s);
 bool sim_user_delete_snapshot(struct sim_world *world, const char *name);
+void sim_user_lose_snapshot(struct sim_world *world, const char *name); /* as with its cluster: its tags stay */
+bool sim_user_snapshot_from_backup(struct sim_world *world, const json_t *backup);
 bool sim_user_restore(struct sim_world *world, const char *set, const char *snapshot); /* NULL withdraws the request */
 bool sim_user_checkpoints(struct sim_world *world, const char *set, int interval_s, int keep); /* 0 s = off */
 /* A user gives up a spec.fromSnapshot that cannot be met. */

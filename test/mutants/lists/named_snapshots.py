@@ -47,6 +47,19 @@ MUTANTS = [
         "edits": [(SNAPSHOT + "deletion.c", "    if (!is_present && wait_ms > 0)", "    if (!is_present && wait_ms > 1000000)")],
     },
     {
+        "name": "snapshot-from-a-backup-captures-again",
+        "scenario": "snapshot-backup",
+        "why": "the snapshot has its old name and the guest's present memory",
+        "edits": [(SNAPSHOT + "members.c", "    else if (snapshot->captured.is_present)",
+                   "    else if (snapshot->captured.member_count > 1000)")],
+    },
+    {
+        "name": "ready-before-its-members-are-recorded",
+        "scenario": "snapshot-backup",
+        "why": "a backup of a ready snapshot does not lead to its tags",
+        "edits": [(SNAPSHOT + "capture.c", "    if (rc == 0 && is_complete)\n", "    if (is_complete)\n        rc = 0;\n    if (is_complete)\n")],
+    },
+    {
         "name": "deletion-keeps-the-tags",
         "scenario": "from-snapshot",
         "why": "deleting a snapshot frees nothing",

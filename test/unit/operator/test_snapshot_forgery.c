@@ -1,4 +1,5 @@
-/* Goal: a user who forges the annotation `members` gets no snapshot of another namespace or set, and deletes none. */
+/* Goal: a user who forges the annotation `members` or `captured` gets no snapshot of another namespace or set, and
+ * deletes none. */
 #include "api/cocoonsnapshot.h"
 #include "meta/snapshot_owner.h"
 #include "oci/snapshot_copy.h"
@@ -27,19 +28,32 @@ static const char *push(struct scene *scene, const char *vm_name, const char *na
     return cc_arena_strdup(&scene->arena, digest);
 }
 
-static void forge(struct scene *scene, const char *set, const char *pod_name, const char *vm_name, const char *digest) {
+static void create(struct scene *scene, const char *set, const char *key, const char *value) {
     json_t *snapshot = api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot',"
                                 "'metadata':{'name':'s','namespace':'ns','uid':'u','labels':{},'annotations':{}},"
                                 "'spec':{'source':{'kind':'Pod','name':'demo-0'}}}");
 
     cc_json_set_text(api_at(snapshot, "metadata", "labels", NULL), CC_KEY_SET_NAME, set);
-    cc_json_set_text(
-        api_at(snapshot, "metadata", "annotations", NULL), CC_KEY_SNAPSHOT_MEMBERS,
-        cc_arena_printf(&scene->arena,
-                        "[{\"podName\":\"%s\",\"vmName\":\"%s\",\"sourceDigest\":\"%s\",\"state\":\"Ready\"}]",
-                        pod_name, vm_name, digest));
+    cc_json_set_text(api_at(snapshot, "metadata", "annotations", NULL), key, value);
     op_put(&scene->t, snapshot);
     ck_assert_int_eq(cc_sleep_ms(30000, NULL), 0);
+}
+
+static void forge(struct scene *scene, const char *set, const char *pod_name, const char *vm_name, const char *digest) {
+    create(scene, set, CC_KEY_SNAPSHOT_MEMBERS,
+           cc_arena_printf(&scene->arena,
+                           "[{\"podName\":\"%s\",\"vmName\":\"%s\",\"sourceDigest\":\"%s\",\"state\":\"Ready\"}]",
+                           pod_name, vm_name, digest));
+}
+
+/* name: of the snapshot that the backup was of. */
+static void restore(struct scene *scene, const char *name, const char *pod_name, const char *vm_name,
+                    const char *digest) {
+    create(scene, "", CC_KEY_SNAPSHOT_CAPTURED,
+           cc_arena_printf(&scene->arena,
+                           "{\"name\":\"%s\",\"setName\":\"demo\",\"members\":"
+                           "[{\"podName\":\"%s\",\"vmName\":\"%s\",\"digest\":\"%s\",\"state\":\"Ready\"}]}",
+                           name, pod_name, vm_name, digest));
 }
 
 static const char *status(struct scene *scene, const char *key) {
@@ -112,12 +126,47 @@ static void manifest_of_another_set_is_refused(struct scene *scene) {
     expect_refusal(scene, "belongs to CocoonSet ns/demo-db");
 }
 
+static void restored_snapshot_has_its_own_copy(struct scene *scene) {
+    const char *digest = push(scene, VM_M, "ns", "demo");
+
+    restore(scene, "s", "demo-0", VM_M, digest);
+    ck_assert_pstr_eq(status(scene, "phase"), "Ready");
+    ck_assert_ptr_nonnull(cc_memory_registry_tag(scene->t.store, VM_M, TAG));
+    delete_snapshot(scene);
+    ck_assert_ptr_null(cc_memory_registry_tag(scene->t.store, VM_M, TAG));
+    ck_assert_pstr_eq(cc_memory_registry_tag(scene->t.store, VM_M, "hibernate"), digest);
+}
+
+static void copy_under_another_name_waits_for_its_source(struct scene *scene) {
+    restore(scene, "earlier", "demo-0", VM_M, push(scene, VM_M, "ns", "demo"));
+    ck_assert_pstr_eq(status(scene, "phase"), "Pending");
+    ck_assert_str_eq(cc_memory_registry_trace(scene->t.store), "");
+}
+
+static void false_backups_are_refused(struct scene *scene) {
+    const char *foreign = cc_vm_name("other", "demo-0", &scene->arena);
+
+    restore(scene, "s", "demo-0", foreign, push(scene, foreign, "other", "demo"));
+    expect_refusal(scene, "names VMs of another namespace");
+    restore(scene, "s", "demo-0", VM_M, "hibernate");
+    expect_refusal(scene, "is malformed");
+    create(scene, "", CC_KEY_SNAPSHOT_CAPTURED, "{not json");
+    expect_refusal(scene, "is malformed");
+    restore(scene, "s", "demo-x-0", "vk-ns-demo-x-0", push(scene, "vk-ns-demo-x-0", "ns-demo", "x"));
+    expect_refusal(scene, "belongs to CocoonSet ns-demo/x");
+    restore(scene, "s", "demo-0", VM_M, push(scene, VM_DB, "ns", "demo"));
+    expect_refusal(scene, "the registry no longer has");
+}
+
 static void (*const cases[])(struct scene *scene) = {
     own_manifest_is_copied,
     vm_of_another_namespace_is_not_even_read,
     names_that_are_paths_or_tags_are_refused,
     manifest_of_another_namespace_is_refused,
     manifest_of_another_set_is_refused,
+    restored_snapshot_has_its_own_copy,
+    copy_under_another_name_waits_for_its_source,
+    false_backups_are_refused,
 };
 
 static void run_controller(void *controller) {

@@ -198,11 +198,14 @@ conf_dir = "{network}"
     def start_kubelet(self):
         bin_dir = subprocess.run([REPO / "hack/kube", "build", "kubelet", "kube-proxy"], check=True, capture_output=True,
                                  text=True, env=self.env).stdout.strip()
+        # Without cgroupsPerQOS the code that resizes pods crashes the kubelet. From 1.35 on it cannot be turned off.
+        version = subprocess.run([f"{bin_dir}/kubelet", "--version"], check=True, capture_output=True, text=True).stdout
+        gates = {"InPlacePodVerticalScaling": False} if int(version.split(".")[1]) < 35 else {}
         config = self.dir / "kubelet.json"
         config.write_text(json.dumps({
             "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "failCgroupV1": False,
             "cgroupDriver": "cgroupfs", "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "localStorageCapacityIsolation": False,
-            "failSwapOn": False, "containerRuntimeEndpoint": "unix:///run/containerd/e2e.sock",
+            "failSwapOn": False, "containerRuntimeEndpoint": "unix:///run/containerd/e2e.sock", "featureGates": gates,
             "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
             "authorization": {"mode": "AlwaysAllow"}, "evictionHard": {"memory.available": "0%"},
             "imageGCHighThresholdPercent": 100, "nodeStatusUpdateFrequency": "5s", "maxPods": 50, "registerWithTaints": []}))

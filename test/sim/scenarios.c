@@ -337,6 +337,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-collected", "a garbage collection takes new packs just before their manifest", 1, story_v3_collected},
     {"v3-unchecked", "a restarted node finds a tag whose blobs it has not checked", 1, story_v3_unchecked},
     {"v3-shared", "a clone and its fork refer to shared bases", 1, story_v3_shared},
+    {"v3-late-base", "a set is deleted by force while its node prepares the base of its forks", 1, story_v3_late_base},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"restore", "a set is captured while it runs, and rolled back", 1, story_restore_snapshot},
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},

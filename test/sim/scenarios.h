@@ -66,6 +66,7 @@ CC_YIELDS void story_v3_damaged(struct sim_world *world);
 CC_YIELDS void story_v3_collected(struct sim_world *world);
 CC_YIELDS void story_v3_unchecked(struct sim_world *world);
 CC_YIELDS void story_v3_shared(struct sim_world *world);
+CC_YIELDS void story_v3_late_base(struct sim_world *world);
 
 /* scenarios_named.c */
 CC_YIELDS void story_restore_snapshot(struct sim_world *world);

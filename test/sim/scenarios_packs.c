@@ -183,3 +183,21 @@ void story_v3_shared(struct sim_world *world) {
     suspend(world, false);
     story_delete_set(world);
 }
+
+void story_v3_late_base(struct sim_world *world) {
+    struct sim_daemon *node = &world->nodes[0];
+
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
+    node->slow_registry_ms = 20000;
+    sim_user_snapshot(world, "s", "Pod", "a-1", 0);
+    sim_sleep(world, 2000);
+    node->held = "/pods";
+    sim_user_delete_set(world, "a");
+    sim_user_force_pod(world, "a-0");
+    sim_user_force_pod(world, "a-1");
+    sim_sleep(world, 600000);
+    node->slow_registry_ms = 0;
+    node->held = NULL;
+    sim_user_delete_snapshot(world, "s");
+    story_settle(world);
+}

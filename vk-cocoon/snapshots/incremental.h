@@ -29,7 +29,8 @@ struct vk_base_content {
     const char *snapshot; /* a local one; or, when NULL, */
     const char *digest;   /* a snapshot of the base's repository */
     const struct cc_strmap *annotations;
-    const char *vm_name; /* whose pod hears of the progress */
+    const char *vm_name;               /* whose pod hears of the progress */
+    const struct cc_push_fence *fence; /* NULL = none */
 };
 CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
                                const struct vk_base_content *content, struct cc_page_table *take_pages);

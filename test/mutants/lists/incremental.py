@@ -60,6 +60,13 @@ MUTANTS = [
         "edits": [(OP + "keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)", "CC_ANNOTATION_FORMAT), vm_name)")],
     },
     {
+        "name": "base-of-a-deleted-set",
+        "scenario": "v3-late-base",
+        "why": "a node writes the base of the forks after the set has gone, and it stays for good",
+        "edits": [(VK + "ops/push_base.c", "    return vk_pod_read(op, NULL, err);",
+                   "    return op ? 0 : vk_pod_read(op, NULL, err);")],
+    },
+    {
         "name": "v3-guest-for-any-node",
         "scenario": "v3-drain",
         "why": "a guest is given to a node that cannot read its snapshot",

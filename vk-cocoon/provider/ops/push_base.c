@@ -6,6 +6,7 @@
 #include "meta/vm_name.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/ops/tag.h"
 #include "snapshots/incremental.h"
 
 #define DROP_MS 10000 /* a delete does not wait for a registry that is down */
@@ -87,7 +88,7 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
     if (base.is_known && base.found.kind != CC_BASE_TAG_OTHER && !is_made_from(&base, template.found.digest)) {
         struct cc_strmap annotations = {0};
         struct cc_snapshot_owner owner;
-        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name};
+        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name, NULL};
 
         cc_snapshot_owner_parse(&template.found.manifest->annotations, &owner);
         cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
@@ -100,10 +101,16 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
 
 /* --- forks -------------------------------------------------------------------------------------------------------- */
 
+/* Once a pod has been deleted by force, its set may be gone too, and nothing would delete the base. */
+CC_YIELDS static int confirm_pod(void *op, struct cc_err *err) {
+    return vk_pod_read(op, NULL, err);
+}
+
 static void push_baseline(struct vk_op *op, struct vk_base *base, const struct vk_snapshot_record *baseline) {
     struct cc_snapshot_owner user = user_of(op);
     struct cc_strmap annotations = {0};
-    const struct vk_base_content content = {baseline->name, NULL, &annotations, op->spec.vm_name};
+    const struct cc_push_fence fence = {confirm_pod, op};
+    const struct vk_base_content content = {baseline->name, NULL, &annotations, op->spec.vm_name, &fence};
     struct cc_page_table *pages = open_own(op, base->repository, base->repository);
 
     if (!pages)

@@ -64,7 +64,7 @@ static void set_up(struct sim_operator_core *core) {
     op_vm_locks_init(&core->vm_locks);
     struct op_cocoonset_options options = {
         .snapshots = core->snapshots,
-        .discard_retention_s = 24 * 3600,
+        .discard_retention_s = world->has_no_undo ? 0 : 24 * 3600,
         .spool_directory = world->directory,
         .kube = &core->daemon->kube,
         .sets = core->sets,

@@ -275,6 +275,7 @@ const struct sim_scenario sim_scenarios[] = {
      story_wake_amid_move},
     {"release-unseen", "a set is not called Suspended over a main that a cache does not show", 1, story_release_unseen},
     {"edit-unseen", "an image edit that was taken back unseen costs no sleeper its snapshot", 1, story_edit_unseen},
+    {"no-undo-edit-unseen", "the same when a discard waits for no CocoonSnapshot", 1, story_edit_unseen},
     {"local-deleted", "a pod is deleted whose guest is in a local snapshot only", 1, story_registry_less_deleted},
     {"wake-down", "a VM whose making was not answered goes down", 1, story_wake_down},
     {"old-copy", "a guest that went down is not taken for what an earlier sleep left", 1, story_down_beside_old_copy},

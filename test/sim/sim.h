@@ -337,6 +337,7 @@ struct sim_world {
     struct fake_kube *api;
     struct cc_memory_registry *store;
     bool has_registry, destroys_orphans, has_clones, writes_v3;
+    bool has_no_undo;          /* the operators keep no discarded snapshots */
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */
     json_t *named;             /* named.c: what each CocoonSnapshot holds and has to hold; NULL = nothing yet */
     uint64_t named_seen;       /* changes of the API server and the registry, when that was last checked */

@@ -44,7 +44,7 @@ MUTANTS = [
     },
     {
         "name": "set-not-confirmed",
-        "scenario": "edit-unseen",
+        "scenario": "no-undo-edit-unseen",
         "why": "a snapshot is dropped for an image that the set no longer asks for",
         "edits": [(OP + "create.c", "    int rc = op_pass_confirm_set(pass, err);\n    if (rc == 0)\n        rc = find_live_pod(",
                    "    int rc = 0;\n    if (rc == 0)\n        rc = find_live_pod(")],

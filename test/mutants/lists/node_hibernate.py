@@ -317,7 +317,7 @@ MUTANTS = [
         "name": "silence-is-consent",
         "scenario": "late-push",
         "why": "a node that reaches only the registry takes its pod for still there",
-        "edits": [(VK + "ops/tag.c",
+        "edits": [(VK + "ops/live_pod.c",
                    "attempt == attempts)\n"
                    "            return rc;",
                    "attempt == attempts)\n"

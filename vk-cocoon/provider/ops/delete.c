@@ -10,6 +10,7 @@
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/eviction.h"
+#include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/save.h"

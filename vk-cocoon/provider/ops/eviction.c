@@ -6,6 +6,7 @@
 #include "provider/guest/guest.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"

@@ -5,6 +5,7 @@
 #include "provider/host/vms.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"

@@ -6,7 +6,7 @@
 #include "meta/vm_name.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "provider/ops/tag.h"
+#include "provider/ops/live_pod.h"
 #include "snapshots/incremental.h"
 
 #define DROP_MS 10000 /* a delete does not wait for a registry that is down */

@@ -5,46 +5,11 @@
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
 #include "provider/publish/patch.h"
 
 #define CLOCK_MARGIN_S 5 /* a pod is created right after its predecessor's push, by another clock, in whole seconds */
-
-int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
-    const struct cc_object_meta *meta = &op->pod->base.meta;
-    struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
-    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *live = NULL;
-    CC_DEADLINE_MS(VK_API_CALL_MS);
-    int rc = cc_kube_get(op->provider->options.kube, &ref, &response, err);
-
-    if (rc == 0)
-        rc = cc_pod_decode(response, &live, err);
-    if (rc != 0 && rc != CC_NOT_FOUND)
-        return cc_err_wrap(err, "confirm that pod %s is still there", op->entry->key);
-    bool is_same = rc == 0 && cc_text_equal(live->meta.uid, meta->uid);
-
-    if (is_same)
-        vk_entry_observe(op->entry, cc_pod_of(live));
-    if (is_same && ret)
-        *ret = cc_pod_ref(cc_pod_of(live));
-    cc_object_unref(live);
-    return is_same ? 0
-                   : cc_err_set(err, CC_CONFLICT, "pod %s (%s) is gone, and the tag may be that of its successor",
-                                op->entry->key, meta->uid);
-}
-
-int vk_pod_confirm(struct vk_op *op, int attempts, struct cc_err *err) {
-    for (int attempt = 1;; attempt++) {
-        int rc = vk_pod_read(op, NULL, err);
-
-        if (rc == 0 || rc == CC_CONFLICT || attempt == attempts)
-            return rc;
-        rc = cc_sleep_ms(VK_WRITE_PAUSE_MS, err);
-        if (rc != 0)
-            return rc;
-    }
-}
 
 const char *vk_tag_judge_owner(struct vk_op *op, const char *tag, const struct cc_snapshot_owner *owner) {
     struct cc_snapshot_owner user;

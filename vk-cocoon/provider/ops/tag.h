@@ -9,12 +9,6 @@
 #include "meta/snapshot_owner.h"
 #include "provider/ops/op.h"
 
-/* Reads the pod past the cache, in up to that many attempts, and lets the entry observe it. CONFLICT: it is gone, or
- * another pod has its name. Any other error: unknown. */
-CC_YIELDS CC_MUST_USE int vk_pod_confirm(struct vk_op *op, int attempts, struct cc_err *err);
-/* One such attempt. *ret is a reference; ret may be NULL. */
-CC_YIELDS CC_MUST_USE int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err);
-
 struct vk_tag {
     bool is_present;
     bool is_of_eviction;  /* the eviction of this very pod made it */

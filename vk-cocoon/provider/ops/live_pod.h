@@ -1,0 +1,13 @@
+/* Asks the API server whether an operation's pod still exists, before a write that the cache cannot justify. */
+#ifndef VK_PROVIDER_OPS_LIVE_POD_H
+#define VK_PROVIDER_OPS_LIVE_POD_H
+
+#include "provider/ops/op.h"
+
+/* Reads the pod past the cache, in up to that many attempts, and lets the entry observe it. CONFLICT: it is gone, or
+ * another pod has its name. Any other error: unknown. */
+CC_YIELDS CC_MUST_USE int vk_pod_confirm(struct vk_op *op, int attempts, struct cc_err *err);
+/* One such attempt. *ret is a reference; ret may be NULL. */
+CC_YIELDS CC_MUST_USE int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err);
+
+#endif

@@ -61,9 +61,7 @@ static bool is_of_vm(const struct cc_cocoonsnapshot *checkpoint, const struct cc
 
 /* Each VM has its own second within the interval, which spreads the work of a node. */
 static int64_t due_s(const struct cc_cocoonsnapshot *last, int64_t interval_s) {
-    uint64_t hash = UINT64_C(14695981039346656037); /* FNV-1a */
-    for (const char *at = last->planned[0].vm_name; *at; at++)
-        hash = (hash ^ (unsigned char)*at) * UINT64_C(1099511628211);
+    uint64_t hash = cc_text_hash(last->planned[0].vm_name, 0);
     int64_t began_s = last->planned[0].time.ns / CC_NS_PER_S, now_s = cc_now_wall().ns / CC_NS_PER_S;
     if (began_s < 0 || began_s > now_s + interval_s)
         return now_s; /* the clock has been set back */
@@ -105,8 +103,11 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     plan.guest = op_guest_id(listed_guest(pass, pod));
     member.vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     member.time = cc_now_wall();
-    if (tag.manifest && !op_stored_refusal(&tag, &user, &pass->arena))
-        *(is_of_vm(history->last, pod) ? &plan.supersedes : &member.source_digest) = tag.digest;
+    bool has_tag = tag.manifest && !op_stored_refusal(&tag, &user, &pass->arena);
+    if (has_tag && is_of_vm(history->last, pod))
+        plan.supersedes = tag.digest;
+    else if (has_tag)
+        member.source_digest = tag.digest; /* a VM's first checkpoint is the snapshot that it resumed from */
     plan.name = free_name(pass, member.pod_name, history->last_number);
     op_pass_recheck_after(pass, pass->set->checkpoints.interval_s * 1000);
     return op_snapshots_create(pass, &plan, err);

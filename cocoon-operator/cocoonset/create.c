@@ -77,12 +77,11 @@ int op_drop_stale_snapshot(struct op_pass *pass, const char *pod_name, const cha
     bool is_kept = false;
     if (rc == 0 && !exists)
         rc = op_undo_keep_tag(pass, pod_name, vm_name, &is_kept, err);
-    exists = !is_kept;
-    if (rc == 0 && !exists)
+    if (rc == 0 && is_kept)
         rc = op_pass_drop_own_tag(pass, vm_name, CC_TAG_HIBERNATE, err);
     if (rc != 0)
         return cc_err_wrap(err, "drop the stale snapshot of %s", vm_name);
-    *ret_exists = exists;
+    *ret_exists = !is_kept;
     return 0;
 }
 

@@ -1,4 +1,3 @@
-#include "cocoonset/environment.h"
 #include "cocoonset/pass.h"
 
 #include <stdarg.h>
@@ -9,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/environment.h"
 #include "cocoonset/status.h"
 #include "kube/patch.h"
 #include "meta/idle.h"

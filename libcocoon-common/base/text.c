@@ -9,6 +9,14 @@ static const char *text_of(const char *text) {
     return text ? text : "";
 }
 
+uint64_t cc_text_hash(const char *text, uint64_t seed) {
+    uint64_t hash = seed ^ UINT64_C(14695981039346656037);
+
+    for (const char *at = text_of(text); *at; at++)
+        hash = (hash ^ (unsigned char)*at) * UINT64_C(1099511628211);
+    return hash;
+}
+
 bool cc_text_equal(const char *a, const char *b) {
     return strcmp(text_of(a), text_of(b)) == 0;
 }

@@ -37,6 +37,9 @@ size_t cc_utf8_cut(const char *text, size_t bytes, size_t limit);
 /* A new text: invalid bytes become U+FFFD, cut at a character to at most limit bytes. Caller frees. Decision 46. */
 char *cc_utf8_publishable(const char *text, size_t limit);
 
+/* FNV-1a, whose first state is mixed with the seed. For spreading names, not for telling them apart. */
+uint64_t cc_text_hash(const char *text, uint64_t seed);
+
 /* Kubernetes names: lower-case DNS-1123 subdomain (<= 253) and label value (<= 63, may be empty). */
 bool cc_name_is_dns1123_subdomain(const char *text);
 bool cc_name_is_label_value(const char *text);

@@ -51,7 +51,7 @@ void vk_figures_free(struct vk_figures *figures); /* NULL is fine */
  * the CLI. */
 struct vk_sample *vk_figures_sample(struct vk_figures *figures);
 struct cc_wall vk_figures_started(const struct vk_figures *figures);
-/* vk_usage_port.read, for the options of vk_figures_new. It counts the traffic of all NICs. */
+/* vk_usage_port.measure, for the options of vk_figures_new. It counts the traffic of all NICs. */
 struct vk_usage;
 bool vk_figures_read_usage(void *options, const struct vk_vm *vm, struct vk_usage *ret);
 /* Declares the per-scrape families of 5.2 and fills them at each scrape. metrics must outlive figures. */

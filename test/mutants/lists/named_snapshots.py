@@ -69,7 +69,7 @@ MUTANTS = [
         "name": "discard-does-not-wait-for-its-copy",
         "scenario": "undo",
         "why": "the tag is dropped before the CocoonSnapshot has it",
-        "edits": [(OP + "create.c", "    exists = !is_kept;\n", "")],
+        "edits": [(OP + "create.c", "    if (rc == 0 && is_kept)\n", "    is_kept = !exists;\n    if (rc == 0 && is_kept)\n")],
     },
     {
         "name": "pending-checkpoint-is-passed-over",

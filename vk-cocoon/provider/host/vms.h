@@ -22,8 +22,8 @@ enum vk_save {
 };
 /* The description for a LIVE or FINAL save. The caller frees it. */
 char *vk_save_describe(enum vk_save kind, const char *vm_id, const char *started);
-/* Pure. started: of the VM's record; NULL when the VM is gone, and then any run of it counts. */
-/* marked: a description, with or without VK_DESCRIPTION_HAS_ENV. */
+/* Pure. started: of the VM's record; NULL when the VM is gone, and then any run of it counts.
+ * marked: a description, with or without VK_DESCRIPTION_HAS_ENV. */
 enum vk_save vk_save_classify(const char *marked, const char *vm_id, const char *started);
 /* *ret is the caller's, and stays NULL when there is no such snapshot. An error means that this is unknown. */
 CC_YIELDS CC_MUST_USE int vk_snapshot_inspect(struct vk_provider *provider, const char *name,

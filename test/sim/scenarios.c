@@ -240,6 +240,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-push", "a node that was given up pushes nothing over the sleep of a successor", 2, story_late_push},
     {"late-rollback", "a node that was given up does not drop the tag of a successor", 2, story_late_rollback},
     {"stray", "a main comes back to a node where a forced deletion has left its earlier life", 2, story_stray},
+    {"stray-evicted", "a hibernated main is evicted from such a node", 2, story_stray_evicted},
     {"late-latest", "a node that was given up saves its guest after the successor", 2, story_late_latest},
     {"node-lost", "who sleeps on a node that is deleted wakes on another", 2, story_sleepers_of_a_lost_node},
     {"migrate-asleep", "an unsuspend that also pins moves the main on the suspend's snapshot", 2, story_migrate_asleep},

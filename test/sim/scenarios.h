@@ -173,6 +173,7 @@ CC_YIELDS void story_network_late(struct sim_world *world);
 CC_YIELDS void story_late_push(struct sim_world *world);
 CC_YIELDS void story_late_rollback(struct sim_world *world);
 CC_YIELDS void story_stray(struct sim_world *world);
+CC_YIELDS void story_stray_evicted(struct sim_world *world);
 CC_YIELDS void story_late_latest(struct sim_world *world);
 CC_YIELDS void story_sleepers_of_a_lost_node(struct sim_world *world);
 

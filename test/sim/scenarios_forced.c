@@ -102,3 +102,23 @@ void story_late_latest(struct sim_world *world) {
     if (sim_ledger_latest_value(world, vm->name) < kept)
         sim_violation(world, "c", "the guest of a pod that was deleted by force has replaced its successor's :latest");
 }
+
+/* The pod that the stray is in the way of ends without a VM. Its final status does not make the stray its guest. */
+void story_stray_evicted(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){0});
+    struct sim_daemon *node = node_of_main(world), *other = &world->nodes[1 - node->index];
+
+    sim_daemon_kill(node, "to be away");
+    give_up(world, node);
+    node->is_cut_off = false;
+    story_settle(world);
+    story_suspend(world, true);
+    story_settle(world);
+    sim_user_drain(world, other->name);
+    sim_sleep(world, 20000);
+    sim_user_cordon(world, other->name, false);
+    sim_user_drain(world, node->name);
+    sim_sleep(world, AWAY_MS);
+    sim_user_cordon(world, node->name, false);
+    wake_and_end(world);
+}

@@ -174,6 +174,12 @@ MUTANTS = [
         "edits": [(VK + "host/strays.c", "    if (!vk_pod_is_untouched(pod))", "    if (pod)")],
     },
     {
+        "name": "stray-adopted-by-an-ended-pod",
+        "scenario": "stray-evicted",
+        "why": "after a restart the VM of an earlier life is hibernated over the guest's tag",
+        "edits": [(VK + "state/pods.c", "(!vk_pod_has_run(pod) || vk_pod_is_over(pod))", "!vk_pod_has_run(pod)")],
+    },
+    {
         "name": "baseline-left",
         "scenario": "baseline-stuck",
         "why": "new sub-agents get the memory of a dead main when its baseline cannot be removed",

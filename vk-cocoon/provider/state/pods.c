@@ -51,7 +51,7 @@ bool vk_pod_has_run(const struct cc_pod *pod) {
 
 bool vk_pod_is_untouched(const struct cc_pod *pod) {
     return cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE)) && !vk_pod_has_id(pod) &&
-           !vk_pod_has_run(pod);
+           (!vk_pod_has_run(pod) || vk_pod_is_over(pod));
 }
 
 bool vk_pod_is_over(const struct cc_pod *pod) {

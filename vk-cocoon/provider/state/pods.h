@@ -20,7 +20,7 @@ enum vk_phase vk_pod_phase(const struct cc_pod *pod);
 bool vk_pod_has_id(const struct cc_pod *pod);
 /* This very pod has had a VM: its clone source is used up, and a hibernate tag is its own. */
 bool vk_pod_has_run(const struct cc_pod *pod);
-/* No node agent has written anything to this pod. */
+/* No node agent has written anything to this pod, apart from the final status that its deletion gives it. */
 bool vk_pod_is_untouched(const struct cc_pod *pod);
 /* Its status is Succeeded or Failed. NULL gives false. */
 bool vk_pod_is_over(const struct cc_pod *pod);

@@ -241,8 +241,8 @@ static enum verdict judge(struct op_pass *pass, const struct op_owned_pod *owned
 /* The node has said that this very VM is gone, and then deleted its pod: that is one loss, not two. */
 bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest) {
     const struct cc_loss_status *loss = latest_loss(pass, guest->pod_name);
-    return loss && !guest->hibernated && cc_text_equal(loss->vm_id, guest->vm_id) &&
-           cc_text_equal(loss->cause, CC_LOSS_VM_GONE);
+    /* Not by loss->vm_id: a report that is read late is stored with the id of the pod's next VM. */
+    return loss && !guest->hibernated && cc_state_loss_is_vm_gone(loss->cause, loss->message, guest->vm_id);
 }
 
 static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {

@@ -45,10 +45,8 @@ bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
 bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_state_loss loss;
-    const char *id = cc_pod_annotation(pod, CC_KEY_VM_ID);
-    return *id && cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
-           cc_text_equal(loss.cause, CC_LOSS_VM_GONE) &&
-           cc_text_starts_with(loss.message, cc_arena_printf(&arena, "vm %s ", id));
+    return cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+           cc_state_loss_is_vm_gone(loss.cause, loss.message, cc_pod_annotation(pod, CC_KEY_VM_ID));
 }
 
 /* The pod has had no VM since that report. */

@@ -40,3 +40,9 @@ bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_sta
     ret->message = cc_arena_strdup(arena, message);
     return is_word(ret->cause) && cc_rfc3339_parse(cc_text_or(cc_json_text(object, "time"), ""), &ret->time);
 }
+
+bool cc_state_loss_is_vm_gone(const char *cause, const char *message, const char *vm_id) {
+    char *prefix cc_cleanup(cc_free_p) = cc_xasprintf("vm %s ", cc_text_or(vm_id, ""));
+
+    return !cc_text_is_empty(vm_id) && cc_text_equal(cause, CC_LOSS_VM_GONE) && cc_text_starts_with(message, prefix);
+}

@@ -26,5 +26,7 @@ const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_are
 /* False when the text is absent, malformed, longer than the limit, or its cause is not one word of up to 64 letters.
  * The strings are in the arena; the message is cut to its limit, and "" when absent. */
 bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_state_loss *ret);
+/* True for a report with cause VMGone that is of this very VM. Its message begins with "vm <id> ". */
+bool cc_state_loss_is_vm_gone(const char *cause, const char *message, const char *vm_id);
 
 #endif

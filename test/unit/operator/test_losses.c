@@ -9,6 +9,7 @@
 #define SPEC_FULL "{'agent':{'image':'" IMG "','replicas':1},'toolboxes':[{'name':'tb','image':'" IMG "'}]}"
 #define LOST "Warning GuestStateLost"
 #define REPORT(cause, time) "{\"time\":\"" time "\",\"cause\":\"" cause "\",\"message\":\"the host rebooted\"}"
+#define VANISHED(id) "{\"time\":\"" T1 "\",\"cause\":\"VMGone\",\"message\":\"vm " id " vanished from node n1\"}"
 #define T1 "2001-02-03T04:05:06Z"
 #define T2 "2000-01-01T00:00:00Z"
 
@@ -344,12 +345,31 @@ static void the_node_reports_a_loss(void *arg) {
     op_test_end(&t);
 }
 
+static void a_late_report_does_not_cover_the_next_vm(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-2");
+    reconcile(&t, 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, VANISHED("id-1"));
+    reconcile(&t, 2);
+    expect_one_loss(&t, "VMGone");
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 4);
+    ck_assert_int_eq(op_count_events(&t, LOST), 2);
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/cause"), "PodReplaced");
+    op_test_end(&t);
+}
+
 static void the_node_reports_and_deletes_the_pod(void *arg) {
     struct op_test t;
 
     (void)arg;
     begin_running(&t, true);
-    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMGone", T1));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-1");
+    reconcile(&t, 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, VANISHED("id-1"));
     op_drop_pod(&t, "demo-0");
     reconcile(&t, 4);
     expect_one_loss(&t, "VMGone");
@@ -564,6 +584,7 @@ static void (*const cases[])(void *) = {
     without_a_registry,
     the_node_reports_a_loss,
     the_node_reports_and_deletes_the_pod,
+    a_late_report_does_not_cover_the_next_vm,
     a_step_names_the_cause,
     a_stale_pod_is_no_replacement,
     an_older_crd_causes_no_loop,

@@ -131,7 +131,7 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
     int rc = sim_port_enter(daemon, SIM_PORT_KUBE, writes, what, &passage, err);
     if (rc != 0)
         return rc;
-    if (passage.way == SIM_WAY_REFUSED)
+    if (passage.way == SIM_WAY_REFUSED || (writes && daemon->is_read_only))
         return refuse(&passage, ret, err);
     if (writes)
         look_at_write(daemon, exchange);

@@ -356,6 +356,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"hibernate-wins", "hosts are lost before and after a guest resumes", 2, story_hibernate_wins},
     {"checkpoint-kept", "a deleted pod boots fresh, and its last checkpoint stays", 1, story_checkpoint_kept},
     {"failed-wake-kept", "a snapshot of a guest that runs after a failed wake", 1, story_snapshot_of_failed_wake},
+    {"wake-unreported", "a snapshot of a guest whose node cannot report its wake", 1,
+     story_snapshot_of_unreported_wake},
     {"lost-twice", "a guest is lost in a new pod that has no checkpoint yet", 2, story_earlier_checkpoint},
     {"clock-back", "a lost Node returns with the clock set back", 2, story_failover_clock_back},
     {"host-replaced", "a lost host is replaced while its pod is still there", 1, story_host_replaced},

@@ -80,6 +80,7 @@ CC_YIELDS void story_silent_node(struct sim_world *world);
 CC_YIELDS void story_hibernate_wins(struct sim_world *world);
 CC_YIELDS void story_checkpoint_kept(struct sim_world *world);
 CC_YIELDS void story_snapshot_of_failed_wake(struct sim_world *world);
+CC_YIELDS void story_snapshot_of_unreported_wake(struct sim_world *world);
 CC_YIELDS void story_earlier_checkpoint(struct sim_world *world);
 CC_YIELDS void story_failover_clock_back(struct sim_world *world);
 CC_YIELDS void story_host_replaced(struct sim_world *world);

@@ -140,6 +140,26 @@ void story_snapshot_of_failed_wake(struct sim_world *world) {
     end(world);
 }
 
+/* The node learns of the wake and cannot answer, so the pod still says `hibernated` at the next suspend. */
+void story_snapshot_of_unreported_wake(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    world->nodes[0].is_read_only = true;
+    story_suspend(world, false);
+    sim_sleep(world, 20000);
+    sim_ledger_grow(world);
+    story_suspend(world, true);
+    sim_user_snapshot(world, "s", "Pod", "a-0", 0);
+    sim_sleep(world, 10000);
+    world->nodes[0].is_read_only = false;
+    story_settle(world);
+    take_snapshot(world, "Pod", "a-0");
+    story_suspend(world, false);
+    story_settle(world);
+    end(world);
+}
+
 void story_undo(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     story_suspend(world, true);

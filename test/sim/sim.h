@@ -114,6 +114,7 @@ struct sim_daemon {
     bool sees_registry;       /* it is cut off from the API server only */
     const char *held;         /* scenario: watches of this plural deliver nothing; NULL = none */
     bool is_unpushed;         /* scenario: the registry refuses its blobs */
+    bool is_read_only;        /* scenario: its writes do not reach the API server */
     int64_t slow_registry_ms; /* scenario: its looks at the registry take so long */
     int64_t slow_write_ms;    /* scenario: what it writes there takes effect after so long */
     int64_t restart_ms;       /* pause before the next start; 0 = drawn */

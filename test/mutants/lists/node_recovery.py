@@ -133,9 +133,13 @@ MUTANTS = [
         "name": "wake-not-announced",
         "scenario": "wake-down",
         "why": "a wake that ends well after one that failed is never heard of",
-        "edits": [(VK + "ops/wake.c",
-                   "vk_phase_publish(entry, VK_PHASE_CREATING, \"\") == VK_WRITE_POD_GONE",
-                   "!entry")],
+        "edits": [(VK + "ops/wake.c", "vk_phase_publish(entry, VK_PHASE_CREATING, \"\")", "VK_WRITE_DONE")],
+    },
+    {
+        "name": "wake-before-its-report",
+        "scenario": "wake-unreported",
+        "why": "a guest runs while its pod says `hibernated`, and a snapshot of it gets the older tag",
+        "edits": [(VK + "ops/wake.c", "if (written == VK_WRITE_FAILED)", "if (!entry)")],
     },
     {
         "name": "unverified-copy-removed",

@@ -406,15 +406,12 @@ static void awake_registry_less(struct provider_bench *bench) {
     ck_assert_double_eq(lifecycle(bench, "ok", ""), 1);
 }
 
-/* Asleep, asked to wake, and deleted by force: the last that was seen of the pod. A new reference. */
-static const struct cc_pod *force_amid_wake(struct provider_bench *bench) {
+/* Hibernated and asked to wake: the last that is seen of the pod before it is deleted by force. A new reference. */
+static const struct cc_pod *ask_to_wake(struct provider_bench *bench) {
     make(bench, NEVER_POD);
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
-    const struct cc_pod *last = provider_bench_pod(bench, "demo-0");
-
-    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
-    return last;
+    return provider_bench_pod(bench, "demo-0");
 }
 
 static void expect_copy_to_outlive(struct provider_bench *bench, const struct cc_pod *take_last) {
@@ -425,24 +422,40 @@ static void expect_copy_to_outlive(struct provider_bench *bench, const struct cc
 }
 
 static void gone_before_its_wake(struct provider_bench *bench) {
-    const struct cc_pod *last = force_amid_wake(bench);
+    const struct cc_pod *last = ask_to_wake(bench);
 
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
     ck_assert_int_eq(vk_provider_update(bench->provider, last, NULL), 0);
     ck_assert(!fake_host_has_vm(bench->host, N));
     expect_copy_to_outlive(bench, last);
 }
 
-static void woken_for_nobody(struct provider_bench *bench) {
-    const struct cc_pod *last = force_amid_wake(bench);
+static void wake_cannot_be_reported(struct provider_bench *bench) {
+    const struct cc_pod *last = ask_to_wake(bench);
 
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
     fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .count = -1});
     ck_assert_int_eq(vk_provider_update(bench->provider, last, NULL), 0);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    expect_copy_to_outlive(bench, last);
+}
+
+/* Only the report that the wake begins gets through. */
+static void woken_for_nobody(struct provider_bench *bench) {
+    const struct cc_pod *last = ask_to_wake(bench);
+
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .path = "/status", .count = -1});
+    fake_kube_fail(bench->server,
+                   &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .path = "/pods/", .skip = 1, .count = -1});
+    ck_assert_int_eq(vk_provider_update(bench->provider, last, NULL), 0);
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
     ck_assert(fake_host_has_vm(bench->host, N));
     expect_copy_to_outlive(bench, last);
 }
 
 START_TEST(delete__asleep_registry_less) {
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, gone_before_its_wake);
+    provider_bench_run(&(struct provider_bench_options){.no_registry = true}, wake_cannot_be_reported);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, woken_for_nobody);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, asleep_registry_less);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, remove_owed_registry_less);

@@ -58,15 +58,18 @@ static bool needs_wake(const struct cc_cocoonset *set) {
     return cc_cocoonset_is_idle_suspended(set) && (!*request || cc_text_equal(request, set->activity.wake_request));
 }
 
-CC_YIELDS static int patch_wake_request(const struct op_cluster_view *view, const struct cc_object_meta *set,
+/* The value follows from the last one that the operator acted on, so replicas that ask at once make one request. */
+CC_YIELDS static int patch_wake_request(const struct op_cluster_view *view, const struct cc_cocoonset *set,
                                         struct cc_err *err) {
-    struct cc_kube_ref ref = {.resource = &cc_cocoonset_resource, .namespace = set->namespace, .name = set->name};
-    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(set->uid);
+    const struct cc_object_meta *meta = &set->base.meta;
+    struct cc_kube_ref ref = {.resource = &cc_cocoonset_resource, .namespace = meta->namespace, .name = meta->name};
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(meta->uid);
     json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *written = NULL;
     char value[sizeof CC_WAKE_BY_CONNECTION + 16];
 
-    snprintf(value, sizeof value, CC_WAKE_BY_CONNECTION "%016" PRIx64, cc_random());
+    snprintf(value, sizeof value, CC_WAKE_BY_CONNECTION "%016" PRIx64,
+             cc_text_hash(cc_text_or(set->activity.wake_request, ""), 0));
     cc_patch_annotation(patch, CC_KEY_WAKE_REQUEST, value);
     int rc = cc_kube_patch(view->kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
     if (rc == 0)
@@ -82,7 +85,7 @@ CC_YIELDS static void request_wake(struct op_target *target, struct cc_err *err)
     const struct cc_object *set = cc_object_ref(&target->set->base);
 
     target->is_requesting_wake = true;
-    int rc = patch_wake_request(target->view, &set->meta, err);
+    int rc = patch_wake_request(target->view, cc_cocoonset_of(set), err);
     if (rc == 0) {
         cc_log_info("wake requested");
     } else if (rc != CC_CANCELED) {

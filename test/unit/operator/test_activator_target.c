@@ -9,6 +9,7 @@
 #include "activator/sockets.h"
 #include "activator/target.h"
 #include "base/alloc.h"
+#include "meta/keys.h"
 #include "obs/log.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
@@ -162,6 +163,37 @@ START_TEST(target__one_wake_and_few_reads) {
 }
 END_TEST
 
+/* The second target stands for a replica whose cache lacks the request of the first. */
+static void replicas_make_one_request(void *arg CC_UNUSED) {
+    struct scene scene;
+    struct cc_group first, second;
+
+    set_up(&scene, "{'suspendReason':'Idle','wakeRequest':'earlier'}");
+    struct scene replica = {.target = op_target_new(&scene.view)};
+    op_target_update(replica.target, scene.target->set);
+
+    connect_many(&scene, &first, 1);
+    while (!*cc_strmap_text(&scene.target->set->base.meta.annotations, CC_KEY_WAKE_REQUEST))
+        ck_assert_int_eq(cc_event_wait(&scene.target->changed, NULL), 0);
+    char *request cc_cleanup(cc_free_p) =
+        cc_xstrdup(fake_kube_text(scene.server, "cocoonsets", "n", "demo", WAKE_PATH));
+
+    connect_many(&replica, &second, 1);
+    await_requests(&scene, "PATCH", 2);
+    op_target_update(replica.target, NULL);
+    ck_assert_int_eq(cc_group_wait(&second, NULL), CC_DENIED);
+    ck_assert(fake_kube_touch(scene.server, "cocoonsets", "n", "demo", "{'status':{'suspendReason':null}}"));
+    ck_assert_int_eq(cc_group_wait(&first, NULL), 0);
+    ck_assert_str_eq(fake_kube_text(scene.server, "cocoonsets", "n", "demo", WAKE_PATH), request);
+    op_target_unref(replica.target);
+    tear_down(&scene);
+}
+
+START_TEST(target__replicas_make_one_request) {
+    cc_test_run(replicas_make_one_request, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("operator activator target");
     TCase *tests = tcase_create("all");
@@ -170,6 +202,7 @@ int main(void) {
     tcase_set_timeout(tests, 60);
     tcase_add_loop_test(tests, target__a_cached_address_is_not_trusted, 0, CC_ARRAY_LENGTH(changes));
     tcase_add_test(tests, target__one_wake_and_few_reads);
+    tcase_add_test(tests, target__replicas_make_one_request);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -333,6 +333,8 @@ def run_case(cluster, function):
         case.api.must("DELETE", case.sets)  # its guests would take processor time from the other cases
     except Exception:
         print(f"FAIL {function.__name__}\n{traceback.format_exc()}{case.describe()}\n", flush=True)
+        with contextlib.suppress(Exception):
+            case.api.must("DELETE", case.sets)  # or the cases that need an empty cluster would fail too
         return False
     print(f"ok   {function.__name__} ({time.monotonic() - begun:.0f} s)\n", end="", flush=True)
     return True

@@ -79,6 +79,11 @@ def await_guest(case):
     return await_endpoints(case, [case.pods()["demo-0"]["status"]["podIP"]])[0]
 
 
+def stay_awake(case):
+    """On a busy machine the remaining checks may take longer than the set takes to be idle again."""
+    case.edit(idle=None)
+
+
 def wake_requests(case):
     return {found["metadata"].get("annotations", {}).get(SET + "wake-request")
             for found in case.set_history.versions("demo")} - {None}
@@ -122,6 +127,7 @@ def many_connections_cause_one_wake(case):
     with silent, silent.makefile("rb") as banner:
         expect("a server that speaks first", banner.read(), b"SSH-2.0-cocoon-sim\r\n")
     expect("wake requests and clones", (len(wake_requests(case)), node.calls("vm.clone")), (1, 1))
+    stay_awake(case)
     expect("straight from the guest", read_boot_id(send_request(await_guest(case))), guests["demo-0"])
     expect_never_both(case, slices)
     case.expect_kept(guests)
@@ -141,6 +147,7 @@ def connection_during_suspend(case):
     endpoints = endpoints_of(slice_of(case))
     expect("endpoints by then", [address for address, _ in endpoints], [a.address for a in case.cluster.activators])
     expect("response", read_boot_id(send_request(endpoints[1])), guests["demo-0"])
+    stay_awake(case)
     await_guest(case)
     case.expect_kept(guests)
 
@@ -166,6 +173,7 @@ def killed_processes_lose_no_guest(case):
     finally:
         cluster.start_operator()
     expect("the connection that was held meanwhile", read_boot_id(held), guests["demo-0"])
+    stay_awake(case)
     expect("a new connection", read_boot_id(send_request(await_guest(case))), guests["demo-0"])
     expect("wake requests", len(wake_requests(case)), 1)
     case.expect_kept(guests)

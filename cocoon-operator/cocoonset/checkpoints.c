@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "cocoonset/keep_latest.h"
 #include "cocoonset/node_state.h"
 #include "cocoonset/undo.h"
 #include "cocoonset/unsuspend.h"
@@ -226,12 +227,33 @@ static bool is_last_before_loss(struct op_pass *pass, const struct cc_cocoonsnap
     return true;
 }
 
+/* spec.snapshotPolicy promises the guest's last state, and this is all there is if its node cannot save it. */
+static bool is_last_resort(const struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot) {
+    return snapshot->planned_count > 0 && history_of(pass, snapshot->planned[0].pod_name).last_ready == snapshot &&
+           cc_should_keep_latest(pass->set, snapshot->planned[0].vm_name);
+}
+
+/* The node saves the guest before it lets the pod go. */
+CC_YIELDS static int release_last_resort(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                         struct cc_err *err) {
+    const struct cc_object *pod =
+        cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), snapshot->planned[0].pod_name);
+    bool is_kept = pod && op_pod_is_owned(pass->set, cc_pod_of(pod));
+    cc_object_unref(pod);
+    int rc = is_kept ? 0 : op_pass_confirm_set(pass, err);
+    if (rc == 0 && !is_kept)
+        rc = op_keep_unsaved_checkpoint(pass, snapshot, &is_kept, err);
+    return rc != 0 || is_kept ? rc : op_snapshots_delete(pass, snapshot, err);
+}
+
 /* The last one that failed stays, because it says when the next is due. */
 CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
     const char *pod_name = snapshot->planned_count > 0 ? snapshot->planned[0].pod_name : "";
     int64_t number = op_checkpoint_number(snapshot, pod_name);
     if (number == 0 || cc_strlist_has(&pass->postponed_pods, pod_name))
         return 0;
+    if (!op_is_managed_slot(pass->set, pod_name) && is_last_resort(pass, snapshot))
+        return release_last_resort(pass, snapshot, err);
     if (pass->set->checkpoints.interval_s == 0 || !op_is_managed_slot(pass->set, pod_name)) {
         const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
         int rc = op_pass_confirm_set(pass, err);
@@ -248,17 +270,30 @@ CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot 
     return is_surplus ? op_snapshots_delete(pass, snapshot, err) : 0;
 }
 
+/* In whichever version: the set's finalizer goes next, and nothing would try again. */
+CC_YIELDS static int delete_with_set(struct op_pass *pass, const struct cc_object_meta *meta, struct cc_err *err) {
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    int rc = cc_kube_delete(pass->controller->options.kube, &ref, &(struct cc_kube_delete_options){meta->uid, -1, NULL},
+                            err);
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+/* The newest go last, so that no older one takes their place after a crash. */
 int op_delete_checkpoints(struct op_pass *pass, struct cc_err *err) {
     op_snapshots_list(pass);
     if (!op_snapshots_are_on(pass) || (pass->snapshots.count == 0 && pass->set->checkpoints.interval_s == 0))
         return 0;
     int rc = op_snapshots_list_checkpoints(pass, err);
+    for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
+        if (!is_last_resort(pass, snapshot_at(pass, i)))
+            rc = delete_with_set(pass, &pass->snapshots.items[i]->meta, err);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++) {
-        const struct cc_object_meta *meta = &pass->snapshots.items[i]->meta;
-        struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
-        rc = cc_kube_delete(pass->controller->options.kube, &ref, &(struct cc_kube_delete_options){meta->uid, -1, NULL},
-                            err);
-        rc = rc == CC_NOT_FOUND ? 0 : rc;
+        bool is_kept = false;
+        if (!is_last_resort(pass, snapshot_at(pass, i)))
+            continue;
+        rc = op_keep_unsaved_checkpoint(pass, snapshot_at(pass, i), &is_kept, err);
+        if (rc == 0 && !is_kept)
+            rc = delete_with_set(pass, &pass->snapshots.items[i]->meta, err);
     }
     return rc;
 }

@@ -13,7 +13,8 @@ int64_t op_checkpoint_number(const struct cc_cocoonsnapshot *snapshot, const cha
 /* Creates the checkpoints that are due and deletes those that are no longer kept. Fills pass->unsaved_tags. A failure
  * is reported and retried here, so that it holds up nothing else; CANCELED is the only error. */
 CC_YIELDS CC_MUST_USE int op_step_checkpoints(struct op_pass *pass, struct cc_err *err);
-/* For the deletion of the set. */
+/* For the deletion of the set, after its pods have gone and `:latest` is written. Keeps the newest checkpoint of a
+ * guest that spec.snapshotPolicy keeps and that was not saved. */
 CC_YIELDS CC_MUST_USE int op_delete_checkpoints(struct op_pass *pass, struct cc_err *err);
 
 #endif

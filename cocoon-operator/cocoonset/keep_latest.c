@@ -1,11 +1,16 @@
 #include "cocoonset/keep_latest.h"
 
+#include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "obs/log.h"
 #include "oci/media_types.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "oci/tombstone.h"
+#include "pods/copies.h"
+
+#define EVENT_CHECKPOINT_KEPT "CheckpointKept"
 
 /* Each chunk is spooled until it is sent. */
 #define CONVERTED_CHUNK_MIB 128
@@ -131,4 +136,48 @@ int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *
         return cc_err_wrap(err, "tag it :%s first (this needs push access; spec.snapshotPolicy: never discards it)",
                            CC_TAG_LATEST);
     return 0;
+}
+
+/* --- checkpoints -------------------------------------------------------------------------------------------------- */
+
+/* The tag is the set's own and complete, and was not saved before the member. A push may come long after its save, so
+ * its time counts only where the save's is unknown. */
+CC_YIELDS static int is_as_new(struct op_pass *pass, const char *tag, const struct cc_snapshot_member *member,
+                               bool *ret, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct cc_snapshot_facts facts = {0};
+    int rc = op_stored_read(op_pass_registry(pass), member->vm_name, tag, &stored, err);
+    bool is_own = rc == 0 && stored.manifest && !op_stored_refusal(&stored, &user, &pass->arena);
+    if (is_own)
+        rc = cc_snapshot_examine(op_pass_registry(pass), member->vm_name, stored.manifest, &facts, err);
+    *ret = is_own && rc == 0 &&
+           (cc_wall_is_set(facts.created) ||
+            cc_rfc3339_parse(op_stored_annotation(&stored, CC_ANNOTATION_CREATED), &facts.created)) &&
+           facts.created.ns >= member->time.ns;
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+}
+
+int op_keep_unsaved_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, bool *ret_is_kept,
+                               struct cc_err *err) {
+    const struct cc_object_meta *meta = &checkpoint->base.meta;
+    const struct cc_snapshot_member *member = &checkpoint->status.members[0];
+    bool is_saved = false;
+    *ret_is_kept = false;
+    int rc = is_as_new(pass, CC_TAG_LATEST, member, &is_saved, err);
+    if (rc == 0 && !is_saved)
+        rc = is_as_new(pass, CC_TAG_HIBERNATE, member, &is_saved, err);
+    if (rc != 0 || is_saved)
+        return rc;
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s, s:{s:n}}}", "metadata", "resourceVersion",
+                                                           meta->resource_version, "labels", CC_KEY_SNAPSHOT_KIND);
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+    *ret_is_kept = rc == 0;
+    if (rc == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, EVENT_CHECKPOINT_KEPT,
+                      "the guest of pod %s was not saved as :latest; CocoonSnapshot %s has its newest state, and stays "
+                      "until you delete it",
+                      member->pod_name, meta->name);
+    return rc == CC_NOT_FOUND ? 0 : rc;
 }

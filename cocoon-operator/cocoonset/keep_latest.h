@@ -1,7 +1,9 @@
-/* Keeps the snapshot of a hibernated VM as `:latest` when its set is deleted (decision 87). */
+/* What spec.snapshotPolicy keeps of a VM that its node cannot save: the snapshot of a hibernated one as `:latest`
+ * (decision 87), and the newest checkpoint of one that was lost. */
 #ifndef OP_COCOONSET_KEEP_LATEST_H
 #define OP_COCOONSET_KEEP_LATEST_H
 
+#include "api/cocoonsnapshot.h"
 #include "cocoonset/pass.h"
 
 #define OP_CLOCK_MARGIN_MS 300000 /* by which the clocks of nodes and API server may differ */
@@ -13,5 +15,9 @@
  * After 0, `:hibernate` may be deleted; after an error it must stay. CONFLICT: another conversion is under way.
  * Idempotent. */
 CC_YIELDS CC_MUST_USE int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err);
+/* For the newest ready checkpoint of a VM whose pod has gone for good. Unless `:latest` or `:hibernate` is at least as
+ * new, makes it an ordinary CocoonSnapshot and says so in a Warning. After 0 without *ret_is_kept it may be deleted. */
+CC_YIELDS CC_MUST_USE int op_keep_unsaved_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
+                                                     bool *ret_is_kept, struct cc_err *err);
 
 #endif

@@ -81,6 +81,8 @@ CC_YIELDS void story_hibernate_wins(struct sim_world *world);
 CC_YIELDS void story_checkpoint_kept(struct sim_world *world);
 CC_YIELDS void story_snapshot_of_failed_wake(struct sim_world *world);
 CC_YIELDS void story_snapshot_of_unreported_wake(struct sim_world *world);
+CC_YIELDS void story_deleted_with_checkpoints(struct sim_world *world);
+CC_YIELDS void story_saved_with_checkpoints(struct sim_world *world);
 CC_YIELDS void story_earlier_checkpoint(struct sim_world *world);
 CC_YIELDS void story_failover_clock_back(struct sim_world *world);
 CC_YIELDS void story_host_replaced(struct sim_world *world);

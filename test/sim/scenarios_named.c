@@ -226,6 +226,63 @@ void story_out_of_service(struct sim_world *world) {
     end(world);
 }
 
+/* The highest memory of the pod's guest in `:latest` and in the snapshots that have no expiry. */
+static uint64_t memory_kept(struct sim_world *world, const char *pod) {
+    const char *vm_name = sim_ledger_of_pod(world, pod)->name;
+    json_t *all cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+    uint64_t best = sim_ledger_latest_value(world, vm_name);
+
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *snapshot = json_array_get(all, i);
+        uint64_t memory = sim_ledger_value_at(world, vm_name, tag_of(snapshot));
+
+        if (memory > best && !cc_json_path(snapshot, "spec", "ttlSecondsAfterFinished", NULL))
+            best = memory;
+    }
+    return best;
+}
+
+/* The host dies, and a sub-agent and then the set are given up before that shows. Their policy is to keep them. */
+void story_deleted_with_checkpoints(struct sim_world *world) {
+    static const char *const pods[] = {"a-0", "a-1"};
+    uint64_t memory[CC_ARRAY_LENGTH(pods)];
+
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "always"});
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    sim_sleep(world, 2 * PATIENCE_MS / 5);
+    story_settle(world);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++)
+        memory[i] = memory_kept(world, pods[i]);
+    sim_host_lose(world, 0);
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':0}}}");
+    sim_ledger_permit_set(world, "a", "it was scaled down and deleted");
+    sim_sleep(world, 5000);
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, 30000);
+    sim_host_replace(world, 0);
+    story_settle(world);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++)
+        if (memory[i] == 0 || memory_kept(world, pods[i]) < memory[i])
+            sim_violation(world, "j", "nothing keeps the memory %llu that the checkpoint of %s had",
+                          (unsigned long long)memory[i], pods[i]);
+}
+
+/* With a host that lives, `:latest` takes the place of the checkpoints. */
+void story_saved_with_checkpoints(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    sim_user_checkpoints(world, "a", QUIET_INTERVAL_S, 1);
+    await_checkpoint(world, 1);
+    story_settle(world);
+    uint64_t memory = sim_ledger_of_pod(world, "a-0")->value;
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+
+    story_delete_set(world);
+    json_t *left cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    if (json_array_size(left) > 0 && sim_ledger_latest_value(world, vm_name) >= memory)
+        sim_violation(world, "j", "a checkpoint is kept although :latest has a newer state");
+}
+
 /* A node that is only silent keeps its guest. When it is given up and comes back, its capture must not count. */
 void story_silent_node(struct sim_world *world) {
     begin_checkpoints(world);

@@ -110,6 +110,18 @@ MUTANTS = [
         "edits": [(OP + "checkpoints.c", "count_newer_ready(pass, pod_name, number) >=", "count_newer_ready(pass, pod_name, number - 1) >=")],
     },
     {
+        "name": "unsaved-checkpoint-goes-with-its-set",
+        "scenario": "lost-unsaved",
+        "why": "nothing is left of a guest that snapshotPolicy keeps",
+        "edits": [(OP + "keep_latest.c", "    if (rc != 0 || is_saved)", "    if (rc != 0 || member)")],
+    },
+    {
+        "name": "unsaved-checkpoint-goes-with-its-slot",
+        "scenario": "lost-unsaved",
+        "why": "the same for a sub-agent that is scaled away while its pod still looks Ready",
+        "edits": [(OP + "checkpoints.c", "pod_name) && is_last_resort(pass, snapshot))", "pod_name) && !snapshot)")],
+    },
+    {
         "name": "deleted-pod-fails-over",
         "scenario": "checkpoint-kept",
         "why": "`kubectl delete pod` no longer gives a new guest",

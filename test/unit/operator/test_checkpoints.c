@@ -1,4 +1,4 @@
-/* The numbers of checkpoints, which order them for a failover, against a cache that is behind. */
+/* The numbers of checkpoints against a cache that is behind, and which checkpoint outlives its set. */
 #include "op_harness.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'},'checkpoints':{'interval':'10s','keep':1}}"
@@ -47,7 +47,60 @@ static void a_lower_number_never_follows(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-static void (*const cases[])(void *) = {a_lower_number_never_follows};
+static void put_ready_checkpoint(struct op_test *t, int number, const char *time) {
+    char *text cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot','metadata':{"
+                     "'name':'demo-0-checkpoint-%d','namespace':'ns','uid':'u%d','annotations':{},"
+                     "'labels':{'" CC_KEY_SET_NAME "':'demo','" CC_KEY_SNAPSHOT_KIND "':'" CC_KIND_CHECKPOINT "'}},"
+                     "'spec':{'source':{'kind':'Pod','name':'demo-0'}},'status':{'phase':'" CC_SNAPSHOT_READY "',"
+                     "'completionTime':'%s','members':[{'podName':'demo-0','vmName':'" VM_M "','creationTime':'%s'}]}}",
+                     number, number, time, time);
+    json_t *snapshot = api_json(text);
+
+    cc_json_set_text(api_at(snapshot, "metadata", "annotations", NULL), CC_KEY_SNAPSHOT_MEMBERS,
+                     "[{\"podName\":\"demo-0\",\"vmName\":\"" VM_M "\"}]");
+    op_put(t, snapshot);
+}
+
+static void the_newest_outlives_an_unsaved_guest(void *arg CC_UNUSED) {
+    static const struct {
+        const char *spec, *taken;
+        bool has_latest, is_kept; /* :latest is of 08:30:00 */
+    } rows[] = {{SPEC, "2026-09-01T08:30:00Z", false, true},
+                {SPEC, "2026-09-01T08:30:01Z", true, true},
+                {SPEC, "2026-09-01T08:30:00Z", true, false},
+                {"{'agent':{'image':'" IMG "'},'snapshotPolicy':'never'}", "2026-09-01T08:30:00Z", false, false}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct op_test t;
+
+        op_test_begin(&t, true);
+        op_stop_operator(&t);
+        t.has_snapshots = true;
+        op_start_operator(&t);
+        op_put_set(&t, 1, rows[i].spec, NULL);
+        put_ready_checkpoint(&t, 1, "2026-01-01T00:00:00Z");
+        put_ready_checkpoint(&t, 2, rows[i].taken);
+        if (rows[i].has_latest)
+            op_put_tag(&t, VM_M, "latest", IMG);
+        json_t *set = op_copy(&t, "cocoonsets", "demo");
+
+        cc_json_set_new(api_at(set, "metadata", NULL), "finalizers", json_pack("[s]", CC_FINALIZER_SET));
+        cc_json_set_text(api_at(set, "metadata", NULL), "deletionTimestamp", "2026-09-01T09:00:00Z");
+        op_put(&t, set);
+        ck_assert_int_eq(op_pass(&t), 0);
+        op_settle();
+        const json_t *newest = fake_kube_get(t.api, "cocoonsnapshots", "ns", "demo-0-checkpoint-2");
+
+        ck_assert(!has_checkpoint(&t, "demo-0-checkpoint-1"));
+        ck_assert_msg((newest != NULL) == rows[i].is_kept, "row %zu", i);
+        ck_assert_ptr_null(cc_json_path(newest, "metadata", "labels", CC_KEY_SNAPSHOT_KIND, NULL));
+        ck_assert(op_has_event(&t, "CheckpointKept") == rows[i].is_kept);
+        op_test_end(&t);
+    }
+}
+
+static void (*const cases[])(void *) = {a_lower_number_never_follows, the_newest_outlives_an_unsaved_guest};
 
 START_TEST(checkpoints__cases) {
     cc_test_run_virtual(cases[_i], NULL);

@@ -28,6 +28,15 @@ def start(case, interval=QUIET, **spec):
     return case.start(cocoonset(**spec))
 
 
+def start_kept_awake(case, **spec):
+    """For a case whose first step must come before the set is idle, however busy the machine is."""
+    manifest = cocoonset(**spec)
+    manifest["metadata"]["annotations"] = {f"{SET}keep-awake-until": from_now(3600)}
+    case.watch.interval = QUIET
+    case.add_node()
+    return case.start(manifest)
+
+
 def from_now(seconds):
     return (datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
@@ -145,8 +154,13 @@ def exec_does_not_resume_what_its_user_suspended(case):
 
 # --- staying awake ----------------------------------------------------------------------------------------------------------
 def open_session_keeps_the_whole_set_awake(case):
-    start(case, idle=IDLE, replicas=1)
+    start_kept_awake(case, idle=IDLE, replicas=1)
+    execs = case.nodes[0].calls("vm.exec")
     with kubectl_running(case, "exec", "-i", "demo-1", "--", "cat") as client:
+        wait("the session is open", PATIENCE, lambda: case.nodes[0].calls("vm.exec") > execs)
+        wait("the sub-agent is not reported idle", PATIENCE,
+             lambda: not case.pods()["demo-1"]["metadata"]["annotations"].get(VM + "activity", "").startswith("idle "))
+        case.kubectl("annotate", "cocoonset", "demo", f"{SET}keep-awake-until-")
         time.sleep(BEYOND_IDLE_S)
         wait("the main agent is reported idle", PATIENCE,
              lambda: case.pods()["demo-0"]["metadata"]["annotations"].get(VM + "activity", "").startswith("idle "))
@@ -157,18 +171,23 @@ def open_session_keeps_the_whole_set_awake(case):
 
 def traffic_keeps_a_set_awake_without_writes(case):
     start(case, BUSY, idle=IDLE)
-    time.sleep(3)  # the last writes of the start
-    writes = len(case.set_history.frames), len(case.pod_history.frames)
+
+    def versions():
+        return len(case.set_history.frames), len(case.pod_history.frames)
+    for _ in range(3):  # the last writes of the start
+        writes = versions()
+        time.sleep(3)
+        if versions() == writes:
+            break
     time.sleep(BEYOND_IDLE_S)
-    expect("versions of the set and of its pod", (len(case.set_history.frames), len(case.pod_history.frames)), writes)
+    expect("versions of the set and of its pod", versions(), writes)
     expect_never_suspended(case)
     case.watch.interval = QUIET
     await_suspended(case, "Idle")
 
 
 def annotation_keeps_a_set_awake(case):
-    guests = start(case, idle=IDLE)
-    case.kubectl("annotate", "cocoonset", "demo", f"{SET}keep-awake-until={from_now(3600)}")
+    guests = start_kept_awake(case, idle=IDLE)
     wait("the guest is reported idle", PATIENCE,
          lambda: case.pods()["demo-0"]["metadata"]["annotations"].get(VM + "activity", "").startswith("idle "), 0.5)
     case.kubectl("annotate", "--overwrite", "cocoonset", "demo", f"{SET}keep-awake-until=tomorrow")

@@ -412,6 +412,29 @@ def failover(case):
     expect("guests on the host that came back", home.guest_pids(), [])
 
 
+def deleted_on_a_dead_host(case):
+    """Its checkpoint stands in for :latest. That of a guest which its node does save goes with the set."""
+    kept = {"snapshotPolicy": "always", "checkpoints": {"interval": "1h"}}
+    home = case.add_node(**V3)
+    guests = case.start(cocoonset(**kept))
+    await_checkpoint(case, 1)
+    case.add_node(**V3)
+    home.power_off()
+    try:
+        case.kubectl("delete", "cocoonset", "demo", "--wait=false")
+        wait("the pod is being deleted", PATIENCE, lambda: "deletionTimestamp" in case.pods()["demo-0"]["metadata"])
+        case.api.must("DELETE", f"{case.core}/pods/demo-0?gracePeriodSeconds=0")
+        case.await_deleted()
+    finally:
+        home.vk.start()
+    expect_in("the Warning", "demo-0-checkpoint-1", case.await_warning("CheckpointKept"))
+    expect("boot id of its fork", case.start(cocoonset("copy", fromSnapshot="demo-0-checkpoint-1", nodeName=case.nodes[1].name, **kept)),
+           {"copy-0": guests["demo-0"]})
+    await_checkpoint(case, 1)
+    case.delete(name="copy")
+    wait("only the kept one is left", PATIENCE, lambda: list(snapshots(case)) == ["demo-0-checkpoint-1"], 0.3)
+
+
 def refused_checkpoint_is_retried(case):
     case.add_node()
     guests = case.start(cocoonset())
@@ -459,4 +482,5 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                         hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
-                        damaged_discard_is_not_kept, refused_checkpoint_is_retried], alone=[restored_from_a_backup, without_the_crd]))
+                        damaged_discard_is_not_kept, refused_checkpoint_is_retried],
+                       alone=[deleted_on_a_dead_host, restored_from_a_backup, without_the_crd]))

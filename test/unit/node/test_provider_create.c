@@ -656,6 +656,26 @@ START_TEST(create__deferred_boot_waits_for_the_resume) {
 }
 END_TEST
 
+/* The wake was asked for while no vk-cocoon ran, so the next one gets the pod as a create. */
+static void resume_waits_for_its_report(struct provider_bench *bench) {
+    struct cc_err err = {0};
+
+    provider_bench_make(bench, "demo-0", RUN_POD);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep(2000);
+    provider_bench_stop(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .method = "PATCH", .count = -1});
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", &err), CC_UNAVAILABLE);
+    ck_assert_ptr_nonnull(strstr(err.msg, "report the wake"));
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    fake_kube_heal(bench->server);
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+    ck_assert(fake_host_has_vm(bench->host, N));
+}
+BENCH_TEST(create__resume_waits_for_its_report, resume_waits_for_its_report)
+
 int main(void) {
     Suite *suite = suite_create("provider create");
     TCase *tcase = tcase_create("create");
@@ -692,6 +712,7 @@ int main(void) {
     tcase_add_test(tcase, create__lost_answer_of_a_vm_that_went_down);
     tcase_add_test(tcase, create__late_writer_of_a_predecessor_is_dropped);
     tcase_add_test(tcase, create__local_names);
+    tcase_add_test(tcase, create__resume_waits_for_its_report);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -16,6 +16,7 @@
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/tag.h"
+#include "provider/ops/wake.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
 #include "provider/publish/lifecycle.h"
@@ -321,11 +322,15 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     if (had_vm)
         return succeed(op, true);
     enum vk_write written = vk_phase_publish(entry, VK_PHASE_CREATING, "");
-    /* The cache may be behind an eviction or a final DELETE: a VM made for such a pod would be removed at once. */
-    int rc = written == VK_WRITE_POD_GONE || written == VK_WRITE_POD_TERMINATING
-                 ? cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key)
-                 : get_vm(op, err);
+    int rc = 0;
 
+    /* The cache may be behind an eviction or a final DELETE: a VM made for such a pod would be removed at once. */
+    if (written == VK_WRITE_POD_GONE || written == VK_WRITE_POD_TERMINATING)
+        rc = cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
+    else if (written == VK_WRITE_FAILED && vk_pod_phase(op->pod) == VK_PHASE_HIBERNATED)
+        rc = vk_wake_unreported(entry, err); /* it was asked for while no vk-cocoon ran */
+    else
+        rc = get_vm(op, err);
     if (rc != 0)
         vk_entry_untrack(entry);
     return rc;

@@ -9,6 +9,11 @@
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
 
+int vk_wake_unreported(const struct vk_entry *entry, struct cc_err *err) {
+    return cc_err_set(err, CC_UNAVAILABLE,
+                      "report the wake of pod %s: the write to the API server failed; it is retried", entry->key);
+}
+
 static int wake(struct vk_op *op, struct cc_err *err) {
     struct vk_bring_up work = {.is_restore = true};
     struct vk_entry *entry = op->entry;
@@ -17,12 +22,8 @@ static int wake(struct vk_op *op, struct cc_err *err) {
     /* The guest belongs to the next pod of that name then, and must not run beside it. */
     if (written == VK_WRITE_POD_GONE)
         return vk_op_fail(op, "WakeCloneFailed", cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key));
-    /* While the pod says `hibernated`, the operator takes the tag for the guest's newest state. */
     if (written == VK_WRITE_FAILED)
-        return vk_op_fail(op, "WakeCloneFailed",
-                          cc_err_set(err, CC_UNAVAILABLE,
-                                     "report the wake of pod %s: the write to the API server failed; it is retried",
-                                     entry->key));
+        return vk_op_fail(op, "WakeCloneFailed", vk_wake_unreported(entry, err));
     /* What is left of the last VM must not describe the new one. */
     if (!vk_endpoint_clear(entry))
         cc_log_warn("old runtime annotations still there at wake", CC_KV("pod", entry->key));

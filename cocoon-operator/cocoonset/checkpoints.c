@@ -238,10 +238,13 @@ CC_YIELDS static int release_last_resort(struct op_pass *pass, const struct cc_c
                                          struct cc_err *err) {
     const struct cc_object *pod =
         cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), snapshot->planned[0].pod_name);
-    bool is_kept = pod && op_pod_is_owned(pass->set, cc_pod_of(pod));
+    bool has_pod = pod && op_pod_is_owned(pass->set, cc_pod_of(pod));
     cc_object_unref(pod);
-    int rc = is_kept ? 0 : op_pass_confirm_set(pass, err);
-    if (rc == 0 && !is_kept)
+    if (has_pod)
+        return 0;
+    bool is_kept = false;
+    int rc = op_pass_confirm_set(pass, err);
+    if (rc == 0)
         rc = op_keep_unsaved_checkpoint(pass, snapshot, &is_kept, err);
     return rc != 0 || is_kept ? rc : op_snapshots_delete(pass, snapshot, err);
 }

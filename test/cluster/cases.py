@@ -21,6 +21,7 @@ from scenario import expect
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
 SET, VM = "cocoonset.cocoonstack.io/", "vm.cocoonstack.io/"
+KEEP_AWAKE, FAR_FUTURE = SET + "keep-awake-until", "2099-01-01T00:00:00Z"
 
 
 def cocoonset(name="demo", replicas=0, toolboxes=(), agent=None, **spec):
@@ -176,12 +177,22 @@ class Case:
         self.kubectl("drain", node.name, "--ignore-daemonsets", f"--timeout={seconds}s")
         expect(f"VMs on {node.name} when the drain has returned", sorted(node.vms()), [])
 
-    def start(self, *manifests):
-        """Applies sets, and returns {pod name: boot id} once they run."""
+    def start(self, *manifests, stay_awake=False):
+        """Applies sets, and returns {pod name: boot id} once they run. On a busy machine that may take longer than
+        spec.idle allows, so such a set is kept awake until then, or with stay_awake until the test says otherwise."""
+        may_be_idle = [manifest["metadata"] for manifest in manifests if "idle" in manifest["spec"]]
+        for metadata in may_be_idle:
+            metadata.setdefault("annotations", {})[KEEP_AWAKE] = FAR_FUTURE
         self.apply(*manifests)
         for manifest in manifests:
             self.await_running(manifest["metadata"]["name"])
-        return self.mark_forks()
+        guests = self.mark_forks()
+        for metadata in () if stay_awake else may_be_idle:
+            self.keep_awake(None, metadata["name"])
+        return guests
+
+    def keep_awake(self, until=FAR_FUTURE, name="demo"):
+        self.api.merge(f"{self.sets}/{name}", {"metadata": {"annotations": {KEEP_AWAKE: until}}})
 
     def suspend(self, name="demo"):
         self.edit(name, suspend=True)

@@ -21,20 +21,11 @@ BEYOND_IDLE_S = 17  # suspendAfter, two samples, and time for the operator
 QUIET, BUSY = 3, 0.1
 
 
-def start(case, interval=QUIET, **spec):
+def start(case, interval=QUIET, stay_awake=False, **spec):
     """Returns {pod name: boot id}."""
     case.watch.interval = interval
     case.add_node()
-    return case.start(cocoonset(**spec))
-
-
-def start_kept_awake(case, **spec):
-    """For a case whose first step must come before the set is idle, however busy the machine is."""
-    manifest = cocoonset(**spec)
-    manifest["metadata"]["annotations"] = {f"{SET}keep-awake-until": from_now(3600)}
-    case.watch.interval = QUIET
-    case.add_node()
-    return case.start(manifest)
+    return case.start(cocoonset(**spec), stay_awake=stay_awake)
 
 
 def from_now(seconds):
@@ -83,9 +74,10 @@ def await_metric(case, series):
 
 
 def expect_resumed(case, guests, cause):
+    await_event(case, "ResumedFromIdle", f"cause: {cause}")
+    case.keep_awake()  # the checks may take longer than the set takes to be idle again
     case.await_running()
     case.expect_kept(guests)
-    await_event(case, "ResumedFromIdle", f"cause: {cause}")
     await_metric(case, f'cocoon_operator_idle_wake_total{{cause="{cause}"}}')
     versions = case.set_history.versions("demo")
     expect("generations, and whether the spec is the first one",
@@ -154,7 +146,7 @@ def exec_does_not_resume_what_its_user_suspended(case):
 
 # --- staying awake ----------------------------------------------------------------------------------------------------------
 def open_session_keeps_the_whole_set_awake(case):
-    start_kept_awake(case, idle=IDLE, replicas=1)
+    start(case, stay_awake=True, idle=IDLE, replicas=1)
     execs = case.nodes[0].calls("vm.exec")
     with kubectl_running(case, "exec", "-i", "demo-1", "--", "cat") as client:
         wait("the session is open", PATIENCE, lambda: case.nodes[0].calls("vm.exec") > execs)
@@ -187,7 +179,7 @@ def traffic_keeps_a_set_awake_without_writes(case):
 
 
 def annotation_keeps_a_set_awake(case):
-    guests = start_kept_awake(case, idle=IDLE)
+    guests = start(case, stay_awake=True, idle=IDLE)
     wait("the guest is reported idle", PATIENCE,
          lambda: case.pods()["demo-0"]["metadata"]["annotations"].get(VM + "activity", "").startswith("idle "), 0.5)
     case.kubectl("annotate", "--overwrite", "cocoonset", "demo", f"{SET}keep-awake-until=tomorrow")

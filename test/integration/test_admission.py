@@ -528,19 +528,26 @@ def only_the_operator_names_the_members_of_a_snapshot(s):
 @contextlib.contextmanager
 def scale_subresource(api, path):
     """Only meanwhile, since it bounds replicas before any policy does. `path` is that of a set."""
-    def switch(operation, status):
+    def is_bounded():
+        # Not a request for /scale: the server routes that by the new definition before it has replaced its storage, and panics.
+        status, answer = api.call('PATCH', path + '?dryRun=All', {'spec': {'agent': {'replicas': -1}}},
+                                  content='application/merge-patch+json')
+        assert status in (403, 422), (status, answer)
+        return 'should be a non-negative integer' in answer['message']
+
+    def switch(operation):
         patch = [{**operation, 'path': '/spec/versions/0/subresources/scale'}]
         allowed(api.call('PATCH', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.{GROUP}', patch,
                          content='application/json-patch+json'))
         patience = time.monotonic() + 60
-        while api.call('GET', path + '/scale')[0] != status:
+        while is_bounded() != (operation['op'] == 'add'):
             assert time.monotonic() < patience, operation
             time.sleep(0.1)
-    switch({'op': 'add', 'value': api.scale}, 200)
+    switch({'op': 'add', 'value': api.scale})
     try:
         yield
     finally:
-        switch({'op': 'remove'}, 404)
+        switch({'op': 'remove'})
 
 
 def relaxed(node):

@@ -6,6 +6,7 @@ heals it.
 usage: test/integration/test_bad_sets.py [WORD...]     only the cases whose name contains one of the words
 
 VARIANT chooses the build (default release), KEEP=1 leaves logs and state behind."""
+import copy
 import http.server
 import os
 import pathlib
@@ -120,7 +121,7 @@ def values_of_a_newer_crd(lane):
     """The CustomResourceDefinition of a later version knows policies and modes that this operator does not."""
     bystander(lane)
     crd = lane.api.get(CRD)
-    before = crd["spec"]
+    before = copy.deepcopy(crd["spec"])
     spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
     spec["properties"]["hibernatePolicy"].pop("enum", None)
     spec["properties"]["snapshotPolicy"].pop("enum", None)

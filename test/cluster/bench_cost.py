@@ -202,6 +202,8 @@ def main():
     previous = pathlib.Path(subprocess.run([REPO / "hack/previous-release"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
     cluster = Cluster(tempfile.mkdtemp(prefix="cocoon-cost-"))
     cluster.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount", COCOON_SIM_GUEST="idle")
+    # Go's defaults, as in a real cluster. Near the tests' memory limit the API server would collect garbage all the time.
+    cluster.env.update(GOGC="100", GOMEMLIMIT="off")
     try:
         cluster.start_servers()
         if "node" in PARTS:  # first, since the played nodes would take these pods too

@@ -5,7 +5,7 @@ PREFIX  ?= /usr/local
 ifeq ($(origin CC),default)
 CC := gcc
 endif
-VERSION    := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION    := $(shell hack/version 2>/dev/null || echo unknown)
 REVISION   := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 BUILD_TIME := $(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ 2>/dev/null || echo unknown)
 
@@ -242,7 +242,7 @@ soak: deps ## three nodes under churn and faults for MINUTES (30); memory, descr
 	@VARIANT=$(VARIANT) MINUTES=$(MINUTES) python3 test/cluster/soak.py
 .PHONY: soak
 
-upgrade-test: deps ## sets of the previous release, built from git history, come through an upgrade and a drain
+upgrade-test: deps ## sets of each earlier release, built from git history, come through an upgrade and a drain
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) python3 test/cluster/upgrade_test.py

@@ -2,7 +2,7 @@
 #ifndef CC_BASE_VERSION_H
 #define CC_BASE_VERSION_H
 
-/* `git describe`, e.g. "v0.1.0-3-gabcdef1". */
+/* From hack/version: "v0.3.0" for a release, "v0.3.0-gabcdef1" before it. */
 const char *cc_version(void);
 /* The commit. */
 const char *cc_revision(void);

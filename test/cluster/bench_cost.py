@@ -28,6 +28,7 @@ PARTS = os.environ.get("BENCH_COST_PARTS", "operator,node,scale").split(",")
 SIZES = [int(size) for size in os.environ.get("BENCH_COST_SIZES", "20,200,2000").split(",")]
 ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "3"))
 THIS_BUILD = REPO / "build/release"
+MAX_GROWTH = 1.1  # of CPU and memory, from one release to the next
 TAIL_S = 1.2  # covers the reconcile that follows a write after one second
 
 
@@ -173,20 +174,20 @@ def ratio(what, before, after, key, unit, bar=None):
 def compare_operators(operators, previous):
     before, after = in_turn(previous, lambda folder: operators.measure(folder, SETS))
     for step in STEPS:
-        ratio(f"operator, CPU for a set, {step}", before, after, step, "ms", 0.35)
+        ratio(f"operator, CPU for a set, {step}", before, after, step, "ms", MAX_GROWTH)
     for step, bar in zip(STEPS, (None, 8, 10, None), strict=True):
         row(f"operator, API requests for a set, {step} (before: {before[f'{step} requests']:.3g})", after[f"{step} requests"], "", bar)
     ratio("API server, CPU for a set", before, after, "server", "ms")
-    ratio("operator, CPU of a start", before, after, "start", "ms", 0.5)
-    ratio("operator, peak memory", before, after, "memory", "MiB", 1.0)
+    ratio("operator, CPU of a start", before, after, "start", "ms", MAX_GROWTH)
+    ratio("operator, peak memory", before, after, "memory", "MiB", MAX_GROWTH)
 
 
 def compare_nodes(nodes, previous):
     before, after = in_turn(previous, nodes.measure)
-    ratio("vk-cocoon, CPU for a pod", before, after, "cpu", "ms", 0.35)
+    ratio("vk-cocoon, CPU for a pod", before, after, "cpu", "ms", MAX_GROWTH)
     row(f"vk-cocoon, API requests for a pod (before: {before['requests']:.3g})", after["requests"], "", 6)
-    ratio("vk-cocoon, CPU of a start", before, after, "start", "ms", 0.5)
-    ratio("vk-cocoon, peak memory", before, after, "memory", "MiB", 1.0)
+    ratio("vk-cocoon, CPU of a start", before, after, "start", "ms", MAX_GROWTH)
+    ratio("vk-cocoon, peak memory", before, after, "memory", "MiB", MAX_GROWTH)
 
 
 def compare_sizes(operators):

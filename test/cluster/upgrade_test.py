@@ -1,5 +1,8 @@
-"""make upgrade-test: sets that the previous release left running, suspended and released come through an upgrade with no
-pod recreated and no guest lost, and a drain afterwards keeps them."""
+"""make upgrade-test: sets that an earlier release left running, suspended and released come through an upgrade with no pod
+recreated and no guest lost. A guest moves between a node of each release, and a drain afterwards keeps them all.
+
+It runs once for each release. FROM_RELEASE=VERSION chooses one."""
+import contextlib
 import os
 import pathlib
 import subprocess
@@ -31,27 +34,47 @@ def expect_program(daemon, folder):
     expect(f"folder of {daemon.name}", pathlib.Path(f"/proc/{daemon.pid}/exe").resolve().parent, folder.resolve())
 
 
-def suspend_with_previous_release(case, name):
-    """Its guests run on during the push, and that work is in no snapshot. So each must resume at or above the counter
+@contextlib.contextmanager
+def hibernated_by_previous_release(case, name):
+    """Guests of 0.1.0 run on during the push, and that work is in no snapshot. So each must resume at or above the counter
     that it had when the suspend was requested."""
     case.boot_ids()
     counters = {vm: case.watch.history(vm).highest for vm in map(case.vm_name, case.pods(name))}
-    case.suspend(name)
-    for vm, counter in counters.items():
+    yield
+    for vm, counter in counters.items() if os.environ["FROM_RELEASE"] == "0.1.0" else ():
         with case.watch.history(vm).lock:
             case.watch.history(vm).highest = counter
+
+
+def upgrade_node(node):
+    expect("exit status of the previous vk-cocoon", node.vk.stop(), 0)
+    node.vk.argv[0] = str(BUILD / "vk-cocoon")
+    expect_program(node.vk.start(), BUILD)
+
+
+def move_between_releases(case, name, new, old):
+    expect_program(old.vk, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))
+    case.edit(name, nodeName=old.name)
+    case.await_running_on(old, name)
+    with hibernated_by_previous_release(case, name):
+        case.suspend(name)
+    case.edit(name, nodeName=new.name, suspend=False)
+    case.await_running_on(new, name)
+    case.edit(name, nodeName=None)
+    case.await_running(name)
 
 
 def upgrade(case):
     cluster, source = case.cluster, case.add_node()
     guests = case.start(all_roles("running"), all_roles("suspended"), cocoonset("released", hibernatePolicy="release"))
     for name in ("suspended", "released"):
-        suspend_with_previous_release(case, name)
+        with hibernated_by_previous_release(case, name):
+            case.suspend(name)
     for daemon in (cluster.operator, source.vk):
         expect_program(daemon, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))
     uids, pids = case.uids(), source.guest_pids()
     snapshots = {pod: case.snapshot_digest(pod) for pod in guests}
-    print(f"the previous release left {len(pids)} guests running and {sum(map(bool, snapshots.values()))} hibernated,"
+    print(f"{os.environ['FROM_RELEASE']} left {len(pids)} guests running and {sum(map(bool, snapshots.values()))} hibernated,"
           f" in {len(uids)} pods", flush=True)
 
     def expect_untouched():
@@ -70,9 +93,7 @@ def upgrade(case):
         install(cluster, "cocoon-operator", BUILD)
     expect_program(cluster.operator, BUILD)
     expect_untouched()
-    expect("exit status of the previous vk-cocoon", source.vk.stop(), 0)
-    install(cluster, "vk-cocoon", BUILD)
-    expect_program(source.vk.start(), BUILD)
+    upgrade_node(source)
     expect_untouched()
 
     for name in ("suspended", "released"):
@@ -84,6 +105,11 @@ def upgrade(case):
     print(f"after the upgrade and a resume: the same {len(uids)} pods, the same {len(guests)} guests", flush=True)
 
     target = case.add_node()
+    move_between_releases(case, "released", source, target)
+    case.expect_kept(guests)
+    print(f"after a move to a node of {os.environ['FROM_RELEASE']} and back: the same guest", flush=True)
+
+    upgrade_node(target)
     case.drain(source)
     for name in ("running", "suspended", "released"):
         case.await_running_on(target, name)
@@ -91,12 +117,24 @@ def upgrade(case):
     print(f"after a drain: the same {len(guests)} guests on {target.name}", flush=True)
 
 
+def from_each_release():
+    """Each run has a network namespace of its own."""
+    releases = subprocess.check_output([REPO / "hack/previous-release", "--list"], text=True).split()
+    runs = [subprocess.Popen([sys.executable, *sys.argv], env=dict(os.environ, FROM_RELEASE=release)) for release in releases]
+    statuses = [run.wait() for run in runs]
+    failed = sum(status not in (0, NO_HISTORY) for status in statuses)
+    print(f"upgrade-test: {statuses.count(0)} passed, {failed} failed")
+    return int(failed > 0)
+
+
 if __name__ == "__main__":
+    if not os.environ.get("FROM_RELEASE"):
+        sys.exit(from_each_release())
     if "PREVIOUS_RELEASE" not in os.environ:
-        built = subprocess.run([REPO / "hack/previous-release"], stdout=subprocess.PIPE, text=True, check=False)
+        built = subprocess.run([REPO / "hack/previous-release", os.environ["FROM_RELEASE"]], stdout=subprocess.PIPE, text=True, check=False)
         if built.returncode == NO_HISTORY:
-            print("upgrade-test: skipped: it needs the previous release in git history\n0 passed, 0 failed")
-            sys.exit(0)
+            print(f"upgrade-test: skipped: it needs {os.environ['FROM_RELEASE']} in git history")
+            sys.exit(NO_HISTORY)
         if built.returncode:
             sys.exit("the previous release could not be built")
         os.environ["PREVIOUS_RELEASE"] = built.stdout.strip()

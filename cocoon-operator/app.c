@@ -103,13 +103,14 @@ static int set_up_kube(struct app *app, struct cc_err *err) {
     if (rc != 0)
         return cc_err_wrap(err, "Kubernetes configuration");
     app->kube.host = cc_url_host_port(server.host, server.port, &app->arena);
-    if (!app->options->leader_elect)
+    app->lease_namespace = app->options->lease_namespace;
+    if (!app->options->leader_elect || !cc_text_is_empty(app->lease_namespace))
         return 0;
     rc = cc_kube_in_cluster_namespace(&sources, &app->arena, &app->lease_namespace, err);
     if (rc == 0 && cc_text_is_empty(app->lease_namespace))
         rc = cc_err_set(err, CC_INVALID,
                         "leader election needs the namespace file of a service account, and there is none: "
-                        "run in a cluster, or with --leader-elect=false");
+                        "run in a cluster, or with --lease-namespace or --leader-elect=false");
     return rc;
 }
 

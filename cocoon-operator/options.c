@@ -20,6 +20,7 @@ static const struct flag flags[] = {
     {"metrics-bind-address", "METRICS_ADDR", FLAG_TEXT, offsetof(struct op_options, metrics_address)},
     {"health-probe-bind-address", "PROBE_ADDR", FLAG_TEXT, offsetof(struct op_options, health_address)},
     {"leader-elect", "LEADER_ELECT", FLAG_BOOL, offsetof(struct op_options, leader_elect)},
+    {"lease-namespace", "LEASE_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, lease_namespace)},
     {"cocoonset-concurrency", "COCOONSET_CONCURRENCY", FLAG_COUNT, offsetof(struct op_options, cocoonset_concurrency)},
     {"hibernation-concurrency", "HIBERNATION_CONCURRENCY", FLAG_COUNT,
      offsetof(struct op_options, hibernation_concurrency)},
@@ -38,6 +39,7 @@ const char *op_options_usage(void) {
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (METRICS_ADDR, default :8080)\n"
            "  --health-probe-bind-address ADDRESS  /healthz and /readyz, 0 = off (PROBE_ADDR, default :8081)\n"
            "  --leader-elect[=BOOL]                run only while holding the lease (LEADER_ELECT, default true)\n"
+           "  --lease-namespace NAME               of that lease (LEASE_NAMESPACE, default the pod's namespace)\n"
            "  --cocoonset-concurrency N            CocoonSets reconciled at once (COCOONSET_CONCURRENCY, default 4)\n"
            "  --hibernation-concurrency N          CocoonHibernations at once (HIBERNATION_CONCURRENCY, default 4)\n"
            "  --cluster-id ID                      owner recorded in snapshots (CLUSTER_ID, default kube-system's "
@@ -187,6 +189,12 @@ enum op_options_outcome op_options_parse(int argc, char *const *argv, op_getenv_
     return OP_OPTIONS_RUN;
 }
 
+static int check_namespace(const char *flag, const char *variable, const char *value, struct cc_err *err) {
+    if (cc_name_is_label_value(cc_text_or(value, "")))
+        return 0;
+    return cc_err_set(err, CC_INVALID, "--%s (%s) is \"%s\": must be the name of a namespace", flag, variable, value);
+}
+
 static int check_count(const char *flag, const char *variable, int64_t count, struct cc_err *err) {
     if (count >= 1 && count <= OP_CONCURRENCY_MAX)
         return 0;
@@ -203,14 +211,12 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
                         "--cluster-id (CLUSTER_ID) is \"%s\": must be at most 63 of A-Z a-z 0-9 - _ . with a letter or "
                         "digit at both ends",
                         options->cluster_id);
-    if (rc == 0 && !cc_name_is_label_value(cc_text_or(options->guard_namespace, "")))
-        rc = cc_err_set(err, CC_INVALID,
-                        "--guard-namespace (GUARD_NAMESPACE) is \"%s\": must be the name of a namespace",
-                        options->guard_namespace);
-    if (rc == 0 && !cc_name_is_label_value(cc_text_or(options->activator_namespace, "")))
-        rc = cc_err_set(err, CC_INVALID,
-                        "--activator-namespace (ACTIVATOR_NAMESPACE) is \"%s\": must be the name of a namespace",
-                        options->activator_namespace);
+    if (rc == 0)
+        rc = check_namespace("lease-namespace", "LEASE_NAMESPACE", options->lease_namespace, err);
+    if (rc == 0)
+        rc = check_namespace("guard-namespace", "GUARD_NAMESPACE", options->guard_namespace, err);
+    if (rc == 0)
+        rc = check_namespace("activator-namespace", "ACTIVATOR_NAMESPACE", options->activator_namespace, err);
     if (rc == 0 && op_options_discard_retention_s(options) < 0)
         rc = cc_err_set(err, CC_INVALID,
                         "--discard-retention (DISCARD_RETENTION) is \"%s\": must be a duration such as 24h, 90m or 0s, "

@@ -34,18 +34,17 @@ class StateLost(Mismatch):
 
 
 def enter_namespace():
-    """Runs this program again in a new network namespace. A listening socket of the outer namespace comes along as
-    descriptor $CLUSTER_OUTER_FD, so that somebody outside can still reach the API server (Cluster.forward)."""
+    """Runs this program again in a new network namespace. Two listening sockets of the outer namespace come along as
+    the descriptors $CLUSTER_OUTER_FDS, so that a shell outside can reach API server and registry (Cluster.forward)."""
     if os.environ.get("CLUSTER_NAMESPACE"):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # ends clean as Ctrl-C does
         return
-    outer = socket.socket()
-    outer.bind(("127.0.0.1", 0))
-    outer.listen(64)
-    os.set_inheritable(outer.fileno(), True)
+    outer = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
+    for listener in outer:
+        listener.set_inheritable(True)
     os.environ["CLUSTER_NAMESPACE"] = "1"
-    os.environ["CLUSTER_OUTER_FD"] = str(outer.fileno())
+    os.environ["CLUSTER_OUTER_FDS"] = " ".join(str(listener.fileno()) for listener in outer)
     flags = ["-n"] if os.geteuid() == 0 else ["-rn"]
     try:
         os.execvp("unshare", ["unshare", *flags, sys.executable, *sys.argv])
@@ -302,6 +301,7 @@ class Node:
 
 class Cluster:
     registry_host = "127.0.0.1"
+    election_flag = "--leader-elect=false"
     crds = REPO / "charts/cocoon/crds"
 
     def __init__(self, directory, variant="release", nodes=1):
@@ -316,7 +316,7 @@ class Cluster:
         self.kubeconfig = self.dir / "kube/kubeconfig"
         self.registry = self.operator = None
         self.nodes, self.node_count = [], nodes
-        self.forwarder = None
+        self.forwarders = []
 
     # --- start and stop ---------------------------------------------------------------------------------------------
     def start_servers(self):
@@ -344,7 +344,7 @@ class Cluster:
         env = dict(self.env, OCI_REGISTRY=self.oci_registry,
                    OPERATOR_LOG_LEVEL=os.environ.get("OPERATOR_LOG_LEVEL", "info"))
         self.operator = Daemon("cocoon-operator",
-                               [self.build / "cocoon-operator", "--leader-elect=false",
+                               [self.build / "cocoon-operator", self.election_flag,
                                 f"--metrics-bind-address=127.0.0.1:{self.metrics_port}",
                                 f"--health-probe-bind-address=127.0.0.1:{self.health_port}"],
                                env, self.dir / "cocoon-operator.log").start()
@@ -368,25 +368,31 @@ class Cluster:
         node.net.kill()
         self.nodes.remove(node)
 
-    def forward(self):
-        """Makes the API server reachable from outside of the namespace; returns the path of a kubeconfig for it."""
-        outer = int(os.environ["CLUSTER_OUTER_FD"])
-        inner_port = int((self.dir / "kube/apiserver.port").read_text())
-        outer_port = socket.socket(fileno=os.dup(outer)).getsockname()[1]
-        self.forwarder = subprocess.Popen(
+    def forward_port(self, outer, inner_port):
+        """Returns the port outside of the namespace."""
+        self.forwarders.append(subprocess.Popen(
             [sys.executable, REPO / "test/cluster/forward.py", str(outer), str(inner_port)], pass_fds=[outer],
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True))
+        with socket.socket(fileno=os.dup(outer)) as listener:
+            return listener.getsockname()[1]
+
+    def forward(self):
+        """Makes API server and registry reachable on loopback outside of the namespace; returns the variables for that."""
+        for_api, for_registry = map(int, os.environ["CLUSTER_OUTER_FDS"].split())
+        inner_port = int((self.dir / "kube/apiserver.port").read_text())
+        outer_port = self.forward_port(for_api, inner_port)
         outside = self.dir / "kubeconfig"
         outside.write_text(self.kubeconfig.read_text().replace(f"127.0.0.1:{inner_port}", f"127.0.0.1:{outer_port}"))
         outside.chmod(0o600)
-        return outside
+        registry_port = self.forward_port(for_registry, self.registry_url.rsplit(":", 1)[1])
+        return {"KUBECONFIG": str(outside), "OCI_REGISTRY": f"127.0.0.1:{registry_port}/cocoon"}
 
     def pids(self):
         daemons = [self.operator, self.registry] + [d for n in self.nodes for d in (n.vk, n.net)]
         pids = [d.pid for d in daemons if d and d.pid]
         pids += [int(p.read_text()) for p in (self.dir / "kube").glob("*.pid")]
         pids += [vm["pid"] for n in self.nodes for vm in n.vms().values() if vm["pid"]]
-        return pids + ([self.forwarder.pid] if self.forwarder else [])
+        return pids + [forwarder.pid for forwarder in self.forwarders]
 
     def metrics(self, daemon):
         """The exposition of the operator (None) or of a node."""
@@ -434,9 +440,9 @@ class Cluster:
             node.net.kill()
         if self.registry:
             self.registry.kill()
-        if self.forwarder:
-            self.forwarder.kill()
-            self.forwarder.wait()
+        for forwarder in self.forwarders:
+            forwarder.kill()
+            forwarder.wait()
         subprocess.run([REPO / "hack/kube", "stop", self.dir / "kube"], check=False, env=self.env)
         if remove:
             shutil.rmtree(self.dir, ignore_errors=True)

@@ -62,7 +62,9 @@ def show_environment():
 
 
 def keep(cluster):
-    kubeconfig = cluster.forward()
+    if len(cluster.nodes) < 2:
+        cluster.add_node()  # somewhere to migrate to
+    environment = cluster.forward()
     processes = []
     for pid in cluster.pids():
         try:
@@ -71,16 +73,16 @@ def keep(cluster):
             pass
     STATE.mkdir(exist_ok=True)
     kubectl = cluster.env["PATH"].split(":")[0]
-    environment = {"KUBECONFIG": str(kubeconfig), "PATH": f"{kubectl}:{cluster.build}:$PATH"}
+    environment["PATH"] = f"{kubectl}:{cluster.build}:$PATH"
     (STATE / "kept.json").write_text(json.dumps({"dir": str(cluster.dir), "processes": processes, "environment": environment}))
     print(f"""
 Everything keeps running. Here or in another shell:
   eval "$(make -s demo-env)"
   kubectl get cocoonset,pods,nodes -o wide
   kubectl cocoon status
-  kubectl describe cocoonset demo
-  kubectl patch cocoonset demo --type=merge -p '{{"spec":{{"suspend":true}}}}'     # hibernate all of it
-  kubectl patch cocoonset demo --type=merge -p '{{"spec":{{"suspend":false}}}}'    # and wake it
+  kubectl exec demo-0 -- counter
+  kubectl cocoon suspend demo --wait
+  kubectl cocoon wake demo --wait
 Logs are in {cluster.dir}. End it with: make demo-stop""")
 
 
@@ -89,8 +91,8 @@ def main():
     directory = tempfile.mkdtemp(prefix="cocoon-demo-")
     kept = bool(os.environ.get("KEEP"))
     real = os.environ.get("GUEST") == "qemu"
+    os.environ["KUBE_APISERVER_FLAGS"] = kubelet_access(directory)
     if real:
-        os.environ["KUBE_APISERVER_FLAGS"] = kubelet_access(directory)
         os.environ["ACTIVATOR_NAMESPACE"] = SYSTEM
     os.environ.setdefault("SNAPSHOT_FORMAT", "v3")
     cluster = Cluster(directory, variant, nodes=2 if real else 1)
@@ -100,6 +102,9 @@ def main():
         cluster.start_servers()
         say("starting cocoon-operator, and two VM hosts with vk-cocoon" if real else
             "starting cocoon-operator, vk-cocoon and a simulated VM host")
+        cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}})
+        if kept:  # `kubectl cocoon doctor` finds the operator by its Lease
+            cluster.election_flag = f"--lease-namespace={SYSTEM}"
         cluster.start_daemons()
         patience = int(os.environ.get("DEMO_PATIENCE", "180" if real else "60"))
         scenario = (RealGuests if real else Scenario)(cluster, say, patience)

@@ -16,7 +16,7 @@ IDLE = {"suspendAfter": "10s", "cpuThreshold": "500m"}  # emulation uses the pro
 @contextlib.contextmanager
 def running_activator(cluster: Cluster, api: Api, patience: int) -> Iterator[Activator]:
     pods = f"/api/v1/namespaces/{SYSTEM}/pods"
-    api.must("POST", "/api/v1/namespaces", {"metadata": {"name": SYSTEM}})
+    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM}})
     wait("the activator's pod is admitted", patience, lambda: api.must("POST", pods, {
         "metadata": {"name": "activator", "labels": {"app.kubernetes.io/name": "cocoon-activator"}},
         "spec": {"schedulerName": "none", "containers": [{"name": "activator", "image": "none"}]}}))

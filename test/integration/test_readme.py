@@ -40,6 +40,7 @@ def check(name, problems):
 
 def normal(text):
     """Without what differs from run to run: ages, ids, digests, ports, counts of blanks."""
+    text = re.sub(r"(?<=counter )\d+|\S+(?= is the leader)|\b[\d.]+ ?[KMG]iB?\b|\b[A-Z2-7]{26}\b", " ", text)
     text = re.sub(r"/tmp/\S+|\b[0-9a-f]{7,40}(-dirty)?\b|\b\d+[smhd](\d+[smh])?\b|sha256:\w+|\b\d{1,3}(\.\d{1,3}){3}(:\d+)?\b|v?[0-9.]*-?\w*-g?[0-9a-f]{7}\S*", " ", text)
     return [" ".join(line.split()) for line in text.strip().splitlines()]
 
@@ -63,6 +64,22 @@ def installation_with_kubectl(environment):
     check("README: the kubectl commands of the installation", [problem or text] if problem or "labeled" not in text else [])
 
 
+def port_forward(environment):
+    with subprocess.Popen(["kubectl", "port-forward", "demo-0", ":8080"], env=environment, stdout=subprocess.PIPE, text=True) as client:
+        try:
+            address = re.search(r"127\.0\.0\.1:\d+", client.stdout.readline())
+            response = http_get(f"http://{address[0]}/") if address else "kubectl does not listen"
+        finally:
+            client.terminate()
+    check("quick start: port-forward", [] if response.strip().isdigit() else [response])
+
+
+def guest_continues(outputs):
+    readings = re.findall(r"^counter (\d+), boot id (\w+)$", "".join(outputs), re.M)
+    continues = len(readings) == 2 and int(readings[0][0]) <= int(readings[1][0]) and readings[0][1] == readings[1][1]
+    check("quick start: the guest continues after the suspend", [] if continues else [readings])
+
+
 def quick_start():
     document = QUICK_START.read_text()
     environment = {k: v for k, v in os.environ.items() if k not in ("KUBECONFIG", "OCI_REGISTRY")}
@@ -76,6 +93,8 @@ def quick_start():
     try:
         for match in RUN_BLOCK.finditer(document):
             if "demo-stop" in match.group(2):
+                guest_continues(outputs)
+                port_forward(environment)
                 installation_with_kubectl(environment)
             text, environment, problem = run_block(match.group(2), environment)
             outputs.append(text)

@@ -1,0 +1,113 @@
+"""A cluster with the chart's roles and admission policies, and users who have only the role `edit` in one namespace.
+
+    run_suite([...], cluster_class=TenantCluster)
+    user = User(case.cluster, case.namespace)
+    user.api.call("PATCH", ...), user.kubectl("exec", ...)
+"""
+import copy
+import functools
+import re
+import subprocess
+import threading
+
+from cases import PATIENCE, SharedCluster
+from cluster import REPO, Mismatch, wait
+
+SYSTEM, NODES = "cocoon-system", "cocoon-node"
+OPERATOR, AGENT = f"system:serviceaccount:{SYSTEM}:cocoon-operator", f"system:serviceaccount:{NODES}:vk-cocoon"
+
+
+@functools.cache
+def helm_program():
+    return subprocess.run([REPO / "hack/kube", "helm"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def render(templates, *settings):
+    """The chart's templates whose names match these patterns, as YAML. Settings are those of `helm --set`."""
+    return subprocess.run(
+        [helm_program(), "template", "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--set=registry.url=none",
+         *(f"--set={setting}" for setting in settings), *(f"--show-only=templates/{name}.yaml" for name in templates)],
+        check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def install_roles(cluster):
+    """The daemons' accounts, and the chart's additions to `edit` and `view`."""
+    cluster.api.call("POST", "/api/v1/namespaces", {"metadata": {"name": SYSTEM}})
+    cluster.apply(render(["operator-rbac", "node-rbac"]))
+
+
+def install_policies(cluster, *settings):
+    """Returns when they are in force. The server loads policies in order, so one that is created last shows that."""
+    cluster.apply(render(["admission-*"], "admission.policies=on", *settings))
+    base, metadata = "/apis/admissionregistration.k8s.io/v1", {"name": "last"}
+    cluster.api.must("POST", f"{base}/validatingadmissionpolicies", {"metadata": metadata, "spec": {
+        "matchConstraints": {"resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"],
+                                                "resources": ["configmaps"], "resourceNames": ["last"]}]},
+        "validations": [{"expression": "false", "reason": "Forbidden"}]}})
+    cluster.api.must("POST", f"{base}/validatingadmissionpolicybindings",
+                     {"metadata": metadata, "spec": {"policyName": "last", "validationActions": ["Deny"]}})
+    wait("the policies are in force", PATIENCE, lambda: cluster.api.call(
+        "POST", "/api/v1/namespaces/default/configmaps?dryRun=All", {"metadata": metadata})[0] == 403)
+
+
+class Account:
+    """Requests with a token of an existing service account. `pod`: the name of a pod to bind the token to."""
+
+    def __init__(self, cluster, namespace, name, pod=None):
+        self.cluster, self.namespace = cluster, namespace
+        spec = {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": pod}} if pod else {}
+        token = cluster.api.must("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token",
+                                 {"spec": spec})["status"]["token"]
+        self.api = copy.copy(cluster.api)
+        self.api.token, self.api.kept = token, threading.local()
+        self.kubeconfig = cluster.dir / f"{namespace}.{pod or name}.kubeconfig"
+        self.kubeconfig.touch(0o600)
+        self.kubeconfig.write_text(re.sub(r'token: ".*?"', f'token: "{token}"', cluster.kubeconfig.read_text()))
+
+    def kubectl(self, *words, **options):
+        return self.cluster.kubectl(f"--kubeconfig={self.kubeconfig}", "-n", self.namespace, *words, **options)
+
+
+class User(Account):
+    """Has the role `edit` in an existing namespace, and no other. Needs install_roles."""
+
+    def __init__(self, cluster, namespace, name="user"):
+        cluster.api.must("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts", {"metadata": {"name": name}})
+        cluster.api.must("POST", f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings", {
+            "metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": "edit"},
+            "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": namespace}]})
+        super().__init__(cluster, namespace, name)
+        wait("the role `edit` includes CocoonSets", PATIENCE,
+             lambda: self.api.must("GET", f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{namespace}/cocoonsets"))
+
+
+def refusal(response):
+    """The message with which a policy refused a request. `response` is the result of Api.call."""
+    status, body = response
+    if status != 403 or " denied request: " not in body["message"]:
+        raise Mismatch(f"no policy refused the request: {status} {body.get('message', '')}")
+    return body["message"].split(" denied request: ", 1)[1]
+
+
+class TenantCluster(SharedCluster):
+    """The daemons use the chart's accounts. With has_policies = False it is as with admission.policies=off."""
+    has_policies = True
+    settings = ()
+
+    def start_servers(self):
+        super().start_servers()
+        install_roles(self)
+        if self.has_policies:
+            install_policies(self, *self.settings)
+        self.agent = Account(self, NODES, "vk-cocoon")
+
+    def start_daemons(self):
+        usual = self.env
+        self.env = dict(usual, KUBECONFIG=str(Account(self, SYSTEM, "cocoon-operator").kubeconfig))
+        try:
+            super().start_daemons()
+        finally:
+            self.env = usual
+
+    def add_node(self, **environment):
+        return super().add_node(**{"KUBECONFIG": str(self.agent.kubeconfig), **environment})

@@ -19,7 +19,7 @@ struct node {
     const char *name, *address; /* address: "" when it has no InternalIP */
     int port;
     bool is_cordoned;
-    struct cc_condition ready, hibernate; /* all strings "" when absent */
+    struct cc_condition ready, hibernate, features; /* all strings "" when absent */
     /* The result of the kubelet probe. */
     int rc;
     struct cc_err why;
@@ -72,6 +72,7 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     node->is_cordoned = cc_json_bool(cc_json_member(json, "spec"), "unschedulable");
     node->ready = read_condition(status, "Ready", arena);
     node->hibernate = read_condition(status, "VMHibernateAvailable", arena);
+    node->features = read_condition(status, "CLIFeaturesAvailable", arena);
     *(survey->last ? &survey->last->next : &survey->first) = node;
     survey->last = node;
     survey->count++;
@@ -113,15 +114,10 @@ static bool check_ready(struct kc_doctor *doctor, const struct node *node) {
     return false;
 }
 
-static bool check_cli(struct kc_doctor *doctor, const struct node *node) {
+static bool check_hibernate(struct kc_doctor *doctor, const struct node *node) {
     const struct cc_condition *hibernate = &node->hibernate;
     const char *remedy = "check node.cocoonBinary, and read the log of its vk-cocoon " AGENT_LOG;
 
-    if (has_old_cli(node)) {
-        kc_doctor_add(doctor, KC_CHECK_CLI, KC_FAILED, "install a newer cocoon CLI on the host", "Node %s: %s",
-                      node->name, node->ready.message);
-        return false;
-    }
     if (cc_text_equal(hibernate->status, "True"))
         return true;
     if (!*hibernate->status) {
@@ -134,6 +130,21 @@ static bool check_cli(struct kc_doctor *doctor, const struct node *node) {
     else if (cc_text_equal(hibernate->status, "False"))
         remedy = "install a cocoon CLI with `vm hibernate` and `vm restore` on the host";
     kc_doctor_add(doctor, KC_CHECK_CLI, KC_WARNING, remedy, "Node %s: %s", node->name, hibernate->message);
+    return false;
+}
+
+static bool check_cli(struct kc_doctor *doctor, const struct node *node) {
+    if (has_old_cli(node)) {
+        kc_doctor_add(doctor, KC_CHECK_CLI, KC_FAILED, "install a newer cocoon CLI on the host", "Node %s: %s",
+                      node->name, node->ready.message);
+        return false;
+    }
+    bool can_hibernate = check_hibernate(doctor, node);
+
+    if (!cc_text_equal(node->features.status, "False"))
+        return can_hibernate;
+    kc_doctor_add(doctor, KC_CHECK_CLI, KC_WARNING, "install a newer cocoon CLI on the host",
+                  "Node %s has features turned off: %s", node->name, node->features.message);
     return false;
 }
 

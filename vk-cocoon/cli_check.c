@@ -7,15 +7,18 @@
 
 #define SAVE_CONSEQUENCE "hibernation uses `snapshot save`, so what a guest does while its snapshot is pushed is lost"
 
+static const struct vk_node_condition check_failed = {
+    "Unknown", "CocoonCheckFailed", "the help texts of cocoon could not be read; see the log of vk-cocoon"};
+static const struct vk_node_condition unsupported = {"False", "CocoonTooOld", "see the condition Ready"};
+
 static struct vk_node_condition hibernate_condition(const struct vk_cli_check *check,
                                                     const struct vk_cli_features *features) {
     if (check->saves_only)
         return (struct vk_node_condition){"False", "DisabledBySetting",
                                           "VK_HIBERNATE_METHOD is save: " SAVE_CONSEQUENCE};
     if (!features)
-        return (struct vk_node_condition){"Unknown", "CocoonCheckFailed",
-                                          "the help texts of cocoon could not be read; see the log of vk-cocoon"};
-    if (!features->has_hibernate)
+        return check_failed;
+    if (features->missing & VK_FEATURE_HIBERNATE)
         return (struct vk_node_condition){"False", "CocoonLacksHibernate",
                                           "cocoon lacks `vm hibernate` or `vm restore`: " SAVE_CONSEQUENCE
                                           "; upgrade cocoon"};
@@ -31,15 +34,30 @@ static void set_hibernate(struct vk_cli_check *check, const struct vk_cli_featur
 }
 
 static void set_problem(struct vk_cli_check *check, const struct vk_cli_features *features) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     char problem[VK_NODE_PROBLEM_BYTES] = "";
 
-    if (*features->missing)
+    if (features->missing & VK_FEATURE_GUESTS)
         snprintf(problem, sizeof problem,
-                 "cocoon %s (%.200s) lacks %s; install a newer cocoon on this host, it is detected without a restart",
-                 features->version, check->binary, features->missing);
+                 "cocoon %s (%.200s) lacks %s; " VK_CLI_INSTALL " on this host, it is detected without a restart",
+                 features->version, check->binary, vk_cli_describe_missing(features, VK_FEATURE_GUESTS, &arena));
     if (*problem && !cc_text_equal(problem, check->status.problem))
         cc_log_error("the node is not ready", CC_KV("error", problem));
     snprintf(check->status.problem, sizeof check->status.problem, "%s", problem);
+}
+
+static void set_features(struct vk_cli_check *check, const struct vk_cli_features *features) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *missing = vk_cli_describe_missing(features, features->missing, &arena);
+    const char *message = *missing ? cc_arena_printf(&arena, "cocoon lacks %s; " VK_CLI_INSTALL, missing)
+                                   : "cocoon has every feature that is used";
+
+    if (*missing && !cc_text_equal(message, check->features_message))
+        cc_log_warn("features are turned off", CC_KV("reason", message));
+    snprintf(check->features_message, sizeof check->features_message, "%s", message);
+    check->status.features = *missing
+                                 ? (struct vk_node_condition){"False", "CocoonLacksFeatures", check->features_message}
+                                 : (struct vk_node_condition){"True", "CocoonHasFeatures", check->features_message};
 }
 
 void vk_cli_check_run(struct vk_cli_check *check) {
@@ -50,8 +68,10 @@ void vk_cli_check_run(struct vk_cli_check *check) {
     if (rc != 0) {
         if (rc != CC_CANCELED)
             cc_log_warn("the cocoon CLI could not be checked", CC_KV("error", err.msg));
-        if (!check->has_result)
+        if (!check->has_result) {
             set_hibernate(check, NULL);
+            check->status.features = check_failed;
+        }
         return;
     }
     char version[sizeof check->status.version];
@@ -60,12 +80,18 @@ void vk_cli_check_run(struct vk_cli_check *check) {
         cc_log_info("cocoon CLI found", CC_KV("version", features.version), CC_KV("path", check->binary));
     snprintf(check->status.version, sizeof check->status.version, "%s", version);
     set_problem(check, &features);
-    set_hibernate(check, &features);
+    if (vk_cli_check_has_passed(check)) {
+        set_hibernate(check, &features);
+        set_features(check, &features);
+    } else {
+        check->status.hibernate = check->status.features = unsupported;
+    }
     check->has_result = true;
 }
 
 int vk_cli_check_next(struct vk_cli_check *check, struct cc_err *err) {
-    int rc = cc_sleep_ms(vk_cli_check_has_passed(check) ? VK_CLI_CHECK_MS : VK_CLI_RECHECK_MS, err);
+    int rc =
+        cc_sleep_ms(check->has_result && vk_cli_check_has_passed(check) ? VK_CLI_CHECK_MS : VK_CLI_RECHECK_MS, err);
 
     if (rc == 0)
         vk_cli_check_run(check);

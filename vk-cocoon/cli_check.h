@@ -1,6 +1,6 @@
 /* Checks the installed cocoon CLI, at start and periodically, and puts the result into words for the Node and the log.
  *
- * Only a help text that lacks something makes the Node not Ready. A check that fails changes nothing. */
+ * Only a help text that lacks something essential makes the Node not Ready. A check that fails changes nothing. */
 #ifndef VK_CLI_CHECK_H
 #define VK_CLI_CHECK_H
 
@@ -10,7 +10,8 @@
 #include "runtime/cocoon_cli.h"
 
 #define VK_CLI_CHECK_MS 300000
-#define VK_CLI_RECHECK_MS 10000 /* while something required is missing */
+#define VK_CLI_RECHECK_MS 10000 /* until a check has found a supported cocoon */
+#define VK_CLI_FEATURES_MESSAGE_BYTES 2048
 
 /* Fill in the first three fields and zero the rest. */
 struct vk_cli_check {
@@ -19,6 +20,7 @@ struct vk_cli_check {
     bool saves_only;           /* VK_HIBERNATE_METHOD=save */
     bool has_result;
     struct vk_node_runtime status;
+    char features_message[VK_CLI_FEATURES_MESSAGE_BYTES];
 };
 
 /* Checks once and updates status. */

@@ -105,6 +105,13 @@ static void check_snapshots(const char *bytes, size_t count) {
     check_rc(vk_reclaim_parse(bytes, count, &outcome, &err), &err);
 }
 
+static void check_console(const char *bytes, size_t count) {
+    char *path cc_cleanup(cc_free_p) = NULL;
+    struct cc_err err = {0};
+    check_rc(vk_console_pty_parse(bytes, count, &path, &err), &err);
+    fuzz_require(cc_text_is_empty(path) || (cc_text_starts_with(path, "/dev/pts/") && !strchr(path, '.')));
+}
+
 static void check_phrases(const char *text) {
     struct cc_arena arena = {0};
     const char *holder = vk_snapshot_holder(text, "own-name", &arena);
@@ -127,6 +134,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     char *text cc_cleanup(cc_free_p) = fuzz_rest(&input, &count);
     check_vms(text, count);
     check_snapshots(text, count);
+    check_console(text, count);
     check_phrases(text);
     check_help(text);
     return 0;

@@ -99,10 +99,10 @@ class Suite(kubelet_suite.Suite):
                     {name: (pod["metadata"]["uid"], pod["status"]["phase"]) for name, pod in self.cluster.pods().items()})
         before, log = state(), self.node.root / "sim/call.log"
         expect("exit status of vk-cocoon", self.node.vk.stop(), 0)
-        self.node.faults("vm.run * lacks --cpu-weight\nvm.hibernate * absent\n")
+        self.node.faults("vm.run * lacks --network\nvm.hibernate * absent\n")
         start = len(log.read_text().splitlines())
         self.node.vk.start()
-        wait("the Node names the flag", 30, lambda: "lacks `vm run --cpu-weight`;" in self.condition("Ready")["message"])
+        wait("the Node names the flag", 30, lambda: "lacks `vm run --network`" in self.condition("Ready")["message"])
         expect("Ready", self.condition("Ready")["status"], "False")
         expect("calls", [line for line in log.read_text().splitlines()[start:] if "help" not in line and "version" not in line], [])
         self.node.faults("vm.hibernate * absent\n")

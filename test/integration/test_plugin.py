@@ -177,8 +177,8 @@ class Suite:
         try:
             self.restart_spare_node("vm.hibernate * absent\n")
             self.diagnosis("cli", "warning", "Node cocoon-node-2: cocoon lacks `vm hibernate`", "install a cocoon CLI")
-            self.restart_spare_node("vm.run * lacks --cpu-weight\n")
-            self.diagnosis("cli", "failed", "--cpu-weight", "install a newer cocoon CLI")
+            self.restart_spare_node("vm.run * lacks --network\n")
+            self.diagnosis("cli", "failed", "--network", "install a newer cocoon CLI")
             self.diagnosis("nodes", "failed", "Node cocoon-node-2 is not Ready (CocoonTooOld)", "install a newer cocoon CLI")
         finally:
             self.restart_spare_node()

@@ -90,12 +90,16 @@ static int64_t overlay_bytes(const char *root, const char *id) {
     return 0;
 }
 
-static void read_cgroup(const struct vk_figures *figures, const struct vk_vm *vm, struct vk_vm_figures *ret) {
-    const struct vk_figures_options *options = &figures->options;
+/* An older cocoon makes no cgroup for a VM, which then has the time of its process. False when neither is there. */
+static bool read_cpu(const struct vk_figures_options *options, const struct vk_vm *vm, const char *stat_text,
+                     struct vk_vm_figures *ret) {
     char *cpu cc_cleanup(cc_free_p) =
         read_text(cc_xasprintf("%s/%s/vm-%s.scope/cpu.stat", options->cgroups, options->cgroup_parent, vm->id));
-    vk_figures_cpu_stat(cpu, ret);
-    ret->disk_bytes = overlay_bytes(options->root_directory, vm->id);
+    if (*cpu)
+        vk_figures_cpu_stat(cpu, ret);
+    else
+        ret->cpu_seconds = vk_figures_process_seconds(stat_text);
+    return *cpu || *stat_text;
 }
 
 /* A macOS guest has no slice and no overlay of cocoon's (contract/06 11.1). */
@@ -110,27 +114,24 @@ static void read_vm(const struct vk_figures *figures, const struct vk_vm *vm, st
     const struct vk_figures_options *options = &figures->options;
     char *stat_text cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/stat", options->proc, (long long)vm->pid));
     char *net cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
-    if (vk_vm_is_macos(vm))
+    if (vk_vm_is_macos(vm)) {
         read_macos(vm, stat_text, ret);
-    else
-        read_cgroup(figures, vm, ret);
+    } else {
+        read_cpu(options, vm, stat_text, ret);
+        ret->disk_bytes = overlay_bytes(options->root_directory, vm->id);
+    }
     ret->memory_bytes = vk_figures_rss(stat_text, sysconf(_SC_PAGESIZE));
     vk_figures_interface(net, vm->nic_count > 0 ? vm->nics[0].tap : "", &ret->rx_bytes, &ret->tx_bytes);
 }
 
-/* A VM without a cgroup of its own has the time of its process. No NIC is up without traffic, so none means that the
- * interface was not found. */
+/* No NIC is up without traffic, so none means that the interface was not found. */
 bool vk_figures_read_usage(void *ctx, const struct vk_vm *vm, struct vk_usage *ret) {
     const struct vk_figures_options *options = ctx;
     struct vk_vm_figures figures = {0};
-    char *cpu cc_cleanup(cc_free_p) =
-        read_text(cc_xasprintf("%s/%s/vm-%s.scope/cpu.stat", options->cgroups, options->cgroup_parent, vm->id));
     char *stat_text cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/stat", options->proc, (long long)vm->pid));
     char *net cc_cleanup(cc_free_p) = read_text(cc_xasprintf("%s/%lld/net/dev", options->proc, (long long)vm->pid));
-    bool is_known = *cpu || *stat_text;
-    vk_figures_cpu_stat(cpu, &figures);
-    *ret = (struct vk_usage){.cpu_us =
-                                 (int64_t)((*cpu ? figures.cpu_seconds : vk_figures_process_seconds(stat_text)) * 1e6)};
+    bool is_known = read_cpu(options, vm, stat_text, &figures);
+    *ret = (struct vk_usage){.cpu_us = (int64_t)(figures.cpu_seconds * 1e6)};
     for (size_t i = 0; i < vm->nic_count; i++) {
         vk_figures_interface(net, vm->nics[i].tap, &figures.rx_bytes, &figures.tx_bytes);
         ret->network_bytes += figures.rx_bytes + figures.tx_bytes;

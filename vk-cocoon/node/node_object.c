@@ -15,7 +15,7 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-#define CONDITIONS_MAX 6
+#define CONDITIONS_MAX 7
 
 struct condition {
     const char *type, *status, *reason, *message;
@@ -89,6 +89,9 @@ static struct conditions wanted_conditions(const struct vk_node_runtime *runtime
     if (runtime && runtime->hibernate.status)
         wanted.items[wanted.count++] = (struct condition){"VMHibernateAvailable", runtime->hibernate.status,
                                                           runtime->hibernate.reason, runtime->hibernate.message};
+    if (runtime && runtime->features.status)
+        wanted.items[wanted.count++] = (struct condition){"CLIFeaturesAvailable", runtime->features.status,
+                                                          runtime->features.reason, runtime->features.message};
     return wanted;
 }
 

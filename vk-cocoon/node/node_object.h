@@ -15,7 +15,7 @@
 #define VK_NODE_PROBLEM_BYTES 1024
 
 struct vk_node_condition {
-    const char *status, *reason, *message; /* literals */
+    const char *status, *reason, *message; /* borrowed */
 };
 
 /* What the Node says about the host's cocoon CLI. */
@@ -24,6 +24,7 @@ struct vk_node_runtime {
     char problem[VK_NODE_PROBLEM_BYTES]; /* why the Node is not Ready; "" = none */
     bool is_starting;                    /* not Ready either: the pods of the Node are not reconciled yet */
     struct vk_node_condition hibernate;  /* condition VMHibernateAvailable; status NULL = not written */
+    struct vk_node_condition features;   /* condition CLIFeaturesAvailable, likewise */
 };
 
 struct vk_node_identity {

@@ -29,7 +29,13 @@ static void put_positive(struct vk_arguments *arguments, const char *flag, int64
         put_number(arguments, flag, value);
 }
 
+static bool has(const struct vk_arguments *arguments, enum vk_feature feature) {
+    return !(arguments->missing & feature);
+}
+
 static void put_cpu(struct vk_arguments *arguments, const struct vk_cpu_policy *cpu) {
+    if (!has(arguments, VK_FEATURE_CPU_LIMITS))
+        return;
     put_positive(arguments, "--cpu-weight", cpu->weight);
     put_positive(arguments, "--cpu-quota-us", cpu->quota_us);
     put_positive(arguments, "--cpu-period-us", cpu->period_us);
@@ -76,14 +82,16 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
     bool from_directory = !cc_text_is_empty(options->from_dir);
 
     put2(ret, "vm", "clone");
-    put2(ret, "--output", "json");
+    if (has(ret, VK_FEATURE_JSON_OUTPUT))
+        put2(ret, "--output", "json");
     put_text(ret, "--name", options->name);
     put_text(ret, "--network", options->network);
-    if (options->no_direct_io)
+    if (options->no_direct_io && has(ret, VK_FEATURE_BUFFERED_IO))
         put(ret, "--no-direct-io");
-    if (options->pull || from_directory)
+    if ((options->pull || from_directory) && has(ret, VK_FEATURE_CLONE_PULL))
         put(ret, "--pull");
-    put_text(ret, "--restore-mode", vk_restore_mode_for(options->backend, options->os, restore_mode));
+    if (has(ret, VK_FEATURE_RESTORE_MODE))
+        put_text(ret, "--restore-mode", vk_restore_mode_for(options->backend, options->os, restore_mode));
     if (!is_firecracker(options->backend) && options->nics >= 0)
         put_number(ret, "--nics", options->nics);
     put_cpu(ret, &options->cpu);
@@ -97,7 +105,8 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
 
 int vk_arguments_run(struct vk_arguments *ret, const struct vk_run_options *options, struct cc_err *err) {
     put2(ret, "vm", "run");
-    put2(ret, "--output", "json");
+    if (has(ret, VK_FEATURE_JSON_OUTPUT))
+        put2(ret, "--output", "json");
     put_text(ret, "--name", options->name);
     put_positive(ret, "--cpu", options->cpus);
     put_cpu(ret, &options->cpu);
@@ -108,7 +117,7 @@ int vk_arguments_run(struct vk_arguments *ret, const struct vk_run_options *opti
         put(ret, "--windows");
     if (is_firecracker(options->backend))
         put(ret, "--fc");
-    if (options->no_direct_io)
+    if (options->no_direct_io && has(ret, VK_FEATURE_BUFFERED_IO))
         put(ret, "--no-direct-io");
     if (!cc_text_is_empty(options->image))
         return put_positional(ret, "image", options->image, err);

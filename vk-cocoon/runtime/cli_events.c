@@ -101,6 +101,12 @@ int vk_cli_watch(void *ctx, CC_YIELDS void (*handler)(void *handler_ctx, const s
     struct cc_process *process = NULL;
 
     vk_cli_call_init(&call, "vm status", "");
+    if (cli->features.missing & VK_FEATURE_EVENTS) {
+        /* The caller lists the VMs whenever a stream opens, so a stream that ends at once makes it poll. */
+        if (started)
+            started(handler_ctx);
+        return 0;
+    }
     vk_arguments_events(&call.arguments);
     int rc = vk_cli_options(cli, &call, &options, err);
     if (rc != 0)

@@ -1,30 +1,66 @@
 /* Finds out which verbs and flags the installed cocoon has. Its version does not tell: builds from source have none. */
-#include <stdio.h>
-#include <string.h>
-
 #include "base/text.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
 
-#define FLAGS_MAX 12
-
-/* The verbs that differ between releases of cocoon, with the flags that cli_arguments.c gives them. */
+/* The commands and flags of cli_arguments.c that differ between releases. The rows of one command are adjacent. */
 static const struct requirement {
     const char *group, *verb;
-    const char *flags[FLAGS_MAX];
+    const char *flag; /* NULL = only the command */
+    enum vk_feature feature;
 } requirements[] = {
-    {"vm", "run", {"--output", "--network", "--cpu-weight", "--cpu-quota-us", "--cpu-period-us"}},
-    {"vm",
-     "clone",
-     {"--output", "--network", "--pull", "--restore-mode", "--nics", "--from-dir", "--cpu-weight", "--cpu-quota-us",
-      "--cpu-period-us"}},
-    {"vm", "exec", {"-i", "-e"}},
-    {"vm", "logs", {"--tail"}},
-    {"vm", "net", {"--nics"}},
-    {"vm", "reconcile-stale-create", {"-o"}},
-    {"vm", "status", {"--event", "--format"}},
-    {"snapshot", "export", {"-o"}},
-    {"snapshot", "import", {"--name"}},
+    {"vm", "run", "--network", VK_FEATURE_GUESTS},
+    {"vm", "run", "--output", VK_FEATURE_JSON_OUTPUT},
+    {"vm", "run", "--cpu-weight", VK_FEATURE_CPU_LIMITS},
+    {"vm", "run", "--cpu-quota-us", VK_FEATURE_CPU_LIMITS},
+    {"vm", "run", "--cpu-period-us", VK_FEATURE_CPU_LIMITS},
+    {"vm", "run", "--no-direct-io", VK_FEATURE_BUFFERED_IO},
+    {"vm", "clone", "--network", VK_FEATURE_GUESTS},
+    {"vm", "clone", "--output", VK_FEATURE_JSON_OUTPUT},
+    {"vm", "clone", "--cpu-weight", VK_FEATURE_CPU_LIMITS},
+    {"vm", "clone", "--cpu-quota-us", VK_FEATURE_CPU_LIMITS},
+    {"vm", "clone", "--cpu-period-us", VK_FEATURE_CPU_LIMITS},
+    {"vm", "clone", "--no-direct-io", VK_FEATURE_BUFFERED_IO},
+    {"vm", "clone", "--pull", VK_FEATURE_CLONE_PULL},
+    {"vm", "clone", "--restore-mode", VK_FEATURE_RESTORE_MODE},
+    {"vm", "clone", "--nics", VK_FEATURE_NICS},
+    {"vm", "clone", "--from-dir", VK_FEATURE_FROM_DIR},
+    {"vm", "exec", "-e", VK_FEATURE_EXEC},
+    {"vm", "exec", "-i", VK_FEATURE_STDIN_FLAG},
+    {"vm", "logs", "--tail", VK_FEATURE_LOGS},
+    {"vm", "net", "--nics", VK_FEATURE_NICS},
+    {"vm", "reconcile-stale-create", "-o", VK_FEATURE_RECLAIM},
+    {"vm", "status", "--event", VK_FEATURE_EVENTS},
+    {"vm", "status", "--format", VK_FEATURE_EVENTS},
+    {"vm", "hibernate", "--name", VK_FEATURE_HIBERNATE},
+    {"vm", "hibernate", "--description", VK_FEATURE_HIBERNATE},
+    {"vm", "restore", NULL, VK_FEATURE_HIBERNATE},
+    {"vm", "restore", "--restore-mode", VK_FEATURE_RESTORE_MODE},
+    {"snapshot", "save", "--name", VK_FEATURE_GUESTS},
+    {"snapshot", "save", "--description", VK_FEATURE_DESCRIPTION},
+    {"snapshot", "export", "-o", VK_FEATURE_GUESTS},
+    {"snapshot", "import", "--name", VK_FEATURE_GUESTS},
+};
+_Static_assert(CC_ARRAY_LENGTH(requirements) <= 64, "each row is a bit of a uint64_t");
+
+/* What users notice without a feature. Those that are not listed have a full substitute. */
+static const struct {
+    enum vk_feature feature;
+    const char *text;
+} consequences[] = {
+    {VK_FEATURE_GUESTS, "no guest is started"},
+    {VK_FEATURE_CPU_LIMITS, "CPU limits and weights are not enforced"},
+    {VK_FEATURE_HIBERNATE, "a guest is not stopped at its snapshot"},
+    {VK_FEATURE_RESTORE_MODE, "a resume copies all memory first"},
+    {VK_FEATURE_RECLAIM, "a VM whose creation was interrupted must be removed with `cocoon vm rm`"},
+    {VK_FEATURE_EXEC, "kubectl exec, environment variables and the setup of cloned guests fail"},
+    {VK_FEATURE_LOGS, "kubectl logs fails"},
+    {VK_FEATURE_NICS, "Windows guests cannot hibernate or resume"},
+    {VK_FEATURE_FROM_DIR, "no clone from a directory, and snapshots come from the registry instead of other nodes"},
+    {VK_FEATURE_CLONE_PULL, "the base image of a snapshot is pulled by its tag only"},
+    {VK_FEATURE_BUFFERED_IO, "noDirectIO is ignored"},
+    {VK_FEATURE_DESCRIPTION, "a local snapshot does not record why it was taken"},
+    {VK_FEATURE_EVENTS, "a stopped VM is noticed by polling"},
 };
 
 /* *ret: the help text, in the arena; "" when cocoon lacks the verb. */
@@ -56,56 +92,26 @@ static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *featu
     return rc;
 }
 
-/* flag NULL: the verb itself. */
-static void add_missing(struct vk_cli_features *features, const struct requirement *requirement, const char *flag) {
-    size_t used = strlen(features->missing);
-
-    snprintf(features->missing + used, sizeof features->missing - used, "%s`%s %s%s%s`", used > 0 ? ", " : "",
-             requirement->group, requirement->verb, flag ? " " : "", cc_text_or(flag, ""));
-}
-
-static int read_required(struct vk_cocoon_cli *cli, struct vk_cli_features *features, struct cc_err *err) {
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(requirements); i++) {
-        const struct requirement *requirement = &requirements[i];
-        struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-        const char *help = "";
-        int rc = read_help(cli, requirement->group, requirement->verb, &arena, &help, err);
-
-        if (rc != 0)
-            return rc;
-        if (!*help)
-            add_missing(features, requirement, NULL);
-        for (size_t k = 0; *help && k < FLAGS_MAX && requirement->flags[k]; k++)
-            if (!vk_help_has_flag(help, requirement->flags[k]))
-                add_missing(features, requirement, requirement->flags[k]);
-    }
-    return 0;
-}
-
-static int read_optional(struct vk_cocoon_cli *cli, struct vk_cli_features *features, struct cc_err *err) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const char *save = "", *hibernate = "", *restore = "";
-    int rc = read_help(cli, "snapshot", "save", &arena, &save, err);
-
-    if (rc == 0)
-        rc = read_help(cli, "vm", "hibernate", &arena, &hibernate, err);
-    if (rc == 0)
-        rc = read_help(cli, "vm", "restore", &arena, &restore, err);
-    features->has_save_description = vk_help_has_flag(save, "--description");
-    features->has_hibernate =
-        vk_help_has_flag(hibernate, "--name") && vk_help_has_flag(hibernate, "--description") && *restore;
-    features->has_restore_mode = vk_help_has_flag(restore, "--restore-mode");
-    return rc;
+static bool is_same_command(const struct requirement *a, const struct requirement *b) {
+    return cc_text_equal(a->group, b->group) && cc_text_equal(a->verb, b->verb);
 }
 
 int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct vk_cli_features features = {0};
+    const char *help = "";
     int rc = read_version(cli, &features, err);
 
-    if (rc == 0)
-        rc = read_required(cli, &features, err);
-    if (rc == 0)
-        rc = read_optional(cli, &features, err);
+    for (size_t i = 0; rc == 0 && i < CC_ARRAY_LENGTH(requirements); i++) {
+        const struct requirement *row = &requirements[i];
+
+        if (i == 0 || !is_same_command(row, row - 1))
+            rc = read_help(cli, row->group, row->verb, &arena, &help, err);
+        if (*help && (!row->flag || vk_help_has_flag(help, row->flag)))
+            continue;
+        features.missing |= row->feature;
+        *(*help ? &features.rows_without_flag : &features.rows_without_command) |= UINT64_C(1) << i;
+    }
     if (rc != 0)
         return rc;
     *ret = cli->features = features;
@@ -113,9 +119,59 @@ int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, 
     return 0;
 }
 
-int vk_cli_features(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, struct cc_err *err) {
+void vk_cli_check_if_unknown(struct vk_cocoon_cli *cli) {
+    struct vk_cli_features features;
+
     if (!cli->has_features)
-        return vk_cocoon_cli_check(cli, ret, err);
-    *ret = cli->features;
-    return 0;
+        cc_ignore(vk_cocoon_cli_check(cli, &features, NULL), "the next call reports a cocoon that does not work");
+}
+
+/* The first command or flag that a missing feature lacks. The others came with the same release. */
+static const char *first_missing(const struct vk_cli_features *features, enum vk_feature feature,
+                                 struct cc_arena *arena) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(requirements); i++) {
+        const struct requirement *row = &requirements[i];
+
+        if (row->feature == feature && (features->rows_without_command >> i & 1))
+            return cc_arena_printf(arena, "%s %s", row->group, row->verb);
+        if (row->feature == feature && (features->rows_without_flag >> i & 1))
+            return cc_arena_printf(arena, "%s %s %s", row->group, row->verb, row->flag);
+    }
+    return "";
+}
+
+const char *vk_cli_describe_missing(const struct vk_cli_features *features, unsigned wanted, struct cc_arena *arena) {
+    const char *text = "";
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(consequences); i++)
+        if (features->missing & wanted & consequences[i].feature)
+            text = cc_arena_printf(arena, "%s%s`%s` (%s)", text, *text ? ", " : "",
+                                   first_missing(features, consequences[i].feature, arena), consequences[i].text);
+    return text;
+}
+
+int vk_cli_require(void *ctx, enum vk_feature feature, struct cc_err *err) {
+    const struct vk_cocoon_cli *cli = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (!(cli->features.missing & feature))
+        return 0;
+    return cc_err_set(err, CC_UNSUPPORTED, "the host's cocoon lacks %s; " VK_CLI_INSTALL,
+                      vk_cli_describe_missing(&cli->features, feature, &arena));
+}
+
+/* The absence of this flag is never taken from the last check: a cocoon that was upgraded since would run the command
+ * with empty input and report success. */
+int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool *ret, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    bool had_flag = !(cli->features.missing & VK_FEATURE_STDIN_FLAG);
+    const char *help = "";
+    int rc = had_flag ? 0 : read_help(cli, "vm", "exec", &arena, &help, err);
+
+    *ret = had_flag || vk_help_has_flag(help, "-i");
+    return rc;
+}
+
+const char *vk_cli_restore_mode(const struct vk_cocoon_cli *cli, const char *backend, const char *os) {
+    return cli->features.missing & VK_FEATURE_RESTORE_MODE ? "" : vk_restore_mode_for(backend, os, cli->restore_mode);
 }

@@ -92,8 +92,19 @@ CC_YIELDS CC_MUST_USE int vk_cli_run_detached(const struct vk_cli_claim *claim,
                                               const struct cc_process_options *options, struct cc_buf *output,
                                               struct cc_exit *ret, struct cc_err *err);
 
-/* cli_features.c: the result of the last check, or of a new one when there was none. An error leaves *ret alone. */
-CC_YIELDS CC_MUST_USE int vk_cli_features(struct vk_cocoon_cli *cli, struct vk_cli_features *ret, struct cc_err *err);
+/* cli_create.c */
+CC_YIELDS int vk_cli_vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret,
+                            struct cc_err *err);
+CC_YIELDS int vk_cli_vm_clone(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret,
+                              struct cc_err *err);
+
+/* cli_features.c. Until a check has succeeded, cocoon is assumed to have every feature. */
+CC_YIELDS void vk_cli_check_if_unknown(struct vk_cocoon_cli *cli);
+CC_MUST_USE int vk_cli_require(void *ctx, enum vk_feature feature, struct cc_err *err);
+/* Whether `vm exec` has -i. A cocoon without it always forwards its standard input. */
+CC_YIELDS CC_MUST_USE int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool *ret, struct cc_err *err);
+/* The value of --restore-mode for such a guest; "" = no flag. */
+const char *vk_cli_restore_mode(const struct vk_cocoon_cli *cli, const char *backend, const char *os);
 
 /* cli_save.c */
 CC_YIELDS int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,

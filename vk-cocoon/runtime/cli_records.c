@@ -68,11 +68,13 @@ static int read_vm(const json_t *record, const struct vk_vm **ret, struct cc_err
     vm->image = cc_json_text_dup(config, "image", &vm->arena);
     vm->started = cc_json_text_dup(record, "started_at", &vm->arena);
     vm->console = cc_json_text_dup(record, "console_path", &vm->arena);
+    vm->api_socket = cc_json_text_dup(record, "socket_path", &vm->arena);
     vm->is_windows = json_is_true(cc_json_member(config, "windows"));
     vm->cpus = cc_json_int(config, "cpu", 0);
     vm->memory_bytes = cc_json_int(config, "memory", 0);
     vm->pid = cc_json_int(record, "pid", 0);
-    if (vm->pid < 0 || vm->pid > INT32_MAX)
+    /* The record of a hypervisor that died keeps its pid, which another process may get. */
+    if (vm->pid < 0 || vm->pid > INT32_MAX || cc_text_starts_with(vm->state, "stopped"))
         vm->pid = 0;
     if (!cc_rfc3339_parse(cc_text_or(cc_json_text(record, "created_at"), ""), &vm->created))
         vm->created = (struct cc_wall){0};
@@ -273,4 +275,19 @@ int vk_event_parse(const char *bytes, size_t count, enum vk_event_type *ret_type
             return rc;
         }
     return cc_err_set(err, CC_INVALID, "unknown event \"%.40s\"", word);
+}
+
+int vk_console_pty_parse(const char *bytes, size_t count, char **ret, struct cc_err *err) {
+    static const char prefix[] = "/dev/pts/";
+    json_t *root cc_cleanup(cc_json_decref_p) = NULL;
+    int32_t number;
+    int rc = parse_object(bytes, count, VK_RECORD_BYTES_MAX, &root, err);
+
+    if (rc != 0)
+        return rc;
+    const char *path = cc_text_or(cc_json_text(cc_json_path(root, "config", "console", NULL), "file"), "");
+    if (*path && !(cc_text_starts_with(path, prefix) && cc_parse_int32(path + strlen(prefix), 0, INT32_MAX, &number)))
+        return cc_err_set(err, CC_PROTOCOL, "config.console.file is not a PTY");
+    *ret = cc_xstrdup(path);
+    return 0;
 }

@@ -30,5 +30,7 @@ CC_MUST_USE int vk_reclaim_parse(const char *bytes, size_t count, enum vk_reclai
  * as are unknown event words (the stream goes on). */
 CC_MUST_USE int vk_event_parse(const char *bytes, size_t count, enum vk_event_type *ret_type, const struct vk_vm **ret,
                                struct cc_err *err);
+/* Cloud Hypervisor's vm.info. *ret: /dev/pts/N, or "" if the console is off; the caller frees it. */
+CC_MUST_USE int vk_console_pty_parse(const char *bytes, size_t count, char **ret, struct cc_err *err);
 
 #endif

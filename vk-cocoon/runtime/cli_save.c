@@ -67,39 +67,34 @@ static int run_save(struct save save, const char *snapshot, const char *vm_id, s
 
 int vk_cli_snapshot_save(void *ctx, const char *snapshot, const char *vm_id, const char *description,
                          struct cc_err *err) {
-    struct vk_cli_features features = {.has_save_description = true};
-
     if (!cc_text_is_empty(description))
-        cc_ignore(vk_cli_features(ctx, &features, NULL), "the save reports a cocoon that does not work");
-    return run_save((struct save){.cli = ctx, .description = features.has_save_description ? description : ""},
-                    snapshot, vm_id, err);
+        vk_cli_check_if_unknown(ctx);
+    if (vk_cli_require(ctx, VK_FEATURE_DESCRIPTION, NULL) != 0)
+        description = "";
+    return run_save((struct save){.cli = ctx, .description = description}, snapshot, vm_id, err);
 }
 
 int vk_cli_hibernate(void *ctx, const char *snapshot, const char *vm_id, const char *description, struct cc_err *err) {
     struct vk_cocoon_cli *cli = ctx;
-    struct vk_cli_features features = {.has_hibernate = true};
 
     if (cli->saves_only)
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: VK_HIBERNATE_METHOD is save", vm_id);
-    cc_ignore(vk_cli_features(cli, &features, NULL), "a cocoon without the verb refuses the call");
-    if (!features.has_hibernate)
+    vk_cli_check_if_unknown(cli);
+    if (cli->features.missing & VK_FEATURE_HIBERNATE)
         return cc_err_set(err, CC_UNSUPPORTED, "hibernate vm %s: cocoon %s lacks `vm hibernate` or `vm restore`", vm_id,
-                          features.version);
+                          cli->features.version);
     return run_save((struct save){.cli = cli, .stops_vm = true, .description = description}, snapshot, vm_id, err);
 }
 
 /* *ret: "" = no flag. */
 static int find_restore_mode(struct vk_cocoon_cli *cli, const char *vm_id, const char **ret, struct cc_err *err) {
-    struct vk_cli_features features = {.has_restore_mode = true};
     const struct vk_vm *vm = NULL;
     int rc = vk_cli_vm_inspect(cli, vm_id, &vm, err);
 
     if (rc != 0)
         return rc;
-    cc_ignore(vk_cli_features(cli, &features, NULL), "the restore reports a cocoon that does not work");
-    *ret = features.has_restore_mode
-               ? vk_restore_mode_for(vm->hypervisor, vm->is_windows ? "windows" : "", cli->restore_mode)
-               : "";
+    vk_cli_check_if_unknown(cli);
+    *ret = vk_cli_restore_mode(cli, vm->hypervisor, vm->is_windows ? "windows" : "");
     vk_vm_unref(vm);
     return 0;
 }

@@ -1,12 +1,14 @@
 #include "runtime/cocoon_cli.h"
 
+#include <errno.h>
+#include <signal.h>
+
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
 #include "runtime/cli_phrases.h"
 #include "runtime/cli_records.h"
-#include "runtime/resources.h"
 #include "runtime/save_lock.h"
 
 #define BINARY_DEFAULT "/usr/local/bin/cocoon"
@@ -44,6 +46,23 @@ void vk_cocoon_cli_free(struct vk_cocoon_cli *cli) {
 
 /* --- queries ------------------------------------------------------------------------------------------------------ */
 
+/* An older cocoon lists the stored state, which is still `running` after the hypervisor has died or the host has
+ * rebooted. This is the test that its `vm inspect` makes; cocoon runs in our PID namespace. */
+static void mark_dead_vms(struct vk_vm_list *list) {
+    for (size_t i = 0; i < list->count; i++) {
+        const struct vk_vm *vm = list->items[i];
+
+        if (!vk_vm_is_running(vm) || (vm->pid > 0 && (kill((pid_t)vm->pid, 0) == 0 || errno != ESRCH)))
+            continue;
+        struct vk_vm *dead = vk_vm_clone(vm);
+
+        dead->state = "stopped (stale)";
+        dead->pid = 0;
+        list->items[i] = dead;
+        vk_vm_unref(vm);
+    }
+}
+
 static int vm_list(void *ctx, struct vk_vm_list *ret, struct cc_err *err) {
     struct vk_cocoon_cli *cli = ctx;
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
@@ -53,6 +72,8 @@ static int vm_list(void *ctx, struct vk_vm_list *ret, struct cc_err *err) {
     int rc = vk_cli_ask_json(cli, &call, VK_LIST_BYTES_MAX, err);
     if (rc == 0 && (rc = vk_vm_list_parse(call.out.data, call.out.len, ret, err)) != 0)
         vk_cli_garbage(cli, &call, err);
+    if (rc == 0)
+        mark_dead_vms(ret);
     return rc;
 }
 
@@ -72,84 +93,6 @@ int vk_cli_vm_inspect(void *ctx, const char *id_or_name, const struct vk_vm **re
     }
     if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, ret, err)) != 0)
         vk_cli_garbage(cli, &call, err);
-    return rc;
-}
-
-/* --- bring-up ----------------------------------------------------------------------------------------------------- */
-
-static int vm_clone(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret, struct cc_err *err) {
-    struct vk_cocoon_cli *cli = ctx;
-    const char *mode = vk_restore_mode_for(options->backend, options->os, cli->restore_mode);
-
-    for (;;) {
-        struct vk_cli_call call cc_cleanup(vk_cli_call_done);
-
-        vk_cli_call_init(&call, "vm clone", options->name);
-        int rc = vk_arguments_clone(&call.arguments, options, mode, err);
-        if (rc == 0)
-            rc = vk_cli_run_json(cli, &call, VK_RECORD_BYTES_MAX, err);
-        if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, ret, err)) != 0)
-            vk_cli_garbage(cli, &call, err);
-        if (rc != CC_IO || !vk_cli_fall_back_to_copy(&call, &mode))
-            return rc;
-    }
-}
-
-/* cocoon prints the record from before the start when its own look after it fails (06 2.3): look once ourselves. The VM
- * is there in any case, so a look that says nothing leaves us with what was printed. */
-static int look_again(struct vk_cocoon_cli *cli, const struct vk_vm **vm, struct cc_err *err) {
-    const struct vk_vm *fresh = NULL;
-    int rc = vk_cli_vm_inspect(cli, (*vm)->id, &fresh, err);
-
-    if (rc == CC_NOT_FOUND || rc == CC_CANCELED || rc == CC_TIMEOUT)
-        return rc;
-    if (rc != 0) {
-        cc_log_warn("vm inspect after vm run failed, going on with the printed record", CC_KV("vm", (*vm)->name),
-                    CC_KV("error", err ? err->msg : NULL));
-        return 0;
-    }
-    vk_vm_unref(*vm);
-    *vm = fresh;
-    return 0;
-}
-
-/* A clone needs none of this: cocoon records the network in the snapshot, and the clone inherits it. */
-static int run_on_network(struct vk_cocoon_cli *cli, struct vk_run_options options, const struct vk_vm **ret,
-                          struct cc_err *err) {
-    bool is_guess = cc_text_is_empty(options.network) && cc_text_equal(cli->default_network, "auto");
-
-    options.network = is_guess ? VK_DHCP_NETWORK : cc_text_or(options.network, cli->default_network);
-    for (;; is_guess = false, options.network = "") {
-        struct vk_cli_call call cc_cleanup(vk_cli_call_done);
-
-        vk_cli_call_init(&call, "vm run", options.name);
-        int rc = vk_arguments_run(&call.arguments, &options, err);
-        if (rc == 0)
-            rc = vk_cli_run_json(cli, &call, VK_RECORD_BYTES_MAX, err);
-        if (rc == 0 && (rc = vk_vm_parse(call.out.data, call.out.len, ret, err)) != 0)
-            vk_cli_garbage(cli, &call, err);
-        if (rc != CC_IO || !is_guess || !vk_output_says(vk_cli_call_text(&call), VK_PHRASE_NO_DHCP_NETWORK))
-            return rc;
-        cc_log_warn("the host has no network " VK_DHCP_NETWORK
-                    ", so the guest joins the first CNI configuration, which "
-                    "may be the pod network; set VK_DEFAULT_NETWORK",
-                    CC_KV("vm", options.name));
-    }
-}
-
-static int vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err) {
-    struct vk_cocoon_cli *cli = ctx;
-    const struct vk_vm *vm = NULL;
-    int rc = vk_run_sizes_check(options, err);
-
-    if (rc == 0)
-        rc = run_on_network(cli, *options, &vm, err);
-    if (rc == 0 && (!vk_vm_is_running(vm) || vm->pid == 0))
-        rc = look_again(cli, &vm, err);
-    if (rc == 0)
-        *ret = vm;
-    else
-        vk_vm_unref(vm);
     return rc;
 }
 
@@ -187,6 +130,8 @@ static int vm_resize_nics(void *ctx, const char *id, int nics, struct cc_err *er
 
     vk_cli_call_init(&call, "vm net", id);
     int rc = vk_arguments_vm_net(&call.arguments, id, nics, err);
+    if (rc == 0)
+        rc = vk_cli_require(ctx, VK_FEATURE_NICS, err);
     return rc == 0 ? vk_cli_run_combined(ctx, &call, err) : rc;
 }
 
@@ -197,6 +142,8 @@ static int vm_reclaim(void *ctx, const char *id, enum vk_reclaim_outcome *ret, s
     vk_cli_call_init(&call, "vm reconcile-stale-create", id);
     int rc = vk_arguments_reclaim(&call.arguments, id, err);
     if (rc == 0)
+        rc = vk_cli_require(cli, VK_FEATURE_RECLAIM, err);
+    if (rc == 0)
         rc = vk_cli_ask_json(cli, &call, VK_RECORD_BYTES_MAX, err);
     if (rc == 0 && (rc = vk_reclaim_parse(call.out.data, call.out.len, ret, err)) != 0)
         vk_cli_garbage(cli, &call, err);
@@ -204,6 +151,19 @@ static int vm_reclaim(void *ctx, const char *id, enum vk_reclaim_outcome *ret, s
 }
 
 /* --- the guest ---------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static int prepare_exec(struct vk_cocoon_cli *cli, struct vk_cli_call *call,
+                                  const struct vk_exec_options *options, bool with_stdin,
+                                  struct cc_process_options *ret, struct cc_err *err) {
+    bool needs_flag = false;
+    int rc = vk_cli_require(cli, VK_FEATURE_EXEC, err);
+
+    if (rc == 0 && with_stdin)
+        rc = vk_cli_has_stdin_flag(cli, &needs_flag, err);
+    if (rc == 0)
+        rc = vk_arguments_exec(&call->arguments, options, needs_flag, err);
+    return rc == 0 ? vk_cli_options(cli, call, ret, err) : rc;
+}
 
 static int vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf *output, int *ret_exit_code,
                    struct cc_err *err) {
@@ -213,9 +173,7 @@ static int vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_b
     struct cc_exit exit = {0};
 
     vk_cli_call_init(&call, "vm exec", options->vm_id);
-    int rc = vk_arguments_exec(&call.arguments, options, options->input_bytes > 0, err);
-    if (rc == 0)
-        rc = vk_cli_options(cli, &call, &process, err);
+    int rc = prepare_exec(cli, &call, options, options->input_bytes > 0, &process, err);
     if (rc != 0)
         return cc_err_wrap(err, "cocoon vm exec"), rc;
     if (!output) {
@@ -241,9 +199,7 @@ int vk_cocoon_cli_exec_start(struct vk_cocoon_cli *cli, const struct vk_exec_opt
     struct cc_process_options process;
 
     vk_cli_call_init(&call, "vm exec", options->vm_id);
-    int rc = vk_arguments_exec(&call.arguments, options, with_stdin, err);
-    if (rc == 0)
-        rc = vk_cli_options(cli, &call, &process, err);
+    int rc = prepare_exec(cli, &call, options, with_stdin, &process, err);
     if (rc != 0)
         return cc_err_wrap(err, "cocoon vm exec"), rc;
     cc_log_debug("cocoon vm exec", CC_KV("vm", options->vm_id));
@@ -253,27 +209,14 @@ int vk_cocoon_cli_exec_start(struct vk_cocoon_cli *cli, const struct vk_exec_opt
     return rc == 0 ? 0 : vk_cli_start_failed(cli, call.verb, rc, err);
 }
 
-int vk_cocoon_cli_console(struct vk_cocoon_cli *cli, const char *id, char **ret, struct cc_err *err) {
-    const struct vk_vm *vm = NULL;
-    int rc = vk_cli_vm_inspect(cli, id, &vm, err);
-
-    if (rc != 0)
-        return rc;
-    /* The number of a stopped VM's PTY may belong to another terminal by now. */
-    const char *path = vk_vm_is_running(vm) ? vm->console : "";
-    /* A container has a /dev of its own. Sockets are below COCOON_ROOT_DIR, which it shares with the host. */
-    *ret = cli->host_options && cc_text_starts_with(path, "/dev/") ? vk_host_path(cli->host_options, path)
-                                                                   : cc_xstrdup(path);
-    vk_vm_unref(vm);
-    return 0;
-}
-
 int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines, struct cc_buf *into,
                        struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
     vk_cli_call_init(&call, "vm logs", id);
     int rc = vk_arguments_logs(&call.arguments, id, lines, err);
+    if (rc == 0)
+        rc = vk_cli_require(cli, VK_FEATURE_LOGS, err);
     if (rc == 0)
         rc = vk_cli_run_json(cli, &call, into->limit - into->len, err);
     if (rc == 0)
@@ -282,10 +225,11 @@ int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines,
 }
 
 static const struct vk_runtime_ops cli_ops = {
+    .require = vk_cli_require,
     .list = vm_list,
     .inspect = vk_cli_vm_inspect,
-    .clone = vm_clone,
-    .run = vm_run,
+    .clone = vk_cli_vm_clone,
+    .run = vk_cli_vm_run,
     .start = vm_start,
     .remove = vm_remove,
     .resize_nics = vm_resize_nics,

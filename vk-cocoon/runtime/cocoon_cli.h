@@ -26,13 +26,14 @@ struct vk_cocoon_cli *vk_cocoon_cli_new(const struct vk_cocoon_cli_options *opti
 void vk_cocoon_cli_free(struct vk_cocoon_cli *cli);
 struct vk_runtime vk_cocoon_cli_port(struct vk_cocoon_cli *cli);
 
-#define VK_CLI_MISSING_BYTES 640
+#define VK_CLI_INSTALL "install cocoon v0.6.2 or later"
 struct vk_cli_features {
     char version[VK_CLI_VERSION_BYTES];
-    char missing[VK_CLI_MISSING_BYTES]; /* required verbs and flags that it lacks, for a message; "" = none */
-    bool has_hibernate;                 /* and `vm restore` */
-    bool has_save_description, has_restore_mode;
+    unsigned missing;                                 /* mask of enum vk_feature */
+    uint64_t rows_without_command, rows_without_flag; /* for vk_cli_describe_missing */
 };
+/* "`vm logs` (kubectl logs fails), ..." for the missing features in the mask `wanted` that users notice, or "". */
+const char *vk_cli_describe_missing(const struct vk_cli_features *features, unsigned wanted, struct cc_arena *arena);
 /* Reads `cocoon version` and the help texts; later calls of the port follow the result. An error means that cocoon
  * could not be asked, and leaves *ret alone. */
 CC_YIELDS CC_MUST_USE int vk_cocoon_cli_check(struct vk_cocoon_cli *cli, struct vk_cli_features *ret,

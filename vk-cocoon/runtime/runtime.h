@@ -18,6 +18,7 @@
 #include "base/error.h"
 #include "base/strmap.h"
 #include "base/time.h"
+#include "runtime/features.h"
 
 #define VK_NICS_MAX 32
 #define VK_VMS_MAX 4096
@@ -34,7 +35,7 @@ struct vk_vm {
     unsigned references;
     struct cc_arena arena;
     const char *id, *name, *hypervisor, *state, *image;
-    int64_t pid;
+    int64_t pid; /* of the hypervisor; 0 unless it runs */
     struct vk_nic *nics;
     size_t nic_count;
     const char *mac;        /* of NIC 0 */
@@ -44,7 +45,8 @@ struct vk_vm {
     /* started_at, verbatim. Every start and restore changes it and a stop does not, so it identifies one run of the VM.
      * Compare it for equality only: the host's clock may be set back. */
     const char *started;
-    const char *console; /* path of the console, a PTY or a socket, as the host names it */
+    const char *console;    /* path of the console, a PTY or a socket, as the host names it */
+    const char *api_socket; /* of the hypervisor */
     bool is_windows;
     int64_t cpus, memory_bytes; /* 0 when the record does not say */
 };
@@ -96,6 +98,7 @@ struct vk_run_options {
     const char *name, *image, *network, *backend, *os;
     int64_t cpus;                 /* 0 = absent */
     const char *memory, *storage; /* final flag text, "" = absent */
+    const char *password;         /* of root in a cloud image, never logged; NULL = the host's choice */
     bool no_direct_io;
     struct vk_cpu_policy cpu;
 };
@@ -120,6 +123,8 @@ struct vk_event {
 };
 
 struct vk_runtime_ops {
+    /* See vk_runtime_require; NULL = the host has every feature. A call that needs a missing one fails likewise. */
+    int (*require)(void *ctx, enum vk_feature feature, struct cc_err *err);
     CC_YIELDS int (*list)(void *ctx, struct vk_vm_list *ret, struct cc_err *err);
     CC_YIELDS int (*inspect)(void *ctx, const char *id_or_name, const struct vk_vm **ret, struct cc_err *err);
     CC_YIELDS int (*clone)(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret,

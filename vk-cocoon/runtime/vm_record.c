@@ -9,7 +9,7 @@ struct vk_vm *vk_vm_new(void) {
 
     vm->references = 1;
     vm->id = vm->name = vm->hypervisor = vm->state = vm->image = vm->mac = vm->ip = vm->disk = vm->started = "";
-    vm->console = "";
+    vm->console = vm->api_socket = "";
     return vm;
 }
 
@@ -50,6 +50,7 @@ struct vk_vm *vk_vm_clone(const struct vk_vm *vm) {
     copy->created = vm->created;
     copy->started = copy_text(arena, vm->started);
     copy->console = copy_text(arena, vm->console);
+    copy->api_socket = copy_text(arena, vm->api_socket);
     copy->is_windows = vm->is_windows;
     copy->cpus = vm->cpus;
     copy->memory_bytes = vm->memory_bytes;

@@ -157,7 +157,8 @@ int vk_snapshots_ensure_base_image(struct vk_snapshots *snapshots, const struct 
     int rc = 0;
 
     /* cocoon's own --pull handles http(s) bases. */
-    if (cc_text_is_empty(record->image) || is_url(record->image))
+    if (cc_text_is_empty(record->image) ||
+        (is_url(record->image) && vk_runtime_require(runtime, VK_FEATURE_CLONE_PULL, NULL) == 0))
         return 0;
     if (!cc_text_is_empty(record->image_digest))
         rc = runtime->ops->image_present(runtime->ctx, record->image_digest, &present, err);

@@ -91,13 +91,19 @@ static void checks(void *arg) {
     ck_assert_str_eq(condition("Ready", "status"), "True");
     ck_assert_str_eq(condition("VMHibernateAvailable", "status"), "Unknown");
 
-    ck_assert(publish(&check, "net --cpu-weight"));
+    ck_assert(publish(&check, "net --cpu-weight -i"));
+    ck_assert_str_eq(condition("Ready", "status"), "True");
+    ck_assert_str_eq(condition("CLIFeaturesAvailable", "status"), "False");
+    ck_assert_str_eq(condition("CLIFeaturesAvailable", "message"),
+                     "cocoon lacks `vm run --cpu-weight` (CPU limits and weights are not enforced), `vm net` (Windows "
+                     "guests cannot hibernate or resume); install cocoon v0.6.2 or later");
+
+    ck_assert(publish(&check, "import net --cpu-weight"));
     ck_assert(!vk_cli_check_has_passed(&check));
     ck_assert_str_eq(condition("Ready", "status"), "False");
-    ck_assert_str_eq(
-        condition("Ready", "message"),
-        "cocoon v0.6.1 (/bin/cocoon) lacks `vm run --cpu-weight`, `vm clone --cpu-weight`, `vm net`; install "
-        "a newer cocoon on this host, it is detected without a restart");
+    ck_assert_str_eq(condition("Ready", "message"),
+                     "cocoon v0.6.1 (/bin/cocoon) lacks `snapshot import` (no guest is started); install cocoon v0.6.2 "
+                     "or later on this host, it is detected without a restart");
     ck_assert_str_eq(cc_json_text(cc_json_path(node, "status", "nodeInfo", NULL), "containerRuntimeVersion"),
                      "cocoon://v0.6.1");
     ck_assert(!publish(&check, "help"));
@@ -113,6 +119,7 @@ static void checks(void *arg) {
 
     ck_assert(publish(&check, ""));
     ck_assert_str_eq(condition("VMHibernateAvailable", "status"), "True");
+    ck_assert_str_eq(condition("CLIFeaturesAvailable", "status"), "True");
     ck_assert(!publish(&check, "help"));
     check.saves_only = true;
     ck_assert(publish(&check, ""));

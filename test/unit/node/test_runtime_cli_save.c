@@ -164,7 +164,7 @@ static void falls_back(void *arg) {
     ck_assert_str_eq(calls(),
                      "vm inspect A1\nvm restore --restore-mode mmap A1 n\nvm restore --restore-mode copy A1 n\n"
                      "vm clone --output json --name a --restore-mode mmap s\n"
-                     "vm clone --output json --name a --restore-mode copy s\n");
+                     "vm clone --output json --name a --restore-mode copy s\nvm inspect A1\n");
     cocoon_script_write("", STOPPED "echo 'Error: invalid restore mode'; exit 1");
     ck_assert_int_eq(restore(NULL), CC_IO);
     ck_assert_str_eq(calls(),

@@ -65,8 +65,11 @@ static int drop_nic(struct vk_entry *entry, struct cc_err *err) {
     const struct vk_runtime *runtime = &entry->provider->options.runtime;
     struct cc_metric *phases = entry->provider->metrics.hibernate;
     struct cc_err release = {0};
-    int rc = ipconfig(entry, "/release", &release);
+    int rc = vk_runtime_require(runtime, VK_FEATURE_NICS, err);
 
+    if (rc != 0)
+        return rc;
+    rc = ipconfig(entry, "/release", &release);
     vk_count3(phases, entry->namespace, "dhcp_release", rc == 0 ? "ok" : "failed");
     if (rc != 0)
         cc_log_warn("dhcp release in the guest failed", CC_KV("vm", entry->vm->id), CC_KV("error", release.msg));

@@ -113,6 +113,9 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
     struct vk_peer_source source = {.is_incremental = *is_incremental};
     struct cc_err err = {0};
     bool was_tried = false;
+
+    if (vk_runtime_require(&provider->options.runtime, VK_FEATURE_FROM_DIR, NULL) != 0)
+        return false;
     int rc = vk_snapshots_peer_restore(provider->options.snapshots, vm_name, arena, &source, &was_tried, &err);
 
     *is_incremental = source.is_incremental;

@@ -383,6 +383,16 @@ static void warn_of_other_size(struct vk_op *op, const struct vk_vm *vm) {
                       "a resumed guest keeps its size: %sthe pod's size applies only to a fresh boot", sizes);
 }
 
+static void warn_of_unenforced_limit(struct vk_op *op) {
+    struct vk_cpu_policy cpu;
+    struct cc_err why = {0};
+
+    vk_cpu_policy_of(op->pod, &cpu);
+    if (cpu.quota_us > 0 && vk_runtime_require(&op->provider->options.runtime, VK_FEATURE_CPU_LIMITS, &why) != 0)
+        vk_event_warn(op->provider, op->pod, "CPULimitNotEnforced", "only its number of vCPUs limits the guest: %s",
+                      why.msg);
+}
+
 int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     struct cc_mono start = cc_now_mono();
@@ -396,6 +406,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     cc_metric_observe(op->provider->metrics.vm_boot_seconds,
                       (double)(cc_now_mono().ns - start.ns) / (double)CC_NS_PER_S,
                       (const char *[]){entry->namespace, work->is_restore ? "clone" : op->spec.mode, op->spec.backend});
+    warn_of_unenforced_limit(op);
     if (work->is_restore)
         warn_of_other_size(op, work->vm);
     vk_entry_bind(entry, work->vm, setup_of_new(op, work));

@@ -250,9 +250,12 @@ static int open_peers(struct app *app, struct cc_err *err) {
         .runtime = vk_cocoon_cli_port(app->cli),
         .store_directory = app->options.snapshot_directory,
         .port = app->options.peer_port,
+        .allows_plaintext = app->options.peer_allows_plaintext,
     };
-    app->peers = vk_peers_new(app->loop, &options);
-    int rc = vk_peers_listen(app->peers, app->options.peer_addr, err);
+    int rc = vk_peers_new(app->loop, &options, &app->peers, err);
+    if (rc)
+        return rc;
+    rc = vk_peers_listen(app->peers, app->options.peer_addr, err);
     return rc ? cc_err_wrap(err, "VK_PEER_ADDR=\"%s\"", app->options.peer_addr) : CC_OK;
 }
 
@@ -361,6 +364,7 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .cpu_class = options->snapshot_cpu_class,
                      .provider_id = options->provider_id,
                      .host_node = options->host_node_name,
+                     .peer_key = vk_peers_key(app->peers),
                      .version = cc_version(),
                      .kubelet_port = options->kubelet_port,
                      .runtime = &app->cli_check.status},

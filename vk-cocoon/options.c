@@ -305,6 +305,7 @@ static void read_paths(const struct reader *reader) {
     options->checks_snapshot_owner = read_bool(reader, "VK_SNAPSHOT_OWNER_CHECK", true);
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);
     options->hibernates_on_shutdown = read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", false);
+    options->peer_allows_plaintext = read_bool(reader, "VK_PEER_ALLOW_PLAINTEXT", false);
     options->serving_request = read_bool(reader, "VK_SERVING_CSR", false);
 }
 

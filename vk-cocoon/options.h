@@ -74,6 +74,7 @@ struct vk_options {
     const char *control_socket;  /* NULL = off (decision 73) */
     bool host_namespaces;        /* decision 77 */
     bool hibernates_on_shutdown; /* VK_HIBERNATE_ON_SHUTDOWN */
+    bool peer_allows_plaintext;  /* VK_PEER_ALLOW_PLAINTEXT */
     bool serving_request;        /* VK_SERVING_CSR: ask the cluster for the serving certificate */
 };
 

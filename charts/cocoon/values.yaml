@@ -107,6 +107,8 @@ node:
   kubeletPort: 10350          # on the host's address; 10250 is the real kubelet's
   metricsPort: 9091           # on the host's address
   peerPort: 12501             # on the host's address: snapshots for other cocoon nodes. The same on all of them
+  # Exchange snapshots with Go nodes and nodes before 0.3.0 over plain HTTP. Their guests can then read those snapshots.
+  peerAllowPlaintext: false
   logLevel: info
   logFormat: json
   reservePercent: 20          # the share of CPU, memory and storage that is not allocatable

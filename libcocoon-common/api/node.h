@@ -8,6 +8,9 @@
 /* Annotations of a virtual Node: the name of its host's own Node, and the version of the agent that wrote that. */
 #define CC_KEY_HOST_NODE "cocoonstack.io/host-node"
 #define CC_KEY_HOST_NODE_AGENT "cocoonstack.io/host-node-agent"
+/* The fingerprint of the agent's key for transfers between nodes, and the version of the agent that wrote it. */
+#define CC_KEY_PEER_KEY "cocoonstack.io/peer-key"
+#define CC_KEY_PEER_KEY_AGENT "cocoonstack.io/peer-key-agent"
 
 extern const struct cc_kube_resource cc_node_resource;
 extern const struct cc_kube_resource cc_lease_resource;

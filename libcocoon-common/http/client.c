@@ -26,7 +26,7 @@ static const char waker[] = "http client";
 struct generation {
     struct cc_curl_engine *engine;
     CURLSH *sessions; /* a further connection resumes a TLS session and parses no certificate */
-    char *ca_pem, *certificate_pem, *key_pem, *server_name;
+    char *ca_pem, *certificate_pem, *key_pem, *server_name, *pinned_key;
     bool insecure;
     struct generation *older;
 };
@@ -94,6 +94,7 @@ static struct generation *generation_new(struct cc_http_client *client, const st
     generation->certificate_pem = dup_or_null(tls->certificate_pem);
     generation->key_pem = dup_or_null(tls->key_pem);
     generation->server_name = dup_or_null(tls->server_name);
+    generation->pinned_key = dup_or_null(tls->pinned_key);
     generation->insecure = tls->insecure;
     return generation;
 }
@@ -107,6 +108,7 @@ static void generation_free(struct generation *generation) {
         explicit_bzero(generation->key_pem, strlen(generation->key_pem));
     free(generation->key_pem);
     free(generation->server_name);
+    free(generation->pinned_key);
     free(generation);
 }
 
@@ -306,18 +308,19 @@ static void set_roots(struct cc_http_client *client, CURL *easy, CURLoption dire
 
 static void set_tls(struct cc_http_response *response, CURL *easy) {
     const struct generation *generation = response->generation;
+    bool skips_chain = generation->insecure || generation->pinned_key;
     curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     curl_easy_setopt(easy, CURLOPT_SHARE, generation->sessions);
     curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
     if (generation->ca_pem) {
         curl_easy_setopt(easy, CURLOPT_CAINFO, NULL);
         set_blob(easy, CURLOPT_CAINFO_BLOB, generation->ca_pem);
-    } else if (generation->insecure) {
+    } else if (skips_chain) {
         curl_easy_setopt(easy, CURLOPT_CAINFO, NULL);
     } else {
         set_roots(response->client, easy, CURLOPT_CAPATH, CURLOPT_CAINFO, CURLOPT_CAINFO_BLOB);
     }
-    if (generation->insecure) {
+    if (skips_chain) {
         curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, 0L);
         curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 0L);
     }
@@ -327,6 +330,19 @@ static void set_tls(struct cc_http_response *response, CURL *easy) {
         set_blob(easy, CURLOPT_SSLCERT_BLOB, generation->certificate_pem);
         set_blob(easy, CURLOPT_SSLKEY_BLOB, generation->key_pem);
     }
+}
+
+static int set_pin(struct cc_http_response *response, CURL *easy, const struct cc_url *url, struct cc_err *err) {
+    const char *key = response->generation->pinned_key;
+    if (!key)
+        return 0;
+    if (strcmp(url->scheme, "https") != 0)
+        return cc_err_set(err, CC_INVALID, "%s: a pinned key needs https", response->target);
+    const char *pin = cc_arena_printf(&response->arena, "sha256//%s", key);
+    if (curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3) != CURLE_OK ||
+        curl_easy_setopt(easy, CURLOPT_PINNEDPUBLICKEY, pin) != CURLE_OK)
+        return cc_err_set(err, CC_UNSUPPORTED, "%s: this libcurl lacks TLS 1.3 or key pinning", response->target);
+    return 0;
 }
 
 static void set_proxy(struct cc_http_response *response, CURL *easy, const struct cc_url *url) {
@@ -495,7 +511,9 @@ static int set_up(struct cc_http_response *response, const struct cc_http_reques
     if (strcmp(url.scheme, "https") == 0)
         set_tls(response, easy);
     set_body(response, easy, request);
-    rc = set_headers(response, easy, request, err);
+    rc = set_pin(response, easy, &url, err);
+    if (!rc)
+        rc = set_headers(response, easy, request, err);
     if (rc)
         return rc;
     cc_curl_engine_add(response->generation->engine, &response->transfer);
@@ -610,6 +628,7 @@ static void distrust_kept_connections(const struct cc_http_response *response) {
                                                                    .certificate_pem = generation->certificate_pem,
                                                                    .key_pem = generation->key_pem,
                                                                    .server_name = generation->server_name,
+                                                                   .pinned_key = generation->pinned_key,
                                                                    .insecure = generation->insecure});
 }
 

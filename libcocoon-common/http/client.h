@@ -24,6 +24,9 @@ struct cc_http_tls {
     const char *key_pem;
     const char *server_name; /* replaces the host for SNI and verification; NULL = the host */
     bool insecure;           /* no verification at all */
+    /* A valid fingerprint (http/tls_pinned.h), or NULL. The server must hold that key and use TLS 1.3; the rest of its
+     * certificate is not checked. */
+    const char *pinned_key;
 };
 
 struct cc_http_client_options {

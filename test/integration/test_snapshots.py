@@ -2,10 +2,13 @@
 """What moves when a guest sleeps and wakes, on real servers with two simulated hosts: the registry's own access log tells
 which blobs were fetched, and the boot id inside the guest that nothing was lost. A blob other than the config blob of a
 snapshot is guest data: a warm wake and a wake from a peer need none of it."""
+import http.client
 import json
 import os
 import pathlib
 import re
+import ssl
+import subprocess
 import sys
 import tempfile
 import urllib.request
@@ -16,6 +19,26 @@ from cluster import Cluster, Mismatch, enter_namespace, http_get, wait  # noqa: 
 from test_hibernation import NS, PATIENCE, Test, expect  # noqa: E402
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
+PEER_KEY = "cocoonstack.io/peer-key"
+
+
+def ask_peer(node, source, path, tls=None):
+    """The status that a client with that source address gets from the node's peer port; None if it is disconnected."""
+    where = {"host": f"{node.subnet}.1", "port": 12501, "timeout": 30, "source_address": (source, 0)}
+    connection = http.client.HTTPSConnection(context=tls, **where) if tls else http.client.HTTPConnection(**where)
+    try:
+        connection.request("GET", path)
+        return connection.getresponse().status
+    except (ssl.SSLError, ConnectionResetError, BrokenPipeError):
+        return None
+    finally:
+        connection.close()
+
+
+def peer_paths(node, vm):
+    snapshot = node.snapshots()[vm]["id"]
+    memory = max((node.root / "snapshot/localfile" / snapshot).iterdir(), key=lambda path: path.stat().st_size)
+    return f"/v1/snapshot-plan?name={vm}", f"/v1/snapshot-slice?id={snapshot}&file={memory.name}&offset=0&length=64"
 
 
 class Snapshots(Test):
@@ -128,6 +151,44 @@ class Snapshots(Test):
         expect("staging directory", [p.name for p in (target.dir / "staging").iterdir()], ["spool"])
         self.delete_set("lost", vm)
 
+    def host_address_alone_gets_nothing(self):
+        """NAT gives every guest its host's address."""
+        vm, node, _, _ = self.asleep("private")
+        source, pem = f"{self.other(node).subnet}.1", self.cluster.dir / "guest.pem"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=peer", "-keyout", pem, "-out", pem],
+                       check=True, capture_output=True)
+        anonymous, own_key = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        for tls in (anonymous, own_key):
+            tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        own_key.load_cert_chain(pem)
+        for path in peer_paths(node, vm):
+            expect(f"{path} without TLS, without a key, with an unknown key",
+                   [ask_peer(node, source, path, tls) for tls in (None, anonymous, own_key)], [403, None, None])
+        self.delete_set("private", vm)
+
+    def plaintext_is_only_for_older_nodes(self):
+        vm, node, before, manifest = self.asleep("mixed")
+        target, older, paths = self.other(node), "127.0.0.2", peer_paths(node, vm)
+        self.cluster.kubectl("create", "-f", "-", input=json.dumps({
+            "apiVersion": "v1", "kind": "Node", "metadata": {"name": "older", "labels": {"node-role.kubernetes.io/cocoon-vm": ""}},
+            "status": {"addresses": [{"type": "InternalIP", "address": older}]}}))
+        wait("the older node gets 403", PATIENCE, lambda: ask_peer(node, older, paths[0]) == 403)
+
+        def key():
+            return self.cluster.get("node", node.name)["metadata"]["annotations"][PEER_KEY]
+        first_key = key()
+        node.vk.stop()
+        node.vk.env.update(VK_PEER_ALLOW_PLAINTEXT="true")
+        node.vk.start()
+        wait("the restarted node publishes a new key", PATIENCE, lambda: key() != first_key)
+        wait("the older node is served", PATIENCE, lambda: [ask_peer(node, older, path) for path in paths] == [200, 200])
+        expect("plaintext from a node that has a key", [ask_peer(node, f"{target.subnet}.1", path) for path in paths], [403, 403])
+        self.cluster.kubectl("delete", "node", "older")
+        since = self.log_position()
+        expect("node", self.wake("mixed", vm, before, nodeName=target.name).name, target.name)
+        expect("layers fetched after the peer's key changed", self.data_fetched(vm, manifest, since), [])
+        self.delete_set("mixed", vm)
+
     def compressed(self):
         """The second node writes v2 from now on; the first one reads it."""
         writer, reader = self.cluster.nodes[1], self.cluster.nodes[0]
@@ -161,7 +222,8 @@ def main():
         cluster.start_servers()
         cluster.start_daemons()
         test = Snapshots(cluster)
-        for case in (test.warm, test.peer, test.migration, test.peer_without_the_files, test.compressed):
+        for case in (test.warm, test.peer, test.migration, test.peer_without_the_files, test.host_address_alone_gets_nothing,
+                     test.plaintext_is_only_for_older_nodes, test.compressed):
             print(case.__name__, flush=True)
             case()
             passed += 1

@@ -47,17 +47,26 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     return labels;
 }
 
-/* Both annotations, as null where no host is named; NULL when `have` agrees. */
+/* Adds an annotation and the version of its writer, both as null for an empty value, unless `have` agrees. */
+static void add_versioned(json_t *patch, const json_t *have, const char *key, const char *value, const char *agent_key,
+                          const char *version) {
+    const char *wanted = cc_text_is_empty(value) ? NULL : value;
+    const char *agent = wanted ? version : NULL;
+    if (cc_text_equal(cc_json_text(have, key), wanted) && cc_text_equal(cc_json_text(have, agent_key), agent))
+        return;
+    cc_json_set_text(patch, key, wanted);
+    cc_json_set_text(patch, agent_key, agent);
+}
+
+/* NULL when `have` agrees. */
 static json_t *difference_of_annotations(const struct vk_node_identity *identity, const json_t *have) {
-    const char *host = cc_text_is_empty(identity->host_node) ? NULL : identity->host_node;
-    const char *agent = host ? identity->version : NULL;
-    if (cc_text_equal(cc_json_text(have, CC_KEY_HOST_NODE), host) &&
-        cc_text_equal(cc_json_text(have, CC_KEY_HOST_NODE_AGENT), agent))
-        return NULL;
-    json_t *annotations = json_object();
-    cc_json_set_text(annotations, CC_KEY_HOST_NODE, host);
-    cc_json_set_text(annotations, CC_KEY_HOST_NODE_AGENT, agent);
-    return annotations;
+    json_t *patch = json_object();
+    add_versioned(patch, have, CC_KEY_HOST_NODE, identity->host_node, CC_KEY_HOST_NODE_AGENT, identity->version);
+    add_versioned(patch, have, CC_KEY_PEER_KEY, identity->peer_key, CC_KEY_PEER_KEY_AGENT, identity->version);
+    if (json_object_size(patch))
+        return patch;
+    json_decref(patch);
+    return NULL;
 }
 
 static void set_if_any(json_t *object, const char *key, json_t *take_value) {

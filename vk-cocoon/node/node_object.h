@@ -34,6 +34,7 @@ struct vk_node_identity {
     const char *cpu_class;   /* "" = the label is absent */
     const char *provider_id; /* "" = none; written at creation only */
     const char *host_node;   /* VK_HOST_NODE_NAME; NULL or "" = none */
+    const char *peer_key;    /* vk_peers_key; NULL = none */
     const char *version;     /* nodeInfo.kubeletVersion */
     int kubelet_port;
     const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */

@@ -28,23 +28,19 @@
 #define URL_BYTES_MAX ((size_t)16 * 1024)
 
 struct vk_peer_client {
-    struct cc_http_client *http;
+    struct cc_loop *loop;
+    const struct cc_tls_pair *pair;
 };
 
-struct vk_peer_client *vk_peer_client_new(struct cc_loop *loop) {
+struct vk_peer_client *vk_peer_client_new(struct cc_loop *loop, const struct cc_tls_pair *pair) {
     struct vk_peer_client *client = CC_NEW(struct vk_peer_client);
-    /* Nodes reach each other directly, whatever proxy leads to the registry. */
-    struct cc_http_client_options options = {
-        .proxy_url = "", .connect_timeout_ms = CONNECT_MS, .buffer_bytes = 64 * 1024};
 
-    client->http = cc_http_client_new(loop, &options);
+    client->loop = loop;
+    client->pair = pair;
     return client;
 }
 
 void vk_peer_client_free(struct vk_peer_client *client) {
-    if (!client)
-        return;
-    cc_http_client_free(client->http);
     free(client);
 }
 
@@ -85,7 +81,7 @@ static int status_error(struct cc_http_response *response, struct cc_err *err) {
     return CC_UNAVAILABLE;
 }
 
-static int get(struct vk_peer_client *client, const struct url *url, struct cc_http_response **ret,
+static int get(struct cc_http_client *client, const struct url *url, struct cc_http_response **ret,
                struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_http_request request = {.method = "GET", .url = url->text.data};
@@ -93,7 +89,7 @@ static int get(struct vk_peer_client *client, const struct url *url, struct cc_h
 
     if (rc == 0) {
         CC_DEADLINE_MS(VK_PEER_HEAD_MS);
-        rc = cc_http_open(client->http, &request, &response, err);
+        rc = cc_http_open(client, &request, &response, err);
     }
     if (rc == 0 && cc_http_status(response) != 200)
         rc = status_error(response, err);
@@ -121,7 +117,7 @@ static int check_whole(const struct vk_peer_plan *plan, const struct cc_snapshot
     return 0;
 }
 
-static int get_plan(struct vk_peer_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
+static int get_plan(struct cc_http_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
                     struct vk_peer_plan *ret, struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_buf body cc_cleanup(cc_buf_done);
@@ -242,7 +238,7 @@ static int take_body(struct cc_http_response *response, struct write_job *job, i
  */
 
 struct transfer {
-    struct vk_peer_client *client;
+    struct cc_http_client *client;
     const struct vk_peer_request *request;
     const struct vk_peer_plan *plan;
     const char *directory;
@@ -381,8 +377,8 @@ static int write_envelope(const struct transfer *transfer, struct cc_err *err) {
     return rc;
 }
 
-int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
-                           const char **ret_directory, struct cc_err *err) {
+static int restore(struct cc_http_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
+                   const char **ret_directory, struct cc_err *err) {
     struct cc_arena scratch cc_cleanup(cc_arena_done) = {0};
     struct vk_peer_plan plan;
     struct transfer transfer = {.client = client, .request = request, .plan = &plan};
@@ -403,4 +399,22 @@ int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_r
     }
     *ret_directory = transfer.directory;
     return 0;
+}
+
+/* Each transfer has its own connections, so none is reused after the peer's key has changed. */
+int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
+                           const char **ret_directory, struct cc_err *err) {
+    struct cc_http_client_options options = {
+        .tls = {.certificate_pem = client->pair->certificate,
+                .key_pem = client->pair->key,
+                .pinned_key = request->server_key},
+        .proxy_url = "", /* nodes reach each other directly, whatever proxy leads to the registry */
+        .connect_timeout_ms = CONNECT_MS,
+        .buffer_bytes = 64 * 1024,
+    };
+    struct cc_http_client *http = cc_http_client_new(client->loop, &options);
+    int rc = restore(http, request, arena, ret_directory, err);
+
+    cc_http_client_free(http);
+    return rc;
 }

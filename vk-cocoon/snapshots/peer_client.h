@@ -10,6 +10,7 @@
 #include "base/arena.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "http/tls_server.h"
 #include "oci/snapshot_config.h"
 
 #define VK_PEER_STREAMS_AT_ONCE 16 /* of a restore, over all files; contract/05 13.3 allows 32 */
@@ -18,11 +19,13 @@
 #define VK_PEER_STALL_MS 30000
 
 struct vk_peer_client;
-struct vk_peer_client *vk_peer_client_new(struct cc_loop *loop);
+/* pair: this node's, borrowed until the client is freed. */
+struct vk_peer_client *vk_peer_client_new(struct cc_loop *loop, const struct cc_tls_pair *pair);
 void vk_peer_client_free(struct vk_peer_client *client); /* NULL is fine */
 
 struct vk_peer_request {
-    const char *base_url; /* "http://10.0.0.1:12501" */
+    const char *base_url;   /* "https://10.0.0.1:12501" */
+    const char *server_key; /* the fingerprint that an https server must have; NULL for http */
     const char *vm_name;
     const struct cc_snapshot_config *config; /* of the registry */
     const char *staging_root;                /* absolute; made 0750 */

@@ -8,7 +8,7 @@
 #include "api/node.h"
 #include "base/alloc.h"
 #include "base/text.h"
-#include "http/url.h"
+#include "http/tls_pinned.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
 
@@ -60,16 +60,39 @@ static bool has_address(const struct cc_node *node, const char *address) {
     return false;
 }
 
-bool vk_peer_nodes_allow(void *ctx, const char *address) {
-    const struct vk_peer_nodes *nodes = ctx;
+/* "" when there is none. After a rollback the annotation stays, but the older agent does not have that key. */
+static const char *key_of(const struct cc_node *node) {
+    const struct cc_strmap *annotations = &node->base.meta.annotations;
+    bool is_current = cc_text_equal(cc_strmap_text(annotations, CC_KEY_PEER_KEY_AGENT), node->kubelet_version);
+
+    return is_current ? cc_strmap_text(annotations, CC_KEY_PEER_KEY) : "";
+}
+
+/* NULL matches any address, or any key. */
+static bool any_node_has(const struct vk_peer_nodes *nodes, const char *address, const char *key) {
     struct cc_object_list list;
     bool found = false;
 
     cc_cache_list(nodes->cache, &list);
-    for (size_t i = 0; i < list.count && !found; i++)
-        found = has_address(cc_node_of(list.items[i]), address);
+    for (size_t i = 0; i < list.count && !found; i++) {
+        const struct cc_node *node = cc_node_of(list.items[i]);
+
+        found = (!address || has_address(node, address)) && (!key || cc_text_equal(key_of(node), key));
+    }
     cc_object_list_done(&list);
     return found;
+}
+
+bool vk_peer_nodes_have_address(const struct vk_peer_nodes *nodes, const char *address) {
+    return any_node_has(nodes, address, NULL);
+}
+
+bool vk_peer_nodes_have_keyless(const struct vk_peer_nodes *nodes, const char *address) {
+    return any_node_has(nodes, address, "");
+}
+
+bool vk_peer_nodes_have_key(const struct vk_peer_nodes *nodes, const char *fingerprint) {
+    return cc_tls_fingerprint_is_valid(fingerprint) && any_node_has(nodes, NULL, fingerprint);
 }
 
 static const char *internal_ip(const struct cc_node *node) {
@@ -79,8 +102,8 @@ static const char *internal_ip(const struct cc_node *node) {
     return "";
 }
 
-int vk_peer_nodes_url(const struct vk_peer_nodes *nodes, const char *node_name, int port, struct cc_arena *arena,
-                      const char **ret, struct cc_err *err) {
+int vk_peer_nodes_find(const struct vk_peer_nodes *nodes, const char *node_name, struct cc_arena *arena,
+                       struct vk_peer_node *ret, struct cc_err *err) {
     uint8_t bytes[16];
 
     if (!cc_cache_is_synced(nodes->cache))
@@ -89,9 +112,12 @@ int vk_peer_nodes_url(const struct vk_peer_nodes *nodes, const char *node_name, 
     if (!object)
         return cc_err_set(err, CC_NOT_FOUND, "there is no cocoon node %.64s", node_name);
     const char *ip = cc_arena_strdup(arena, internal_ip(cc_node_of(object)));
+    const char *key = cc_arena_strdup(arena, key_of(cc_node_of(object)));
     cc_object_unref(object);
     if (!address_bytes(ip, bytes))
         return cc_err_set(err, CC_NOT_FOUND, "node %.64s has no InternalIP", node_name);
-    *ret = cc_arena_printf(arena, "http://%s", cc_url_host_port(ip, port, arena));
+    if (*key && !cc_tls_fingerprint_is_valid(key))
+        return cc_err_set(err, CC_INVALID, "annotation " CC_KEY_PEER_KEY " of node %.64s is malformed", node_name);
+    *ret = (struct vk_peer_node){.address = ip, .key = *key ? key : NULL};
     return 0;
 }

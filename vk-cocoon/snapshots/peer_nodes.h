@@ -14,13 +14,20 @@ struct vk_peer_nodes;
 struct vk_peer_nodes *vk_peer_nodes_new(struct cc_loop *loop, const struct cc_kube *kube);
 CC_YIELDS void vk_peer_nodes_free(struct vk_peer_nodes *nodes); /* NULL is fine */
 
-/* Whether the textual address is the InternalIP of a Node with the cocoon role label. False until the first list. ctx:
- * the nodes. */
-CC_NO_YIELD bool vk_peer_nodes_allow(void *ctx, const char *address);
-/* "http://<first InternalIP>:<port>" of the node, in the arena. NOT_FOUND: no such cocoon node, or it has no address;
+/* Whether a Node with the cocoon role label has that InternalIP; has it and publishes no key; publishes that key. All
+ * are false until the first list. */
+bool vk_peer_nodes_have_address(const struct vk_peer_nodes *nodes, const char *address);
+bool vk_peer_nodes_have_keyless(const struct vk_peer_nodes *nodes, const char *address);
+bool vk_peer_nodes_have_key(const struct vk_peer_nodes *nodes, const char *fingerprint);
+
+struct vk_peer_node {
+    const char *address; /* the first InternalIP */
+    const char *key;     /* a fingerprint; NULL when the node's agent publishes none */
+};
+/* The strings are in the arena. NOT_FOUND: no such cocoon node, or it has no address; INVALID: its key is malformed;
  * UNAVAILABLE: not known yet. */
-CC_MUST_USE int vk_peer_nodes_url(const struct vk_peer_nodes *nodes, const char *node_name, int port,
-                                  struct cc_arena *arena, const char **ret, struct cc_err *err);
+CC_MUST_USE int vk_peer_nodes_find(const struct vk_peer_nodes *nodes, const char *node_name, struct cc_arena *arena,
+                                   struct vk_peer_node *ret, struct cc_err *err);
 
 /* Whether two textual addresses are the same; ::ffff:a.b.c.d is a.b.c.d. Pure. */
 bool vk_same_address(const char *a, const char *b);

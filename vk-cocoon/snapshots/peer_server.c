@@ -20,6 +20,7 @@
 
 #define PIECE_BYTES ((size_t)256 * 1024)
 #define HEADER_READ_MS 10000
+#define CONNECTIONS_MAX 512 /* well above the unauthenticated ones plus those that carry a slice */
 #define INSPECT_MS 30000
 
 struct vk_peer_server {
@@ -37,9 +38,9 @@ static void answer(struct cc_http_server_response *response, int status, const c
 
 static bool is_allowed(const struct vk_peer_server *server, const struct cc_http_server_request *request,
                        struct cc_http_server_response *response) {
-    if (server->options.allows(server->options.ctx, request->peer))
+    if (server->options.allows(server->options.ctx, request))
         return true;
-    cc_log_warn("a snapshot was asked for by an address that is no cocoon node's", CC_KV("peer", request->peer),
+    cc_log_warn("refused a snapshot request from a client that is not a cocoon node", CC_KV("peer", request->peer),
                 CC_KV("path", request->path));
     answer(response, 403, "only nodes of this cluster are served");
     return false;
@@ -204,12 +205,15 @@ static void serve_slice(void *ctx, const struct cc_http_server_request *request,
 
 struct vk_peer_server *vk_peer_server_new(struct cc_loop *loop, const struct vk_peer_server_options *options) {
     struct vk_peer_server *server = CC_NEW(struct vk_peer_server);
-    struct cc_http_server_limits limits = {
-        .header_bytes = 64 * 1024, .body_bytes = 1024, .header_read_ms = HEADER_READ_MS};
+    struct cc_http_server_limits limits = {.header_bytes = 64 * 1024,
+                                           .body_bytes = 1024,
+                                           .connections = CONNECTIONS_MAX,
+                                           .header_read_ms = HEADER_READ_MS};
 
     server->options = *options;
     server->store_directory = cc_xstrdup(options->store_directory);
     server->http = cc_http_server_new(loop, &limits);
+    cc_http_server_secure(server->http, &options->security);
     cc_http_server_route(server->http, NULL, "/v1/snapshot-plan", serve_plan, server);
     cc_http_server_route(server->http, NULL, "/v1/snapshot-slice", serve_slice, server);
     return server;

@@ -1,5 +1,5 @@
 /* Serves the raw files of local snapshots to other nodes, so that a wake elsewhere needs no blob of the registry:
- * contract/05 13.2, decision 26. Plain HTTP, read only. */
+ * contract/05 13.2, decision 26. Read only. */
 #ifndef VK_SNAPSHOTS_PEER_SERVER_H
 #define VK_SNAPSHOTS_PEER_SERVER_H
 
@@ -8,6 +8,7 @@
 #include "aio/loop.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "http/server.h"
 #include "runtime/runtime.h"
 
 #define VK_PEER_SERVED_AT_ONCE 128 /* slices; further ones get 503 */
@@ -16,9 +17,10 @@
 struct vk_peer_server;
 struct vk_peer_server_options {
     struct vk_runtime runtime;
-    const char *store_directory; /* <store>/<snapshot id>/<file> */
-    /* Whether a textual address may be answered; others get 403. */
-    CC_NO_YIELD bool (*allows)(void *ctx, const char *address);
+    const char *store_directory;      /* <store>/<snapshot id>/<file> */
+    struct cc_http_security security; /* borrowed; zeroed = plain HTTP */
+    /* Whether the sender of a request may be served; others get 403. */
+    CC_NO_YIELD bool (*allows)(void *ctx, const struct cc_http_server_request *request);
     void *ctx;
 };
 struct vk_peer_server *vk_peer_server_new(struct cc_loop *loop, const struct vk_peer_server_options *options);

@@ -3,51 +3,112 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
+#include "http/tls_pinned.h"
+#include "http/url.h"
+#include "snapshots/peer_accept.h"
 #include "snapshots/peer_client.h"
 #include "snapshots/peer_nodes.h"
 #include "snapshots/peer_server.h"
 
 struct vk_peers {
+    struct cc_tls_pinned *tls;
     struct vk_peer_nodes *nodes;
     struct vk_peer_client *client;
+    struct vk_peer_accept *acceptor;
     struct vk_peer_server *server;
     int port;
+    bool allows_plaintext;
 };
 
-struct vk_peers *vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options) {
-    struct vk_peers *peers = CC_NEW(struct vk_peers);
+static CC_NO_YIELD bool is_node(void *ctx, const char *address) {
+    const struct vk_peers *peers = ctx;
 
+    return vk_peer_nodes_have_address(peers->nodes, address);
+}
+
+static CC_NO_YIELD bool trusts_key(void *ctx, const char *fingerprint) {
+    const struct vk_peers *peers = ctx;
+
+    return vk_peer_nodes_have_key(peers->nodes, fingerprint);
+}
+
+static CC_NO_YIELD bool allows_plaintext(void *ctx, const char *address) {
+    const struct vk_peers *peers = ctx;
+
+    return peers->allows_plaintext && vk_peer_nodes_have_keyless(peers->nodes, address);
+}
+
+/* Checked again for each request, because a connection can outlive its Node. */
+static CC_NO_YIELD bool allows_request(void *ctx, const struct cc_http_server_request *request) {
+    return request->client ? trusts_key(ctx, request->client->common_name) : allows_plaintext(ctx, request->peer);
+}
+
+int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options, struct vk_peers **ret,
+                 struct cc_err *err) {
+    struct vk_peers *peers = CC_NEW(struct vk_peers);
+    int rc = cc_tls_pinned_new(trusts_key, peers, &peers->tls, err);
+
+    if (rc != 0) {
+        free(peers);
+        return cc_err_wrap(err, "generate the key for transfers between nodes"), rc;
+    }
     peers->port = options->port;
+    peers->allows_plaintext = options->allows_plaintext;
     peers->nodes = vk_peer_nodes_new(loop, options->kube);
-    peers->client = vk_peer_client_new(loop);
+    peers->client = vk_peer_client_new(loop, cc_tls_pinned_pair(peers->tls));
+    peers->acceptor = vk_peer_accept_new(&(struct vk_peer_accept_options){
+        .tls = cc_tls_pinned_port(peers->tls), .is_node = is_node, .allows_plaintext = allows_plaintext, .ctx = peers});
     struct vk_peer_server_options server = {
         .runtime = options->runtime,
         .store_directory = options->store_directory,
-        .allows = vk_peer_nodes_allow,
-        .ctx = peers->nodes,
+        .security = vk_peer_accept_port(peers->acceptor),
+        .allows = allows_request,
+        .ctx = peers,
     };
     peers->server = vk_peer_server_new(loop, &server);
-    return peers;
+    *ret = peers;
+    return 0;
+}
+
+const char *vk_peers_key(const struct vk_peers *peers) {
+    return cc_tls_pinned_fingerprint(peers->tls);
 }
 
 int vk_peers_listen(struct vk_peers *peers, const char *address, struct cc_err *err) {
     return vk_peer_server_listen(peers->server, address, err);
 }
 
-static CC_NO_YIELD int locate(void *ctx, const char *node_name, struct cc_arena *arena, const char **ret_url,
-                              struct cc_err *err) {
-    const struct vk_peers *peers = ctx;
+/* The Node alone decides between TLS and plaintext, so nothing on the network can cause a downgrade. */
+static int address_request(const struct vk_peers *peers, const char *node_name, struct cc_arena *arena,
+                           struct vk_peer_request *request, struct cc_err *err) {
+    struct vk_peer_node node;
+    int rc = vk_peer_nodes_find(peers->nodes, node_name, arena, &node, err);
 
-    return vk_peer_nodes_url(peers->nodes, node_name, peers->port, arena, ret_url, err);
+    if (rc != 0)
+        return rc;
+    if (!node.key && !peers->allows_plaintext)
+        return cc_err_set(err, CC_DENIED,
+                          "node %.64s publishes no peer key; upgrade it, or set VK_PEER_ALLOW_PLAINTEXT", node_name);
+    request->server_key = node.key;
+    request->base_url = cc_arena_printf(arena, "%s://%s", node.key ? "https" : "http",
+                                        cc_url_host_port(node.address, peers->port, arena));
+    return 0;
 }
 
-static int fetch(void *ctx, const char *url, const char *vm_name, const struct cc_snapshot_config *config,
+/* The location is the node's name: its key may change while the transfer waits for its turn. */
+static CC_NO_YIELD int locate(void *ctx, const char *node_name, struct cc_arena *arena, const char **ret_location,
+                              struct cc_err *err) {
+    *ret_location = cc_arena_strdup(arena, node_name);
+    return address_request(ctx, node_name, arena, &(struct vk_peer_request){0}, err);
+}
+
+static int fetch(void *ctx, const char *location, const char *vm_name, const struct cc_snapshot_config *config,
                  const char *staging_root, struct cc_arena *arena, const char **ret_directory, struct cc_err *err) {
     const struct vk_peers *peers = ctx;
-    struct vk_peer_request request = {
-        .base_url = url, .vm_name = vm_name, .config = config, .staging_root = staging_root};
+    struct vk_peer_request request = {.vm_name = vm_name, .config = config, .staging_root = staging_root};
+    int rc = address_request(peers, location, arena, &request, err);
 
-    return vk_peer_client_restore(peers->client, &request, arena, ret_directory, err);
+    return rc != 0 ? rc : vk_peer_client_restore(peers->client, &request, arena, ret_directory, err);
 }
 
 struct vk_peer_port vk_peers_port(struct vk_peers *peers) {
@@ -58,7 +119,9 @@ void vk_peers_free(struct vk_peers *peers) {
     if (!peers)
         return;
     vk_peer_server_free(peers->server);
+    vk_peer_accept_free(peers->acceptor);
     vk_peer_client_free(peers->client);
     vk_peer_nodes_free(peers->nodes);
+    cc_tls_pinned_free(peers->tls);
     free(peers);
 }

@@ -13,13 +13,13 @@
 
 /* The port to other nodes; a simulated cluster has its own. */
 struct vk_peer_port {
-    /* Where the node serves, in the arena. Any failure: it cannot be asked. */
-    CC_YIELDS int (*locate)(void *ctx, const char *node_name, struct cc_arena *arena, const char **ret_url,
+    /* What `fetch` needs to find the node, in the arena. Any failure: it cannot be asked. */
+    CC_YIELDS int (*locate)(void *ctx, const char *node_name, struct cc_arena *arena, const char **ret_location,
                             struct cc_err *err);
     /* vk_peer_client_restore. */
-    CC_YIELDS int (*fetch)(void *ctx, const char *url, const char *vm_name, const struct cc_snapshot_config *config,
-                           const char *staging_root, struct cc_arena *arena, const char **ret_directory,
-                           struct cc_err *err);
+    CC_YIELDS int (*fetch)(void *ctx, const char *location, const char *vm_name,
+                           const struct cc_snapshot_config *config, const char *staging_root, struct cc_arena *arena,
+                           const char **ret_directory, struct cc_err *err);
     void *ctx;
 };
 
@@ -28,10 +28,14 @@ struct vk_peers_options {
     const struct cc_kube *kube;
     struct vk_runtime runtime;
     const char *store_directory;
-    int port; /* of every peer */
+    int port;              /* of every peer */
+    bool allows_plaintext; /* with nodes that publish no key, in both directions */
 };
-/* Watches the nodes from now on. */
-struct vk_peers *vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options);
+/* Generates this node's key, and watches the nodes from now on. Errors: those of cc_tls_pinned_new. */
+CC_MUST_USE int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options, struct vk_peers **ret,
+                             struct cc_err *err);
+/* The fingerprint that this node must publish on its Node; borrowed. */
+const char *vk_peers_key(const struct vk_peers *peers);
 CC_MUST_USE int vk_peers_listen(struct vk_peers *peers, const char *address, struct cc_err *err);
 struct vk_peer_port vk_peers_port(struct vk_peers *peers);
 CC_YIELDS void vk_peers_free(struct vk_peers *peers); /* NULL is fine */

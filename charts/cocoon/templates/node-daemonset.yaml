@@ -72,6 +72,9 @@ spec:
         - {name: VK_KUBELET_PORT, value: {{ $n.kubeletPort | quote }}}
         - {name: VK_METRICS_ADDR, value: ":{{ $n.metricsPort }}"}
         - {name: VK_PEER_ADDR, value: ":{{ $n.peerPort }}"}
+        {{- if $n.peerAllowPlaintext }}
+        - {name: VK_PEER_ALLOW_PLAINTEXT, value: "true"}
+        {{- end }}
         {{- if $n.servingCertificateRequest }}
         - {name: VK_SERVING_CSR, value: "1"}
         {{- end }}

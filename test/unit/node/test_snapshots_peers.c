@@ -193,9 +193,9 @@ static int inspect(void *ctx, const char *snapshot, struct vk_snapshot_record **
 static const struct vk_runtime_ops runtime_ops = {.snapshot_inspect = inspect};
 
 /* Not needed by the runtime port itself, but the server frees its record with it. */
-static bool allows(void *ctx, const char *address) {
+static bool allows(void *ctx, const struct cc_http_server_request *request) {
     const struct scene *scene = ctx;
-    return !scene->refuses && vk_same_address(address, "127.0.0.1");
+    return !scene->refuses && vk_same_address(request->peer, "127.0.0.1");
 }
 
 static void write_file(const struct scene *scene, const char *name, const void *bytes, size_t count, int64_t at,
@@ -221,7 +221,8 @@ static void scene_open(struct scene *scene) {
         .runtime = {&runtime_ops, scene}, .store_directory = scene->store, .allows = allows, .ctx = scene};
     scene->server = vk_peer_server_new(cc_loop_current(), &options);
     ck_assert_int_eq(vk_peer_server_listen(scene->server, "127.0.0.1:0", NULL), 0);
-    scene->client = vk_peer_client_new(cc_loop_current());
+    static const struct cc_tls_pair no_pair;
+    scene->client = vk_peer_client_new(cc_loop_current(), &no_pair);
     scene->base_url = cc_xasprintf("http://127.0.0.1:%d", vk_peer_server_port(scene->server));
 }
 

@@ -153,6 +153,12 @@ $(SNAPSHOT_BENCH): $(call objects,test/bench/snapshot_transfer.c) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
+# A snapshot from node to node, for bench_peers.
+$(BUILD)/obj/test/bench/peer_transfer.o: EXTRA_CFLAGS = -Ivk-cocoon
+$(BUILD)/peer-bench: $(call objects,test/bench/peer_transfer.c) $(NODE_LIB) $(LIB)
+	$(say) LINK $@
+	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
 CHECK_LIBS := $(shell pkg-config --libs check 2>/dev/null)
 
 # The whole system in one process, on virtual time. The allocator and jansson are the larger part of a run, so the release
@@ -275,10 +281,10 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_drain bench_kubelet bench_incremental bench_checkpoints bench_snapshots bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_wake bench_drain bench_kubelet bench_incremental bench_checkpoints bench_snapshots bench_peers bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
-	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench VARIANT=release
+	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench build/release/peer-bench VARIANT=release
 	@hack/kube build > /dev/null
 	@bad=; for name in $(BENCHES); do python3 test/cluster/$$name.py || bad="$$bad $$name"; done; \
 		[ -z "$$bad" ] || { echo "missed or failed:$$bad"; exit 1; }

@@ -10,11 +10,21 @@ REVISION   := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 BUILD_TIME := $(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y-%m-%dT%H:%M:%SZ 2>/dev/null || echo unknown)
 
 PKGS     := libcurl jansson yaml-0.1 libcrypto zlib
+# llhttp is a library where pkg-config knows it. Debian 12 packages only its C sources, which are compiled from there.
+LLHTTP_SOURCE_DIR  ?= /usr/share/llhttp
+LLHTTP_INCLUDE_DIR ?= /usr/share/include/llhttp
+ifeq ($(shell pkg-config --exists libllhttp 2>/dev/null && echo yes),yes)
+PKGS            += libllhttp
+LLHTTP_CPPFLAGS := $(shell pkg-config --cflags libllhttp)
+else
+LLHTTP_CPPFLAGS := -isystem $(LLHTTP_INCLUDE_DIR)
+LLHTTP_OBJECTS  := $(patsubst %,$(BUILD)/obj/llhttp/llhttp_%.o,api http llhttp)
+endif
 WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 -Werror
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 CFLAGS   := -std=gnu11 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS)
 LDFLAGS  := -pthread
-LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lhttp_parser -lm \
+LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
 	-Wl,--as-needed -lssl -lzstd -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
 
 ifeq ($(VARIANT),release)
@@ -88,6 +98,13 @@ $(BUILD)/obj/%.o: %.c
 	$(say) CC $<
 	$(QUIET)$(LAUNCHER) $(CC) $(CPPFLAGS) $(CFLAGS) $(EXTRA_CFLAGS) -MMD -MP -c -o $@ $<
 
+# Without our warnings and call graph, but with the variant's hardening and sanitizers. Version 9 is always strict.
+$(LLHTTP_OBJECTS): $(BUILD)/obj/llhttp/llhttp_%.o: $(LLHTTP_SOURCE_DIR)/%.c
+	@mkdir -p $(@D)
+	$(say) CC $<
+	$(QUIET)$(LAUNCHER) $(CC) $(LLHTTP_CPPFLAGS) -DLLHTTP_STRICT_MODE=1 $(filter-out $(WARNINGS) -fcallgraph-info%,$(CFLAGS)) -c -o $@ $<
+$(call objects,libcocoon-common/http/server_parse.c libcocoon-common/base/minimum_versions.c): CPPFLAGS += $(LLHTTP_CPPFLAGS)
+
 # Each program sees the library and its own folder only: the two daemons never include each other.
 $(BUILD)/obj/libcocoon-common/%.o: EXTRA_CFLAGS = -Wconversion
 $(BUILD)/obj/cocoon-operator/%.o: EXTRA_CFLAGS = -Wconversion -Icocoon-operator
@@ -122,7 +139,7 @@ define archive
 	@rm -f $@
 	@ar rcsD $@ $^
 endef
-$(LIB): $(call objects,$(LIB_SOURCES))
+$(LIB): $(call objects,$(LIB_SOURCES)) $(LLHTTP_OBJECTS)
 	$(archive)
 $(OPERATOR_LIB): $(call objects,$(filter-out cocoon-operator/main.c,$(OPERATOR_SOURCES)))
 	$(archive)

@@ -4,6 +4,9 @@
 #include <mbedtls/version.h>
 #include <openssl/opensslv.h>
 #include <zstd.h>
+#if __has_include(<llhttp.h>)
+#include <llhttp.h>
+#endif
 
 /* ucontext, sigabbrev_np */
 #if !defined(__GLIBC__) || (__GLIBC__ == 2 && __GLIBC_MINOR__ < 32)
@@ -23,6 +26,11 @@
 /* ZSTD_compressStream2 */
 #if ZSTD_VERSION_NUMBER < 10400
 #error "cocoon needs libzstd 1.4 or later; see docs/install.md"
+#endif
+
+/* The oldest release whose known flaws http/server_parse.c is tested against. */
+#if !defined(LLHTTP_VERSION_MAJOR) || LLHTTP_VERSION_MAJOR * 100 + LLHTTP_VERSION_MINOR < 801
+#error "cocoon needs llhttp 8.1 or later; see docs/install.md"
 #endif
 
 /* With TLS 1.3, releases before 3.6.1 trust a client certificate that is not meant for clients (CVE-2024-45159).

@@ -1,5 +1,5 @@
 /* A small HTTP/1.1 server on plain TCP, or on TLS (http/tls_server.h) with client certificates. Each connection is a
- * fiber; a handler may take it over for another protocol. Strict parsing (http-parser plus our refusals: bare LF, blank
+ * fiber; a handler may take it over for another protocol. Strict parsing (llhttp plus our refusals: bare LF, blank
  * before ':', both lengths). */
 #ifndef CC_HTTP_SERVER_H
 #define CC_HTTP_SERVER_H

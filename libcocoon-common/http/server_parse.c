@@ -1,6 +1,6 @@
 #include "http/server_parse.h"
 
-#include <http_parser.h>
+#include <llhttp.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,8 +9,6 @@
 #include "base/text.h"
 
 #define LENGTH_DIGITS_MAX 18 /* fits int64 */
-
-static const char two_lengths[] = "more than one statement of the body's length";
 
 static void refuse(struct cc_http_refusal *refusal, int status, const char *why) {
     if (refusal->status == 0)
@@ -40,7 +38,10 @@ bool cc_http_head_scan(const char *bytes, size_t count, size_t *scanned, size_t 
     return false;
 }
 
-/* --- what http-parser would let pass (Debian builds it without its strict mode) ---------------------------------- */
+/* --- checks before llhttp ---------------------------------------------------------------------------------------- */
+
+/* The request smuggling flaws of llhttp 8.1.0, which Debian 12 has, need a bare CR or LF or a folded line. The scan
+ * above and these checks refuse all three, and llhttp never reads a body. */
 
 static void check_request_line(const char *line, size_t length, struct cc_http_refusal *refusal) {
     size_t blanks = 0;
@@ -50,7 +51,9 @@ static void check_request_line(const char *line, size_t length, struct cc_http_r
         if (byte < ' ' || byte == 0x7f)
             return refuse(refusal, 400, "control character in the request line");
     }
-    if (blanks != 2 || line[0] == ' ' || line[length - 1] == ' ')
+    /* llhttp also accepts RTSP and ICE. */
+    const char *protocol = memrchr(line, ' ', length);
+    if (blanks != 2 || line[0] == ' ' || strncmp(protocol, " HTTP/", strlen(" HTTP/")) != 0)
         refuse(refusal, 400, "malformed request line");
 }
 
@@ -76,8 +79,13 @@ static void check_header_line(const char *line, size_t length, struct cc_http_re
             return refuse(refusal, 400, "control character in a header value");
 }
 
+static bool is_field(const char *line, const char *name_and_colon) {
+    return strncasecmp(line, name_and_colon, strlen(name_and_colon)) == 0;
+}
+
 static void check_lines(const char *bytes, size_t count, struct cc_http_refusal *refusal) {
     const char *end = bytes + count - 2; /* the empty line */
+    size_t lengths = 0;
     bool first = true;
     for (const char *line = bytes; line < end && refusal->status == 0; first = false) {
         const char *newline = memchr(line, '\n', (size_t)(end - line));
@@ -89,11 +97,15 @@ static void check_lines(const char *bytes, size_t count, struct cc_http_refusal 
             check_request_line(line, length, refusal);
         else
             check_header_line(line, length, refusal);
+        lengths += is_field(line, "Content-Length:") || is_field(line, "Transfer-Encoding:");
         line = newline + 1;
     }
+    /* RFC 9112 6: two statements about the length of a message are how requests are smuggled past a proxy. */
+    if (lengths > 1)
+        refuse(refusal, 400, "more than one statement of the body's length");
 }
 
-/* --- http-parser ------------------------------------------------------------------------------------------------- */
+/* --- llhttp ------------------------------------------------------------------------------------------------------ */
 
 /* Byte ranges of the head; they are cut into texts after the parser is through. */
 struct range {
@@ -107,13 +119,15 @@ struct collector {
     bool too_many;
 };
 
-static int on_url(http_parser *parser, const char *at, size_t length) {
+static int on_url(llhttp_t *parser, const char *at, size_t length) {
     struct collector *collector = parser->data;
     collector->url = (struct range){(char *)(uintptr_t)at, length};
     return 0;
 }
 
-static int add_range(struct collector *collector, const char *at, size_t length) {
+static int on_header_name(llhttp_t *parser, const char *at, size_t length) {
+    struct collector *collector = parser->data;
+    char *name = (char *)(uintptr_t)at;
     if (collector->count == 2 * CC_HTTP_SERVER_HEADERS_MAX) {
         collector->too_many = true;
         return -1;
@@ -122,65 +136,55 @@ static int add_range(struct collector *collector, const char *at, size_t length)
         collector->capacity = collector->capacity ? collector->capacity * 2 : 32;
         collector->fields = cc_xrealloc(collector->fields, collector->capacity * sizeof *collector->fields);
     }
-    collector->fields[collector->count++] = (struct range){(char *)(uintptr_t)at, length};
+    collector->fields[collector->count++] = (struct range){name, length};
+    collector->fields[collector->count++] = (struct range){name + length, 0};
     return 0;
 }
 
-static int on_header_name(http_parser *parser, const char *at, size_t length) {
-    return add_range(parser->data, at, length);
-}
-
-static int on_header_value(http_parser *parser, const char *at, size_t length) {
+/* An empty value is reported at the start of the next line, where it cannot be terminated, so it stays on the colon. */
+static int on_header_value(llhttp_t *parser, const char *at, size_t length) {
+    struct collector *collector = parser->data;
     while (length > 0 && (at[length - 1] == ' ' || at[length - 1] == '\t'))
         length--;
-    return add_range(parser->data, at, length);
+    if (length > 0)
+        collector->fields[collector->count - 1] = (struct range){(char *)(uintptr_t)at, length};
+    return 0;
 }
 
-/* The body is not the parser's: our own decoder is stricter about chunks. */
-static int on_headers_complete(http_parser *parser CC_UNUSED) {
-    return 1;
+/* The body is not the parser's: our own decoder is stricter about chunks. Pausing also preserves the flags that
+ * llhttp_should_keep_alive reads, which the end of a message would reset. */
+static int on_headers_complete(llhttp_t *parser CC_UNUSED) {
+    return HPE_PAUSED;
 }
 
-static const http_parser_settings settings = {
+static const llhttp_settings_t settings = {
     .on_url = on_url,
     .on_header_field = on_header_name,
     .on_header_value = on_header_value,
     .on_headers_complete = on_headers_complete,
 };
 
-static void run_parser(http_parser *parser, struct collector *collector, struct cc_http_head *head, size_t count,
+static void run_parser(llhttp_t *parser, struct collector *collector, struct cc_http_head *head, size_t count,
                        struct cc_http_refusal *refusal) {
-    http_parser_set_max_header_size(UINT32_MAX); /* a setting of the whole library; our bound is the caller's */
-    http_parser_init(parser, HTTP_REQUEST);
+    llhttp_init(parser, HTTP_REQUEST, &settings);
     parser->data = collector;
-    size_t parsed = http_parser_execute(parser, &settings, head->text, count);
-    enum http_errno error = HTTP_PARSER_ERRNO(parser);
+    llhttp_errno_t error = llhttp_execute(parser, head->text, count);
+    bool is_whole = error == HPE_PAUSED && llhttp_get_error_pos(parser) == head->text + count && collector->url.at;
     if (collector->too_many)
         refuse(refusal, 431, "too many headers");
     else if (error == HPE_INVALID_METHOD)
         refuse(refusal, 501, "unknown method");
-    else if (error == HPE_UNEXPECTED_CONTENT_LENGTH)
-        refuse(refusal, 400, two_lengths);
-    else if (error == HPE_INVALID_VERSION)
+    else if (error == HPE_INVALID_VERSION || (is_whole && (parser->http_major != 1 || parser->http_minor > 1)))
         refuse(refusal, 505, "unknown HTTP version");
-    else if (error != HPE_OK || parsed != count || !collector->url.at || collector->count % 2 != 0)
+    else if (!is_whole)
         refuse(refusal, 400, "malformed head");
-    else if (parser->http_major != 1 || parser->http_minor > 1)
-        refuse(refusal, 505, "unknown HTTP version");
 }
 
-/* empty: what an empty value points to. */
-static void cut_fields(const struct collector *collector, char *empty, struct cc_http_server_request_headers *headers) {
+static void cut_fields(const struct collector *collector, struct cc_http_server_request_headers *headers) {
     headers->count = headers->capacity = collector->count / 2;
     headers->items = cc_xcalloc(headers->count ? headers->count : 1, sizeof *headers->items);
-    for (size_t i = 0; i < collector->count; i++) {
-        struct range *field = &collector->fields[i];
-        /* The parser puts an empty value at the first byte of the next line: a cut there would take that byte away. */
-        if (field->length > 0)
-            field->at[field->length] = '\0';
-        else
-            field->at = empty;
-    }
+    for (size_t i = 0; i < collector->count; i++)
+        collector->fields[i].at[collector->fields[i].length] = '\0';
     for (size_t i = 0; i < headers->count; i++)
         headers->items[i] = (struct cc_http_field){collector->fields[2 * i].at, collector->fields[2 * i + 1].at};
 }
@@ -201,21 +205,16 @@ const char *cc_http_head_field(const struct cc_http_server_request_headers *head
     return NULL;
 }
 
-/* RFC 9112 6: two statements about the length of a message are how requests are smuggled past a proxy. */
 static void read_length(struct cc_http_head *head, struct cc_http_refusal *refusal) {
-    size_t lengths = count_fields(&head->headers, "Content-Length");
-    size_t encodings = count_fields(&head->headers, "Transfer-Encoding");
-    if (lengths > 1 || encodings > 1 || (lengths > 0 && encodings > 0))
-        return refuse(refusal, 400, two_lengths);
-    if (encodings > 0) {
+    if (cc_http_head_field(&head->headers, "Transfer-Encoding")) {
         if (head->is_http_10)
             return refuse(refusal, 400, "Transfer-Encoding in HTTP/1.0");
         if (!cc_text_equal_fold(cc_http_head_field(&head->headers, "Transfer-Encoding"), "chunked"))
             return refuse(refusal, 501, "only Transfer-Encoding: chunked is supported");
         head->is_chunked = true;
     }
-    if (lengths > 0) {
-        const char *digits = cc_http_head_field(&head->headers, "Content-Length");
+    const char *digits = cc_http_head_field(&head->headers, "Content-Length");
+    if (digits) {
         size_t count = strspn(digits, "0123456789");
         if (count == 0 || digits[count] != '\0' || count > LENGTH_DIGITS_MAX ||
             !cc_parse_int64(digits, 0, INT64_MAX, &head->content_length))
@@ -284,7 +283,7 @@ static void read_target(struct cc_http_head *head, char *target, struct cc_http_
 
 void cc_http_head_parse(const char *bytes, size_t count, struct cc_http_head *ret,
                         struct cc_http_refusal *ret_refusal) {
-    http_parser parser;
+    llhttp_t parser;
     struct collector collector = {0};
     *ret = (struct cc_http_head){0};
     *ret_refusal = (struct cc_http_refusal){0};
@@ -297,9 +296,9 @@ void cc_http_head_parse(const char *bytes, size_t count, struct cc_http_head *re
     run_parser(&parser, &collector, ret, count, ret_refusal);
     if (ret_refusal->status == 0) {
         ret->is_http_10 = parser.http_minor == 0;
-        ret->keep_alive = http_should_keep_alive(&parser) != 0;
-        ret->method = http_method_str((enum http_method)parser.method);
-        cut_fields(&collector, ret->text + count, &ret->headers);
+        ret->keep_alive = llhttp_should_keep_alive(&parser) != 0;
+        ret->method = llhttp_method_name((llhttp_method_t)parser.method);
+        cut_fields(&collector, &ret->headers);
         collector.url.at[collector.url.length] = '\0';
         read_fields(ret, ret_refusal);
         read_target(ret, collector.url.at, ret_refusal);

@@ -1,5 +1,4 @@
 /* Writing responses, whole or streamed. */
-#include <http_parser.h>
 #include <linux/sockios.h>
 #include <poll.h>
 #include <stdio.h>
@@ -14,14 +13,44 @@
 #define RESPONSE_HEAD_BYTES_MAX 65536
 #define JOINED_BYTES_MAX 16384 /* a body up to this leaves in one piece with its head */
 
+/* llhttp has only identifiers such as NOT_FOUND. */
 const char *cc_http_status_phrase(int status) {
-    switch (status) {
-#define PHRASE(number, name, text)                                                                                     \
-    case number:                                                                                                       \
-        return #text;
-        HTTP_STATUS_MAP(PHRASE)
-#undef PHRASE
-    }
+    static const struct {
+        int status;
+        const char *phrase;
+    } phrases[] = {
+        {101, "Switching Protocols"},
+        {200, "OK"},
+        {201, "Created"},
+        {202, "Accepted"},
+        {204, "No Content"},
+        {206, "Partial Content"},
+        {301, "Moved Permanently"},
+        {302, "Found"},
+        {304, "Not Modified"},
+        {307, "Temporary Redirect"},
+        {400, "Bad Request"},
+        {401, "Unauthorized"},
+        {403, "Forbidden"},
+        {404, "Not Found"},
+        {405, "Method Not Allowed"},
+        {408, "Request Timeout"},
+        {409, "Conflict"},
+        {413, "Payload Too Large"},
+        {417, "Expectation Failed"},
+        {426, "Upgrade Required"},
+        {429, "Too Many Requests"},
+        {431, "Request Header Fields Too Large"},
+        {500, "Internal Server Error"},
+        {501, "Not Implemented"},
+        {502, "Bad Gateway"},
+        {503, "Service Unavailable"},
+        {504, "Gateway Timeout"},
+        {505, "HTTP Version Not Supported"},
+    };
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(phrases); i++)
+        if (phrases[i].status == status)
+            return phrases[i].phrase;
     return "Unknown";
 }
 

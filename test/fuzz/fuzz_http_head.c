@@ -51,6 +51,21 @@ static void check_head(const struct cc_http_head *head) {
     }
 }
 
+/* Each line is exactly one field: the parser has not joined, split, shortened or dropped any. */
+static void check_fields_are_lines(const struct cc_http_head *head, const char *bytes, size_t count) {
+    char *text cc_cleanup(cc_free_p) = cc_xstrndup(bytes, count);
+    const char *at = text + strcspn(text, "\r");
+    for (size_t i = 0; i < head->headers.count; i++) {
+        const char *parts[] = {"\r\n", head->headers.items[i].name, ":", head->headers.items[i].value};
+        for (size_t k = 0; k < CC_ARRAY_LENGTH(parts); k++) {
+            fuzz_require(strncmp(at, parts[k], strlen(parts[k])) == 0);
+            at += strlen(parts[k]);
+            at += k >= 2 ? strspn(at, " \t") : 0;
+        }
+    }
+    fuzz_require(strcmp(at, "\r\n\r\n") == 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     const char *bytes = (const char *)data;
     struct fuzz_dice dice = fuzz_dice_of(data, size);
@@ -65,10 +80,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
 
     struct cc_http_head head;
     cc_http_head_parse(bytes, head_bytes, &head, &refusal);
-    if (refusal.status == 0)
+    if (refusal.status == 0) {
         check_head(&head);
-    else
+        check_fields_are_lines(&head, bytes, head_bytes);
+    } else {
         fuzz_require(refusal.status >= 400 && refusal.status < 600 && refusal.why);
+    }
     cc_http_head_done(&head);
     return 0;
 }

@@ -174,6 +174,7 @@ def records_are_complete(root):
                 if re.search(r"\.so(\.|$)|\.crt$", name) and recorded.get(name) != digest]
     packages = {path.name.removesuffix(".md5sums") for path in records.iterdir()}
     problems += [f"no record of {name}" for name in ("libc6", "uthash-dev") if name not in packages]
+    problems += [] if any("llhttp" in name for name in packages) else ["no record of llhttp"]
     problems += [f"{name} is missing" for name in ("etc/os-release", "usr/share/doc/cocoon/copyright") if name not in files]
     for package in sorted(packages):
         record, licence = (records / package).read_text(), root / "usr/share/doc" / package / "copyright"

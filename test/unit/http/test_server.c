@@ -459,6 +459,14 @@ END_TEST
 
 static void refusals(struct cc_http_server *server, int port) {
     expect(port, "GET / HTTP/1.1\nHost: x\n\n", 400, "LF without CR\n");
+    /* What llhttp 8.1.0 alone would accept; the first two are CVE-2023-30589 and CVE-2024-27982. */
+    expect(port, "POST /echo HTTP/1.1\r\n" HOST "A: \rbContent-Length: 1\r\n\r\nx", 400, "CR without LF\n");
+    expect(port, "POST /echo HTTP/1.1\r\n" HOST " Content-Length: 1\r\n\r\nx", 400, "folded header line\n");
+    expect(port, "GET / RTSP/1.0\r\n\r\n", 400, "malformed request line\n");
+    /* What it would accept without its strict mode. */
+    expect(port, "GET / HTTP/1.1\r\n" HOST "\rXGET / HTTP/1.1\r\n" HOST "\r\n", 400, "CR without LF\n");
+    expect(port, "POST /echo HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n1\r\naXX0\r\n\r\n", 400,
+           "malformed chunked body\n");
     expect(port, "GET / HTTP/1.1\r\nHost : x\r\n\r\n", 400, "blank before the colon of a header line\n");
     expect(port, "POST /echo HTTP/1.1\r\n" HOST "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400,
            "more than one statement of the body's length\n");

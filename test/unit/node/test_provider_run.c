@@ -138,6 +138,34 @@ static void falls_through(struct provider_bench *bench) {
 }
 BENCH_TEST(run__falls_through_to_the_host, falls_through)
 
+static void reports_long_pulls(struct provider_bench *bench) {
+    put(bench, "quick", "run", "{}");
+    create(bench);
+    provider_bench_sleep(5000);
+    ck_assert(!provider_bench_has_event(bench, "Normal Pull"));
+    drop(bench);
+
+    put(bench, "slow", "run", "{}");
+    fake_host_fail_nth(bench->host, "image pull", 1, (struct fake_fault){.kind = FAKE_DELAY, .delay_ms = 90000});
+    create(bench);
+    provider_bench_sleep(1000);
+    ck_assert_uint_eq(provider_bench_count_events(bench, "Normal Pulling: Pulling image \"slow\""), 1);
+    ck_assert(provider_bench_has_event(bench, "Normal Pulled: Successfully pulled image \"slow\" in 90.0"));
+}
+BENCH_TEST(run__reports_long_pulls, reports_long_pulls)
+
+static void failed_pull_is_not_pulled(struct provider_bench *bench) {
+    struct cc_err err = {0};
+
+    put(bench, "slow", "run", "{}");
+    fake_host_fail_nth(bench->host, "image pull", 1, (struct fake_fault){.kind = FAKE_HANG, .delay_ms = 90000});
+    ck_assert_int_ne(provider_bench_create(bench, "demo-0", &err), 0);
+    provider_bench_sleep(1000);
+    ck_assert(provider_bench_has_event(bench, "Normal Pulling"));
+    ck_assert(!provider_bench_has_event(bench, "Normal Pulled"));
+}
+BENCH_TEST(run__failed_pull_is_not_pulled, failed_pull_is_not_pulled)
+
 int main(void) {
     Suite *suite = suite_create("provider run");
     TCase *tcase = tcase_create("run");
@@ -146,6 +174,8 @@ int main(void) {
     tcase_add_test(tcase, run__cloud_image);
     tcase_add_test(tcase, run__snapshot_artifact);
     tcase_add_test(tcase, run__falls_through_to_the_host);
+    tcase_add_test(tcase, run__reports_long_pulls);
+    tcase_add_test(tcase, run__failed_pull_is_not_pulled);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

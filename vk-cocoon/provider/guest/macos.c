@@ -7,6 +7,7 @@
 #include "provider/guest/vnc.h"
 #include "provider/host/vms.h"
 #include "provider/publish/endpoint.h"
+#include "provider/publish/pull_events.h"
 #include "provider/state/inbox.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
@@ -164,7 +165,10 @@ static int run(struct vk_provider *provider, struct vk_entry *entry, const struc
     const struct vk_macos *macos = &provider->options.macos;
     struct vk_macos_record after;
     struct launch *launch;
-    int rc = ensure_image(provider, spec->image, err);
+    struct vk_pull pull;
+
+    vk_pull_begin(&pull, provider, pod, spec->image);
+    int rc = vk_pull_end(&pull, ensure_image(provider, spec->image, err));
 
     if (rc != 0)
         return rc;

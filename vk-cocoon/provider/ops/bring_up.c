@@ -18,6 +18,7 @@
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
+#include "provider/publish/pull_events.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
@@ -129,11 +130,13 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
 
 /* --- the paths ---------------------------------------------------------------------------------------------------- */
 
-static int ensure_base_image(struct vk_provider *provider, const struct vk_snapshot_record *record,
-                             struct cc_err *err) {
+static int ensure_base_image(struct vk_op *op, const struct vk_snapshot_record *record, struct cc_err *err) {
+    struct vk_pull pull;
+
     if (!record || cc_text_is_empty(record->image))
         return 0;
-    if (vk_snapshots_ensure_base_image(provider->options.snapshots, record, err) != 0)
+    vk_pull_begin(&pull, op->provider, op->pod, record->image);
+    if (vk_pull_end(&pull, vk_snapshots_ensure_base_image(op->provider->options.snapshots, record, err)) != 0)
         return cc_err_wrap(err, "ensure snapshot base image %s", record->image);
     return 0;
 }
@@ -179,7 +182,7 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     work->is_of_capture = cc_text_starts_with(cc_text_or(source.record->description, ""), VK_CAPTURE_DESCRIPTION);
     vk_environment_inherit(op, source.record->description);
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
-    rc = ensure_base_image(op->provider, source.record, err);
+    rc = ensure_base_image(op, source.record, err);
     if (rc == 0)
         rc = remove_leftover(op, work, err);
     if (rc == 0)
@@ -291,7 +294,7 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
         !cc_text_equal(record->hypervisor, spec->backend))
         return cc_err_set(err, CC_INVALID, "snapshot %s was taken on %s and cannot be cloned onto backend %s", local,
                           record->hypervisor, spec->backend);
-    rc = ensure_base_image(op->provider, record, err);
+    rc = ensure_base_image(op, record, err);
     if (rc != 0)
         return rc;
     work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
@@ -309,10 +312,11 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
                                      .os = spec->os,
                                      .no_direct_io = spec->no_direct_io};
     struct cc_wall began;
+    struct vk_pull pull;
 
-    if (!cc_text_is_empty(spec->image) &&
-        vk_snapshots_ensure_run_image(op->provider->options.snapshots, spec->image, spec->force_pull, &op->arena,
-                                      &options.image, err) != 0)
+    vk_pull_begin(&pull, op->provider, op->pod, spec->image);
+    if (vk_pull_end(&pull, vk_snapshots_ensure_run_image(op->provider->options.snapshots, spec->image, spec->force_pull,
+                                                         &op->arena, &options.image, err)) != 0)
         return err->code;
     options.cpus = vk_cpus_of(op->pod);
     options.memory = vk_memory_flag_of(op->pod, &op->arena);

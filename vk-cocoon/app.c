@@ -294,6 +294,7 @@ static int open_host(struct app *app, struct cc_err *err) {
         .restore_mode = options->restore_mode,
         .root_directory = options->root_directory,
         .saves_only = options->saves_only,
+        .random_passwords = !options->keeps_password,
         .default_network = options->default_network,
         .host_namespaces = options->host_namespaces ? &app->namespaces : NULL,
     };

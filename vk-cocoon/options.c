@@ -333,6 +333,8 @@ int vk_options_read_rest(const struct vk_environment *environment, struct vk_opt
     if (!rc)
         rc = read_hibernate_method(&reader, err);
     if (!rc)
+        rc = read_choice(&reader, "VK_CLOUD_IMAGE_PASSWORD", "random", "default", &reader.options->keeps_password, err);
+    if (!rc)
         rc = read_orphan_policy(&reader, err);
     if (!rc)
         rc = read_registry(&reader, err);

@@ -58,6 +58,7 @@ struct vk_options {
     const char *node_pods;                                           /* quantity */
     const char *restore_mode;                                        /* copy, ondemand, mmap */
     bool saves_only;                                                 /* VK_HIBERNATE_METHOD=save */
+    bool keeps_password;                                             /* VK_CLOUD_IMAGE_PASSWORD=default */
     bool checks_snapshot_owner;                                      /* VK_SNAPSHOT_OWNER_CHECK */
     const char *default_network;
     enum vk_orphan_policy orphan_policy;

@@ -116,6 +116,8 @@ node:
   restoreMode: mmap           # mmap, copy, ondemand
   # auto: `vm hibernate` where cocoon has it. save: `snapshot save`, which loses what a guest does during the push.
   hibernateMethod: auto
+  # Root's password in a cloud image. random: a new one for each VM, which is not shown. default: cocoon's public one.
+  cloudImagePassword: random
   # v3: a hibernate uploads only the pages that changed. auto: whole files, as 0.1.0 and the Go implementation write them.
   snapshotFormat: auto
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.

@@ -106,6 +106,8 @@ int vm_run(struct arguments *arguments) {
     take_switch(config, "shared_memory", arguments, "--shared-memory");
     take_switch(config, "hugepages", arguments, "--hugepages");
     take_switch(config, "mergeable", arguments, "--mergeable");
+    if (matches("[`$;|&(){}\\<>!'\"[:cntrl:]]", cc_text_or(take_option(arguments, "--password"), "")))
+        die("--password contains unsafe shell or YAML characters");
     expect_words(arguments, 1, "vm run [flags] IMAGE");
     validate(config);
     if (firecracker && cc_json_bool(config, "windows"))

@@ -5,6 +5,7 @@
 #include "base/text.h"
 
 #define TEXT_BYTES_MAX ((size_t)256 * 1024)
+#define PASSWORD_FLAG "--password"
 
 static void put(struct vk_arguments *arguments, const char *word) {
     cc_strlist_add(&arguments->words, arguments->arena, word);
@@ -113,6 +114,8 @@ int vk_arguments_run(struct vk_arguments *ret, const struct vk_run_options *opti
     put_text(ret, "--memory", options->memory);
     put_text(ret, "--storage", options->storage);
     put_text(ret, "--network", options->network);
+    if (has(ret, VK_FEATURE_PASSWORD))
+        put_text(ret, PASSWORD_FLAG, options->password);
     if (is_windows(options->os))
         put(ret, "--windows");
     if (is_firecracker(options->backend))
@@ -291,8 +294,10 @@ const char *vk_arguments_text(const struct vk_arguments *arguments) {
 
     cc_buf_init(&text, TEXT_BYTES_MAX);
     for (size_t i = 0; i < arguments->words.count; i++) {
+        bool is_secret = i > 0 && cc_text_equal(arguments->words.items[i - 1], PASSWORD_FLAG);
+
         cc_buf_puts(&text, i > 0 ? " " : "");
-        cc_buf_puts(&text, arguments->words.items[i]);
+        cc_buf_puts(&text, is_secret ? "[redacted]" : arguments->words.items[i]);
     }
     return cc_arena_strdup(arguments->arena, text.data);
 }

@@ -68,7 +68,7 @@ CC_MUST_USE int vk_arguments_image_import(struct vk_arguments *ret, const char *
 
 /* program followed by the words and NULL, in the arena: what a child process takes. */
 const char *const *vk_arguments_vector(const struct vk_arguments *arguments, const char *program);
-/* The words joined by blanks, for logs. */
+/* The words joined by blanks, for logs: without the password. */
 const char *vk_arguments_text(const struct vk_arguments *arguments);
 
 #endif

@@ -1,4 +1,7 @@
 /* `vm run` and `vm clone`. Both return the record that `vm inspect` would print. */
+#include <inttypes.h>
+
+#include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
@@ -103,11 +106,22 @@ CC_YIELDS static int run_on_network(struct vk_cocoon_cli *cli, struct vk_run_opt
     }
 }
 
+/* cocoon's default is public, and it enables SSH logins with it. cocoon uses the flag only for Linux cloud images, so
+ * the type of the image need not be known here. The real loop takes its random numbers from getrandom(2). */
+static char *new_password(void) {
+    return cc_xasprintf("%016" PRIx64 "%016" PRIx64, cc_random(), cc_random());
+}
+
 int vk_cli_vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err) {
+    struct vk_cocoon_cli *cli = ctx;
+    char *password cc_cleanup(cc_free_p) = cli->random_passwords ? new_password() : NULL;
+    struct vk_run_options run = *options;
     const struct vk_vm *printed = NULL;
     int rc = vk_run_sizes_check(options, err);
 
+    if (!run.password)
+        run.password = password;
     if (rc == 0)
-        rc = run_on_network(ctx, *options, &printed, err);
-    return rc == 0 ? complete_record(ctx, options->name, printed, ret, err) : rc;
+        rc = run_on_network(cli, run, &printed, err);
+    return rc == 0 ? complete_record(cli, options->name, printed, ret, err) : rc;
 }

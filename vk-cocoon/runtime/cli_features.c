@@ -15,6 +15,7 @@ static const struct requirement {
     {"vm", "run", "--cpu-quota-us", VK_FEATURE_CPU_LIMITS},
     {"vm", "run", "--cpu-period-us", VK_FEATURE_CPU_LIMITS},
     {"vm", "run", "--no-direct-io", VK_FEATURE_BUFFERED_IO},
+    {"vm", "run", "--password", VK_FEATURE_PASSWORD},
     {"vm", "clone", "--network", VK_FEATURE_GUESTS},
     {"vm", "clone", "--output", VK_FEATURE_JSON_OUTPUT},
     {"vm", "clone", "--cpu-weight", VK_FEATURE_CPU_LIMITS},
@@ -59,6 +60,7 @@ static const struct {
     {VK_FEATURE_FROM_DIR, "no clone from a directory, and snapshots come from the registry instead of other nodes"},
     {VK_FEATURE_CLONE_PULL, "the base image of a snapshot is pulled by its tag only"},
     {VK_FEATURE_BUFFERED_IO, "noDirectIO is ignored"},
+    {VK_FEATURE_PASSWORD, "cloud images get no random root password"},
     {VK_FEATURE_DESCRIPTION, "a local snapshot does not record why it was taken"},
     {VK_FEATURE_EVENTS, "a stopped VM is noticed by polling"},
 };

@@ -12,7 +12,7 @@
 
 struct vk_cocoon_cli {
     char *binary, *restore_mode, *default_network, *save_lock_path;
-    bool saves_only;
+    bool saves_only, random_passwords;
     bool has_features;
     struct vk_cli_features features; /* of the last check that succeeded */
     struct vk_cli_claim *claims;

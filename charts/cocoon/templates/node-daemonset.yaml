@@ -86,6 +86,9 @@ spec:
         {{- if eq ($n.snapshotFormat | default "auto") "v3" }}
         - {name: SNAPSHOT_FORMAT, value: v3}
         {{- end }}
+        {{- with $n.cloudImagePassword }}
+        - {name: VK_CLOUD_IMAGE_PASSWORD, value: {{ . | quote }}}
+        {{- end }}
         {{- with $n.hibernateMethod }}
         - {name: VK_HIBERNATE_METHOD, value: {{ . | quote }}}
         {{- end }}

@@ -10,7 +10,7 @@
 #include "cluster.h"
 #include "output.h"
 
-#define MESSAGE_BYTES 1024
+#define MESSAGE_BYTES 2048
 #define RETRY_MS 2000
 
 static const char *const verdict_names[] = {

@@ -391,7 +391,7 @@ class Cluster:
         daemons = [self.operator, self.registry] + [d for n in self.nodes for d in (n.vk, n.net)]
         pids = [d.pid for d in daemons if d and d.pid]
         pids += [int(p.read_text()) for p in (self.dir / "kube").glob("*.pid")]
-        pids += [vm["pid"] for n in self.nodes for vm in n.vms().values() if vm["pid"]]
+        pids += [vm["pid"] for n in self.nodes for vm in n.vms().values() if vm["state"] == "running"]
         return pids + [forwarder.pid for forwarder in self.forwarders]
 
     def metrics(self, daemon):

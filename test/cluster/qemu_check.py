@@ -194,7 +194,7 @@ class Check:
 
     def is_silent_when_it_dies(self):
         os.kill(self.two.record("main")["pid"], 9)
-        wait("the VM is stale", PATIENCE, lambda: self.two.record("main")["state"] == "stopped (stale)")
+        wait("the VM is stale", PATIENCE, lambda: self.two.record("main").get("stale"))
         expect("a dead guest answers", answers_ping("10.88.2.10"), False)
         self.two.cocoon("vm", "start", "main")
         wait("it boots anew", PATIENCE, lambda: answers_ping("10.88.2.10"))

@@ -70,7 +70,7 @@ class Scenario:
         """Never two VMs of one name: the records, and the guests' processes. A host refuses a second record of a name,
         so a double shows as a process that no record names. One that boots right now is such for a moment."""
         def agree(node):
-            expect("pids", node.guest_pids(), sorted(vm["pid"] for vm in node.vms().values() if vm["pid"]))
+            expect("pids", node.guest_pids(), sorted(vm["pid"] for vm in node.vms().values() if vm["state"] == "running"))
             return True
         self.host_vms()
         for node in self.cluster.nodes:

@@ -156,6 +156,8 @@ void archive_export(FILE *out, const json_t *config, const char *directory) {
     for (int i = 0; i < count; i++)
         json_array_append_new(files, json_string(entries[i]->d_name));
     cc_json_set_new(envelope, "files", files);
+    if (profile_is_older())
+        json_object_del(envelope, "files");
     char *text cc_cleanup(cc_free_p) = json_dumps(envelope, JSON_INDENT(2));
     char *line cc_cleanup(cc_free_p) = cc_xasprintf("%s\n", text);
     put_header(out, "snapshot.json", 0644, strlen(line), '0');

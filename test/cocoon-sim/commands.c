@@ -1,5 +1,5 @@
 /* The verbs and flags of the CLI, and its --help in the layout of the real one (cobra). The table has only what the
- * real CLI has too; the faults `absent` and `lacks` take entries out of it. */
+ * real CLI has too; the older profile and the faults `absent` and `lacks` take entries out of it. */
 #include "sim.h"
 
 #include <string.h>
@@ -109,7 +109,7 @@ static bool has_fault(const struct verb *verb, const char *action, const char *a
 static const struct verb *find_verb(const char *group, const char *name) {
     for (const struct verb *verb = verbs; verb < verbs + CC_ARRAY_LENGTH(verbs); verb++)
         if (cc_text_equal(verb->group, group) && (!name || cc_text_equal(verb->name, name)) &&
-            !has_fault(verb, "absent", ""))
+            !profile_lacks(verb->name) && !has_fault(verb, "absent", ""))
             return verb;
     return NULL;
 }
@@ -117,7 +117,7 @@ static const struct verb *find_verb(const char *group, const char *name) {
 static const struct flag *find_flag(const struct verb *verb, const char *name) {
     for (const struct flag *const *flag = verb->flags; *flag; flag++)
         if ((strcmp((*flag)->name, name) == 0 || cc_text_equal((*flag)->letter, name)) &&
-            !has_fault(verb, "lacks", (*flag)->name))
+            !profile_lacks((*flag)->name) && !has_fault(verb, "lacks", (*flag)->name))
             return *flag;
     return NULL;
 }
@@ -181,7 +181,7 @@ static int print_version(void) {
     fault_enter("version", 0, NULL);
     printf("Version:        %s\nGit hash:       HEAD\nBuilt:          now\nGolang version: none\n"
            "OS/Arch:        linux/amd64\n",
-           find_verb("vm", "hibernate") ? "v0.7.7-sim" : "v0.5.8-sim");
+           profile_is_older() ? "v0.4.1-sim" : "v0.7.7-sim");
     return 0;
 }
 

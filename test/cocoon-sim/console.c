@@ -20,7 +20,6 @@
 #include "base/text.h"
 
 #define LINE_BYTES 1024
-#define PTY_FILE "console.pty"
 #define STEP_US 10000
 
 struct console {
@@ -217,6 +216,7 @@ static void *serve_pty(void *arg) {
 static void start_pty(int folder, const volatile uint64_t *counter) {
     struct client *client = CC_NEW(struct client);
     pthread_t thread;
+    hypervisor_api_start(folder);
     *client = (struct client){open_pty(folder), folder, counter};
     if (pthread_create(&thread, NULL, serve_pty, client))
         die("console: no thread");

@@ -14,6 +14,7 @@
  *   COCOON_SIM_GUEST      "qemu": Linux guests are real machines under emulation (qemu.c); else they are processes
  *                         "idle": they only sleep and have a lease but no network, so that a boot takes no time
  *   COCOON_SIM_QEMU_GUEST their kernel and initramfs: the folder that hack/qemu-guest prints
+ *   COCOON_SIM_PROFILE    "older" or "newer" (default): the release of cocoon, see profile.c
  *   COCOON_SIM_FAULTS     fault file (default <root>/sim/faults), see faults.c */
 #ifndef COCOON_SIM_H
 #define COCOON_SIM_H
@@ -54,6 +55,10 @@ json_t *store_list(const char *kind); /* array by created_at */
 /* Exact id, else name, else a unique id prefix of 3 or more characters; NULL when there is none. Dies when ambiguous.
  */
 json_t *store_resolve(const char *kind, const char *reference);
+
+/* profile.c */
+bool profile_is_older(void);
+bool profile_lacks(const char *verb_or_flag);
 
 /* --- faults.c --------------------------------------------------------------------------------------------------- */
 /* Counts the call of a verb ("vm.clone"), appends it to the call log, and applies what the fault file says for it. */
@@ -96,6 +101,12 @@ void console_start(const char *directory, const volatile uint64_t *counter);
 void console_prepare(const json_t *vm);
 /* Where the console of a running VM is; false when it has none. */
 bool console_path(char path[PATH_BYTES], const json_t *vm);
+
+/* Files in a VM's folder. */
+#define PTY_FILE "console.pty"
+#define API_SOCKET "api.sock"
+/* hypervisor_api.c: serves API_SOCKET on a thread. The descriptor of the folder must stay open. */
+void hypervisor_api_start(int folder);
 
 #define NICS_MAX 8
 void network_attach(const json_t *vm, pid_t pid);
@@ -166,10 +177,12 @@ void copy_files(const char *from, const char *to);
 
 /* --- vm_record.c ------------------------------------------------------------------------------------------------- */
 const char *vm_name(const json_t *vm);
+/* Commands print different parts of one record. */
+enum view { VIEW_INSPECT, VIEW_LIST, VIEW_CLONE };
 /* New reference to what the outside sees: no private field; a running record whose process is dead is stale. */
-json_t *vm_shown(const json_t *vm);
+json_t *vm_shown(const json_t *vm, enum view view);
 /* Prints it when output is "json". */
-void vm_print(const json_t *vm, const char *output);
+void vm_print(const json_t *vm, enum view view, const char *output);
 /* New reference; dies with prefix before its message when there is no such VM. */
 json_t *vm_resolve(const char *prefix, const char *reference);
 /* The operation lock of a VM, held until the process ends. Every verb that changes a VM holds it. False when another

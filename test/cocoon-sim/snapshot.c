@@ -10,6 +10,7 @@
 #include "base/text.h"
 
 #define NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._:/-]{0,62}$"
+#define OLDER_NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$"
 
 void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot) {
     path_of(path, "%s/snapshot/localfile/%s", root_dir(), cc_json_text(snapshot, "id"));
@@ -24,8 +25,9 @@ json_t *snapshot_finished(const char *verb, const char *reference) {
 
 /* A pending record reserves the name: a killed save or import leaves it behind. The host is locked by the caller. */
 static json_t *reserve(const char *name, bool is_save) {
-    if (!matches(NAME_PATTERN, name))
-        die("snapshot name \"%s\" is invalid: must match %s (max 63 chars)", name, NAME_PATTERN);
+    const char *pattern = profile_is_older() ? OLDER_NAME_PATTERN : NAME_PATTERN;
+    if (!matches(pattern, name))
+        die("snapshot name \"%s\" is invalid: must match %s (max 63 chars)", name, pattern);
     json_t *taken = store_resolve("snapshots", name);
     if (taken && cc_text_equal(cc_json_text(taken, "name"), name)) {
         const char *id = cc_json_text(taken, "id");
@@ -72,10 +74,12 @@ static void describe(json_t *snapshot, const json_t *vm, const char *description
         cc_json_set_text(snapshot, "description", description);
     if (json_array_size(nics) == 0)
         return;
+    cc_json_set_int(snapshot, "nics", (int64_t)json_array_size(nics));
+    if (profile_is_older())
+        return;
     json_t *mtus = json_array();
     for (size_t i = 0; i < json_array_size(nics); i++)
         json_array_append_new(mtus, json_integer(1500));
-    cc_json_set_int(snapshot, "nics", (int64_t)json_array_size(nics));
     cc_json_set_new(snapshot, "nic_mtus", mtus);
 }
 
@@ -147,7 +151,10 @@ int snapshot_list(struct arguments *arguments) {
         if (cc_json_bool(json_array_get(all, i), "pending"))
             json_array_remove(all, i);
     fault_leave();
-    print_json(all);
+    if (profile_is_older() && json_array_size(all) == 0)
+        puts("No snapshots found.");
+    else
+        print_json(all);
     return 0;
 }
 

@@ -16,25 +16,25 @@
 int vm_inspect(struct arguments *arguments) {
     expect_words(arguments, 1, "vm inspect VM");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("inspect: ", arguments->words[0]);
-    json_t *output cc_cleanup(cc_json_decref_p) = vm_shown(vm);
+    json_t *output cc_cleanup(cc_json_decref_p) = vm_shown(vm, VIEW_INSPECT);
     fault_leave();
     print_json(output);
     return 0;
 }
 
-static json_t *list_shown(void) {
+static json_t *list_shown(enum view view) {
     json_t *all cc_cleanup(cc_json_decref_p) = store_list("vms");
     json_t *output = json_array(), *vm;
     size_t index;
     json_array_foreach (all, index, vm)
-        json_array_append_new(output, vm_shown(vm));
+        json_array_append_new(output, vm_shown(vm, view));
     return output;
 }
 
 int vm_list(struct arguments *arguments) {
     take_option(arguments, "--format");
     expect_words(arguments, 0, "vm list -o json");
-    json_t *output cc_cleanup(cc_json_decref_p) = list_shown();
+    json_t *output cc_cleanup(cc_json_decref_p) = list_shown(VIEW_LIST);
     fault_leave();
     print_json(output);
     return 0;
@@ -44,7 +44,8 @@ int vm_start(struct arguments *arguments) {
     expect_words(arguments, 1, "vm start VM");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("", arguments->words[0]);
     if (guest_is_alive(vm)) {
-        guest_pause(vm, false); /* a save that was killed leaves its guest paused */
+        if (!profile_is_older())
+            guest_pause(vm, false); /* a save that was killed leaves its guest paused */
         return 0;
     }
     fault_middle();
@@ -183,6 +184,7 @@ static const json_t *find_id(const json_t *all, const char *id) {
 static bool differs(const json_t *a, const json_t *b) {
     const json_t *first = json_object_get(a, "config"), *second = json_object_get(b, "config");
     return !cc_text_equal(cc_json_text(a, "state"), cc_json_text(b, "state")) ||
+           cc_json_bool(a, "stale") != cc_json_bool(b, "stale") ||
            !cc_text_equal(cc_json_text(first, "name"), cc_json_text(second, "name")) ||
            !cc_text_equal(cc_json_text(first, "image"), cc_json_text(second, "image"));
 }
@@ -193,7 +195,7 @@ int vm_status(struct arguments *arguments) {
     expect_words(arguments, 0, "vm status --event --format json");
     json_t *before = json_array();
     for (;;) {
-        json_t *after = list_shown(), *vm;
+        json_t *after = list_shown(VIEW_INSPECT), *vm;
         size_t index;
         json_array_foreach (after, index, vm) {
             const json_t *previous = find_id(before, cc_json_text(vm, "id"));

@@ -128,7 +128,7 @@ int vm_run(struct arguments *arguments) {
     guest_make_files(vm, 1);
     vm_boot(vm);
     fault_leave();
-    vm_print(vm, output);
+    vm_print(vm, VIEW_INSPECT, output);
     return 0;
 }
 
@@ -182,6 +182,6 @@ int vm_clone(struct arguments *arguments) {
     console_make_nets(vm);
     vm_boot(vm);
     fault_leave();
-    vm_print(vm, output);
+    vm_print(vm, VIEW_CLONE, output);
     return 0;
 }

@@ -56,7 +56,7 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
 }
 
 int vm_exec(struct arguments *arguments) {
-    bool has_stdin = take_flag(arguments, "--interactive");
+    bool has_stdin = take_flag(arguments, "--interactive") || profile_is_older();
     for (const char *pair; (pair = take_option(arguments, "--env"));)
         if (pair[0] == '=' || !strchr(pair, '='))
             die("--env \"%s\" must be KEY=VALUE", pair);

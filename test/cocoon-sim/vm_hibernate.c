@@ -51,6 +51,8 @@ int vm_restore(struct arguments *arguments) {
     json_t *snapshot cc_cleanup(cc_json_decref_p) = snapshot_finished("inspect snapshot", arguments->words[1]);
     if (!json_object_get(json_object_get(vm, "snapshot_ids"), cc_json_text(snapshot, "id")))
         die("snapshot %s does not belong to VM %s", arguments->words[1], arguments->words[0]);
+    if (profile_is_older() && !cc_text_equal(cc_json_text(vm, "state"), "running"))
+        die("restore: vm %s must be running", cc_json_text(vm, "id"));
     char files[PATH_BYTES], directory[PATH_BYTES];
     snapshot_dir(files, snapshot);
     guest_dir(directory, vm);
@@ -64,6 +66,6 @@ int vm_restore(struct arguments *arguments) {
     copy_files(files, directory);
     vm_boot(vm);
     fault_leave();
-    vm_print(vm, output);
+    vm_print(vm, VIEW_INSPECT, output);
     return 0;
 }

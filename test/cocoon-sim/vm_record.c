@@ -12,29 +12,50 @@
 #include "base/json.h"
 #include "base/text.h"
 
+/* cocoon keeps printing the pid of a dead hypervisor. No process has this one, whereas a dead guest stays a zombie in a
+ * container whose init does not reap. */
+#define DEAD_PID INT32_MAX
+
 const char *vm_name(const json_t *vm) {
     return cc_text_or(cc_json_text(cc_json_member(vm, "config"), "name"), "");
 }
 
-json_t *vm_shown(const json_t *vm) {
+static void show_paths(json_t *shown, const json_t *vm) {
+    char directory[PATH_BYTES], path[PATH_BYTES];
+    guest_dir(directory, vm);
+    path_of(path, "%s/" API_SOCKET, directory);
+    cc_json_set_text(shown, "socket_path", path);
+    if (!profile_is_older() && console_path(path, vm))
+        cc_json_set_text(shown, "console_path", path);
+}
+
+static void show_stale(json_t *shown, enum view view) {
+    cc_json_set_int(shown, "pid", DEAD_PID);
+    if (!profile_is_older()) {
+        cc_json_set_text(shown, "state", "stopped");
+        cc_json_set_bool(shown, "stale", true);
+    } else if (view != VIEW_LIST) {
+        cc_json_set_text(shown, "state", "stopped (stale)");
+    }
+}
+
+json_t *vm_shown(const json_t *vm, enum view view) {
     json_t *copy = json_deep_copy(vm);
     bool stored_running = cc_text_equal(cc_json_text(vm, "state"), "running");
-    if (stored_running && !guest_is_alive(vm))
-        cc_json_set_text(copy, "state", "stopped (stale)");
-    if (cc_text_equal(cc_json_text(copy, "state"), "running")) {
-        char path[PATH_BYTES];
-        if (console_path(path, vm))
-            cc_json_set_text(copy, "console_path", path);
-    } else
+    if (stored_running && !(view == VIEW_CLONE && profile_is_older()))
+        show_paths(copy, vm);
+    if (!stored_running || view == VIEW_CLONE)
         cc_json_set_int(copy, "pid", 0);
+    else if (!guest_is_alive(vm))
+        show_stale(copy, view);
     json_object_del(copy, "sim");
     if (!json_array_size(json_object_get(copy, "network_configs")))
         json_object_del(copy, "network_configs");
     return copy;
 }
 
-void vm_print(const json_t *vm, const char *output) {
-    json_t *shown cc_cleanup(cc_json_decref_p) = vm_shown(vm);
+void vm_print(const json_t *vm, enum view view, const char *output) {
+    json_t *shown cc_cleanup(cc_json_decref_p) = vm_shown(vm, view);
     if (cc_text_equal(output, "json"))
         print_json(shown);
 }

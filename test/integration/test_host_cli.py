@@ -96,11 +96,12 @@ def restore_wants_the_own_snapshot_and_the_same_nics(host):
 
 def a_killed_hibernate_leaves_what_it_had_reached(host):
     boot_id = boot(host)
-    for point, state, is_complete in ((1, "running", False), (2, "running", True), (3, "stopped (stale)", True)):
+    for point, state, is_complete in ((1, "running", False), (2, "running", True), (3, "stopped", True)):
         host.faults(f"vm.hibernate * die {point}\n")
         expect("exit", host.run("vm", "hibernate", "--name", f"s{point}", "main").returncode, -signal.SIGKILL)
         expect(f"after point {point}", (host.record("main")["state"], host.run("snapshot", "inspect", f"s{point}").returncode == 0),
                (state, is_complete))
+        expect("stale", host.record("main").get("stale", False), state == "stopped")
         if state == "running":
             expect("paused", is_paused(host), True)
             host.cocoon("vm", "start", "main")

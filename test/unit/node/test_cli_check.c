@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "cli_check.h"
 #include "obs/log.h"
+#include "runtime/cli_records.h"
 #include "support/fiber_test.h"
 #include "support/node/cocoon_script.h"
 
@@ -188,6 +189,92 @@ START_TEST(check__console_path) {
 }
 END_TEST
 
+START_TEST(check__hypervisor_names_only_a_pty) {
+    static const struct {
+        const char *file, *wanted;
+    } rows[] = {{"\"/dev/pts/12\"", "/dev/pts/12"},
+                {"null", ""},
+                {"\"/dev/pts/ptmx\"", NULL},
+                {"\"/dev/pts/../tty\"", NULL},
+                {"\"/run/other.sock\"", NULL}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        char *info cc_cleanup(cc_free_p) = cc_xasprintf("{\"config\":{\"console\":{\"file\":%s}}}", rows[i].file);
+        char *path cc_cleanup(cc_free_p) = NULL;
+
+        ck_assert_int_eq(vk_console_pty_parse(info, strlen(info), &path, NULL), rows[i].wanted ? 0 : CC_PROTOCOL);
+        ck_assert_pstr_eq(path, rows[i].wanted);
+    }
+}
+END_TEST
+
+static struct vk_runtime checked_runtime(const char *lacks, const char *script) {
+    struct vk_cli_features features;
+
+    cocoon_script_write(lacks, script);
+    ck_assert_int_eq(vk_cocoon_cli_check(cli, &features, NULL), 0);
+    return vk_cocoon_cli_port(cli);
+}
+
+static void refuses_without_a_call(void *arg) {
+    struct vk_runtime runtime = checked_runtime("net reconcile-stale-create --from-dir", "exit 0");
+    const struct vk_clone_options from_dir = {.name = "a", .from_dir = "/d", .nics = -1};
+    const struct vk_clone_options with_nic = {.name = "a", .snapshot = "s", .nics = 1};
+    enum vk_reclaim_outcome outcome;
+    const struct vk_vm *vm = NULL;
+    struct cc_err err;
+
+    (void)arg;
+    ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &from_dir, &vm, NULL), CC_UNSUPPORTED);
+    ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &with_nic, &vm, NULL), CC_UNSUPPORTED);
+    ck_assert_int_eq(runtime.ops->resize_nics(runtime.ctx, "A1", 0, NULL), CC_UNSUPPORTED);
+    ck_assert_int_eq(runtime.ops->reclaim_stale_create(runtime.ctx, "A1", &outcome, &err), CC_UNSUPPORTED);
+    ck_assert(cc_text_contains(err.msg, "`cocoon vm rm`"));
+    ck_assert_str_eq(cocoon_script_read("log"), "");
+}
+
+START_TEST(check__missing_feature_is_refused) {
+    cc_test_run(refuses_without_a_call, NULL);
+}
+END_TEST
+
+static void sends_input(void *arg) {
+    const struct vk_exec_options options = {
+        .vm_id = "A1", .argv = (const char *[]){"cat"}, .argc = 1, .input = "text", .input_bytes = 4};
+    struct vk_runtime runtime = checked_runtime("-i", "cat >>$D/log");
+    int exit_code;
+
+    (void)arg;
+    ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &exit_code, NULL), 0);
+    ck_assert_str_eq(cocoon_script_read("log"), "vm exec A1 -- cat\ntext");
+    cocoon_script_write("", "cat >>$D/log");
+    ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &exit_code, NULL), 0);
+    ck_assert_str_eq(cocoon_script_read("log"), "vm exec -i A1 -- cat\ntext");
+}
+
+START_TEST(check__input_survives_an_upgrade_between_checks) {
+    cc_test_run(sends_input, NULL);
+}
+END_TEST
+
+static void inspects_a_clone(void *arg) {
+    const struct vk_clone_options options = {.name = "a", .snapshot = "s", .nics = -1};
+    struct vk_runtime runtime =
+        checked_runtime("", "[ $2 = clone ] && { echo '{\"id\":\"A1\",\"pid\":0," RUNNING "}'; exit; }; "
+                            "mkdir $D/failed && exit 1; " RECORD(RUNNING));
+    const struct vk_vm *vm = NULL;
+
+    (void)arg;
+    ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &options, &vm, NULL), 0);
+    ck_assert_int_eq(vm->pid, 7);
+    vk_vm_unref(vm);
+}
+
+START_TEST(check__clone_has_its_pid_after_a_failed_inspect) {
+    cc_test_run(inspects_a_clone, NULL);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("cli_check");
     TCase *cases = tcase_create("check");
@@ -198,6 +285,10 @@ int main(void) {
     tcase_add_test(cases, check__node_says_what_cocoon_lacks);
     tcase_add_test(cases, check__default_network);
     tcase_add_test(cases, check__console_path);
+    tcase_add_test(cases, check__hypervisor_names_only_a_pty);
+    tcase_add_test(cases, check__missing_feature_is_refused);
+    tcase_add_test(cases, check__input_survives_an_upgrade_between_checks);
+    tcase_add_test(cases, check__clone_has_its_pid_after_a_failed_inspect);
     suite_add_tcase(suite, cases);
 
     SRunner *runner = srunner_create(suite);

@@ -224,6 +224,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
     struct op_cocoonset_options options = {
         .snapshots = app->snapshots,
         .discard_retention_s = op_options_discard_retention_s(app->options),
+        .endpoints_delay_s = op_options_endpoints_delay_s(app->options),
         .spool_directory = cc_text_or(getenv("TMPDIR"), "/tmp"),
         .kube = &app->kube,
         .sets = app->sets,

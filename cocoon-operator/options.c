@@ -28,6 +28,7 @@ static const struct flag flags[] = {
     {"guard-namespace", "GUARD_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, guard_namespace)},
     {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, activator_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_TEXT, offsetof(struct op_options, discard_retention)},
+    {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_TEXT, offsetof(struct op_options, endpoints_delay)},
     {"kubeconfig", NULL, FLAG_TEXT, offsetof(struct op_options, kubeconfig)},
 };
 
@@ -48,6 +49,7 @@ const char *op_options_usage(void) {
            "  --activator-namespace NAME           of the pods that hold connections (ACTIVATOR_NAMESPACE)\n"
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
+           "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --version, --help\n"
            "environment:\n"
@@ -202,6 +204,21 @@ static int check_count(const char *flag, const char *variable, int64_t count, st
                       OP_CONCURRENCY_MAX);
 }
 
+/* -1 when it is malformed. */
+static int32_t seconds_of(const char *text, const char *fallback) {
+    int64_t seconds = -1;
+    cc_ignore(cc_duration_parse(cc_text_or(text, fallback), &seconds), "it stays -1");
+    return (int32_t)seconds;
+}
+
+static int check_duration(const char *flag, const char *variable, const char *text, struct cc_err *err) {
+    if (seconds_of(text, "0s") >= 0)
+        return 0;
+    return cc_err_set(err, CC_INVALID,
+                      "--%s (%s) is \"%s\": must be a duration such as 24h, 90m or 0s, of at most ten years", flag,
+                      variable, text);
+}
+
 int op_options_check(const struct op_options *options, struct cc_err *err) {
     int rc = check_count("cocoonset-concurrency", "COCOONSET_CONCURRENCY", options->cocoonset_concurrency, err);
     if (rc == 0)
@@ -217,18 +234,20 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
         rc = check_namespace("guard-namespace", "GUARD_NAMESPACE", options->guard_namespace, err);
     if (rc == 0)
         rc = check_namespace("activator-namespace", "ACTIVATOR_NAMESPACE", options->activator_namespace, err);
-    if (rc == 0 && op_options_discard_retention_s(options) < 0)
-        rc = cc_err_set(err, CC_INVALID,
-                        "--discard-retention (DISCARD_RETENTION) is \"%s\": must be a duration such as 24h, 90m or 0s, "
-                        "of at most ten years",
-                        options->discard_retention);
+    if (rc == 0)
+        rc = check_duration("discard-retention", "DISCARD_RETENTION", options->discard_retention, err);
+    if (rc == 0)
+        rc = check_duration("endpoints-delay", "ENDPOINTS_DELAY", options->endpoints_delay, err);
     return rc;
 }
 
 int32_t op_options_discard_retention_s(const struct op_options *options) {
-    int64_t seconds = -1;
-    cc_ignore(cc_duration_parse(cc_text_or(options->discard_retention, "24h"), &seconds), "it stays -1");
-    return (int32_t)seconds;
+    return seconds_of(options->discard_retention, "24h");
+}
+
+/* kube-proxy on GKE syncs at most every 10 s. */
+int32_t op_options_endpoints_delay_s(const struct op_options *options) {
+    return seconds_of(options->endpoints_delay, "15s");
 }
 
 int op_options_registry(const struct op_options *options, bool *ret_none, struct cc_err *err) {

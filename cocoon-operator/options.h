@@ -16,13 +16,14 @@ struct op_options {
     const char *metrics_address; /* "" = off */
     const char *health_address;  /* "" = off */
     bool leader_elect;
-    const char *lease_namespace; /* NULL or "": that of the pod's service account */
+    const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */
     int64_t hibernation_concurrency;
     const char *cluster_id;                /* NULL or "" = the UID of namespace kube-system */
     const char *guard_namespace;           /* NULL or "" = drains of hosts are not guarded */
     const char *activator_namespace;       /* NULL or "" = no activator holds connections */
     const char *discard_retention;         /* NULL or "" = the default */
+    const char *endpoints_delay;           /* likewise */
     const char *kubeconfig;                /* --kubeconfig, NULL when not given */
     const char *registry;                  /* OCI_REGISTRY as set, "" when unset */
     const char *log_level, *log_format;    /* "" = default */
@@ -48,6 +49,7 @@ CC_MUST_USE enum op_options_outcome op_options_parse(int argc, char *const *argv
 CC_MUST_USE int op_options_check(const struct op_options *options, struct cc_err *err);
 /* -1 when it is malformed. */
 int32_t op_options_discard_retention_s(const struct op_options *options);
+int32_t op_options_endpoints_delay_s(const struct op_options *options);
 /* Whole text, with a final line end. */
 const char *op_options_usage(void);
 

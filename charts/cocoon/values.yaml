@@ -36,6 +36,7 @@ operator:
   logFormat: json             # json, text
   cocoonsetConcurrency: 4     # CocoonSets reconciled at once
   hibernationConcurrency: 4   # CocoonHibernations reconciled at once
+  endpointsDelay: 15s         # from the change of an idle set's endpoints to its hibernate
   discardRetention: 24h       # for which a discarded snapshot is kept as a CocoonSnapshot; 0s = it is not
   resources:
     requests: {cpu: 50m, memory: 32Mi}
@@ -67,6 +68,7 @@ activator:
   maxConnections: 2048        # held or relayed by one replica
   maxConnectionsPerSet: 256
   bufferBytes: 65536          # of a held connection; the client then has to wait
+  egress: []                  # NetworkPolicy rules for the guests' subnets and the API server; none = no limit
   holdTimeoutSeconds: 120     # also for how long a stopping replica waits for its connections
   resources:
     requests: {cpu: 50m, memory: 32Mi}

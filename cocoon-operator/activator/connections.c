@@ -21,6 +21,9 @@ struct connection {
     int32_t port;
     struct cc_mono accepted;
     struct cc_fiber *fiber;
+    struct op_link guest;
+    struct cc_timer check;
+    bool was_unanswered; /* at the last check */
     struct connection *prev, *next;
 };
 
@@ -66,12 +69,12 @@ CC_NO_YIELD static void on_first_byte(void *ctx) {
 }
 
 /* Nothing is read meanwhile: the client's bytes stay in the socket's buffer, and TCP stops it when that is full. */
-CC_YIELDS static int hold(struct connection *connection, int *ret_guest, struct cc_err *err) {
+CC_YIELDS static int hold(struct connection *connection, struct cc_err *err) {
     struct op_connections *all = connection->all;
     CC_DEADLINE_MS(all->options->hold_timeout_s * 1000);
 
     cc_metric_set(all->held, (double)++all->held_count, NULL);
-    int rc = op_target_connect(connection->target, connection->port, ret_guest, err);
+    int rc = op_target_connect(connection->target, connection->port, &connection->guest, err);
     cc_metric_set(all->held, (double)--all->held_count, NULL);
     count_result(all, rc == 0 ? RELAYED : rc == CC_TIMEOUT ? TIMED_OUT : rc == CC_CANCELED ? SHUT_DOWN : REFUSED);
     if (rc == CC_TIMEOUT)
@@ -82,8 +85,31 @@ CC_YIELDS static int hold(struct connection *connection, int *ret_guest, struct 
 static void end_socket(int fd, bool is_orderly) {
     if (is_orderly)
         close(fd);
-    else if (fd >= 0)
+    else
         op_socket_reset(fd);
+}
+
+/* Nothing reports a host that has lost power. Keepalive does not run while data is unacknowledged, and TCP_USER_TIMEOUT
+ * would also end the connection of a guest that reads slowly. */
+static void check_guest(struct cc_timer *timer) {
+    struct connection *connection = cc_container_of(timer, struct connection, check);
+    int64_t interval_ms = connection->all->options->hold_timeout_s * 1000 / 2;
+    bool is_unanswered = op_socket_is_unanswered(connection->guest.fd, connection->was_unanswered ? interval_ms : 0);
+
+    if (is_unanswered && connection->was_unanswered)
+        cc_fiber_cancel(connection->fiber);
+    connection->was_unanswered = is_unanswered;
+    cc_timer_start(connection->all->loop, timer, cc_mono_add_ms(cc_loop_now_mono(connection->all->loop), interval_ms));
+}
+
+CC_YIELDS static int relay(struct connection *connection, struct cc_err *err) {
+    connection->check.fire = check_guest;
+    check_guest(&connection->check);
+    int rc = op_relay(connection->fd, connection->guest.fd, on_first_byte, connection, err);
+    cc_timer_stop(connection->all->loop, &connection->check);
+    op_target_unlink(connection->target, &connection->guest);
+    end_socket(connection->guest.fd, rc == 0);
+    return rc;
 }
 
 CC_YIELDS static void serve(void *arg) {
@@ -91,16 +117,14 @@ CC_YIELDS static void serve(void *arg) {
     struct op_connections *all = connection->all;
     const struct cc_cocoonset *set = connection->target->set;
     struct cc_err err = {0};
-    int guest = -1;
 
     cc_fiber_context_set("namespace", set ? set->base.meta.namespace : NULL);
     cc_fiber_context_set("name", set ? set->base.meta.name : NULL);
-    int rc = hold(connection, &guest, &err);
+    int rc = hold(connection, &err);
     if (rc == 0)
-        rc = op_relay(connection->fd, guest, on_first_byte, connection, &err);
+        rc = relay(connection, &err);
     if (rc != 0)
         cc_log_debug("connection reset", CC_KV("error", err.msg));
-    end_socket(guest, rc == 0);
     end_socket(connection->fd, rc == 0);
     connection->target->connections--;
     op_target_unref(connection->target);

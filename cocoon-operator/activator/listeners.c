@@ -100,7 +100,7 @@ static void adjust_port(struct op_listeners *all, int32_t holding_port) {
     listener->has_failed = !listener->is_open;
     if (listener->has_failed && !all->is_retry_due) {
         all->is_retry_due = true;
-        cc_timer_start(all->loop, &all->retry, cc_mono_add_ms(cc_now_mono(), LISTEN_RETRY_MS));
+        cc_timer_start(all->loop, &all->retry, cc_mono_add_ms(cc_loop_now_mono(all->loop), LISTEN_RETRY_MS));
     }
 }
 
@@ -180,9 +180,9 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
     op_target_update(entry->target, cc_cocoonset_of(after));
 }
 
-CC_NO_YIELD static void on_main(void *ctx, const struct cc_object *before CC_UNUSED, const struct cc_object *after,
+CC_NO_YIELD static void on_main(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                 bool initial CC_UNUSED) {
-    const struct cc_owner_reference *owner = after ? cc_object_controller(&after->meta) : NULL;
+    const struct cc_owner_reference *owner = cc_object_controller(&(after ? after : before)->meta);
     struct entry *entry = owner ? find_entry(ctx, owner->uid) : NULL;
     if (entry)
         op_target_update(entry->target, entry->target->set);

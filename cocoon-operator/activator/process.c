@@ -14,6 +14,7 @@
 #include "obs/health.h"
 #include "obs/log.h"
 #include "pods/unread.h"
+#include "activator/sockets.h"
 
 struct process {
     struct cc_loop *loop;
@@ -68,7 +69,7 @@ static int set_up_view(struct process *process, struct cc_err *err) {
         .kube = &process->kube,
         .selection = {.resource = &cc_pod_resource, .namespace = "", .label_selector = CC_KEY_ROLE "=" CC_ROLE_MAIN}};
     process->view = (struct op_cluster_view){&process->kube, cc_cache_new(process->loop, &sets),
-                                             cc_cache_new(process->loop, &mains)};
+                                             cc_cache_new(process->loop, &mains), op_socket_connect};
     return 0;
 }
 

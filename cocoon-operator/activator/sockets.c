@@ -76,6 +76,13 @@ int op_socket_connect(const char *address, int32_t port, int *ret, struct cc_err
     return rc;
 }
 
+bool op_socket_is_unanswered(int fd, int64_t ms) {
+    struct tcp_info info;
+    socklen_t bytes = sizeof info;
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &bytes) == 0 &&
+           (info.tcpi_retransmits > 0 || info.tcpi_probes > 1) && info.tcpi_last_ack_recv >= ms;
+}
+
 void op_socket_reset(int fd) {
     struct linger none = {.l_onoff = 1, .l_linger = 0};
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);

@@ -13,6 +13,9 @@ CC_MUST_USE int op_socket_listen(const char *address, int32_t port, int32_t rece
                                  struct cc_err *err);
 /* Errors as above; CANCELED; TIMEOUT at the scope's deadline. */
 CC_YIELDS CC_MUST_USE int op_socket_connect(const char *address, int32_t port, int *ret, struct cc_err *err);
+/* The kernel is retransmitting to the peer, which has acknowledged nothing for so long. False for a peer that only
+ * reads slowly. */
+bool op_socket_is_unanswered(int fd, int64_t ms);
 /* Closes it so that the peer sees an error, not an empty response. */
 void op_socket_reset(int fd);
 

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <utlist.h>
 
 #include "activator/sockets.h"
 #include "base/alloc.h"
@@ -12,6 +13,7 @@
 #include "obs/log.h"
 #include "pods/live.h"
 #include "service/route.h"
+#include "meta/vm_spec.h"
 
 #define CONNECT_MS 2000
 #define RETRY_FIRST_MS 5
@@ -43,10 +45,30 @@ static void notify(struct op_target *target) {
     cc_event_clear(&target->changed);
 }
 
+static bool is_same_vm(const struct cc_pod *a, const struct cc_pod *b) {
+    return cc_text_equal(a->base.meta.uid, b->base.meta.uid) && cc_text_equal(a->pod_ip, b->pod_ip) &&
+           cc_text_equal(cc_pod_annotation(a, CC_KEY_VM_ID), cc_pod_annotation(b, CC_KEY_VM_ID));
+}
+
+/* Readiness does not count: a guest that fails its probe, or waits for its hibernate, still serves its connections. */
+static void cancel_dead_links(const struct op_target *target) {
+    const struct cc_pod *main = target->links && target->set ? op_cached_main(target->view->mains, target->set) : NULL;
+    for (const struct op_link *link = target->links; link; link = link->next)
+        if (!main || !cc_pod_vm_is_live(main) || !is_same_vm(link->main, main))
+            cc_fiber_cancel(link->fiber);
+    cc_pod_unref(main);
+}
+
+void op_target_unlink(struct op_target *target, struct op_link *link) {
+    DL_DELETE(target->links, link);
+    cc_pod_unref(cc_take(link->main));
+}
+
 void op_target_update(struct op_target *target, const struct cc_cocoonset *set) {
     const struct cc_object *previous = target->set ? &target->set->base : NULL;
     target->set = cc_cocoonset_of(cc_object_ref(set ? &set->base : NULL));
     cc_object_unref(previous);
+    cancel_dead_links(target);
     notify(target);
 }
 
@@ -122,11 +144,6 @@ CC_YIELDS static int read_main(struct op_target *target, const struct cc_object_
     return target->read_error.code;
 }
 
-static bool is_same_vm(const struct cc_pod *a, const struct cc_pod *b) {
-    return cc_text_equal(a->base.meta.uid, b->base.meta.uid) && cc_text_equal(a->pod_ip, b->pod_ip) &&
-           cc_text_equal(cc_pod_annotation(a, CC_KEY_VM_ID), cc_pod_annotation(b, CC_KEY_VM_ID));
-}
-
 /* A node takes the VM's id off the pod before it releases the address. So an address that the pod had with the same id
  * before and after the connect was not another guest's in between. */
 CC_YIELDS static int confirm(struct op_target *target, const struct cc_pod *main, struct cc_err *err) {
@@ -140,22 +157,26 @@ CC_YIELDS static int confirm(struct op_target *target, const struct cc_pod *main
     return cc_err_set(err, CC_CONFLICT, "pod %s changed during the connect", main->base.meta.name);
 }
 
-CC_YIELDS static int dial(const char *address, int32_t port, int *ret, struct cc_err *err) {
+CC_YIELDS static int dial(const struct op_cluster_view *view, const char *address, int32_t port, int *ret,
+                          struct cc_err *err) {
     CC_DEADLINE_MS(CONNECT_MS);
-    return op_socket_connect(address, port, ret, err);
+    return view->connect(address, port, ret, err);
 }
 
-CC_YIELDS static int connect_confirmed(struct op_target *target, const struct cc_pod *main, int32_t port, int *ret,
-                                       struct cc_err *err) {
-    int fd = -1, rc = dial(main->pod_ip, port, &fd, err);
+CC_YIELDS static int connect_confirmed(struct op_target *target, const struct cc_pod *main, int32_t port,
+                                       struct op_link *ret, struct cc_err *err) {
+    int fd = -1, rc = dial(target->view, main->pod_ip, port, &fd, err);
     if (rc != 0)
         return rc;
     rc = confirm(target, main, err);
-    if (rc == 0)
-        *ret = fd;
-    else
+    if (rc != 0) {
         op_socket_reset(fd);
-    return rc;
+        return rc;
+    }
+    *ret = (struct op_link){.fd = fd, .main = cc_pod_ref(main), .fiber = cc_fiber_current()};
+    DL_APPEND(target->links, ret);
+    cancel_dead_links(target); /* the watch may have overtaken the read */
+    return 0;
 }
 
 static int32_t target_port_of(const struct cc_cocoonset *set, int32_t port) {
@@ -169,7 +190,7 @@ static void pod_unref_p(const struct cc_pod **pod) {
     cc_pod_unref(*pod);
 }
 
-int op_target_connect(struct op_target *target, int32_t port, int *ret, struct cc_err *err) {
+int op_target_connect(struct op_target *target, int32_t port, struct op_link *ret, struct cc_err *err) {
     struct cc_err cause = {.msg = "its main agent is not ready"};
     int64_t pause_ms = RETRY_FIRST_MS;
     int rc = 0;

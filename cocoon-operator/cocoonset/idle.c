@@ -182,7 +182,7 @@ static bool waits_for_service(struct op_pass *pass) {
         cc_pod_is_hibernating(pass->pods.main->pod))
         return false;
     if (cc_wall_is_set(service->holding_since))
-        return is_ahead(pass, service->holding_since, OP_ENDPOINTS_SETTLE_MS + 1000);
+        return is_ahead(pass, service->holding_since, (pass->controller->options.endpoints_delay_s + 1) * 1000);
     op_pass_recheck_after(pass, OP_REQUEUE_WRITE_MS);
     return true;
 }

@@ -8,8 +8,6 @@
 #define OP_EVENT_IDLE_SUSPEND "SuspendedWhenIdle"
 #define OP_EVENT_IDLE_WAKE "ResumedFromIdle"
 #define OP_EVENT_EXPIRED "Expired"
-/* For kube-proxy to learn that new connections go to the activator, and for short ones to end. */
-#define OP_ENDPOINTS_SETTLE_MS 3000
 
 /* *ret_ends: the set has expired with shutdownPolicy Delete. Comes before the steps that wait for a snapshot, which may
  * never exist. */

@@ -27,7 +27,6 @@ static const struct cc_kube_unread container_status[] = {
 static const struct cc_kube_unread status[] = {
     {"conditions", condition},
     {"containerStatuses", container_status},
-    {"hostIP", NULL},
     {"hostIPs", NULL},
     {"initContainerStatuses", NULL},
     {"podIPs", NULL},

@@ -37,7 +37,8 @@ static char *content_of(const json_t *json) {
         append_fields(content, json_array_get(ports, i),
                       (const char *[]){"name", "protocol", "port", "targetPort", NULL});
     for (size_t i = 0; i < json_array_size(endpoints); i++)
-        append_fields(content, json_array_get(endpoints, i), (const char *[]){"addresses", "conditions", NULL});
+        append_fields(content, json_array_get(endpoints, i),
+                      (const char *[]){"addresses", "conditions", "targetRef", NULL});
     return cc_json_dump_sorted(content);
 }
 
@@ -95,8 +96,13 @@ json_t *op_service_build(const struct cc_cocoonset *set) {
     return service;
 }
 
-static void add_endpoint(json_t *endpoints, const char *address) {
-    cc_json_append_new(endpoints, json_pack("{s:[s],s:{s:b}}", "addresses", address, "conditions", "ready", true));
+/* Load balancer controllers skip an endpoint that names no pod. */
+static void add_endpoint(json_t *endpoints, const struct cc_pod *pod) {
+    const struct cc_object_meta *meta = &pod->base.meta;
+    json_t *target = json_pack("{s:s,s:s,s:s,s:s}", "kind", "Pod", "namespace", meta->namespace, "name", meta->name,
+                               "uid", meta->uid);
+    cc_json_append_new(endpoints, json_pack("{s:[s],s:{s:b},s:o}", "addresses", pod->pod_ip, "conditions", "ready",
+                                            true, "targetRef", target));
 }
 
 json_t *op_slice_build(const struct cc_cocoonset *set, const struct op_endpoints *endpoints) {
@@ -111,10 +117,10 @@ json_t *op_slice_build(const struct cc_cocoonset *set, const struct op_endpoints
             cc_json_append_new(ports, new_port(set->service.ports[i].name, number));
     }
     if (endpoints->route == OP_ROUTE_GUEST)
-        add_endpoint(list, endpoints->guest);
+        add_endpoint(list, endpoints->main);
     /* A slice without ports would stand for all ports. */
     for (size_t i = 0; holds && json_array_size(ports) > 0 && i < endpoints->activators->count; i++)
-        add_endpoint(list, endpoints->activators->items[i]);
+        add_endpoint(list, cc_pod_of(endpoints->activators->items[i]));
     cc_json_set_text(labels, KEY_SERVICE_NAME, set->base.meta.name);
     cc_json_set_text(labels, KEY_MANAGED_BY, MANAGER);
     cc_json_set_text(slice, "addressType", "IPv4");

@@ -23,9 +23,9 @@ static inline const struct op_service_object *op_service_object_of(const struct 
 
 struct op_endpoints {
     enum op_route route;
-    const char *guest;                   /* its address, for OP_ROUTE_GUEST */
-    const struct cc_strlist *activators; /* addresses of the ready ones, sorted */
-    const int32_t *holding_ports;        /* one for each port of the spec; 0 = none */
+    const struct cc_pod *main;               /* for OP_ROUTE_GUEST */
+    const struct cc_object_list *activators; /* their ready pods, sorted by name */
+    const int32_t *holding_ports;            /* one for each port of the spec; 0 = none */
 };
 
 const char *op_slice_name(const char *set_name, struct cc_arena *arena);

@@ -16,8 +16,8 @@ struct reconcile {
     const char *namespace, *name;
     const struct cc_cocoonset *set; /* NULL = gone; replaced by each write of its status */
     enum op_route route;
-    const char *guest;
-    struct cc_strlist activators;
+    const struct cc_pod *main;        /* a reference, or NULL */
+    struct cc_object_list activators; /* the ready ones */
     int32_t holding_ports[CC_SERVICE_PORTS_MAX];
     const char *problem; /* the first refusal; NULL = none */
 };
@@ -31,6 +31,8 @@ struct object {
 
 static void reconcile_done(struct reconcile *r) {
     cc_object_unref(r->set ? &r->set->base : NULL);
+    cc_pod_unref(r->main);
+    cc_object_list_done(&r->activators);
     cc_arena_done(&r->arena);
 }
 
@@ -206,7 +208,7 @@ CC_YIELDS static int write_objects(struct reconcile *r, bool *ret_is_current, st
     struct object slice cc_cleanup(object_done) =
         cached(r, r->context->slices, &op_slice_resource, op_slice_name(r->name, &r->arena));
     if (is_ours(r, &service)) {
-        struct op_endpoints endpoints = {r->route, r->guest, &r->activators, r->holding_ports};
+        struct op_endpoints endpoints = {r->route, r->main, &r->activators, r->holding_ports};
         rc = ensure(r, &slice, op_slice_build(r->set, &endpoints), begins_holding(r), err);
         *ret_is_current = rc == 0;
         if (rc == 0 || note_refusal(r, rc, err) != 0)
@@ -221,18 +223,19 @@ CC_YIELDS static int write_objects(struct reconcile *r, bool *ret_is_current, st
 /* --- the three cases ---------------------------------------------------------------------------------------------- */
 
 static void decide(struct reconcile *r) {
-    const struct cc_pod *main = op_cached_main(r->context->options.pods, r->set);
-    struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
+    size_t ready = 0;
 
-    r->route = op_route_of(r->set, main, cc_now_wall());
-    r->guest = main ? cc_arena_strdup(&r->arena, main->pod_ip) : "";
-    cc_pod_unref(main);
+    r->main = op_cached_main(r->context->options.pods, r->set);
+    r->route = op_route_of(r->set, r->main, cc_now_wall());
     if (r->context->activators)
-        cc_cache_list(r->context->activators, &pods);
-    for (size_t i = 0; i < pods.count; i++)
-        if (op_pod_is_endpoint(cc_pod_of(pods.items[i])))
-            cc_strlist_add_unique(&r->activators, &r->arena, cc_pod_of(pods.items[i])->pod_ip);
-    cc_strlist_sort(&r->activators);
+        cc_cache_list(r->context->activators, &r->activators);
+    for (size_t i = 0; i < r->activators.count; i++) {
+        if (op_pod_is_endpoint(cc_pod_of(r->activators.items[i])))
+            r->activators.items[ready++] = r->activators.items[i];
+        else
+            cc_object_unref(r->activators.items[i]);
+    }
+    r->activators.count = ready;
 }
 
 CC_YIELDS static int keep_service(struct reconcile *r, struct cc_err *err) {

@@ -5,11 +5,40 @@
 #include "base/text.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
+#include "base/alloc.h"
+
+#define CONDITION_UNMANAGED "vm.cocoonstack.io/Unmanaged"
+
+bool op_address_is_routable(const char *text) {
+    static const struct {
+        uint32_t network, bits;
+    } refused[] = {
+        {0x00000000, 8},  /* this host */
+        {0x7f000000, 8},  /* loopback */
+        {0xa9fe0000, 16}, /* link-local, where clouds serve credentials */
+        {0xe0000000, 4},  /* multicast */
+        {0xffffffff, 32}, /* broadcast */
+    };
+    struct in_addr address;
+    if (inet_pton(AF_INET, text, &address) != 1)
+        return false;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(refused); i++)
+        if ((ntohl(address.s_addr) ^ refused[i].network) >> (32 - refused[i].bits) == 0)
+            return false;
+    return true;
+}
 
 bool op_pod_is_endpoint(const struct cc_pod *pod) {
-    struct in_addr address;
-    return cc_pod_is_ready(pod) && !cc_object_is_deleting(&pod->base.meta) &&
-           inet_pton(AF_INET, pod->pod_ip, &address) == 1;
+    return cc_pod_is_ready(pod) && !cc_object_is_deleting(&pod->base.meta) && op_address_is_routable(pod->pod_ip);
+}
+
+/* A node copies the address of an unmanaged guest from an annotation, and says so in the status, which users cannot
+ * write. Older nodes do not, so the annotation counts too. A pod on the host's network is no guest at all. */
+static bool has_guest_address(const struct cc_pod *pod) {
+    const struct cc_condition *unmanaged =
+        cc_condition_find(pod->conditions, pod->condition_count, CONDITION_UNMANAGED);
+    return !(unmanaged && cc_text_equal(unmanaged->status, "True")) && cc_pod_is_managed(pod) &&
+           !cc_text_equal(pod->pod_ip, pod->host_ip);
 }
 
 static bool has_expired(const struct cc_cocoonset *set, struct cc_wall now) {
@@ -21,8 +50,8 @@ enum op_route op_route_of(const struct cc_cocoonset *set, const struct cc_pod *m
     if (set->suspend || has_expired(set, now) || cc_object_is_deleting(&set->base.meta))
         return OP_ROUTE_REFUSE;
     const struct cc_owner_reference *owner = main ? cc_object_controller(&main->base.meta) : NULL;
-    bool is_up =
-        owner && cc_text_equal(owner->uid, set->base.meta.uid) && op_pod_is_endpoint(main) && op_pod_is_awake(main);
+    bool is_up = owner && cc_text_equal(owner->uid, set->base.meta.uid) && op_pod_is_endpoint(main) &&
+                 has_guest_address(main) && op_pod_is_awake(main);
     return is_up && !cc_cocoonset_is_suspended(set) ? OP_ROUTE_GUEST : OP_ROUTE_HOLD;
 }
 

@@ -13,7 +13,9 @@ enum op_route {
 
 /* main: NULL = there is no such pod. */
 enum op_route op_route_of(const struct cc_cocoonset *set, const struct cc_pod *main, struct cc_wall now);
-/* Ready, not terminating, and with an IPv4 address in its status. */
+/* An IPv4 address that is not unspecified, loopback, link-local, multicast or broadcast. */
+bool op_address_is_routable(const char *text);
+/* Ready, not terminating, and with such an address in its status. */
 bool op_pod_is_endpoint(const struct cc_pod *pod);
 /* The pod with the name of the set's main agent, whoever owns it. A new reference, or NULL. */
 const struct cc_pod *op_cached_main(const struct cc_cache *pods, const struct cc_cocoonset *set);

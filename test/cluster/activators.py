@@ -105,7 +105,8 @@ class ActivatorCluster(SharedCluster):
     def start_daemons(self):
         self.install()
         usual, self.activator_kubeconfig = self.env, self.kubeconfig_of("cocoon-activator")
-        self.env = dict(usual, KUBECONFIG=str(self.kubeconfig_of("cocoon-operator")), ACTIVATOR_NAMESPACE=SYSTEM)
+        self.env = dict(usual, KUBECONFIG=str(self.kubeconfig_of("cocoon-operator")), ACTIVATOR_NAMESPACE=SYSTEM,
+                        ENDPOINTS_DELAY="3s")
         try:
             super().start_daemons()
         finally:

@@ -129,6 +129,10 @@ def many_connections_cause_one_wake(case):
     expect("wake requests and clones", (len(wake_requests(case)), node.calls("vm.clone")), (1, 1))
     stay_awake(case)
     expect("straight from the guest", read_boot_id(send_request(await_guest(case))), guests["demo-0"])
+    expect("the pods that the endpoints name", {
+        (endpoint["targetRef"]["namespace"], endpoint["targetRef"]["name"])
+        for found in slices.versions("demo-cocoon") for endpoint in found["endpoints"] or []},
+        {(case.namespace, "demo-0")} | {(SYSTEM, activator.pod) for activator in case.cluster.activators})
     expect_never_both(case, slices)
     case.expect_kept(guests)
     activator = case.cluster.activators[0]
@@ -203,6 +207,57 @@ def user_suspend_and_late_port(case):
     expect("wake requests and clones", (wake_requests(case), node.calls("vm.clone")), (set(), 0))
     case.edit(suspend=False)
     expect("after the resume", read_boot_id(send_request(await_guest(case))), guests["demo-0"])
+
+
+# --- relayed connections whose guest goes away without a FIN -------------------------------------------------------------------
+def relay_silently(case, *flags):
+    """Returns a connection that an activator relays. The guest then sends no packet on it, like a VM that is stopped."""
+    activator = case.cluster.add_activator(*flags)
+    await_guest(case)
+    in_guest = ["nsenter", "-n", "-t", str(case.nodes[0].guest_pids()[0])]
+    server = case.stack.enter_context(subprocess.Popen([
+        *in_guest, sys.executable, "-c",
+        "import socket, sys; server = socket.create_server(('', 9000)); print(flush=True);"
+        "peer = server.accept()[0]; peer.sendall(b'open'); sys.stdin.read()"], stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+    case.stack.callback(server.kill)
+    server.stdout.readline()
+    port = service_status(case)["ports"][1]["holdingPort"]
+    activator.await_port(port)
+    # Shorter than keepalive takes to notice.
+    connection = socket.create_connection((activator.address, port), timeout=50)
+    expect("from the guest", connection.recv(4), b"open")
+    subprocess.run([*in_guest, "ip", "route", "add", "blackhole", "default", "table", "9"], check=True)
+    subprocess.run([*in_guest, "ip", "rule", "add", "sport", "9000", "table", "9"], check=True)
+    return connection
+
+
+@undisturbed
+def reset_on_hibernate(case):
+    case.add_node()
+    guests = case.start(served(ports=[WEB, {"port": 9000}], idle=IDLE), stay_awake=True)
+    connection = relay_silently(case)
+    case.keep_awake(None)
+    expect_reset("the silent connection", connection)
+    expect("the next connection", read_boot_id(send_request(await_activators(case)[0])), guests["demo-0"])
+
+
+@undisturbed
+def reset_on_pod_deletion(case):
+    case.add_node()
+    case.apply(served(ports=[WEB, {"port": 9000}]))
+    connection = relay_silently(case)
+    case.kubectl("cordon", case.nodes[0].name)
+    case.kubectl("delete", "pod", "demo-0", "--force")
+    expect_reset("the silent connection", connection)
+
+
+@undisturbed
+def reset_on_silence(case):
+    case.add_node()
+    case.start(served(ports=[WEB, {"port": 9000}]))
+    connection = relay_silently(case, "--hold-timeout=6s")
+    connection.sendall(b"anybody there?")
+    expect_reset("the unanswered connection", connection)
 
 
 # --- sets without a node, whose connections stay held ---------------------------------------------------------------------------
@@ -368,5 +423,6 @@ def prepare(cluster):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([many_connections_cause_one_wake, connection_during_suspend, killed_processes_lose_no_guest,
-                        user_suspend_and_late_port, bounds, service_follows_the_spec, activator_may_only_ask_for_a_wake],
+                        user_suspend_and_late_port, bounds, service_follows_the_spec, activator_may_only_ask_for_a_wake,
+                        reset_on_hibernate, reset_on_pod_deletion, reset_on_silence],
                        [ports_are_quarantined, every_right_is_used, operator_without_the_rights], prepare, ActivatorCluster))

@@ -87,7 +87,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: cocoon-activator}
 {{- end }}
-{{- if $o.networkPolicy.enabled }}
+{{- if or $o.networkPolicy.enabled $a.egress }}
 ---
 # The holding ports are open to all, like the guests that they stand in for.
 apiVersion: networking.k8s.io/v1
@@ -99,7 +99,10 @@ metadata:
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: cocoon-activator}
-  policyTypes: [Ingress]
+  policyTypes: [Ingress{{ if $a.egress }}, Egress{{ end }}]
+  {{- with $a.egress }}
+  egress: {{- toYaml . | nindent 2 }}
+  {{- end }}
   ingress:
   - ports:
     - {port: 20000, endPort: 29999, protocol: TCP}

@@ -68,6 +68,9 @@ spec:
         {{- with $o.discardRetention }}
         - {name: DISCARD_RETENTION, value: {{ . | quote }}}
         {{- end }}
+        {{- with $o.endpointsDelay }}
+        - {name: ENDPOINTS_DELAY, value: {{ . | quote }}}
+        {{- end }}
         {{- with .Values.clusterId }}
         - {name: CLUSTER_ID, value: {{ . | quote }}}
         {{- end }}

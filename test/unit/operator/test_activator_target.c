@@ -36,6 +36,11 @@ static struct cc_cache *new_cache(struct scene *scene, const struct cc_kube_reso
     return cc_cache_new(cc_loop_current(), &options);
 }
 
+static int connect_to_loopback(const char *address, int32_t port, int *ret, struct cc_err *err) {
+    ck_assert_str_eq(address, "10.0.0.9");
+    return op_socket_connect("127.0.0.1", port, ret, err);
+}
+
 static void set_up(struct scene *scene, const char *status) {
     struct sockaddr_in address = {0};
     socklen_t bytes = sizeof address;
@@ -51,12 +56,13 @@ static void set_up(struct scene *scene, const char *status) {
     fake_kube_put_text(scene->server, set);
     fake_kube_put_text(scene->server,
                        "{'apiVersion':'v1','kind':'Pod','metadata':{'name':'demo-0','namespace':'n',"
-                       "'annotations':{'vm.cocoonstack.io/id':'vm'},'ownerReferences':[{'uid':'u','controller':true}]},"
-                       "'status':{'podIP':'127.0.0.1','conditions':[{'type':'Ready','status':'True'}],"
+                       "'annotations':{'vm.cocoonstack.io/id':'vm','cocoonset.cocoonstack.io/managed':'true'},"
+                       "'ownerReferences':[{'uid':'u','controller':true}]},"
+                       "'status':{'podIP':'10.0.0.9','conditions':[{'type':'Ready','status':'True'}],"
                        "'containerStatuses':[{'state':{'running':{}}}]}}");
     scene->kube.transport = fake_kube_transport(scene->server);
     scene->view = (struct op_cluster_view){&scene->kube, new_cache(scene, &cc_cocoonset_resource),
-                                           new_cache(scene, &cc_pod_resource)};
+                                           new_cache(scene, &cc_pod_resource), connect_to_loopback};
     scene->target = op_target_new(&scene->view);
     cc_cache_add_handler(scene->view.sets, on_set, scene->target);
     cc_cache_start(scene->view.sets);
@@ -75,9 +81,13 @@ static void tear_down(struct scene *scene) {
 
 static int connect_once(void *arg, struct cc_err *err) {
     CC_DEADLINE_MS(PATIENCE_MS);
-    int fd = -1, rc = op_target_connect(((struct scene *)arg)->target, 80, &fd, err);
-    if (rc == 0)
-        close(fd);
+    struct op_target *target = ((struct scene *)arg)->target;
+    struct op_link link;
+    int rc = op_target_connect(target, 80, &link, err);
+    if (rc == 0) {
+        op_target_unlink(target, &link);
+        close(link.fd);
+    }
     return rc;
 }
 
@@ -98,7 +108,7 @@ static const char *const changes[] = {"{'metadata':{'annotations':{'vm.cocoonsta
                                       "{'metadata':{'annotations':{'vm.cocoonstack.io/id':null}}}",
                                       "{'metadata':{'annotations':{'vm.cocoonstack.io/hibernate':'true'}}}",
                                       "{'metadata':{'ownerReferences':[{'uid':'other','controller':true}]}}",
-                                      "{'status':{'podIP':'127.0.0.2'}}",
+                                      "{'status':{'podIP':'10.0.0.10'}}",
                                       "",
                                       NULL};
 

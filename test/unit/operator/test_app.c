@@ -39,6 +39,7 @@ static void set_up(void) {
                                             "KUBECONFIG",
                                             "KUBERNETES_SERVICE_HOST",
                                             "DISCARD_RETENTION",
+                                            "ENDPOINTS_DELAY",
                                             "HIBERNATION_CONCURRENCY"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(variables); i++)
         unsetenv(variables[i]);

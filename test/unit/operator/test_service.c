@@ -85,7 +85,8 @@ END_TEST
     "{'metadata':{'name':'demo','namespace':'n','uid':'u'},'status':{},"                                               \
     "'spec':{'agent':{'image':'i'},'service':{'ports':[{'port':80,'targetPort':8080}]}}}"
 #define MAIN                                                                                                           \
-    "{'metadata':{'name':'demo-0','annotations':{'vm.cocoonstack.io/id':'vm'},"                                        \
+    "{'metadata':{'name':'demo-0','annotations':{'vm.cocoonstack.io/id':'vm','cocoonset.cocoonstack.io/"               \
+    "managed':'true'},"                                                                                                \
     "'ownerReferences':[{'uid':'u','controller':true}]},'status':{'podIP':'10.0.0.9',"                                 \
     "'conditions':[{'type':'Ready','status':'True'}],'containerStatuses':[{'state':{'running':{}}}]}}"
 #define DELETING "{'metadata':{'deletionTimestamp':'" NOW_TEXT "'}}"
@@ -128,6 +129,14 @@ static const struct {
     {"{}", "{'metadata':{'annotations':{'vm.cocoonstack.io/hibernate':'true'}}}", 2, 20007, HELD},
     {"{}", "{'metadata':{'annotations':{'vm.cocoonstack.io/lifecycle-state':'hibernating'}}}", 2, 20007, HELD},
     {"{}", "{'metadata':{'annotations':{'vm.cocoonstack.io/id':''}}}", 2, 20007, HELD},
+    {"{}", "{'metadata':{'annotations':{'cocoonset.cocoonstack.io/managed':'false'}}}", 2, 20007, HELD},
+    {"{}",
+     "{'status':{'conditions':[{'type':'Ready','status':'True'},{'type':'vm.cocoonstack.io/"
+     "Unmanaged','status':'True'}]}}",
+     2, 20007, HELD},
+    {"{}", "{'metadata':{'annotations':{'vm.cocoonstack.io/ip':'10.0.0.10'}}}", 2, 20007, GUEST},
+    {"{}", "{'status':{'hostIP':'10.0.0.9'}}", 2, 20007, HELD},
+    {"{}", "{'status':{'podIP':'127.0.0.1'}}", 2, 20007, HELD},
     {IDLE, "{}", 2, 20007, HELD},
     {IDLE, "{}", 0, 20007, ""},
     {IDLE, "{}", 2, 0, ""},
@@ -142,10 +151,11 @@ START_TEST(endpoints__follow_the_set_and_its_main) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_object *set = decode_with(&cc_cocoonset_resource, parse(SET), decisions[_i].set);
     struct cc_object *main = decisions[_i].main ? decode_with(&cc_pod_resource, parse(MAIN), decisions[_i].main) : NULL;
-    struct cc_strlist activators = {.items = (const char *[]){"10.1.0.1", "10.1.0.2"},
-                                    .count = decisions[_i].activators};
-    struct op_endpoints endpoints = {op_route_of(cc_cocoonset_of(set), cc_pod_of(main), NOW), "10.0.0.9", &activators,
-                                     &decisions[_i].holding_port};
+    const struct cc_object *pods[] = {decode_with(&cc_pod_resource, parse(MAIN), "{'status':{'podIP':'10.1.0.1'}}"),
+                                      decode_with(&cc_pod_resource, parse(MAIN), "{'status':{'podIP':'10.1.0.2'}}")};
+    struct cc_object_list activators = {pods, decisions[_i].activators};
+    struct op_endpoints endpoints = {op_route_of(cc_cocoonset_of(set), cc_pod_of(main), NOW), cc_pod_of(main),
+                                     &activators, &decisions[_i].holding_port};
     json_t *slice cc_cleanup(cc_json_decref_p) = op_slice_build(cc_cocoonset_of(set), &endpoints);
     const json_t *list = cc_json_member(slice, "endpoints"), *port = json_array_get(cc_json_member(slice, "ports"), 0);
     const char *text = "";
@@ -156,8 +166,24 @@ START_TEST(endpoints__follow_the_set_and_its_main) {
                             json_string_value(json_array_get(cc_json_member(json_array_get(list, i), "addresses"), 0)),
                             (int)cc_json_int(port, "port", 0));
     ck_assert_str_eq(text, decisions[_i].endpoints);
+    cc_object_unref(pods[0]);
+    cc_object_unref(pods[1]);
     cc_object_unref(main);
     cc_object_unref(set);
+}
+END_TEST
+
+START_TEST(addresses__special_ones_are_not_routable) {
+    static const char *const refused[] = {
+        "",          "0.0.0.0",         "0.1.2.3", "127.255.0.1",     "169.254.0.0", "169.254.255.255", "224.0.0.1",
+        "239.1.1.1", "255.255.255.255", "::1",     "::ffff:10.0.0.9", "0x7f.1",      "localhost"};
+    static const char *const accepted[] = {"10.0.0.9",        "126.255.255.255", "128.0.0.1",
+                                           "169.253.255.255", "169.255.0.0",     "240.0.0.9"};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(refused); i++)
+        ck_assert_msg(!op_address_is_routable(refused[i]), "%s", refused[i]);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(accepted); i++)
+        ck_assert_msg(op_address_is_routable(accepted[i]), "%s", accepted[i]);
 }
 END_TEST
 
@@ -199,6 +225,7 @@ int main(void) {
     tcase_add_loop_test(tests, ledger__a_malformed_line_is_named, 0, CC_ARRAY_LENGTH(malformed));
     tcase_add_loop_test(tests, endpoints__follow_the_set_and_its_main, 0, CC_ARRAY_LENGTH(decisions));
     tcase_add_loop_test(tests, service__whose_it_is_and_whether_it_needs_a_write, 0, CC_ARRAY_LENGTH(services));
+    tcase_add_test(tests, addresses__special_ones_are_not_routable);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

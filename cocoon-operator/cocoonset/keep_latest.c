@@ -96,16 +96,19 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
         .spool_directory = controller->options.spool_directory,
         .knobs = {.zstd_level = 1, .chunk_mib = CONVERTED_CHUNK_MIB, .concurrency = CONVERTED_CHUNKS_AT_ONCE},
         .annotations = &annotations};
-    if (controller->is_converting)
-        return cc_err_set(err, CC_CONFLICT, "another snapshot is being converted");
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    int rc = op_pass_begin_transfer(pass, &controller->conversions, &slot, err);
+    /* The wait may have been long, and a user may have removed the finalizer and created the set again. */
+    if (rc == 0)
+        rc = op_pass_confirm_set(pass, err);
+    if (rc != 0)
+        return rc;
     cc_strmap_copy(&annotations, &pass->arena, &source->parsed->annotations);
     cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
     cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
     cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
     cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->digest);
-    controller->is_converting = true;
-    int rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
-    controller->is_converting = false;
+    rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
     return rc != 0 ? rc : read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
 }
 

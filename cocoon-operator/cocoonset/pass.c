@@ -676,6 +676,11 @@ int op_pass_write_field(struct op_pass *pass, const char *field, json_t *take_va
     return op_pass_write_fields(pass, json_pack("{s:o}", field, take_value), err);
 }
 
+int op_pass_begin_transfer(struct op_pass *pass, struct op_slots *slots, struct op_slot *ret, struct cc_err *err) {
+    cc_work_queue_move_to_background(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena));
+    return op_slot_acquire(slots, op_pass_namespace(pass), ret, err);
+}
+
 void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms) {
     cc_work_queue_add_after(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena), delay_ms);
 }

@@ -24,6 +24,7 @@
 #include "pods/progress.h"
 #include "pods/reclaim.h"
 #include "pods/tags.h"
+#include "store/slots.h"
 
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
 #define OP_REQUEUE_WRITE_MS 1000                       /* after a write: finalizer, create, delete */
@@ -40,7 +41,7 @@ struct op_cocoonset {
     size_t pods_by_vm, recording_sets;         /* indexes of ownership.c */
     size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
     unsigned dropped_status_members;           /* enum op_status_member: the CRD of the server lacks them (F28) */
-    bool is_converting;                        /* keep_latest.c: one at a time, which bounds memory and disk */
+    struct op_slots copies, conversions;
     struct op_notes notes;
     struct op_progress progress;
 };
@@ -190,6 +191,9 @@ CC_YIELDS CC_MUST_USE int op_pass_write_fields(struct op_pass *pass, json_t *tak
 /* After such a CONFLICT: true when the cache has another version of the set, which is read from the API server unless
  * the watch has delivered it. A reconcile that starts now does not repeat the conflict. */
 CC_YIELDS bool op_pass_refresh_after_conflict(struct op_pass *pass);
+/* Before long work at the registry: frees this reconcile's worker, then op_slot_acquire. */
+CC_YIELDS CC_MUST_USE int op_pass_begin_transfer(struct op_pass *pass, struct op_slots *slots, struct op_slot *ret,
+                                                 struct cc_err *err);
 /* Another reconcile after that time at the latest, whatever this one returns. */
 void op_pass_recheck_after(struct op_pass *pass, int64_t delay_ms);
 

@@ -132,7 +132,12 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
     const char *source = seed->member->vm_name, *tag = snapshot->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = {.namespace = op_pass_namespace(pass)};
-    int rc = op_stored_read(op_pass_registry(pass), source, tag, &stored, err);
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    /* Within one repository no blob is copied. */
+    int rc =
+        cc_text_equal(source, seed->vm_name) ? 0 : op_pass_begin_transfer(pass, &pass->controller->copies, &slot, err);
+    if (rc == 0)
+        rc = op_stored_read(op_pass_registry(pass), source, tag, &stored, err);
     if (rc != 0)
         return rc;
     if (!stored.manifest)

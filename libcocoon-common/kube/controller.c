@@ -1,6 +1,7 @@
 /* The controller: workers that drain a queue. contract/04 B3, B7, B10. */
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "aio/fiber.h"
 #include "aio/sync.h"
@@ -10,11 +11,18 @@
 #include "kube/work_queue_internal.h"
 #include "obs/log.h"
 
+struct worker {
+    struct controller *controller;
+    struct cc_fiber *fiber;
+    struct worker *prev, *next;
+};
+
 struct controller {
     struct cc_loop *loop;
     const struct cc_controller_options *options;
     struct cc_metric *reconcile_total, *errors_total, *seconds, *active_workers;
-    size_t active;
+    struct worker *workers;
+    size_t active, idle;
 };
 
 static const double reconcile_bounds[] = {
@@ -121,34 +129,64 @@ static void pass(struct controller *controller, const char *key) {
     clear_context(inherited);
 }
 
+static void add_worker(struct controller *controller);
+
+/* The queue decides how many keys run, so one fiber is kept waiting for the next. Surplus ones end. */
 static void work(void *arg) {
-    struct controller *controller = arg;
+    struct worker *worker = arg;
+    struct controller *controller = worker->controller;
     struct cc_work_queue *queue = controller->options->queue;
     const char *key;
 
     while (cc_work_queue_get(queue, &key, NULL) == 0) {
+        if (--controller->idle == 0)
+            add_worker(controller);
         pass(controller, key);
         cc_work_queue_done(queue, key);
+        if (controller->idle > controller->options->workers && !cc_fiber_is_canceled()) {
+            DL_DELETE(controller->workers, worker);
+            cc_fiber_detach(worker->fiber);
+            free(worker);
+            return;
+        }
+        controller->idle++;
     }
+}
+
+/* At the limit of fibers, keys wait for the workers that exist. */
+static void add_worker(struct controller *controller) {
+    char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s worker", controller->options->name);
+    struct worker *worker = CC_NEW(struct worker);
+
+    worker->controller = controller;
+    worker->fiber = cc_fiber_start(controller->loop, name, work, worker);
+    if (!worker->fiber) {
+        free(worker);
+        return;
+    }
+    DL_APPEND(controller->workers, worker);
+    controller->idle++;
 }
 
 int cc_controller_run(struct cc_loop *loop, const struct cc_controller_options *options, struct cc_err *err) {
     struct controller controller = {.loop = loop, .options = options};
-    struct cc_fiber **workers cc_cleanup(cc_free_p) = NULL;
+    struct worker *worker, *next;
     struct cc_event never = {0};
-    char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s worker", options->name);
 
     if (options->workers == 0)
         return cc_err_set(err, CC_INVALID, "%s concurrency must be at least 1, got 0", options->name);
     declare_metrics(&controller);
-    workers = cc_xcalloc(options->workers, sizeof(struct cc_fiber *));
+    cc_work_queue_set_workers(options->queue, options->workers);
     for (size_t i = 0; i < options->workers; i++)
-        workers[i] = cc_fiber_start(loop, name, work, &controller);
+        add_worker(&controller);
 
     int rc = cc_event_wait(&never, err);
-    for (size_t i = 0; i < options->workers; i++)
-        cc_fiber_cancel(workers[i]);
-    for (size_t i = 0; i < options->workers; i++)
-        cc_fiber_join(workers[i]);
+    for (worker = controller.workers; worker; worker = worker->next)
+        cc_fiber_cancel(worker->fiber);
+    for (worker = controller.workers; worker; worker = next) {
+        next = worker->next;
+        cc_fiber_join(worker->fiber);
+        free(worker);
+    }
     return rc;
 }

@@ -3,24 +3,24 @@
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
-#include <utlist.h>
 
 #include "aio/fiber.h"
 #include "aio/sync.h"
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "kube/work_queue_internal.h"
+#include "kube/lanes.h"
 
 #define BACKOFF_BASE_MS 5
 #define BACKOFF_CAP_MS 300000 /* decision 56 */
 
-enum priority { NORMAL, LOW, PRIORITIES };
+enum priority { NORMAL, LOW };
 
 /* A key is in at most one of: ready (in a list), waiting (timer armed), idle; and it may be processed at the same time,
  * then `again` stands for ready. */
 struct item {
     UT_hash_handle hh;
-    struct item *prev, *next;
+    struct cc_lane_entry entry;
     struct cc_work_queue *queue;
     struct cc_timer timer;
     enum priority priority; /* of the ready list, or of `again` */
@@ -42,9 +42,9 @@ struct cc_work_queue {
     const char *name;
     int64_t backoff_base_ms, backoff_cap_ms;
     struct item *items; /* by key */
-    struct item *ready[PRIORITIES];
-    size_t ready_count[PRIORITIES], processing_count;
-    struct cc_event available; /* set while a key is ready */
+    struct cc_lanes lanes;
+    size_t ready_count[CC_LANE_PRIORITIES], processing_count;
+    struct cc_event available; /* set while a key may start */
     struct queue_metrics metrics;
 };
 
@@ -122,6 +122,9 @@ struct cc_work_queue *cc_work_queue_new(struct cc_loop *loop, const struct cc_wo
 
 static void release(struct cc_work_queue *queue, struct item *item) {
     cc_timer_stop(queue->loop, &item->timer);
+    if (item->ready)
+        cc_lanes_remove_ready(&queue->lanes, &item->entry, item->priority);
+    cc_lanes_detach(&queue->lanes, &item->entry);
     HASH_DELETE(hh, queue->items, item);
     free(item);
 }
@@ -150,23 +153,29 @@ static struct item *find(const struct cc_work_queue *queue, const char *key) {
     return item;
 }
 
+static void update_available(struct cc_work_queue *queue) {
+    if (cc_lanes_next(&queue->lanes))
+        cc_event_set(&queue->available);
+    else
+        cc_event_clear(&queue->available);
+}
+
 static void push(struct cc_work_queue *queue, struct item *item, enum priority priority) {
     item->ready = true;
     item->priority = priority;
     item->ready_at = cc_loop_now_mono(queue->loop);
-    DL_APPEND(queue->ready[priority], item);
+    cc_lanes_add_ready(&queue->lanes, &item->entry, priority);
     queue->ready_count[priority]++;
     show_depth(queue, priority);
-    cc_event_set(&queue->available);
+    update_available(queue);
 }
 
 static void unlink_ready(struct cc_work_queue *queue, struct item *item) {
-    DL_DELETE(queue->ready[item->priority], item);
+    cc_lanes_remove_ready(&queue->lanes, &item->entry, item->priority);
     queue->ready_count[item->priority]--;
     item->ready = false;
     show_depth(queue, item->priority);
-    if (queue->ready_count[NORMAL] + queue->ready_count[LOW] == 0)
-        cc_event_clear(&queue->available);
+    update_available(queue);
 }
 
 /* Runs as soon as a worker is free; a later due time is covered by that. */
@@ -207,6 +216,7 @@ static struct item *find_or_add(struct cc_work_queue *queue, const char *key) {
     memcpy(item->key, key, length + 1);
     item->queue = queue;
     item->timer.fire = fire;
+    cc_lanes_attach(&queue->lanes, &item->entry, key);
     HASH_ADD_KEYPTR(hh, queue->items, item->key, length, item);
     return item;
 }
@@ -299,12 +309,25 @@ size_t cc_work_queue_depth(const struct cc_work_queue *queue) {
 /* --- taking
  * ----------------------------------------------------------------------------------------------------------- */
 
+void cc_work_queue_set_workers(struct cc_work_queue *queue, size_t workers) {
+    queue->lanes.workers = workers;
+    update_available(queue);
+}
+
+void cc_work_queue_move_to_background(struct cc_work_queue *queue, const char *key) {
+    struct item *item = find(queue, key);
+
+    if (item && item->processing)
+        cc_lanes_move_to_background(&queue->lanes, &item->entry);
+    update_available(queue);
+}
+
 int cc_work_queue_get(struct cc_work_queue *queue, const char **ret_key, struct cc_err *err) {
     const char *labels[2];
-    struct item *item;
+    struct cc_lane_entry *entry;
 
     /* Another worker may have been faster: look again after each wait. */
-    while (!(item = queue->ready[NORMAL] ? queue->ready[NORMAL] : queue->ready[LOW])) {
+    while (!(entry = cc_lanes_next(&queue->lanes))) {
         int rc = cc_event_wait(&queue->available, err);
 
         if (rc)
@@ -312,6 +335,8 @@ int cc_work_queue_get(struct cc_work_queue *queue, const char **ret_key, struct 
     }
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "the worker is being stopped");
+    struct item *item = cc_container_of(entry, struct item, entry);
+    cc_lanes_start(&queue->lanes, entry, item->priority);
     unlink_ready(queue, item);
     item->processing = true;
     item->is_urgent = false;
@@ -330,6 +355,8 @@ void cc_work_queue_done(struct cc_work_queue *queue, const char *key) {
     cc_assert(item && item->processing);
     item->processing = false;
     queue->processing_count--;
+    cc_lanes_finish(&queue->lanes, &item->entry);
+    update_available(queue);
     cc_metric_observe(queue->metrics.work_s, seconds_since(queue, item->started_at), labels_of(queue, labels));
     if (item->again) {
         item->again = false;

@@ -1,5 +1,7 @@
 /* Work queue of keys with per-item exponential back-off and delayed adds (04 B10, decision 56), and the controller that
- * drains it with N workers. A key is never processed twice at once; adds during processing run it again afterwards. */
+ * drains it with N workers. A key is never processed twice at once; adds during processing run it again afterwards.
+ *
+ * Namespaces take turns. One may use all N workers; N more are reserved, one each, for namespaces that have none. */
 #ifndef CC_KUBE_WORK_QUEUE_H
 #define CC_KUBE_WORK_QUEUE_H
 
@@ -11,6 +13,9 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "obs/metrics.h"
+
+#define CC_BACKGROUND_MAX 256 /* keys of one queue; each has a fiber */
+#define CC_BACKGROUND_PER_NAMESPACE_MAX 64
 
 struct cc_work_queue;
 
@@ -37,6 +42,9 @@ void cc_work_queue_add_rate_limited(struct cc_work_queue *queue, const char *key
 void cc_work_queue_forget(struct cc_work_queue *queue, const char *key);
 size_t cc_work_queue_failures(const struct cc_work_queue *queue, const char *key);
 bool cc_work_queue_is_processing(const struct cc_work_queue *queue, const char *key);
+/* For a reconcile that is about to do long work: from now on it does not count as a worker. Does nothing beyond the
+ * limits above, or for a key that is not being processed. */
+void cc_work_queue_move_to_background(struct cc_work_queue *queue, const char *key);
 /* Keys that are ready or being processed (not those that wait for a time). */
 size_t cc_work_queue_depth(const struct cc_work_queue *queue);
 

@@ -4,6 +4,8 @@
 
 #include "kube/work_queue.h"
 
+/* Makes cc_work_queue_get keep to the limits of so many workers. Without this call it has none. */
+void cc_work_queue_set_workers(struct cc_work_queue *queue, size_t workers);
 /* Ends the processing; the key runs again when it was added meanwhile. */
 void cc_work_queue_done(struct cc_work_queue *queue, const char *key);
 /* Waits for a key and marks it as being processed; *ret_key is borrowed until cc_work_queue_done. CANCELED, TIMEOUT. */

@@ -31,6 +31,8 @@ struct world {
     struct cc_mono at[64]; /* begin of each pass */
     char logged[512], context[512];
     int rc;
+    bool uses_background;
+    char order[512]; /* the first letter of each key */
 };
 
 static void log_sink(void *ctx, enum cc_log_level level, const char *message, const struct cc_log_field *fields,
@@ -60,6 +62,9 @@ static int reconcile(void *ctx, const char *key, struct cc_reconcile_result *ret
         strcat(w->context, " ");
     }
     cc_fiber_context_set("vm", key);
+    w->order[w->passes % 511] = *key;
+    if (w->uses_background)
+        cc_work_queue_move_to_background(w->queue, key);
     w->at[w->passes++ % 64] = cc_now_mono();
     w->most = ++w->running > w->most ? w->running : w->most;
     int rc = w->pass_ms > 0 ? cc_sleep_ms(w->pass_ms, err) : 0;
@@ -128,6 +133,61 @@ FIBER_TEST(controller__runs_so_many_passes_at_once) {
     ck_assert(cc_metric_value(cc_metrics_find(w.metrics, "controller_runtime_max_concurrent_reconciles"),
                               (const char *[]){"test"}) == 3);
     world_close(&w);
+}
+
+/* namespaces: one letter each. */
+static void add_keys(struct world *w, const char *namespaces, int count) {
+    for (; *namespaces; namespaces++) {
+        for (int i = 0; i < count; i++) {
+            char key[16];
+            snprintf(key, sizeof key, "%c/%d", *namespaces, i);
+            cc_work_queue_add(w->queue, key, false);
+        }
+    }
+    ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
+}
+
+FIBER_TEST(controller__takes_namespaces_in_turn) {
+    struct world w;
+
+    world_open(&w, 1);
+    add_keys(&w, "abc", 3);
+    ck_assert_str_eq(w.order, "abcabcabc");
+    world_close(&w);
+}
+
+FIBER_TEST(controller__reserves_workers_for_other_namespaces) {
+    struct world w;
+
+    world_open(&w, 2);
+    w.pass_ms = 1000;
+    add_keys(&w, "a", 5);
+    add_keys(&w, "bcd", 5);
+    ck_assert_str_eq(w.order, "aabc");
+    ck_assert_int_eq(cc_sleep_ms(20000, NULL), 0);
+    ck_assert(total(&w, "success") == 20);
+    ck_assert_int_eq(w.most, 4);
+    world_close(&w);
+}
+
+FIBER_TEST(controller__bounds_the_background) {
+    struct world w;
+
+    world_open(&w, 2);
+    w.pass_ms = 1000;
+    w.uses_background = true;
+    add_keys(&w, "a", 80);
+    ck_assert_int_eq(w.running, CC_BACKGROUND_PER_NAMESPACE_MAX + 2);
+    add_keys(&w, "bcde", 80);
+    ck_assert_int_eq(w.running, CC_BACKGROUND_MAX + 4);
+    ck_assert_int_eq(cc_sleep_ms(20000, NULL), 0);
+    ck_assert(total(&w, "success") == 400);
+
+    /* A key in the background does not run twice, and ends with the controller. */
+    add_keys(&w, "a", 10);
+    add_keys(&w, "a", 10);
+    world_close(&w);
+    ck_assert_int_eq(w.cancelled, 10);
 }
 
 FIBER_TEST(controller__backs_off_after_errors_and_logs_each_once) {
@@ -208,6 +268,9 @@ int main(void) {
     TCase *tcase = tcase_create("controller");
 
     tcase_add_test(tcase, controller__runs_so_many_passes_at_once);
+    tcase_add_test(tcase, controller__takes_namespaces_in_turn);
+    tcase_add_test(tcase, controller__reserves_workers_for_other_namespaces);
+    tcase_add_test(tcase, controller__bounds_the_background);
     tcase_add_test(tcase, controller__backs_off_after_errors_and_logs_each_once);
     tcase_add_test(tcase, controller__requeues_with_backoff_on_request);
     tcase_add_test(tcase, controller__stops_with_its_passes);

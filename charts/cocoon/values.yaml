@@ -156,6 +156,9 @@ admission:
   policies: auto
   # Users that may create cocoon pods besides the operator of this release.
   podCreators: []
+  # An agent whose token names a host may write only the virtual Node <namePrefix><host><nameSuffix> and its pods. Turn this
+  # off if a DaemonSet of your own names its Nodes differently; each agent may then write all virtual Nodes.
+  bindAgentsToHosts: true
   # Refuse to scale down Deployments and StatefulSets whose pods run on cocoon nodes by `kubectl scale` too. The API server
   # then keeps a cache of these two kinds.
   scaleSubresource: true

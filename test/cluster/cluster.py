@@ -357,6 +357,7 @@ class Cluster:
     def add_node(self, **environment):
         node = Node(self, len(self.nodes) + 1)
         node.vk.env.update(environment)
+        node.name = node.vk.env["VK_NODE_NAME"]
         self.nodes.append(node)
         node.start()
         wait(f"node {node.name} Ready", 30, lambda: self.node_is_ready(node.name))

@@ -81,6 +81,18 @@ class User(Account):
              lambda: self.api.must("GET", f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{namespace}/cocoonsets"))
 
 
+def attempt(account, method, path, body=None):
+    """A dry run, which passes through admission. A patch is a merge patch, or a JSON patch if it is a list."""
+    form = "json" if method != "PATCH" else "json-patch+json" if isinstance(body, list) else "merge-patch+json"
+    return account.api.call(method, path + "?dryRun=All", body, "application/" + form)
+
+
+def allowed(response):
+    status, body = response
+    if status >= 300:
+        raise Mismatch(f"the request was refused: {status} {body['message']}")
+
+
 def refusal(response):
     """The message with which a policy refused a request. `response` is the result of Api.call."""
     status, body = response
@@ -99,11 +111,11 @@ class TenantCluster(SharedCluster):
         install_roles(self)
         if self.has_policies:
             install_policies(self, *self.settings)
-        self.agent = Account(self, NODES, "vk-cocoon")
+        self.agent, self.as_operator = Account(self, NODES, "vk-cocoon"), Account(self, SYSTEM, "cocoon-operator")
 
     def start_daemons(self):
         usual = self.env
-        self.env = dict(usual, KUBECONFIG=str(Account(self, SYSTEM, "cocoon-operator").kubeconfig))
+        self.env = dict(usual, KUBECONFIG=str(self.as_operator.kubeconfig))
         try:
             super().start_daemons()
         finally:

@@ -77,8 +77,8 @@ class Space:
             spec['toolboxes'] = toolboxes
         return self.create('CocoonSet', name or f's{self.count}', spec)
 
-    def pod(self, name, user, owner=None, gated=True, annotated=False):
-        spec = {'containers': [{'name': 'agent', 'image': 'x'}]}
+    def pod(self, name, user, owner=None, gated=True, annotated=False, **spec):
+        spec['containers'] = [{'name': 'agent', 'image': 'x'}]
         if gated:
             spec['tolerations'] = [{'key': KEY, 'operator': 'Exists'}]
         metadata = {'annotations': {'vm.cocoonstack.io/name': 'vk-x'}} if annotated else {}
@@ -87,8 +87,8 @@ class Space:
             metadata['ownerReferences'] = [{'apiVersion': version, 'kind': kind, 'name': 'demo', 'uid': '1'}]
         return self.create('Pod', name, spec, user, **metadata)
 
-    def workload(self, kind, name, replicas, gated=True):
-        template = {'metadata': {'labels': {'a': name}}, 'spec': {'containers': [{'name': 'c', 'image': 'x'}]}}
+    def workload(self, kind, name, replicas, gated=True, **pod):
+        template = {'metadata': {'labels': {'a': name}}, 'spec': {'containers': [{'name': 'c', 'image': 'x'}], **pod}}
         if gated:
             template['spec']['tolerations'] = [{'key': KEY, 'operator': 'Exists'}]
         spec = {'replicas': replicas, 'selector': {'matchLabels': {'a': name}}, 'template': template}
@@ -398,7 +398,7 @@ def nobody_slips_in_later(s):
 
 @case('01-10.7.19')
 def the_node_agent_annotates(s):
-    allowed(s.pod('p', OPERATOR, owner=('CocoonSet', f'{GROUP}/v1'), annotated=True))
+    allowed(s.pod('p', OPERATOR, owner=('CocoonSet', f'{GROUP}/v1'), annotated=True, nodeName='host-cocoon'))
     allowed(s.merge('Pod', 'p', {'metadata': {'annotations': {'vm.cocoonstack.io/id': '7'}}}, AGENT))
 
 

@@ -19,6 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cluster import REPO, Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait  # noqa: E402
 from kubelet_suite import tools  # noqa: E402
 from scenario import Scenario, describe_failure, expect  # noqa: E402
+from writers import ROWS, TABLE  # noqa: E402
 
 CHART = REPO / "charts/cocoon"
 EXAMPLES = sorted((CHART / "examples").glob("*.yaml"))
@@ -48,6 +49,10 @@ UNUSED = {
     (AGENT, "nodes", "list"): "peers (decisions 26, 68)",
     (AGENT, "nodes", "watch"): "the same",
 }
+# Strings in the source that look like a label or annotation and are neither: taints, a signer, and so on.
+NOT_KEYS = {"virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
+            "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
+            "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/"}
 
 
 def helm(*words, check=True, env=None):
@@ -152,6 +157,37 @@ class Suite:
         expect("changed", present("clusterId=a", *(f"node.{name}=false" for name in names)),
                ["VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID"])
 
+    def test_the_table_of_writers_is_complete(self):
+        expect("the chart's copy of the table is current", (CHART / "files/writers.txt").read_text() == TABLE.read_text(), True)
+        expect("rows with the same key", len(ROWS) - len({row[:3] for row in ROWS}), 0)
+        expect("malformed rows", [row for row in ROWS if not re.fullmatch(
+            r"(field|label|annotation) (user|operator|node|admin|kubernetes) (|remove|restore|=\w+)",
+            f"{row.place} {row.writer} {row.users}")], [])
+        source = "".join(path.read_text() for top in ("libcocoon-common", "cocoon-operator", "vk-cocoon")
+                         for path in (REPO / top).rglob("*.[ch]"))
+        named = {key for key in re.findall(r'"((?:[a-z0-9-]+\.)+(?:io|sh|com)/[\w.-]*)"', source)
+                 if not re.search(r"/(v1\w*|finalizer)$", key)}
+        keys = {row.key for row in ROWS if row.place != "field"}
+        expect(f"keys in the source that {TABLE.name} lacks", sorted(named - keys - NOT_KEYS), [])
+        selectors = (CHART / "values.yaml").read_text()
+        expect("rows that nothing uses", sorted(key for key in keys if f'"{key}"' not in source and key not in selectors), [])
+        decoded = {f"spec.{name}" for name in re.findall(r'\(spec, "(\w+)"', (REPO / "libcocoon-common/api/pod.c").read_text())}
+        expect("fields of pods that the table lacks", sorted(decoded - {row.key for row in ROWS if row.kind == "Pod"}), [])
+        offered = (REPO / "docs/api-reference.md").read_text().split("### Set by you")[1].split("###")[0]
+        expect("annotations that the reference offers to users", sorted(re.findall(r"^\| (\w+) \| `(\S+)`", offered, re.M)),
+               sorted((row.kind, row.key) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
+
+    def test_agents_are_bound_to_the_name_that_they_use(self):
+        def bound_to(setting):
+            text = helm("template", "c", CHART, "--set", f"registry.url=none,admission.policies=on,{setting}",
+                        "--show-only=templates/admission-node-agent.yaml").stdout
+            return re.search(r'"(\S*)"\.replace', text).group(1) if "kubernetes.io/node-name" in text else None
+        renamed = "node.extraEnv[0].name=VK_NODE_NAME,node.extraEnv[0].value="
+        for setting, name in (("admission.bindAgentsToHosts=null", "$(HOST_NODE_NAME)-cocoon"), ("admission.bindAgentsToHosts=false", None),
+                              ("node.namePrefix=vm-,node.nameSuffix=", "vm-$(HOST_NODE_NAME)"),
+                              (renamed + "$(HOST_NODE_NAME).vm", "$(HOST_NODE_NAME).vm"), (renamed + "$(VK_NODE_IP)", None)):
+            expect(setting, bound_to(setting), name)
+
     def test_alerts_and_dashboard_use_what_the_daemons_export(self):
         """Names, and the values of labels, by docs/observability.md, which is held to the source."""
         rows = {}
@@ -197,7 +233,7 @@ class Suite:
         expect("node name", env["VK_NODE_NAME"], "$(HOST_NODE_NAME)-cocoon")
         c.kubectl("delete", "node", "host-1")
         policies = [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]]
-        expect("policies", len([p for p in policies if "cocoonstack" in p]), 10)
+        expect("policies", len([p for p in policies if "cocoonstack" in p]), 20)
         expect("warnings of the type checker", [p["metadata"]["name"] for p in c.get("validatingadmissionpolicies")["items"]
                                                if p.get("status", {}).get("typeChecking", {}).get("expressionWarnings")], [])
 
@@ -405,7 +441,8 @@ class Suite:
 
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
-OFFLINE = ("test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
+OFFLINE = ("test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
+           "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
            "test_values_turn_the_handling_of_hosts_off",
            "test_alerts_and_dashboard_use_what_the_daemons_export", "test_wrong_values_fail_with_the_schemas_words")
 

@@ -1,7 +1,7 @@
 {{- if include "cocoon.admission.enabled" . }}
 {{- $creators := uniq (concat (list (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) .Values.admission.podCreators) -}}
-# Only the operator creates pods for cocoon nodes, and only for a CocoonSet (contract/01 9.4). Updates of such a pod are
-# not restricted: the operator and the node agent annotate it.
+# Only the operator creates pods for cocoon nodes, and only for a CocoonSet (contract/01 9.4). admission-writers.yaml
+# checks the updates of such a pod.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -33,6 +33,7 @@ metadata:
   name: vk-cocoon
   labels: {{- include "cocoon.node.labels" . | nindent 4 }}
 rules:
+# admission-node-agent.yaml limits each right to write to what belongs to one host.
 # Creates, reads and patches its Node (decision 69). list, watch: to learn which addresses are
 # cocoon nodes and may fetch snapshots (decisions 26, 68).
 - apiGroups: [""]

@@ -114,6 +114,9 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets, cocoonhibernations, cocoonsnapshots]
   verbs: [get, list, watch, create, update, patch, delete]
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonsets/scale]
+  verbs: [get, update, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

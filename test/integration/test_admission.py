@@ -442,6 +442,43 @@ def scaling_by_the_subresource(s):
         assert s.scale(kind, 'missing', 2)[0] == 404
 
 
+def requiring(*terms):
+    """A node affinity. Each term is (key, operator, value)."""
+    return {'nodeAffinity': {'requiredDuringSchedulingIgnoredDuringExecution': {'nodeSelectorTerms': [
+        {'matchExpressions': [{'key': key, 'operator': operator, 'values': [value]}]} for key, operator, value in terms]}}}
+
+
+@case()
+def workloads_of_other_providers_are_left_alone(s):
+    every_provider = {'tolerations': [{'key': KEY, 'operator': 'Exists'}]}
+    virtual = {'kubernetes.io/role': 'agent', 'type': 'virtual-kubelet'}
+    others = [{'tolerations': [{'key': KEY, 'value': 'elsewhere'}]},
+              {'tolerations': [{'key': KEY, 'operator': 'Exists', 'effect': 'NoExecute'}]},
+              {**every_provider, 'nodeSelector': {**virtual, 'kubernetes.io/os': 'linux'}},
+              {**every_provider, 'nodeSelector': {'type': 'edge'}},
+              {**every_provider, 'affinity': requiring(('type', 'NotIn', 'virtual-kubelet'), ('example.com/site', 'In', 'a'))}]
+    ours = [{'tolerations': [{'key': KEY, 'value': 'elsewhere'}, {'key': KEY, 'value': 'cocoon', 'effect': 'NoSchedule'}]},
+            {**every_provider, 'nodeSelector': {**virtual, 'cocoonstack.io/pool': 'default'}},
+            {**every_provider, 'affinity': requiring(('type', 'In', 'virtual-kubelet'), ('example.com/site', 'In', 'a'))}]
+    for kind in ('Deployment', 'StatefulSet'):
+        for number, pod in enumerate(others):
+            allowed(s.workload(kind, f'other-{number}', 5, gated=False, **pod))
+        for number, pod in enumerate(ours):
+            name = f'ours-{number}'
+            allowed(s.workload(kind, name, 5, gated=False, **pod))
+            denied(s.merge(kind, name, {'spec': {'replicas': 2}}), blocked(s, kind, name, 5, 2))
+        # Once the server's cache has the last workload, it has them all.
+        until_denied(lambda: s.merge(kind, f'{name}/scale?dryRun=All', {'spec': {'replicas': 2}}), blocked(s, 'Scale', name, 5, 2))
+        for number in range(len(others)):
+            allowed(s.merge(kind, f'other-{number}', {'spec': {'replicas': 2}}))
+            allowed(s.scale(kind, f'other-{number}', 0))
+    for number, pod in enumerate(others):
+        allowed(s.pod(f'other-{number}', 'somebody', gated=False, **pod))
+        denied(s.pod('named', 'somebody', gated=False, annotated=True, **pod), MANAGED)
+    for pod in ours:
+        denied(s.pod('ours', 'somebody', gated=False, **pod), MANAGED)
+
+
 @case('01-10.7.22')
 def workloads_may_be_made(s):
     allowed(s.workload('Deployment', 'a', 1))

@@ -141,12 +141,31 @@ namespaceSelector:
     values: {{ uniq (concat $own .Values.admission.excludedNamespaces) | toJson }}
 {{- end }}
 
-{{/* CEL: does this pod (template) belong onto a cocoon node? */}}
+{{/* CEL: does this pod (template) belong onto a cocoon node? Other providers use the same taint key, and their pods often
+     tolerate all its values: those are told apart by the nodes that they select. */}}
 {{- define "cocoon.cel.tolerates" -}}
-(has({{ . }}.spec.tolerations) && {{ . }}.spec.tolerations.exists(t, has(t.key) && t.key == 'virtual-kubelet.io/provider'))
+{{ include "cocoon.cel.tolerates.lines" . | replace "\n" " " }}
+{{- end }}
+{{- define "cocoon.cel.tolerates.lines" -}}
+({{ . }}.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider' &&
+(t.?operator.orValue('') == 'Exists' || t.?value.orValue('') == 'cocoon') && t.?effect.orValue('') in ['', 'NoSchedule']) &&
+({{ include "cocoon.cel.hasVmName" . }} || !{{ include "cocoon.cel.selectsOtherNodes" . }}))
+{{- end }}
+{{- define "cocoon.cel.hasVmName" -}}
+('vm.cocoonstack.io/name' in {{ . }}.?metadata.?annotations.orValue({}))
+{{- end }}
+{{/* CEL: does it require a label that vk-cocoon does not give its Node, or a type other than virtual-kubelet? */}}
+{{- define "cocoon.cel.selectsOtherNodes" -}}
+{{- $ours := "'cocoon|^kubernetes[.]io/(role|hostname)$'" -}}
+({{ . }}.spec.?nodeSelector.orValue({}).exists(k,
+k == 'type' ? {{ . }}.spec.nodeSelector[k] != 'virtual-kubelet' : !k.matches({{ $ours }})) ||
+[{{ . }}.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([])].all(terms,
+size(terms) > 0 && terms.all(term, term.?matchExpressions.orValue([]).exists(e,
+e.key == 'type' ? e.operator == ('virtual-kubelet' in e.?values.orValue([]) ? 'NotIn' : 'In') :
+e.operator in ['In', 'Exists'] && !e.key.matches({{ $ours }})))))
 {{- end }}
 {{- define "cocoon.cel.gated" -}}
-({{ include "cocoon.cel.tolerates" . }} || (has({{ . }}.metadata.annotations) && 'vm.cocoonstack.io/name' in {{ . }}.metadata.annotations))
+({{ include "cocoon.cel.hasVmName" . }} || {{ include "cocoon.cel.tolerates" . }})
 {{- end }}
 
 {{/* CEL: the string fields of an agent or a toolbox, "" where absent. Arguments: the map, its path. */}}

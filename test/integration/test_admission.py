@@ -6,7 +6,7 @@ usage: test/integration/test_admission.py [-k NAME]       (from the root of the 
 The CRDs are installed without their enums and bounds, so that the policies are what denies. Users are impersonated. Each
 case appends the contract's test vectors that it has proved to $CC_VECTORS_LOG (default build/vectors.log).
 """
-import contextlib, copy, http.client, json, os, pathlib, shutil, ssl, subprocess, sys, tempfile, time, traceback
+import copy, http.client, json, os, pathlib, shutil, ssl, subprocess, sys, tempfile, time, traceback
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 GROUP = 'cocoonset.cocoonstack.io'
@@ -126,8 +126,8 @@ def M2(path, image):
     return f'{path}.image "{image}" must be repo[:tag] when mode is clone (no registry port or digest)'
 
 
-def A1(space, path, pod, characters, maximum='46 to reserve the hibernate import suffix'):
-    return f'{path} derives VM name "vk-{space.name}-{pod}-<hash>" ({characters} characters); maximum is {maximum}'
+LONG_SET = 'metadata.name must have at most 63 characters, since pods have it as a label'
+LONG_TOOLBOX = 'spec.toolboxes[0].name must have at most 39 characters, since it is part of the VM name'
 
 
 @case('01-10.7.1')
@@ -254,53 +254,25 @@ SMALL = {'agent': sized('256Mi', storage='5Gi'),
 
 @case('01-10.7.8')
 def a_static_toolbox_that_becomes_a_vm(s):
-    name = 'x' * 40
+    name = 'x' * 41
     allowed(s.set({'image': 'i'}, [{'name': name, 'mode': 'static', 'staticIP': '1.2.3.4', 'staticVMID': 'q'}], name='demo'))
     patch = {'spec': {'toolboxes': [{'name': name, 'mode': 'run', 'image': 'i'}]}}
-    denied_set(s.merge('CocoonSet', 'demo', patch), A1(s, 'spec.toolboxes[0]', f'demo-{name}', 7 + 4 + 40 + 12))
+    denied_set(s.merge('CocoonSet', 'demo', patch), LONG_TOOLBOX)
 
 
-@case()
-def the_name_budget_holds_through_scale(s):
-    def too_long(name, replicas, characters, maximum):
-        return (f'cocoon-webhook: invalid CocoonSet scale: {replicas} replicas derive VM name "vk-{s.name}-{name}-{replicas}-<hash>" '
-                f'({characters} characters); maximum is {maximum}. Use fewer replicas or a shorter name')
-    linux, macos = 'a' * 26, 'b' * 42
-    allowed(s.set({'image': 'i'}, name=linux))
-    allowed(s.set({'image': 'i', 'os': 'macos', 'mode': 'run'}, name=macos))
-    with scale_subresource(s.api, s.path('CocoonSet', linux)):
-        allowed(s.scale('CocoonSet', linux, 9))
-        denied(s.scale('CocoonSet', linux, 10), too_long(linux, 10, 47, 46))
-        allowed(s.scale('CocoonSet', linux, 0))
-        allowed(s.scale('CocoonSet', macos, 99))
-        denied(s.scale('CocoonSet', macos, 100), too_long(macos, 100, 64, 63))
-
-
-@case('01-10.7.9')
-def the_name_budget_of_slot_0(s):
-    allowed(s.set({'image': 'i'}, name='a' * 26))
-    denied_set(s.set({'image': 'i'}, name='a' * 27), A1(s, 'spec.agent', 'a' * 27 + '-0', 47))
-    denied_set(s.set({'image': 'i'}, name='a.' * 13 + 'a'), A1(s, 'spec.agent', 'a-' * 13 + 'a-0', 47))
-
-
-@case('01-10.7.10')
-def the_name_budget_of_the_last_slot(s):
-    allowed(s.set({'image': 'i', 'replicas': 9}, name='a' * 26))
-    denied_set(s.set({'image': 'i', 'replicas': 10}, name='b' * 26), A1(s, 'spec.agent', 'b' * 26 + '-10', 47))
-
-
-@case('01-10.7.11')
-def macos_has_a_larger_budget(s):
-    agent = {'image': 'i', 'os': 'macos', 'mode': 'run'}
-    allowed(s.set(agent, name='a' * 43))
-    denied_set(s.set(agent, name='a' * 44), A1(s, 'spec.agent', 'a' * 44 + '-0', 64, '63'))
+@case('01-10.7.9', '01-10.7.10', '01-10.7.11')
+def the_name_of_a_set_fits_a_label(s):
+    for letter, agent in (('a', {}), ('b', {'replicas': 10}), ('c', {'os': 'macos', 'mode': 'run'})):
+        allowed(s.set({'image': 'i', **agent}, name=letter * 63))
+        denied_set(s.set({'image': 'i', **agent}, name=letter * 64), LONG_SET)
 
 
 @case('01-10.7.12')
 def the_name_budget_of_a_toolbox(s):
-    allowed(s.set({'image': 'i'}, [{'name': 't' * 23, 'image': 'i'}], name='demo'))
-    denied_set(s.set({'image': 'i'}, [{'name': 't' * 24, 'image': 'i'}], name='deme'),
-               A1(s, 'spec.toolboxes[0]', 'deme-' + 't' * 24, 47))
+    """A VM name of up to 63 characters is not shortened, and so may have more of it."""
+    for name, longest in (('a' * 63, 39), ('b', 43)):
+        denied_set(s.set({'image': 'i'}, [{'name': 't' * (longest + 1), 'image': 'i'}], name=name), LONG_TOOLBOX)
+        allowed(s.set({'image': 'i'}, [{'name': 't' * longest, 'image': 'i'}], name=name))
 
 
 @case('01-10.7.13')
@@ -562,31 +534,6 @@ def only_the_operator_names_the_members_of_a_snapshot(s):
     denied(annotate('checkpoint', {MEMBERS: '[1]'}), NOT_THE_OPERATOR)
 
 
-@contextlib.contextmanager
-def scale_subresource(api, path):
-    """Only meanwhile, since it bounds replicas before any policy does. `path` is that of a set."""
-    def is_bounded():
-        # Not a request for /scale: the server routes that by the new definition before it has replaced its storage, and panics.
-        status, answer = api.call('PATCH', path + '?dryRun=All', {'spec': {'agent': {'replicas': -1}}},
-                                  content='application/merge-patch+json')
-        assert status in (403, 422), (status, answer)
-        return 'should be a non-negative integer' in answer['message']
-
-    def switch(operation):
-        patch = [{**operation, 'path': '/spec/versions/0/subresources/scale'}]
-        allowed(api.call('PATCH', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.{GROUP}', patch,
-                         content='application/json-patch+json'))
-        patience = time.monotonic() + 60
-        while is_bounded() != (operation['op'] == 'add'):
-            assert time.monotonic() < patience, operation
-            time.sleep(0.1)
-    switch({'op': 'add', 'value': api.scale})
-    try:
-        yield
-    finally:
-        switch({'op': 'remove'})
-
-
 def relaxed(node):
     """A schema without enums and bounds."""
     if isinstance(node, list):
@@ -604,8 +551,7 @@ def install(api, kubectl):
                               capture_output=True, text=True).stdout
         crd = json.loads(text)
         version = crd['spec']['versions'][0]
-        if 'scale' in version['subresources']:
-            api.scale = version['subresources'].pop('scale')
+        version['subresources'].pop('scale', None)  # it bounds replicas before any policy does
         schema = version['schema']['openAPIV3Schema']
         schema['properties']['spec'] = relaxed(schema['properties']['spec'])
         status, answer = api.call('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', crd)

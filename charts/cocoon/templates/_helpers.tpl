@@ -197,14 +197,6 @@ e.operator in ['In', 'Exists'] && !e.key.matches({{ $ours }})))))
 ((t.mode == '' ? '{{ . }}' : t.mode) == 'clone' && t.image != '' && !t.image.matches(variables.reference) ?
  [t.p + '.image "' + t.image + '" must be repo[:tag] when mode is clone (no registry port or digest)'] : [])
 {{- end }}
-{{/* A1 and T7: the length of the VM name of pod <set>-<suffix>. Arguments: item, suffix. A hash cannot be computed here. */}}
-{{- define "cocoon.cel.budget" -}}
-{{- $t := index . 0 -}}{{- $suffix := index . 1 -}}
-(size(variables.prefix) + size({{ $suffix }}) + 7 > ({{ $t }}.os == 'macos' ? 63 : 46) ?
- [{{ $t }}.p + ' derives VM name "' + (variables.prefix + {{ $suffix }}).replace('.', '-') + '-<hash>" (' +
-  string(size(variables.prefix) + size({{ $suffix }}) + 7) + ' characters); maximum is ' +
-  ({{ $t }}.os == 'macos' ? '63' : '46 to reserve the hibernate import suffix')] : [])
-{{- end }}
 {{/* CEL: the bytes of a quantity of t, 0.0 where it is absent or malformed. The argument is its path, e.g. "storage".
      A long exponent is not parsed, since that takes time. */}}
 {{- define "cocoon.cel.bytes" -}}

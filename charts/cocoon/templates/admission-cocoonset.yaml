@@ -43,7 +43,7 @@ spec:
   - {name: names, expression: "variables.items.map(t, t.name)"}
   - name: agentViolations
     expression: >-
-      {{- include "cocoon.cel.budget" (list "variables.agentItem" "string(variables.replicas > 0 ? variables.replicas : 0)") | nindent 6 }} +
+      (size(object.metadata.name) > 63 ? ['metadata.name must have at most 63 characters, since pods have it as a label'] : []) +
       (variables.agentItem.image == '' ? ['spec.agent.image is required'] : []) +
       (variables.replicas < 0 ? ['spec.agent.replicas must be >= 0, got ' + string(variables.replicas)] : []) +
       (variables.agentItem.mode in ['', 'clone', 'run'] ? [] :
@@ -74,7 +74,8 @@ spec:
       (t.staticIP == '' ? [t.p + '.staticIP is required when mode=static'] : []) +
       (t.staticVMID == '' ? [t.p + '.staticVMID is required when mode=static'] : []) +
       {{- include "cocoon.cel.V2" . | nindent 6 }} :
-      {{- include "cocoon.cel.budget" (list "t" "t.name") | nindent 6 }} +
+      (size(t.name) > 39 && size(variables.prefix) + size(t.name) + 7 > 63 ?
+       [t.p + '.name must have at most 39 characters, since it is part of the VM name'] : []) +
       (t.image == '' ? [t.p + '.image is required when mode is run or clone'] : []) +
       {{- include "cocoon.cel.V1" . | nindent 6 }} +
       {{- include "cocoon.cel.V2" . | nindent 6 }} +
@@ -122,45 +123,5 @@ metadata:
   labels: {{- include "cocoon.labels" . | nindent 4 }}
 spec:
   policyName: cocoonsets.validate.cocoonstack.io
-  validationActions: [Deny]
----
-# The scale subresource passes the schema's rules, but not the policy above, whose limit on VM names depends on replicas.
-# A Scale does not show the guest's OS: only a set whose names are already beyond 46 characters gets the limit of macOS.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: cocoonsets.scale.cocoonstack.io
-  labels: {{- include "cocoon.labels" . | nindent 4 }}
-spec:
-  failurePolicy: Fail
-  matchConstraints:
-    resourceRules:
-    - apiGroups: [cocoonset.cocoonstack.io]
-      apiVersions: [v1]
-      operations: [UPDATE]
-      resources: [cocoonsets/scale]
-      scope: Namespaced
-  variables:
-  - {name: replicas, expression: "string(has(object.spec.replicas) ? object.spec.replicas : 0)"}
-  - {name: oldReplicas, expression: "string(has(oldObject.spec.replicas) ? oldObject.spec.replicas : 0)"}
-  - {name: prefix, expression: "'vk-' + request.namespace + '-' + request.name + '-'"}
-  - {name: length, expression: "size(variables.prefix) + size(variables.replicas) + 7"}
-  - {name: oldLength, expression: "size(variables.prefix) + size(variables.oldReplicas) + 7"}
-  - {name: maximum, expression: "variables.oldLength > 46 ? 63 : 46"}
-  validations:
-  - expression: variables.length <= variables.maximum || variables.length <= variables.oldLength
-    messageExpression: >-
-      'cocoon-webhook: invalid CocoonSet scale: ' + variables.replicas + ' replicas derive VM name "' +
-      (variables.prefix + variables.replicas).replace('.', '-') + '-<hash>" (' + string(variables.length) +
-      ' characters); maximum is ' + string(variables.maximum) + '. Use fewer replicas or a shorter name'
-    reason: Forbidden
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: cocoonsets.scale.cocoonstack.io
-  labels: {{- include "cocoon.labels" . | nindent 4 }}
-spec:
-  policyName: cocoonsets.scale.cocoonstack.io
   validationActions: [Deny]
 {{- end }}

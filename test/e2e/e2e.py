@@ -103,6 +103,21 @@ class Walk:
         for program in ("cocoon-operator", "vk-cocoon"):
             say(f"  {program}: {', '.join(f'{kib / 1024:.1f} MiB' for kib in self.resident(program))} resident")
 
+    def the_agents_token(self):
+        """Neither a token of the agent's pod nor an unbound one can write what is the real kubelet's."""
+        m = self.machine
+        agent, operator = (self.pods_of(namespace)[0]["metadata"]["name"] for namespace in ("cocoon-node", "cocoon-system"))
+        for binding, limit in ((["--bound-object-kind=Pod", f"--bound-object-name={agent}"], m.nodes[0].name), ([], "of cocoon")):
+            token = m.kubectl("create", "token", "vk-cocoon", "-n", "cocoon-node", *binding).strip()
+            lease = m.get("lease", HOST, "-n", "kube-node-lease")
+            del lease["metadata"]["resourceVersion"]
+            for words in (["label", "node", HOST, "a=b"], ["annotate", "pod", operator, "-n", "cocoon-system", "a=b"], ["replace", "-f", "-"]):
+                def is_refused():
+                    error = subprocess.run(["kubectl", f"--token={token}", *words, "--dry-run=server", "--field-manager=probe"],
+                                           env=m.env, input=json.dumps(lease), capture_output=True, text=True).stderr
+                    return "a node agent may write only" in error and limit in error
+                wait(f"kubectl {' '.join(words)} is refused", 5, is_refused)  # a renewal of the Lease may conflict first
+
     def examples(self):
         """All of examples/ are admitted; those that the simulated host can run do run."""
         m = self.machine
@@ -292,6 +307,8 @@ class Walk:
             used.add((record["user"]["username"].rsplit(":", 1)[1], record["verb"], reference.get("resource", "")))
             # Other 403s are the cluster's affairs: no new pods in a namespace that is being deleted.
             if (record.get("annotations", {}).get("authorization.k8s.io/decision") == "forbid"
+                    or (" denied request: " in record.get("responseStatus", {}).get("message", "")
+                        and "fieldManager=probe" not in record["requestURI"])
                     or record.get("responseStatus", {}).get("code") == 401):
                 moment = datetime.datetime.fromisoformat(record["requestReceivedTimestamp"].replace("Z", "+00:00")).timestamp()
                 is_expected = reference.get("resource") in ("leases", "events") or (
@@ -305,7 +322,7 @@ class Walk:
         say(f"  {count} requests of the chart's accounts, none denied")
 
 
-STAGES = ("install", "main_job", "examples", "upgrade_of_the_schema", "agent_restarts", "the_host_shuts_down",
+STAGES = ("install", "main_job", "the_agents_token", "examples", "upgrade_of_the_schema", "agent_restarts", "the_host_shuts_down",
           "the_host_is_drained", "operator_restarts_amid_a_suspend",
           "a_node_without_the_binary", "a_missing_secret", "uninstall", "install_again", "incremental_snapshots",
           "wake_on_a_connection", "no_request_was_denied")

@@ -33,6 +33,7 @@ static const struct cc_api_field AGENT_FIELDS[] = {
     {"mode", CC_API_TEXT, offsetof(struct cc_agent_spec, mode)},
     {"envFrom", CC_API_ENV_FROM, offsetof(struct cc_agent_spec, env_from)},
     {"env", CC_API_ENV, offsetof(struct cc_agent_spec, env)},
+    {"expandEnv", CC_API_BOOL, offsetof(struct cc_agent_spec, expands_env)},
     {"serviceAccountName", CC_API_TEXT, offsetof(struct cc_agent_spec, service_account)},
 };
 /* contract/01 2.3 */

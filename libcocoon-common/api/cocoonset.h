@@ -26,6 +26,7 @@ struct cc_agent_spec {
     const char *image, *mode;
     const char *env_from; /* canonical JSON, "[]" when absent */
     const char *env;      /* the same */
+    bool expands_env;
     const char *service_account;
     struct cc_vm_options vm;
 };
@@ -106,9 +107,15 @@ struct cc_idle_spec {
     int64_t suspend_after_s; /* 0 = off */
     int64_t cpu_millis, network_bytes_per_s;
 };
+enum cc_time_form {
+    CC_TIME_PLAIN,
+    CC_TIME_UNUSUAL,    /* valid, but 0.2.0 ignored it */
+    CC_TIME_UNREADABLE, /* only its date and time of day count, as UTC; without those it has passed */
+};
 struct cc_expiry_spec {
     struct cc_wall time; /* not set = never */
     bool deletes;
+    enum cc_time_form form;
 };
 /* cc_cocoonset_status_patch leaves these alone too. */
 struct cc_activity_status {
@@ -146,7 +153,10 @@ struct cc_cocoonset {
     struct cc_checkpoint_spec checkpoints;
     struct cc_restore_status origin_status, restore_status; /* status.fromSnapshot and status.restore */
     struct cc_idle_spec idle;
-    struct cc_expiry_spec expiry; /* spec.lifecycle */
+    struct cc_expiry_spec expiry;        /* spec.lifecycle */
+    struct cc_expiry_spec expiry_status; /* status.expiry */
+    bool idle_counts_connections;        /* spec.idle has no networkThreshold */
+    struct cc_strlist unreadable;        /* a message for each value of the spec that cannot be read */
     struct cc_activity_status activity;
     struct cc_service service;
 };

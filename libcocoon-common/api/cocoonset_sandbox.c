@@ -71,8 +71,9 @@ void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struc
     const json_t *lifecycle = cc_json_member(spec, "lifecycle");
 
     decode_idle(cc_json_member(spec, "idle"), arena, &set->idle);
-    set->expiry = (struct cc_expiry_spec){cc_api_time(lifecycle, "shutdownTime"),
-                                          cc_text_equal(cc_json_text(lifecycle, "shutdownPolicy"), "Delete")};
+    set->expiry =
+        (struct cc_expiry_spec){cc_api_time(lifecycle, "shutdownTime"),
+                                cc_text_equal(cc_json_text(lifecycle, "shutdownPolicy"), "Delete"), CC_TIME_PLAIN};
     set->activity =
         (struct cc_activity_status){cc_api_text(status, "suspendReason", arena),
                                     cc_api_text(status, "wakeRequest", arena), cc_api_time(status, "lastActivityTime")};

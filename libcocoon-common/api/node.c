@@ -45,9 +45,15 @@ int cc_node_decode(const json_t *json, struct cc_object **ret, struct cc_err *er
     node->unschedulable = cc_json_bool(cc_json_member(json, "spec"), "unschedulable");
     const json_t *taints = cc_json_path(json, "spec", "taints", NULL);
 
-    for (size_t i = 0; i < json_array_size(taints); i++)
-        node->is_out_of_service |=
-            cc_text_equal(cc_json_text(json_array_get(taints, i), "key"), "node.kubernetes.io/out-of-service");
+    for (size_t i = 0; i < json_array_size(taints); i++) {
+        const char *key = cc_json_text(json_array_get(taints, i), "key");
+
+        node->is_out_of_service |= cc_text_equal(key, "node.kubernetes.io/out-of-service");
+        /* The second is Karpenter's before v1. */
+        node->is_disrupted |= cc_text_equal(key, "karpenter.sh/disrupted") ||
+                              cc_text_equal(key, "karpenter.sh/disruption") ||
+                              cc_text_equal(key, "ToBeDeletedByClusterAutoscaler");
+    }
     node->provider_id = cc_json_text_dup(cc_json_member(json, "spec"), "providerID", arena);
     node->kubelet_version = cc_json_text_dup(cc_json_member(status, "nodeInfo"), "kubeletVersion", arena);
     *ret = &node->base;

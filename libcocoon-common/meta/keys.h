@@ -74,6 +74,8 @@
 #define CC_KEY_STATE_LOSS "vm.cocoonstack.io/state-loss"
 /* Written by the node: whether the guest has the variables of its pod (meta/env_report.h). */
 #define CC_KEY_ENVIRONMENT "vm.cocoonstack.io/environment"
+/* Written with the pod: $(NAME) in the values of its env is expanded. */
+#define CC_KEY_EXPAND_ENV "vm.cocoonstack.io/expand-env"
 
 /* Written by the operator, one annotation for each request: the rest of the key is the tag that the node is to push a
  * snapshot of the running guest to, and the value is the id of that VM. */
@@ -101,6 +103,8 @@
 #define CC_KEY_IDLE_POLICY "cocoonset.cocoonstack.io/idle-policy"
 #define CC_KEY_HIBERNATE_IF_IDLE "vm.cocoonstack.io/hibernate-if-idle"
 #define CC_KEY_ACTIVITY "vm.cocoonstack.io/activity"
+/* Written by the operator: any data on a connection is use. Older nodes would refuse a longer idle policy. */
+#define CC_KEY_IDLE_CONNECTIONS "cocoonset.cocoonstack.io/idle-connections"
 
 #define CC_KEY_POST_CLONE_HINT "vm.cocoonstack.io/post-clone-hint"
 #define CC_KEY_POST_CLONE_STATE "vm.cocoonstack.io/post-clone-state"

@@ -231,7 +231,8 @@ spec:
                     x-kubernetes-int-or-string: true
                   networkThreshold:
                     description: >-
-                      A VM that sends and receives more bytes per second than this is in use. The default is 1Ki.
+                      A VM that sends and receives more bytes per second than this is in use. Without this field the
+                      threshold is 1Ki, and any data on a connection counts as use too.
                     anyOf:
                     - type: integer
                     - type: string
@@ -347,13 +348,13 @@ spec:
                           pattern: '^[A-Za-z_][A-Za-z0-9_]*$'
                         value:
                           description: >-
-                            The value, as it is: $(NAME) is not expanded. Anybody who can read the set or its pods can
-                            read it, so use secretKeyRef for a secret.
+                            The value. $(NAME) is expanded only with expandEnv. Anybody who can read the set or its pods
+                            can read it, so use secretKeyRef for a secret.
                           type: string
                           maxLength: 32768
                         valueFrom:
                           description: >-
-                            Where the value is read from: exactly one of configMapKeyRef and secretKeyRef.
+                            Where the value is read from: exactly one of configMapKeyRef, secretKeyRef and fieldRef.
                           type: object
                           minProperties: 1
                           maxProperties: 1
@@ -408,6 +409,32 @@ spec:
                                     Whether the Secret or its key may be missing.
                                   type: boolean
                               x-kubernetes-map-type: atomic
+                            fieldRef:
+                              description: >-
+                                A field of the agent's pod, as in a container.
+                              type: object
+                              required:
+                              - fieldPath
+                              properties:
+                                apiVersion:
+                                  description: >-
+                                    Version of the schema that the path is written in.
+                                  type: string
+                                  enum:
+                                  - v1
+                                fieldPath:
+                                  description: >-
+                                    One of metadata.name, metadata.namespace, metadata.uid, metadata.labels['KEY'],
+                                    metadata.annotations['KEY'], spec.nodeName, spec.serviceAccountName, status.hostIP,
+                                    status.hostIPs, status.podIP and status.podIPs.
+                                  type: string
+                                  maxLength: 253
+                                  pattern: '^(metadata\.(name|namespace|uid|(labels|annotations)\[''([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?''\])|spec\.(nodeName|serviceAccountName)|status\.(host|pod)IPs?)$'
+                              x-kubernetes-map-type: atomic
+                  expandEnv:
+                    description: >-
+                      Expands $(NAME) in the values of env as in a container, from envFrom and the earlier items of env.
+                    type: boolean
                   envFrom:
                     description: >-
                       ConfigMaps and Secrets whose keys become environment variables of Linux guests, in the file
@@ -1015,6 +1042,23 @@ spec:
                     type: array
                     items:
                       type: string
+              expiry:
+                description: >-
+                  What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored.
+                type: object
+                properties:
+                  shutdownTime:
+                    description: >-
+                      The time that this was decided for.
+                    type: string
+                    format: date-time
+                  shutdownPolicy:
+                    description: >-
+                      Suspend if the set may have had that time before the upgrade, otherwise Delete.
+                    type: string
+                    enum:
+                    - Suspend
+                    - Delete
               suspendReason:
                 description: >-
                   Why the operator keeps the set suspended although spec.suspend may be false.

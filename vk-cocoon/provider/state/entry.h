@@ -112,7 +112,8 @@ struct vk_activity {
     char *vm_id;     /* of the last sample; NULL = there is none */
     char *published; /* as the API server has it; NULL = as the pod was delivered, "?" = unknown */
     struct vk_usage usage;
-    int64_t probe_bytes; /* that this daemon's probes may have caused since */
+    struct vk_traffic_watch *traffic; /* owned; may be NULL */
+    int64_t probe_bytes;              /* that this daemon's probes may have caused since */
     struct cc_mono sampled, used;
     struct cc_wall used_at;
 };

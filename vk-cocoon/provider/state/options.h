@@ -5,6 +5,7 @@
 #include "kube/client.h"
 #include "kube/event_recorder.h"
 #include "network/network.h"
+#include "network/traffic.h"
 #include "obs/metrics.h"
 #include "runtime/console.h"
 #include "runtime/macos.h"
@@ -30,6 +31,7 @@ struct vk_provider_options {
     struct vk_macos macos;     /* ops NULL: macOS guests are refused */
     struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
     struct vk_usage_port usage;
+    const struct vk_traffic_ops *traffic; /* NULL: only the amount of traffic counts */
     struct vk_snapshots *snapshots;
     struct cc_event_recorder *events;
     struct cc_metrics *metrics; /* cocoon_vk_* families of 07 chapter 20 are declared here */

@@ -72,9 +72,11 @@ int op_cloud_mark_virtual_nodes(struct op_host *host, struct cc_err *err) {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < host->virtual_nodes.count; i++) {
         const struct cc_node *node = cc_node_of(host->virtual_nodes.items[i]);
-        if (!op_host_owns(host, node))
-            continue;
-        json_t *patch cc_cleanup(cc_json_decref_p) = patch_for(host->node, node);
+        bool has_host = host->node && op_host_owns(host, node);
+        const char *kept_for = has_host && host->guests.count > 0 && op_node_is_up(host->node) ? host->name : NULL;
+        json_t *patch cc_cleanup(cc_json_decref_p) = has_host ? patch_for(host->node, node) : json_object();
+        if (!cc_text_equal(cc_strmap_text(&node->base.meta.annotations, OP_KEY_KEPT_FOR), kept_for))
+            op_node_patch_key(patch, "annotations", OP_KEY_KEPT_FOR, kept_for);
         rc = op_host_patch_virtual_node(host, i, patch, err);
     }
     return rc;

@@ -27,10 +27,12 @@ struct op_hosts {
 
 /* --- watches ------------------------------------------------------------------------------------------------------ */
 
-/* A cordon is undone under the name of the host that it was made for, even if the Node names another by now. */
+/* A mark is removed under the name of the host that it was made for, even if the Node names another by now. */
 static const char *host_of(const struct cc_object *virtual_node) {
-    const char *name = cc_text_or(cc_strmap_text(&virtual_node->meta.annotations, OP_KEY_CORDONED_FOR),
-                                  cc_node_host(cc_node_of(virtual_node)));
+    const struct cc_strmap *annotations = &virtual_node->meta.annotations;
+    const char *marked_for =
+        cc_text_or(cc_strmap_text(annotations, OP_KEY_CORDONED_FOR), cc_strmap_text(annotations, OP_KEY_KEPT_FOR));
+    const char *name = cc_text_or(marked_for, cc_node_host(cc_node_of(virtual_node)));
     return cc_name_is_dns1123_subdomain(name) ? name : "";
 }
 
@@ -50,6 +52,9 @@ static void enqueue(struct op_hosts *hosts, const char *name) {
 /* Heartbeats change none of these. */
 static bool node_has_changed(const struct cc_object *before, const struct cc_object *after) {
     return !before || !after || cc_node_of(before)->unschedulable != cc_node_of(after)->unschedulable ||
+           cc_node_of(before)->is_disrupted != cc_node_of(after)->is_disrupted ||
+           cc_object_is_deleting(&before->meta) != cc_object_is_deleting(&after->meta) ||
+           op_node_is_up(cc_node_of(before)) != op_node_is_up(cc_node_of(after)) ||
            !cc_text_equal(cc_node_of(before)->provider_id, cc_node_of(after)->provider_id) ||
            !cc_text_equal(cc_node_host(cc_node_of(before)), cc_node_host(cc_node_of(after))) ||
            !cc_strmap_equal(&before->meta.labels, &after->meta.labels) ||
@@ -139,6 +144,8 @@ CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_r
         rc = run_steps(&host, err);
     } else if (rc == CC_NOT_FOUND) {
         rc = op_cordon_reconcile(&host, err);
+        if (rc == 0)
+            rc = op_cloud_mark_virtual_nodes(&host, err);
         if (op_host_has_virtual_node(&host))
             op_host_requeue(&host, MISSING_HOST_MS);
     }

@@ -19,7 +19,7 @@ int op_cordon_reconcile(struct op_host *host, struct cc_err *err) {
         bool is_owned = op_host_owns(host, node);
         if (is_owned && !host->node)
             continue;
-        bool is_wanted = is_owned && host->node->unschedulable;
+        bool is_wanted = is_owned && op_node_is_cordoned(host->node);
         if (is_wanted ? !node->unschedulable : cc_strmap_has(&node->base.meta.annotations, OP_KEY_CORDONED_FOR))
             rc = set_cordon(host, i, is_wanted, err);
     }

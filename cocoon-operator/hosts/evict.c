@@ -11,7 +11,7 @@
 #define REQUEST_MS 8000
 
 /* Checked here too, because the admission policy is optional. NULL when the pod may be evicted. */
-static const char *refusal_of(const struct cc_pod *pod) {
+static const char *refusal_of(const struct op_host *host, const struct cc_pod *pod) {
     const char *policy = cc_pod_annotation(pod, CC_KEY_DISRUPTION_POLICY);
     if (cc_text_equal(cc_strmap_text(&pod->base.meta.labels, CC_KEY_REFUSES_EVICTION), "true"))
         return "its guest cannot be hibernated; set spec.disruptionPolicy: discard on its CocoonSet to give it up";
@@ -19,12 +19,16 @@ static const char *refusal_of(const struct cc_pod *pod) {
         !cc_text_equal(policy, CC_DISRUPTION_DISCARD))
         return "it has no annotation " CC_KEY_DISRUPTION_POLICY ", so its guest would be lost; check the status of its "
                "CocoonSet, or delete the pod";
+    if (!host->options->has_registry && cc_text_equal(policy, CC_DISRUPTION_HIBERNATE) &&
+        (host->node->is_disrupted || cc_object_is_deleting(&host->node->base.meta)))
+        return "its host is being removed, and without a registry its snapshot would be lost with it; set "
+               "spec.disruptionPolicy: discard on its CocoonSet to allow that";
     return NULL;
 }
 
-CC_YIELDS static int evict(const struct cc_kube *kube, const struct cc_pod *pod, struct cc_err *err) {
+CC_YIELDS static int evict(const struct op_host *host, const struct cc_pod *pod, struct cc_err *err) {
     const struct cc_object_meta *meta = &pod->base.meta;
-    const char *refusal = refusal_of(pod);
+    const char *refusal = refusal_of(host, pod);
     if (refusal)
         return cc_err_set(err, CC_DENIED, "%s", refusal);
     struct cc_kube_ref ref = {
@@ -33,7 +37,7 @@ CC_YIELDS static int evict(const struct cc_kube *kube, const struct cc_pod *pod,
         json_pack("{s:s,s:s,s:{s:s,s:s},s:{s:{s:s}}}", "apiVersion", "policy/v1", "kind", "Eviction", "metadata",
                   "name", meta->name, "namespace", meta->namespace, "deleteOptions", "preconditions", "uid", meta->uid);
     CC_DEADLINE_MS(REQUEST_MS);
-    int rc = cc_kube_create(kube, &ref, eviction, NULL, err);
+    int rc = cc_kube_create(host->options->kube, &ref, eviction, NULL, err);
     if (rc == 0)
         cc_log_info("pod evicted because its host is being drained", CC_KV("namespace", meta->namespace),
                     CC_KV("pod", meta->name), CC_KV("node", pod->node_name));
@@ -51,7 +55,7 @@ int op_evict_guests(struct op_host *host, struct cc_err *err) {
         if (cc_object_is_deleting(&pod->meta))
             continue;
         op_host_requeue(host, OP_EVICT_RETRY_MS);
-        int rc = evict(host->options->kube, cc_pod_of(pod), &cause);
+        int rc = evict(host, cc_pod_of(pod), &cause);
         if (rc == CC_CANCELED)
             return cc_err_set(err, CC_CANCELED, "%s", cause.msg);
         if (rc != 0 && refused++ == 0)

@@ -104,9 +104,18 @@ static int64_t age_ms(const struct cc_pod *pod) {
     return cc_now_wall().ns / CC_NS_PER_MS - pod->base.meta.creation.ns / CC_NS_PER_MS;
 }
 
+/* Not during a drain, which would end while the guard is missing. */
+static bool is_outdated(const struct op_host *host, const struct cc_pod *pod) {
+    return !cc_strmap_has(&pod->base.meta.annotations, OP_KEY_GUARD_REVISION) && !host->node->unschedulable;
+}
+
+static bool has_ended(const struct cc_pod *pod) {
+    return cc_text_equal(pod->phase, "Failed") || cc_text_equal(pod->phase, "Succeeded");
+}
+
 /* A kubelet ends pods when its host shuts down, and rejects new ones meanwhile: the minimum age prevents a hot loop. */
 static bool needs_replacing(struct op_host *host, const struct cc_pod *pod) {
-    if (!is_present(pod) || (!cc_text_equal(pod->phase, "Failed") && !cc_text_equal(pod->phase, "Succeeded")))
+    if (!is_present(pod) || (!has_ended(pod) && !is_outdated(host, pod)))
         return false;
     op_host_requeue(host, OP_GUARD_REPLACE_MS);
     return age_ms(pod) >= OP_GUARD_REPLACE_MS;
@@ -205,7 +214,7 @@ CC_YIELDS static int hold(struct op_host *host, struct cc_err *err) {
         rc = create_guard(host, template, err);
     if (rc != 0)
         return rc;
-    if (has_sensor || !is_recorded || !host->node->unschedulable)
+    if (has_sensor || !is_recorded || !op_node_is_cordoned(host->node))
         return create_sensor(host, template, template_uid, has_sensor, err);
     if (are_virtual_nodes_cordoned(host))
         return op_evict_guests(host, err);

@@ -41,7 +41,11 @@ static json_t *new_object(const json_t *template, const char *api_version, const
 json_t *op_guard_pod(const json_t *template, const char *name, const char *host) {
     json_t *spec = copy_of(cc_json_path(template, "template", "spec", NULL));
     cc_json_set_text(spec, "nodeName", host);
-    return new_object(template, "v1", "Pod", name, spec);
+    /* Also under the template of 0.2.0, or the revision would be untrue. */
+    cc_json_set_new(spec, "tolerations", json_pack("[{s:s,s:s}]", "operator", "Exists", "effect", "NoExecute"));
+    json_t *pod = new_object(template, "v1", "Pod", name, spec);
+    cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), OP_KEY_GUARD_REVISION, "2");
+    return pod;
 }
 
 json_t *op_guard_budget(const json_t *template, const char *name) {

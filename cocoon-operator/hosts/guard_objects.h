@@ -8,6 +8,8 @@
 
 #define OP_GUARD_TEMPLATE "cocoon-host-guard"    /* the PodTemplate, which the chart installs */
 #define OP_KEY_GUARD "cocoonstack.io/host-guard" /* a label of both pods; its value is the pod's name */
+/* An annotation of both pods. Those of 0.2.0 lack it, and tolerate every taint, so that Karpenter ignores them. */
+#define OP_KEY_GUARD_REVISION "cocoonstack.io/host-guard-revision"
 
 enum op_guard_role { OP_ROLE_GUARD, OP_ROLE_SENSOR };
 

@@ -24,6 +24,15 @@ bool op_host_has_virtual_node(const struct op_host *host) {
     return false;
 }
 
+bool op_node_is_cordoned(const struct cc_node *node) {
+    return node->unschedulable || node->is_disrupted || cc_object_is_deleting(&node->base.meta);
+}
+
+bool op_node_is_up(const struct cc_node *node) {
+    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    return ready && cc_text_equal(ready->status, "True") && !node->is_out_of_service;
+}
+
 bool op_pod_is_guest(const struct cc_pod *pod) {
     return cc_strmap_has(&pod->base.meta.annotations, CC_KEY_VM_NAME) && !cc_text_is_empty(pod->node_name) &&
            (cc_object_is_deleting(&pod->base.meta) ||

@@ -42,6 +42,9 @@ void op_host_done(struct op_host *host);
 
 bool op_host_owns(const struct op_host *host, const struct cc_node *virtual_node);
 bool op_host_has_virtual_node(const struct op_host *host);
+/* Cordoned, tainted by an autoscaler, or being deleted. */
+bool op_node_is_cordoned(const struct cc_node *node);
+bool op_node_is_up(const struct cc_node *node); /* Ready, and not out of service */
 /* A pod of a virtual Node that has, or may get, a VM or a snapshot there. A terminating pod counts until it is gone. */
 bool op_pod_is_guest(const struct cc_pod *pod);
 /* The shortest delay that was asked for applies. */

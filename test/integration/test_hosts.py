@@ -174,6 +174,55 @@ class Suite:
             expect(record["requestURI"], record.get("annotations", {}).get("authorization.k8s.io/decision"), "allow")
         expect("permissions that nothing needs", sorted(set(USED_FOR_HOSTS) - used), [])
 
+    def set_ready(self, name, status):
+        self.api.merge(f"/api/v1/nodes/{name}/status", {"status": {"conditions": [{"type": "Ready", "status": status}]}})
+
+    def test_a_virtual_node_outlasts_an_outage_of_its_agent(self):
+        path = f"/api/v1/nodes/{self.home.name}"
+
+        def await_deletion(status):
+            wait(f"a deletion gets {status}", PATIENCE, lambda: self.api.call("DELETE", f"{path}?dryRun=All")[0] == status)
+        self.scenario.read_counters()
+        pods, taints = self.pod_uids(), self.cluster.node(self.home.name)["spec"]["taints"]
+        expect("exit status", self.home.vk.stop(), 0)
+        self.set_ready(host_of(self.home), "True")
+        self.set_ready(self.home.name, "Unknown")
+        await_deletion(403)
+        expect("the cloud controller's request", "host is Ready" in self.api.call("DELETE", path)[1]["message"], True)
+        self.api.merge(path, {"spec": {"taints": [*taints, {"key": "node.kubernetes.io/out-of-service", "effect": "NoSchedule"}]}})
+        await_deletion(200)
+        self.api.merge(path, {"spec": {"taints": taints}})
+        await_deletion(403)
+        self.set_ready(host_of(self.home), "Unknown")
+        await_deletion(200)
+        self.home.vk.start()
+        wait("the set runs", PATIENCE, self.scenario.check_running, 0.5)
+        expect("pods", self.pod_uids(), pods)
+
+    def test_karpenter_waits_for_the_guests_of_an_expired_host(self):
+        """It deletes the Node, taints it, and evicts the pods that do not tolerate the taint. It never cordons."""
+        path, taint = f"/api/v1/nodes/{host_of(self.home)}", {"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}
+
+        def is_drained():
+            waiting = [name for name, pod in self.cluster.guards(self.home).items() if not any(
+                all(toleration.get(field, value) == value for field, value in taint.items())
+                for toleration in pod["spec"]["tolerations"])]
+            for name in waiting:
+                self.api.call("POST", f"/api/v1/namespaces/{SYSTEM}/pods/{name}/eviction",
+                              {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
+            return not waiting
+        self.scenario.read_counters()
+        self.api.merge(path, {"metadata": {"finalizers": ["karpenter.sh/termination"]}})
+        self.api.must("DELETE", path)
+        self.api.merge(path, {"spec": {"taints": [taint]}})
+        wait("the host is drained", 2 * PATIENCE, is_drained, 0.5)
+        expect("VMs when the instance is terminated", self.home.vms(), {})
+        self.api.merge(path, {"metadata": {"finalizers": None}})
+        wait("the set runs", PATIENCE, self.scenario.check_running, 0.5)
+        expect("VMs on the other host", len(self.other.vms()), 3)
+        self.home, self.other = self.other, self.home
+        self.run_guards(self.home)
+
     def test_sets_are_served_without_the_permissions_for_hosts(self):
         c, path = self.cluster, "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
         rules = self.api.must("GET", path)["rules"]

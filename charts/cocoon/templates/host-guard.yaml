@@ -17,9 +17,9 @@ template:
     automountServiceAccountToken: false
     enableServiceLinks: false
     terminationGracePeriodSeconds: 0
-    # No taint removes a guard while its host has VMs.
+    # No taint removes a guard while its host has VMs. Karpenter does not wait for a pod that tolerates its NoSchedule taint.
     tolerations:
-    - {operator: Exists}
+    - {operator: Exists, effect: NoExecute}
     {{- with .Values.imagePullSecrets }}
     imagePullSecrets: {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -61,4 +61,42 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cocoon-host-guard}
 subjects:
 - {kind: ServiceAccount, name: cocoon-operator, namespace: {{ .Release.Namespace }}}
+{{- if include "cocoon.admission.enabled" . }}
+---
+# A cloud controller deletes a Node that is not Ready and has no instance. Kubernetes would then delete its pods, although
+# their guests still run. The operator keeps the annotation while the host's own Node is Ready.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: nodes.keep.cocoonstack.io
+  labels: {{- include "cocoon.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    objectSelector:
+      matchLabels: {type: virtual-kubelet}
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [DELETE]
+      resources: [nodes]
+  validations:
+  - expression: >-
+      !has(oldObject.metadata.annotations) || !('cocoonstack.io/kept-for-host' in oldObject.metadata.annotations) ||
+      (has(oldObject.status.conditions) && oldObject.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')) ||
+      (has(oldObject.spec.taints) && oldObject.spec.taints.exists(t, t.key == 'node.kubernetes.io/out-of-service'))
+    message: >-
+      this Node's host is Ready, so its guests may still run; restart vk-cocoon there, or, to abandon them, first taint
+      this Node with node.kubernetes.io/out-of-service
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: nodes.keep.cocoonstack.io
+  labels: {{- include "cocoon.labels" . | nindent 4 }}
+spec:
+  policyName: nodes.keep.cocoonstack.io
+  validationActions: [Deny]
+{{- end }}
 {{- end }}

@@ -316,7 +316,66 @@ static void virtual_nodes_are_marked_for_their_cloud(void) {
     ck_assert_pstr_eq(node_text("v", "metadata/labels/kubernetes.azure.com~1managed"), clouds[t.row].azure_label);
 }
 
+static const char *const removals[] = {
+    "{'spec':{'taints':[{'key':'karpenter.sh/disrupted','effect':'NoSchedule'}]}}",
+    "{'spec':{'taints':[{'key':'karpenter.sh/disruption','value':'disrupting','effect':'NoSchedule'}]}}",
+    "{'spec':{'taints':[{'key':'ToBeDeletedByClusterAutoscaler','effect':'NoSchedule'}]}}",
+    "{'metadata':{'finalizers':['karpenter.sh/termination'],'deletionTimestamp':'2026-08-30T12:00:00Z'}}",
+};
+
+static void a_removal_moves_guests_only_with_a_registry(void) {
+    t.has_registry = t.row % 2 == 0;
+    start();
+    touch_node("h", removals[t.row / 2]);
+    ck_assert(is_cordoned());
+    ck_assert_uint_eq(evictions("a"), 0);
+    drop_pod("sys", SENSOR);
+    ck_assert(has_pod(GUARD));
+    ck_assert_int_eq(evictions("a") > 0, t.has_registry);
+    ck_assert_int_eq(strstr(t.warning, "without a registry") == NULL, t.has_registry);
+}
+
+static void older_guards_are_replaced_except_during_a_drain(void) {
+    static const char *const pods[] = {GUARD, SENSOR};
+    start();
+    cordon("h", true);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++)
+        ck_assert(fake_kube_touch(t.api, "pods", "sys", pods[i],
+                                  "{'metadata':{'annotations':null},'spec':{'tolerations':[{'operator':'Exists'}]}}"));
+    wait_ms(120000);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
+    cordon("h", false);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pods); i++)
+        ck_assert_pstr_eq(fake_kube_text(t.api, "pods", "sys", pods[i], "spec/tolerations/0/effect"), "NoExecute");
+    ck_assert_uint_eq(evictions("a"), 0);
+    fake_kube_forget_requests(t.api);
+    wait_ms(120000);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
+}
+
+static void a_virtual_node_is_kept_while_its_host_is_up(void) {
+    static const char *const kept = "metadata/annotations/cocoonstack.io~1kept-for-host";
+    static const char *const changes[][3] = {
+        {"h", "{'status':{'conditions':[{'type':'Ready','status':'Unknown'}]}}",
+         "{'status':{'conditions':[{'type':'Ready','status':'True'}]}}"},
+        {"h", "{'spec':{'taints':[{'key':'node.kubernetes.io/out-of-service'}]}}", "{'spec':{'taints':null}}"},
+        {"v", "{'status':{'nodeInfo':{'kubeletVersion':'1'}}}", "{'status':{'nodeInfo':{'kubeletVersion':'2'}}}"},
+    };
+    start();
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(changes); i++) {
+        touch_node(changes[i][0], changes[i][1]);
+        ck_assert_ptr_null(node_text("v", kept));
+        touch_node(changes[i][0], changes[i][2]);
+        ck_assert_pstr_eq(node_text("v", kept), "h");
+    }
+    ck_assert(fake_kube_drop(t.api, "nodes", "", "h"));
+    wait_ms(2000);
+    ck_assert_ptr_null(node_text("v", kept));
+}
+
 static void (*const stories[])(void) = {
+    older_guards_are_replaced_except_during_a_drain,
+    a_virtual_node_is_kept_while_its_host_is_up,
     a_cordon_is_passed_on_and_moves_nothing,
     a_drain_evicts_and_waits,
     an_uncordon_ends_a_drain,
@@ -355,6 +414,11 @@ START_TEST(hosts__stories) {
 }
 END_TEST
 
+START_TEST(hosts__removals) {
+    run_story(a_removal_moves_guests_only_with_a_registry, _i);
+}
+END_TEST
+
 START_TEST(hosts__clouds) {
     run_story(virtual_nodes_are_marked_for_their_cloud, _i);
 }
@@ -376,6 +440,7 @@ int main(void) {
 
     tcase_add_loop_test(tests, hosts__stories, 0, (int)CC_ARRAY_LENGTH(stories));
     tcase_add_loop_test(tests, hosts__clouds, 0, (int)CC_ARRAY_LENGTH(clouds));
+    tcase_add_loop_test(tests, hosts__removals, 0, 2 * (int)CC_ARRAY_LENGTH(removals));
     tcase_add_test(tests, hosts__long_names_give_valid_and_distinct_pods);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

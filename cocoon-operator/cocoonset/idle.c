@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/date_time.h"
+#include "cocoonset/expiry_policy.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/unsuspend.h"
@@ -25,7 +27,7 @@ static bool is_ahead(struct op_pass *pass, struct cc_wall time, int64_t further_
 static bool is_kept_awake(struct op_pass *pass) {
     const char *text = op_pass_set_annotation(pass, CC_KEY_KEEP_AWAKE);
     struct cc_wall until;
-    if (!*text || cc_rfc3339_parse(text, &until))
+    if (!*text || cc_date_time_parse(text, &until))
         return *text && is_ahead(pass, until, 0);
     op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_MALFORMED_ANNOTATION,
                   "annotation " CC_KEY_KEEP_AWAKE " is not a time such as 2030-01-31T18:00:00Z: the set stays awake "
@@ -192,12 +194,16 @@ static bool has_expired(struct op_pass *pass) {
 }
 
 int op_step_delete_expired(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
-    *ret_ends = pass->set->expiry.deletes && has_expired(pass);
+    int rc = op_expiry_decide(pass, err);
+    *ret_ends = op_pass_is_overtaken(pass);
+    if (rc != 0 || *ret_ends)
+        return rc;
+    *ret_ends = op_expiry_deletes(pass->set) && has_expired(pass);
     return *ret_ends ? delete_set(pass, err) : 0;
 }
 
 int op_step_idle(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
-    struct decision decision = decide(pass, !pass->set->expiry.deletes && has_expired(pass));
+    struct decision decision = decide(pass, !op_expiry_deletes(pass->set) && has_expired(pass));
     int rc = store(pass, &decision, err);
     *ret_ends = op_pass_is_overtaken(pass) || waits_for_service(pass);
     return rc != 0 || *ret_ends ? rc : drop_conditions(pass, err);

@@ -141,6 +141,8 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
     cc_restore_status_decode(cc_json_path(json, "status", "fromSnapshot", NULL), arena, &set->origin_status);
     cc_restore_status_decode(cc_json_path(json, "status", "restore", NULL), arena, &set->restore_status);
     cc_cocoonset_sandbox_decode(set->has_spec ? spec : NULL, cc_json_member(json, "status"), arena, set);
+    if (set->has_spec)
+        cc_cocoonset_find_unreadable(spec, set);
     return 0;
 }
 

@@ -12,5 +12,7 @@ void cc_restore_status_decode(const json_t *json, struct cc_arena *arena, struct
 /* spec.idle, spec.lifecycle and spec.service with their status, in the same way. */
 void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struct cc_arena *arena,
                                  struct cc_cocoonset *set);
+/* Fills set->unreadable, after everything else is decoded. */
+void cc_cocoonset_find_unreadable(const json_t *spec, struct cc_cocoonset *set);
 
 #endif

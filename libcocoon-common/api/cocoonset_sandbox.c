@@ -1,6 +1,7 @@
 /* The fields of a CocoonSet for idleness, expiry and its Service. */
 #include "api/cocoonset_internal.h"
 #include "api/decode_internal.h"
+#include "base/date_time.h"
 #include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
@@ -66,14 +67,28 @@ static void decode_service(const json_t *ports, const json_t *status, struct cc_
     }
 }
 
+/* The API server's check of a date-time lets more through than any standard, such as the offset +25:00. */
+static struct cc_expiry_spec decode_expiry(const json_t *json, struct cc_arena *arena) {
+    const char *text = cc_json_text(json, "shutdownTime");
+    struct cc_expiry_spec expiry = {.time = cc_api_time(json, "shutdownTime"),
+                                    .deletes = cc_text_equal(cc_json_text(json, "shutdownPolicy"), "Delete")};
+
+    if (!text || cc_wall_is_set(expiry.time))
+        return expiry;
+    expiry.form = CC_TIME_UNUSUAL;
+    if (cc_date_time_parse(text, &expiry.time))
+        return expiry;
+    expiry = (struct cc_expiry_spec){.form = CC_TIME_UNREADABLE};
+    if (!cc_date_time_parse(cc_arena_printf(arena, "%.*sZ", CC_DATE_TIME_CLOCK_BYTES, text), &expiry.time))
+        expiry.time.ns = 1;
+    return expiry;
+}
+
 void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struct cc_arena *arena,
                                  struct cc_cocoonset *set) {
-    const json_t *lifecycle = cc_json_member(spec, "lifecycle");
-
     decode_idle(cc_json_member(spec, "idle"), arena, &set->idle);
-    set->expiry =
-        (struct cc_expiry_spec){cc_api_time(lifecycle, "shutdownTime"),
-                                cc_text_equal(cc_json_text(lifecycle, "shutdownPolicy"), "Delete"), CC_TIME_PLAIN};
+    set->expiry = decode_expiry(cc_json_member(spec, "lifecycle"), arena);
+    set->expiry_status = decode_expiry(cc_json_member(status, "expiry"), arena);
     set->activity =
         (struct cc_activity_status){cc_api_text(status, "suspendReason", arena),
                                     cc_api_text(status, "wakeRequest", arena), cc_api_time(status, "lastActivityTime")};

@@ -123,7 +123,9 @@ static int decode_spec(const json_t *json, struct cc_cocoonsnapshot *ret, struct
     if (rc == 0)
         rc = cc_api_read_fields(source, "spec.source", SOURCE_FIELDS, CC_ARRAY_LENGTH(SOURCE_FIELDS), &ret->base.arena,
                                 ret, err);
-    ret->ttl_seconds = cc_api_int32(spec, "ttlSecondsAfterFinished", -1);
+    /* Not every API server enforces the format int32. */
+    int64_t ttl = cc_json_int(spec, "ttlSecondsAfterFinished", -1);
+    ret->ttl_seconds = ttl < 0 ? -1 : ttl > INT32_MAX ? INT32_MAX : ttl;
     return rc;
 }
 

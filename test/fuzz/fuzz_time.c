@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "base/date_time.h"
 #include "base/time.h"
 #include "fuzz/fuzz.h"
 
@@ -15,6 +16,11 @@ static bool check(const char *text, struct cc_wall *ret) {
     static const int64_t steps[] = {CC_NS_PER_S, 1000, 1};
     const struct cc_wall untouched = {42};
     *ret = untouched;
+    struct cc_wall lenient = {0}, strict;
+    bool is_time = cc_date_time_parse(text, &lenient);
+
+    fuzz_require(is_time == cc_wall_is_set(lenient));
+    fuzz_require(!cc_rfc3339_parse(text, &strict) || lenient.ns == (strict.ns ? strict.ns : 1));
     if (!cc_rfc3339_parse(text, ret)) {
         fuzz_require(ret->ns == untouched.ns);
         return false;

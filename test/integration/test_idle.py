@@ -223,10 +223,25 @@ def expiry_deletes(case):
     expect("tags that snapshotPolicy keeps", case.cluster.tags().get(case.vm_name()), ["latest"])
 
 
+def odd_values_count(case):
+    guests = start(case)
+    case.edit(lifecycle={"shutdownTime": "1970-01-01T00:00:00Z", "shutdownPolicy": "Delete"})
+    await_suspended(case, "Expired")
+    case.await_warning("DeletionWithheld")
+    case.edit(lifecycle={"shutdownTime": "2099-01-01T00:00:00+25:00"}, agent={"storage": "1e10.5"},
+              idle={"suspendAfter": "1h", "cpuThreshold": "0." + "1" * 200})
+    wait("a Warning for each", PATIENCE, lambda: {"shutdownTime", "storage", "cpuThreshold"} <= {
+        message.split()[0] for message in case.warnings("UnreadableValue")}, 0.2)
+    case.await_running()
+    case.expect_kept(guests)
+    case.edit(lifecycle={"shutdownTime": from_now(2).replace("Z", ",123456789+00:00")})
+    case.await_deleted()
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([open_session_keeps_the_whole_set_awake, traffic_keeps_a_set_awake_without_writes,
                         annotation_keeps_a_set_awake, exec_resumes_a_retained_set, port_forward_resumes_a_retained_set,
                         plugin_resumes_a_released_set, exec_does_not_resume_what_its_user_suspended, expiry_suspends,
-                        expiry_deletes],
+                        expiry_deletes, odd_values_count],
                        prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

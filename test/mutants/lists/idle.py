@@ -67,7 +67,7 @@ MUTANTS = [
         "name": "every-expiry-deletes",
         "scenario": "expiry",
         "why": "a set that asks to be suspended is deleted",
-        "edits": [(OP + "idle.c", "*ret_ends = pass->set->expiry.deletes && has_expired(pass);",
+        "edits": [(OP + "idle.c", "*ret_ends = op_expiry_deletes(pass->set) && has_expired(pass);",
                    "*ret_ends = has_expired(pass);")],
     },
 ]

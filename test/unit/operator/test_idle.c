@@ -124,10 +124,54 @@ static void a_set_that_waits_for_its_snapshot_expires(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
+#define SEEN(generation) "{'observedGeneration':" #generation "}"
+#define DECIDED(time, policy)                                                                                          \
+    "{'observedGeneration':1,'expiry':{'shutdownTime':'" time "','shutdownPolicy':'" policy "'}}"
+static const struct {
+    const char *time, *status; /* of a set at generation 2 */
+    const char *outcome, *warning;
+} TIMES[] = {
+    {"2020-01-01T00:00:00,123456789+00:00", NULL, "deleted", NULL},
+    {"1970-01-01T00:00:00Z", NULL, "deleted", NULL},
+    {"1970-01-01T01:00:00+01:00", NULL, "deleted", NULL},
+    {"0000-02-29T00:00:00Z", NULL, "deleted", NULL},
+    {"2020-01-01T00:00:00.123456789012Z", NULL, "deleted", NULL},
+    {"2020-01-01T00:00:00Z", SEEN(2), "deleted", NULL},
+    {"2020-01-01T00:00:00,5Z", SEEN(2), "Expired", "DeletionWithheld"},
+    {"1970-01-01T00:00:00Z", SEEN(1), "Expired", "DeletionWithheld"},
+    {"2099-01-01T00:00:00,5Z", SEEN(2), "", "DeletionWithheld"},
+    {"2099-01-01T00:00:00,5Z", SEEN(1), "", NULL},
+    {"2020-01-01T00:00:00,5Z", DECIDED("2020-01-01T00:00:00.5Z", "Suspend"), "Expired", "DeletionWithheld"},
+    {"2020-01-01T00:00:00,5Z", DECIDED("2020-01-01T00:00:00.5Z", "Delete"), "deleted", NULL},
+    {"2020-01-01T00:00:00,5Z", DECIDED("2019-01-01T00:00:00.5Z", "Suspend"), "deleted", NULL},
+    {"2020-01-01T00:00:00+25:00", NULL, "Expired", "UnreadableValue"},
+    {"2020-01-01T00:00:00ZTomorrow", NULL, "Expired", "UnreadableValue"},
+    {"2099-01-01T00:00:00:123Z", NULL, "", "UnreadableValue"},
+};
+
+static void every_time_counts_and_an_upgrade_deletes_nothing(void *arg CC_UNUSED) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(TIMES); i++) {
+        struct op_test t;
+        char *spec cc_cleanup(cc_free_p) = cc_xasprintf(
+            "{'agent':{'image':'" IMG "'},'lifecycle':{'shutdownTime':'%s','shutdownPolicy':'Delete'}}", TIMES[i].time);
+
+        op_test_begin(&t, true);
+        op_put_set(&t, 2, spec, TIMES[i].status);
+        struct cc_fiber *workers = cc_fiber_start(cc_loop_current(), "sets", run_workers, &t);
+        wait_ms(20000);
+        const char *outcome =
+            fake_kube_get(t.api, "cocoonsets", "ns", "demo") ? op_set_text(&t, "status/suspendReason") : "deleted";
+        ck_assert_msg(cc_text_equal(outcome, TIMES[i].outcome), "row %zu: %s", i, cc_text_or(outcome, "running"));
+        ck_assert_int_eq(op_has_event(&t, "DeletionWithheld"), cc_text_equal(TIMES[i].warning, "DeletionWithheld"));
+        ck_assert_int_eq(op_has_event(&t, "UnreadableValue"), cc_text_equal(TIMES[i].warning, "UnreadableValue"));
+        cc_fiber_join_p(&workers);
+        op_test_end(&t);
+    }
+}
+
 static void (*const cases[])(void *) = {
-    a_conflict_is_retried_at_once,
-    a_conflict_does_not_wait_for_the_watch,
-    a_conflict_without_a_newer_set_backs_off,
+    every_time_counts_and_an_upgrade_deletes_nothing, a_conflict_is_retried_at_once,
+    a_conflict_does_not_wait_for_the_watch,           a_conflict_without_a_newer_set_backs_off,
     a_set_that_waits_for_its_snapshot_expires,
 };
 

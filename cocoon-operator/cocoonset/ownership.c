@@ -43,7 +43,21 @@ static bool is_recorded_by(struct op_pass *pass, const struct cc_object_meta *se
     return cc_strlist_has(&record.vms, vm_name) && cc_is_vm_name_of_set(set->namespace, set->name, vm_name);
 }
 
+/* A shortened name does not begin with that of its set, so the index cannot find it. */
+static bool is_recorded_by_any(struct op_pass *pass, const char *vm_name) {
+    struct cc_object_list sets;
+    bool is_found = false;
+    cc_cache_list(pass->controller->options.sets, &sets);
+    for (size_t i = 0; i < sets.count && !is_found; i++)
+        is_found = strstr(cc_strmap_text(&sets.items[i]->meta.annotations, CC_KEY_HIBERNATE_RECLAIM), vm_name) &&
+                   is_recorded_by(pass, &sets.items[i]->meta, vm_name);
+    cc_object_list_done(&sets);
+    return is_found;
+}
+
 static bool is_recorded_by_another(struct op_pass *pass, const char *vm_name) {
+    if (cc_vm_name_is_shortened(vm_name))
+        return is_recorded_by_any(pass, vm_name);
     const struct op_cocoonset *controller = pass->controller;
     char *prefix = without_dots(cc_arena_strdup(&pass->arena, vm_name));
     bool is_found = false;

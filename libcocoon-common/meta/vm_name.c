@@ -9,6 +9,9 @@
 #define HASH_BYTES 3
 #define HASH_HEX_BYTES (2 * HASH_BYTES + 1)
 #define KIND_SET "CocoonSet"
+#define LONG_HASH_DIGITS 20
+/* Base 32 without most vowels, so that no word in an older name passes for a hash. */
+#define LONG_HASH_ALPHABET "0123456789bcdfghjklmnpqrstuvwxyz"
 
 const char *cc_role_name(enum cc_role role) {
     switch (role) {
@@ -29,16 +32,54 @@ static void dots_to_dashes(char *text) {
     }
 }
 
-const char *cc_vm_name(const char *namespace, const char *pod_name, struct cc_arena *arena) {
+static const char *full_name(const char *namespace, const char *pod_name, uint8_t hash[CC_SHA256_BYTES],
+                             struct cc_arena *arena) {
     /* The hash is over the name with its dots: that is what tells `demo.v1` from `demo-v1`. contract/02 10.1 */
     char *key = cc_arena_printf(arena, "%s/%s", namespace, pod_name);
-    uint8_t hash[CC_SHA256_BYTES];
     char hex[HASH_HEX_BYTES];
 
     cc_sha256_of(key, strlen(key), hash);
     cc_hex_encode(hash, HASH_BYTES, hex);
     dots_to_dashes(key + strlen(namespace) + 1);
     return cc_arena_printf(arena, "vk-%s-%s-%s", namespace, key + strlen(namespace) + 1, hex);
+}
+
+/* The end is kept: with the set's name, it gives the pod's name back. */
+const char *cc_vm_name(const char *namespace, const char *pod_name, struct cc_arena *arena) {
+    uint8_t hash[CC_SHA256_BYTES];
+    const char *name = full_name(namespace, pod_name, hash, arena);
+    char digits[LONG_HASH_DIGITS + 1] = "";
+
+    if (strlen(name) <= CC_VM_NAME_MAX)
+        return name;
+    const char *end = name + strlen(name) - HASH_HEX_BYTES, *tail = end - CC_VM_NAME_TAIL;
+
+    /* Some registries refuse two dashes in a row. */
+    while (tail < end && *tail == '-')
+        tail++;
+    for (size_t i = 0; i < LONG_HASH_DIGITS; i++)
+        digits[i] = LONG_HASH_ALPHABET[hash[i] % (sizeof LONG_HASH_ALPHABET - 1)];
+    return cc_arena_printf(arena, "vk-%.*s-%s", (int)(end - tail), tail, digits);
+}
+
+bool cc_vm_name_is_shortened(const char *vm_name) {
+    if (!cc_text_starts_with(vm_name, "vk-") || strlen(vm_name) > CC_VM_NAME_MAX)
+        return false;
+    const char *dash = strrchr(vm_name + strlen("vk-"), '-');
+
+    return dash && strlen(dash + 1) == LONG_HASH_DIGITS && strspn(dash + 1, LONG_HASH_ALPHABET) == LONG_HASH_DIGITS;
+}
+
+/* The slot or toolbox of the set that has this shortened name; NULL when there is none. */
+static const char *suffix_of_shortened(const char *namespace, const char *set, const char *vm_name,
+                                       struct cc_arena *arena) {
+    const char *stem = cc_arena_strndup(arena, vm_name, strlen(vm_name) - LONG_HASH_DIGITS - 1);
+
+    for (size_t i = strlen(stem); i > 0; i--)
+        if (stem[i - 1] == '-' &&
+            cc_text_equal(cc_vm_name(namespace, cc_toolbox_pod_name(set, stem + i, arena), arena), vm_name))
+            return stem + i;
+    return NULL;
 }
 
 const char *cc_agent_pod_name(const char *set, int32_t slot, struct cc_arena *arena) {
@@ -59,6 +100,10 @@ static int32_t claimed_slot(const char *namespace, const char *set, const char *
     const char *rest;
     int32_t slot;
 
+    if (cc_vm_name_is_shortened(vm_name)) {
+        rest = suffix_of_shortened(namespace, set, vm_name, arena);
+        return rest && cc_parse_int32(rest, 0, INT32_MAX, &slot) ? slot : -1;
+    }
     dots_to_dashes(prefix + strlen("vk-") + strlen(namespace) + 1);
     if (!cc_text_starts_with(vm_name, prefix))
         return -1;
@@ -79,12 +124,23 @@ int32_t cc_agent_slot(const char *namespace, const char *set, const char *vm_nam
     return slot;
 }
 
-/* "vk-<ns>-<pod>", then "vk-<ns>.<pod>". */
+static bool is_full_name(const char *namespace, const char *pod_name, const char *vm_name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    uint8_t hash[CC_SHA256_BYTES];
+
+    return cc_text_equal(full_name(namespace, pod_name, hash, &arena), vm_name);
+}
+
+/* "vk-<ns>-<pod>", then "vk-<ns>.<pod>". Until 0.2.0, static toolboxes also had full names of any length. */
 bool cc_is_older_vm_name(const char *namespace, const char *pod_name, const char *vm_name) {
     size_t length = strlen(namespace);
 
     if (!cc_text_starts_with(vm_name, "vk-") || strncmp(vm_name + strlen("vk-"), namespace, length) != 0)
         return false;
+    if (cc_vm_name_is_shortened(vm_name))
+        return false;
+    if (strlen(vm_name) > CC_VM_NAME_MAX && is_full_name(namespace, pod_name, vm_name))
+        return true;
     const char *rest = vm_name + strlen("vk-") + length;
     return (*rest == '-' || *rest == '.') && strcmp(rest + 1, pod_name) == 0;
 }
@@ -100,8 +156,10 @@ static bool ends_with_hash(const char *text) {
 bool cc_is_vm_name_of_set(const char *namespace, const char *set, const char *vm_name) {
     size_t prefix = strlen("vk-") + strlen(namespace) + 1 + strlen(set) + 1;
     size_t length = strlen(vm_name);
-    struct cc_arena arena = {0};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
+    if (cc_vm_name_is_shortened(vm_name))
+        return suffix_of_shortened(namespace, set, vm_name, &arena) != NULL;
     if (length <= prefix)
         return false;
     /* What follows the set's name in the pod's has no dots, so the pod's name can be told from the VM's. */
@@ -109,10 +167,7 @@ bool cc_is_vm_name_of_set(const char *namespace, const char *set, const char *vm
     bool is_hashed = ends_with_hash(rest);
     const char *suffix = is_hashed ? cc_arena_strndup(&arena, rest, strlen(rest) - HASH_HEX_BYTES) : rest;
     const char *pod_name = cc_toolbox_pod_name(set, suffix, &arena);
-    bool is_of_set = is_hashed ? cc_text_equal(cc_vm_name(namespace, pod_name, &arena), vm_name)
-                               : cc_is_older_vm_name(namespace, pod_name, vm_name);
-    cc_arena_done(&arena);
-    return is_of_set;
+    return is_hashed ? is_full_name(namespace, pod_name, vm_name) : cc_is_older_vm_name(namespace, pod_name, vm_name);
 }
 
 int32_t cc_agent_slot_of_any_form(const char *namespace, const char *set, const char *vm_name) {

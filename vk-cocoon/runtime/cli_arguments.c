@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/text.h"
+#include "runtime/snapshot_names.h"
 
 #define TEXT_BYTES_MAX ((size_t)256 * 1024)
 #define PASSWORD_FLAG "--password"
@@ -97,7 +98,7 @@ int vk_arguments_clone(struct vk_arguments *ret, const struct vk_clone_options *
         put_number(ret, "--nics", options->nics);
     put_cpu(ret, &options->cpu);
     if (!from_directory)
-        return put_positional(ret, "snapshot name", options->snapshot, err);
+        return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(options->snapshot, ret->arena), err);
     if (options->from_dir[0] != '/')
         return cc_err_set(err, CC_INVALID, "clone directory \"%s\" is not an absolute path", options->from_dir);
     put2(ret, "--from-dir", options->from_dir);
@@ -208,7 +209,7 @@ void vk_arguments_help(struct vk_arguments *ret, const char *group, const char *
 
 static int put_capture(struct vk_arguments *arguments, const char *snapshot, const char *vm_id, const char *description,
                        struct cc_err *err) {
-    put2(arguments, "--name", snapshot);
+    put2(arguments, "--name", vk_snapshot_name_to_cli(snapshot, arguments->arena));
     put_text(arguments, "--description", description);
     if (cc_text_is_empty(snapshot))
         return cc_err_set(err, CC_INVALID, "snapshot name is empty");
@@ -232,17 +233,17 @@ int vk_arguments_restore(struct vk_arguments *ret, const char *vm_id, const char
     put2(ret, "vm", "restore");
     put_text(ret, "--restore-mode", mode);
     int rc = put_positional(ret, "VM id", vm_id, err);
-    return rc == 0 ? put_positional(ret, "snapshot name", snapshot, err) : rc;
+    return rc == 0 ? put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err) : rc;
 }
 
 int vk_arguments_snapshot_inspect(struct vk_arguments *ret, const char *snapshot, struct cc_err *err) {
     put2(ret, "snapshot", "inspect");
-    return put_positional(ret, "snapshot name", snapshot, err);
+    return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err);
 }
 
 int vk_arguments_snapshot_remove(struct vk_arguments *ret, const char *snapshot, struct cc_err *err) {
     put2(ret, "snapshot", "rm");
-    return put_positional(ret, "snapshot name", snapshot, err);
+    return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err);
 }
 
 void vk_arguments_snapshot_list(struct vk_arguments *ret) {
@@ -252,13 +253,13 @@ void vk_arguments_snapshot_list(struct vk_arguments *ret) {
 
 int vk_arguments_snapshot_import(struct vk_arguments *ret, const char *snapshot, struct cc_err *err) {
     put2(ret, "snapshot", "import");
-    put2(ret, "--name", snapshot);
+    put2(ret, "--name", vk_snapshot_name_to_cli(snapshot, ret->arena));
     return cc_text_is_empty(snapshot) ? cc_err_set(err, CC_INVALID, "snapshot name is empty") : 0;
 }
 
 int vk_arguments_snapshot_export(struct vk_arguments *ret, const char *snapshot, struct cc_err *err) {
     put2(ret, "snapshot", "export");
-    int rc = put_positional(ret, "snapshot name", snapshot, err);
+    int rc = put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err);
     put2(ret, "-o", "-");
     return rc;
 }

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "runtime/snapshot_names.h"
 #include "base/time.h"
 #include "runtime/cli_phrases.h"
 
@@ -187,7 +188,7 @@ int vk_snapshot_parse(const char *bytes, size_t count, struct vk_snapshot_record
 
     struct vk_snapshot_record *record = CC_NEW(struct vk_snapshot_record);
     record->id = cc_json_text_dup(root, "id", &record->arena);
-    record->name = cc_json_text_dup(root, "name", &record->arena);
+    record->name = vk_snapshot_name_from_cli(cc_json_text_dup(root, "name", &record->arena), &record->arena);
     record->image = cc_json_text_dup(root, "image", &record->arena);
     record->image_digest = cc_json_text_dup(root, "image_digest", &record->arena);
     record->image_type = cc_json_text_dup(root, "image_type", &record->arena);
@@ -218,7 +219,8 @@ int vk_snapshot_list_parse(const char *bytes, size_t count, struct vk_snapshot_l
         if (cc_text_is_empty(id) || !is_plain_id(id) || cc_text_is_empty(cc_json_text(element, "name")))
             continue;
         list.items[list.count].id = cc_json_text_dup(element, "id", &list.arena);
-        list.items[list.count].name = cc_json_text_dup(element, "name", &list.arena);
+        list.items[list.count].name =
+            vk_snapshot_name_from_cli(cc_json_text_dup(element, "name", &list.arena), &list.arena);
         list.items[list.count++].created_unix_s = created_unix_s(element);
     }
     *ret = list;

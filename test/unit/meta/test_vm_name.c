@@ -41,7 +41,7 @@ START_TEST(vmname__is_built_from_namespace_and_pod) {
 }
 END_TEST
 
-START_TEST(vmname__length_is_not_limited_here) {
+START_TEST(vmname__is_shortened_only_beyond_the_limit) {
     static const struct {
         int pod_bytes;
         const char *ending;
@@ -51,7 +51,7 @@ START_TEST(vmname__length_is_not_limited_here) {
         {25, "-6dfb3c", 46, true, true},
         {26, "-32ef3d", 47, false, true},
         {42, "-da61c5", 63, false, true},
-        {43, "-d06bed", 64, false, false},
+        {43, "b-jcf5yz3lh1w07xuwrcvm", 63, false, true},
     };
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(ROWS); i++) {
@@ -290,6 +290,37 @@ static void teardown(void) {
     cc_arena_done(&arena);
 }
 
+START_TEST(vmname__of_any_length_belongs_to_one_set) {
+    static const char *const TOOLBOXES[] = {"db", "web-ui-2", "a-toolbox-with-thirty-nine-characters-1"};
+    const char *namespace = cc_arena_printf(&arena, "%0*d", _i, 7);
+
+    for (int length = 1; length <= 61; length++) {
+        const char *set = cc_arena_printf(&arena, "s.%0*d", length, 1),
+                   *twin = cc_arena_printf(&arena, "s-%s", set + 2);
+        const char *name = cc_agent_vm_name(namespace, set, 10000, &arena);
+
+        ck_assert_int_eq(cc_agent_slot(namespace, set, name), 10000);
+        ck_assert_int_eq(cc_agent_slot_of_any_form(namespace, twin, name), -1);
+        for (size_t i = 0; i < CC_ARRAY_LENGTH(TOOLBOXES); i++) {
+            name = cc_vm_name(namespace, cc_toolbox_pod_name(set, TOOLBOXES[i], &arena), &arena);
+            ck_assert_msg(strlen(name) <= CC_VM_NAME_MAX && !strstr(name, "--") && !strchr(name, '.'), "%s", name);
+            ck_assert(cc_is_vm_name_of_set(namespace, set, name) && cc_agent_slot(namespace, set, name) == -1);
+            ck_assert(!cc_is_vm_name_of_set(namespace, twin, name) && !cc_is_vm_name_of_set("other", set, name));
+        }
+    }
+}
+END_TEST
+
+START_TEST(vmname__shortened_is_no_older_form) {
+    const char *name =
+        cc_vm_name("preview-checkout-service-pr-1234", "sb-0f8fad5b-d9cb-469f-a165-70867728950e-0", &arena);
+
+    ck_assert(cc_text_starts_with(name, "vk-0f8fad5b-d9cb-"));
+    ck_assert(!cc_is_older_vm_name("0f8fad5b", name + strlen("vk-0f8fad5b-"), name));
+    ck_assert(!cc_is_vm_name_of_set("0f8fad5b", "d9cb", name));
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("vm_name");
     TCase *tcase = tcase_create("vm_name");
@@ -298,11 +329,13 @@ int main(void) {
 
     tcase_add_checked_fixture(tcase, NULL, teardown);
     tcase_add_test(tcase, vmname__is_built_from_namespace_and_pod);
-    tcase_add_test(tcase, vmname__length_is_not_limited_here);
+    tcase_add_test(tcase, vmname__is_shortened_only_beyond_the_limit);
     tcase_add_test(tcase, vmname__slot_is_read_only_from_a_name_of_this_set);
     tcase_add_test(tcase, vmname__slot_refuses_signs_and_numbers_beyond_int32);
     tcase_add_test(tcase, vmname__older_forms_are_read);
     tcase_add_test(tcase, vmname__of_a_set);
+    tcase_add_loop_test(tcase, vmname__of_any_length_belongs_to_one_set, 1, 64);
+    tcase_add_test(tcase, vmname__shortened_is_no_older_form);
     tcase_add_test(tcase, vmname__of_agents_and_toolboxes);
     tcase_add_test(tcase, vmname__role_comes_from_owner_and_name);
     tcase_add_test(tcase, vmname__connection_type);

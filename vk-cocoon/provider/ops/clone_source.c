@@ -46,7 +46,7 @@ static bool may_be_foreign(struct vk_op *op, const char *snapshot) {
     const char *name = vm_name_of(snapshot, &op->arena), *hash = strrchr(name, '-');
     const char *prefix = cc_arena_printf(&op->arena, VM_PREFIX "%s-", op->entry->namespace);
 
-    if (cc_text_starts_with(snapshot, PULLED_PREFIX))
+    if (cc_text_starts_with(snapshot, PULLED_PREFIX) || cc_vm_name_is_shortened(name))
         return true;
     if (!cc_text_starts_with(name, VM_PREFIX) || strlen(hash + 1) != VM_HASH_DIGITS ||
         strspn(hash + 1, "0123456789abcdef") != VM_HASH_DIGITS)

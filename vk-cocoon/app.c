@@ -326,6 +326,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .macos = vk_macos_cli_port(app->macos),
         .console = vk_console_socket_port(),
         .usage = {vk_figures_read_usage, &app->figures_options},
+        .traffic = &vk_tap_traffic,
         .snapshots = app->snapshots,
         .events = app->provider_events,
         .metrics = app->metrics,

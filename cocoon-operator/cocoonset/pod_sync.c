@@ -17,6 +17,8 @@ void op_owner_metadata(struct op_pass *pass, const struct cc_object_meta *presen
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_ADOPT_SNAPSHOTS, owner.adopts);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_IDLE_POLICY,
                         cc_idle_policy_encode(&pass->set->idle, &pass->arena));
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_IDLE_CONNECTIONS,
+                        pass->set->idle_counts_connections ? "true" : "");
 }
 
 /* A pod of an older operator gets the record while it still agrees with the spec. It may lack the spec's class. */

@@ -87,6 +87,8 @@ static struct cc_expiry_spec decode_expiry(const json_t *json, struct cc_arena *
 void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struct cc_arena *arena,
                                  struct cc_cocoonset *set) {
     decode_idle(cc_json_member(spec, "idle"), arena, &set->idle);
+    set->idle_counts_connections =
+        set->idle.suspend_after_s > 0 && !cc_json_path(spec, "idle", "networkThreshold", NULL);
     set->expiry = decode_expiry(cc_json_member(spec, "lifecycle"), arena);
     set->expiry_status = decode_expiry(cc_json_member(status, "expiry"), arena);
     set->activity =

@@ -5,6 +5,7 @@ import datetime
 import json
 import pathlib
 import re
+import socket
 import subprocess
 import sys
 import time
@@ -15,9 +16,9 @@ from cluster import enter_namespace, free_ports, http_get, wait  # noqa: E402
 from real_guests import kubelet_access  # noqa: E402
 from scenario import expect  # noqa: E402
 
-IDLE = {"suspendAfter": "10s"}
+IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}  # without one, every reading of a guest would be use
 BEYOND_IDLE_S = 17  # suspendAfter, two samples, and time for the operator
-# Seconds between two readings of a guest over its network: below and above the default networkThreshold.
+# Seconds between two readings of a guest over its network: below and above that networkThreshold.
 QUIET, BUSY = 3, 0.1
 
 
@@ -178,6 +179,17 @@ def traffic_keeps_a_set_awake_without_writes(case):
     await_suspended(case, "Idle")
 
 
+def small_requests_are_use(case):
+    start(case, idle={"suspendAfter": "10s"}, agent={"probePort": 8080})
+    time.sleep(BEYOND_IDLE_S)
+    expect_never_suspended(case)
+    case.watch.prefix = "no guest"
+    with socket.create_connection((case.pods()["demo-0"]["status"]["podIP"], 8080), PATIENCE) as silent:
+        silent.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        silent.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)
+        await_suspended(case, "Idle")
+
+
 def annotation_keeps_a_set_awake(case):
     guests = start(case, stay_awake=True, idle=IDLE)
     wait("the guest is reported idle", PATIENCE,
@@ -243,5 +255,5 @@ if __name__ == "__main__":
     sys.exit(run_suite([open_session_keeps_the_whole_set_awake, traffic_keeps_a_set_awake_without_writes,
                         annotation_keeps_a_set_awake, exec_resumes_a_retained_set, port_forward_resumes_a_retained_set,
                         plugin_resumes_a_released_set, exec_does_not_resume_what_its_user_suspended, expiry_suspends,
-                        expiry_deletes, odd_values_count],
+                        expiry_deletes, odd_values_count, small_requests_are_use],
                        prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

@@ -48,12 +48,29 @@ static bool exceeds(const struct vk_activity *activity, const struct vk_usage *u
            (double)(bytes - activity->probe_bytes) > (double)policy->network_bytes_per_s * seconds;
 }
 
+static bool watches_connections(const struct vk_entry *entry) {
+    struct cc_idle_spec policy;
+
+    return entry->provider->options.traffic && entry->vm && policy_of(entry, &policy) &&
+           cc_flag_is_set(&entry->pod->base.meta.annotations, CC_KEY_IDLE_CONNECTIONS);
+}
+
+static bool has_carried_data(struct vk_entry *entry) {
+    int32_t probe_port = 0;
+
+    cc_ignore(cc_parse_int32(vk_entry_annotation(entry, CC_KEY_PROBE_PORT), 1, UINT16_MAX, &probe_port), "it stays 0");
+    return watches_connections(entry) &&
+           entry->provider->options.traffic->poll(&entry->activity.traffic, entry->vm, probe_port);
+}
+
 static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
     const struct vk_usage_port *port = &entry->provider->options.usage;
     struct vk_activity *activity = &entry->activity;
     struct vk_usage usage = {0};
     bool is_known = port->measure && port->measure(port->ctx, entry->vm, &usage);
 
+    if (is_known && has_carried_data(entry))
+        note_use(activity);
     if (!is_known || !activity->vm_id || !cc_text_equal(activity->vm_id, entry->vm->id) || activity->sessions > 0 ||
         entry->state.phase == VK_PHASE_CREATING || exceeds(activity, &usage, policy))
         note_use(activity);
@@ -161,6 +178,8 @@ void vk_activity_notice(struct vk_entry *entry) {
 
     activity->is_stopping = false;
     cc_event_set(&activity->changed);
+    if (activity->traffic && !watches_connections(entry))
+        entry->provider->options.traffic->release(cc_take(activity->traffic));
     if (!policy_of(entry, &policy)) {
         vk_text_replace(&activity->vm_id, NULL);
         return;

@@ -1,6 +1,6 @@
-/* Whether the guest of a pod with an idle policy (meta/idle.h) is in use: by a session of the kubelet API, or by
- * processor time or traffic above the policy's thresholds. What cannot be measured counts as use. The pod is written
- * when the guest becomes idle and when that ends, and never in between.
+/* Whether the guest of a pod with an idle policy (meta/idle.h) is in use: by a session of the kubelet API, by data
+ * on a connection, or by processor time or traffic above the policy's thresholds. What cannot be measured counts as
+ * use. The pod is written when the guest becomes idle and when that ends, and never in between.
  *
  * The operator's view may be old, so the node has the last word on a hibernate for idleness. */
 #ifndef VK_PROVIDER_MONITOR_ACTIVITY_H

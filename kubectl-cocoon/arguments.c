@@ -177,6 +177,7 @@ static const struct flag flags[] = {
     {"wait", .is_switch = true, .offset = AT(wait)},
     {"timeout", .set = set_timeout},
     {"dry-run", .is_switch = true, .set = set_dry_run},
+    {"field-manager", .offset = AT(field_manager)},
     {"wake", .is_switch = true, .offset = AT(wake)},
     {"ttl", .set = set_ttl},
     {"node", .offset = AT(node)},

@@ -57,10 +57,11 @@ struct kc_arguments {
     enum kc_output output;
     bool all_namespaces, all, no_headers;
     bool wait, watch, dry_run;
-    bool wake;           /* hibernate --wake */
-    bool source_is_pod;  /* snapshot: the first name is that of a pod */
-    bool direct_kubelet; /* doctor */
-    bool client;         /* version --client; the plugin has no other version to print */
+    const char *field_manager; /* NULL or "" = the default */
+    bool wake;                 /* hibernate --wake */
+    bool source_is_pod;        /* snapshot: the first name is that of a pod */
+    bool direct_kubelet;       /* doctor */
+    bool client;               /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
     int64_t timeout_ms;         /* of --wait; always positive */
     int64_t request_timeout_ms; /* 0 = the client's own limit */

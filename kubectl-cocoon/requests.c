@@ -6,6 +6,11 @@
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "http/url.h"
+
+/* The API server would take the name from the User-Agent, and Flux reverts what a manager named kubectl... wrote. */
+#define FIELD_MANAGER "cocoon-plugin"
+#define PATH_BYTES_MAX 8192
 
 struct stream {
     void *inner;
@@ -18,6 +23,19 @@ static int64_t remaining_ms(struct cc_mono deadline) {
     return ms > 0 ? ms : 1;
 }
 
+static int build_write_path(const struct kc_arguments *arguments, const struct cc_kube_exchange *exchange,
+                            struct cc_buf *path, struct cc_err *err) {
+    bool is_first = !strchr(exchange->path, '?');
+
+    cc_buf_init(path, PATH_BYTES_MAX);
+    cc_buf_puts(path, exchange->path);
+    if (arguments->dry_run)
+        cc_url_add_query(path, &is_first, "dryRun", "All");
+    if (!cc_text_equal(exchange->method, "DELETE"))
+        cc_url_add_query(path, &is_first, "fieldManager", cc_text_or(arguments->field_manager, FIELD_MANAGER));
+    return cc_buf_check(path, "the request's path with --field-manager", err);
+}
+
 CC_YIELDS static int request_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
                                   struct cc_err *err) {
     struct kc_requests *requests = (struct kc_requests *)ctx;
@@ -27,11 +45,12 @@ CC_YIELDS static int request_open(void *ctx, const struct cc_kube_exchange *exch
     int64_t limit_ms = is_limited ? arguments->request_timeout_ms : KC_TIMEOUT_MAX_MS;
     struct cc_mono start = cc_now_mono();
     struct cc_kube_exchange sent = *exchange;
-    char *path cc_cleanup(cc_free_p) = NULL;
+    struct cc_buf path cc_cleanup(cc_buf_done) = {0};
 
-    if (arguments->dry_run && !cc_text_equal(sent.method, "GET")) {
-        path = cc_xasprintf("%s%cdryRun=All", sent.path, strchr(sent.path, '?') ? '&' : '?');
-        sent.path = path;
+    if (!cc_text_equal(sent.method, "GET")) {
+        if (build_write_path(arguments, exchange, &path, err) != 0)
+            return CC_LIMIT;
+        sent.path = path.data;
     }
     CC_DEADLINE_MS(limit_ms);
     int rc = requests->inner.ops->open(requests->inner.ctx, &sent, ret, err);

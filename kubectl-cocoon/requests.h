@@ -1,4 +1,4 @@
-/* A kube port in front of another one, which applies --request-timeout, --dry-run and -v to every request. */
+/* A kube port in front of another one, which applies --request-timeout, --dry-run, --field-manager and -v. */
 #ifndef KC_REQUESTS_H
 #define KC_REQUESTS_H
 

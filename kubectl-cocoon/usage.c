@@ -32,6 +32,7 @@ const char *kc_usage(void) {
            "                           doctor: repeat the checks of the cluster until they pass\n"
            "      --timeout DURATION   limit of --wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"
            "      --dry-run[=server]   let the API server validate the change without storing it\n"
+           "      --field-manager NAME owner of the fields that are written (default cocoon-plugin)\n"
            "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h (default: never)\n"
            "      --node NODE          fork: pin the main agent of each new set to this node\n"
            "      --registry BASE      snapshots, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"

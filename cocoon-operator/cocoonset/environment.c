@@ -24,6 +24,11 @@ static struct finding judge_report(const struct cc_pod *pod, struct cc_arena *ar
                             "node %s has reported no delivery; upgrade its vk-cocoon if that is 0.1.0 or the Go "
                             "implementation",
                             pod->node_name)};
+    if (cc_text_equal(report.reason, CC_ENV_DELIVERED) && !report.is_expanded &&
+        cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EXPAND_ENV))
+        return (struct finding){
+            FAILED, "NotReported",
+            cc_arena_printf(arena, "node %s ignores expandEnv; upgrade its vk-cocoon", pod->node_name)};
     return (struct finding){cc_text_equal(report.reason, CC_ENV_DELIVERED) ? DELIVERED : FAILED, report.reason,
                             report.message};
 }

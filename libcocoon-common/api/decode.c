@@ -204,6 +204,10 @@ const char *cc_api_env(const json_t *env, struct cc_arena *arena) {
 
             env_key_source(from, "configMapKeyRef", source);
             env_key_source(from, "secretKeyRef", source);
+            if (cc_json_member(from, "fieldRef"))
+                cc_json_set_new(source, "fieldRef",
+                                json_pack("{s:s}", "fieldPath",
+                                          cc_text_or(cc_json_text(cc_json_member(from, "fieldRef"), "fieldPath"), "")));
             cc_json_set_new(copy, "valueFrom", source);
         }
         cc_json_append_new(canonical, copy);

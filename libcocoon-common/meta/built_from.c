@@ -40,6 +40,11 @@ static const char *digest_of_list(const char *canonical, struct cc_arena *arena)
     return cc_arena_strdup(arena, digest);
 }
 
+/* expandEnv changes the values, so it counts as an edit of env. */
+static const char *digest_of_env(const struct cc_agent_spec *agent, struct cc_arena *arena) {
+    return digest_of_list(agent->expands_env ? cc_arena_printf(arena, "expanded %s", agent->env) : agent->env, arena);
+}
+
 static struct cc_compute compute_of(const struct cc_resources *resources, const char *name) {
     return (struct cc_compute){.limit = cc_text_or(cc_resource_get(&resources->limits, name), ""),
                                .request = cc_text_or(cc_resource_get(&resources->requests, name), "")};
@@ -54,7 +59,7 @@ int cc_built_from_spec(const struct cc_cocoonset *set, const struct cc_toolbox_s
         .memory = compute_of(resources, "memory"),
         .service_account = cc_text_or(toolbox ? "" : set->agent.service_account, "default"),
         .env_from = digest_of_list(toolbox ? "" : set->agent.env_from, arena),
-        .env = digest_of_list(toolbox ? "" : set->agent.env, arena),
+        .env = toolbox ? "" : digest_of_env(&set->agent, arena),
         .pool = cc_text_or(set->node_pool, CC_DEFAULT_POOL),
         .snapshot_class = cc_text_or(set->snapshot_class, ""),
     };

@@ -37,6 +37,7 @@ bool cc_env_report_parse(const char *text, struct cc_arena *arena, struct cc_env
     ret->message = bounded(cc_json_text(object, "message"), CC_ENV_MESSAGE_BYTES, arena);
     ret->vm_id = bounded(cc_json_text(object, "vmID"), ID_BYTES, arena);
     ret->started = bounded(cc_json_text(object, "started"), ID_BYTES, arena);
+    ret->is_expanded = cc_json_bool(object, "expanded");
     for (size_t i = CC_ENV_FILE_OWN; i < CC_ARRAY_LENGTH(FILE_NAMES); i++) {
         if (cc_text_equal(cc_json_text(object, "file"), FILE_NAMES[i]))
             ret->file = (enum cc_env_file)i;
@@ -52,6 +53,8 @@ const char *cc_env_report_encode(const struct cc_env_report *report, struct cc_a
     cc_json_set_text_nonempty(object, "vmID", bounded(report->vm_id, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "started", bounded(report->started, ID_BYTES, arena));
     cc_json_set_text_nonempty(object, "file", FILE_NAMES[report->file]);
+    if (report->is_expanded)
+        cc_json_set_bool(object, "expanded", true);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(object);
 
     return cc_arena_strdup(arena, text);

@@ -270,6 +270,8 @@ static int build_agent(const struct cc_cocoonset *set, int32_t slot, const struc
         return CC_INVALID;
     }
     add_list(container, "env", set->agent.env);
+    if (set->agent.expands_env)
+        cc_flag_apply(&annotations, CC_KEY_EXPAND_ENV, true, arena);
     stamp(set, options->restore, &annotations, arena);
     cc_vm_spec_apply(&vm_spec, &annotations, arena);
     spec = build_spec(set, container);

@@ -143,12 +143,34 @@ def failed_command_is_repeated(case):
     expect("guest commands", file_commands(node), 2)
 
 
+def references_and_fields(case):
+    start_node(case)
+    fields = {"NAME": "metadata.name", "IP": "status.podIP", "HOST": "status.hostIP", "NODE": "spec.nodeName",
+              "SLOT": "metadata.labels['cocoonset.cocoonstack.io/slot']", "NONE": "metadata.annotations['absent']"}
+    guests = case.start(cocoonset(replicas=1, agent={"env": [
+        {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "keys", "key": "KEY"}}},
+        {"name": "URL", "value": "db://app:$(PASSWORD)@db/app"},
+        *({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()),
+        {"name": "ALL", "value": " ".join(f"$({name})" for name in fields)}]}))
+    expect_in("the Warning", "URL refers to another variable", case.await_warning("EnvironmentNotExpanded"))
+    expect("URL", execute(case, "demo-0", "printenv", "URL"), (0, b"db://app:$(PASSWORD)@db/app\n"))
+    case.edit(agent={"expandEnv": True})
+    case.await_running(where=lambda pod: VM + "expand-env" in pod["metadata"]["annotations"])
+    await_condition(case, "True", "Delivered")
+    case.expect_kept(guests)
+    expect("URL", execute(case, "demo-0", "printenv", "URL"), (0, b"db://app:" + SECRET + b"@db/app\n"))
+    for name, pod in case.pods().items():
+        expect(f"fields of {name}", execute(case, name, "printenv", "ALL")[1].decode().split(),
+               [name, pod["status"]["podIP"], pod["status"]["hostIP"], pod["spec"]["nodeName"], name[-1]])
+
+
 def invalid_env_is_refused(case):
     ref = {"name": "keys", "key": "KEY"}
     for env, words in (([{"name": "A", "value": "1", "valueFrom": {"secretKeyRef": ref}}], "either value or valueFrom"),
                        ([{"name": "A", "valueFrom": {"secretKeyRef": ref, "configMapKeyRef": ref}}], "at most 1"),
                        ([{"name": "A", "valueFrom": {}}], "at least 1"),
                        ([{"name": "A", "valueFrom": {"secretKeyRef": {"name": "keys"}}}], "key: Required"),
+                       ([{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "status.phase"}}}], "should match"),
                        ([{"name": "a.b"}], "should match"),
                        ([{"name": "A", "value": "x" * 32769}], "32768"),
                        ([{"name": "A"}] * 257, "at most 256")):
@@ -182,5 +204,5 @@ def secret_is_nowhere_else(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([boot_fork_and_wake, edit_removes_the_file, no_right_and_windows, failed_command_is_repeated,
-                        invalid_env_is_refused],
+                        references_and_fields, invalid_env_is_refused],
                        alone=[secret_is_nowhere_else], prepare=prepare))

@@ -124,20 +124,46 @@ static void later_values_win(struct provider_bench *bench) {
     ck_assert_str_eq(guest.file, "export A='$(B)'\nexport B='" VALUE "'\nexport C='map'\nexport E='map'\n"
                                  "export EMPTY=''\n" FILE_OF_SECRET "export P_KEY='" VALUE "'\n");
     ck_assert_uint_eq(fake_kube_requests(bench->server, "GET", "/secrets/keys"), 1);
-    ck_assert(!provider_bench_has_event(bench, "Warning"));
+    ck_assert(provider_bench_has_event(bench, "Warning EnvironmentNotExpanded: A refers"));
+    ck_assert(!provider_bench_has_event(bench, "Skipped") && !provider_bench_has_event(bench, "Failed"));
 }
 BENCH_TEST(later_values_win)
+
+static void references_are_expanded_on_request(struct provider_bench *bench) {
+    prepare(bench);
+    put_source(bench, "ConfigMap", "map", "'M':'$(KEY)'");
+    make(bench, RUN_POD "," CC_KEY_EXPAND_ENV "=true",
+         "'envFrom':[{" SECRET "},{'configMapRef':{'name':'map'}}],"
+         "'env':[{'name':'A','valueFrom':{'fieldRef':{'fieldPath':'metadata.name'}}},"
+         "{'name':'A','value':'$(A):$(KEY)'},{'name':'B','value':'$$(A) $$$(KEY) $(C) $(M) $() $A $(A $'},"
+         "{'name':'C'},{'name':'D','value':'$(C)'}]");
+    ck_assert_str_eq(guest.file, "export A='demo-0:" VALUE "'\nexport B='$(A) $" VALUE " $(C) $(KEY) $() $A $(A $'\n"
+                                 "export C=''\nexport D=''\n" FILE_OF_SECRET "export M='$(KEY)'\n");
+    expect_report(bench, CC_ENV_DELIVERED, "");
+    ck_assert(!provider_bench_has_event(bench, "Warning"));
+}
+BENCH_TEST(references_are_expanded_on_request)
+
+#define TENFOLD ",{'name':'KEY','value':'$(KEY)$(KEY)$(KEY)$(KEY)$(KEY)$(KEY)$(KEY)$(KEY)$(KEY)$(KEY)'}"
+static void expansion_is_bounded(struct provider_bench *bench) {
+    prepare(bench);
+    make(bench, RUN_POD "," CC_KEY_EXPAND_ENV "=true",
+         FROM_SECRET ",'env':[{'name':'A'}" TENFOLD TENFOLD TENFOLD TENFOLD TENFOLD TENFOLD TENFOLD "]");
+    expect_report(bench, CC_ENV_TOO_LARGE, "an expanded value");
+}
+BENCH_TEST(expansion_is_bounded)
 
 static void unusable_variables_are_skipped(struct provider_bench *bench) {
     prepare(bench);
     put_source(bench, "Secret", "odd", "'tls.crt':'eA==','KEY':'aHVudGVyMgB4','GOOD':'/w=='");
     make(bench, RUN_POD,
          "'envFrom':[{" SECRET "},{'secretRef':{'name':'odd'}}],'env':[{'name':'NUL','value':'a\\u0000b'},"
-         "{'name':'POD','valueFrom':{'fieldRef':{'fieldPath':'metadata.name'}}}]");
+         "{'name':'POD','valueFrom':{'resourceFieldRef':{'resource':'limits.cpu'}}}]");
     ck_assert_str_eq(guest.file, "export GOOD='\xff'\n");
-    expect_report(bench, CC_ENV_DELIVERED,
-                  "skipped KEY (the value contains a NUL byte), NUL (the value contains a NUL byte), POD (only "
-                  "configMapKeyRef and secretKeyRef are supported), tls.crt (not a name that a shell can export)");
+    expect_report(
+        bench, CC_ENV_DELIVERED,
+        "skipped KEY (the value contains a NUL byte), NUL (the value contains a NUL byte), POD (only "
+        "configMapKeyRef, secretKeyRef and fieldRef are supported), tls.crt (not a name that a shell can export)");
     ck_assert(provider_bench_has_event(bench, "Warning EnvironmentVariablesSkipped: skipped KEY"));
 }
 BENCH_TEST(unusable_variables_are_skipped)
@@ -406,6 +432,8 @@ int main(void) {
 
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, environment__later_values_win);
+    tcase_add_test(tcase, environment__references_are_expanded_on_request);
+    tcase_add_test(tcase, environment__expansion_is_bounded);
     tcase_add_test(tcase, environment__unusable_variables_are_skipped);
     tcase_add_loop_test(tcase, environment__all_or_nothing, 0, CC_ARRAY_LENGTH(REFUSED));
     tcase_add_test(tcase, environment__before_ready_after_boot_wake_and_cold_boot);

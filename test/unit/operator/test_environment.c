@@ -15,6 +15,7 @@
 #define SPEC(members) "{'agent':{'image':'i','replicas':1" members "}}"
 #define WITH_ENV SPEC(",'env':[{'name':'A','value':'1'}]")
 #define EDITED SPEC(",'env':[{'name':'A','value':'2'}]")
+#define EXPANDS SPEC(",'expandEnv':true,'env':[{'name':'A','value':'1'}]")
 #define WINDOWS SPEC(",'os':'windows','envFrom':[{'secretRef':{'name':'s'}}]")
 #define REPORT(reason, vm) "{\"reason\":\"" reason "\",\"message\":\"why\",\"vmID\":\"" vm "\"}"
 #define GOOD                                                                                                           \
@@ -34,6 +35,8 @@ static const struct row {
     {WITH_ENV, WITH_ENV, {{"hibernated", REPORT("Delivered", "VM")}}, "Unknown", "NotRunning", ""},
     {WITH_ENV, WITH_ENV, {GOOD, {"creating", REPORT("Delivered", "VM")}}, "Unknown", "Pending", "pod demo-1"},
     {EDITED, WITH_ENV, {GOOD, GOOD}, "Unknown", "Pending", "being replaced"},
+    {EXPANDS, WITH_ENV, {GOOD}, "Unknown", "Pending", "being replaced"},
+    {EXPANDS, EXPANDS, {GOOD}, "False", "NotReported", "ignores expandEnv"},
     {WITH_ENV, WITH_ENV, {{"creating", ""}, {"ready", REPORT("Forbidden", "VM")}}, "False", "Forbidden", "demo-1: why"},
     {WITH_ENV, WITH_ENV, {GOOD, {"ready", ""}}, "False", "NotReported", "upgrade"},
     {WITH_ENV, WITH_ENV, {{"ready", REPORT("Delivered", "EARLIER")}}, "False", "NotReported", ""},

@@ -6,6 +6,8 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/vm_spec.h"
+#include "provider/ops/env_expand.h"
 #include "runtime/env_file.h"
 
 static const struct kind {
@@ -26,6 +28,7 @@ static const struct kind {
 struct resolution {
     const struct cc_kube *kube;
     const char *namespace;
+    const struct vk_env_subject *subject;
     struct cc_arena *arena;
     struct vk_env_values *values;
     json_t *sources; /* the data of each, by "<kind>/<name>"; null for one that does not exist */
@@ -158,28 +161,71 @@ static int assign_key(struct resolution *run, const struct kind *kind, const cha
     return assign(run, name, value, kind->is_base64, err);
 }
 
+static int assign_text(struct resolution *run, const char *name, const char *text, struct cc_err *err) {
+    json_t *value cc_cleanup(cc_json_decref_p) = json_string_nocheck(cc_text_or(text, ""));
+
+    return assign(run, name, value, false, err);
+}
+
+static int assign_literal(struct resolution *run, const char *name, const json_t *value, struct cc_err *err) {
+    struct vk_env_values *values = run->values;
+    const char *text = cc_text_or(json_string_value(value), "");
+    struct cc_buf expanded cc_cleanup(cc_buf_done) = {0};
+
+    if (values->unexpanded || strlen(text) != json_string_length(value))
+        return assign(run, name, value, false, err);
+    cc_buf_init(&expanded, VK_ENV_ASSIGNED_BYTES_MAX);
+    bool has_reference = vk_env_expand(text, &values->variables, &expanded);
+
+    if (values->is_expanded) {
+        int rc = cc_buf_check(&expanded, "an expanded value", err);
+
+        return rc != 0 ? rc : assign_text(run, name, expanded.data, err);
+    }
+    if (has_reference)
+        values->unexpanded = cc_arena_strdup(run->arena, name);
+    return assign(run, name, value, false, err);
+}
+
+static int assign_field(struct resolution *run, const char *name, const char *path, struct cc_err *err) {
+    const char *value = vk_env_field(run->subject, path);
+
+    if (value && !*value && cc_text_starts_with(path, "status.podIP"))
+        return cc_err_set(err, CC_UNAVAILABLE, "read %s: the guest has no address yet; check its network", path);
+    return value ? assign_text(run, name, value, err) : record(run, name, "", "its fieldPath is not supported", err);
+}
+
 static int assign_one(struct resolution *run, const json_t *item, struct cc_err *err) {
     const json_t *from = cc_json_member(item, "valueFrom");
     const char *name = text_of(item, "name");
 
     if (!from)
-        return assign(run, name, cc_json_member(item, "value"), false, err);
+        return assign_literal(run, name, cc_json_member(item, "value"), err);
+    if (cc_json_member(from, "fieldRef"))
+        return assign_field(run, name, text_of(cc_json_member(from, "fieldRef"), "fieldPath"), err);
     for (const struct kind *kind = KINDS; kind < KINDS + CC_ARRAY_LENGTH(KINDS); kind++) {
         if (cc_json_member(from, kind->key_ref))
             return assign_key(run, kind, name, cc_json_member(from, kind->key_ref), err);
     }
-    return record(run, name, "", "only configMapKeyRef and secretKeyRef are supported", err);
+    return record(run, name, "", "only configMapKeyRef, secretKeyRef and fieldRef are supported", err);
 }
 
-int vk_env_resolve(const struct cc_kube *kube, const char *namespace, const struct cc_container *container,
-                   struct cc_arena *arena, struct vk_env_values *ret, struct cc_err *err) {
+int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subject, struct cc_arena *arena,
+                   struct vk_env_values *ret, struct cc_err *err) {
+    const struct cc_container *container = cc_pod_agent_container(subject->pod);
+    const struct cc_object_meta *meta = &subject->pod->base.meta;
     json_t *env_from cc_cleanup(cc_json_decref_p) = json_loads(container->env_from, 0, NULL);
     json_t *env cc_cleanup(cc_json_decref_p) = json_loads(container->env, JSON_ALLOW_NUL, NULL);
     json_t *sources cc_cleanup(cc_json_decref_p) = json_object();
-    struct resolution run = {.kube = kube, .namespace = namespace, .arena = arena, .values = ret, .sources = sources};
+    struct resolution run = {.kube = kube,
+                             .namespace = meta->namespace,
+                             .subject = subject,
+                             .arena = arena,
+                             .values = ret,
+                             .sources = sources};
     int rc = 0;
 
-    *ret = (struct vk_env_values){0};
+    *ret = (struct vk_env_values){.is_expanded = cc_flag_is_set(&meta->annotations, CC_KEY_EXPAND_ENV)};
     for (size_t i = 0; rc == 0 && i < json_array_size(env_from); i++) {
         for (size_t k = 0; rc == 0 && k < CC_ARRAY_LENGTH(KINDS); k++)
             rc = assign_all(&run, &KINDS[k], json_array_get(env_from, i), err);

@@ -1,9 +1,9 @@
 /* Resolves envFrom and env of a container as a kubelet does: the sources of envFrom in their order, then env in its
- * order, and the last value of a name wins. $(NAME) in a value is not expanded. */
+ * order, and the last value of a name wins. $(NAME) in a value is expanded if the pod has CC_KEY_EXPAND_ENV. */
 #ifndef VK_PROVIDER_OPS_ENV_SOURCES_H
 #define VK_PROVIDER_OPS_ENV_SOURCES_H
 
-#include "api/pod.h"
+#include "provider/ops/env_fields.h"
 #include "kube/client.h"
 
 #define VK_ENV_SOURCES_MAX 64                       /* different Secrets and ConfigMaps */
@@ -14,13 +14,14 @@
 struct vk_env_values {
     struct cc_strmap variables;
     struct cc_strmap skipped; /* why, by name */
+    bool is_expanded;
+    const char *unexpanded; /* otherwise, the first variable that refers to a defined one; NULL = none */
 };
 
 /* Reads each source once. Errors: DENIED; NOT_FOUND for a source or key that is not optional; LIMIT; CANCELED; and
- * UNAVAILABLE for any other failure of a read. Messages name the source and the remedy, and have no part of a response
- * in them. */
-CC_YIELDS CC_MUST_USE int vk_env_resolve(const struct cc_kube *kube, const char *namespace,
-                                         const struct cc_container *container, struct cc_arena *arena,
-                                         struct vk_env_values *ret, struct cc_err *err);
+ * UNAVAILABLE for any other failure of a read, or a pod IP that is not known yet. Messages name the source and the
+ * remedy, and have no part of a response in them. */
+CC_YIELDS CC_MUST_USE int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subject,
+                                         struct cc_arena *arena, struct vk_env_values *ret, struct cc_err *err);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/address.h"
 #include "provider/host/vms.h"
 #include "provider/ops/env_sources.h"
 #include "provider/publish/env_annotation.h"
@@ -41,8 +42,9 @@ bool vk_environment_applies(const struct vk_entry *entry) {
 
 struct attempt {
     struct cc_env_report report;
-    bool is_complete;  /* the guest has what it should have */
-    bool is_transient; /* the failure may pass within seconds */
+    bool is_complete;                 /* the guest has what it should have */
+    bool is_transient;                /* the failure may pass within seconds */
+    const char *skipped, *unexpanded; /* Warnings of a delivery; NULL or "" = none */
 };
 
 static void note_failure(struct vk_op *op, struct attempt *attempt, const char *reason, const struct cc_err *err) {
@@ -86,11 +88,20 @@ static const char *describe_skipped(const struct cc_strmap *skipped, struct cc_a
                : text;
 }
 
+static const char *describe_unexpanded(const char *name, struct cc_arena *arena) {
+    return name ? cc_arena_printf(arena,
+                                  "%.64s refers to another variable, and is delivered literally; to expand $(NAME), "
+                                  "set spec.agent.expandEnv",
+                                  name)
+                : "";
+}
+
 static int resolve(struct vk_op *op, struct vk_env_values *ret, struct cc_err *err) {
     CC_DEADLINE_MS(CALL_MS);
+    struct vk_env_subject subject = {op->pod, cc_arena_strdup(&op->arena, vk_address_of(op->entry)),
+                                     op->provider->options.node_ip};
 
-    return vk_env_resolve(op->provider->options.kube, op->entry->namespace, cc_pod_agent_container(op->pod), &op->arena,
-                          ret, err);
+    return vk_env_resolve(op->provider->options.kube, &subject, &op->arena, ret, err);
 }
 
 static const char *reason_of_sources(int code) {
@@ -127,7 +138,11 @@ static void write_file(struct vk_op *op, struct attempt *attempt) {
         return;
     }
     attempt->report.reason = CC_ENV_DELIVERED;
-    attempt->report.message = describe_skipped(&values.skipped, &op->arena);
+    attempt->report.is_expanded = values.is_expanded;
+    attempt->skipped = describe_skipped(&values.skipped, &op->arena);
+    attempt->unexpanded = describe_unexpanded(values.unexpanded, &op->arena);
+    attempt->report.message = cc_arena_printf(&op->arena, "%s%s%s", attempt->unexpanded,
+                                              *attempt->unexpanded && *attempt->skipped ? "; " : "", attempt->skipped);
     attempt->is_complete = true;
 }
 
@@ -179,9 +194,11 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
         cc_log_warn("environment not delivered, trying again later", CC_KV("pod", entry->key),
                     CC_KV("error", report->message));
         vk_event_warn(op->provider, op->pod, "EnvironmentDeliveryFailed", "%s", report->message);
-    } else if (is_new && is_declared(op->pod) && *report->message) {
-        vk_event_warn(op->provider, op->pod, "EnvironmentVariablesSkipped", "%s", report->message);
     }
+    if (is_new && !cc_text_is_empty(attempt->skipped))
+        vk_event_warn(op->provider, op->pod, "EnvironmentVariablesSkipped", "%s", attempt->skipped);
+    if (is_new && !cc_text_is_empty(attempt->unexpanded))
+        vk_event_warn(op->provider, op->pod, "EnvironmentNotExpanded", "%s", attempt->unexpanded);
     vk_env_annotation_flush(entry);
 }
 
@@ -212,7 +229,8 @@ static bool needs_attempt(const struct vk_entry *entry) {
         return false;
     struct cc_env_report report = report_of(entry, &arena);
 
-    return !is_of_this_run(&report, entry->vm) || !cc_text_equal(report.reason, CC_ENV_DELIVERED);
+    return !is_of_this_run(&report, entry->vm) || !cc_text_equal(report.reason, CC_ENV_DELIVERED) ||
+           (!report.is_expanded && cc_flag_is_set(&entry->pod->base.meta.annotations, CC_KEY_EXPAND_ENV));
 }
 
 int vk_op_deliver_environment(struct vk_op *op, struct cc_err *err) {

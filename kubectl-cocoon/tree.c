@@ -165,6 +165,13 @@ static const char *resumed_by(const struct cc_cocoonset *set) {
     return cc_cocoonset_is_idle_suspended(set) ? "its next use" : "";
 }
 
+/* The operator may have decided otherwise for a time that 0.2.0 ignored. */
+static bool is_deleted_at_expiry(const struct cc_cocoonset *set) {
+    bool is_decided = set->expiry.form == CC_TIME_UNUSUAL && set->expiry_status.time.ns == set->expiry.time.ns;
+
+    return set->expiry.deletes && (!is_decided || set->expiry_status.deletes);
+}
+
 static const char *times_of(const struct cc_cocoonset *set, struct cc_wall now, struct cc_arena *arena) {
     const struct cc_expiry_spec *expiry = &set->expiry;
     const char *idle = "", *end = "";
@@ -174,7 +181,7 @@ static const char *times_of(const struct cc_cocoonset *set, struct cc_wall now, 
     if (cc_wall_is_set(expiry->time) && expiry->time.ns <= now.ns)
         end = cc_arena_printf(arena, "expired %s ago", kc_age(expiry->time, now, arena));
     else if (cc_wall_is_set(expiry->time))
-        end = cc_arena_printf(arena, "%s in %s", expiry->deletes ? "is deleted" : "expires",
+        end = cc_arena_printf(arena, "%s in %s", is_deleted_at_expiry(set) ? "is deleted" : "expires",
                               kc_age(now, expiry->time, arena));
     return cc_arena_printf(arena, "%s%s%s", idle, *idle && *end ? ", " : "", end);
 }
@@ -515,7 +522,7 @@ static void add_times_json(json_t *json, const struct cc_cocoonset *set) {
         cc_json_set_text(json, "lastActivityTime", cc_rfc3339_seconds(set->activity.last_activity, time));
     if (cc_wall_is_set(set->expiry.time)) {
         cc_json_set_text(json, "shutdownTime", cc_rfc3339_seconds(set->expiry.time, time));
-        cc_json_set_text(json, "shutdownPolicy", set->expiry.deletes ? "Delete" : "Suspend");
+        cc_json_set_text(json, "shutdownPolicy", is_deleted_at_expiry(set) ? "Delete" : "Suspend");
     }
 }
 

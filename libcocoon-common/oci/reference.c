@@ -132,5 +132,8 @@ const char *cc_local_snapshot_name(const char *repository, const char *tag, stru
         return name;
     char hex[CC_SHA256_HEX_BYTES];
     cc_sha256_hex_of(name, strlen(name), hex);
+    /* Cut short, a VM's name would pass for that of a template, which every namespace may clone. */
+    if (cc_text_starts_with(repository, "vk-") && strlen(repository) >= LOCAL_NAME_KEPT_BYTES)
+        return cc_arena_printf(arena, "vk-pulled:%.32s", hex);
     return cc_arena_printf(arena, "%.*s-%.*s", LOCAL_NAME_KEPT_BYTES, name, LOCAL_NAME_HASH_DIGITS, hex);
 }

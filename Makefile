@@ -248,6 +248,13 @@ demo: deps ## the main job on real servers, narrated; KEEP=1 leaves it running, 
 qemu-check: deps ## real guests under QEMU on two hosts without a cluster: boot, save, fork, move, die
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(COCOON_SIM) VARIANT=$(VARIANT)
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
+.PHONY: real-host
+real-host: ## the main job on the real cocoon CLI; needs COCOON, CLOUD_HYPERVISOR and GUEST_IMAGE (docs/real-host.md)
+	@test/real-host/real_host.py check
+	@hack/deps real-host
+	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
+	@hack/kube build > /dev/null && hack/kube helm > /dev/null
+	@VARIANT=$(VARIANT) test/real-host/real_host.py
 demo-env: ## prints the variables for a shell that talks to it: eval "$$(make -s demo-env)"
 	@python3 test/cluster/demo.py env
 demo-stop: ## ends what `make demo KEEP=1` left

@@ -1,0 +1,68 @@
+"""vk-cocoon on the test's host, under the packaged systemd unit."""
+import pathlib
+import re
+import subprocess
+
+from cluster import REPO, http_get, wait
+from vm_host import GUEST_GATEWAY, PATIENCE, Host
+from host_disk import ADDRESS
+from scenario import expect
+
+NODE = "real-host"
+
+
+class NodeAgent:
+    def __init__(self, host: Host, registry: str):
+        self.host, self.registry = host, registry
+        self.pid = self.snapshot_format = None
+        self.peak_kib = 0
+
+    def install(self, program: pathlib.Path) -> None:
+        """With those of this machine's libraries that the host's release of Debian does not have."""
+        self.host.write("/usr/local/bin/vk-cocoon", program.read_bytes(), "755")
+        libraries = dict(re.findall(r"(\S+) => (/\S+)", subprocess.check_output(["ldd", program], text=True)))
+        while missing := set(re.findall(r"(\S+) => not found", self.host.run("ldconfig; ldd /usr/local/bin/vk-cocoon"))):
+            for name in missing:
+                self.host.write(f"/usr/local/lib/{name}", pathlib.Path(libraries.pop(name)).read_bytes(), "644")
+        self.host.write("/etc/systemd/system/vk-cocoon.service", (REPO / "packaging/vk-cocoon.service").read_bytes(), "644")
+        self.host.run("systemctl daemon-reload")
+
+    def run_with(self, snapshot_format: str) -> None:
+        if snapshot_format == self.snapshot_format:
+            return
+        settings = {
+            "OCI_REGISTRY": self.registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
+            "SNAPSHOT_FORMAT": "v3" if snapshot_format == "v3" else "auto",
+            "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
+            "VK_NODE_CPU": "16", "VK_NODE_STORAGE": "1Ti",  # the guests share two processors, and their disks are sparse
+        }
+        self.host.write("/etc/cocoon/vk-cocoon.env", "".join(f"{k}={v}\n" for k, v in settings.items()).encode())
+        self.snapshot_format = snapshot_format
+        self.restart()
+
+    def restart(self, meanwhile: str = "") -> None:
+        self.record_peak()
+        self.host.run(f"systemctl stop vk-cocoon\n{meanwhile}\nsystemctl start vk-cocoon")
+        self.wait_until_ready()
+
+    def kill(self) -> None:
+        """systemd starts it again."""
+        self.record_peak()
+        self.host.run(f"kill -9 {self.pid}")
+
+    def wait_until_ready(self) -> None:
+        wait("vk-cocoon's /readyz", PATIENCE, lambda: http_get(f"http://{ADDRESS}:9091/readyz"), 1)
+        self.pid = self.main_pid()
+
+    def main_pid(self) -> str:
+        return self.host.run("systemctl show -P MainPID vk-cocoon")
+
+    def record_peak(self) -> None:
+        """Called before each process ends, so that the peak is that of the whole run."""
+        if self.pid:
+            expect("pid of vk-cocoon, which ends only when the test ends it", self.main_pid(), self.pid)
+            self.peak_kib = max(self.peak_kib, int(self.host.run(f"grep VmHWM /proc/{self.pid}/status").split()[1]))
+
+    def metric(self, series: str) -> float:
+        found = re.search(rf"^cocoon_vk_{re.escape(series)} (\S+)", http_get(f"http://{ADDRESS}:9091/metrics"), re.M)
+        return float(found.group(1)) if found else 0

@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+"""The main job on the real cocoon CLI and Cloud Hypervisor; see docs/real-host.md.
+
+  real_host.py                  starts a cluster and a host, and runs the stages; KEEP=1 then waits for Ctrl-C
+  real_host.py again STAGE...   installs the current vk-cocoon on the kept host, and runs these stages
+  real_host.py host COMMAND     runs a shell command on the kept host
+  real_host.py kubectl WORD...  runs kubectl against the kept cluster
+"""
+import contextlib
+import fcntl
+import json
+import os
+import pathlib
+import platform
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+import host_disk  # noqa: E402
+import manual  # noqa: E402
+from cluster import REPO, Mismatch, enter_namespace  # noqa: E402
+from control_plane import ControlPlane  # noqa: E402
+from vm_host import Host, create_link, has_nested_kvm  # noqa: E402
+from scenario import expect  # noqa: E402
+from session import Session, say  # noqa: E402
+from stages import STAGES  # noqa: E402
+
+STATE = REPO / "build/real-host.json"  # locked for as long as its run lasts
+VARIANT = os.environ.get("VARIANT") or "release"
+PEAK_MIB_MAX = 48
+INPUTS = {
+    "COCOON": "the cocoon CLI, from https://github.com/cocoonstack/cocoon/releases",
+    "CLOUD_HYPERVISOR": "cloud-hypervisor-static, from https://github.com/cloud-hypervisor/cloud-hypervisor/releases",
+    "GUEST_IMAGE": "an OCI archive of a guest with cocoon-agent: "
+                   "skopeo copy docker://ghcr.io/cocoonstack/cocoon/ubuntu:24.04 oci-archive:guest.tar",
+}
+
+
+def check_inputs() -> None:
+    missing = [f"  {name}={os.environ.get(name, '')}: not a file. Set it to the path of {what}"
+               for name, what in INPUTS.items() if not os.path.isfile(os.environ.get(name, ""))]
+    if os.geteuid() != 0 or platform.machine() != "x86_64":
+        missing.append("  it needs root on an x86-64 machine")
+    if missing:
+        sys.exit("\n".join(["make real-host cannot run (docs/real-host.md):", *missing]))
+
+
+def chosen(names: list[str]) -> list[str]:
+    if unknown := [name for name in names if name not in STAGES]:
+        sys.exit(f"unknown stage {unknown[0]}; the stages are: {' '.join(STAGES)}")
+    return names or list(STAGES)
+
+
+def prepare(host: Host, cluster: ControlPlane) -> None:
+    say("preparing the host with the commands of docs/install.md")
+    host.write("cocoon", pathlib.Path(os.environ["COCOON"]).read_bytes())
+    host.write("cloud-hypervisor-static", pathlib.Path(os.environ["CLOUD_HYPERVISOR"]).read_bytes())
+    host.run(manual.host_commands())
+    host.write("/etc/cocoon/kubeconfig", cluster.host_kubeconfig())
+    expect("default routes of the host", host.run("ip route show default; ip -6 route show default"), "")
+    for command in ("cocoon version", "cloud-hypervisor --version", "mkfs.erofs --version", "uname -sr"):
+        say(f"  {command}: {' '.join(host.run(command).splitlines()[0].split())}")
+
+
+def run_stages(state: dict, names: list[str]) -> bool:
+    """Stops at the first failure, since a stage uses the guests that the one before it left."""
+    session, passed = Session(state, VARIANT), 0
+    try:
+        session.agent.install(session.cluster.build / "vk-cocoon")
+        session.agent.run_with("v3")
+        for name in names:
+            say(f"{name}: {STAGES[name].__doc__}")
+            STAGES[name](session)
+            passed += 1
+        session.agent.record_peak()
+        say(f"peak resident memory of vk-cocoon: {session.agent.peak_kib / 1024:.1f} MiB (at most {PEAK_MIB_MAX})")
+        expect("the peak is within its limit", session.agent.peak_kib <= PEAK_MIB_MAX * 1024, True)
+    except (Mismatch, subprocess.SubprocessError, OSError) as error:
+        say(f"FAILED: {error}")
+        session.save_logs()
+        print(f"real-host: {passed} passed, 1 failed; logs are in {state['dir']}", flush=True)
+        return False
+    for line in session.not_shown:
+        print(f"not shown: {line}")
+    print(f"real-host: {passed} passed, 0 failed", flush=True)
+    return True
+
+
+def try_lock(file) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def run(state_file) -> bool:
+    check_inputs()
+    names = chosen(os.environ.get("ONLY", "").split())
+    if not try_lock(state_file):
+        sys.exit("another run of this checkout is active: end it first")
+    state_file.truncate(0)
+    disk = host_disk.cached(manual.host_packages())  # needs the machine's own network
+    enter_namespace()
+    create_link()
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-real-host-"))
+    cluster, host, has_passed = ControlPlane(directory, VARIANT), Host(directory), False
+    try:
+        is_emulated = bool(os.environ.get("EMULATE")) or not has_nested_kvm()
+        say("starting " + ("an emulated host: times say nothing about performance" if is_emulated else "a host on KVM"))
+        host.start(disk, is_emulated)
+        say("starting Kubernetes, a registry and the operator")
+        cluster.start()
+        state = {"pid": os.getpid(), "dir": str(directory), "env": {k: cluster.env[k] for k in ("PATH", "KUBECONFIG")},
+                 "registry": cluster.oci_registry, "registry_pid": cluster.registry.pid,
+                 "image": cluster.push_image(pathlib.Path(os.environ["GUEST_IMAGE"]))}
+        print(json.dumps(state), file=state_file, flush=True)
+        prepare(host, cluster)
+        has_passed = run_stages(state, names)
+        if os.environ.get("KEEP"):
+            say(f"the host keeps running until Ctrl-C; in another shell, see {sys.argv[0]} help")
+            with contextlib.suppress(KeyboardInterrupt):
+                signal.pause()
+    finally:
+        host.stop()
+        cluster.stop(remove=has_passed)
+        shutil.rmtree(directory / "registry", ignore_errors=True)
+    return has_passed
+
+
+def use_kept_host(state_file, verb: str, words: list[str]) -> bool:
+    if try_lock(state_file) or not STATE.read_text():
+        sys.exit("no host is running: start one with `make real-host KEEP=1`")
+    state = json.loads(STATE.read_text())
+    namespace = f"/proc/{state['pid']}/ns/net"
+    if not os.path.samefile(namespace, "/proc/self/ns/net"):
+        os.execvp("nsenter", ["nsenter", f"--net={namespace}", sys.executable, *sys.argv])
+    if verb == "again":
+        return run_stages(state, chosen(words))
+    session = Session(state, VARIANT)
+    argv = session.host.argv(" ".join(words)) if verb == "host" else ["kubectl", *words]
+    os.execvpe(argv[0], argv, session.cluster.env)
+
+
+def main(verb: str = "run", *words: str) -> bool:
+    if verb == "check":
+        check_inputs()
+        return True
+    if verb not in ("run", "again", "host", "kubectl"):
+        sys.exit(__doc__)
+    STATE.parent.mkdir(exist_ok=True)
+    with STATE.open("a") as state_file:
+        return run(state_file) if verb == "run" else use_kept_host(state_file, verb, list(words))
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(0 if main(*sys.argv[1:]) else 1)
+    except Mismatch as problem:
+        sys.exit(f"real-host: {problem}")

@@ -1,0 +1,215 @@
+"""The story. `boot` creates the set, and each later stage up to `delete` finds it running and leaves it so."""
+import contextlib
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+
+import guest_state
+import manual
+from activators import endpoints_of
+from cluster import Mismatch, wait
+from node_agent import NODE
+from scenario import expect
+from session import MAIN, SET, Session, say
+from vm_host import PATIENCE
+
+MIB = 1 << 20
+GUEST_MIB = 512
+
+
+def node(s: Session) -> None:
+    """the Node is Ready, and names what this CLI lacks"""
+    wait("the Node is Ready", 60, lambda: s.cluster.node_is_ready(NODE), 2)
+
+
+def boot(s: Session) -> None:
+    """the README's first CocoonSet, with smaller guests; each takes a command as soon as it is Ready"""
+    text = manual.blocks("README.md", "A first CocoonSet", "yaml")[0]
+    manifest = json.loads(s.cluster.kubectl("create", "--dry-run=client", "-o", "json", "-f", "-", input=text))
+    agent, toolboxes = manifest["spec"]["agent"], manifest["spec"]["toolboxes"]
+    for guest in (agent, *toolboxes):
+        guest.update(image=s.image, resources={"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}})
+    manifest["spec"]["snapshotPolicy"] = "never"  # the default keeps a tag of each deleted guest
+    s.cluster.apply(manifest)
+    agents = [f"{SET}-{slot}" for slot in range(agent["replicas"] + 1)]
+    found = {}
+    for pod in agents + [f"{SET}-{toolbox['name']}" for toolbox in toolboxes]:
+        s.wait_until_ready(pod)
+        found[pod] = guest_state.identity(s, pod)
+        say(f"  {pod} is Ready, and exec works")
+    for pod in found:
+        s.in_guest(pod, guest_state.PLANT)
+    guest_state.expect_forks([found[pod] for pod in agents])
+    expect("missing events of the pull", {"Pulling", "Pulled"} - s.event_reasons(MAIN), set())
+
+
+def expect_metrics(s: Session, pod: str) -> None:
+    def figures() -> list[float]:
+        text = s.kubectl("get", "--raw", f"/api/v1/nodes/{NODE}/proxy/metrics/resource")
+        found = [float(value) for name in ("pod_cpu_usage_seconds_total", "pod_memory_working_set_bytes")
+                 for value in re.findall(rf'^{name}{{.*pod="{pod}".*}} (\S+)', text, re.M)]
+        return found if len(found) == 2 and all(found) else []
+    seconds, memory = wait(f"CPU and memory of {pod} in /metrics/resource", 60, figures, 2)
+    say(f"  metrics of {pod}: {seconds:.0f} CPU seconds, {memory / MIB:.0f} MiB")
+
+
+def expect_console(s: Session, pod: str) -> None:
+    output = s.cluster.dir / "attach.log"
+    with output.open("wb") as log:
+        attach = subprocess.Popen(["kubectl", "attach", pod], env=s.cluster.env, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def has_arrived() -> bool:
+        s.in_guest(pod, "echo written-to-the-console > /dev/console")
+        if b"written-to-the-console" not in output.read_bytes():
+            raise Mismatch(output.read_text(errors="replace")[-300:])
+        return True
+    try:
+        wait(f"kubectl attach shows the console of {pod}", 30, has_arrived, 2)
+    finally:
+        attach.kill()
+        attach.wait()
+    say(f"  attach shows the console of {pod}")
+
+
+def kubelet(s: Session) -> None:
+    """exec, logs, attach and pod metrics"""
+    done = s.try_kubectl("exec", "-i", MAIN, "--", "sh", "-c", "cat; echo problem >&2; exit 7", data="input\n")
+    expect("exec", (done.stdout, done.stderr.splitlines()[:1], done.returncode), ("input\n", ["problem"], 7))
+    lines = wait("kubectl logs shows the hypervisor's log", 30, lambda: (
+        (text := s.kubectl("logs", "--tail=5", MAIN)).splitlines() == s.host.cocoon("vm", "logs", s.vm_name(MAIN)).splitlines()[-5:]
+        and [text]), 2)[0].splitlines()
+    say(f"  exec passes stdin, stderr and the exit code; logs shows the last {len(lines)} lines of the hypervisor")
+    if not lines:
+        s.not_shown.append("the content of kubectl logs: the hypervisor logged nothing")
+    for pod in sorted(s.cluster.pods())[:2]:  # a booted guest and a clone
+        expect_metrics(s, pod)
+        expect_console(s, pod)
+
+
+def resume_from_registry(s: Session, snapshot_format: str) -> None:
+    s.agent.run_with(snapshot_format)
+    before = {pod: guest_state.read(s, pod) for pod in s.cluster.pods()}
+    s.suspend()
+    for pod in before:
+        manifest = s.cluster.manifest(s.vm_name(pod), "hibernate")[0]
+        expect(f"snapshot of {pod}", manifest["artifactType"], f"application/vnd.cocoonstack.snapshot.{snapshot_format}+json")
+        say(f"  {pod} is hibernated: {sum(layer['size'] for layer in manifest['layers']) / MIB:.0f} MiB in the registry")
+    for name in s.host.snapshots():
+        s.host.cocoon("snapshot", "rm", name)
+    s.agent.restart(meanwhile="rm -r /var/lib/cocoon/vk-staging")
+    expect("local snapshots", s.host.snapshots(), [])
+    s.plugin("wake", SET)
+    for pod, state in before.items():
+        guest_state.expect_resumed(s, pod, state)
+    expect_metrics(s, MAIN)
+
+
+def v1(s: Session) -> None:
+    """suspend in format v1, remove the local copies, resume from the registry"""
+    resume_from_registry(s, "v1")
+
+
+def shrink(s: Session) -> None:
+    """remove all guests but the main agent"""
+    s.edit(agent={"replicas": 0}, toolboxes=None)
+    wait("one pod is left", PATIENCE, lambda: list(s.cluster.pods()) == [MAIN], 3)
+    name = s.vm_name(MAIN)
+    wait("one VM is left", PATIENCE, lambda: s.host.vms() == [name], 3)
+
+
+def v3(s: Session) -> None:
+    """suspend in format v3, remove the local copies, resume from the registry"""
+    resume_from_registry(s, "v3")
+
+
+def incremental(s: Session) -> None:
+    """what further v3 hibernates of the idle guest add to the registry"""
+    def stored() -> int:
+        return sum(path.stat().st_size for path in s.cluster.dir.glob("registry/docker/registry/v2/blobs/*/*/*/data"))
+
+    before = guest_state.read(s, MAIN)
+    for since in ("a resume and two commands", "a resume alone"):
+        size = stored()
+        s.suspend()
+        added = (stored() - size) / MIB
+        say(f"  after {since}: {added:.2f} MiB, {added / GUEST_MIB:.2%} of {GUEST_MIB} MiB of memory")
+        s.plugin("wake", SET)
+    guest_state.expect_resumed(s, MAIN, before)
+
+
+def rollback(s: Session) -> None:
+    """a named snapshot, a rollback to it, and a new set from it"""
+    saved = guest_state.read(s, MAIN)
+    s.plugin("snapshot", SET, "saved")
+    guest_state.expect_resumed(s, MAIN, saved)
+    s.in_guest(MAIN, "touch /var/after-snapshot; sync")
+    s.plugin("restore", SET, "saved")
+    guest_state.expect_resumed(s, MAIN, saved)
+    s.in_guest(MAIN, "test ! -e /var/after-snapshot")
+    s.plugin("fork", "saved", "copy")
+    fork = guest_state.read(s, "copy-0")
+    guest_state.expect_continued("copy-0", saved, fork)
+    guest_state.expect_forks([saved, fork])
+    s.kubectl("delete", "cocoonset/copy", "cocoonsnapshot/saved", f"--timeout={PATIENCE}s")
+    wait("the VM of the fork is gone", PATIENCE, lambda: len(s.host.vms()) == 1, 3)
+
+
+def idle(s: Session) -> None:
+    """idle suspend, twice: a connection wakes the set, then kubectl exec"""
+    for cause in ("connection", "exec"):
+        before = guest_state.read(s, MAIN)
+        # An emulated guest needs more than the default threshold for its timer interrupts.
+        s.edit(idle={"suspendAfter": "30s", "cpuThreshold": "300m"}, service={"ports": [{"port": 22}]})
+        s.wait_until_suspended()
+        expect("status.suspendReason", s.cluster.cocoonset(SET)["status"].get("suspendReason"), "Idle")
+        if cause == "connection":
+            endpoint = endpoints_of(s.cluster.get("endpointslice", f"{SET}-cocoon"), "tcp-22")[0]
+            with socket.create_connection(endpoint, timeout=PATIENCE) as connection, connection.makefile("rb") as response:
+                expect("greeting of the guest through the activator", response.read(7), b"SSH-2.0")
+        guest_state.expect_resumed(s, MAIN, before)
+    s.edit(idle=None, service=None)
+
+
+def kill(s: Session) -> None:
+    """kill -9 of vk-cocoon during a push"""
+    name = s.vm_name(MAIN)
+    uploads = s.cluster.dir / f"registry/docker/registry/v2/repositories/cocoon/{name}/_uploads"
+    earlier = set(uploads.glob("*/data"))
+    digest = s.in_guest(MAIN, "head -c 24M /dev/urandom > /dev/shm/new; cksum /dev/shm/new")
+    before = guest_state.read(s, MAIN)
+    s.edit(suspend=True)
+    wait("an upload is under way", PATIENCE, lambda: any(p.stat().st_size > MIB for p in set(uploads.glob("*/data")) - earlier), 0.01)
+    with contextlib.ExitStack() as stack:  # the registry stands still, so that the push cannot finish first
+        os.kill(s.registry_pid, signal.SIGSTOP)
+        stack.callback(os.kill, s.registry_pid, signal.SIGCONT)
+        s.agent.kill()
+    expect("the interrupted push left a tag", "hibernate" in s.cluster.tags().get(name, []), False)
+    expect("VMs after the kill", s.host.vms(), [name])
+    s.agent.wait_until_ready()
+    s.wait_until_suspended()
+    s.plugin("wake", SET)
+    guest_state.expect_resumed(s, MAIN, before)
+    expect("new data in the guest's memory", s.in_guest(MAIN, "cksum /dev/shm/new; rm /dev/shm/new"), digest)
+
+
+def delete(s: Session) -> None:
+    """delete everything; nothing is left"""
+    for kind in ("cocoonsets", "cocoonsnapshots"):
+        s.kubectl("delete", kind, "--all", f"--timeout={PATIENCE}s")
+
+    def is_clean() -> bool:
+        left = {"pods": list(s.cluster.pods()), "VMs": s.host.vms(), "snapshots": s.host.snapshots(),
+                "tags": {name: tags for name, tags in s.cluster.tags().items() if name != "guest"},
+                "hypervisors": s.host.run("pidof cloud-hypervisor || true"),
+                "network": s.host.run("ip netns list; ip -o link show type veth; find /var/lib/cni -name '10.*'"),
+                "files": s.host.run("find /var/lib/cocoon/{run,snapshot,vk-staging} -name packs -prune -o -size +1M -print")}
+        expect("left over", {kind: found for kind, found in left.items() if found}, {})
+        return True
+    wait("nothing is left", 60, is_clean, 3)
+    say("  no pod, VM, hypervisor, local snapshot, tag, network namespace or address is left")
+
+
+STAGES = {stage.__name__: stage for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, kill, delete)}

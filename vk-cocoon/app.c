@@ -337,6 +337,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         /* A pod that could not be read may own any of the VMs (decision 41). */
         .orphan_policy = is_list_whole ? options->orphan_policy : VK_ORPHAN_ALERT,
         .allows_foreign_clones = !options->checks_snapshot_owner,
+        .grants = options->grants,
     };
     app->provider = vk_provider_new(app->loop, &provider);
     app->kubelet_parts.provider = app->provider;

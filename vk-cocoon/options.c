@@ -303,6 +303,10 @@ static void read_paths(const struct reader *reader) {
         options->control_socket = NULL;
     options->default_network = text_of(reader, "VK_DEFAULT_NETWORK", "");
     options->checks_snapshot_owner = read_bool(reader, "VK_SNAPSHOT_OWNER_CHECK", true);
+    options->grants = (struct vk_grants){.vm_names = text_of(reader, "VK_ALLOWED_VM_NAMES", ""),
+                                         .directories = text_of(reader, "VK_ALLOWED_DIRECTORIES", ""),
+                                         .networks = text_of(reader, "VK_ALLOWED_NETWORKS", ""),
+                                         .addresses = text_of(reader, "VK_ALLOWED_STATIC_IPS", "")};
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);
     options->hibernates_on_shutdown = read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", false);
     options->peer_allows_plaintext = read_bool(reader, "VK_PEER_ALLOW_PLAINTEXT", false);

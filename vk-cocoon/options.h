@@ -61,6 +61,7 @@ struct vk_options {
     bool keeps_password;                                             /* VK_CLOUD_IMAGE_PASSWORD=default */
     bool checks_snapshot_owner;                                      /* VK_SNAPSHOT_OWNER_CHECK */
     const char *default_network;
+    struct vk_grants grants;
     enum vk_orphan_policy orphan_policy;
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
     const char *registry; /* as written; "" when registry-less */

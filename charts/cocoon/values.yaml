@@ -124,6 +124,12 @@ node:
   snapshotFormat: auto
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
+  # What pods may name on a host (docs/isolation.md). An item is VALUE or NAMESPACE=VALUE.
+  allowed:
+    vmNames: []      # besides the names of their namespace
+    directories: []  # for clone-from-dir; empty: none
+    networks: []     # empty: all
+    staticIPs: []    # addresses and CIDRs; empty: all but those of the host and of other namespaces' pods
   # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env and envFrom. They must exist. Whoever may
   # create a CocoonSet there can then read each of its Secrets, and so can every VM host.
   environmentNamespaces: []

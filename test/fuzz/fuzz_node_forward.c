@@ -49,13 +49,13 @@ static const struct cc_pod *no_pod(void *ctx, const char *namespace, const char 
     return NULL;
 }
 
-static const struct vk_vm *no_vm(void *ctx, const char *namespace, const char *name) {
-    (void)ctx, (void)namespace, (void)name;
-    return NULL;
+static int no_address(void *ctx, const char *namespace, const char *name, char **ret, struct cc_err *err) {
+    (void)ctx, (void)ret;
+    return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", namespace, name);
 }
 
 static void forward(void *ctx, const struct cc_http_server_request *request, struct cc_http_server_response *response) {
-    static const struct vk_kubelet_host_ops ops = {.pod = no_pod, .vm = no_vm};
+    static const struct vk_kubelet_host_ops ops = {.pod = no_pod, .address = no_address};
     struct client *client = ctx;
     struct vk_kubelet_host host = {.ops = &ops};
     struct vk_session_target target = {.user = "u", .namespace = "ns", .pod = "p", .uid = "", .container = ""};

@@ -23,6 +23,7 @@ sys.path.insert(0, str(ROOT / "test/cluster"))
 from api import Api  # noqa: E402
 from cluster import IMAGE, TOOLBOX_IMAGE, Cluster, Daemon, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
 from guest_watch import GuestWatch  # noqa: E402
+from outside_machine import start_machine  # noqa: E402
 
 GROUP = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default"
 SETS, CRS, PODS = f"{GROUP}/cocoonsets", f"{GROUP}/cocoonhibernations", "/api/v1/namespaces/default/pods"
@@ -242,7 +243,7 @@ def delete_asleep(story):
 
 def toolboxes(story):
     run, static = {"name": "tb", "image": TOOLBOX_IMAGE, "mode": "run"}, \
-        {"name": "st", "mode": "static", "staticIP": "10.88.1.1", "staticVMID": "s-1"}  # the bridge answers pings
+        {"name": "st", "mode": "static", "staticIP": "192.0.2.7", "staticVMID": "s-1"}
     story.create(toolboxes=[run, static])
     old = story.vm_names()[f"{story.name}-tb"]
     story.spec(toolboxes=[static, {**run, "name": "tc"}])
@@ -413,4 +414,5 @@ def main():
 
 if __name__ == "__main__":
     enter_namespace()
+    start_machine("192.0.2.7")
     main()

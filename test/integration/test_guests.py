@@ -19,6 +19,7 @@ from api import ApiCluster  # noqa: E402
 from cluster import IMAGE, REPO, Mismatch, enter_namespace, wait  # noqa: E402
 from guest_watch import GuestWatch, ask  # noqa: E402
 from host import write_conflists  # noqa: E402
+from outside_machine import start_machine  # noqa: E402
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
 NS = "default"
@@ -260,8 +261,8 @@ class Test:
         self.restart_agent(VK_DEFAULT_NETWORK=network)
         for spec in (found["spec"] for found in sets):
             for toolbox in spec.get("toolboxes", []):
-                if toolbox.get("mode") == "static":  # inside this test's own network namespace
-                    subprocess.run(["ip", "address", "add", f"{toolbox['staticIP']}/32", "dev", "lo"], check=True)
+                if toolbox.get("mode") == "static":
+                    start_machine(toolbox["staticIP"])
             node = self.node
             if "nodePool" in spec:
                 node = self.cluster.add_node(VK_NODE_POOL=spec["nodePool"], VK_DEFAULT_NETWORK=network,

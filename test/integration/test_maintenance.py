@@ -42,7 +42,8 @@ def taint(case):
 
 def preemption(case):
     resources = {"limits": {"cpu": "1", "memory": "1Gi"}}
-    guests, source, target = start_beside_a_free_node(case, cocoonset(agent={"resources": resources}), VK_NODE_CPU="2")
+    guests, source, target = start_beside_a_free_node(case, cocoonset(agent={"resources": resources}), VK_NODE_CPU="2",
+                                                      VK_ALLOWED_VM_NAMES="vk-urgent")
     case.kubectl("create", "priorityclass", "urgent", "--value=1000")
     urgent = {"apiVersion": "v1", "kind": "Pod",
               "metadata": {"name": "urgent", "annotations": {

@@ -5,6 +5,7 @@ cases."""
 import json
 import pathlib
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Case, all_roles, cocoonset, expect, run_suite  # noqa: E402
@@ -94,7 +95,7 @@ def clone_from_another_namespace(case):
                   for name, node in (("home", home), ("away", away))]
         neighbour.apply(*clones)
         for name in ("home", "away"):
-            neighbour.await_condition(f"belongs to namespace {case.namespace}", SET + "share-snapshots", name=name)
+            neighbour.await_condition("no snapshot of that name belongs to namespace neighbour", SET + "share-snapshots", name=name)
             neighbour.delete(name=name)
         expect("clones", home.calls("vm.clone") + away.calls("vm.clone"), 0)
 
@@ -108,6 +109,27 @@ def clone_from_another_namespace(case):
     case.edit(suspend=False)
     case.await_running()
     case.expect_kept(guests)
+
+
+def clone_of_latest(case):
+    """The clone's download must not become the local copy of the hibernated guest."""
+    node = case.add_node()
+    older = case.start(cocoonset(toolboxes=["shell"], snapshotPolicy="always"))["demo-shell"]
+    vm_name = case.vm_name("demo-shell")
+    case.delete()
+    for name in (vm_name, case.vm_name()):
+        case.watch.forget(name)
+    guests = case.start(cocoonset(toolboxes=["shell"]))
+    case.suspend()
+    suspended = int(time.time())
+    case.kubectl("delete", "pod", "demo-shell")
+    expect("local copy", vm_name in node.snapshots(), False)
+    wait("a download would look newer than the tag", PATIENCE, lambda: int(time.time()) > suspended)
+    clone = cocoonset("copy", agent={"mode": "clone", "image": f"{vm_name}:latest"})
+    expect("boot id of the clone", case.start(clone), {"copy-0": older})
+    case.edit(suspend=False)
+    case.await_running()
+    case.expect_kept({**guests, "copy-0": older})
 
 
 def same_pod_name(case):
@@ -177,5 +199,6 @@ def backup_and_restore(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([clone_from_another_namespace, orphan_running, orphan_suspended, orphan_released, same_pod_name],
+    sys.exit(run_suite([clone_from_another_namespace, orphan_running, orphan_suspended, orphan_released, same_pod_name,
+                        clone_of_latest],
                        alone=[orphan_without_operator, second_cluster, adopted_by_second_cluster, backup_and_restore]))

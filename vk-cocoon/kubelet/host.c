@@ -22,20 +22,31 @@ static const struct vk_vm *vm_of(void *ctx, const char *namespace, const char *n
     return parts->provider ? vk_provider_vm(parts->provider, namespace, name) : NULL;
 }
 
+static int address_of(void *ctx, const char *namespace, const char *name, char **ret, struct cc_err *err) {
+    return vk_provider_address(((const struct vk_kubelet_parts *)ctx)->provider, namespace, name, ret, err);
+}
+
+/* The VM of a static toolbox has no id unless an administrator allowed it. */
+static int refuse_static(struct cc_err *err) {
+    return cc_err_set(err, CC_DENIED,
+                      "staticVMID does not give access to a VM of this host unless an administrator lists it in "
+                      "VK_ALLOWED_VM_NAMES; use kubectl port-forward to reach a static toolbox");
+}
+
 static int exec_start(void *ctx, const struct vk_exec_options *options, bool with_stdin, struct cc_process **ret,
                       struct cc_err *err) {
     const struct vk_kubelet_parts *parts = ctx;
-    return vk_cocoon_cli_exec_start(parts->cli, options, with_stdin, ret, err);
+    return !*options->vm_id ? refuse_static(err) : vk_cocoon_cli_exec_start(parts->cli, options, with_stdin, ret, err);
 }
 
 static int vm_logs(void *ctx, const char *id, int64_t lines, struct cc_buf *into, struct cc_err *err) {
     const struct vk_kubelet_parts *parts = ctx;
-    return vk_cocoon_cli_logs(parts->cli, id, lines, into, err);
+    return !*id ? refuse_static(err) : vk_cocoon_cli_logs(parts->cli, id, lines, into, err);
 }
 
 static int console_of(void *ctx, const char *id, char **ret, struct cc_err *err) {
     const struct vk_kubelet_parts *parts = ctx;
-    return vk_cocoon_cli_console(parts->cli, id, ret, err);
+    return !*id ? refuse_static(err) : vk_cocoon_cli_console(parts->cli, id, ret, err);
 }
 
 static int begin_session(void *ctx, const char *namespace, const char *name, struct vk_entry **ret,
@@ -47,6 +58,7 @@ struct vk_kubelet_host vk_kubelet_host_of(struct vk_kubelet_parts *parts) {
     static const struct vk_kubelet_host_ops ops = {.all_pods = all_pods,
                                                    .pod = pod_of,
                                                    .vm = vm_of,
+                                                   .address = address_of,
                                                    .exec_start = exec_start,
                                                    .vm_logs = vm_logs,
                                                    .console = console_of,

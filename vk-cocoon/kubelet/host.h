@@ -17,6 +17,8 @@ struct vk_kubelet_host_ops {
     const struct cc_pod *(*pod)(void *ctx, const char *namespace, const char *name);
     /* A reference to the pod's VM, NULL when it has none. */
     const struct vk_vm *(*vm)(void *ctx, const char *namespace, const char *name);
+    /* As vk_provider_address. */
+    CC_YIELDS int (*address)(void *ctx, const char *namespace, const char *name, char **ret, struct cc_err *err);
     /* As vk_cocoon_cli_exec_start, vk_cocoon_cli_logs and vk_cocoon_cli_console. */
     CC_YIELDS int (*exec_start)(void *ctx, const struct vk_exec_options *options, bool with_stdin,
                                 struct cc_process **ret, struct cc_err *err);

@@ -21,14 +21,12 @@ static int guest_address(const struct vk_forward *forward, const char *port, str
                          socklen_t *ret_bytes, struct cc_err *err) {
     const struct vk_session_target *target = forward->target;
     const struct vk_kubelet_host *host = forward->host;
-    const struct vk_vm *vm = host->ops->vm(host->ctx, target->namespace, target->pod);
-    /* Never the address in the pod's status: once the lease has gone, that may be another guest's. */
-    char *ip cc_cleanup(cc_free_p) = cc_xstrdup(vm ? vm->ip : "");
-    bool has_vm = vm != NULL;
+    char *ip cc_cleanup(cc_free_p) = NULL;
     int32_t number = 0;
-    vk_vm_unref(vm);
-    if (!has_vm)
-        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", target->namespace, target->pod);
+    /* Never the address in the pod's status: once the lease has gone, that may be another guest's. */
+    int rc = host->ops->address(host->ctx, target->namespace, target->pod, &ip, err);
+    if (rc != 0)
+        return rc;
     *ret = (struct sockaddr_storage){0};
     cc_ignore(cc_parse_int32(port, 1, 65535, &number), "it was checked when the stream came");
     struct sockaddr_in *v4 = (struct sockaddr_in *)(void *)ret;

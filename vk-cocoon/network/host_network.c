@@ -17,6 +17,7 @@
 #include "network/lease_file.h"
 #include "network/mac.h"
 #include "obs/log.h"
+#include "network/ip_address.h"
 
 #define RELEASE_MS 5000
 #define RELEASE_BODY_BYTES_MAX ((size_t)4096)
@@ -188,6 +189,7 @@ static const struct vk_network_ops network_ops = {
     .ping = network_ping,
     .tcp_connect = network_tcp_connect,
     .tcp_banner = network_tcp_banner,
+    .is_local = vk_ip_is_local,
 };
 
 struct vk_network vk_host_network_port(struct vk_host_network *network) {

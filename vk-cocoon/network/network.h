@@ -25,6 +25,8 @@ struct vk_network_ops {
     /* Connects and looks at the first bytes that the other side sends (one read of up to VK_BANNER_BYTES): PROTOCOL
      * when they do not start so. */
     CC_YIELDS int (*tcp_banner)(void *ctx, const char *ip, int port, const char *start, struct cc_err *err);
+    /* As vk_ip_is_local. NULL = the host has no address but that of its Node. */
+    CC_NO_YIELD int (*is_local)(const char *ip, bool *ret, struct cc_err *err);
 };
 #define VK_BANNER_BYTES 16
 struct vk_network {

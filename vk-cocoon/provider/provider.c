@@ -20,6 +20,9 @@
 #include "provider/state/pods.h"
 #include "provider/state/tasks.h"
 #include "provider/worker/worker.h"
+#include "provider/host/address_owner.h"
+#include "provider/host/name_owner.h"
+#include "provider/publish/events.h"
 
 #define STATUS_RECHECK_PAUSE_MS 5000
 
@@ -35,6 +38,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     own->snapshot_cpu_class = cc_arena_strdup(&provider->arena, cc_text_or(options->snapshot_cpu_class, ""));
     own->root_directory = cc_arena_strdup(&provider->arena, cc_text_or(options->root_directory, ""));
     provider->flights = cc_flights_new(loop);
+    provider->address_owners = json_object();
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_metrics_declare(options->metrics, &provider->metrics);
     return provider;
@@ -51,6 +55,7 @@ void vk_provider_free(struct vk_provider *provider) {
         vk_push_slot_release(entry);
     vk_entries_free(provider);
     vk_names_free(provider);
+    json_decref(provider->address_owners);
     vk_untagged_forget(provider, UINT64_MAX);
     cc_arena_done(&provider->arena);
     free(provider);
@@ -136,18 +141,29 @@ static int call(struct vk_provider *provider, enum vk_pod_event event, const str
     return rc;
 }
 
-int vk_provider_create(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+static int check_static_address(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    const char *ip = cc_pod_annotation(pod, CC_KEY_IP);
+
+    if (cc_pod_is_managed(pod) || cc_text_is_empty(ip))
+        return 0;
+    return vk_address_check(provider, pod->base.meta.namespace, ip, VK_ADDRESS_CONNECT_AGE_MS, err);
+}
+
+static int create_pod(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
     if (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_NAME))) {
         vk_count_lifecycle(provider, "create", "skipped", "missing_vmname");
-        return cc_err_set(err, CC_INVALID, "pod %s/%s has no annotation %s", pod->base.meta.namespace,
-                          pod->base.meta.name, CC_KEY_VM_NAME);
+        return cc_err_set(err, CC_INVALID,
+                          "node %s runs no containers, only VMs, and this pod has no annotation " CC_KEY_VM_NAME
+                          "; change its workload so that it does not tolerate the taint " CC_KEY_PROVIDER_TAINT
+                          ", or add a node affinity for " CC_KEY_NODE_ROLE " DoesNotExist",
+                          provider->options.node_name);
     }
     int rc = check_class(provider, pod, "create", err);
 
     return rc != 0 ? rc : call(provider, VK_ON_CREATE, pod, err);
 }
 
-int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+static int update_pod(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
     struct vk_entry *entry = find_entry(provider, pod);
     int rc = check_class(provider, pod, "update", err);
 
@@ -173,7 +189,7 @@ static bool is_eviction_under_way(const struct vk_entry *entry, const struct cc_
     return vk_worker_is_operating(entry) || vk_push_slot_is_awaited(entry);
 }
 
-int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+static int delete_pod(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
     struct vk_entry *entry = find_entry(provider, pod);
 
     if (entry && entry->pod && !vk_entry_is(entry, pod->base.meta.uid))
@@ -184,6 +200,42 @@ int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, s
     if (entry && is_eviction_under_way(entry, pod))
         return cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key);
     return call(provider, VK_ON_DELETE, pod, err);
+}
+
+static void unref_p(const struct cc_pod **pod) {
+    cc_pod_unref(*pod);
+}
+
+int vk_provider_create(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_pod *accepted cc_cleanup(unref_p) = NULL;
+    int rc = vk_pod_accept(provider, pod, &accepted, err);
+
+    if (rc == 0)
+        rc = check_static_address(provider, accepted, err);
+    if (rc == CC_DENIED)
+        vk_count_lifecycle(provider, "create", "failed", "");
+    return rc != 0 ? rc : create_pod(provider, accepted, err);
+}
+
+/* Refusing the whole update would keep the pod's own guest from being hibernated. */
+int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_pod *accepted cc_cleanup(unref_p) = NULL;
+    int rc = vk_pod_accept(provider, pod, &accepted, err);
+
+    if (rc == 0 && accepted != pod)
+        vk_event_warn(provider, pod, "AnnotationIgnored", "%s",
+                      "a change of " CC_KEY_VM_NAME " or " CC_KEY_MANAGED
+                      " is ignored: a pod keeps its VM, and only the pod's creator sets them");
+    return rc != 0 ? rc : update_pod(provider, accepted, err);
+}
+
+int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_pod *accepted cc_cleanup(unref_p) = NULL;
+    int rc = vk_pod_accept(provider, pod, &accepted, err);
+
+    if (rc == CC_DENIED)
+        return 0; /* nothing of that name is this pod's */
+    return rc != 0 ? rc : delete_pod(provider, accepted, err);
 }
 
 /* --- news from the watch ------------------------------------------------------------------------------------------ */
@@ -239,6 +291,21 @@ int vk_provider_begin_session(struct vk_provider *provider, const char *namespac
                               struct vk_entry **ret, struct cc_err *err) {
     *ret = vk_entry_take(provider, namespace, name);
     return vk_activity_begin(*ret, err);
+}
+
+int vk_provider_address(struct vk_provider *provider, const char *namespace, const char *name, char **ret,
+                        struct cc_err *err) {
+    struct vk_entry *entry = vk_entry_find(provider, namespace, name);
+
+    if (!entry || !entry->vm)
+        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", namespace, name);
+    bool is_managed = cc_pod_is_managed(entry->pod);
+    char *ip cc_cleanup(cc_free_p) = cc_xstrdup(is_managed ? vk_address_of(entry) : entry->vm->ip);
+    int rc = is_managed ? 0 : vk_address_check(provider, namespace, ip, VK_ADDRESS_CONNECT_AGE_MS, err);
+
+    if (rc == 0)
+        *ret = cc_take(ip);
+    return rc;
 }
 
 void vk_provider_end_session(struct vk_entry *session) {

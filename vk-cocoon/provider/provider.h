@@ -24,7 +24,8 @@ void vk_provider_start(struct vk_provider *provider);
 
 /* Each waits for the pod's worker; the pod is borrowed. UNAVAILABLE while a delete or a resumed operation holds the
  * pod. An update returns 0 when its hibernate or wake fails or is queued, since the worker retries that, and does not
- * wait for a busy worker unless it changes the hibernate request. A pod that was never tracked is deleted too. */
+ * wait for a busy worker unless it changes the hibernate request. A pod that was never tracked is deleted too.
+ * DENIED: the pod names what its namespace may not use; the delete of such a pod succeeds and touches nothing. */
 CC_YIELDS CC_MUST_USE int vk_provider_create(struct vk_provider *provider, const struct cc_pod *pod,
                                              struct cc_err *err);
 CC_YIELDS CC_MUST_USE int vk_provider_update(struct vk_provider *provider, const struct cc_pod *pod,
@@ -57,6 +58,10 @@ CC_YIELDS CC_MUST_USE int vk_provider_begin_session(struct vk_provider *provider
                                                     const char *name, struct vk_entry **ret, struct cc_err *err);
 void vk_provider_end_session(struct vk_entry *session); /* NULL is fine */
 
+/* Where a connection to the pod goes now; "" while its guest has no address. The caller frees *ret. NOT_FOUND: it has
+ * no VM. DENIED or UNAVAILABLE: the address of a static toolbox is refused, or could not be checked. */
+CC_YIELDS CC_MUST_USE int vk_provider_address(struct vk_provider *provider, const char *namespace, const char *name,
+                                              char **ret, struct cc_err *err);
 /* Bytes allocated by the disks of tracked VMs, for storage allocatable (08 2.4.3). */
 CC_YIELDS int64_t vk_provider_disk_bytes(struct vk_provider *provider);
 /* The daemon is about to stop: from now on no VM is started, removed or given up because it went down. When the whole

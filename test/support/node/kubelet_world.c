@@ -139,6 +139,15 @@ static const struct vk_vm *host_vm(void *ctx, const char *namespace, const char 
     return i < world->pod_count && world->vms[i] ? vk_vm_ref(world->vms[i]) : NULL;
 }
 
+static int host_address(void *ctx, const char *namespace, const char *name, char **ret, struct cc_err *err) {
+    const struct vk_vm *vm = host_vm(ctx, namespace, name);
+    if (!vm)
+        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", namespace, name);
+    *ret = cc_xstrdup(vm->ip);
+    vk_vm_unref(vm);
+    return 0;
+}
+
 static int host_exec(void *ctx, const struct vk_exec_options *options, bool with_stdin, struct cc_process **ret,
                      struct cc_err *err) {
     struct kubelet_world *world = ctx;
@@ -190,6 +199,7 @@ void kubelet_world_open(struct kubelet_world *world) {
     static const struct vk_kubelet_host_ops host_ops = {.all_pods = host_list,
                                                         .pod = host_get,
                                                         .vm = host_vm,
+                                                        .address = host_address,
                                                         .exec_start = host_exec,
                                                         .vm_logs = host_logs,
                                                         .console = host_console};

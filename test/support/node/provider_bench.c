@@ -157,6 +157,8 @@ static void list_pods(struct provider_bench *bench, struct cc_object_list *ret) 
     json_decref(answer);
 }
 
+static const struct vk_grants usual_grants = {.vm_names = "*,vk-ns-other-0-aaaaaa", .directories = "/var/lib"};
+
 int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
     struct cc_object_list pods;
     struct vk_macos macos = {0};
@@ -182,22 +184,24 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                        .peers = bench->options.peers},
         &bench->snapshots, err);
     ck_assert_int_eq(rc, 0);
-    bench->provider = vk_provider_new(bench->loop, &(struct vk_provider_options){
-                                                       .kube = &bench->kube,
-                                                       .runtime = fake_host_runtime(bench->host),
-                                                       .network = fake_host_network(bench->host),
-                                                       .macos = macos,
-                                                       .console = console,
-                                                       .snapshots = bench->snapshots,
-                                                       .events = bench->recorder,
-                                                       .metrics = bench->metrics,
-                                                       .node_name = "n1",
-                                                       .node_ip = "10.0.0.1",
-                                                       .snapshot_cpu_class = bench->options.cpu_class,
-                                                       .root_directory = bench->spool,
-                                                       .orphan_policy = bench->options.orphan_policy,
-                                                       .allows_foreign_clones = bench->options.allows_foreign_clones,
-                                                   });
+    bench->provider =
+        vk_provider_new(bench->loop, &(struct vk_provider_options){
+                                         .kube = &bench->kube,
+                                         .runtime = fake_host_runtime(bench->host),
+                                         .network = fake_host_network(bench->host),
+                                         .macos = macos,
+                                         .console = console,
+                                         .snapshots = bench->snapshots,
+                                         .events = bench->recorder,
+                                         .metrics = bench->metrics,
+                                         .node_name = "n1",
+                                         .node_ip = "10.0.0.1",
+                                         .grants = bench->options.grants ? *bench->options.grants : usual_grants,
+                                         .snapshot_cpu_class = bench->options.cpu_class,
+                                         .root_directory = bench->spool,
+                                         .orphan_policy = bench->options.orphan_policy,
+                                         .allows_foreign_clones = bench->options.allows_foreign_clones,
+                                     });
     list_pods(bench, &pods);
     rc = vk_provider_startup(bench->provider, &pods, err);
     cc_object_list_done(&pods);

@@ -48,6 +48,7 @@ struct provider_bench_options {
     bool has_console; /* of windows guests */
     bool writes_v3;
     const char *cpu_class;
+    const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;
     struct vk_peer_port peers; /* zeroed = none */
     uint64_t seed;             /* of the order of fibers; 0 = first in, first out */

@@ -187,10 +187,12 @@ static void check_can_be_turned_off(struct provider_bench *bench) {
     ck_assert_int_eq(try_clone(bench, "ns", THEIRS ":hibernate"), 0);
 }
 
-static void ownerless_snapshots_are_cloned(struct provider_bench *bench) {
-    provider_bench_publish(bench, THEIRS, "latest", 5, NULL, NULL, false);
-    for (int i = 0; i < 2; i++)
-        ck_assert_int_eq(try_clone(bench, "ns", THEIRS), 0);
+static void ownerless_snapshots_go_by_their_names(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "latest", 5, NULL, NULL, false);
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(try_clone(bench, "other", N), CC_DENIED);
+        ck_assert_int_eq(try_clone(bench, "ns", N), 0);
+    }
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = "template", .nics = 1});
     cc_memory_registry_forget_calls(bench->store);
     ck_assert_int_eq(try_clone(bench, "ns", "template"), 0);
@@ -211,7 +213,7 @@ static const struct {
     {.body = local_copy_needs_consent},
     {local_copy_needs_consent, {.no_registry = true}},
     {check_can_be_turned_off, {.allows_foreign_clones = true}},
-    {.body = ownerless_snapshots_are_cloned},
+    {.body = ownerless_snapshots_go_by_their_names},
 };
 
 START_TEST(owners__holds) {

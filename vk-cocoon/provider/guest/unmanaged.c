@@ -1,16 +1,19 @@
 #include "provider/guest/unmanaged.h"
 
 #include "base/text.h"
+#include "provider/state/access.h"
 
 static const struct vk_vm *find(struct vk_provider *provider, const struct cc_pod *pod, int *ret_vnc_port) {
-    (void)provider;
+    const char *id = cc_pod_annotation(pod, CC_KEY_VM_ID);
+
     *ret_vnc_port = 0;
     if (!vk_pod_has_id(pod) || cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_IP)))
         return NULL;
     struct vk_vm *vm = vk_vm_new();
 
-    vm->id = cc_arena_strdup(&vm->arena, cc_pod_annotation(pod, CC_KEY_VM_ID));
-    vm->name = cc_arena_strdup(&vm->arena, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+    /* A user wrote both id and name. Without them the record leads to no VM of this host. */
+    if (vk_access_grants_name(&provider->options.grants, pod->base.meta.namespace, id))
+        vm->id = cc_arena_strdup(&vm->arena, id);
     vm->ip = cc_arena_strdup(&vm->arena, cc_pod_annotation(pod, CC_KEY_IP));
     vm->state = "running";
     return vm;

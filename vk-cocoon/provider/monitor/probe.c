@@ -9,6 +9,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
 #include "provider/state/tasks.h"
+#include "provider/host/address_owner.h"
 
 #define PROBE_MS 3000
 #define FIRST_INTERVAL_NS (100 * CC_NS_PER_MS)
@@ -52,6 +53,22 @@ static int probe_guest(const struct vk_network *network, const struct vk_guest_t
     return rc;
 }
 
+/* While the address of a static toolbox is refused, its pod has none. */
+static int check_static_address(struct vk_entry *entry, struct cc_err *err) {
+    const struct vk_vm *vm = vk_vm_ref(entry->vm);
+    int rc = vk_address_check(entry->provider, entry->namespace, vm->ip, VK_ADDRESS_PROBE_AGE_MS, err);
+    const char *shown = rc == 0 ? vm->ip : "";
+
+    if (entry->vm != vm) {
+        rc = cc_err_set(err, CC_CANCELED, "the pod was deleted");
+    } else if ((rc == 0 || rc == CC_DENIED) && !cc_text_equal(vk_address_known(entry), shown)) {
+        vk_address_remember(entry, shown);
+        vk_refresh(entry);
+    }
+    vk_vm_unref(vm);
+    return rc;
+}
+
 /* False when cancelled. */
 static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
     struct cc_mono start = cc_now_mono();
@@ -61,6 +78,11 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
     *ret = (struct outcome){.gone = !entry->vm, .message = "vm gone"};
     if (!entry->vm)
         return true;
+    if (!cc_pod_is_managed(entry->pod) && check_static_address(entry, &err) != 0) {
+        ret->has_no_address = err.code == CC_DENIED;
+        snprintf(ret->message, sizeof ret->message, "%.199s", err.msg);
+        return err.code != CC_CANCELED;
+    }
     const struct vk_guest_type *type = vk_guest_type_of(entry->pod, entry->vm);
     const char *unmet = type->unmet ? type->unmet(entry) : NULL;
     /* Copies: the worker may replace the pod and the VM while the probe waits. */

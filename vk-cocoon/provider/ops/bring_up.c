@@ -22,6 +22,8 @@
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
+#include "provider/host/name_owner.h"
+#include "provider/ops/source_access.h"
 
 #define MIB (INT64_C(1) << 20)
 
@@ -217,29 +219,17 @@ static void fork_flight_free(void *argument) {
 static int find_fork_source(struct vk_provider *provider, const char *source, const struct vk_vm **ret,
                             struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
-    struct vk_entry *entry, *next;
+    const struct vk_entry *entry = vk_name_holder(provider, source);
 
     *ret = vk_named_get(provider, source);
     if (*ret) {
         vk_vm_ref(*ret);
         return 0;
     }
-    HASH_ITER (hh, provider->entries, entry, next) {
-        if (cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), source) && !entry->vm &&
-            (vk_entry_wants_hibernate(entry) || entry->state.phase == VK_PHASE_HIBERNATED))
-            return 0;
-    }
+    if (entry && !entry->vm && (vk_entry_wants_hibernate(entry) || entry->state.phase == VK_PHASE_HIBERNATED))
+        return 0;
     int rc = runtime->ops->inspect(runtime->ctx, source, ret, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "inspect fork source vm %s", source);
-}
-
-/* Also of a hibernated pod. NULL when no pod has that VM name. */
-static struct vk_entry *entry_of_name(const struct vk_provider *provider, const char *vm_name) {
-    struct vk_entry *entry = provider->entries;
-
-    while (entry && !cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), vm_name))
-        entry = entry->hh.next;
-    return entry;
 }
 
 /* contract/07 5.5 C: one baseline for all sub-agents of a source. What is left of a main that lives elsewhere by now is
@@ -253,12 +243,12 @@ static int save_baseline(void *argument, struct cc_err *err) {
 
     if (rc != 0)
         return rc;
-    const char *mark = vk_environment_mark(entry_of_name(flight->provider, flight->source));
+    const char *mark = vk_environment_mark(vk_name_holder(flight->provider, flight->source));
 
     if (runtime->ops->snapshot_inspect(runtime->ctx, flight->snapshot, &record, NULL) != 0)
         rc = vm ? runtime->ops->snapshot_save(runtime->ctx, flight->snapshot, vm->id, mark, err)
                 : cc_err_set(err, CC_NOT_FOUND, "it is hibernated");
-    struct vk_entry *source = entry_of_name(flight->provider, flight->source);
+    struct vk_entry *source = vk_name_holder(flight->provider, flight->source);
 
     if (source)
         source->baseline_has_env =
@@ -275,7 +265,7 @@ static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err 
     *flight = (struct fork_flight){op->provider, cc_xstrdup(op->spec.fork_from), cc_xstrdup(snapshot)};
     /* No limit of its own: a save of much memory takes its time, and all callers share it. */
     rc = cc_flights_do(op->provider->flights, snapshot, 0, save_baseline, flight, fork_flight_free, err);
-    const struct vk_entry *source = entry_of_name(op->provider, op->spec.fork_from);
+    const struct vk_entry *source = vk_name_holder(op->provider, op->spec.fork_from);
 
     if (rc == 0 && source && source->baseline_has_env)
         vk_environment_inherit(op, VK_DESCRIPTION_HAS_ENV);
@@ -334,6 +324,8 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     int rc = vk_path_choose(&op->spec, cc_pod_annotation(op->pod, CC_KEY_CLONE_FROM_DIR), work->is_restore, &op->arena,
                             &work->path, &dir, err);
 
+    if (rc == 0)
+        rc = vk_source_check(op, work->path, dir, err);
     if (rc == 0)
         rc = look_for_suspect(op, work, err);
     if (rc != 0 || work->vm) {

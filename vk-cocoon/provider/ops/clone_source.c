@@ -3,72 +3,39 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
-#include "meta/vm_name.h"
 #include "oci/reference.h"
-
-#define VM_PREFIX "vk-"
-#define VM_HASH_DIGITS 6
-/* A forced pull is stored under its digest: the usual name may be in use by a clone, or be another pod's only copy. The
- * snapshot GC collects names of this form. */
-#define PULLED_PREFIX "vk-pulled:"
-#define PULLED_DIGITS 32
+#include "provider/host/name_owner.h"
+#include "provider/state/access.h"
 
 struct source {
     const char *repository, *reference, *local;
-    bool was_read;
     bool is_found; /* the registry has the reference */
     struct cc_snapshot_owner owner;
     char digest[CC_DIGEST_BYTES];
 };
 
-/* --- names -------------------------------------------------------------------------------------------------------- */
-
-/* Of a local copy, a fork baseline, an import or a capture. */
-static const char *vm_name_of(const char *snapshot, struct cc_arena *arena) {
-    const char *start = snapshot + (cc_text_starts_with(snapshot, CC_FORK_PREFIX) ? strlen(CC_FORK_PREFIX) : 0);
-    char *name = cc_arena_strndup(arena, start, strcspn(start, ":"));
-
-    if (cc_text_ends_with(name, CC_IMPORT_SUFFIX))
-        name[strlen(name) - strlen(CC_IMPORT_SUFFIX)] = '\0';
-    else if (cc_text_ends_with(name, CC_CAPTURE_SUFFIX))
-        name[strlen(name) - strlen(CC_CAPTURE_SUFFIX)] = '\0';
-    return name;
-}
-
-/* Other snapshots are templates, which have no owner and are cloned without the registry. */
-static bool is_of_a_guest(struct vk_op *op, const struct vk_snapshot_record *record) {
-    return cc_text_starts_with(vm_name_of(record->name, &op->arena), VM_PREFIX) ||
-           cc_text_starts_with(cc_text_or(record->description, ""), "vk-cocoon ");
-}
-
-/* A VM's name ends in a hash of its namespace and pod, so no namespace can claim another's. */
-static bool may_be_foreign(struct vk_op *op, const char *snapshot) {
-    const char *name = vm_name_of(snapshot, &op->arena), *hash = strrchr(name, '-');
-    const char *prefix = cc_arena_printf(&op->arena, VM_PREFIX "%s-", op->entry->namespace);
-
-    if (cc_text_starts_with(snapshot, PULLED_PREFIX) || cc_vm_name_is_shortened(name))
-        return true;
-    if (!cc_text_starts_with(name, VM_PREFIX) || strlen(hash + 1) != VM_HASH_DIGITS ||
-        strspn(hash + 1, "0123456789abcdef") != VM_HASH_DIGITS)
-        return false;
-    if (!cc_text_starts_with(name, prefix) || hash <= name + strlen(prefix))
-        return true;
-    const char *pod = cc_arena_strndup(&op->arena, name + strlen(prefix), (size_t)(hash - name) - strlen(prefix));
-
-    return !cc_text_equal(cc_vm_name(op->entry->namespace, pod, &op->arena), name);
-}
-
 /* --- owners ------------------------------------------------------------------------------------------------------- */
 
-static int judge(struct vk_op *op, const struct cc_snapshot_owner *owner, struct cc_err *err) {
+/* The same for what is absent and for what is not shared, so that it tells nothing about another namespace. */
+static int refuse(const struct vk_op *op, struct cc_err *err) {
+    return cc_err_set(err, CC_DENIED,
+                      "image %.160s: no snapshot of that name belongs to namespace %s or is shared with it; an owner "
+                      "shares later snapshots by annotating its CocoonSet with " CC_KEY_SHARE_SNAPSHOTS "=%s",
+                      op->spec.image, op->entry->namespace, op->entry->namespace);
+}
+
+/* is_open: the pod may clone it if no owner is recorded. */
+static int judge(struct vk_op *op, const struct cc_snapshot_owner *owner, bool is_open, struct cc_err *err) {
     struct cc_snapshot_owner user;
 
     cc_snapshot_owner_of_pod(op->pod, &user);
     const char *refusal = cc_snapshot_clone_refusal(owner, &user, &op->arena);
 
-    if (!refusal || op->provider->options.allows_foreign_clones)
+    if (op->provider->options.allows_foreign_clones || (!refusal && (is_open || !cc_text_is_empty(owner->namespace))))
         return 0;
-    return cc_err_set(err, CC_DENIED, "snapshot %s %s", op->spec.image, refusal);
+    if (refusal && cc_text_equal(owner->namespace, user.namespace))
+        return cc_err_set(err, CC_DENIED, "snapshot %s %s", op->spec.image, refusal);
+    return refuse(op, err);
 }
 
 /* One request gives the owner and the digest. */
@@ -93,52 +60,54 @@ static int read_manifest(struct vk_op *op, struct source *source, struct cc_err 
     return 0;
 }
 
-static const struct cc_pod *pod_of_vm(const struct vk_provider *provider, const char *vm_name) {
-    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-        if (cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), vm_name))
-            return vk_entry_newest(entry, entry->pod);
-    }
-    return NULL;
+static bool is_of_guest(struct vk_op *op, const char *snapshot) {
+    const char *vm_name = vk_name_of_snapshot(snapshot, &op->arena);
+
+    return vk_name_is_of_guest(&op->provider->options.grants, vm_name) || vk_name_holder(op->provider, vm_name);
+}
+
+/* A VM name without a hash may itself end like the name of a capture, so both readings have to be the pod's own. */
+static int has_own_name(struct vk_op *op, const char *snapshot, bool *ret, struct cc_err *err) {
+    const char *vm_name = vk_name_of_snapshot(snapshot, &op->arena);
+
+    *ret = op->provider->options.allows_foreign_clones;
+    if (*ret)
+        return 0;
+    int rc = vk_name_is_own(op->provider, op->pod, vm_name, ret, err);
+
+    if (rc == 0 && *ret && !vk_name_is_hashed(vm_name) && cc_text_ends_with(snapshot, CC_CAPTURE_SUFFIX))
+        rc = vk_name_is_own(op->provider, op->pod, snapshot, ret, err);
+    return rc;
 }
 
 /* The host's snapshot of a VM's name need not be what `:latest` names: it may be that guest's last hibernate. So its
- * pod or its :hibernate tag has to agree too. When nothing names an owner, the VM's name decides. */
-static int check_local(struct vk_op *op, const char *snapshot, bool is_in_registry, bool was_pulled,
-                       struct cc_err *err) {
-    struct source tag = {.repository = vm_name_of(snapshot, &op->arena), .reference = CC_TAG_HIBERNATE};
-    bool is_copy = cc_text_starts_with(tag.repository, VM_PREFIX) && !strchr(snapshot, ':');
-    const struct cc_pod *pod = is_copy ? pod_of_vm(op->provider, tag.repository) : NULL;
+ * pod or its :hibernate tag has to agree. */
+static int check_local_guest(struct vk_op *op, const char *snapshot, struct cc_err *err) {
+    struct source tag = {.repository = vk_name_of_snapshot(snapshot, &op->arena), .reference = CC_TAG_HIBERNATE};
+    bool is_own = false;
 
-    if (pod) {
-        cc_snapshot_owner_of_pod(pod, &tag.owner);
-        return cc_text_is_empty(tag.owner.cluster) ? 0 : judge(op, &tag.owner, err);
-    }
-    if (was_pulled || !may_be_foreign(op, snapshot))
-        return 0;
-    if (is_copy && vk_registry(op->provider) && read_manifest(op, &tag, err) != 0)
+    if (has_own_name(op, snapshot, &is_own, err) != 0)
         return err->code;
-    if (tag.is_found)
-        return judge(op, &tag.owner, err);
-    /* An older operator knows no owners. */
-    if (is_in_registry || cc_text_is_empty(cc_pod_annotation(op->pod, CC_KEY_CLUSTER)))
+    if (is_own && vk_name_is_hashed(tag.repository))
         return 0;
-    return cc_err_set(err, CC_DENIED,
-                      "snapshot %s is of a guest that is not known to belong to namespace %s, and nothing shows that "
-                      "it is shared; its owner can share later snapshots with " CC_KEY_SHARE_SNAPSHOTS "=%s",
-                      op->spec.image, op->entry->namespace, op->entry->namespace);
+    const struct vk_entry *holder = vk_name_holder(op->provider, tag.repository);
+
+    if (strchr(snapshot, ':') || (holder && cc_text_equal(holder->namespace, op->entry->namespace)))
+        return is_own ? 0 : refuse(op, err);
+    if (holder)
+        cc_snapshot_owner_of_pod(vk_entry_newest(holder, holder->pod), &tag.owner);
+    else if (vk_registry(op->provider) && read_manifest(op, &tag, err) == CC_CANCELED)
+        return CC_CANCELED;
+    return judge(op, &tag.owner, is_own, err);
 }
 
-/* record: of the host's snapshot, or NULL. While the registry fails, that one serves unless it may be another's. */
-static int check_tag(struct vk_op *op, struct source *source, const struct vk_snapshot_record *record,
-                     struct cc_err *err) {
-    if (!vk_registry(op->provider) || source->was_read)
+/* A template that was copied from a guest keeps its owner. While the registry fails, the host's copy serves. */
+static int check_template(struct vk_op *op, const struct vk_snapshot_record *record, struct source *source,
+                          struct cc_err *err) {
+    if (!vk_registry(op->provider) || op->provider->options.allows_foreign_clones ||
+        !cc_text_starts_with(record->description, "vk-cocoon "))
         return 0;
-    source->was_read = true;
-    int rc = read_manifest(op, source, err);
-
-    if (rc != 0)
-        return record && !op->spec.force_pull && rc != CC_CANCELED && !may_be_foreign(op, record->name) ? 0 : rc;
-    return source->is_found ? judge(op, &source->owner, err) : 0;
+    return read_manifest(op, source, err) == CC_CANCELED ? CC_CANCELED : judge(op, &source->owner, true, err);
 }
 
 /* --- the whole ---------------------------------------------------------------------------------------------------- */
@@ -157,44 +126,77 @@ static int pull(struct vk_provider *provider, const struct source *source, struc
     return rc == 0 ? 0 : cc_err_wrap(err, "inspect imported snapshot %s", source->local);
 }
 
-/* What is likely to be refused is not downloaded first. */
-static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_record **record, struct cc_err *err) {
-    bool may_have_owner =
-        !op->provider->options.allows_foreign_clones && cc_text_starts_with(source->repository, VM_PREFIX);
+/* Only a save writes the local snapshot of a VM's name: a resume could take anything else there for the guest. And the
+ * usual name of a template may be in use by a clone. */
+static int pull_by_digest(struct vk_op *op, struct source *source, struct vk_snapshot_record **record,
+                          struct cc_err *err) {
+    vk_snapshot_record_free(cc_take(*record));
+    source->reference = source->digest;
+    source->local =
+        cc_arena_printf(&op->arena, VK_PULLED_PREFIX "%.*s", VK_PULLED_DIGITS, strchr(source->digest, ':') + 1);
+    vk_text_replace(&op->entry->pulled_source, source->local);
+    return pull(op->provider, source, record, err);
+}
 
-    if ((op->spec.force_pull || may_have_owner) && check_tag(op, source, *record, err) != 0)
+/* *record: the host's snapshot if the pod may use it, else NULL. */
+static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_record **record, struct cc_err *err) {
+    /* The CLI must not get a name that it could resolve to a snapshot that was not checked. */
+    bool is_template = !is_of_guest(op, source->repository) && !vk_name_may_be_id(source->local);
+    bool is_open = !is_of_guest(op, source->repository);
+    bool reads_tag = vk_registry(op->provider) && (op->spec.force_pull || (!*record && !is_template));
+
+    if (reads_tag && cc_repository_is_valid(source->repository) && read_manifest(op, source, err) != 0)
         return err->code;
-    if (op->spec.force_pull && source->is_found) {
-        vk_snapshot_record_free(cc_take(*record));
-        source->reference = source->digest;
-        source->local =
-            cc_arena_printf(&op->arena, PULLED_PREFIX "%.*s", PULLED_DIGITS, strchr(source->digest, ':') + 1);
-        vk_text_replace(&op->entry->pulled_source, source->local);
+    if (*record && !source->is_found)
+        return 0;
+    if (!is_open && cc_text_is_empty(source->owner.namespace) &&
+        has_own_name(op, source->repository, &is_open, err) != 0)
+        return err->code;
+    if (source->is_found)
+        return judge(op, &source->owner, is_open, err) != 0 ? err->code : pull_by_digest(op, source, record, err);
+    if (!is_template)
+        return refuse(op, err);
+    if (!vk_registry(op->provider))
+        return 0;
+    int rc = pull(op->provider, source, record, err);
+
+    return rc != 0 ? rc : check_template(op, *record, source, err);
+}
+
+/* A guest's snapshot that the pod may not use counts as absent. The CLI also finds one by its id, so the record's name
+ * decides. */
+static int find_local(struct vk_op *op, struct source source, struct vk_snapshot_record **ret, struct cc_err *err) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    int rc = runtime->ops->snapshot_inspect(runtime->ctx, source.local, ret, err);
+
+    if (rc != 0)
+        return rc == CC_CANCELED ? rc : 0;
+    if (!is_of_guest(op, (*ret)->name)) {
+        if (vk_name_may_be_id(source.local))
+            cc_ref_split((*ret)->name, &op->arena, &source.repository, &source.reference);
+        return op->spec.force_pull && !vk_name_may_be_id(source.local) ? 0 : check_template(op, *ret, &source, err);
     }
-    return !*record && vk_registry(op->provider) ? pull(op->provider, source, record, err) : 0;
+    rc = check_local_guest(op, (*ret)->name, err);
+    if (rc == CC_DENIED)
+        vk_snapshot_record_free(cc_take(*ret));
+    return rc == CC_DENIED ? 0 : rc;
 }
 
 int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_snapshot_record **ret_record,
                            struct cc_err *err) {
-    const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct source source = {0};
 
     cc_ref_split(op->spec.image, &op->arena, &source.repository, &source.reference);
     source.local = cc_local_snapshot_name(source.repository, source.reference, &op->arena);
     source.reference = cc_text_or(source.reference, CC_TAG_LATEST);
-    int found = runtime->ops->snapshot_inspect(runtime->ctx, source.local, ret_record, err);
+    int rc = find_local(op, source, ret_record, err);
 
-    if (found == CC_CANCELED)
-        return found;
-    int rc = fetch(op, &source, ret_record, err);
-    const struct vk_snapshot_record *record = *ret_record;
-
-    vk_count1(op->provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
-    *ret_name = source.local;
-    if (rc != 0 || (op->spec.force_pull && source.is_found) || op->provider->options.allows_foreign_clones)
+    if (rc != 0)
         return rc;
-    if (record && is_of_a_guest(op, record) && check_tag(op, &source, record, err) != 0)
-        return err->code;
-    /* The CLI also finds a snapshot by its id, so the record's name counts. */
-    return check_local(op, record ? record->name : source.local, source.is_found, found == CC_NOT_FOUND && record, err);
+    rc = fetch(op, &source, ret_record, err);
+    vk_count1(op->provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
+    /* The beginning of an id may stand for another snapshot by the time of the clone. */
+    *ret_name =
+        *ret_record && vk_name_may_be_id(source.local) ? cc_arena_strdup(&op->arena, (*ret_record)->id) : source.local;
+    return rc;
 }

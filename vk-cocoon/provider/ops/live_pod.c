@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/publish/patch.h"
+#include "provider/state/binding.h"
 
 int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
@@ -21,7 +22,7 @@ int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err)
     if (is_same)
         vk_entry_observe(op->entry, cc_pod_of(live));
     if (is_same && ret)
-        *ret = cc_pod_ref(cc_pod_of(live));
+        *ret = vk_binding_apply(cc_pod_of(live), op->pod);
     cc_object_unref(live);
     return is_same ? 0
                    : cc_err_set(err, CC_CONFLICT, "pod %s (%s) is gone, and the tag may be that of its successor",

@@ -8,6 +8,8 @@
 #include "oci/reference.h"
 #include "provider/ops/live_pod.h"
 #include "snapshots/incremental.h"
+#include "provider/state/access.h"
+#include "provider/host/name_owner.h"
 
 #define DROP_MS 10000 /* a delete does not wait for a registry that is down */
 
@@ -64,6 +66,8 @@ static bool may_share(struct vk_op *op, const struct vk_base *template) {
     if (!template->found.manifest || cc_manifest_kind(template->found.manifest) != CC_ARTIFACT_SNAPSHOT)
         return false;
     cc_snapshot_owner_parse(&template->found.manifest->annotations, &owner);
+    if (cc_text_is_empty(owner.namespace) && vk_name_is_of_guest(&op->provider->options.grants, template->repository))
+        owner.namespace = cc_text_or(vk_name_namespace(template->repository, &op->arena), "(unknown)");
     return op->provider->options.allows_foreign_clones || !cc_snapshot_clone_refusal(&owner, &user, &op->arena);
 }
 
@@ -131,7 +135,10 @@ static struct cc_page_table *open_baseline(struct vk_op *op) {
     struct vk_snapshot_record *baseline cc_cleanup(vk_snapshot_record_free_p) = NULL;
     struct vk_base base cc_cleanup(vk_base_done) = {0};
 
-    if (!cc_is_vm_name_of_set(op->entry->namespace, cc_owner_set(&op->pod->base.meta), main))
+    bool is_own_name = false;
+
+    if (!cc_is_vm_name_of_set(op->entry->namespace, cc_owner_set(&op->pod->base.meta), main) ||
+        vk_name_is_own(op->provider, op->pod, main, &is_own_name, NULL) != 0 || !is_own_name)
         return NULL;
     cc_ignore(runtime->ops->snapshot_inspect(runtime->ctx, cc_arena_printf(&op->arena, CC_FORK_PREFIX "%s", main),
                                              &baseline, NULL),

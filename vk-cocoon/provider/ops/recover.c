@@ -43,7 +43,7 @@ int vk_op_adopt(struct vk_op *op, struct cc_err *err) {
     vk_entry_bind(entry, vm, vk_setup_of_found(op->pod, vm));
     entry->vnc_port = op->request->vnc_port;
     if (cc_text_is_empty(vm->ip) && cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_VM_ID), vm->id))
-        vk_address_remember(entry, cc_pod_annotation(op->pod, CC_KEY_IP));
+        vk_address_remember(entry, op->pod->pod_ip); /* not the annotation, which a user can write */
     if (op->type->control == VK_CONTROL_FULL && !vk_pod_has_id(op->pod)) {
         adopt_by_name(entry);
     } else if (op->type->drop_nic && vm->nic_count == 0 && cc_text_is_empty(vm->mac) && vk_vm_is_running(vm) &&

@@ -65,7 +65,7 @@ void vk_report_transfer(void *provider, const char *vm_name, const char *text) {
         bool is_pushing = entry->state.phase == VK_PHASE_HIBERNATING && entry->retry_delay_ms == 0;
 
         if (!(is_pushing || entry->state.phase == VK_PHASE_CREATING) ||
-            !cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), vm_name))
+            !cc_text_equal(vk_entry_annotation(entry, CC_KEY_VM_NAME), vm_name) || !cc_pod_is_managed(entry->pod))
             continue;
         char *message cc_cleanup(cc_free_p) = cc_xasprintf(CC_MESSAGE_PROGRESS "%s", text);
 

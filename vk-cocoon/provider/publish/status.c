@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/state_loss.h"
+#include "provider/state/binding.h"
 
 #define REASON_HIBERNATED "Hibernated"
 #define REASON_CREATING "ContainerCreating"
@@ -73,6 +74,10 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
         ret->state_reason = ret->ready_reason = is_asleep ? REASON_HIBERNATED : REASON_CREATING;
     }
     settle_times(input, ret);
+    if (cc_wall_is_set(ret->times.start_time) || cc_wall_is_set(input->pod->start_time)) {
+        ret->binding = cc_pod_is_managed(input->pod) ? VK_CONDITION_MANAGED : VK_CONDITION_UNMANAGED;
+        ret->vm_name = cc_pod_is_managed(input->pod) ? cc_pod_annotation(input->pod, CC_KEY_VM_NAME) : "";
+    }
     if (input->has_vm)
         count_restart(input->pod, &ret->times);
 }
@@ -125,6 +130,8 @@ bool vk_status_differs(const struct vk_status *status, const struct cc_pod *serv
         return true;
     if (!condition_is(server, "Ready", status->ready) || !condition_is(server, "ContainersReady", status->ready) ||
         !cc_text_equal(ready->message, status->ready_message))
+        return true;
+    if (status->binding && !condition_is(server, status->binding, true))
         return true;
     if (status->initialized && !condition_is(server, "Initialized", true))
         return true;
@@ -252,6 +259,8 @@ json_t *vk_status_patch(const struct vk_status *status, const char *uid, const s
                   status->times.ready_since);
     if (status->initialized)
         add_condition(conditions, "Initialized", true, "", "", status->times.initialized_since);
+    if (status->binding)
+        add_condition(conditions, status->binding, true, "", status->vm_name, status->times.start_time);
     cc_json_set_new(object, "conditions", conditions);
     cc_json_append_new(containers, container_json(status));
     cc_json_set_new(object, "containerStatuses", containers);

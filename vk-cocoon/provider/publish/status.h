@@ -12,6 +12,7 @@ struct vk_status {
     enum cc_container_state state;
     const char *state_reason, *state_message;
     int exit_code;
+    const char *binding, *vm_name; /* type and message of the condition of state/binding.h; NULL = none */
     struct vk_status_memory times;
 };
 struct vk_status_input {

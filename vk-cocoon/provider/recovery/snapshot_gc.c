@@ -12,6 +12,7 @@
 #include "provider/state/entry.h"
 #include "provider/state/names.h"
 #include "snapshots/incremental.h"
+#include "provider/state/access.h"
 
 #define OWN_PREFIX "vk-"
 #define UNTAGGED_MS ((int64_t)24 * 3600 * 1000)
@@ -196,7 +197,7 @@ static void judge(struct vk_provider *provider, const char *id, const char *name
         base[strlen(name) - strlen(CC_IMPORT_SUFFIX)] = '\0';
     if (!cc_text_starts_with(base, OWN_PREFIX) || is_used(provider, base))
         return;
-    if (is_import || strchr(base, ':')) {
+    if (is_import || vk_name_is_pulled(base) || strchr(base, ':')) {
         remove_one(provider, name);
         return;
     }

@@ -13,6 +13,8 @@
 #include "provider/state/inbox.h"
 #include "provider/state/pods.h"
 #include "provider/worker/worker.h"
+#include "provider/host/name_owner.h"
+#include "provider/state/binding.h"
 
 #define START_WAIT_MS 60000
 #define STRAY_CHECKS_MS 10000
@@ -76,8 +78,8 @@ static void adopt(struct startup *startup, const struct cc_pod *pod, const struc
 
 static const struct vk_vm **find_vm(struct startup *startup, const struct cc_pod *pod) {
     for (const struct vk_vm **vm = startup->vms; vm < startup->vms + startup->vm_count; vm++) {
-        if (*vm && (vk_pod_has_id(pod) ? cc_text_equal((*vm)->id, cc_pod_annotation(pod, CC_KEY_VM_ID))
-                                       : cc_text_equal((*vm)->name, cc_pod_annotation(pod, CC_KEY_VM_NAME))))
+        if (*vm && cc_text_equal((*vm)->name, cc_pod_annotation(pod, CC_KEY_VM_NAME)) &&
+            (!vk_pod_has_id(pod) || cc_text_equal((*vm)->id, cc_pod_annotation(pod, CC_KEY_VM_ID))))
             return vm;
     }
     return NULL;
@@ -114,19 +116,29 @@ static void adopt_cocoon_pod(struct startup *startup, const struct cc_pod *pod) 
                     CC_KV("vm", cc_pod_annotation(pod, CC_KEY_VM_ID)));
 }
 
-/* NULL for a pod without a VM name. */
-static const struct vk_guest_type *type_of(const struct cc_pod *pod) {
-    return cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_NAME)) ? NULL : vk_guest_type_of(pod, NULL);
+/* A new reference, if the pod is accepted and the cocoon CLI runs its guest, or does not. Otherwise NULL. */
+static const struct cc_pod *accept_pod(struct startup *startup, size_t index, bool of_cocoon) {
+    const struct cc_pod *pod = vk_binding_apply(cc_pod_of(startup->pods->items[index]), NULL), *accepted = NULL;
+    int64_t left_ms = cc_mono_diff_ms(startup->stray_checks_end, cc_now_mono());
+    struct cc_err why = {0};
+    CC_DEADLINE_MS(left_ms > 0 ? left_ms : 1);
+
+    if (!cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_NAME)) &&
+        (vk_guest_type_of(pod, NULL)->find == NULL) == of_cocoon &&
+        vk_pod_accept(startup->provider, pod, &accepted, &why) != 0)
+        cc_log_warn("pod is not adopted", CC_KV("pod", pod->base.meta.name), CC_KV("error", why.msg));
+    cc_pod_unref(pod);
+    return accepted;
 }
 
 static void adopt_other_pod(struct startup *startup, size_t index) {
-    const struct cc_pod *pod = cc_pod_of(startup->pods->items[index]);
-    const struct vk_guest_type *type = type_of(pod);
+    const struct cc_pod *pod = accept_pod(startup, index, false);
     int vnc_port = 0;
-    const struct vk_vm *vm = type && type->find ? type->find(startup->provider, pod, &vnc_port) : NULL;
+    const struct vk_vm *vm = pod ? vk_guest_type_of(pod, NULL)->find(startup->provider, pod, &vnc_port) : NULL;
 
     if (vm)
         adopt(startup, pod, vm, vnc_port);
+    cc_pod_unref(pod);
 }
 
 /* --- once every pod is known -------------------------------------------------------------------------------------- */
@@ -194,10 +206,11 @@ static int recover_all(struct startup *startup, struct cc_err *err) {
 
     startup->stray_checks_end = cc_mono_add_ms(cc_now_mono(), STRAY_CHECKS_MS);
     for (size_t i = 0; rc == 0 && i < count; i++) {
-        const struct vk_guest_type *type = type_of(cc_pod_of(startup->pods->items[i]));
+        const struct cc_pod *pod = accept_pod(startup, i, true);
 
-        if (type && !type->find)
-            adopt_cocoon_pod(startup, cc_pod_of(startup->pods->items[i]));
+        if (pod)
+            adopt_cocoon_pod(startup, pod);
+        cc_pod_unref(pod);
     }
     if (rc == 0)
         rc = in_parallel(startup, count, adopt_other_pod, err);

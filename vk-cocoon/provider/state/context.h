@@ -22,6 +22,7 @@ struct vk_provider {
     struct cc_semaphore refreshes;             /* publish/refresh.c */
     struct vk_entry *push_queue;               /* monitor/push_queue.c */
     struct vk_untagged *untagged;              /* recovery/snapshot_gc.c */
+    json_t *address_owners;                    /* host/address_owner.c */
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */

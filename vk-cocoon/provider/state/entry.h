@@ -144,7 +144,7 @@ struct vk_entry {
     int vnc_port;              /* claimed for this name, 0 = none; outlives a failed create */
     struct cc_mono operator_wait_ends;    /* of an evicted pod (ops/eviction.c); 0 = it has not begun */
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
-    char *pulled_source;                  /* the local snapshot that a forced pull gave this pod; NULL = none */
+    char *pulled_source;                  /* the local snapshot that a pull by digest gave this pod; NULL = none */
     struct vk_capture capture;
     int64_t environment_delay_ms; /* after the last failed delivery (ops/environment.h); 0 = none */
     bool baseline_has_env;        /* of its forks, as the last of them found it; that may be older than the pod */

@@ -24,6 +24,13 @@ struct vk_usage_port {
     void *ctx;
 };
 
+/* The administrator's lists (state/access.h). Items are joined by ',', and each is VALUE or NAMESPACE=VALUE. A
+ * malformed item allows nothing. The strings are borrowed, and NULL is empty. */
+struct vk_grants {
+    const char *vm_names, *directories; /* empty: none */
+    const char *networks, *addresses;   /* empty: all */
+};
+
 struct vk_provider_options {
     const struct cc_kube *kube; /* annotation and status patches, evictions */
     struct vk_runtime runtime;
@@ -38,6 +45,7 @@ struct vk_provider_options {
     const char *node_name, *node_ip;
     const char *snapshot_cpu_class; /* "" = unclassified */
     const char *root_directory;     /* COCOON_ROOT_DIR */
+    struct vk_grants grants;
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */
 };

@@ -1,0 +1,18 @@
+/* Whether a VM name belongs to a pod's namespace: the rules of state/access.h, and the other namespaces' claims where
+ * those leave it open. Nothing here calls the cocoon CLI or the registry. */
+#ifndef VK_PROVIDER_HOST_NAME_OWNER_H
+#define VK_PROVIDER_HOST_NAME_OWNER_H
+
+#include "provider/state/entry.h"
+
+/* Every pod passes here before its worker sees it. *ret: a new reference to the version that the worker may act on
+ * (state/binding.h). DENIED, with the remedy, or UNAVAILABLE when the API server cannot tell; *ret is NULL then. */
+CC_YIELDS CC_MUST_USE int vk_pod_accept(struct vk_provider *provider, const struct cc_pod *pod,
+                                        const struct cc_pod **ret, struct cc_err *err);
+/* For the source of a fork or a clone. UNAVAILABLE as above. */
+CC_YIELDS CC_MUST_USE int vk_name_is_own(struct vk_provider *provider, const struct cc_pod *pod, const char *vm_name,
+                                         bool *ret, struct cc_err *err);
+/* The entry of the managed pod with that VM name, also while it is hibernated. Borrowed; NULL when there is none. */
+struct vk_entry *vk_name_holder(const struct vk_provider *provider, const char *vm_name);
+
+#endif

@@ -1,0 +1,37 @@
+#include "provider/ops/source_access.h"
+
+#include "provider/host/name_owner.h"
+#include "provider/state/access.h"
+
+static int check_fork(struct vk_op *op, struct cc_err *err) {
+    bool is_own = false;
+    int rc = vk_name_is_own(op->provider, op->pod, op->spec.fork_from, &is_own, err);
+
+    if (rc != 0 || is_own)
+        return rc;
+    return cc_err_set(err, CC_DENIED,
+                      "annotation " CC_KEY_FORK_FROM ": %.63s is not a VM name of namespace %s; the operator sets it "
+                      "for sub-agents, and an administrator can list other VMs in VK_ALLOWED_VM_NAMES",
+                      op->spec.fork_from, op->entry->namespace);
+}
+
+int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, struct cc_err *err) {
+    const struct vk_grants *grants = &op->provider->options.grants;
+    const char *namespace = op->entry->namespace;
+
+    if (!vk_access_grants_network(grants, namespace, op->spec.network))
+        return cc_err_set(err, CC_DENIED,
+                          "network %.63s is not allowed for namespace %s; an administrator can list it in "
+                          "VK_ALLOWED_NETWORKS",
+                          op->spec.network, namespace);
+    if (path == VK_PATH_FROM_DIR && !vk_access_grants_directory(grants, namespace, directory))
+        return cc_err_set(err, CC_DENIED,
+                          "annotation " CC_KEY_CLONE_FROM_DIR ": %.200s is not allowed for namespace %s; an "
+                          "administrator can list it in VK_ALLOWED_DIRECTORIES",
+                          directory, namespace);
+    /* The registry's response would tell whether that guest exists. */
+    if (path == VK_PATH_RUN && vk_name_is_hashed(vk_name_of_snapshot(op->spec.image, &op->arena)))
+        return cc_err_set(err, CC_DENIED, "image %.200s names a guest's snapshot; use mode=clone instead of mode=run",
+                          op->spec.image);
+    return path == VK_PATH_FORK ? check_fork(op, err) : 0;
+}

@@ -1,0 +1,14 @@
+/* Whether a pod may use the network, directory, VM or image that its VM is about to be made from. The snapshot of mode
+ * `clone` is judged where it is found, in ops/clone_source.h. */
+#ifndef VK_PROVIDER_OPS_SOURCE_ACCESS_H
+#define VK_PROVIDER_OPS_SOURCE_ACCESS_H
+
+#include "provider/ops/bring_up_path.h"
+#include "provider/ops/op.h"
+
+/* Only what this path uses is checked, so a source that is no longer allowed does not keep a guest from resuming.
+ * DENIED, with the remedy; UNAVAILABLE when the API server cannot tell. Asks neither the host nor the registry. */
+CC_YIELDS CC_MUST_USE int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory,
+                                          struct cc_err *err);
+
+#endif

@@ -1,0 +1,42 @@
+/* What a pod may name on its host. Only a pod's namespace, name and status count as evidence: without admission
+ * policies its user can write every label and annotation. Pure. docs/isolation.md states the rules. */
+#ifndef VK_PROVIDER_STATE_ACCESS_H
+#define VK_PROVIDER_STATE_ACCESS_H
+
+#include "api/pod.h"
+#include "provider/state/options.h"
+
+#define VK_VM_PREFIX "vk-"
+/* Followed by the first digits of a manifest's digest, the local name of that snapshot. */
+#define VK_PULLED_PREFIX "vk-pulled-"
+#define VK_PULLED_DIGITS 32
+
+enum vk_access {
+    VK_ACCESS_DENIED,
+    VK_ACCESS_UNLESS_CLAIMED, /* a name without a hash: a/b-c and a-b/c both give vk-a-b-c */
+    VK_ACCESS_ALLOWED,        /* unless a pod of another namespace on this node has it: short hashes can collide */
+};
+/* To the name in the pod's own annotation, and so to the VM, local snapshots and repository of that name. */
+enum vk_access vk_access_to_own_name(const struct vk_grants *grants, const struct cc_pod *pod);
+/* To the guest of that VM name, as the source of a fork or a clone. */
+enum vk_access vk_access_to_source(const struct vk_grants *grants, const struct cc_pod *pod, const char *vm_name);
+
+bool vk_access_grants_name(const struct vk_grants *grants, const char *namespace, const char *name);
+/* directory: absolute, without "." or "..". */
+bool vk_access_grants_directory(const struct vk_grants *grants, const char *namespace, const char *directory);
+bool vk_access_grants_network(const struct vk_grants *grants, const char *namespace, const char *network);
+/* False also for a malformed address, and for one that is special on every host, such as loopback or link-local. */
+bool vk_access_grants_address(const struct vk_grants *grants, const char *namespace, const char *ip);
+
+/* The VM name in the name of a local copy, a fork baseline, an import or a capture. In the arena. */
+const char *vk_name_of_snapshot(const char *snapshot, struct cc_arena *arena);
+/* Other names are those of templates and of VMs that an administrator made. */
+bool vk_name_is_of_guest(const struct vk_grants *grants, const char *vm_name);
+bool vk_name_is_hashed(const char *name);
+bool vk_name_is_pulled(const char *name);
+/* The cocoon CLI would also try it as the beginning of an id. */
+bool vk_name_may_be_id(const char *name);
+/* The namespace whose hash the name has, in the arena. NULL when the name alone does not tell. */
+const char *vk_name_namespace(const char *vm_name, struct cc_arena *arena);
+
+#endif

@@ -104,10 +104,11 @@ class Walk:
             say(f"  {program}: {', '.join(f'{kib / 1024:.1f} MiB' for kib in self.resident(program))} resident")
 
     def the_agents_token(self):
-        """Neither a token of the agent's pod nor an unbound one can write what is the real kubelet's."""
+        """No token of the account, whatever it is bound to, can write what is the real kubelet's."""
         m = self.machine
         agent, operator = (self.pods_of(namespace)[0]["metadata"]["name"] for namespace in ("cocoon-node", "cocoon-system"))
-        for binding, limit in ((["--bound-object-kind=Pod", f"--bound-object-name={agent}"], m.nodes[0].name), ([], "of cocoon")):
+        for binding, limit in ((["--bound-object-kind=Pod", f"--bound-object-name={agent}"], m.nodes[0].name),
+                               (["--bound-object-kind=Node", f"--bound-object-name={HOST}"], m.nodes[0].name), ([], "of cocoon")):
             token = m.kubectl("create", "token", "vk-cocoon", "-n", "cocoon-node", *binding).strip()
             lease = m.get("lease", HOST, "-n", "kube-node-lease")
             del lease["metadata"]["resourceVersion"]

@@ -49,9 +49,10 @@ UNUSED = {
     (AGENT, "nodes", "list"): "peers (decisions 26, 68)",
     (AGENT, "nodes", "watch"): "the same",
 }
-# Strings in the source that look like a label or annotation and are neither: taints, a signer, and so on.
+# Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
+            "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
             "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/"}
 
 
@@ -176,6 +177,14 @@ class Suite:
         offered = (REPO / "docs/api-reference.md").read_text().split("### Set by you")[1].split("###")[0]
         expect("annotations that the reference offers to users", sorted(re.findall(r"^\| (\w+) \| `(\S+)`", offered, re.M)),
                sorted((row.kind, row.key) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
+
+    def test_the_threat_model_names_existing_tests(self):
+        rows = re.findall(r"^\|.*\| cannot \|.*\|(.*)\|$", (REPO / "docs/security.md").read_text(), re.M)
+        named = [re.findall(r"`(\w+):(\w+)`", row) for row in rows]
+        expect("each limit names a test", bool(named) and all(named), True)
+        expect("tests that do not exist", [(suite, case) for suite, case in sum(named, []) if not any(
+            re.search(rf"\b{case}\b", path.read_text()) for path in (REPO / "test").rglob(f"test_{suite}.*")
+            if path.suffix in (".py", ".c"))], [])
 
     def test_agents_are_bound_to_the_name_that_they_use(self):
         def bound_to(setting):
@@ -441,7 +450,8 @@ class Suite:
 
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
-OFFLINE = ("test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
+OFFLINE = ("test_the_threat_model_names_existing_tests",
+           "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
            "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
            "test_values_turn_the_handling_of_hosts_off",
            "test_alerts_and_dashboard_use_what_the_daemons_export", "test_wrong_values_fail_with_the_schemas_words")

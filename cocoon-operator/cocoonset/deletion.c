@@ -167,8 +167,7 @@ CC_YIELDS static int any_live_pod(struct op_pass *pass, bool *ret, struct cc_str
 
 /* The names come from annotations that anybody may write who may edit the set, and the registry is everybody's. */
 static bool is_ours(const struct op_pass *pass, const struct cc_strlist *others, const char *vm_name) {
-    return cc_is_vm_name_of_set(op_pass_namespace(pass), op_pass_set_name(pass), vm_name) &&
-           !cc_strlist_has(others, vm_name);
+    return op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name) && !cc_strlist_has(others, vm_name);
 }
 
 /* A hibernated VM has no guest for its node to save at the pod's deletion, so its snapshot becomes `:latest` first. A

@@ -42,6 +42,9 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
     *pass = (struct op_pass){.controller = controller, .set = take_set, .generation = take_set->base.meta.generation};
     pass->was_suspended = cc_cocoonset_is_suspended(take_set);
     cc_arena_init(&pass->arena);
+    struct op_tenant tenant = {controller->options.sets, controller->options.pods, take_set->base.meta.namespace};
+    if (controller->options.registry)
+        op_fence_init(&pass->fence, controller->options.registry, tenant, take_set);
     if (!cc_reclaim_parse(cc_strmap_get(&take_set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena,
                           &pass->record))
         report_malformed(pass, CC_KEY_HIBERNATE_RECLAIM, "a record of VM names");
@@ -86,7 +89,7 @@ const char *op_pass_set_annotation(const struct op_pass *pass, const char *key) 
 }
 
 const struct cc_registry *op_pass_registry(const struct op_pass *pass) {
-    return pass->controller->options.registry;
+    return pass->controller->options.registry ? &pass->fence.port : NULL;
 }
 
 bool op_pass_phase_is(const struct op_pass *pass, const char *phase) {

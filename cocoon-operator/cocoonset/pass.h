@@ -25,6 +25,7 @@
 #include "pods/reclaim.h"
 #include "pods/tags.h"
 #include "store/slots.h"
+#include "store/fence.h"
 
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
 #define OP_REQUEUE_WRITE_MS 1000                       /* after a write: finalizer, create, delete */
@@ -52,6 +53,7 @@ struct op_pass {
     const struct cc_cocoonset *set; /* the newest version known */
     int64_t generation;             /* of the set when the pass began */
     bool was_suspended;             /* cc_cocoonset_is_suspended then */
+    struct op_fence fence;          /* behind op_pass_registry; unset without a registry */
     struct op_pods pods;
     struct cc_reclaim_record record; /* of the set's annotation, with this pass's changes */
     struct cc_mutex record_lock;     /* for writes of the record from concurrent creates (decision 11) */

@@ -313,6 +313,7 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
     }
     for (size_t i = 0; i < seeds->count && !seeds->message; i++) {
         const char *vm_name = seeds->items[i].member->vm_name, *tag = seeds->snapshot->status.tag;
+        op_seed_allow_source(pass, &seeds->items[i]);
         int rc = cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, tag, err);
         if (rc != 0 && rc != CC_NOT_FOUND && !cc_snapshot_is_unusable(rc, err))
             return rc;

@@ -127,12 +127,17 @@ CC_YIELDS static void give_base(struct op_pass *pass, const char *vm_name, const
                     CC_KV("error", failure.msg));
 }
 
+void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed) {
+    pass->fence.source = cc_arena_strdup(&pass->arena, seed->member->vm_name);
+}
+
 int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
                   const char *mark, struct cc_err *err) {
     const char *source = seed->member->vm_name, *tag = snapshot->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = {.namespace = op_pass_namespace(pass)};
     struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    op_seed_allow_source(pass, seed);
     /* Within one repository no blob is copied. */
     int rc =
         cc_text_equal(source, seed->vm_name) ? 0 : op_pass_begin_transfer(pass, &pass->controller->copies, &slot, err);

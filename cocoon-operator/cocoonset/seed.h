@@ -27,6 +27,9 @@ const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_memb
                              const char **ret_reason);
 /* The value of CC_ANNOTATION_COPIED_FROM for that snapshot and request. */
 const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const char *request_id);
+/* Lets op_pass_registry read the member's repository, until the next call. Its name was checked before it entered the
+ * snapshot's status, which users cannot write. */
+void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed);
 /* Records the VM, then overwrites its tag. The caller has made sure that the guest does not run, and that what the tag
  * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,

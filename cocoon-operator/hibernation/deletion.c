@@ -87,6 +87,7 @@ static const char *find_pod_of_vm(struct op_hibernation_pass *pass, const char *
 
 enum verdict {
     VERDICT_DROP,
+    VERDICT_FOREIGN,   /* the name came from an annotation, and may be another namespace's */
     VERDICT_KEEP,      /* the tag is all there is of the VM, or its set brings it back */
     VERDICT_HAND_OVER, /* the VM is being woken, and nobody else knows yet that its tag is to be dropped afterwards */
 };
@@ -121,7 +122,7 @@ CC_YIELDS static int judge(struct op_hibernation_pass *pass, const char *vm_name
     if (!is_kept && !of_vm)
         rc = is_claimed_live(pass, pod_name, vm_name, &is_kept, err);
     if (!is_kept)
-        *ret = VERDICT_DROP;
+        *ret = op_hibernation_owns_vm(pass, pod_name, pod, vm_name) ? VERDICT_DROP : VERDICT_FOREIGN;
     else
         *ret = is_to_be_handed_over(pass, of_vm ? pod : NULL, set, vm_name) ? VERDICT_HAND_OVER : VERDICT_KEEP;
     if (set)
@@ -168,6 +169,8 @@ CC_YIELDS static int release_snapshot(struct op_hibernation_pass *pass, bool *re
     *ret_waits = verdict == VERDICT_HAND_OVER;
     if (verdict == VERDICT_KEEP)
         cc_log_info("snapshot kept: its VM is hibernated", CC_KV("vm", vm_name));
+    if (verdict == VERDICT_FOREIGN)
+        cc_log_warn("snapshot kept: the VM of that name is not known to be this pod's", CC_KV("vm", vm_name));
     return verdict == VERDICT_DROP ? drop_tag(pass, vm_name, err) : 0;
 }
 

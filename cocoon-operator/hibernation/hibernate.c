@@ -2,6 +2,7 @@
 #include "hibernation/steps.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
+#include "store/vm_names.h"
 
 bool op_hibernation_announce(struct op_hibernation_pass *pass, const char *target, const char *result) {
     struct op_hibernation *controller = pass->controller;
@@ -45,6 +46,14 @@ CC_YIELDS static int keep_trying(struct op_hibernation_pass *pass, const char *v
     return cc_err_wrap(err, "probe hibernate snapshot %s", vm_name);
 }
 
+/* Older nodes run a pod under any name and do not vouch for it. Its tag is looked for, but never deleted. */
+CC_YIELDS static int probe_tag(struct op_hibernation_pass *pass, const char *vm_name, bool *ret_present,
+                               struct cc_err *err) {
+    if (!op_vm_name_is_custom(vm_name) && !op_hibernation_owns_vm(pass, pass->pod->base.meta.name, pass->pod, vm_name))
+        return op_refuse_vm_name(op_hibernation_namespace(pass), vm_name, err);
+    return cc_registry_has_tag(op_hibernation_registry(pass), vm_name, CC_TAG_HIBERNATE, ret_present, err);
+}
+
 int op_hibernation_hibernate(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     op_hibernation_note_retry(pass, OP_DESIRE_HIBERNATE);
     int rc = op_hibernation_request(pass, true, err);
@@ -57,7 +66,7 @@ int op_hibernation_hibernate(struct op_hibernation_pass *pass, struct cc_reconci
     if (op_is_confirmed(pass->pod)) {
         bool present = false;
         struct cc_err probe = {0};
-        rc = cc_registry_has_tag(op_hibernation_registry(pass), vm_name, CC_TAG_HIBERNATE, &present, &probe);
+        rc = probe_tag(pass, vm_name, &present, &probe);
         if (rc == CC_CANCELED) {
             if (err)
                 *err = probe;

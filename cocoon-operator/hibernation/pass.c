@@ -13,6 +13,7 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "store/vm_names.h"
 
 void op_hibernation_pass_init(struct op_hibernation_pass *pass, struct op_hibernation *controller,
                               const struct cc_cocoonhibernation *take_hibernation) {
@@ -34,6 +35,13 @@ const char *op_hibernation_namespace(const struct op_hibernation_pass *pass) {
 
 const struct cc_registry *op_hibernation_registry(const struct op_hibernation_pass *pass) {
     return pass->controller->options.registry;
+}
+
+bool op_hibernation_owns_vm(const struct op_hibernation_pass *pass, const char *pod_name, const struct cc_pod *pod,
+                            const char *vm_name) {
+    const struct op_hibernation_options *options = &pass->controller->options;
+    return op_is_vm_of_pod(&(struct op_tenant){options->sets, options->pods, op_hibernation_namespace(pass)}, pod_name,
+                           pod, vm_name);
 }
 
 /* --- the VM's lock ------------------------------------------------------------------------------------------------ */

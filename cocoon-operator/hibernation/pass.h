@@ -52,6 +52,10 @@ const char *op_hibernation_namespace(const struct op_hibernation_pass *pass);
 /* NULL = registry-less. */
 const struct cc_registry *op_hibernation_registry(const struct op_hibernation_pass *pass);
 
+/* op_is_vm_of_pod. Asked before every use of the registry. */
+bool op_hibernation_owns_vm(const struct op_hibernation_pass *pass, const char *pod_name, const struct cc_pod *pod,
+                            const char *vm_name);
+
 /* Takes the lock of that VM name until the pass is done. It guards registry calls: a CR that drops a tag and one that
  * probes it never overlap, and no set asks the VM to sleep meanwhile. *ret_waited: it was held by somebody, so what was
  * read before may be old. */

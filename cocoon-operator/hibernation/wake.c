@@ -15,6 +15,10 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
     struct cc_snapshot_owner owner;
     enum op_tag_state state = OP_TAG_ABSENT;
     bool awake = false;
+    if (!op_hibernation_owns_vm(pass, pass->pod->base.meta.name, pass->pod, vm_name)) {
+        cc_log_warn("snapshot kept: the VM of that name is not known to be this pod's", CC_KV("vm", vm_name));
+        return 0;
+    }
     cc_snapshot_owner_of_pod(pass->pod, &owner);
     int rc = op_tag_probe(registry, &owner, vm_name, CC_TAG_HIBERNATE, &state, err);
     bool present = state == OP_TAG_OWN;

@@ -3,6 +3,8 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/snapshot.h"
+#include "store/vm_names.h"
+#include "oci/reference.h"
 
 int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_owner *user, const char *vm_name,
                 const char *tag, struct cc_arena *arena, struct op_tag *ret, struct cc_err *err) {
@@ -19,6 +21,10 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     ret->evicted_pod = cc_strmap_text(&annotations, CC_ANNOTATION_EVICTED_POD);
     ret->state_loss = cc_strmap_text(&annotations, CC_ANNOTATION_STATE_LOSS);
     ret->refusal = cc_snapshot_owner_refusal(&owner, user, arena);
+    /* This tag outlives its set, so no object tells whose it is. */
+    if (ret->is_present && !*owner.namespace && cc_text_equal(tag, CC_TAG_LATEST) &&
+        op_vm_name_is_ambiguous(user->namespace, vm_name))
+        ret->refusal = "names no owner, and may be of another namespace; delete it in the registry if it is not needed";
     return 0;
 }
 

@@ -133,6 +133,12 @@ CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_er
     int rc = op_snapshot_write(reconcile, err);
     if (rc != 0)
         return rc;
+    /* Again: an older operator may have chosen the members, or another namespace begun to use the name. */
+    if (op_snapshot_check_member(reconcile, step->member, step->pod, err) != 0) {
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
+                             err->msg);
+        return 0;
+    }
     rc = op_stored_read(registry, vm_name, reference, &stored, err);
     const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);
     if (refusal)

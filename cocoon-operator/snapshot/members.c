@@ -13,7 +13,8 @@
 #define REASON_UNSUPPORTED "Unsupported"
 
 /* The strings are copied. A guest that cannot be saved fails the whole snapshot. */
-static void add(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_member member) {
+static void add(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_member member, const struct cc_pod *pod) {
+    struct cc_err refusal;
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
     const char **texts[] = {&member.pod_name, &member.vm_name, &member.pod_uid,       &member.image,
                             &member.backend,  &member.os,      &member.snapshot_class};
@@ -28,6 +29,10 @@ static void add(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_memb
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
                              "pod %s has no VM that a node manages; the source must be such a pod, or a CocoonSet",
                              member.pod_name);
+    else if (!cc_text_equal(status->phase, CC_SNAPSHOT_FAILED) &&
+             op_snapshot_check_member(reconcile, &member, pod, &refusal) != 0)
+        op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED, "pod %s: %s", member.pod_name,
+                             refusal.msg);
     status->members[status->member_count++] = member;
 }
 
@@ -69,7 +74,7 @@ CC_YIELDS static int resolve_pod(struct op_snapshot_reconcile *reconcile, struct
         struct cc_snapshot_member member = op_member_of_pod(pod);
         member.vm_name = cc_pod_is_managed(pod) ? member.vm_name : "";
         reserve(reconcile, 1);
-        add(reconcile, member);
+        add(reconcile, member, pod);
         reconcile->status.set_name = cc_arena_strdup(&reconcile->arena, set_name);
     }
     cc_object_unref(set);
@@ -96,7 +101,7 @@ static void add_slot(struct op_snapshot_reconcile *reconcile, const struct cc_co
     member.pod_uid = guest ? guest->pod_uid : "";
     if (guest || !cc_cocoonset_is_suspended(set) || cc_strlist_has(&record->restore, vm_name) ||
         (is_own && *cc_pod_annotation(pod, CC_KEY_VM_ID)))
-        add(reconcile, member);
+        add(reconcile, member, pod);
     cc_pod_unref(pod);
 }
 
@@ -146,7 +151,7 @@ static void resolve_planned(struct op_snapshot_reconcile *reconcile) {
             op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_UNSUPPORTED,
                                  "annotation " CC_KEY_SNAPSHOT_MEMBERS
                                  " is the operator's; create the snapshot without it");
-        add(reconcile, *member);
+        add(reconcile, *member, NULL);
     }
     reconcile->status.set_name = set_name;
 }
@@ -171,7 +176,7 @@ CC_YIELDS static int resolve_restored(struct op_snapshot_reconcile *reconcile, s
         is_valid = is_valid && is_own_manifest(reconcile, &member);
         member.source_digest = member.digest;
         member.digest = "";
-        add(reconcile, member);
+        add(reconcile, member, NULL);
     }
     reconcile->status.set_name = captured->set_name;
     if (!is_valid)

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
+#include "store/vm_names.h"
 
 #define MESSAGE_BYTES_MAX 1024
 
@@ -32,6 +33,14 @@ void op_snapshot_end(struct op_snapshot_reconcile *reconcile) {
 
 const char *op_snapshot_namespace(const struct op_snapshot_reconcile *reconcile) {
     return reconcile->first->base.meta.namespace;
+}
+
+int op_snapshot_check_member(const struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
+                             const struct cc_pod *pod, struct cc_err *err) {
+    struct op_tenant tenant = {reconcile->options->sets, reconcile->options->pods, op_snapshot_namespace(reconcile)};
+    return op_is_vm_of_pod(&tenant, member->pod_name, pod, member->vm_name)
+               ? 0
+               : op_refuse_vm_name(tenant.namespace, member->vm_name, err);
 }
 
 void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *phase, const char *reason,

@@ -4,6 +4,7 @@
 
 #include "api/cocoonsnapshot.h"
 #include "snapshot/controller.h"
+#include "api/pod.h"
 
 /* A pod that changes causes a reconcile sooner. */
 #define OP_SNAPSHOT_POLL_MS 10000
@@ -24,6 +25,10 @@ void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_
 void op_snapshot_end(struct op_snapshot_reconcile *reconcile);
 const char *op_snapshot_namespace(const struct op_snapshot_reconcile *reconcile);
 
+/* DENIED unless op_is_vm_of_pod. pod: the member's, or NULL. */
+CC_MUST_USE int op_snapshot_check_member(const struct op_snapshot_reconcile *reconcile,
+                                         const struct cc_snapshot_member *member, const struct cc_pod *pod,
+                                         struct cc_err *err);
 /* Sets the phase and the condition Ready, in memory. Ready and Failed are final. */
 void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *phase, const char *reason,
                           const char *format, ...) CC_PRINTF(4, 5);

@@ -1,12 +1,12 @@
 /* The CocoonHibernation controller: contract/04 part A, decisions 16-18, 51, 52, 72, 80. CR ns/demo-0 for the pod of
- * that name, whose VM is vm0. */
+ * that name, whose VM is VM_M. */
 #include "op_harness.h"
 
 #include "hibernation/pass.h"
 #include "kube/work_queue_internal.h"
 #include "options.h"
 
-#define VM "vm0"
+#define VM VM_M
 
 /* status: single-quoted members of the status, e.g. "'phase':'Waking'"; age_s: of the Ready condition, < 0 = none. */
 static void put_cr_of(struct op_test *t, const char *name, const char *pod, const char *desire, int64_t generation,
@@ -279,7 +279,7 @@ static void hibernating_until_it_is_confirmed(void *arg) {
     ck_assert_str_eq(cr_text(&t, "status/conditions/0/reason"), "Done");
     ck_assert_str_eq(cr_message(&t), "Hibernated");
     ck_assert_int_eq(t.result.requeue_after_ms, 0);
-    ck_assert(op_has_event(&t, "Normal Hibernated snapshot vm0 pushed to the registry\n"));
+    ck_assert(op_has_event(&t, "Normal Hibernated snapshot " VM " pushed to the registry\n"));
     ck_assert_double_eq(observations(&t, "hibernate", "ok"), 1);
     CC_VECTOR("04-12");
     /* Decision 16: once a round. */
@@ -354,7 +354,7 @@ static void a_dead_registry_ends_in_failed(void *arg) {
     put_pod(&t, CONFIRMED);
     op_registry_down(&t);
     ck_assert_int_eq(pass(&t), CC_UNAVAILABLE);
-    ck_assert_ptr_nonnull(strstr(t.err.msg, "probe hibernate snapshot vm0"));
+    ck_assert_ptr_nonnull(strstr(t.err.msg, "probe hibernate snapshot " VM));
     ck_assert_int_eq(t.result.requeue_after_ms, 0);
     ck_assert_str_eq(cr_phase(&t), "Hibernating");
     ck_assert_int_le(age(&t), 1);
@@ -368,7 +368,8 @@ static void a_dead_registry_ends_in_failed(void *arg) {
     ck_assert_int_eq(pass(&t), 0);
     ck_assert_str_eq(cr_phase(&t), "Failed");
     ck_assert_str_eq(cr_message(&t), "hibernate not confirmed within 3m0s");
-    ck_assert(op_has_event(&t, "Warning HibernateTimedOut snapshot vm0 not confirmed in the registry within 3m0s\n"));
+    ck_assert(
+        op_has_event(&t, "Warning HibernateTimedOut snapshot " VM " not confirmed in the registry within 3m0s\n"));
     CC_VECTOR("04-19");
     ck_assert_int_eq(pass(&t), CC_UNAVAILABLE);
     ck_assert_str_eq(cr_phase(&t), "Hibernating");
@@ -536,7 +537,7 @@ static void a_refused_delete_is_repeated(void *arg) {
     op_put_tag(&t, VM, "hibernate", IMG);
     op_refuse_deletes(&t);
     ck_assert_int_eq(pass(&t), CC_DENIED);
-    ck_assert_ptr_nonnull(strstr(t.err.msg, "delete hibernation snapshot vm0"));
+    ck_assert_ptr_nonnull(strstr(t.err.msg, "delete hibernation snapshot " VM));
     ck_assert_str_eq(cr_phase(&t), "Active");
     ck_assert_uint_eq(count_text(t.event_log.data, "WokenActive"), 1);
     op_settle();

@@ -158,6 +158,37 @@ static void false_backups_are_refused(struct scene *scene) {
     expect_refusal(scene, "the registry no longer has");
 }
 
+static void ownerless_manifest_under_a_hashed_name_is_refused(struct scene *scene) {
+    const char *foreign = cc_vm_name("ns-demo", "x-0", &scene->arena);
+
+    restore(scene, "s", foreign + strlen("vk-ns-"), foreign, push(scene, foreign, "", ""));
+    expect_refusal(scene, "is not the name of this VM");
+    ck_assert_str_eq(cc_memory_registry_trace(scene->t.store), "");
+}
+
+static void put_source(struct scene *scene, const char *vm_name, const char *accepted) {
+    push(scene, vm_name, "", "");
+    fake_kube_put_text(scene->t.api,
+                       cc_arena_printf(&scene->arena,
+                                       "{'apiVersion':'v1','kind':'Pod','metadata':{'namespace':'ns','name':'demo-0',"
+                                       "'annotations':{'" CC_KEY_MANAGED "':'true','" CC_KEY_VM_NAME "':'%s'}},"
+                                       "'status':{'conditions':[{'type':'vm.cocoonstack.io/Managed','message':'%s'}]}}",
+                                       vm_name, accepted));
+    create(scene, "", "note", "");
+}
+
+static void a_pod_has_only_the_name_that_its_node_accepted(struct scene *scene) {
+    const char *names[] = {cc_vm_name("other", "demo-0", &scene->arena), "vk-other-demo-0", "golden"};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
+        put_source(scene, names[i], VM_M);
+        expect_refusal(scene, "is not the name of this VM");
+        ck_assert_str_eq(cc_memory_registry_trace(scene->t.store), "");
+    }
+    put_source(scene, "golden", "golden");
+    ck_assert_pstr_eq(status(scene, "phase"), "Ready");
+}
+
 static void (*const cases[])(struct scene *scene) = {
     own_manifest_is_copied,
     vm_of_another_namespace_is_not_even_read,
@@ -167,6 +198,8 @@ static void (*const cases[])(struct scene *scene) = {
     restored_snapshot_has_its_own_copy,
     copy_under_another_name_waits_for_its_source,
     false_backups_are_refused,
+    ownerless_manifest_under_a_hashed_name_is_refused,
+    a_pod_has_only_the_name_that_its_node_accepted,
 };
 
 static void run_controller(void *controller) {

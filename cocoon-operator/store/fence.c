@@ -1,0 +1,117 @@
+#include "store/fence.h"
+
+#include "base/text.h"
+
+static int check_write(const struct op_fence *fence, const char *repository, struct cc_err *err) {
+    return op_is_vm_of_set(&fence->tenant, fence->set, repository)
+               ? 0
+               : op_refuse_vm_name(fence->tenant.namespace, repository, err);
+}
+
+static int check_read(const struct op_fence *fence, const char *repository, struct cc_err *err) {
+    return fence->source && cc_text_equal(fence->source, repository) ? 0 : check_write(fence, repository, err);
+}
+
+CC_YIELDS static int has_manifest(void *ctx, const char *repository, const char *reference, bool *ret_present,
+                                  char *ret_digest, int64_t *ret_bytes, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0 ? rc
+                   : fence->registry->ops->has_manifest(fence->registry->ctx, repository, reference, ret_present,
+                                                        ret_digest, ret_bytes, err);
+}
+
+CC_YIELDS static int get_manifest(void *ctx, const char *repository, const char *reference,
+                                  struct cc_manifest_bytes *ret, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->get_manifest(fence->registry->ctx, repository, reference, ret, err);
+}
+
+CC_YIELDS static int put_manifest(void *ctx, const char *repository, const char *reference, const char *media_type,
+                                  const void *bytes, size_t count, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_write(fence, repository, err);
+    return rc != 0 ? rc
+                   : fence->registry->ops->put_manifest(fence->registry->ctx, repository, reference, media_type, bytes,
+                                                        count, err);
+}
+
+CC_YIELDS static int delete_manifest(void *ctx, const char *repository, const char *reference, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_write(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->delete_manifest(fence->registry->ctx, repository, reference, err);
+}
+
+CC_YIELDS static int list_tags(void *ctx, const char *repository, struct cc_arena *arena, struct cc_strlist *ret,
+                               struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->list_tags(fence->registry->ctx, repository, arena, ret, err);
+}
+
+CC_YIELDS static int has_blob(void *ctx, const char *repository, const char *digest, bool *ret_present,
+                              struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->has_blob(fence->registry->ctx, repository, digest, ret_present, err);
+}
+
+CC_YIELDS static int put_blob(void *ctx, const char *repository, const char *digest, int64_t size,
+                              const struct cc_reader *body, int (*rewind)(void *ctx), bool force, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_write(fence, repository, err);
+    return rc != 0 ? rc
+                   : fence->registry->ops->put_blob(fence->registry->ctx, repository, digest, size, body, rewind, force,
+                                                    err);
+}
+
+CC_YIELDS static int stream_blob(void *ctx, const char *repository, int64_t size, const struct cc_reader *body,
+                                 const char *(*digest)(void *ctx), struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_write(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->stream_blob(fence->registry->ctx, repository, size, body, digest, err);
+}
+
+CC_YIELDS static int get_blob(void *ctx, const char *repository, const char *digest, int64_t size,
+                              const struct cc_writer *sink, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->get_blob(fence->registry->ctx, repository, digest, size, sink, err);
+}
+
+CC_YIELDS static int stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
+                               struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_read(fence, repository, err);
+    return rc != 0 ? rc : fence->registry->ops->stat_blob(fence->registry->ctx, repository, digest, ret_bytes, err);
+}
+
+CC_YIELDS static int mount_blob(void *ctx, const char *repository, const char *digest, const char *from,
+                                bool *ret_mounted, struct cc_err *err) {
+    const struct op_fence *fence = ctx;
+    int rc = check_write(fence, repository, err);
+    if (rc == 0)
+        rc = check_read(fence, from, err);
+    return rc != 0 ? rc
+                   : fence->registry->ops->mount_blob(fence->registry->ctx, repository, digest, from, ret_mounted, err);
+}
+
+void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, struct op_tenant tenant,
+                   const struct cc_cocoonset *set) {
+    *fence = (struct op_fence){.port = {&fence->ops, fence}, .tenant = tenant, .set = set, .registry = registry};
+    /* Without designators, so that the compiler reports an operation that is missing here. */
+    fence->ops = (struct cc_registry_ops){
+        has_manifest,
+        get_manifest,
+        put_manifest,
+        delete_manifest,
+        list_tags,
+        has_blob,
+        put_blob,
+        registry->ops->stream_blob ? stream_blob : NULL,
+        get_blob,
+        registry->ops->stat_blob ? stat_blob : NULL,
+        registry->ops->mount_blob ? mount_blob : NULL,
+    };
+}

@@ -207,10 +207,17 @@ static bool keep_pod(void *ctx, const struct cc_object *object) {
     return keep;
 }
 
+static struct cc_cache_limit cache_limit(const struct app *app) {
+    return (struct cc_cache_limit){(size_t)app->options->namespace_cache_mib, app->events};
+}
+
 static struct cc_cache *new_cache(struct app *app, const struct cc_kube_resource *resource,
                                   bool (*keep)(void *ctx, const struct cc_object *object)) {
-    struct cc_cache_options options = {
-        .kube = &app->kube, .selection = {.resource = resource, .namespace = ""}, .keep = keep, .keep_ctx = app};
+    struct cc_cache_options options = {.kube = &app->kube,
+                                       .selection = {.resource = resource, .namespace = ""},
+                                       .keep = keep,
+                                       .keep_ctx = app,
+                                       .limit = cache_limit(app)};
     return cc_cache_new(app->loop, &options);
 }
 
@@ -267,6 +274,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .pods = app->pods,
         .events = app->events,
         .metrics = app->metrics,
+        .cache_limit = cache_limit(app),
         .activator_namespace = app->options->activator_namespace,
     };
     app->service = op_service_new(app->loop, &service);

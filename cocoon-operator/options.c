@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "kube/watch_cache.h"
 
 enum flag_kind { FLAG_TEXT, FLAG_BOOL, FLAG_COUNT };
 
@@ -29,6 +30,7 @@ static const struct flag flags[] = {
     {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, activator_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_TEXT, offsetof(struct op_options, discard_retention)},
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_TEXT, offsetof(struct op_options, endpoints_delay)},
+    {"namespace-cache-mib", NULL, FLAG_COUNT, offsetof(struct op_options, namespace_cache_mib)},
     {"kubeconfig", NULL, FLAG_TEXT, offsetof(struct op_options, kubeconfig)},
 };
 
@@ -50,6 +52,7 @@ const char *op_options_usage(void) {
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
+           "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --version, --help\n"
            "environment:\n"
@@ -170,6 +173,7 @@ enum op_options_outcome op_options_parse(int argc, char *const *argv, op_getenv_
         .leader_elect = true,
         .cocoonset_concurrency = 4,
         .hibernation_concurrency = 4,
+        .namespace_cache_mib = CC_CACHE_NAMESPACE_MIB,
         .registry = cc_arena_strdup(arena, cc_text_or(get_env(ctx, "OCI_REGISTRY"), "")),
         .log_level = cc_arena_strdup(arena, cc_text_or(get_env(ctx, "OPERATOR_LOG_LEVEL"), "")),
         .log_format = cc_arena_strdup(arena, cc_text_or(get_env(ctx, "LOG_FORMAT"), "")),
@@ -223,6 +227,9 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
     int rc = check_count("cocoonset-concurrency", "COCOONSET_CONCURRENCY", options->cocoonset_concurrency, err);
     if (rc == 0)
         rc = check_count("hibernation-concurrency", "HIBERNATION_CONCURRENCY", options->hibernation_concurrency, err);
+    if (rc == 0 && (options->namespace_cache_mib < 0 || options->namespace_cache_mib > CC_CACHE_NAMESPACE_MIB_MAX))
+        rc = cc_err_set(err, CC_INVALID, "--namespace-cache-mib is %lld: must be from 0 to %d",
+                        (long long)options->namespace_cache_mib, CC_CACHE_NAMESPACE_MIB_MAX);
     if (rc == 0 && !cc_name_is_label_value(cc_text_or(options->cluster_id, "")))
         rc = cc_err_set(err, CC_INVALID,
                         "--cluster-id (CLUSTER_ID) is \"%s\": must be at most 63 of A-Z a-z 0-9 - _ . with a letter or "

@@ -19,6 +19,7 @@ struct op_options {
     const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */
     int64_t hibernation_concurrency;
+    int64_t namespace_cache_mib;           /* 0 = no limit */
     const char *cluster_id;                /* NULL or "" = the UID of namespace kube-system */
     const char *guard_namespace;           /* NULL or "" = drains of hosts are not guarded */
     const char *activator_namespace;       /* NULL or "" = no activator holds connections */

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "base/time.h"
+#include "kube/watch_cache.h"
 
 #define CONNECTIONS_MAX 20000 /* each has a fiber */
 #define HOUR_S 3600
@@ -22,6 +23,7 @@ static const struct flag {
     {"--max-connections", NUMBER, FIELD(max_connections), 1, CONNECTIONS_MAX},
     {"--max-connections-per-set", NUMBER, FIELD(max_connections_per_set), 1, CONNECTIONS_MAX},
     {"--buffer-bytes", NUMBER, FIELD(buffer_bytes), 4096, INT64_C(16) << 20},
+    {"--namespace-cache-mib", NUMBER, FIELD(namespace_cache_mib), 0, CC_CACHE_NAMESPACE_MIB_MAX},
     {"--hold-timeout", DURATION, FIELD(hold_timeout_s), 1, HOUR_S},
     {"--shutdown-delay", DURATION, FIELD(shutdown_delay_s), 0, HOUR_S},
     {"--drain-timeout", DURATION, FIELD(drain_timeout_s), 0, HOUR_S},
@@ -39,6 +41,7 @@ const char *op_activator_usage(void) {
            "  --drain-timeout DURATION             then waits so long for the open ones (default 2m)\n"
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (default :8080)\n"
            "  --health-probe-bind-address ADDRESS  /healthz and /readyz, 0 = off (default :8081)\n"
+           "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --help\n";
 }
@@ -76,6 +79,7 @@ int op_activator_options_parse(int argc, char *const *argv, struct op_activator_
                                          .max_connections = 2048,
                                          .max_connections_per_set = 256,
                                          .buffer_bytes = 65536,
+                                         .namespace_cache_mib = CC_CACHE_NAMESPACE_MIB,
                                          .hold_timeout_s = 120,
                                          .shutdown_delay_s = 5,
                                          .drain_timeout_s = 120};

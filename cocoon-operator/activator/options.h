@@ -14,7 +14,7 @@ struct op_activator_options {
     const char *metrics_address, *health_address;     /* "0" = off */
     const char *kubeconfig;                           /* NULL = not given */
     int64_t max_connections, max_connections_per_set; /* held or relayed */
-    int64_t buffer_bytes;
+    int64_t buffer_bytes, namespace_cache_mib;
     int64_t hold_timeout_s, shutdown_delay_s, drain_timeout_s;
     bool wants_help;
 };

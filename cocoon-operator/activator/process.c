@@ -68,6 +68,7 @@ static int set_up_view(struct process *process, struct cc_err *err) {
     struct cc_cache_options mains = {
         .kube = &process->kube,
         .selection = {.resource = &cc_pod_resource, .namespace = "", .label_selector = CC_KEY_ROLE "=" CC_ROLE_MAIN}};
+    sets.limit.namespace_mib = mains.limit.namespace_mib = (size_t)process->options.namespace_cache_mib;
     process->view = (struct op_cluster_view){&process->kube, cc_cache_new(process->loop, &sets),
                                              cc_cache_new(process->loop, &mains), op_socket_connect};
     return 0;

@@ -147,6 +147,7 @@ static struct cc_cache *new_cache(struct op_service *controller, const struct cc
                                   const char *namespace, const char *label_selector, cc_cache_handler handler) {
     struct cc_cache_options options = {
         .kube = controller->context.options.kube,
+        .limit = controller->context.options.cache_limit,
         .selection = {.resource = resource, .namespace = namespace, .label_selector = label_selector}};
     struct cc_cache *cache = cc_cache_new(controller->loop, &options);
     cc_cache_add_handler(cache, handler, controller);

@@ -13,6 +13,7 @@ struct op_service_options {
     struct cc_cache *sets, *pods; /* handlers are added here: create before cc_cache_start */
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
+    struct cc_cache_limit cache_limit;
     const char *activator_namespace; /* of its pods and of the ledger; NULL or "" = there is no activator */
 };
 

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/lean_meta.h"
 
 #define KEY_SERVICE_NAME "kubernetes.io/service-name"
 #define KEY_MANAGED_BY "endpointslice.kubernetes.io/managed-by"
@@ -45,7 +46,7 @@ static char *content_of(const json_t *json) {
 static int decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {
     struct op_service_object *object = CC_NEW(struct op_service_object);
     object->base.references = 1;
-    int rc = cc_object_meta_decode(json, &object->base.arena, &object->base.meta, err);
+    int rc = cc_lean_meta_decode(json, NULL, &object->base.arena, &object->base.meta, err);
     if (rc != 0) {
         cc_object_unref(&object->base);
         return rc;

@@ -6,6 +6,7 @@
 #include "api/decode_internal.h"
 #include "base/alloc.h"
 #include "base/json.h"
+#include "kube/lean_meta.h"
 
 const struct cc_kube_resource cc_cocoonhibernation_resource = {.api_version = "cocoonset.cocoonstack.io/v1",
                                                                .kind = "CocoonHibernation",
@@ -35,7 +36,7 @@ static int decode_members(const json_t *json, struct cc_cocoonhibernation *ret, 
     struct cc_arena *arena = &ret->base.arena;
     const json_t *status = cc_json_member(json, "status");
     const json_t *spec;
-    int rc = cc_object_meta_decode(json, arena, &ret->base.meta, err);
+    int rc = cc_lean_meta_decode(json, NULL, arena, &ret->base.meta, err);
 
     if (rc < 0)
         return rc;

@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/lean_meta.h"
 
 const struct cc_kube_resource cc_cocoonset_resource = {.api_version = "cocoonset.cocoonstack.io/v1",
                                                        .kind = "CocoonSet",
@@ -123,7 +124,7 @@ static int decode_spec(const json_t *spec, struct cc_arena *arena, struct cc_coc
 static int decode_members(const json_t *json, struct cc_cocoonset *set, struct cc_err *err) {
     struct cc_arena *arena = &set->base.arena;
     const json_t *spec;
-    int rc = cc_object_meta_decode(json, arena, &set->base.meta, err);
+    int rc = cc_lean_meta_decode(json, NULL, arena, &set->base.meta, err);
 
     if (rc < 0)
         return rc;

@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/lean_meta.h"
 
 #define MEMBERS_BYTES_MAX ((size_t)256 * 1024)
 #define MEMBER_BYTES_MAX (INT64_MAX / CC_SNAPSHOT_MEMBERS_MAX) /* so that their sum fits */
@@ -133,7 +134,7 @@ int cc_cocoonsnapshot_decode(const json_t *json, struct cc_object **ret, struct 
     struct cc_cocoonsnapshot *snapshot = CC_NEW(struct cc_cocoonsnapshot);
 
     snapshot->base.references = 1;
-    int rc = cc_object_meta_decode(json, &snapshot->base.arena, &snapshot->base.meta, err);
+    int rc = cc_lean_meta_decode(json, NULL, &snapshot->base.arena, &snapshot->base.meta, err);
 
     /* Its deletion goes by the status: a spec that nobody can read must not hold the finalizer for ever. */
     if (rc == 0 && (rc = decode_spec(json, snapshot, err)) != 0 && cc_object_is_deleting(&snapshot->base.meta))

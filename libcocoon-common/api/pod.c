@@ -7,6 +7,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/lean_meta.h"
+#include "api/pod_annotations.h"
 
 #define AGENT_CONTAINER "agent"
 #define HOSTNAME_KEY "kubernetes.io/hostname"
@@ -245,7 +247,7 @@ int cc_pod_decode(const json_t *json, struct cc_object **ret, struct cc_err *err
     int rc;
 
     pod->base.references = 1;
-    rc = cc_object_meta_decode(json, arena, &pod->base.meta, err);
+    rc = cc_lean_meta_decode(json, cc_pod_add_read_annotations, arena, &pod->base.meta, err);
     if (rc == 0) {
         decode_spec(cc_json_member(json, "spec"), arena, pod);
         decode_status(cc_json_member(json, "status"), arena, pod);

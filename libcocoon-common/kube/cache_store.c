@@ -31,7 +31,15 @@ struct broken {
     char *key, *resource_version;
 };
 
+/* Only of namespaces that have large objects. */
+struct usage {
+    UT_hash_handle hh;
+    char *namespace;
+    size_t bytes;
+};
+
 struct cc_cache_store {
+    struct usage *usages;
     struct entry *entries;
     struct broken *broken;
     struct {
@@ -136,6 +144,42 @@ const struct cc_object *cc_cache_store_find(const struct cc_cache_store *store, 
     return entry ? entry->object : NULL;
 }
 
+static size_t excess_of(const struct cc_object *object) {
+    return object && object->arena.bytes > CC_CACHE_OBJECT_BYTES ? object->arena.bytes - CC_CACHE_OBJECT_BYTES : 0;
+}
+
+static struct usage *find_usage(const struct cc_cache_store *store, const char *namespace) {
+    struct usage *usage = NULL;
+
+    HASH_FIND_STR(store->usages, namespace, usage);
+    return usage;
+}
+
+static void account(struct cc_cache_store *store, const char *namespace, size_t freed, size_t added) {
+    if (freed == added)
+        return;
+    struct usage *usage = find_usage(store, namespace);
+    if (!usage) {
+        usage = CC_NEW(struct usage);
+        usage->namespace = cc_xstrdup(namespace);
+        HASH_ADD_KEYPTR(hh, store->usages, usage->namespace, strlen(usage->namespace), usage);
+    }
+    usage->bytes = usage->bytes + added - freed;
+    if (usage->bytes > 0)
+        return;
+    HASH_DELETE(hh, store->usages, usage);
+    free(usage->namespace);
+    free(usage);
+}
+
+bool cc_cache_store_fits(const struct cc_cache_store *store, const char *key, const struct cc_object *object,
+                         size_t limit) {
+    if (excess_of(object) == 0)
+        return true;
+    const struct usage *usage = find_usage(store, object->meta.namespace);
+    return (usage ? usage->bytes : 0) + excess_of(object) <= limit + excess_of(cc_cache_store_find(store, key));
+}
+
 void cc_cache_store_put(struct cc_cache_store *store, const char *key, const struct cc_object *object) {
     struct entry *entry = find_entry(store, key);
     const struct cc_object *old = NULL;
@@ -147,6 +191,7 @@ void cc_cache_store_put(struct cc_cache_store *store, const char *key, const str
         entry->key = cc_xstrdup(key);
         HASH_ADD_KEYPTR(hh, store->entries, entry->key, strlen(entry->key), entry);
     }
+    account(store, object->meta.namespace, excess_of(old), excess_of(object));
     entry->object = cc_object_ref(object);
     entry->observed = false;
     index_entry(store, entry);
@@ -163,6 +208,7 @@ const struct cc_object *cc_cache_store_take(struct cc_cache_store *store, const 
     /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the head is set while an entry is in the table */
     HASH_DELETE(hh, store->entries, entry);
     object = entry->object;
+    account(store, object->meta.namespace, excess_of(object), 0);
     free(entry->key);
     free(entry);
     return object;

@@ -37,6 +37,9 @@ size_t cc_cache_store_add_index(struct cc_cache_store *store, cc_cache_index ind
 const struct cc_object *cc_cache_store_find(const struct cc_cache_store *store, const char *key);
 /* Takes a reference of its own; replaces. */
 void cc_cache_store_put(struct cc_cache_store *store, const char *key, const struct cc_object *object);
+/* Whether that put would keep the namespace within the limit of struct cc_cache_limit, in bytes. */
+bool cc_cache_store_fits(const struct cc_cache_store *store, const char *key, const struct cc_object *object,
+                         size_t limit);
 /* Removes it and gives its reference to the caller; NULL when absent. */
 const struct cc_object *cc_cache_store_take(struct cc_cache_store *store, const char *key);
 size_t cc_cache_store_count(const struct cc_cache_store *store);

@@ -14,6 +14,7 @@
 #include "kube/cache_store.h"
 #include "kube/client_internal.h"
 #include "obs/log.h"
+#include "kube/event_recorder.h"
 
 #define HANDLERS_MAX 8
 #define MISSING_RETRY_MS 10000 /* contract/04 C4.17 */
@@ -35,8 +36,9 @@ struct cc_cache {
     struct cc_kube_backoff backoff;
     char *resource_version; /* where the next watch starts; NULL = list first */
     bool synced;
-    bool expired; /* the last watch ended so, and no event has come since */
-    bool missing; /* the resource path answers 404 */
+    bool has_refused; /* an object beyond the limit, since the last list began */
+    bool expired;     /* the last watch ended so, and no event has come since */
+    bool missing;     /* the resource path answers 404 */
     struct cc_mono missing_since;
     bool failing; /* no list or watch has worked since failing_since */
     struct cc_mono failing_since;
@@ -105,6 +107,30 @@ static bool same_version(const struct cc_object *a, const struct cc_object *b) {
            a->meta.generation == b->meta.generation;
 }
 
+/* False, and reported, when the object is beyond its namespace's limit in that store. */
+static bool admit(struct cc_cache *cache, const struct cc_cache_store *store, const char *key,
+                  const struct cc_object *object) {
+    const struct cc_cache_limit *limit = &cache->options.limit;
+    const struct cc_kube_resource *resource = cache->options.selection.resource;
+    const struct cc_object_meta *meta = &object->meta;
+    size_t bytes = limit->namespace_mib << 20;
+
+    /* Known objects get a margin, so that a full namespace can still suspend and delete them. */
+    if (cc_cache_store_find(cache->store, key))
+        bytes += bytes / 8;
+    if (bytes == 0 || cc_cache_store_fits(store, key, object, bytes))
+        return true;
+    cache->has_refused = true;
+    cc_log_warn("object ignored: its namespace is beyond the cache's limit", CC_KV("kind", resource->kind),
+                CC_KV("object", key));
+    struct cc_event_object about = {resource, meta->namespace, meta->name, meta->uid, meta->resource_version};
+    cc_event_record(limit->events, &about, CC_EVENT_WARNING, "ObjectTooLarge",
+                    "this version is ignored, because the large %s of the namespace exceed %zu MiB; make them smaller, "
+                    "or ask an administrator to raise --namespace-cache-mib",
+                    resource->plural, limit->namespace_mib);
+    return false;
+}
+
 /* Puts an object that passed the filter into the store. */
 static void put_object(struct cc_cache *cache, const char *key, const struct cc_object *object) {
     const struct cc_object *old = cc_object_ref(cc_cache_store_find(cache->store, key));
@@ -113,6 +139,10 @@ static void put_object(struct cc_cache *cache, const char *key, const struct cc_
         /* Deleted and made again while nobody looked: two objects, two events. */
         remove_object(cache, key, NULL);
         cc_object_unref(cc_take(old));
+    }
+    if (!admit(cache, cache->store, key, object)) {
+        cc_object_unref(old);
+        return;
     }
     /* Stored even when the version is the same: after a restore of etcd it may have been issued twice. */
     cc_cache_store_put(cache->store, key, object);
@@ -196,7 +226,10 @@ static int list_item(void *ctx, const json_t *json, struct cc_err *err) {
     (void)err;
     listing->count++;
     cc_key_set_add(listing->names, key);
-    if (object && is_kept(listing->cache, object))
+    bool is_wanted = object && is_kept(listing->cache, object);
+    if (is_wanted && !admit(listing->cache, listing->seen, key, object))
+        cc_object_unref(cc_take(object));
+    else if (is_wanted)
         cc_cache_store_put(listing->seen, key, object);
     if (!object && is_known_earlier(listing->cache, key, json))
         cc_key_set_add(listing->kept, key);
@@ -257,6 +290,7 @@ static int list(struct cc_cache *cache, struct cc_err *err) {
     /* The list includes every write that was observed before it began. If it has an older version of one, versions
      * went backwards, and the list is right (decision 89). */
     cc_cache_store_forget_observed(cache->store);
+    cache->has_refused = false;
     int rc =
         cc_kube_list(cache->options.kube, &cache->options.selection, list_item, list_restart, &listing, &version, err);
 
@@ -414,6 +448,8 @@ static void run(void *arg) {
 
         if (cc_fiber_is_canceled())
             return;
+        if (rc == 0 && !listing && cache->has_refused)
+            free(cc_take(cache->resource_version));
         if (rc == 0)
             continue;
         if (must_relist(rc))

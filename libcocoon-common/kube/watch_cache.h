@@ -13,6 +13,9 @@
 
 /* Longer than a restart of an API server takes, so that one does not show in readiness. */
 #define CC_CACHE_FAILING_MS 60000
+#define CC_CACHE_OBJECT_BYTES 16384 /* of a decoded object; more counts towards its namespace's limit */
+#define CC_CACHE_NAMESPACE_MIB 16   /* the usual limit */
+#define CC_CACHE_NAMESPACE_MIB_MAX 65536
 
 /* Called on the cache's fiber after the store has changed; must not yield. old NULL = added, new NULL = deleted.
  * initial: part of the first list. Both are borrowed (take a reference to keep). */
@@ -21,12 +24,20 @@ typedef CC_NO_YIELD void (*cc_cache_handler)(void *ctx, const struct cc_object *
 /* Index: the text under which an object is found, in arena; NULL or "" = not indexed. */
 typedef CC_NO_YIELD const char *(*cc_cache_index)(const struct cc_object *object, struct cc_arena *arena);
 
+/* A version that would take its namespace beyond the limit is ignored like a malformed one. The cache then lists again
+ * when the watch ends, since there may be space by then. */
+struct cc_cache_limit {
+    size_t namespace_mib;             /* 0 = none */
+    struct cc_event_recorder *events; /* borrowed, for the Warning ObjectTooLarge; may be NULL */
+};
+
 struct cc_cache_options {
     const struct cc_kube *kube;         /* borrowed */
     struct cc_kube_selection selection; /* texts borrowed until the cache is freed */
     /* Keep the object? NULL = all. An object that stops passing is reported as deleted. */
     bool (*keep)(void *ctx, const struct cc_object *object);
     void *keep_ctx;
+    struct cc_cache_limit limit;
 };
 
 struct cc_cache;

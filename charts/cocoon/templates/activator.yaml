@@ -58,6 +58,9 @@ spec:
         - --buffer-bytes={{ $a.bufferBytes | default 65536 | int }}
         - --hold-timeout={{ $hold }}s
         - --drain-timeout={{ $hold }}s
+        {{- with $o.namespaceCacheMiB }}
+        - --namespace-cache-mib={{ . | int }}
+        {{- end }}
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}

@@ -56,6 +56,9 @@ spec:
         - --leader-elect=true
         - --cocoonset-concurrency={{ $o.cocoonsetConcurrency }}
         - --hibernation-concurrency={{ $o.hibernationConcurrency }}
+        {{- with $o.namespaceCacheMiB }}
+        - --namespace-cache-mib={{ . | int }}
+        {{- end }}
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}

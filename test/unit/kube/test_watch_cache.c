@@ -74,6 +74,7 @@ static void world_open(struct world *w) {
         .selection = {.resource = &widget_resource, .namespace = ""},
         .keep = keep_small,
         .keep_ctx = w,
+        .limit = {.namespace_mib = 1},
     };
     w->cache = cc_cache_new(cc_loop_current(), &options);
     w->by_group = cc_cache_add_index(w->cache, group_of);
@@ -113,6 +114,44 @@ static void check_names(struct cc_object_list *list, const char *wanted) {
     }
     cc_object_list_done(list);
     ck_assert_str_eq(text, wanted);
+}
+
+static void put_padded(struct world *w, const char *namespace, const char *name, int kib) {
+    char *text cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'apiVersion':'%s','kind':'Widget','spec':{'size':%d},"
+                     "'metadata':{'namespace':'%s','name':'%s','annotations':{'a':'%*s'}}}",
+                     widget_resource.api_version, kib, namespace, name, kib * 1024, "");
+
+    fake_kube_put_text(w->fake, text);
+    settle();
+}
+
+FIBER_TEST(cache__bounds_each_namespace) {
+    struct world w;
+
+    world_open(&w);
+    put_padded(&w, "ns", "a", 500);
+    put_padded(&w, "ns", "b", 500);
+    put_padded(&w, "ns", "c", 500);
+    world_start(&w);
+    check_seen(&w, "+a=500! +b=500! ");
+    put_padded(&w, "ns", "d", 100);
+    put_padded(&w, "ns", "small", 15);
+    put_padded(&w, "other", "e", 500);
+    put_padded(&w, "ns", "a", 600);
+    put_padded(&w, "ns", "a", 900);
+    check_seen(&w, "+small=15 +e=500 ~a=500>600 ");
+
+    /* An object that is ignored is not reported as deleted. */
+    cc_cache_relist(w.cache);
+    settle();
+    check_seen(&w, "");
+
+    put_padded(&w, "ns", "a", 1);
+    ck_assert(fake_kube_drop(w.fake, "widgets", "ns", "b"));
+    ck_assert_int_eq(cc_sleep_ms(601000, NULL), 0);
+    check_seen(&w, "~a=600>1 -b=500 +c=500 +d=100 ");
+    world_close(&w);
 }
 
 FIBER_TEST(cache__follows_the_server) {
@@ -787,6 +826,7 @@ int main(void) {
 
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, cache__follows_the_server);
+    tcase_add_test(tcase, cache__bounds_each_namespace);
     tcase_add_test(tcase, cache__goes_on_from_a_bookmark);
     tcase_add_test(tcase, cache__lists_again_after_an_error_frame);
     tcase_add_test(tcase, cache__backs_off_when_every_version_is_expired);

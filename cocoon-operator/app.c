@@ -35,6 +35,7 @@
 #include "pods/unread.h"
 #include "service/controller.h"
 #include "snapshot/controller.h"
+#include "retention/collector.h"
 
 #define PROGRAM "cocoon-operator"
 #define LEASE_NAME "cocoon-operator.cocoonset.cocoonstack.io"
@@ -221,6 +222,11 @@ static struct cc_cache *new_cache(struct app *app, const struct cc_kube_resource
     return cc_cache_new(app->loop, &options);
 }
 
+static struct op_retention_policy retention_of(const struct app *app) {
+    return (struct op_retention_policy){op_options_latest_retention_s(app->options), app->options->retention_namespace,
+                                        app->cluster_id};
+}
+
 static void set_up_controllers(struct app *app, bool has_snapshots) {
     app->snapshots = has_snapshots ? new_cache(app, &cc_cocoonsnapshot_resource, NULL) : NULL;
     app->hibernations = new_cache(app, &cc_cocoonhibernation_resource, NULL);
@@ -232,6 +238,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .snapshots = app->snapshots,
         .discard_retention_s = op_options_discard_retention_s(app->options),
         .endpoints_delay_s = op_options_endpoints_delay_s(app->options),
+        .retention = retention_of(app),
         .spool_directory = cc_text_or(getenv("TMPDIR"), "/tmp"),
         .kube = &app->kube,
         .sets = app->sets,
@@ -403,6 +410,12 @@ CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
     return op_snapshot_run(((struct app *)arg)->snapshot, err);
 }
 
+CC_YIELDS static int run_collector(void *arg, struct cc_err *err) {
+    struct app *app = arg;
+    return op_collector_run(
+        &(struct op_collector){retention_of(app), &app->kube, &app->registry, app->snapshots != NULL}, err);
+}
+
 /* Each with its own queue and workers, until this fiber is cancelled. */
 CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     struct cc_group group;
@@ -413,6 +426,8 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
     if (app->snapshot)
         cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
+    if (app->has_registry && retention_of(app).seconds > 0)
+        cc_ignore(cc_group_go(&group, "retention", run_collector, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
 }
 

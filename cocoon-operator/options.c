@@ -31,6 +31,8 @@ static const struct flag flags[] = {
     {"discard-retention", "DISCARD_RETENTION", FLAG_TEXT, offsetof(struct op_options, discard_retention)},
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_TEXT, offsetof(struct op_options, endpoints_delay)},
     {"namespace-cache-mib", NULL, FLAG_COUNT, offsetof(struct op_options, namespace_cache_mib)},
+    {"latest-retention", "LATEST_RETENTION", FLAG_TEXT, offsetof(struct op_options, latest_retention)},
+    {"retention-namespace", "RETENTION_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, retention_namespace)},
     {"kubeconfig", NULL, FLAG_TEXT, offsetof(struct op_options, kubeconfig)},
 };
 
@@ -53,6 +55,8 @@ const char *op_options_usage(void) {
            "24h)\n"
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
+           "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
+           "  --retention-namespace NAME           of the ConfigMaps that record those tags (RETENTION_NAMESPACE)\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --version, --help\n"
            "environment:\n"
@@ -245,11 +249,21 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
         rc = check_duration("discard-retention", "DISCARD_RETENTION", options->discard_retention, err);
     if (rc == 0)
         rc = check_duration("endpoints-delay", "ENDPOINTS_DELAY", options->endpoints_delay, err);
+    if (rc == 0)
+        rc = check_duration("latest-retention", "LATEST_RETENTION", options->latest_retention, err);
+    if (rc == 0)
+        rc = check_namespace("retention-namespace", "RETENTION_NAMESPACE", options->retention_namespace, err);
+    if (rc == 0 && op_options_latest_retention_s(options) > 0 && cc_text_is_empty(options->retention_namespace))
+        rc = cc_err_set(err, CC_INVALID, "--latest-retention needs --retention-namespace (RETENTION_NAMESPACE)");
     return rc;
 }
 
 int32_t op_options_discard_retention_s(const struct op_options *options) {
     return seconds_of(options->discard_retention, "24h");
+}
+
+int32_t op_options_latest_retention_s(const struct op_options *options) {
+    return seconds_of(options->latest_retention, "0s");
 }
 
 /* kube-proxy on GKE syncs at most every 10 s. */

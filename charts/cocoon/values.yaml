@@ -38,6 +38,7 @@ operator:
   hibernationConcurrency: 4   # CocoonHibernations reconciled at once
   endpointsDelay: 15s         # from the change of an idle set's endpoints to its hibernate
   namespaceCacheMiB: null     # memory for one namespace's large objects of one kind; default 16
+  latestRetention: ""         # for which the :latest of a deleted set stays, such as 720h; default for ever
   discardRetention: 24h       # for which a discarded snapshot is kept as a CocoonSnapshot; 0s = it is not
   resources:
     requests: {cpu: 50m, memory: 32Mi}

@@ -12,6 +12,7 @@
 #include "obs/metrics.h"
 #include "oci/registry.h"
 #include "pods/vm_locks.h"
+#include "retention/record.h"
 
 struct op_cocoonset_options {
     const struct cc_kube *kube;
@@ -21,6 +22,7 @@ struct op_cocoonset_options {
     int64_t endpoints_delay_s;                   /* from the change of an idle set's endpoints to its hibernate */
     const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
+    struct op_retention_policy retention;
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;
     size_t workers;              /* >= 1 */

@@ -206,6 +206,9 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
         int rc = drop_hibernate_tag(pass, vm_name, keeps_latest, err);
         if (rc == 0)
             rc = op_drop_bases(pass, vm_name, keeps_latest, err);
+        if (rc == 0 && keeps_latest)
+            rc = op_retention_record(&pass->controller->options.retention, pass->controller->options.kube, registry,
+                                     pass->set, vm_name, err);
         if (rc != 0)
             return rc;
         if (keeps_latest)

@@ -74,6 +74,10 @@ spec:
         {{- with $o.endpointsDelay }}
         - {name: ENDPOINTS_DELAY, value: {{ . | quote }}}
         {{- end }}
+        {{- with $o.latestRetention }}
+        - {name: LATEST_RETENTION, value: {{ . | quote }}}
+        - {name: RETENTION_NAMESPACE, value: {{ $.Release.Namespace | quote }}}
+        {{- end }}
         {{- with .Values.clusterId }}
         - {name: CLUSTER_ID, value: {{ . | quote }}}
         {{- end }}

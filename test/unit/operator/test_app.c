@@ -39,6 +39,8 @@ static void set_up(void) {
                                             "KUBECONFIG",
                                             "KUBERNETES_SERVICE_HOST",
                                             "DISCARD_RETENTION",
+                                            "LATEST_RETENTION",
+                                            "RETENTION_NAMESPACE",
                                             "ENDPOINTS_DELAY",
                                             "HIBERNATION_CONCURRENCY"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(variables); i++)

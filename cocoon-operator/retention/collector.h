@@ -1,0 +1,23 @@
+/* Deletes the recorded `:latest` tags whose time is up and that nothing needs. Unknown means keep. */
+#ifndef OP_RETENTION_COLLECTOR_H
+#define OP_RETENTION_COLLECTOR_H
+
+#include "retention/record.h"
+
+#define OP_COLLECT_INTERVAL_S 3600 /* or the retention, if that is shorter */
+#define OP_COLLECT_TAGS_MAX 4096   /* in one collection */
+
+/* Pointers are borrowed. */
+struct op_collector {
+    struct op_retention_policy policy; /* with seconds > 0 */
+    const struct cc_kube *kube;
+    const struct cc_registry *registry;
+    bool has_snapshots; /* the cluster has CocoonSnapshots */
+};
+
+/* One collection. A tag that fails is logged and keeps its record. Errors are those of a list, or CANCELED. */
+CC_YIELDS CC_MUST_USE int op_collect(const struct op_collector *collector, struct cc_err *err);
+/* Collects until the fiber is cancelled. */
+CC_YIELDS int op_collector_run(const struct op_collector *collector, struct cc_err *err);
+
+#endif

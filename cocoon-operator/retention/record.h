@@ -1,0 +1,36 @@
+/* The record that a deleted set has left a `:latest`: a ConfigMap in a namespace of the administrator, where users can
+ * neither forge nor remove it. Only a tag with such a record ever expires. */
+#ifndef OP_RETENTION_RECORD_H
+#define OP_RETENTION_RECORD_H
+
+#include "api/cocoonset.h"
+#include "kube/client.h"
+#include "oci/registry.h"
+
+#define OP_KEY_RETAINED "cocoonset.cocoonstack.io/retained-latest" /* the label of the records */
+
+extern const struct cc_kube_resource op_retention_record_resource;
+
+/* Strings are borrowed. */
+struct op_retention_policy {
+    int64_t seconds;        /* 0 = `:latest` stays for ever */
+    const char *namespace;  /* of the records */
+    const char *cluster_id; /* NULL = unknown, and nothing is recorded */
+};
+
+/* Records `<vm_name>:latest` if its manifest names this set and cluster as its owner. Idempotent. If the API server
+ * refuses the record, that is logged and the tag stays. Other errors are those of the registry and of kube/client.h. */
+CC_YIELDS CC_MUST_USE int op_retention_record(const struct op_retention_policy *policy, const struct cc_kube *kube,
+                                              const struct cc_registry *registry, const struct cc_cocoonset *set,
+                                              const char *vm_name, struct cc_err *err);
+
+struct op_retention_record {
+    const char *name, *uid; /* of the ConfigMap */
+    const char *set;        /* "namespace/name" */
+    const char *vm_name, *digest;
+    struct cc_wall deleted; /* by the operator's clock */
+};
+/* Strings are borrowed from json. False when it is malformed. */
+bool op_retention_record_read(const json_t *json, struct op_retention_record *ret);
+
+#endif

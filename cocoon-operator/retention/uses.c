@@ -1,0 +1,57 @@
+#include "retention/uses.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+
+#define NAME_BYTES_MAX 255 /* of a repository */
+
+/* Whatever its registry and tag: in doubt the snapshot is needed. */
+static void add_repository(json_t *uses, const char *reference) {
+    if (!reference)
+        return;
+    const char *slash = strrchr(reference, '/'), *start = slash ? slash + 1 : reference;
+    char *name cc_cleanup(cc_free_p) = cc_xstrndup(start, strcspn(start, ":@"));
+    if (strlen(name) <= NAME_BYTES_MAX)
+        json_object_set_nocheck(uses, name, json_true());
+}
+
+static void add_images(json_t *uses, const json_t *items) {
+    for (size_t i = 0; i < json_array_size(items); i++)
+        add_repository(uses, cc_json_text(json_array_get(items, i), "image"));
+}
+
+static int add_object(void *ctx, const json_t *object, struct cc_err *err) {
+    const json_t *annotations = cc_json_path(object, "metadata", "annotations", NULL);
+    json_t *uses = ctx;
+
+    if (cc_json_text(object, CC_OBJECT_UNREADABLE))
+        return cc_err_set(err, CC_INVALID, "%s", cc_json_text(object, CC_OBJECT_UNREADABLE));
+    add_repository(uses, cc_json_text(annotations, CC_KEY_VM_NAME));
+    add_repository(uses, cc_json_text(annotations, CC_KEY_IMAGE));
+    add_repository(uses, cc_json_text(cc_json_path(object, "spec", "agent", NULL), "image"));
+    add_images(uses, cc_json_path(object, "spec", "toolboxes", NULL));
+    add_images(uses, cc_json_path(object, "status", "members", NULL));
+    return 0;
+}
+
+static int add_set(void *ctx, const json_t *set, struct cc_err *err) {
+    const json_t *metadata = cc_json_member(set, "metadata");
+    char *key cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", cc_text_or(cc_json_text(metadata, "namespace"), ""),
+                                                   cc_text_or(cc_json_text(metadata, "name"), ""));
+
+    json_object_set_nocheck(ctx, key, json_true());
+    return add_object(ctx, set, err);
+}
+
+int op_uses_add(json_t *uses, const struct cc_kube *kube, const struct cc_kube_resource *kind, struct cc_err *err) {
+    struct cc_kube_selection all = {.resource = kind, .namespace = ""};
+    return cc_kube_list(kube, &all, kind == &cc_cocoonset_resource ? add_set : add_object, NULL, uses, NULL, err);
+}
+
+bool op_uses_need(const json_t *uses, const struct op_retention_record *record) {
+    return json_object_get(uses, record->set) || json_object_get(uses, record->vm_name);
+}

@@ -1,0 +1,15 @@
+/* Which recorded tags the objects of the cluster may still need. `uses` is a JSON object that serves as a set of
+ * strings. It is filled from the API server and from undecoded objects, since a cache may lack some. */
+#ifndef OP_RETENTION_USES_H
+#define OP_RETENTION_USES_H
+
+#include "retention/record.h"
+
+/* Lists all objects of a kind: Pods, CocoonSets or CocoonSnapshots. Errors of kube/client.h, or INVALID for an object
+ * that is too large to read. */
+CC_YIELDS CC_MUST_USE int op_uses_add(json_t *uses, const struct cc_kube *kube, const struct cc_kube_resource *kind,
+                                      struct cc_err *err);
+/* The set exists again, a pod has that VM, or an image names the repository. */
+bool op_uses_need(const json_t *uses, const struct op_retention_record *record);
+
+#endif

@@ -1,0 +1,144 @@
+/* The `:latest` of a deleted set expires, unless anything speaks against that. */
+#include "op_harness.h"
+
+#include "cocoonset/pass.h"
+#include "oci/snapshot_copy.h"
+#include "retention/collector.h"
+
+#define RETENTION_S 600
+#define OWN_KIND(kind) "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'" kind "',"
+
+static const struct op_retention_policy policy = {RETENTION_S, "system", "here"};
+
+/* cluster: the owner of its `:latest`, "" for none. */
+static void begin_deletion(struct op_test *t, const char *cluster) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    char digest[CC_DIGEST_BYTES];
+
+    op_test_begin(t, true);
+    t->controller->options.retention = policy;
+    op_put_tag(t, VM_M, "latest", IMG);
+    ck_assert_int_eq(cc_snapshot_read_manifest(&t->registry, VM_M, "latest", &manifest, digest, &t->err), 0);
+    cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = cluster, .namespace = "ns", .set = "demo"},
+                            &manifest->annotations, &manifest->arena);
+    ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, "latest", digest, &t->err), 0);
+    op_put_set(t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
+    ck_assert_int_eq(fake_kube_request(t->api, "DELETE",
+                                       "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
+                                       NULL),
+                     200);
+}
+
+static void end_deletion(struct op_test *t, int64_t then_s) {
+    ck_assert_int_eq(op_pass(t), 0);
+    ck_assert_uint_eq(fake_kube_count(t->api, "cocoonsets"), 0);
+    ck_assert_int_eq(cc_sleep_ms(then_s * 1000, NULL), 0);
+}
+
+static void collect(struct op_test *t, bool keeps_tag, size_t records) {
+    cc_ignore(op_collect(&(struct op_collector){policy, &t->kube, &t->registry, true}, &t->err), "the effects count");
+    ck_assert_int_eq(op_has_tag(t, VM_M, "latest"), keeps_tag);
+    ck_assert_uint_eq(fake_kube_count(t->api, "configmaps"), records);
+}
+
+static void fail_requests(struct op_test *t, const char *method, const char *path, int status) {
+    fake_kube_heal(t->api);
+    fake_kube_fail(t->api, &(struct fake_kube_fault){.method = method, .path = path, .count = -1, .status = status});
+}
+
+static void expires_on_time(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_deletion(&t, "here");
+    end_deletion(&t, RETENTION_S - 1);
+    collect(&t, true, 1);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), 0);
+    collect(&t, false, 0);
+    op_test_end(&t);
+}
+
+static void stays_while_it_is_needed(void *arg CC_UNUSED) {
+    static const char *const users[][3] = {
+        {"cocoonsets", "ns", OWN_KIND("CocoonSet")},
+        {"cocoonsets", "b", OWN_KIND("CocoonSet") "'spec':{'agent':{'image':'" VM_M "'}},"},
+        {"cocoonsets", "b", OWN_KIND("CocoonSet") "'spec':{'toolboxes':[{'image':'r:1/p/" VM_M ":latest'}]},"},
+        {"cocoonsnapshots", "b", OWN_KIND("CocoonSnapshot") "'status':{'members':[{'image':'" VM_M "@sha256:1'}]},"},
+    };
+    struct op_test t;
+
+    begin_deletion(&t, "here");
+    end_deletion(&t, RETENTION_S);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(users); i++) {
+        char *text cc_cleanup(cc_free_p) =
+            cc_xasprintf("%s'metadata':{'name':'demo','namespace':'%s'}}", users[i][2], users[i][1]);
+        fake_kube_put_text(t.api, text);
+        collect(&t, true, 1);
+        ck_assert(fake_kube_drop(t.api, users[i][0], users[i][1], "demo"));
+    }
+    fake_kube_put_text(t.api, "{'apiVersion':'v1','kind':'Pod','metadata':{'name':'p','namespace':'ns'}}");
+    for (int i = 0; i < 2; i++) {
+        op_annotate(&t, "pods", "p", i ? CC_KEY_IMAGE : CC_KEY_VM_NAME, VM_M);
+        collect(&t, true, 1);
+        op_annotate(&t, "pods", "p", i ? CC_KEY_IMAGE : CC_KEY_VM_NAME, NULL);
+    }
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    collect(&t, true, 1);
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    collect(&t, false, 0);
+    op_test_end(&t);
+}
+
+static void only_the_recorded_save_expires(void *arg CC_UNUSED) {
+    enum { NO_OWNER, OTHER_CLUSTER, OVERWRITTEN, OFF, NO_RIGHT, COUNT };
+    struct op_test t;
+
+    for (int i = 0; i < COUNT; i++) {
+        begin_deletion(&t, i == NO_OWNER ? "" : i == OTHER_CLUSTER ? "there" : "here");
+        if (i == OFF)
+            t.controller->options.retention.seconds = 0;
+        if (i == NO_RIGHT)
+            fail_requests(&t, "POST", "/configmaps", 403);
+        end_deletion(&t, RETENTION_S);
+        if (i == OVERWRITTEN)
+            op_put_tag(&t, VM_M, "latest", IMG2);
+        collect(&t, true, 0);
+        op_test_end(&t);
+    }
+}
+
+static void every_step_can_fail(void *arg CC_UNUSED) {
+    static const char *const lists[] = {"/configmaps", "/pods", "/cocoonsnapshots", "/cocoonsets"};
+    struct op_test t;
+
+    begin_deletion(&t, "here");
+    fail_requests(&t, "POST", "/configmaps", 500);
+    ck_assert_int_ne(op_pass(&t), 0);
+    fail_requests(&t, "PATCH", "/cocoonsets", 500);
+    ck_assert_int_ne(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_count(t.api, "configmaps"), 1);
+    fake_kube_heal(t.api);
+    end_deletion(&t, RETENTION_S);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(lists); i++) {
+        fail_requests(&t, NULL, lists[i], 500);
+        collect(&t, true, 1);
+    }
+    fake_kube_heal(t.api);
+    op_registry_down(&t);
+    collect(&t, true, 1);
+    cc_memory_registry_heal(t.store);
+    fail_requests(&t, "DELETE", "/configmaps", 500);
+    collect(&t, false, 1);
+    fake_kube_heal(t.api);
+    collect(&t, false, 0);
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {expires_on_time, stays_while_it_is_needed, only_the_recorded_save_expires,
+                                    every_step_can_fail};
+
+START_TEST(retention__cases) {
+    cc_test_run_virtual(cases[_i], NULL);
+}
+END_TEST
+
+OP_LOOP_MAIN("operator retention", retention__cases, cases)

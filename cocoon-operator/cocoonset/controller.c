@@ -341,7 +341,7 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
         return op_pass_write_status(pass, OP_PHASE_PENDING, err);
     }
     for (size_t i = 0; i < pass->set->unreadable.count; i++)
-        op_pass_event(pass, CC_EVENT_WARNING, "UnreadableValue", "%s", pass->set->unreadable.items[i]);
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_UNREADABLE_VALUE, "%s", pass->set->unreadable.items[i]);
     rc = op_step_delete_expired(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = op_step_from_snapshot(pass, &ends, err);

@@ -123,6 +123,9 @@ $(BUILD)/obj/test/fuzz/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/obj/test/fuzz/fuzz_node_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon
 $(BUILD)/obj/test/fuzz/fuzz_operator_%.o: EXTRA_CFLAGS = -Itest -Icocoon-operator
 
+# The assembler embeds the script, so the compiler does not list it as a dependency.
+$(BUILD)/obj/vk-cocoon/provider/guest/linux.o: vk-cocoon/provider/guest/setup.sh
+
 # Only this object knows the version: it is built anew when the commit changes, the others are not.
 $(BUILD)/obj/libcocoon-common/base/version.o: EXTRA_CFLAGS = -Wconversion -DCC_VERSION='"$(VERSION)"' \
 	-DCC_REVISION='"$(REVISION)"' -DCC_BUILD_TIME='"$(BUILD_TIME)"'

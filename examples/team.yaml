@@ -8,7 +8,8 @@ spec:
   agent:
     mode: run
     image: ghcr.io/cocoonstack/cocoon/ubuntu:24.04
+    lockRootPassword: true
     replicas: 2
     resources: {requests: {cpu: "1", memory: 1Gi}, limits: {cpu: "2", memory: 1Gi}}
   toolboxes:
-  - {name: shell, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", resources: {limits: {cpu: 1, memory: 512Mi}}}
+  - {name: shell, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true, resources: {limits: {cpu: 1, memory: 512Mi}}}

@@ -46,6 +46,8 @@ static const struct cc_api_field VM_FIELDS[] = {
     {"forcePull", CC_API_BOOL, offsetof(struct cc_vm_options, force_pull)},
     {"noDirectIO", CC_API_BOOL, offsetof(struct cc_vm_options, no_direct_io)},
     {"probePort", CC_API_INT32, offsetof(struct cc_vm_options, probe_port)},
+    {"guestAgentTimeoutSeconds", CC_API_QUANTITY, offsetof(struct cc_vm_options, agent_timeout)},
+    {"lockRootPassword", CC_API_BOOL, offsetof(struct cc_vm_options, lock_root_password)},
     {"storage", CC_API_QUANTITY, offsetof(struct cc_vm_options, storage)},
     {"resources", CC_API_RESOURCES, offsetof(struct cc_vm_options, resources)},
 };

@@ -106,6 +106,16 @@
 /* Written by the operator: any data on a connection is use. Older nodes would refuse a longer idle policy. */
 #define CC_KEY_IDLE_CONNECTIONS "cocoonset.cocoonstack.io/idle-connections"
 
+/* Written by the operator, from guestAgentTimeoutSeconds and lockRootPassword. */
+#define CC_KEY_AGENT_TIMEOUT "vm.cocoonstack.io/guest-agent-timeout-seconds"
+#define CC_KEY_LOCK_ROOT "vm.cocoonstack.io/lock-root-password"
+/* Written by the node: "absent" after it has waited for the guest's agent in vain. */
+#define CC_KEY_GUEST_AGENT "vm.cocoonstack.io/guest-agent"
+/* Written by the node: "inherited" while a fork has its source's identity, then "own". */
+#define CC_KEY_IDENTITY "vm.cocoonstack.io/identity"
+/* Written by the operator, "true", on a new pod of a set with spec.fromSnapshot: its tag may be another guest's. */
+#define CC_KEY_FROM_SNAPSHOT "cocoonset.cocoonstack.io/from-snapshot"
+
 #define CC_KEY_POST_CLONE_HINT "vm.cocoonstack.io/post-clone-hint"
 #define CC_KEY_POST_CLONE_STATE "vm.cocoonstack.io/post-clone-state"
 #define CC_KEY_POST_CLONE_ERRORS "vm.cocoonstack.io/post-clone-errors"

@@ -242,6 +242,7 @@ static void add_metadata_of_set(const struct cc_cocoonset *set, const struct cc_
     cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_BUILT_FROM, cc_built_from_encode(&built, arena));
     if (built.vm.managed)
         cc_pod_metadata_disruption(set, cc_os_can_hibernate(built.vm.os), NULL, metadata);
+    cc_pod_metadata_guest_setup(set, toolbox, NULL, metadata);
     cc_pod_metadata_custom(set, NULL, metadata);
 }
 

@@ -43,6 +43,16 @@ void cc_pod_metadata_disruption(const struct cc_cocoonset *set, bool is_movable,
     put(metadata, present, LABELS, CC_KEY_REFUSES_EVICTION, keeps && !is_movable ? "true" : NULL);
 }
 
+void cc_pod_metadata_guest_setup(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
+                                 const struct cc_object_meta *present, json_t *metadata) {
+    const struct cc_vm_options *options = toolbox ? &toolbox->vm : &set->agent.vm;
+
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_AGENT_TIMEOUT, options->agent_timeout);
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_LOCK_ROOT, options->lock_root_password ? "true" : "");
+    if (!present && !cc_text_is_empty(set->from_snapshot))
+        put(metadata, NULL, ANNOTATIONS, CC_KEY_FROM_SNAPSHOT, "true");
+}
+
 void cc_pod_metadata_settings(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                               const struct cc_object_meta *present, json_t *metadata) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -54,6 +64,7 @@ void cc_pod_metadata_settings(const struct cc_cocoonset *set, const struct cc_to
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_CONN_TYPE, wanted.vm.conn_type);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_PROBE_PORT, wanted.vm.probe_port);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_FORCE_PULL, wanted.vm.force_pull ? "true" : "");
+    cc_pod_metadata_guest_setup(set, toolbox, present, metadata);
 }
 
 /* Admission refuses them too, but may be turned off, and such a key could make a pod restore another's snapshot. */

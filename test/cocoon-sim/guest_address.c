@@ -87,9 +87,7 @@ static char *configured_address(const json_t *vm, const char *mac, const char *s
     return cc_text_starts_with(section, "DHCP=") ? lease_grant(mac) : NULL;
 }
 
-int guest_address_set_up(const json_t *vm, const char *script) {
-    const json_t *nic = first_nic(vm);
-    char *address cc_cleanup(cc_free_p) = nic ? configured_address(vm, cc_json_text(nic, "mac"), script) : NULL;
+static int take_address(const json_t *vm, const char *address) {
     char directory[PATH_BYTES];
     if (!address || guest_is_idle_wanted())
         return 0;
@@ -101,4 +99,30 @@ int guest_address_set_up(const json_t *vm, const char *script) {
     network_forget_neighbour(address);
     network_forget_neighbour(before);
     return 0;
+}
+
+int guest_address_set_up(const json_t *vm, const char *script) {
+    const json_t *nic = first_nic(vm);
+    char *address cc_cleanup(cc_free_p) = nic ? configured_address(vm, cc_json_text(nic, "mac"), script) : NULL;
+    return take_address(vm, address);
+}
+
+/* The rest of the first word with that prefix, or NULL. */
+static const char *argument(int count, char **words, const char *prefix) {
+    for (int i = 0; i < count; i++)
+        if (cc_text_starts_with(words[i], prefix))
+            return words[i] + strlen(prefix);
+    return NULL;
+}
+
+int guest_address_configure(const json_t *vm, int count, char **words) {
+    const char *mac = cc_json_text(first_nic(vm), "mac");
+    if (!mac || !argument(count, words, "network") || (is_firecracker(vm) && !argument(count, words, "keeps-nics")))
+        return 0;
+    char *prefix cc_cleanup(cc_free_p) = cc_xasprintf("nic=%s,", mac);
+    const char *given = argument(count, words, prefix);
+    if (!given)
+        return 0;
+    char *address cc_cleanup(cc_free_p) = *given == ',' ? lease_grant(mac) : cc_xstrndup(given, strcspn(given, "/"));
+    return take_address(vm, address);
 }

@@ -142,6 +142,8 @@ char *guest_address(const json_t *vm);
 void guest_address_store(const char *directory, const char *address);
 /* Does what the post-clone script does to the network of a running guest; returns its exit status. */
 int guest_address_set_up(const json_t *vm, const char *script);
+/* The same for the arguments of vk-cocoon's setup.sh. */
+int guest_address_configure(const json_t *vm, int count, char **words);
 
 /* --- guest_env.c -------------------------------------------------------------------------------------------------- */
 #define NOT_AN_ENV_COMMAND (-1)

@@ -10,8 +10,21 @@
 
 #define PAUSED_MS 10000
 
+/* vk-cocoon's setup.sh, which arrives on stdin. Only its effect on the address is simulated. */
+static int set_up(const json_t *vm, int count, char **words, bool has_stdin) {
+    char line[256] = "";
+    bool is_complete = false;
+    while (has_stdin && fgets(line, sizeof line, stdin))
+        is_complete = cc_text_equal(line, "main \"$@\"\n");
+    if (!is_complete || (qemu_is(vm) && qemu_command(vm, 1, (char *[]){"true"}) != 0))
+        return 1;
+    return guest_address_configure(vm, count, words);
+}
+
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
 static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    if (count > 3 && cc_text_equal(words[3], "cocoon-setup"))
+        return set_up(vm, count, words, has_stdin);
     int status_of_env = guest_env_command(vm, &count, &words, has_stdin);
     if (status_of_env != NOT_AN_ENV_COMMAND)
         return status_of_env;
@@ -43,7 +56,7 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
     if (strcmp(command, "exit") == 0 && count == 2 && cc_parse_int64(words[1], 0, 255, &status))
         return (int)status;
     if (strcmp(command, "sh") == 0 && count == 3 && strcmp(words[1], "-c") == 0) {
-        if (cc_text_contains(words[2], "/etc/hostname")) /* the post-clone setup */
+        if (cc_text_contains(words[2], "/etc/hostname")) /* the post-clone setup of 0.2.0 */
             return guest_address_set_up(vm, words[2]);
         char *rest = words[2], *inner[16];
         int inner_count = 0;

@@ -195,6 +195,45 @@ class Test:
         check_addresses("fixed-0", "fixed-1")
         self.delete_set("fixed")
 
+    def guest_agent(self):
+        """A guest without an agent is Ready after one wait, unless its root password is to be locked."""
+        def events(reason):
+            return [e.get("count", 1) for e in self.cluster.get("events", "-n", NS)["items"] if e["reason"] == reason]
+
+        self.node.faults("vm.exec * fail dial agent: read CONNECT reply: EOF\n")
+        self.apply_set("locked", image=IMAGE, guestAgentTimeoutSeconds=1, lockRootPassword=True)
+        self.apply_set("bare", image=IMAGE, guestAgentTimeoutSeconds=1)
+        self.await_phase("bare", "Running")
+        wait("the lock has failed", PATIENCE, lambda: events("RootPasswordLockFailed"), 0.2)
+        expect("locked-0 is Ready", self.is_ready("locked-0"), False)
+        self.delete_set("locked")
+        before = self.pod("bare-0")["metadata"]["uid"]
+        self.cluster.patch("cocoonset", "bare", {"spec": {"suspend": True, "hibernatePolicy": "release",
+                                                          "agent": {"guestAgentTimeoutSeconds": 3600}}}, NS)
+        self.await_phase("bare", "Suspended")
+        wait("the pod is released", PATIENCE, lambda: "bare-0" not in self.cluster.pods(NS), 0.2)
+        self.suspend("bare", False)
+        self.await_phase("bare", "Running")
+        expect("the pod is new", self.pod("bare-0")["metadata"]["uid"] != before, True)
+        expect("warnings", events("GuestAgentUnavailable"), [1])
+        self.node.faults("")
+        self.delete_set("bare")
+
+    def fork_of_a_snapshot(self):
+        self.apply_set("source", image=IMAGE)
+        self.cluster.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSnapshot",
+                            "metadata": {"name": "source", "namespace": NS},
+                            "spec": {"source": {"kind": "CocoonSet", "name": "source"}}})
+        self.cluster.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
+                            "metadata": {"name": "copy", "namespace": NS},
+                            "spec": {"snapshotPolicy": "never", "fromSnapshot": "source",
+                                     "agent": {"mode": "run", "image": IMAGE, "lockRootPassword": True}}})
+        self.await_phase("copy", "Running")
+        words = next(call for call in self.calls("vm.exec") if f"vm={self.annotation('copy-0', ID)}" in call).split()
+        expect("missing words of the setup", {"origin=fork", "lock-root"} - set(words), set())
+        self.delete_set("copy")
+        self.delete_set("source")
+
     def reboot_during_the_push(self):
         self.apply_set("saved", image=IMAGE)
         self.await_phase("saved", "Running")
@@ -291,7 +330,8 @@ def main():
         cluster.start_servers()
         cluster.start_daemons()
         for case in (test.launched_once, test.repaired, test.adopted, test.refuses_to_sleep, test.deleted,
-                     test.windows_static, test.static_fork, test.reboot_during_the_push, test.older_cli, test.manifests):
+                     test.windows_static, test.static_fork, test.guest_agent, test.fork_of_a_snapshot,
+                     test.reboot_during_the_push, test.older_cli, test.manifests):
             if sys.argv[1:] and case.__name__ not in sys.argv[1:]:
                 continue
             print(case.__name__, flush=True)

@@ -35,6 +35,7 @@ void sim_guests_build(struct sim_world *world) {
         fake_host_require_setup(world->hosts[i], true);
         fake_host_set_static_nics(world->hosts[i], has_static_nics);
         fake_host_on_exec(world->hosts[i], run_in_guest, world);
+        fake_host_on_agent(world->hosts[i], run_in_guest, world);
     }
 }
 
@@ -54,12 +55,20 @@ static void draw_delays(struct sim_world *world) {
     }
 }
 
+static bool is_linux_with_agent(const json_t *pod) {
+    return cc_text_equal(sim_annotation(pod, CC_KEY_OS), "linux") &&
+           !cc_text_equal(sim_annotation(pod, CC_KEY_GUEST_AGENT), "absent");
+}
+
 static void check_setup(struct sim_world *world, const json_t *pod) {
     if (!cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY))
         return;
     for (size_t i = 0; i < world->node_count; i++) {
         if (fake_host_vm_lacks_setup(world->hosts[i], sim_annotation(pod, CC_KEY_VM_ID)))
             sim_violation(world, "c", "pod %s is ready while its guest lacks its post-clone setup",
+                          cc_json_text(cc_json_member(pod, "metadata"), "name"));
+        if (is_linux_with_agent(pod) && fake_host_vm_is_unprepared(world->hosts[i], sim_annotation(pod, CC_KEY_VM_ID)))
+            sim_violation(world, "c", "pod %s is ready before its guest's clock and identity are set",
                           cc_json_text(cc_json_member(pod, "metadata"), "name"));
     }
 }

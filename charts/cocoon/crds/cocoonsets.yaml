@@ -525,6 +525,19 @@ spec:
                     description: >-
                       Open the writable disks without O_DIRECT. cloud-hypervisor only; for development and tests.
                     type: boolean
+                  guestAgentTimeoutSeconds:
+                    description: >-
+                      How long readiness waits for the guest's agent, 60 if absent. After that the pod becomes Ready
+                      with a Warning event. 0 turns the wait off.
+                    type: integer
+                    format: int32
+                    minimum: 0
+                    maximum: 3600
+                  lockRootPassword:
+                    description: >-
+                      Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
+                      that has succeeded. SSH keys and kubectl exec keep working.
+                    type: boolean
                   probePort:
                     description: >-
                       TCP port that must accept a connection for the pod to be Ready. If 0 or absent, the probe is an
@@ -677,6 +690,19 @@ spec:
                     noDirectIO:
                       description: >-
                         Open the writable disks without O_DIRECT. cloud-hypervisor only; for development and tests.
+                      type: boolean
+                    guestAgentTimeoutSeconds:
+                      description: >-
+                        How long readiness waits for the guest's agent, 60 if absent. After that the pod becomes Ready
+                        with a Warning event. 0 turns the wait off.
+                      type: integer
+                      format: int32
+                      minimum: 0
+                      maximum: 3600
+                    lockRootPassword:
+                      description: >-
+                        Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
+                        that has succeeded. SSH keys and kubectl exec keep working.
                       type: boolean
                     probePort:
                       description: >-

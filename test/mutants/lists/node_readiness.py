@@ -87,6 +87,12 @@ MUTANTS = [
         "edits": [(VK + "ops/recover.c", "vk_setup_of_found(op->pod, vm)", "VK_SETUP_NONE")],
     },
     {
+        "name": "agent-not-awaited",
+        "scenario": "static-nics",
+        "why": "a pod is ready before exec works in its guest",
+        "edits": [(VK + "ops/ready_agent.c", "op->type->agent_check.argc == 0 ||", "op->type ||")],
+    },
+    {
         "name": "failed-guest-not-rechecked",
         "scenario": "network-late",
         "why": "a guest whose lease came late stays failed",

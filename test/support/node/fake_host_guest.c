@@ -37,23 +37,43 @@ void fake_guest_cloned(const struct fake_host *host, struct fake_vm *vm, const c
                       (is_firecracker(vm) || (record->nic_count > 0 && record->nics[0].is_static));
 }
 
-static bool has_setting(const char *script, const char *name, const char *value) {
-    char *setting cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", name, value);
+void fake_host_on_agent(struct fake_host *host, fake_exec_fn fn, void *ctx) {
+    host->agent = fn;
+    host->agent_ctx = ctx;
+}
 
-    return strstr(script, setting) != NULL;
+bool fake_host_vm_is_unprepared(const struct fake_host *host, const char *id_or_name) {
+    const struct fake_vm *vm = fake_vm_find(host, id_or_name);
+
+    return vm && !vm->is_prepared;
+}
+
+static bool has_word(const char *const *argv, size_t argc, const char *prefix) {
+    for (size_t i = 0; i < argc; i++) {
+        if (cc_text_starts_with(argv[i], prefix))
+            return true;
+    }
+    return false;
+}
+
+bool fake_guest_is_agent_call(const char *const *argv, size_t argc) {
+    if (has_word(argv, argc, "cocoon-setup"))
+        return !has_word(argv, argc, "network");
+    return (argc == 1 && cc_text_equal(argv[0], "true")) || (argc == 3 && cc_text_equal(argv[2], "exit"));
 }
 
 void fake_guest_ran(struct fake_vm *vm, const char *const *argv, size_t argc) {
-    const char *script = argv[argc - 1];
-
-    if (!cc_text_equal(argv[0], "sh") || !strstr(script, "systemctl restart systemd-networkd"))
+    if (!has_word(argv, argc, "cocoon-setup"))
+        return;
+    vm->is_prepared = true;
+    if (!has_word(argv, argc, "network") || (is_firecracker(vm) && !has_word(argv, argc, "keeps-nics")))
         return;
     for (size_t i = 0; i < vm->record->nic_count; i++) {
         const struct vk_nic *nic = &vm->record->nics[i];
+        char *word cc_cleanup(cc_free_p) =
+            nic->is_static ? cc_xasprintf("nic=%s,%s/", nic->mac, nic->ip) : cc_xasprintf("nic=%s,,", nic->mac);
 
-        if (is_firecracker(vm) && !has_setting(script, " address ", nic->mac))
-            return;
-        if (nic->is_static && !has_setting(script, "Address=", nic->ip) && !strstr(script, "cloud-init init"))
+        if (!has_word(argv, argc, word))
             return;
     }
     vm->lacks_setup = false;

@@ -15,6 +15,7 @@ struct fake_vm {
     uint64_t saved_memory; /* while `vm hibernate` has it stopped: what its snapshot holds; else 0 */
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
+    bool is_prepared; /* the setup script has run in it */
     bool is_saving;   /* by a CLI process that has outlived its caller */
     enum vk_reclaim_outcome reclaim;
     struct fake_vm *next;
@@ -84,6 +85,8 @@ struct fake_host {
     struct fake_planned *planned;
     struct fake_fault (*decide)(void *ctx, const char *verb, const char *line);
     void *decide_ctx;
+    fake_exec_fn agent;
+    void *agent_ctx;
     fake_exec_fn exec;
     void *exec_ctx;
     const char *exec_input;
@@ -129,6 +132,8 @@ void fake_announce(struct fake_host *host, enum vk_event_type type, const struct
 /* fake_host_guest.c: the VM was made by a clone; a command succeeded in it. */
 void fake_guest_cloned(const struct fake_host *host, struct fake_vm *vm, const char *os);
 void fake_guest_ran(struct fake_vm *vm, const char *const *argv, size_t argc);
+/* The command only waits for the agent, or sets up what every guest needs. */
+bool fake_guest_is_agent_call(const char *const *argv, size_t argc);
 
 /* fake_host_archive.c: the tar form of contract/05 chapter 5. */
 void fake_archive_write(const struct fake_host *host, const struct fake_snapshot *snapshot, struct cc_buf *into);

@@ -250,15 +250,20 @@ int fake_vm_exec(void *ctx, const struct vk_exec_options *options, struct cc_buf
         if (line.data[i] == '\n')
             line.data[i] = ';';
 
-    int rc = fake_call_begin(host, &call, "vm exec", line.data, err);
+    bool is_agent_call = fake_guest_is_agent_call(options->argv, options->argc);
+    int rc = is_agent_call ? fake_call_begin(host, &call, "guest agent", NULL, err)
+                           : fake_call_begin(host, &call, "vm exec", line.data, err);
     if (rc != 0)
         return rc;
     /* cocoon's own failures are exit code 1 as well (06 6.1). */
     struct fake_vm *vm = fake_vm_find(host, options->vm_id);
+    fake_exec_fn guest = is_agent_call ? host->agent : host->exec;
     int code = 1;
     host->exec_input = options->input_bytes > 0 ? options->input : "";
     if (vm && vk_vm_is_running(vm->record))
-        code = host->exec ? host->exec(host->exec_ctx, vm->record->name, options->argv, options->argc, output) : 0;
+        code = guest ? guest(is_agent_call ? host->agent_ctx : host->exec_ctx, vm->record->name, options->argv,
+                             options->argc, output)
+                     : 0;
     if (code == 0)
         fake_guest_ran(vm, options->argv, options->argc);
     rc = fake_call_end(host, &call, err);

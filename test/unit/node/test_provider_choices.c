@@ -184,52 +184,42 @@ static struct vk_nic nics[] = {
     {.mac = "02:00:00:00:00:02", .ip = "", .gateway = ""},
 };
 
-static const char *script_of(const char *backend, bool is_cloud_image, struct cc_arena *arena) {
-    struct cc_vm_spec spec = {.managed = true, .vm_name = "vk-a", .backend = backend, .os = "linux"};
+/* test_guest_setup.py checks what the script does with its arguments. */
+static const char *arguments_of(const char *backend, bool is_cloud_image, struct cc_arena *arena) {
+    struct cc_vm_spec spec = {.managed = true, .vm_name = "vk-a;$( )'", .backend = backend, .os = "linux"};
     struct vk_vm vm = {.id = "i", .name = "vk-a", .nics = nics, .nic_count = 2};
+    struct vk_setup_request request = {.spec = &spec,
+                                       .vm = &vm,
+                                       .origin = VK_ORIGIN_FORK,
+                                       .sets_network = true,
+                                       .is_cloud_image = is_cloud_image,
+                                       .now = {7 * CC_NS_PER_S + 5},
+                                       .random = {0xabc, 2, 3, 4, 5, 6}};
     struct vk_setup_command command;
+    const char *words = "";
 
-    vk_linux_guest.setup_command(&spec, &vm, is_cloud_image, arena, &command);
-    ck_assert_uint_eq(command.argc, 3);
+    vk_linux_guest.setup_command(&request, arena, &command);
     ck_assert_str_eq(command.argv[0], "sh");
     ck_assert_str_eq(command.argv[1], "-c");
-    ck_assert_str_eq(command.argv[2], command.hint);
-    return command.hint;
+    ck_assert_str_eq(command.argv[command.argc - 1], "time=7.000000005");
+    for (size_t i = 4; i < command.argc - 1; i++)
+        words = cc_arena_printf(arena, "%s %s", words, command.argv[i]);
+    ck_assert(cc_text_starts_with(command.input, "seed=0000000000000abc"));
+    ck_assert(cc_text_contains(command.input, " new_id=00000000000000050000000000000006\n#!/bin/sh\n"));
+    ck_assert(cc_text_equal(command.hint,
+                            cc_arena_printf(arena, "sh -s --%s <<'END'%sEND\n", words, strchr(command.input, '\n'))));
+    return words;
 }
+
+#define ARGUMENTS                                                                                                      \
+    " name=vk-a vm=i origin=fork nic=02:00:00:00:00:01,10.0.0.2/24,10.0.0.1 nic=02:00:00:00:00:02,, network"
 
 START_TEST(post_clone__linux_scripts) {
     struct cc_arena arena = {0};
 
-    ck_assert_str_eq(
-        script_of("firecracker", false, &arena),
-        "echo 3 > /proc/sys/vm/drop_caches\n"
-        "echo vk-a > /etc/hostname\n"
-        "ip link set dev eth0 down && ip link set dev eth0 address 02:00:00:00:00:01 && ip link set dev eth0 up\n"
-        "ip link set dev eth1 down && ip link set dev eth1 address 02:00:00:00:00:02 && ip link set dev eth1 up\n"
-        "rm -f /etc/systemd/network/10-*.network\n"
-        "printf '[Match]\\nMACAddress=02:00:00:00:00:01\\n\\n[Network]\\nAddress=10.0.0.2/24\\nGateway=10.0.0.1\\n' > "
-        "/etc/systemd/network/10-020000000001.network\n"
-        "printf "
-        "'[Match]\\nMACAddress=02:00:00:00:00:02\\n\\n[Network]\\nDHCP=ipv4\\n\\n[DHCPv4]\\nClientIdentifier=mac\\n' "
-        "> /etc/systemd/network/10-020000000002.network\n"
-        "systemctl restart systemd-networkd");
-    ck_assert_str_eq(
-        script_of("cloud-hypervisor", false, &arena),
-        "echo 3 > /proc/sys/vm/drop_caches\n"
-        "echo vk-a > /etc/hostname\n"
-        "rm -f /etc/systemd/network/10-*.network\n"
-        "printf '[Match]\\nMACAddress=02:00:00:00:00:01\\n\\n[Network]\\nAddress=10.0.0.2/24\\nGateway=10.0.0.1\\n' > "
-        "/etc/systemd/network/10-020000000001.network\n"
-        "printf "
-        "'[Match]\\nMACAddress=02:00:00:00:00:02\\n\\n[Network]\\nDHCP=ipv4\\n\\n[DHCPv4]\\nClientIdentifier=mac\\n' "
-        "> /etc/systemd/network/10-020000000002.network\n"
-        "systemctl restart systemd-networkd");
-    ck_assert_str_eq(script_of("cloud-hypervisor", true, &arena),
-                     "echo 3 > /proc/sys/vm/drop_caches\n"
-                     "echo vk-a > /etc/hostname\n"
-                     "rm -f /etc/systemd/network/10-*.network\n"
-                     "cloud-init clean --logs --seed --configs network && cloud-init init --local && cloud-init init\n"
-                     "cloud-init modules --mode=config && systemctl restart systemd-networkd");
+    ck_assert_str_eq(arguments_of("firecracker", false, &arena), ARGUMENTS " keeps-nics");
+    ck_assert_str_eq(arguments_of("cloud-hypervisor", false, &arena), ARGUMENTS);
+    ck_assert_str_eq(arguments_of("cloud-hypervisor", true, &arena), ARGUMENTS " cloud-image");
     cc_arena_done(&arena);
     CC_VECTOR("06-77");
     CC_VECTOR("06-78");
@@ -244,7 +234,7 @@ START_TEST(post_clone__windows_argv) {
     struct vk_setup_command command;
 
     ck_assert(vk_post_clone_is_needed(&spec, &vm));
-    vk_windows_guest.setup_command(&spec, &vm, false, &arena, &command);
+    vk_windows_guest.setup_command(&(struct vk_setup_request){.spec = &spec, .vm = &vm}, &arena, &command);
     ck_assert_uint_eq(command.argc, 4);
     ck_assert_str_eq(command.argv[0], "powershell");
     ck_assert_str_eq(command.argv[1], "-nop");

@@ -48,6 +48,7 @@ static void refuse(struct provider_bench *bench, const char *word) {
 static void runs_a_vm(struct provider_bench *bench) {
     fake_host_add_image(bench->host, "r/y:1", NULL);
     provider_bench_make(bench, "demo-0", RUN_POD);
+    provider_bench_sleep(1);
     ck_assert_str_eq(fake_host_log(bench->host),
                      "snapshot rm fork-" N "\n"
                      "image pull r/y:1\n"
@@ -110,6 +111,7 @@ static void adopts_by_name(struct provider_bench *bench) {
     fake_host_log_clear(bench->host);
     fake_kube_forget_requests(bench->server);
     provider_bench_make(bench, "demo-0", CLONE_POD);
+    provider_bench_sleep(1);
     ck_assert_str_eq(fake_host_log(bench->host), "");
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), id);
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_IP), "10.44.1.50");
@@ -529,6 +531,7 @@ static void failed_run_can_end_ready(struct provider_bench *bench) {
     ck_assert_ptr_null(vk_provider_get(bench->provider, "ns", "demo-0"));
     ck_assert(provider_bench_has_event(bench, "Warning CreateBringUpFailed: create: run vm " N ": no room"));
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+    provider_bench_sleep(1);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
     ck_assert_double_eq(lifecycle(bench, "create", "failed", ""), 1);
     CC_VECTOR("07-P12");
@@ -591,6 +594,7 @@ BENCH_TEST(create__lost_answer_of_a_vm_that_went_down, lost_answer_of_a_vm_that_
 static void late_writer_of_a_predecessor_is_dropped(struct provider_bench *bench) {
     put(bench, RUN_POD);
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+    provider_bench_sleep(1);
     struct vk_entry *entry = vk_entry_find(bench->provider, "ns", "demo-0");
     struct cc_pod *predecessor = cc_pod_clone(entry->pod);
 

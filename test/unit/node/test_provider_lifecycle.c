@@ -220,7 +220,7 @@ static void fixup_succeeds_at_the_third(struct provider_bench *bench) {
     ck_assert(provider_bench_has_event(bench, "Normal PostCloneSucceeded: kind=linux_fc attempts=3"));
     ck_assert(
         provider_bench_has_event(bench, "Warning PostCloneExecAttemptFailed: attempt 2: command exited with code 1"));
-    ck_assert_ptr_nonnull(strstr(fake_host_log(bench->host), "ip link set dev eth0 down"));
+    ck_assert_ptr_nonnull(strstr(fake_host_log(bench->host), " network keeps-nics "));
 }
 
 static void fixup_is_exhausted(struct provider_bench *bench) {
@@ -268,7 +268,7 @@ static void url_is_a_cloud_image(struct provider_bench *bench) {
     failures_left = 0;
     provider_bench_make(bench, "demo-0", FC_POD);
     provider_bench_sleep(1000);
-    ck_assert_ptr_nonnull(strstr(fake_host_log(bench->host), "cloud-init clean --logs"));
+    ck_assert_ptr_nonnull(strstr(fake_host_log(bench->host), " cloud-image "));
     ck_assert_ptr_null(strstr(fake_host_log(bench->host), "printf"));
     CC_VECTOR("07-L2"); /* the scripts: post_clone__linux_scripts */
 }

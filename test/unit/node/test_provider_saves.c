@@ -662,6 +662,7 @@ static void missing_snapshot(struct provider_bench *bench) {
         snprintf(annotations, sizeof annotations, RUN_POD "," CC_KEY_VM_NAME "=vk-%s," CC_KEY_EXPECTS_SNAPSHOT "=%s",
                  rows[i].name, rows[i].expects);
         provider_bench_make(bench, rows[i].name, annotations);
+        provider_bench_sleep(1);
         ck_assert_str_eq(provider_bench_state(bench, rows[i].name), "ready");
         ck_assert_int_eq(cc_text_contains(provider_bench_annotation(bench, rows[i].name, STATE_LOSS), "SnapshotGone"),
                          rows[i].is_loss);

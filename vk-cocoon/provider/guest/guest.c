@@ -6,6 +6,7 @@
 #include "provider/guest/macos.h"
 #include "provider/guest/unmanaged.h"
 #include "provider/guest/windows.h"
+#include "provider/state/guest_facts.h"
 
 const struct vk_guest_type *vk_guest_type_of(const struct cc_pod *pod, const struct vk_vm *vm) {
     const char *os = cc_pod_annotation(pod, CC_KEY_OS);
@@ -73,4 +74,10 @@ enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm
         (is_creating && !vk_pod_has_id(pod) && vk_pod_has_run(pod)))
         return VK_SETUP_PENDING;
     return VK_SETUP_UNKNOWN;
+}
+
+void vk_guest_note_found(struct vk_entry *entry, const struct cc_pod *pod) {
+    if (vk_guest_type_of(pod, NULL)->control == VK_CONTROL_FULL && !vk_pod_is_untouched(pod) && !vk_pod_has_id(pod) &&
+        !vk_pod_has_run(pod) && !boots_its_image(pod) && !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE))
+        vk_guest_set_needs_identity(entry, true);
 }

@@ -1,5 +1,5 @@
 /* Which kind of guest a pod has, and whether its VM needs the post-clone setup. Every clone, fork and wake gets the
- * setup; a VM that `vm run` booted does not (decision 92). Pure. */
+ * setup; a VM that `vm run` booted does not (decision 92). No function yields. */
 #ifndef VK_PROVIDER_GUEST_GUEST_H
 #define VK_PROVIDER_GUEST_GUEST_H
 
@@ -18,5 +18,8 @@ bool vk_clone_needs_setup(const struct cc_pod *pod, const struct vk_vm *vm);
 /* Of a VM that this process did not make for this pod. Its record does not say how it was made, so the pod's
  * post-clone-state is written in one patch with the VM's id, and counts only beside that id. */
 enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm);
+/* For the worker, likewise: a process that died between a pod's first clone and the write of its id has not recorded
+ * that the guest is a fork. pod: as it was delivered. */
+void vk_guest_note_found(struct vk_entry *entry, const struct cc_pod *pod);
 
 #endif

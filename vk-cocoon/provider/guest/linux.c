@@ -1,26 +1,26 @@
 #include "provider/guest/linux.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 
-#include "base/buf.h"
 #include "base/text.h"
 
-#define SCRIPT_BYTES_MAX ((size_t)64 * 1024)
+#define FIXED_WORDS_MAX 12 /* of the command, beside those for NICs */
+
+/* The path is relative to the top of the tree, where make runs. */
+__asm__(".pushsection .rodata\n"
+        ".globl vk_linux_setup_script\n"
+        "vk_linux_setup_script:\n"
+        ".incbin \"vk-cocoon/provider/guest/setup.sh\"\n"
+        ".byte 0\n"
+        ".popsection");
+extern const char vk_linux_setup_script[];
+
+/* The script arrives on stdin and ends with an exit of its own, so input that was cut short is no success. */
+static const char LOADER[] = "eval \"$(cat)\"; exit 1";
 
 bool vk_is_firecracker(const struct cc_vm_spec *spec, const struct vk_vm *vm) {
     return cc_text_equal(spec->backend, "firecracker") || cc_text_equal(vm->hypervisor, "firecracker");
-}
-
-static const char *without_colons(const char *mac, struct cc_arena *arena) {
-    char *text = cc_arena_strdup(arena, mac);
-    char *to = text;
-
-    for (const char *from = mac; *from; from++) {
-        if (*from != ':')
-            *to++ = *from;
-    }
-    *to = '\0';
-    return text;
 }
 
 /* Every value goes into a root shell of the guest: only what a MAC, an address or a VM name can hold. */
@@ -36,47 +36,64 @@ static const char *shell_safe(const char *text, struct cc_arena *arena) {
     return copy;
 }
 
-static void add_network_file(struct cc_buf *script, const struct vk_nic *nic, struct cc_arena *arena) {
+static const char *describe_nic(const struct vk_nic *nic, struct cc_arena *arena) {
     const char *mac = shell_safe(nic->mac, arena);
 
-    cc_buf_printf(script, "printf '[Match]\\nMACAddress=%s\\n\\n[Network]\\n", mac);
-    if (nic->is_static)
-        cc_buf_printf(script, "Address=%s/%d\\nGateway=%s\\n", shell_safe(nic->ip, arena), nic->prefix,
-                      shell_safe(nic->gateway, arena));
-    else
-        cc_buf_puts(script, "DHCP=ipv4\\n\\n[DHCPv4]\\nClientIdentifier=mac\\n");
-    cc_buf_printf(script, "' > /etc/systemd/network/10-%s.network\n", without_colons(mac, arena));
+    return nic->is_static ? cc_arena_printf(arena, "nic=%s,%s/%d,%s", mac, shell_safe(nic->ip, arena), nic->prefix,
+                                            shell_safe(nic->gateway, arena))
+                          : cc_arena_printf(arena, "nic=%s,,", mac);
 }
 
-static const char *linux_script(const struct cc_vm_spec *spec, const struct vk_vm *vm, bool is_cloud_image,
-                                struct cc_arena *arena) {
-    struct cc_buf script cc_cleanup(cc_buf_done);
+/* Returns the number of words. */
+static size_t put_arguments(const struct vk_setup_request *request, struct cc_arena *arena, const char **words) {
+    static const char *const origins[] = {
+        [VK_ORIGIN_RESUME] = "origin=resume", [VK_ORIGIN_BOOT] = "origin=boot", [VK_ORIGIN_FORK] = "origin=fork"};
+    size_t count = 0;
 
-    cc_buf_init(&script, SCRIPT_BYTES_MAX); /* VK_NICS_MAX files fit many times */
-    cc_buf_printf(&script, "echo 3 > /proc/sys/vm/drop_caches\necho %s > /etc/hostname\n",
-                  shell_safe(spec->vm_name, arena));
-    for (size_t i = 0; i < vm->nic_count && vk_is_firecracker(spec, vm); i++)
-        cc_buf_printf(&script,
-                      "ip link set dev eth%zu down && ip link set dev eth%zu address %s && ip link set dev eth%zu up\n",
-                      i, i, shell_safe(vm->nics[i].mac, arena), i);
-    cc_buf_puts(&script, "rm -f /etc/systemd/network/10-*.network\n");
-    if (is_cloud_image) {
-        cc_buf_puts(&script, "cloud-init clean --logs --seed --configs network && cloud-init init --local && "
-                             "cloud-init init\n"
-                             "cloud-init modules --mode=config && systemctl restart systemd-networkd");
-    } else {
-        for (size_t i = 0; i < vm->nic_count; i++)
-            add_network_file(&script, &vm->nics[i], arena);
-        cc_buf_puts(&script, "systemctl restart systemd-networkd");
-    }
-    return cc_arena_strndup(arena, script.data, script.len);
+    words[count++] = cc_arena_printf(arena, "name=%s", shell_safe(request->spec->vm_name, arena));
+    words[count++] = cc_arena_printf(arena, "vm=%s", shell_safe(request->vm->id, arena));
+    words[count++] = origins[request->origin];
+    for (size_t i = 0; i < request->vm->nic_count; i++)
+        words[count++] = describe_nic(&request->vm->nics[i], arena);
+    if (request->sets_network)
+        words[count++] = "network";
+    if (vk_is_firecracker(request->spec, request->vm))
+        words[count++] = "keeps-nics";
+    if (request->is_cloud_image)
+        words[count++] = "cloud-image";
+    if (request->locks_root)
+        words[count++] = "lock-root";
+    return count;
 }
 
-static void setup_command(const struct cc_vm_spec *spec, const struct vk_vm *vm, bool is_cloud_image,
-                          struct cc_arena *arena, struct vk_setup_command *ret) {
-    const char *script = linux_script(spec, vm, is_cloud_image, arena);
+static void setup_command(const struct vk_setup_request *request, struct cc_arena *arena,
+                          struct vk_setup_command *ret) {
+    static const char *const head[] = {"sh", "-c", LOADER, "cocoon-setup"};
+    const char **argv = CC_ARENA_ARRAY(arena, const char *, FIXED_WORDS_MAX + request->vm->nic_count);
+    size_t argc = CC_ARRAY_LENGTH(head) + put_arguments(request, arena, argv + CC_ARRAY_LENGTH(head));
+    const uint64_t *random = request->random;
+    const char *by_hand = "sh -s --";
 
-    *ret = (struct vk_setup_command){.argv = {"sh", "-c", script}, .argc = 3, .hint = script};
+    memcpy(argv, head, sizeof head);
+    for (size_t i = CC_ARRAY_LENGTH(head); i < argc; i++)
+        by_hand = cc_arena_printf(arena, "%s %s", by_hand, argv[i]);
+    /* The hint is published and used later, so it has neither the time nor the random numbers. */
+    argv[argc++] = cc_arena_printf(arena, "time=%" PRId64 ".%09" PRId64, request->now.ns / CC_NS_PER_S,
+                                   request->now.ns % CC_NS_PER_S);
+    *ret =
+        (struct vk_setup_command){.argv = argv,
+                                  .argc = argc,
+                                  .input = cc_arena_printf(arena,
+                                                           "seed=%016" PRIx64 "%016" PRIx64 "%016" PRIx64 "%016" PRIx64
+                                                           " new_id=%016" PRIx64 "%016" PRIx64 "\n%s",
+                                                           random[0], random[1], random[2], random[3], random[4],
+                                                           random[5], vk_linux_setup_script),
+                                  .hint = cc_arena_printf(arena, "%s <<'END'\n%sEND\n", by_hand, vk_linux_setup_script),
+                                  .reports_parts = true};
 }
 
-const struct vk_guest_type vk_linux_guest = {.control = VK_CONTROL_FULL, .setup_command = setup_command};
+static const char *const no_op[] = {"true"};
+
+const struct vk_guest_type vk_linux_guest = {.control = VK_CONTROL_FULL,
+                                             .setup_command = setup_command,
+                                             .agent_check = {.argv = no_op, .argc = CC_ARRAY_LENGTH(no_op)}};

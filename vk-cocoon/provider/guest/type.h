@@ -7,10 +7,35 @@
 
 #define VK_NIC_ROLLBACK_MS 30000
 
+/* How a guest came into its VM, as far as the node knows. A guest that has been set up before knows better. */
+enum vk_origin { VK_ORIGIN_RESUME, VK_ORIGIN_BOOT, VK_ORIGIN_FORK };
+
+struct vk_setup_request {
+    const struct cc_vm_spec *spec;
+    const struct vk_vm *vm;
+    enum vk_origin origin;
+    bool sets_network, is_cloud_image, locks_root;
+    struct cc_wall now;
+    uint64_t random[6]; /* a seed of 256 bits, and a machine id */
+};
+
+/* The bits of guest/setup.sh. */
+enum vk_setup_part {
+    VK_PART_CLOCK = 1,
+    VK_PART_ENTROPY = 2,
+    VK_PART_IDENTITY = 4,
+    VK_PART_NETWORK = 8,
+    VK_PART_PASSWORD = 16,
+    VK_PARTS_ALL = 31,
+};
+#define VK_PARTS_EXIT_CODE 64
+
 struct vk_setup_command {
-    const char *argv[5];
+    const char *const *argv;
     size_t argc;
-    const char *hint; /* the same for a person to paste */
+    const char *input;  /* secret; NULL = none */
+    const char *hint;   /* the same for a person to paste */
+    bool reports_parts; /* it may exit with VK_PARTS_EXIT_CODE plus the parts that failed */
 };
 
 struct vk_guest_type {
@@ -30,9 +55,10 @@ struct vk_guest_type {
     CC_YIELDS int (*probe)(const struct vk_network *network, const char *ip, struct cc_err *err);
     const char *probe_name, *no_address_message;
 
-    /* Gives a clone its own name and network. Strings are in the arena. */
-    void (*setup_command)(const struct cc_vm_spec *spec, const struct vk_vm *vm, bool is_cloud_image,
-                          struct cc_arena *arena, struct vk_setup_command *ret);
+    /* Succeeds once the guest's agent runs commands. argc 0: the kind has no agent. */
+    struct vk_setup_command agent_check;
+    /* Gives a guest its network and, on Linux, its identity and the time. Strings are in the arena. */
+    void (*setup_command)(const struct vk_setup_request *request, struct cc_arena *arena, struct vk_setup_command *ret);
     /* Sets static addresses from outside the guest. is_recheck: one try, and no warning. */
     CC_NO_YIELD bool (*needs_addresses)(const struct vk_entry *entry);
     CC_YIELDS int (*set_addresses)(struct vk_entry *entry, bool is_recheck, struct cc_err *err);

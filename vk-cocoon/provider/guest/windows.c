@@ -15,11 +15,15 @@
 static const char windows_script[] = "$x=Get-PnpDevice -Class Net -PresentOnly;$x|Disable-PnpDevice -Confirm:$false;"
                                      "$x|Enable-PnpDevice -Confirm:$false";
 
-static void setup_command(const struct cc_vm_spec *spec, const struct vk_vm *vm, bool is_cloud_image,
-                          struct cc_arena *arena, struct vk_setup_command *ret) {
-    (void)spec, (void)vm, (void)is_cloud_image;
-    *ret = (struct vk_setup_command){.argv = {"powershell", "-nop", "-c", windows_script},
-                                     .argc = 4,
+static const char *const no_op[] = {"cmd", "/c", "exit"};
+
+static void setup_command(const struct vk_setup_request *request, struct cc_arena *arena,
+                          struct vk_setup_command *ret) {
+    static const char *const argv[] = {"powershell", "-nop", "-c", windows_script};
+
+    (void)request;
+    *ret = (struct vk_setup_command){.argv = argv,
+                                     .argc = CC_ARRAY_LENGTH(argv),
                                      .hint = cc_arena_printf(arena, "powershell -nop -c '%s'", windows_script)};
 }
 
@@ -124,7 +128,8 @@ static bool ensure_nic(struct vk_entry *entry) {
 }
 
 #define EVERY_WINDOWS_GUEST                                                                                            \
-    .control = VK_CONTROL_FULL, .setup_command = setup_command, .needs_addresses = vk_static_address_applies,          \
+    .control = VK_CONTROL_FULL, .agent_check = {.argv = no_op, .argc = CC_ARRAY_LENGTH(no_op)},                        \
+    .setup_command = setup_command, .needs_addresses = vk_static_address_applies,                                      \
     .set_addresses = vk_static_address_set, .renew_lease = renew_lease
 
 const struct vk_guest_type vk_windows_guest = {EVERY_WINDOWS_GUEST};

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "oci/reference.h"
+#include "provider/state/guest_facts.h"
 #include "provider/state/pods.h"
 
 static void lookup_registry(const struct cc_registry *registry, const char *vm_name, struct cc_arena *arena,
@@ -17,6 +18,7 @@ static void lookup_registry(const struct cc_registry *registry, const char *vm_n
     }
     ret->image = cc_strmap_text(&annotations, CC_ANNOTATION_BASE_IMAGE);
     cc_snapshot_owner_parse(&annotations, &ret->owner);
+    ret->lacks_agent = cc_flag_is_set(&annotations, VK_ANNOTATION_NO_AGENT);
     ret->kind = is_found ? VK_EVIDENCE_FOUND : VK_EVIDENCE_NONE;
 }
 

@@ -10,6 +10,7 @@ struct vk_evidence {
     enum vk_evidence_kind kind;
     const char *image;              /* recorded with the snapshot, in the arena; "" = not recorded */
     struct cc_snapshot_owner owner; /* in the arena; all "" = not recorded */
+    bool lacks_agent;               /* state/guest_facts.h */
     struct cc_err error;            /* of UNAVAILABLE */
 };
 /* Asks the registry, or the host when there is none. */

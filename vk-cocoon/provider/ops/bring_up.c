@@ -19,6 +19,7 @@
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
 #include "provider/publish/pull_events.h"
+#include "provider/state/guest_facts.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
@@ -267,6 +268,7 @@ static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err 
     rc = cc_flights_do(op->provider->flights, snapshot, 0, save_baseline, flight, fork_flight_free, err);
     const struct vk_entry *source = vk_name_holder(op->provider, op->spec.fork_from);
 
+    vk_guest_set_lacks_agent(op->entry, vk_guest_lacks_agent(source));
     if (rc == 0 && source && source->baseline_has_env)
         vk_environment_inherit(op, VK_DESCRIPTION_HAS_ENV);
     return rc != 0 ? rc : clone_vm(op, work, snapshot, "", false, err);
@@ -405,6 +407,8 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     warn_of_unenforced_limit(op);
     if (work->is_restore)
         warn_of_other_size(op, work->vm);
+    else
+        vk_guest_set_needs_identity(entry, work->path != VK_PATH_RUN);
     vk_entry_bind(entry, work->vm, setup_of_new(op, work));
     vk_vm_unref(cc_take(work->vm));
     vk_endpoint_show(entry);

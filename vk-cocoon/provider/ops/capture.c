@@ -17,6 +17,7 @@
 #include "provider/publish/events.h"
 #include "provider/publish/patch.h"
 #include "provider/state/backoff.h"
+#include "provider/state/guest_facts.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
 
@@ -209,6 +210,7 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
 
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
+    vk_guest_facts_export(op->entry, &annotations, &op->arena);
     cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
                                       : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);

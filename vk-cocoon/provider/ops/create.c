@@ -22,6 +22,7 @@
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/loss.h"
 #include "provider/publish/refresh.h"
+#include "provider/state/guest_facts.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 
@@ -117,6 +118,8 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
 
     if (refusal)
         return cc_err_set(err, CC_DENIED, "%s", refusal);
+    if (evidence.lacks_agent)
+        vk_guest_set_lacks_agent(op->entry, true);
     *ret_is_hibernated = is_hibernated(op, &evidence);
     if (*ret_is_hibernated)
         return 0;
@@ -297,6 +300,7 @@ static int get_vm(struct vk_op *op, struct cc_err *err) {
         return fail(op, "CreateBringUpFailed", false, err);
     if (!vm)
         return bring_up(op, err);
+    vk_guest_note_found(entry, op->pod);
     vk_entry_bind(entry, vm, vk_setup_of_found(entry->pod, vm));
     vk_vm_unref(vm);
     vk_endpoint_show(entry);

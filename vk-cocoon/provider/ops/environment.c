@@ -8,6 +8,7 @@
 #include "provider/publish/env_annotation.h"
 #include "provider/publish/events.h"
 #include "provider/state/backoff.h"
+#include "provider/state/guest_facts.h"
 #include "runtime/env_file.h"
 
 #define CALL_MS 10000 /* for all reads together, and for one guest command */
@@ -215,7 +216,7 @@ int64_t vk_environment_step(struct vk_op *op) {
     op->entry->environment_delay_ms = 0;
     if (!try_once(op, &attempt))
         return AT_ONCE_MS;
-    if (attempt.is_transient &&
+    if (attempt.is_transient && !vk_guest_lacks_agent(op->entry) &&
         cc_mono_diff_ms(cc_now_mono(), run->began) < (run->is_wake ? VK_ENV_WAKE_WAIT_MS : VK_ENV_WAIT_MS))
         return run->delay_ms = vk_backoff_ms(run->delay_ms, PAUSE_FIRST_MS, PAUSE_LONGEST_MS);
     conclude(op, &attempt);

@@ -2,7 +2,6 @@
 
 #include "obs/log.h"
 #include "provider/monitor/probe.h"
-#include "provider/ops/environment.h"
 #include "provider/ops/ready_steps.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/refresh.h"
@@ -35,14 +34,14 @@ static void clear_failure(struct vk_entry *entry) {
 }
 
 /* Returns as vk_step_try, but never FAILED. A step that calls the guest or the registry is repeated with backoff after
- * a failure, and no longer matters once the guest answers. */
+ * a failure, and no longer matters once the guest answers. A probe says nothing about the root password, though. */
 static int64_t advance(struct vk_op *op) {
     struct vk_entry *entry = op->entry;
     struct vk_readiness *run = &entry->readiness;
     bool has_failed = run->recheck_delay_ms != 0, is_costly = entry->state.step != VK_STEP_LEASE;
     int64_t result = VK_STEP_DONE;
 
-    if (has_failed && is_costly && vk_guest_answers(entry))
+    if (has_failed && is_costly && entry->state.step != VK_STEP_AGENT && vk_guest_answers(entry))
         close_setup(entry);
     else if (has_failed && is_costly && cc_mono_is_before(cc_now_mono(), run->next_try))
         return RECHECK_MS;
@@ -94,6 +93,7 @@ void vk_ready_begin(struct vk_op *op, enum vk_step first, bool is_wake) {
     enter_step(entry, is_probed_only ? VK_STEP_PROBE : first);
     entry->readiness = (struct vk_readiness){.origin = op->origin,
                                              .is_wake = is_wake,
+                                             .is_boot = first == VK_STEP_AGENT,
                                              .has_failed = entry->state.phase == VK_PHASE_FAILED_SETUP,
                                              .began = cc_now_mono()};
     vk_timer_clear(entry, VK_ON_STEP);
@@ -111,17 +111,23 @@ void vk_ready_begin_if_needed(struct vk_op *op, enum vk_step first, bool needs_l
     if (needs_lease || (entry->state.setup != VK_SETUP_NONE && entry->state.setup != VK_SETUP_DONE) ||
         op->type->control == VK_CONTROL_RUN_ONLY || (op->type->needs_addresses && op->type->needs_addresses(entry)))
         vk_ready_begin(op, first, false);
-    else if (vk_environment_applies(entry))
-        vk_ready_begin(op, VK_STEP_ENVIRONMENT, false);
+    else if (op->type->control == VK_CONTROL_FULL)
+        vk_ready_begin(op, VK_STEP_AGENT, false);
     else
         vk_phase_publish(entry, VK_PHASE_READY, "");
 }
 
 void vk_ready_after_cold_boot(struct vk_op *op) {
-    if (op->entry->state.phase != VK_PHASE_READY || !vk_environment_applies(op->entry))
+    struct vk_entry *entry = op->entry;
+
+    if (entry->state.phase == VK_PHASE_READY) {
+        vk_phase_publish(entry, VK_PHASE_CREATING, "");
+        vk_ready_begin(op, VK_STEP_AGENT, false);
         return;
-    vk_phase_publish(op->entry, VK_PHASE_CREATING, "");
-    vk_ready_begin(op, VK_STEP_ENVIRONMENT, false);
+    }
+    entry->readiness.agent = (struct vk_agent_progress){0};
+    if (entry->state.step >= VK_STEP_AGENT)
+        enter_step(entry, VK_STEP_AGENT);
 }
 
 void vk_ready_again(struct vk_op *op) {

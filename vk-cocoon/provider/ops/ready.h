@@ -7,9 +7,9 @@
 
 /* Begins the steps at `first`; the worker runs them after this operation. The phase is CREATING or FAILED_SETUP. */
 CC_YIELDS void vk_ready_begin(struct vk_op *op, enum vk_step first, bool is_wake);
-/* The same for a VM that was just bound, except that a pod with nothing to wait for is ready at once. */
+/* The same for a VM that was just bound, except that it skips the steps that the VM does not need. */
 CC_YIELDS void vk_ready_begin_if_needed(struct vk_op *op, enum vk_step first, bool needs_lease);
-/* A ready pod whose guest has lost its variables with its memory is `creating` until it has them again. */
+/* A ready pod whose guest boots again is `creating` until the agent runs and the guest has its variables. */
 CC_YIELDS void vk_ready_after_cold_boot(struct vk_op *op);
 /* For a VM that was there before and is to run: `creating`, its id, a check that it is up, and all steps. */
 CC_YIELDS void vk_ready_again(struct vk_op *op);

@@ -1,7 +1,5 @@
 #include "provider/ops/ready_steps.h"
 
-#include <unistd.h>
-
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "base/text.h"
@@ -10,6 +8,7 @@
 #include "provider/host/address.h"
 #include "provider/host/evidence.h"
 #include "provider/ops/environment.h"
+#include "provider/ops/ready_agent.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
@@ -112,21 +111,16 @@ static int64_t classify(struct vk_op *op) {
 
 /* --- the script (contract/07 8.1 to 8.3) -------------------------------------------------------------------------- */
 
-static bool is_cloud_image(struct vk_op *op) {
-    const char *overlay = cc_arena_printf(&op->arena, "%s/run/cloudhypervisor/%s/overlay.qcow2",
-                                          op->provider->options.root_directory, op->vm_id);
+static int64_t script_left_ms(const struct vk_op *op) {
+    int64_t agent_ms = vk_agent_timeout_s(op) * 1000;
 
-    return op->entry->readiness.is_cloud_image || access(overlay, F_OK) == 0;
+    return left_ms(op, agent_ms > SCRIPT_BUDGET_MS ? agent_ms : SCRIPT_BUDGET_MS);
 }
 
-static int execute(struct vk_op *op, const struct vk_setup_command *command, struct cc_err *err) {
-    const struct vk_runtime *runtime = &op->provider->options.runtime;
-    struct vk_exec_options options = {.vm_id = op->vm_id, .argv = command->argv, .argc = command->argc};
-    int exit_code = 0;
-    CC_DEADLINE_MS(left_ms(op, SCRIPT_BUDGET_MS));
-    int rc = runtime->ops->exec(runtime->ctx, &options, NULL, &exit_code, err);
+static int execute(struct vk_op *op, struct cc_err *err) {
+    CC_DEADLINE_MS(script_left_ms(op));
 
-    return rc != 0 || exit_code == 0 ? rc : cc_err_set(err, CC_IO, "command exited with code %d", exit_code);
+    return vk_agent_set_up_network(op, err);
 }
 
 static void count_script(struct vk_op *op, const char *result) {
@@ -150,7 +144,7 @@ static int64_t note_failed_attempt(struct vk_op *op, const struct cc_err *err) {
     struct vk_readiness *run = &op->entry->readiness;
     const char *all = cc_arena_printf(&op->arena, "%s%sattempt %u: %s", cc_text_or(run->errors, ""),
                                       run->errors ? "\n" : "", run->attempts, err->msg);
-    int64_t wait_ms = left_ms(op, SCRIPT_BUDGET_MS);
+    int64_t wait_ms = script_left_ms(op);
 
     free(run->errors);
     run->errors = cc_utf8_publishable(all, VK_LIFECYCLE_MESSAGE_BYTES);
@@ -160,7 +154,6 @@ static int64_t note_failed_attempt(struct vk_op *op, const struct cc_err *err) {
 
 static int64_t run_script(struct vk_op *op) {
     struct vk_entry *entry = op->entry;
-    struct vk_setup_command command;
     struct cc_err err = {0};
 
     /* A guest that never needs the script is marked failed when its static address could not be set. */
@@ -168,13 +161,12 @@ static int64_t run_script(struct vk_op *op) {
             ? !vk_clone_needs_setup(entry->pod, entry->vm)
             : entry->state.setup != VK_SETUP_FAILED || !vk_post_clone_applies(entry->pod, entry->vm))
         return VK_STEP_DONE;
-    op->type->setup_command(&op->spec, entry->vm, is_cloud_image(op), &op->arena, &command);
-    if (left_ms(op, SCRIPT_BUDGET_MS) <= 0)
-        return give_up_script(op, command.hint);
+    if (script_left_ms(op) <= 0)
+        return give_up_script(op, vk_agent_network_hint(op));
     if (!is_recheck(op))
         vk_setup_publish(entry, VK_SETUP_PENDING, NULL, NULL);
     vk_interrupts_allow(entry, VK_INTERRUPT_SETUP);
-    int rc = execute(op, &command, &err);
+    int rc = execute(op, &err);
 
     if (was_interrupted(op) && rc != 0)
         return AT_ONCE_MS;
@@ -186,6 +178,19 @@ static int64_t run_script(struct vk_op *op) {
     vk_event_normal(op->provider, op->pod, "PostCloneSucceeded", "kind=%s attempts=%u", vk_post_clone_kind(&op->spec),
                     entry->readiness.attempts);
     return VK_STEP_DONE;
+}
+
+static int64_t await_agent(struct vk_op *op) {
+    struct cc_err err = {0};
+    int64_t pause_ms;
+
+    if (vk_agent_await(op, &pause_ms, &err) == 0)
+        return pause_ms;
+    /* The phase cannot tell: it may be the failure of another step, which the last process published. */
+    if (op->entry->readiness.recheck_delay_ms != 0)
+        return VK_STEP_FAILED;
+    count_failed_wake(op);
+    return fail(op, "RootPasswordLockFailed", err.msg, err.msg);
 }
 
 /* --- addresses (contract/07 8.4 and 8.5) -------------------------------------------------------------------------- */
@@ -269,8 +274,10 @@ int64_t vk_step_try(struct vk_op *op) {
         return run_script(op);
     case VK_STEP_STATIC_ADDRESS:
         return set_static_addresses(op);
+    case VK_STEP_AGENT:
+        return await_agent(op);
     case VK_STEP_LEASE:
-        return await_lease(op);
+        return op->entry->readiness.is_boot ? VK_STEP_DONE : await_lease(op);
     case VK_STEP_ENVIRONMENT:
         return vk_environment_step(op);
     case VK_STEP_PROBE:

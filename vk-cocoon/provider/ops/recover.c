@@ -40,6 +40,7 @@ int vk_op_adopt(struct vk_op *op, struct cc_err *err) {
     vk_endpoint_inherit(entry);
     if (!vm)
         return 0;
+    vk_guest_note_found(entry, op->pod);
     vk_entry_bind(entry, vm, vk_setup_of_found(op->pod, vm));
     entry->vnc_port = op->request->vnc_port;
     if (cc_text_is_empty(vm->ip) && cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_VM_ID), vm->id))

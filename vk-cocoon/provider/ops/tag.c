@@ -8,6 +8,7 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
 #include "provider/publish/patch.h"
+#include "provider/state/guest_facts.h"
 
 #define CLOCK_MARGIN_S 5 /* a pod is created right after its predecessor's push, by another clock, in whole seconds */
 
@@ -77,6 +78,7 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
 
     cc_snapshot_owner_of_pod(pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
+    vk_guest_facts_export(op->entry, &annotations, &op->arena);
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && is_evicted(op)) {
         const char *loss = vk_entry_annotation(op->entry, CC_KEY_STATE_LOSS);
 

@@ -8,6 +8,7 @@
 #include "kube/patch.h"
 #include "provider/host/address.h"
 #include "provider/publish/patch.h"
+#include "provider/state/guest_facts.h"
 #include "provider/state/transition.h"
 
 /* NULL when the tracked pod has no id. The caller frees it. */
@@ -42,6 +43,7 @@ static int write_endpoint(struct vk_entry *entry, const void *extras, struct cc_
     cc_patch_annotation(patch, CC_KEY_IP, wanted ? ip : NULL);
     /* In one patch with the id, so that after a crash the mark is never that of another VM. */
     copy_annotation(patch, entry->pod, CC_KEY_POST_CLONE_STATE);
+    vk_guest_facts_patch(entry, patch);
     if (wanted && vk_vm_is_macos(entry->vm))
         copy_annotation(patch, entry->pod, CC_KEY_VNC_PORT);
     if (extras)

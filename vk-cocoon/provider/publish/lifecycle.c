@@ -7,6 +7,7 @@
 #include "provider/publish/patch.h"
 #include "provider/publish/status.h"
 #include "provider/publish/status_write.h"
+#include "provider/state/guest_facts.h"
 #include "provider/state/inbox.h"
 #include "provider/state/transition.h"
 
@@ -41,6 +42,7 @@ static int patch_intent(struct vk_entry *entry, const char *message, struct cc_e
     uint64_t serial = entry->intent.serial;
 
     cc_lifecycle_patch(&lifecycle, patch);
+    vk_guest_facts_patch(entry, patch);
     /* Only a create needs the response: it makes no VM for a pod that is terminating or defers its boot. */
     int rc = vk_patch_pod(entry, NULL, patch, entry->state.phase == VK_PHASE_CREATING ? &pod : NULL, err);
 

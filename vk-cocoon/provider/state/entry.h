@@ -8,23 +8,13 @@
 
 #include "provider/state/context.h"
 #include "provider/state/pods.h"
+#include "provider/state/readiness.h"
 
 /* The rest of the lifecycle annotations that belong to state.phase. It outlives a pod whose create has failed. */
 struct vk_intent {
     char *uid, *message; /* NULL while the phase is NONE */
     int64_t generation;
     uint64_t serial; /* grows with every change */
-};
-
-/* Progress of state.step (ops/ready.c). */
-struct vk_readiness {
-    const char *origin; /* "create", "update" or "reconcile", for messages */
-    bool is_wake, is_cloud_image;
-    bool has_failed; /* now or earlier: the wake has been counted */
-    struct cc_mono began, next_try;
-    int64_t delay_ms, recheck_delay_ms;
-    unsigned attempts;
-    char *errors; /* of those attempts */
 };
 
 /* Why the VM is checked again (ops/check_vm.c). */

@@ -1,0 +1,44 @@
+#include "provider/state/guest_facts.h"
+
+#include "base/text.h"
+#include "kube/patch.h"
+#include "provider/state/transition.h"
+
+#define AGENT_ABSENT "absent"
+#define IDENTITY_INHERITED "inherited"
+
+bool vk_guest_lacks_agent(const struct vk_entry *entry) {
+    return entry && cc_text_equal(vk_entry_annotation(entry, CC_KEY_GUEST_AGENT), AGENT_ABSENT);
+}
+
+/* A fact that has ended gets another value, so a patch never has to remove a key, and most pods have neither. */
+void vk_guest_set_lacks_agent(struct vk_entry *entry, bool lacks) {
+    if (lacks != vk_guest_lacks_agent(entry))
+        vk_entry_annotate(entry, CC_KEY_GUEST_AGENT, lacks ? AGENT_ABSENT : "present");
+}
+
+bool vk_guest_needs_identity(const struct vk_entry *entry) {
+    const char *identity = vk_entry_annotation(entry, CC_KEY_IDENTITY);
+
+    return *identity ? cc_text_equal(identity, IDENTITY_INHERITED)
+                     : cc_text_equal(vk_entry_annotation(entry, CC_KEY_FROM_SNAPSHOT), "true");
+}
+
+void vk_guest_set_needs_identity(struct vk_entry *entry, bool needs) {
+    if (needs != vk_guest_needs_identity(entry))
+        vk_entry_annotate(entry, CC_KEY_IDENTITY, needs ? IDENTITY_INHERITED : "own");
+}
+
+void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch) {
+    static const char *const keys[] = {CC_KEY_GUEST_AGENT, CC_KEY_IDENTITY};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++) {
+        if (*vk_entry_annotation(entry, keys[i]))
+            cc_patch_annotation(patch, keys[i], vk_entry_annotation(entry, keys[i]));
+    }
+}
+
+void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annotations, struct cc_arena *arena) {
+    if (vk_guest_lacks_agent(entry))
+        cc_strmap_set(annotations, arena, VK_ANNOTATION_NO_AGENT, "true");
+}

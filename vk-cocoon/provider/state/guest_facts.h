@@ -1,0 +1,23 @@
+/* What a pod's annotations remember of its guest: that it has no agent, and that it still has the identity of its
+ * source. Both are written with the pod's VM id and with its lifecycle state, so they need no request of their own. No
+ * function yields; those that change the entry are for its worker. */
+#ifndef VK_PROVIDER_STATE_GUEST_FACTS_H
+#define VK_PROVIDER_STATE_GUEST_FACTS_H
+
+#include "provider/state/entry.h"
+
+/* In a snapshot's manifest, "true": the next pod of this guest need not wait for an agent. */
+#define VK_ANNOTATION_NO_AGENT "cocoonstack.snapshot.no-guest-agent"
+
+/* entry may be NULL. */
+bool vk_guest_lacks_agent(const struct vk_entry *entry);
+void vk_guest_set_lacks_agent(struct vk_entry *entry, bool lacks);
+bool vk_guest_needs_identity(const struct vk_entry *entry);
+void vk_guest_set_needs_identity(struct vk_entry *entry, bool needs);
+
+/* Adds the facts to a patch of the pod's annotations. */
+void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch);
+/* Adds them to the annotations of a snapshot's manifest. */
+void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annotations, struct cc_arena *arena);
+
+#endif

@@ -48,6 +48,7 @@ struct cc_registry_ops {
     /* All pages. A repository without tags or unknown: empty list. */
     CC_YIELDS int (*list_tags)(void *ctx, const char *repository, struct cc_arena *arena, struct cc_strlist *ret,
                                struct cc_err *err);
+    /* Here and below, a blob is present or mounted only if its first byte can be read (oci/blob_probe.h). */
     CC_YIELDS int (*has_blob)(void *ctx, const char *repository, const char *digest, bool *ret_present,
                               struct cc_err *err);
     /* Sends `size` bytes from `body`. force: without asking first (F26). rewind(ctx) lets a retry start again; NULL =
@@ -63,7 +64,7 @@ struct cc_registry_ops {
      */
     CC_YIELDS int (*get_blob)(void *ctx, const char *repository, const char *digest, int64_t size,
                               const struct cc_writer *sink, struct cc_err *err);
-    /* HEAD. *ret_bytes is -1 when the registry sent no size. NOT_FOUND when absent. NULL: has_blob is used instead. */
+    /* *ret_bytes is -1 when the registry sent no size. NOT_FOUND when absent. NULL: has_blob is used instead. */
     CC_YIELDS int (*stat_blob)(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
                                struct cc_err *err);
     /* Makes a blob of repository `from` one of this repository too. A refusal is no error. NULL: always refused. */
@@ -100,7 +101,8 @@ CC_YIELDS CC_MUST_USE int cc_registry_delete_tag_if_present(const struct cc_regi
  * NULL. */
 int cc_snapshot_unusable(struct cc_err *err, int code);
 bool cc_snapshot_is_unusable(int rc, const struct cc_err *err);
-/* Without reading it. PROTOCOL, naming the blob and marked as unusable, when it is missing or of another size. */
+/* Reads one byte of it at most. PROTOCOL, naming the blob and marked as unusable, when it is missing or of another
+ * size; PROTOCOL without that mark when it is reported but cannot be read. */
 CC_YIELDS CC_MUST_USE int cc_registry_check_blob(const struct cc_registry *registry, const char *repository,
                                                  const char *digest, int64_t size, struct cc_err *err);
 /* A small blob whole (limit bounds it); `into` initialised by the caller. */

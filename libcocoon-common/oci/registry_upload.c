@@ -8,6 +8,7 @@
 #include "base/codec.h"
 #include "base/text.h"
 #include "http/url.h"
+#include "oci/blob_probe.h"
 #include "oci/http_registry_internal.h"
 #include "oci/media_types.h"
 
@@ -36,18 +37,18 @@ static CC_YIELDS int send_small(struct cc_registry_session *session, struct cc_r
 /* --- has blob
  * --------------------------------------------------------------------------------------------------------- */
 
-static CC_YIELDS int head_blob(void *ctx, const char *repository, const char *digest, bool *ret_present,
-                               int64_t *ret_bytes, struct cc_err *err) {
-    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+/* Opens the session, which the caller closes. */
+static CC_YIELDS int head_blob(void *ctx, const char *repository, const char *digest,
+                               struct cc_registry_session *session, bool *ret_present, int64_t *ret_bytes,
+                               struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_registry_fetch fetch = {.method = "HEAD"};
-    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PULL, &session, err);
-    session.may_create = true; /* a push follows */
+    int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_PULL, session, err);
+    session->may_create = true; /* a push follows */
     if (rc == 0)
-        rc = cc_registry_url(&session, "blobs", digest, &fetch.url, err);
+        rc = cc_registry_url(session, "blobs", digest, &fetch.url, err);
     if (rc == 0)
-        rc = cc_registry_send_retrying(&session, &fetch, &response, err);
+        rc = cc_registry_send_retrying(session, &fetch, &response, err);
     if (rc)
         return rc;
     int status = cc_http_status(response);
@@ -61,14 +62,25 @@ static CC_YIELDS int head_blob(void *ctx, const char *repository, const char *di
 
 int cc_registry_has_blob(void *ctx, const char *repository, const char *digest, bool *ret_present, struct cc_err *err) {
     int64_t bytes;
-    return head_blob(ctx, repository, digest, ret_present, &bytes, err);
+    bool present = false;
+    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    int rc = head_blob(ctx, repository, digest, &session, &present, &bytes, err);
+    if (rc == 0)
+        *ret_present = present && cc_blob_is_readable(&session, digest);
+    return rc;
 }
 
 int cc_registry_stat_blob(void *ctx, const char *repository, const char *digest, int64_t *ret_bytes,
                           struct cc_err *err) {
     bool present = false;
-    int rc = head_blob(ctx, repository, digest, &present, ret_bytes, err);
-    return rc || present ? rc : cc_err_set(err, CC_NOT_FOUND, "no blob %s in %s", digest, repository);
+    struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    int rc = head_blob(ctx, repository, digest, &session, &present, ret_bytes, err);
+    if (rc)
+        return rc;
+    return present ? cc_blob_probe(&session, digest, err)
+                   : cc_err_set(err, CC_NOT_FOUND, "no blob %s in %s", digest, repository);
 }
 
 /* --- mount blob --------------------------------------------------------------------------------------------------- */
@@ -99,6 +111,8 @@ int cc_registry_mount_blob(void *ctx, const char *repository, const char *digest
     if (rc == 0)
         rc = cc_registry_send_retrying(&session, &fetch, &response, err);
     *ret_mounted = rc == 0 && cc_http_status(response) == 201;
+    cc_http_response_close(cc_take(response)); /* frees its connection for the next request */
+    *ret_mounted = *ret_mounted && cc_blob_is_readable(&session, digest);
     return rc;
 }
 
@@ -247,7 +261,7 @@ static CC_YIELDS int upload_once(struct upload *upload, bool force, struct cc_er
     bool there = false;
     upload->temporary = false;
     int rc = force ? 0 : blob_is_there(upload, &there, err);
-    if (rc || there)
+    if (rc || (there && cc_blob_is_readable(upload->session, upload->digest)))
         return rc;
     rc = start_session(upload, &location, err);
     if (rc || !location)

@@ -129,8 +129,8 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_push(const struct cc_registry *registry,
 CC_YIELDS CC_MUST_USE int cc_snapshot_read_back(const struct cc_registry *registry, const char *repository,
                                                 const char *tag, const char *digest, struct cc_err *err);
 
-/* Asks the registry for each blob of the tag's snapshot, without reading it. PROTOCOL names one that is missing or of
- * another size. */
+/* Asks the registry for each blob of the tag's snapshot, as cc_registry_check_blob. PROTOCOL names one that is missing
+ * or of another size. */
 CC_YIELDS CC_MUST_USE int cc_snapshot_check_blobs(const struct cc_registry *registry, const char *repository,
                                                   const char *tag, struct cc_err *err);
 

@@ -22,6 +22,11 @@ MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 PEER_KEY = "cocoonstack.io/peer-key"
 
 
+def blobs_fetched(vm, log):
+    """Without the reads of a single byte, which only show that a blob is there."""
+    return re.findall(rf'"GET /v2/cocoon/{vm}/blobs/(sha256:[0-9a-f]+) (?!HTTP/1.1" 206 1 )', log)
+
+
 def ask_peer(node, source, path, tls=None):
     """The status that a client with that source address gets from the node's peer port; None if it is disconnected."""
     where = {"host": f"{node.subnet}.1", "port": 12501, "timeout": 30, "source_address": (source, 0)}
@@ -57,7 +62,7 @@ class Snapshots(Test):
         """GETs of layers of the snapshot in the registry's access log from the position on."""
         log = pathlib.Path(self.cluster.registry.log).read_text(errors="replace")[since:]
         layers = {layer["digest"] for layer in manifest["layers"]}
-        found = re.findall(rf'"GET /v2/cocoon/{vm}/blobs/(sha256:[0-9a-f]+) ', log)
+        found = blobs_fetched(vm, log)
         if not re.search(rf'"GET /v2/cocoon/{vm}/manifests/hibernate ', log):
             raise Mismatch("the registry keeps no access log, or nobody read the manifest")
         return [digest for digest in found if digest in layers]
@@ -129,7 +134,7 @@ class Snapshots(Test):
         print(f"  travel: counter {before} -> {after}, {source.name} -> {target.name}", flush=True)
         log = pathlib.Path(self.cluster.registry.log).read_text(errors="replace")[since:]
         pushed = re.findall(rf'"PUT /v2/cocoon/{vm}/blobs/uploads/', log)
-        fetched = set(re.findall(rf'"GET /v2/cocoon/{vm}/blobs/(sha256:[0-9a-f]+) ', log))
+        fetched = set(blobs_fetched(vm, log))
         if len(pushed) < 3:
             raise Mismatch(f"a snapshot of {len(pushed)} blobs was pushed: the registry's log shows no migration")
         if len(fetched) > 1:

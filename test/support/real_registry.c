@@ -48,7 +48,7 @@ static bool answers(int port) {
     return connected;
 }
 
-struct real_registry *real_registry_start(bool deletes_enabled) {
+static struct real_registry *start(bool deletes_enabled, const char *more_storage) {
     struct real_registry *registry = CC_NEW(struct real_registry);
     snprintf(registry->directory, sizeof registry->directory, "/tmp/cc-registry-test.XXXXXX");
     cc_assert(mkdtemp(registry->directory) != NULL);
@@ -56,8 +56,8 @@ struct real_registry *real_registry_start(bool deletes_enabled) {
     snprintf(registry->host, sizeof registry->host, "127.0.0.1:%d", registry->port);
     char *config =
         cc_xasprintf("version: 0.1\nlog:\n  level: error\nstorage:\n  filesystem:\n    rootdirectory: %s/store\n"
-                     "  delete:\n    enabled: %s\nhttp:\n  addr: %s\n",
-                     registry->directory, deletes_enabled ? "true" : "false", registry->host);
+                     "  delete:\n    enabled: %s\n%shttp:\n  addr: %s\n",
+                     registry->directory, deletes_enabled ? "true" : "false", more_storage, registry->host);
     char *path = cc_xasprintf("%s/config.yml", registry->directory);
     cc_assert(cc_file_replace(path, config, strlen(config), 0644, NULL) == 0);
     const char *const argv[] = {PROGRAM, "serve", path, NULL};
@@ -71,6 +71,14 @@ struct real_registry *real_registry_start(bool deletes_enabled) {
     free(config);
     free(path);
     return registry;
+}
+
+struct real_registry *real_registry_start(bool deletes_enabled) {
+    return start(deletes_enabled, "");
+}
+
+struct real_registry *real_registry_start_caching(void) {
+    return start(true, "  cache:\n    blobdescriptor: inmemory\n");
 }
 
 void real_registry_collect(struct real_registry *registry) {

@@ -12,6 +12,8 @@ struct real_registry;
 bool real_registry_is_installed(void);
 /* Starts it on an empty store below a new directory and waits until it answers. Aborts when it cannot. */
 CC_YIELDS struct real_registry *real_registry_start(bool deletes_enabled);
+/* With deletes, and a blob descriptor cache that real_registry_collect does not flush, as with Redis. */
+CC_YIELDS struct real_registry *real_registry_start_caching(void);
 /* Ends the process (by its id) and removes the store. NULL is fine. */
 CC_YIELDS void real_registry_stop(struct real_registry *registry);
 /* `registry garbage-collect --delete-untagged`, beside the running server. */

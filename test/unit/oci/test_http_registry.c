@@ -743,13 +743,21 @@ SCENE_TEST(http_registry__uploads_as_post_patch_put) {
 
     /* Present: nothing is sent. Forced: sent without asking. */
     scene->rules[0] = (struct rule){"HEAD", "/blobs/", .status = 200};
+    scene->rules[1] = (struct rule){"GET", "/blobs/", .status = 206, .body = "x"};
     fake_http_forget(scene->server);
     memory.at = 0;
     ck_assert_int_eq(put_blob(scene, &memory, digest, false, &err), 0);
-    ck_assert_int_eq(fake_http_request_count(scene->server), 1);
+    ck_assert_int_eq(fake_http_request_count(scene->server), 2);
+    CHECK_HEADER(1, "Range", "bytes=0-0");
     ck_assert_uint_eq(memory.at, 0);
     ck_assert_int_eq(put_blob(scene, &memory, digest, true, &err), 0);
-    ck_assert_int_eq(fake_http_request_count(scene->server), 4);
+    ck_assert_int_eq(fake_http_request_count(scene->server), 5);
+
+    /* Reported, but not readable. */
+    scene->rules[1].status = 404;
+    memory.at = 0;
+    ck_assert_int_eq(put_blob(scene, &memory, digest, false, &err), 0);
+    ck_assert_uint_eq(memory.at, 300000);
 
     /* 201 to the POST: already there. */
     memory.at = 0;

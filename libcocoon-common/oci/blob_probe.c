@@ -1,0 +1,49 @@
+#include "oci/blob_probe.h"
+
+#include <string.h>
+
+#include "obs/log.h"
+
+static bool is_empty_blob(const char *digest) {
+    char empty[CC_DIGEST_BYTES];
+    cc_digest_of("", 0, empty);
+    return strcmp(digest, empty) == 0;
+}
+
+/* CNCF distribution sends the head of its response before it opens the file, so the status alone proves nothing. */
+static CC_YIELDS int read_first_byte(struct cc_http_response *response, bool is_redirected, struct cc_err *err) {
+    int status = cc_http_status(response);
+    size_t count = 0;
+    char byte;
+    if (status == 404 && is_redirected)
+        return cc_err_set(err, CC_PROTOCOL, "its object store returned 404");
+    if (status != 200 && status != 206)
+        return cc_registry_status_error(response, "get blob", true, NULL, err);
+    int rc = cc_http_read(response, &byte, 1, &count, err);
+    return rc || count == 1 ? rc : cc_err_set(err, CC_PROTOCOL, "the response is empty");
+}
+
+int cc_blob_probe(struct cc_registry_session *session, const char *digest, struct cc_err *err) {
+    struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
+    struct cc_registry_fetch fetch = {.method = "GET", .range = "bytes=0-0"};
+    if (is_empty_blob(digest))
+        return 0;
+    CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
+    int rc = cc_registry_url(session, "blobs", digest, &fetch.url, err);
+    if (rc == 0)
+        rc = cc_registry_send_retrying(session, &fetch, &response, err);
+    if (rc == 0)
+        rc = read_first_byte(response, fetch.redirected, err);
+    if (rc)
+        cc_err_wrap(err, "the registry reports blob %s, but it cannot be read", digest);
+    return rc;
+}
+
+bool cc_blob_is_readable(struct cc_registry_session *session, const char *digest) {
+    struct cc_err failure = {0};
+    int rc = cc_blob_probe(session, digest, &failure);
+    if (rc && rc != CC_CANCELED)
+        cc_log_warn("uploading a blob again; flush the registry's cache after each garbage collection",
+                    CC_KV("repository", session->repository), CC_KV("error", failure.msg));
+    return rc == 0 && !is_empty_blob(digest);
+}

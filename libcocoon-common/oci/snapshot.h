@@ -21,6 +21,8 @@
 #define CC_SNAPSHOT_CONFIG_BYTES_MAX ((size_t)64 * 1024 * 1024)
 #define CC_ANNOTATION_BASE_IMAGE "cocoonstack.snapshot.baseimage"
 #define CC_ANNOTATION_FROM_NODE "cocoonstack.snapshot.from-node"
+/* When the guest was saved, in RFC 3339 by its node's clock. The other times of an artifact are those of the push. */
+#define CC_ANNOTATION_SAVED "cocoonstack.snapshot.saved"
 /* The UID of the pod whose eviction made this snapshot: its guest has not run since. */
 #define CC_ANNOTATION_EVICTED_POD "cocoonstack.snapshot.evicted-pod"
 /* That pod's state-loss annotation, for an operator that has not seen the pod's last version. */

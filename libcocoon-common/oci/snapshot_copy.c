@@ -26,7 +26,8 @@ int cc_snapshot_examine(const struct cc_registry *registry, const char *reposito
     if (rc != 0)
         return rc;
     *ret = (struct cc_snapshot_facts){.hypervisor = cc_text_or(config.hypervisor, "")};
-    cc_ignore(cc_rfc3339_parse(config.created_at, &ret->created), "it stays unset");
+    if (!cc_rfc3339_parse(cc_strmap_text(&manifest->annotations, CC_ANNOTATION_SAVED), &ret->created))
+        cc_ignore(cc_rfc3339_parse(config.created_at, &ret->created), "it stays unset");
     for (size_t i = 0; i < manifest->layer_count; i++)
         if (__builtin_add_overflow(ret->stored_bytes, manifest->layers[i].size, &ret->stored_bytes))
             return cc_err_set(err, CC_PROTOCOL, "the sizes of the layers are not plausible");

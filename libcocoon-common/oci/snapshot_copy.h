@@ -12,7 +12,7 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_read_manifest(const struct cc_registry *re
 
 struct cc_snapshot_facts {
     const char *hypervisor; /* in the manifest's arena; "" = not recorded */
-    struct cc_wall created; /* by the clock of the node that pushed it; not set when not recorded */
+    struct cc_wall created; /* of the save, else of the push, by its node's clock; not set when not recorded */
     int64_t stored_bytes, uploaded_bytes;
 };
 /* Reads the config, and asks for every blob. PROTOCOL names one that is missing or of another size. */

@@ -210,7 +210,16 @@ static void sizes_come_from_the_manifest(struct scene *scene) {
     ck_assert_int_eq(facts.uploaded_bytes, 12);
 }
 
+static void time_is_that_of_the_save(struct scene *scene) {
+    struct cc_snapshot_facts facts;
+
+    cc_strmap_set(&scene->manifest->annotations, &scene->manifest->arena, CC_ANNOTATION_SAVED, "1970-01-01T00:01:00Z");
+    ck_assert_int_eq(cc_snapshot_examine(&scene->registry, "a", scene->manifest, &facts, &scene->err), 0);
+    ck_assert_int_eq(facts.created.ns, 60 * CC_NS_PER_S);
+}
+
 static void (*const cases[])(struct scene *scene) = {
+    time_is_that_of_the_save,
     same_repository_moves_no_blob,
     blobs_are_mounted,
     blobs_are_streamed_once_when_mounts_are_refused,

@@ -14,6 +14,7 @@
 #include "provider/ops/environment.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/save_time.h"
 #include "provider/publish/events.h"
 #include "provider/publish/patch.h"
 #include "provider/state/backoff.h"
@@ -186,6 +187,7 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     int rc = vk_snapshot_inspect(op->provider, name, &record, err);
     struct cc_mono start = cc_now_mono();
 
+    op->saved = cc_now_wall();
     if (rc == 0)
         rc = runtime->ops->snapshot_save(
             runtime->ctx, name, op->vm_id,
@@ -212,6 +214,7 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
     vk_guest_facts_export(op->entry, &annotations, &op->arena);
     cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
+    vk_save_time_annotate(op, name, &annotations);
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
                                       : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);
 }

@@ -21,6 +21,7 @@ struct vk_op {
     bool is_nic_dropped;
     bool owns_tag;         /* the :hibernate tag was found to be absent or the pod's own */
     bool may_be_published; /* the manifest of the VM's last save may have reached the registry */
+    struct cc_wall saved;  /* when this operation began to save the guest; not set if it has not */
     bool has_looked_for_base;
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
     bool is_held;               /* the error of a delete only says that it has to wait */

@@ -24,6 +24,7 @@ static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err)
     char *live cc_cleanup(cc_free_p) = describe(op, VK_SAVE_LIVE, vm);
     int rc;
 
+    op->saved = cc_now_wall();
     vk_entry_set_vm_state(op->entry, VK_VM_SAVED);
     rc = runtime->ops->hibernate(runtime->ctx, op->spec.vm_name, vm->id, final, err);
     if (rc != CC_UNSUPPORTED)

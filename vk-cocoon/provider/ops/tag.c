@@ -7,6 +7,7 @@
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/save_time.h"
 #include "provider/publish/patch.h"
 #include "provider/state/guest_facts.h"
 
@@ -86,6 +87,7 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
         if (!cc_text_is_empty(loss))
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
+    vk_save_time_annotate(op, op->spec.vm_name, &annotations);
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
         return vk_push_incremental(
             op, &(struct vk_push_target){op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence, &annotations},

@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "oci/http_registry_internal.h"
+#include "oci/layer_limit.h"
 #include "oci/media_types.h"
 
 #define BUFFER_BYTES (64 * 1024)
@@ -238,6 +239,10 @@ static CC_YIELDS int list_tags(void *ctx, const char *repository, struct cc_aren
 /* --- the port
  * -------------------------------------------------------------------------------------------------------------- */
 
+static CC_NO_YIELD uint32_t layer_limit(void *ctx) {
+    return ((const struct cc_http_registry *)ctx)->layer_limit;
+}
+
 static const struct cc_registry_ops http_ops = {
     .has_manifest = has_manifest,
     .get_manifest = get_manifest,
@@ -250,6 +255,7 @@ static const struct cc_registry_ops http_ops = {
     .get_blob = cc_registry_get_blob,
     .stat_blob = cc_registry_stat_blob,
     .mount_blob = cc_registry_mount_blob,
+    .layer_limit = layer_limit,
 };
 
 static const char *system_getenv(void *ctx, const char *name) {
@@ -288,6 +294,7 @@ int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_opt
         return rc;
     struct cc_http_registry *registry = CC_NEW(struct cc_http_registry);
     registry->allows_private_redirects = settings.allows_private_redirects;
+    registry->layer_limit = settings.is_ecr ? CC_LAYER_LIMIT_ECR : 0;
     registry->loop = loop;
     registry->host = cc_arena_strdup(&registry->arena, options->base.host);
     registry->path = cc_arena_strdup(&registry->arena, cc_text_or(options->base.path, ""));

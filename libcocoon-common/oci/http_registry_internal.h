@@ -38,6 +38,7 @@ struct cc_http_registry {
     void *getenv_ctx;
     int64_t retry_wait_ms;
     bool allows_private_redirects; /* OCI_ALLOW_PRIVATE_REDIRECTS */
+    uint32_t layer_limit;          /* 0 = none is known */
 };
 
 /* --- registry_fetch.c ----------------------------------------------------------------------------------------------

@@ -10,10 +10,10 @@
 #include "oci/scratch.h"
 
 #define ZSTD_LEVEL 1 /* level 3 saves 5 % of a guest's bytes and takes more than twice as long */
-/* Small packs let an upload begin early and a repack be precise. They double in size each time a snapshot has this many
- * more, so that a large guest stays within CC_PACKS_MAX. */
+/* Small packs let an upload begin early and a repack be precise. They double in size each time a snapshot has used
+ * another sixteenth of the packs that it may have. */
 #define FIRST_PACK_BYTES (INT64_C(16) << 20)
-#define PACKS_OF_A_SIZE 256U
+#define SHARES 16U
 #define DOUBLINGS_MAX 4U
 
 struct frame {
@@ -131,7 +131,7 @@ static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err)
 }
 
 static bool is_pack_full(const struct cc_pack_writer *writer) {
-    uint32_t doublings = writer->target.table->pack_count / PACKS_OF_A_SIZE;
+    uint32_t doublings = writer->target.table->pack_count / (writer->target.packs_max / SHARES + 1);
     int64_t bytes = FIRST_PACK_BYTES << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX);
     return writer->pages == CC_PACK_PAGES_MAX ||
            writer->pack->size >= (writer->target.pack_bytes > 0 ? writer->target.pack_bytes : bytes);

@@ -13,6 +13,7 @@ struct cc_pack_target {
     const char *spool_directory;
     struct cc_pack_cache cache;
     int64_t pack_bytes;      /* a pack ends once it has so many; 0 = chosen by the number of packs */
+    uint32_t packs_max;      /* that the snapshot may have; fewer make packs grow sooner */
     int64_t *uploaded_bytes; /* grows with each blob */
 };
 

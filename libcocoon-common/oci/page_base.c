@@ -44,6 +44,8 @@ int cc_base_tag_write(const struct cc_registry *registry, const char *repository
     int rc = cc_snapshot_fetch_manifest(registry, repository, digest, &is_index, NULL, &manifest, err);
     if (rc)
         return rc;
+    if (!cc_text_equal(cc_strmap_text(&manifest->annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
+        return cc_err_set(err, CC_UNSUPPORTED, "the snapshot does not have format v3");
     manifest->artifact_type = CC_TYPE_BASE_V3;
     cc_snapshot_manifest_encode(manifest, &bytes);
     rc = cc_buf_check(&bytes, "manifest", err);

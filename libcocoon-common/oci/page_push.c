@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "obs/log.h"
+#include "oci/layer_limit.h"
 #include "oci/media_types.h"
 #include "oci/pack_writer.h"
 #include "oci/page_diff.h"
@@ -16,6 +18,7 @@
 
 #define READ_BYTES ((size_t)256 * 1024) /* stays in the CPU's cache while it is searched for zero pages */
 #define UPLOADS_AT_ONCE 4
+#define V2_CHUNK_MIB 256
 
 struct push {
     const struct cc_registry *registry;
@@ -25,6 +28,9 @@ struct push {
     struct cc_outbox outbox;
     char *buffer;
     int64_t uploaded_bytes, logical_bytes;
+    uint32_t packs_max;
+    int64_t pack_bytes; /* as in cc_pack_target */
+    uint64_t pages;     /* that are not zero, so far in this pass */
 };
 
 /* One reading of the archive. */
@@ -62,9 +68,16 @@ static int compare_batch(void *arg, struct cc_err *err) {
     return cc_page_diff_take(pass->diff, pass->batch, pass->is_new, err);
 }
 
+static bool is_too_large(const struct push *push) {
+    return push->pages > (uint64_t)push->packs_max * CC_PACK_FRAMES_MAX * CC_FRAME_PAGES;
+}
+
 static CC_YIELDS int take_batch(void *ctx, const struct cc_page_batch *batch, struct cc_err *err) {
     struct pass *pass = ctx;
     pass->batch = batch;
+    pass->push->pages += batch->count;
+    if (is_too_large(pass->push))
+        return cc_err_set(err, CC_LIMIT, "its pages need more than %u packs", pass->push->packs_max);
     int rc = cc_work(compare_batch, pass, err);
     for (uint32_t i = 0; rc == 0 && i < batch->count; i++)
         if (pass->is_new[i])
@@ -141,7 +154,8 @@ static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source 
                                           .outbox = &push->outbox,
                                           .spool_directory = options->snapshot.spool_directory,
                                           .cache = options->cache,
-                                          .pack_bytes = options->pack_bytes,
+                                          .pack_bytes = push->pack_bytes,
+                                          .packs_max = push->packs_max,
                                           .uploaded_bytes = &push->uploaded_bytes};
     struct pass pass cc_cleanup(pass_done) = {.push = push, .tar = cc_tar_reader_new()};
     pass.scan = cc_page_scan_new(take_batch, &pass);
@@ -149,6 +163,7 @@ static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source 
     cc_draft_done(&push->draft);
     cc_draft_init(&push->draft, push->registry, &options->snapshot);
     push->logical_bytes = 0;
+    push->pages = 0;
     int rc = cc_page_diff_new(push->table, target.spool_directory, &pass.diff, err);
     if (rc == 0)
         rc = take_archive(&pass, source, err);
@@ -246,9 +261,9 @@ static CC_YIELDS int publish(struct push *push, struct cc_err *err) {
 
 static CC_YIELDS int commit(struct push *push, struct cc_snapshot_push_result *ret, struct cc_err *err) {
     const struct cc_snapshot_draft *draft = &push->draft;
-    if (push->table->pack_count > CC_PACKS_MAX)
+    if (push->table->pack_count > push->packs_max)
         return cc_err_set(err, CC_LIMIT, "more than %u packs; unset SNAPSHOT_FORMAT for a guest of this size",
-                          CC_PACKS_MAX);
+                          push->packs_max);
     int rc = send_map(push, err);
     if (rc == 0)
         rc = seal(push, err);
@@ -267,12 +282,43 @@ static CC_YIELDS int commit(struct push *push, struct cc_snapshot_push_result *r
     return 0;
 }
 
+/* --- a guest that is too large for packs -------------------------------------------------------------------------- */
+
+/* ctx: the address of a pointer to the open source, which becomes NULL. */
+static CC_YIELDS int finish_archive(void *ctx, struct cc_err *err) {
+    const struct cc_archive_source **open = ctx, *source = *open;
+    *open = NULL;
+    return source->close(source->ctx, 0, err);
+}
+
+/* Readers accept no pack above 256 MiB, but chunks of any size. */
+static CC_YIELDS int push_as_v2(struct push *push, const struct cc_archive_source *source,
+                                struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    struct cc_snapshot_push_options options = push->options->snapshot;
+    struct cc_reader archive;
+    options.knobs =
+        (struct cc_transfer_knobs){.zstd_level = 1, .chunk_mib = V2_CHUNK_MIB, .concurrency = UPLOADS_AT_ONCE};
+    cc_log_warn("the guest is too large for format v3 in this registry, pushing it as v2",
+                CC_KV("repository", options.repository), CC_KV("tag", options.tag));
+    cc_outbox_done(&push->outbox);
+    int rc = source->open(source->ctx, &archive, err);
+    if (rc)
+        return rc;
+    rc = cc_snapshot_push(push->registry, &options, &archive, finish_archive, &source, ret, err);
+    ret->uploaded_bytes = ret->bytes;
+    return source ? source->close(source->ctx, rc, err) : rc;
+}
+
 int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push_options *options,
                   const struct cc_archive_source *archive, struct cc_page_table *take_base,
                   struct cc_snapshot_push_result *ret, struct cc_err *err) {
     const struct cc_snapshot_push_options *snapshot = &options->snapshot;
-    struct push push cc_cleanup(push_done) = {
-        .registry = registry, .options = options, .table = take_base, .buffer = cc_xmalloc(READ_BYTES)};
+    struct push push cc_cleanup(push_done) = {.registry = registry,
+                                              .options = options,
+                                              .table = take_base,
+                                              .buffer = cc_xmalloc(READ_BYTES),
+                                              .packs_max = cc_layer_limit_packs(cc_layer_limit_of(registry)),
+                                              .pack_bytes = options->pack_bytes};
     *ret = (struct cc_snapshot_push_result){0};
     cc_draft_init(&push.draft, registry, snapshot);
     /* No registry has a blob that begins with fresh random bytes, so it is not asked. */
@@ -286,6 +332,14 @@ int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push
         ret->repacked += cc_repack_choose(push.table);
         rc = run_pass(&push, archive, err);
     }
+    if (rc == 0 && push.table->pack_count > push.packs_max) {
+        ret->repacked += cc_repack_choose(push.table);
+        ret->repacked += cc_layer_limit_merge_packs(push.table, push.packs_max);
+        push.pack_bytes = INT64_MAX;
+        rc = run_pass(&push, archive, err);
+    }
+    if (is_too_large(&push) && !options->as_base)
+        return push_as_v2(&push, archive, ret, err);
     if (rc == 0)
         rc = commit(&push, ret, err);
     if (rc)

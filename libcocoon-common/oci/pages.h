@@ -23,7 +23,8 @@ struct cc_base_tag {
 CC_YIELDS CC_MUST_USE int cc_base_tag_read(const struct cc_registry *registry, const char *repository, const char *tag,
                                            struct cc_base_tag *ret, struct cc_err *err);
 void cc_base_tag_done(struct cc_base_tag *tag);
-/* Writes a base with the layers and annotations of the v3 snapshot `digest` of the same repository. */
+/* Writes a base with the layers and annotations of the v3 snapshot `digest` of the same repository. UNSUPPORTED for
+ * another format. */
 CC_YIELDS CC_MUST_USE int cc_base_tag_write(const struct cc_registry *registry, const char *repository, const char *tag,
                                             const char *digest, struct cc_err *err);
 /* Deletes the manifest of a base whose tag was overwritten, unless another tag needs it. */
@@ -65,8 +66,9 @@ struct cc_pages_push_options {
 };
 /* Uploads what take_base (NULL = none) lacks, writes the manifest, then checks that the registry has every blob of it.
  * The archive is read a second time when too much of the base turns out to be outdated. Does not read the tag back.
- * err->reason is MANIFEST_BLOB_UNKNOWN when a blob is missing: the tag may then be written, and the caller must push
- * again without a base. */
+ * It is also read again to merge packs that exceed the registry's layer limit. If even full packs would, the snapshot
+ * is pushed as v2, and a base fails with LIMIT. err->reason is MANIFEST_BLOB_UNKNOWN when a blob is missing: the tag
+ * may then be written, and the caller must push again without a base. */
 CC_YIELDS CC_MUST_USE int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push_options *options,
                                         const struct cc_archive_source *archive, struct cc_page_table *take_base,
                                         struct cc_snapshot_push_result *ret, struct cc_err *err);

@@ -70,6 +70,8 @@ struct cc_registry_ops {
     /* Makes a blob of repository `from` one of this repository too. A refusal is no error. NULL: always refused. */
     CC_YIELDS int (*mount_blob)(void *ctx, const char *repository, const char *digest, const char *from,
                                 bool *ret_mounted, struct cc_err *err);
+    /* The most layers that a manifest may have, as far as is known now; 0, or NULL: no limit. */
+    CC_NO_YIELD uint32_t (*layer_limit)(void *ctx);
 };
 struct cc_registry {
     const struct cc_registry_ops *ops;

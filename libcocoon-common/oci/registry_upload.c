@@ -10,6 +10,7 @@
 #include "http/url.h"
 #include "oci/blob_probe.h"
 #include "oci/http_registry_internal.h"
+#include "oci/layer_limit.h"
 #include "oci/media_types.h"
 
 int cc_registry_url(struct cc_registry_session *session, const char *kind, const char *reference, const char **ret,
@@ -361,7 +362,16 @@ static CC_YIELDS int put_manifest_once(struct cc_registry_session *session, stru
         what = cc_arena_printf(&session->arena,
                                "%s of %zu bytes (too large: raise SNAPSHOT_CHUNK_SIZE_MIB for fewer layers)", what,
                                fetch->body_bytes);
-    return cc_registry_status_error(response, what, false, ret_temporary, err);
+    struct cc_err refusal = {0};
+    rc = cc_registry_status_error(response, what, false, ret_temporary, &refusal);
+    if (cc_layer_limit_explains(&refusal, fetch->body, fetch->body_bytes)) {
+        session->registry->layer_limit = CC_LAYER_LIMIT_ECR;
+        cc_err_wrap(&refusal, "the registry seems to limit layers, so the next push uses at most %u",
+                    CC_LAYER_LIMIT_ECR);
+    }
+    if (err)
+        *err = refusal;
+    return rc;
 }
 
 int cc_registry_put_manifest(void *ctx, const char *repository, const char *reference, const char *media_type,

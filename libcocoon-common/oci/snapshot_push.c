@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/codec.h"
 #include "oci/blob_outbox.h"
+#include "oci/layer_limit.h"
 #include "oci/media_types.h"
 #include "oci/snapshot.h"
 #include "oci/snapshot_draft.h"
@@ -171,6 +172,9 @@ static CC_YIELDS int plan_file(struct push *push, int64_t size, struct cc_entry_
         if (!cc_spool_has_space(directory, size))
             plan.chunk_bytes = cc_fallback_chunk_bytes(size);
     }
+    if (plan.chunk_bytes > 0)
+        plan.chunk_bytes = cc_layer_limit_chunk_bytes(cc_layer_limit_of(push->draft.registry),
+                                                      push->draft.manifest.layer_count, size, plan.chunk_bytes);
     return cc_entry_plan_make(&plan, size, ret, err);
 }
 

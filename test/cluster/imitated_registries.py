@@ -187,7 +187,8 @@ class DockerHub(TokenRegistry):
 
 class Ecr(Registry):
     """Logins come from GetAuthorizationToken, signed with the keys that STS gives for a web identity. An expired login
-    gives 403, blobs are redirected to an object store, and every DELETE gives 404, as it did before ECR implemented it."""
+    gives 403, blobs are redirected to an object store, and every DELETE gives 404, as it did before ECR implemented it.
+    A manifest of more than 500 layers gives 405."""
     keeps_tombstone, frees_storage = True, False
     REGION, ROLE, WEB_TOKEN = "eu-west-1", "arn:aws:iam::123456789012:role/cocoon", "projected-token"
 
@@ -207,6 +208,11 @@ class Ecr(Registry):
         if request.headers.get("Authorization", "").startswith("Basic ") and not self.is_login(request):
             return error(403, "DENIED")
         return super().refusal(request, repository, action)
+
+    def handle(self, request):
+        if request.command == "PUT" and "/manifests/" in request.path and len(json.loads(request.body)["layers"]) > 500:
+            return self.refusal(request, None, "push") or error(405, "UNSUPPORTED")
+        return super().handle(request)
 
     def assume_role(self, request):
         form = dict(urllib.parse.parse_qsl(request.body.decode()))
@@ -240,7 +246,7 @@ class Ecr(Registry):
     def service(self, request):
         if request.path.startswith("/store/") and "Authorization" not in request.headers:
             self.downloads += 1
-            return self.front.call("GET", request.path.removeprefix("/store"))
+            return self.front.call("GET", request.path.removeprefix("/store"), headers=dict(request.headers))
         handler = {"/sts": self.assume_role, "/ecr": self.get_authorization_token}.get(request.path)
         return handler(request) if handler else Reply(400)
 

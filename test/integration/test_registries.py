@@ -7,6 +7,7 @@ import os
 import pathlib
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api
@@ -16,6 +17,7 @@ from scenario import expect
 
 PATIENCE = int(os.environ.get("PATIENCE", "60"))
 SETS = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
+SNAPSHOTS = SETS.replace("cocoonsets", "cocoonsnapshots")
 PODS = "/api/v1/namespaces/default/pods"
 REGISTRIES = {"harbor": Harbor, "quay": Quay, "ghcr": Ghcr, "hub": DockerHub, "distribution3": Distribution3, "ecr": Ecr}
 NODE_ADDRESS = "10.88.1.1"  # the first node's bridge
@@ -136,6 +138,62 @@ class IncrementalStory(Story):
                {TOMBSTONE if self.registry.keeps_tombstone else None})
 
 
+class LimitsStory(Story):
+    """What depends on time, history and size, on ECR and with chunks of 1 MiB."""
+
+    def __init__(self, cluster, front, name):
+        super().__init__(cluster, front, name)
+        self.name, self.node = f"{name}-limits", cluster.nodes[0]
+        self.sets = [self.name]
+
+    def take_and_delete(self, snapshot):
+        """Returns its status."""
+        path = f"{SNAPSHOTS}/{snapshot}"
+        self.api.must("POST", SNAPSHOTS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSnapshot",
+                                          "metadata": {"name": snapshot}, "spec": {"source": {"kind": "CocoonSet", "name": self.name}}})
+        wait(f"{snapshot} is ready", PATIENCE, lambda: self.api.must("GET", path).get("status", {}).get("readyToUse"))
+        status = self.api.must("GET", path)["status"]
+        self.api.must("DELETE", path)
+        wait(f"{snapshot} is gone", PATIENCE, lambda: not self.api.get(path))
+        return status
+
+    def delay_next_upload(self):
+        """Returns a list that gets the time at which it began."""
+        begun = []
+
+        def handle(request):
+            if request.command == "PATCH" and not begun:
+                begun.append(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+                time.sleep(1.1)  # times have whole seconds
+            return Ecr.handle(self.registry, request)
+        self.registry.handle = handle
+        return begun
+
+    def expect_saved_before(self, snapshot, upload):
+        created = self.take_and_delete(snapshot)["creationTime"]
+        expect(f"creationTime {created} is not after the upload began at {upload[0]}", created <= upload[0], True)
+
+    def memory(self):
+        return self.node.root / "run/cloudhypervisor" / self.node.vms()[self.vms[self.name]]["id"] / "memory-ranges"
+
+    def run(self):
+        self.log_in()
+        first = self.create()
+        self.expect_saved_before("running", self.delay_next_upload())
+        with self.memory().open("ab") as memory:
+            memory.writelines([b"\1" * (1 << 20)] * 501)
+        size, upload = self.memory().stat().st_size, self.delay_next_upload()
+        self.suspend()
+        self.expect_saved_before("suspended", upload)
+        for snapshot in self.node.snapshots():
+            self.node.cocoon("snapshot", "rm", snapshot)
+        self.front.requests.clear()
+        self.api.merge(f"{SETS}/{self.name}", {"spec": {"suspend": False}})
+        expect("boot id and size after the wake", (self.boot_id(self.name), self.memory().stat().st_size), (first[self.name], size))
+        self.delete()
+        expect("tombstones of snapshots that were read", len({path for _, path, _ in self.front.requests if "/manifests/snapshot-" in path}), 1)
+
+
 def configure(cluster, front):
     """Points the daemons at the imitation. They log in to ECR whenever the Docker configuration has no entry."""
     (cluster.dir / "docker").mkdir()
@@ -158,12 +216,14 @@ def main():
         front = Front(cluster, NODE_ADDRESS)
         configure(cluster, front)
         cluster.start_daemons()
-        for story, snapshot_format in ((Story, "auto"), (IncrementalStory, "v3")):
+        chosen = sys.argv[1:] or REGISTRIES
+        for story, snapshot_format, chunk_mib, names in ((Story, "auto", "0", chosen), (IncrementalStory, "v3", "0", chosen),
+                                                         (LimitsStory, "auto", "1", {"ecr"}.intersection(chosen))):
             node = cluster.nodes[0]
             expect("exit status of vk-cocoon", node.vk.stop(), 0)
-            node.vk.env.update(SNAPSHOT_FORMAT=snapshot_format, SNAPSHOT_CACHE_MIB="0")
+            node.vk.env.update(SNAPSHOT_FORMAT=snapshot_format, SNAPSHOT_CACHE_MIB="0", SNAPSHOT_CHUNK_SIZE_MIB=chunk_mib)
             node.vk.start()
-            for name in sys.argv[1:] or REGISTRIES:
+            for name in names:
                 print(name, snapshot_format, flush=True)
                 story(cluster, front, name).run()
                 passed += 1

@@ -338,6 +338,8 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .orphan_policy = is_list_whole ? options->orphan_policy : VK_ORPHAN_ALERT,
         .allows_foreign_clones = !options->checks_snapshot_owner,
         .grants = options->grants,
+        .snapshot_directory = options->snapshot_directory,
+        .copy_limit_bytes = options->local_copies_mib << 20,
     };
     app->provider = vk_provider_new(app->loop, &provider);
     app->kubelet_parts.provider = app->provider;

@@ -273,6 +273,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         {"SNAPSHOT_MEMORY_BUDGET_MIB", 9216, VK_BUDGET_MIB_MAX, true, &options->memory_budget_mib},
         {"SNAPSHOT_PULL_BUDGET_MIB", 2048, VK_BUDGET_MIB_MAX, true, &options->pull_budget_mib},
         {"SNAPSHOT_CACHE_MIB", VK_PACK_CACHE_MIB, VK_BUDGET_MIB_MAX, false, &options->cache_mib},
+        {"VK_LOCAL_COPIES_MIB", 0, INT32_MAX, false, &options->local_copies_mib},
         {"SNAPSHOT_PUSH_CONCURRENCY", VK_PUSHES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pushes_at_once},
         {"SNAPSHOT_PULL_CONCURRENCY", VK_PULLS_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pulls_at_once},
         {"SNAPSHOT_PEER_CONCURRENCY", VK_PEER_RESTORES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true,

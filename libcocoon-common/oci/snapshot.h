@@ -153,6 +153,7 @@ struct cc_snapshot_pull_options {
     /* For v3, which needs a spool: without spool_directory it is $TMPDIR or /tmp. */
     struct cc_pack_cache cache;
     struct cc_pull_counts *counts; /* NULL = none */
+    struct cc_semaphore *share;    /* taken before the gate, and held as long; NULL = none */
 };
 /* Validates the manifest (an index leads to its child for linux/amd64) and every layer before the first output byte,
  * then streams an import archive into sink; its order and bytes are the same whatever the options are. Any digest or

@@ -248,13 +248,19 @@ static CC_YIELDS int pull_gated(struct pull *pull, struct cc_err *err) {
     /* contract/05 9.2: plain v1 needs no gate. */
     if (!gate || (!is_index && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V1) == 0))
         return pull_manifest(pull, manifest, err);
+    struct cc_semaphore *share = pull->options->share;
+    rc = share ? cc_semaphore_acquire(share, 1, err) : 0;
+    if (rc)
+        return cc_err_wrap(err, "wait for the pull gate"), rc;
     rc = cc_semaphore_acquire(gate, 1, err);
     if (rc) {
         cc_err_wrap(err, "wait for the pull gate");
-        return rc;
+    } else {
+        rc = pull_manifest(pull, manifest, err);
+        cc_semaphore_release(gate, 1);
     }
-    rc = pull_manifest(pull, manifest, err);
-    cc_semaphore_release(gate, 1);
+    if (share)
+        cc_semaphore_release(share, 1);
     return rc;
 }
 

@@ -118,6 +118,38 @@ def edited_pod(case):
         neighbour.expect_kept(guests)
 
 
+def local_copies(case):
+    """A copy takes a little more than 2 MiB, so a namespace may keep two."""
+    node, user = case.add_node(COCOON_SIM_MEMORY_MIB="8", VK_LOCAL_COPIES_MIB="5"), User(case.cluster, case.namespace)
+    names = ["unsaved", "old", "new"]
+
+    def set_suspend(name, suspend):
+        user.api.merge(f"{case.sets}/{name}", {"spec": {"suspend": suspend}})
+        case.await_phase("Suspended" if suspend else "Running", name)
+
+    with neighbour_of(case) as neighbour:
+        for name in names:
+            create_set(case, user, name, hibernatePolicy="release")
+        neighbour.start(cocoonset(hibernatePolicy="release"))
+        neighbour.suspend()
+        for name in names:
+            case.await_running(name)
+        guests, unsaved = case.boot_ids(), case.vm_name("unsaved-0")
+        set_suspend("unsaved", True)
+        wait("the pod is released", PATIENCE, lambda: not case.pods("unsaved"))
+        tag = case.cluster.dir / "registry/docker/registry/v2/repositories/cocoon" / unsaved / "_manifests/tags/hibernate"
+        lost = tag.rename(case.cluster.dir / "lost-tag")
+        for name in names[1:]:
+            set_suspend(name, True)
+        wait("a copy is removed", PATIENCE, lambda: not case.pods() and len(node.snapshots()) == 3)
+        expect("copies that had to stay", {unsaved, neighbour.vm_name()} - set(node.snapshots()), set())
+        lost.rename(tag)
+        for name in names:
+            set_suspend(name, False)
+            case.await_running(name)
+        case.expect_kept(guests)
+
+
 def container_pod(case):
     node, user = case.add_node(), User(case.cluster, case.namespace)
     user.api.must("POST", f"{case.core}/pods", {"metadata": {"name": "job"}, "spec": {
@@ -146,6 +178,6 @@ def edited_policies(case):
 if __name__ == "__main__":
     enter_namespace()
     start_machine(MACHINE)
-    sys.exit(run_suite([static_toolbox, edited_pod, container_pod], alone=[static_policies, edited_policies],
+    sys.exit(run_suite([static_toolbox, edited_pod, local_copies, container_pod], alone=[static_policies, edited_policies],
                        prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir)),
                        cluster_class=OpenCluster))

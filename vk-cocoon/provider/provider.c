@@ -23,6 +23,8 @@
 #include "provider/host/address_owner.h"
 #include "provider/host/name_owner.h"
 #include "provider/publish/events.h"
+#include "provider/host/copy_removal.h"
+#include "provider/recovery/copy_limit.h"
 
 #define STATUS_RECHECK_PAUSE_MS 5000
 
@@ -39,6 +41,8 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     own->root_directory = cc_arena_strdup(&provider->arena, cc_text_or(options->root_directory, ""));
     provider->flights = cc_flights_new(loop);
     provider->address_owners = json_object();
+    provider->copies = (struct vk_copies){.owners = json_object(), .full = json_object()};
+    vk_copy_removal_load(provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_metrics_declare(options->metrics, &provider->metrics);
     return provider;
@@ -56,6 +60,9 @@ void vk_provider_free(struct vk_provider *provider) {
     vk_entries_free(provider);
     vk_names_free(provider);
     json_decref(provider->address_owners);
+    json_decref(provider->copies.owners);
+    json_decref(provider->copies.full);
+    free(provider->copies.removing);
     vk_untagged_forget(provider, UINT64_MAX);
     cc_arena_done(&provider->arena);
     free(provider);
@@ -76,6 +83,8 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);
     vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);
     vk_task_start(provider, "snapshot gc", vk_snapshot_gc_loop, provider, NULL);
+    if (provider->options.snapshot_directory)
+        vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }
 
 void vk_provider_quiesce(struct vk_provider *provider) {
@@ -235,7 +244,11 @@ int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, s
 
     if (rc == CC_DENIED)
         return 0; /* nothing of that name is this pod's */
-    return rc != 0 ? rc : delete_pod(provider, accepted, err);
+    if (rc == 0)
+        rc = delete_pod(provider, accepted, err);
+    if (rc == 0)
+        vk_copy_limit_notice(provider, accepted);
+    return rc;
 }
 
 /* --- news from the watch ------------------------------------------------------------------------------------------ */

@@ -42,8 +42,8 @@ static int find_peer(struct vk_snapshots *snapshots, const char *vm_name, struct
     return snapshots->peers.locate(snapshots->peers.ctx, identity.from_node, arena, ret_url, err);
 }
 
-int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *vm_name, struct cc_arena *arena,
-                              struct vk_peer_source *ret, bool *ret_tried, struct cc_err *err) {
+int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name,
+                              struct cc_arena *arena, struct vk_peer_source *ret, bool *ret_tried, struct cc_err *err) {
     struct cc_snapshot_config config;
     const char *node = "", *url = "", *directory;
 
@@ -52,13 +52,13 @@ int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *vm_nam
         return cc_err_set(err, CC_UNSUPPORTED, "snapshots are not fetched from peers");
     int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, &ret->is_incremental, err);
     if (rc == 0)
-        rc = cc_semaphore_acquire(&snapshots->peer_gate, 1, err);
+        rc = vk_gate_enter(&snapshots->peer_gate, namespace, err);
     if (rc != 0)
         return cc_err_wrap(err, "restore %s from a peer", vm_name), rc;
     *ret_tried = true;
     rc = snapshots->peers.fetch(snapshots->peers.ctx, url, vm_name, &config, snapshots->staging_directory, arena,
                                 &directory, err);
-    cc_semaphore_release(&snapshots->peer_gate, 1);
+    vk_gate_leave(&snapshots->peer_gate, namespace);
     if (rc != 0)
         return cc_err_wrap(err, "restore %s from node %s", vm_name, node), rc;
     *ret = (struct vk_peer_source){.directory = directory, .node = node, .record = record_of(&config, vm_name)};

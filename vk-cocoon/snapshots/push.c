@@ -118,24 +118,24 @@ int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_opt
     return rc;
 }
 
-bool vk_snapshots_slot_try(struct vk_snapshots *snapshots) {
-    return cc_semaphore_try_acquire(&snapshots->push_gate, 1);
+bool vk_snapshots_slot_try(struct vk_snapshots *snapshots, const char *namespace) {
+    return vk_gate_try_enter(&snapshots->push_gate, namespace);
 }
 
-int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, struct cc_err *err) {
-    int rc = cc_semaphore_acquire(&snapshots->push_gate, 1, err);
+int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, const char *namespace, struct cc_err *err) {
+    int rc = vk_gate_enter(&snapshots->push_gate, namespace, err);
 
     if (rc != 0)
         cc_ignore(cc_err_wrap(err, "wait for the push gate"), "the code is kept");
     return rc;
 }
 
-void vk_snapshots_slot_release(struct vk_snapshots *snapshots) {
-    cc_semaphore_release(&snapshots->push_gate, 1);
+void vk_snapshots_slot_release(struct vk_snapshots *snapshots, const char *namespace) {
+    vk_gate_leave(&snapshots->push_gate, namespace);
 }
 
 bool vk_snapshots_is_pushing(const struct vk_snapshots *snapshots) {
-    return snapshots->push_gate.free < snapshots->push_slots;
+    return snapshots->push_gate.slots.free < snapshots->push_gate.size;
 }
 
 struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {
@@ -144,12 +144,12 @@ struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapsho
 
 int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag, const char *base_image,
                       const struct cc_push_fence *fence, struct cc_err *err) {
-    int rc = vk_snapshots_slot_acquire(snapshots, err);
+    int rc = vk_snapshots_slot_acquire(snapshots, "", err);
 
     if (rc != 0)
         return cc_err_wrap(err, "push snapshot %s", vm_name), rc;
     rc = vk_snapshots_push_in_slot(snapshots, vm_name, tag, base_image, fence, NULL, err);
-    vk_snapshots_slot_release(snapshots);
+    vk_snapshots_slot_release(snapshots, "");
     return rc;
 }
 

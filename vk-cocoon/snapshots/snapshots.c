@@ -45,11 +45,10 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->cache = (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20};
     if (options->metrics)
         vk_meter_declare_metrics(snapshots, options->metrics);
-    cc_semaphore_init(&snapshots->pull_gate, options->pulls_at_once > 0 ? options->pulls_at_once : VK_PULLS_AT_ONCE);
-    cc_semaphore_init(&snapshots->peer_gate,
-                      options->peer_restores_at_once > 0 ? options->peer_restores_at_once : VK_PEER_RESTORES_AT_ONCE);
-    snapshots->push_slots = options->pushes_at_once > 0 ? options->pushes_at_once : VK_PUSHES_AT_ONCE;
-    cc_semaphore_init(&snapshots->push_gate, snapshots->push_slots);
+    vk_gate_init(&snapshots->pull_gate, options->pulls_at_once > 0 ? options->pulls_at_once : VK_PULLS_AT_ONCE);
+    vk_gate_init(&snapshots->peer_gate,
+                 options->peer_restores_at_once > 0 ? options->peer_restores_at_once : VK_PEER_RESTORES_AT_ONCE);
+    vk_gate_init(&snapshots->push_gate, options->pushes_at_once > 0 ? options->pushes_at_once : VK_PUSHES_AT_ONCE);
     snapshots->pulls = cc_flights_new(loop);
     snapshots->images = cc_flights_new(loop);
     *ret = snapshots;
@@ -92,7 +91,7 @@ int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes
 
 struct vk_pull {
     struct vk_snapshots *snapshots;
-    char *repository, *tag, *local, *flight;
+    char *namespace, *repository, *tag, *local, *flight;
     bool skip_if_local;
     char digest[CC_DIGEST_BYTES]; /* of the manifest that is pulled; "" until it is known */
     struct vk_pull *next;
@@ -103,6 +102,7 @@ static void free_pull(void *arg) {
 
     free(pull->repository);
     free(pull->tag);
+    free(pull->namespace);
     free(pull->local);
     free(pull->flight);
     free(pull);
@@ -131,12 +131,14 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .spool_directory = pull->snapshots->spool_directory,
         .concurrency = pull->snapshots->knobs.concurrency,
         .budget_mib = pull->snapshots->pull_budget_mib,
-        .gate = &pull->snapshots->pull_gate,
+        .gate = &pull->snapshots->pull_gate.slots,
+        .share = vk_gate_share_ref(&pull->snapshots->pull_gate, pull->namespace),
         .ret_digest = pull->digest,
         .cache = pull->snapshots->cache,
         .counts = &meter.counts,
     };
     int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
+    vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);
     rc = vk_import_end(&import, rc, err);
     vk_meter_count(pull->snapshots->moved_bytes, "downloaded", meter.counts.fetched_bytes);
     vk_meter_count(pull->snapshots->moved_bytes, "cached", meter.counts.cached_bytes);
@@ -193,8 +195,8 @@ static int choose_flight(const struct vk_pull *pull, struct cc_arena *arena, con
     return 0;
 }
 
-int vk_snapshots_pull(struct vk_snapshots *snapshots, const char *repository, const char *tag, const char *local,
-                      bool skip_if_local, struct cc_err *err) {
+int vk_snapshots_pull(struct vk_snapshots *snapshots, const char *namespace, const char *repository, const char *tag,
+                      const char *local, bool skip_if_local, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *flight;
 
@@ -204,6 +206,7 @@ int vk_snapshots_pull(struct vk_snapshots *snapshots, const char *repository, co
     struct vk_pull *pull = CC_NEW(struct vk_pull);
     *pull = (struct vk_pull){
         .snapshots = snapshots,
+        .namespace = cc_xstrdup(namespace),
         .repository = cc_xstrdup(repository),
         .tag = cc_xstrdup(tag),
         .local = cc_xstrdup(local),

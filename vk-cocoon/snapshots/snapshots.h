@@ -58,12 +58,13 @@ struct vk_push_target {
 CC_YIELDS CC_MUST_USE int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
                                             const char *base_image, const struct cc_push_fence *fence,
                                             struct cc_err *err);
-/* The same in steps, for a caller that must hold one of the node's push slots before it saves. Slots are given in the
- * order of the requests; acquire fails with CANCELED or TIMEOUT only. annotations: further ones of the manifest; NULL =
+/* The same in steps, for a caller that must hold one of the node's push slots before it saves. Namespaces take turns
+ * (snapshots/gate.h); acquire fails with CANCELED or TIMEOUT only. annotations: further ones of the manifest; NULL =
  * none. */
-bool vk_snapshots_slot_try(struct vk_snapshots *snapshots);
-CC_YIELDS CC_MUST_USE int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, struct cc_err *err);
-void vk_snapshots_slot_release(struct vk_snapshots *snapshots);
+bool vk_snapshots_slot_try(struct vk_snapshots *snapshots, const char *namespace);
+CC_YIELDS CC_MUST_USE int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, const char *namespace,
+                                                    struct cc_err *err);
+void vk_snapshots_slot_release(struct vk_snapshots *snapshots, const char *namespace);
 CC_YIELDS CC_MUST_USE int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name,
                                                     const char *tag, const char *base_image,
                                                     const struct cc_push_fence *fence,
@@ -87,8 +88,9 @@ void vk_snapshots_on_transfer(struct vk_snapshots *snapshots, vk_transfer_report
 /* Pulls repository:tag into the local snapshot `local`. One flight per local name; it is shared by callers for whom the
  * tag names the same. A failed stream leaves no local snapshot behind. skip_if_local: inspect first inside the flight,
  * and share any. */
-CC_YIELDS CC_MUST_USE int vk_snapshots_pull(struct vk_snapshots *snapshots, const char *repository, const char *tag,
-                                            const char *local, bool skip_if_local, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_snapshots_pull(struct vk_snapshots *snapshots, const char *namespace,
+                                            const char *repository, const char *tag, const char *local,
+                                            bool skip_if_local, struct cc_err *err);
 
 /* The hibernated snapshot of the VM from the node that pushed it, checked against the tag: a directory to clone from,
  * with what the registry records of it. *ret_tried: a transfer was begun (it is counted). An error means: pull it
@@ -99,9 +101,9 @@ struct vk_peer_source {
     struct vk_snapshot_record *record; /* the caller's */
     bool is_incremental;
 };
-CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *vm_name,
-                                                    struct cc_arena *arena, struct vk_peer_source *ret, bool *ret_tried,
-                                                    struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace,
+                                                    const char *vm_name, struct cc_arena *arena,
+                                                    struct vk_peer_source *ret, bool *ret_tried, struct cc_err *err);
 CC_YIELDS void vk_snapshots_drop_staged(struct vk_snapshots *snapshots, const char *directory);
 
 /* Makes the image of a `mode: run` pod available and gives the name to boot from (06 2.5, 07 5.5 F): one flight per

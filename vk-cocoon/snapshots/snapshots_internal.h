@@ -4,6 +4,7 @@
 
 #include "snapshots/snapshots.h"
 #include "snapshots/staging.h"
+#include "snapshots/gate.h"
 
 /* Bound of a shared pull, detached from its callers (06 2.7). Of a snapshot: without a byte imported, since a guest
  * that could be pushed must be able to wake however long it takes. */
@@ -21,8 +22,7 @@ struct vk_snapshots {
     struct cc_transfer_knobs knobs;
     int64_t pull_budget_mib;
     struct vk_peer_port peers;
-    struct cc_semaphore push_gate, pull_gate, peer_gate;
-    size_t push_slots; /* of push_gate, free or not */
+    struct vk_gate push_gate, pull_gate, peer_gate;
     struct vk_push_progress progress;
     bool writes_v3;
     enum cc_base_check base_check;

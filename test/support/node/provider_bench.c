@@ -198,7 +198,9 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .node_ip = "10.0.0.1",
                                          .grants = bench->options.grants ? *bench->options.grants : usual_grants,
                                          .snapshot_cpu_class = bench->options.cpu_class,
-                                         .root_directory = bench->spool,
+                                         .root_directory = cc_text_or(bench->options.disk, bench->spool),
+                                         .snapshot_directory = bench->options.disk,
+                                         .copy_limit_bytes = bench->options.copy_limit_bytes,
                                          .orphan_policy = bench->options.orphan_policy,
                                          .allows_foreign_clones = bench->options.allows_foreign_clones,
                                      });
@@ -475,7 +477,7 @@ const char *provider_bench_tag_annotation(struct provider_bench *bench, const ch
 uint64_t provider_bench_tag_memory(struct provider_bench *bench, const char *tag) {
     struct cc_err err = {0};
 
-    ck_assert_msg(vk_snapshots_pull(bench->snapshots, N, tag, "proof", false, &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_pull(bench->snapshots, "ns", N, tag, "proof", false, &err) == 0, "%s", err.msg);
     return fake_host_snapshot_memory(bench->host, "proof");
 }
 

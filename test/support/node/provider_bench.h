@@ -48,6 +48,8 @@ struct provider_bench_options {
     bool has_console; /* of windows guests */
     bool writes_v3;
     const char *cpu_class;
+    const char *disk; /* a directory that stands for the snapshot store; NULL: local copies have no limit */
+    int64_t copy_limit_bytes;
     const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;
     struct vk_peer_port peers; /* zeroed = none */

@@ -178,7 +178,7 @@ static void is_kept_as_latest(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
     ck_assert_ptr_null(fake_kube_get(bench->server, "pods", "ns", "demo-0"));
     ck_assert_ptr_nonnull(cc_memory_registry_tag(bench->store, N, "latest"));
-    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "latest", "proof", false, NULL), 0);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, "ns", N, "latest", "proof", false, NULL), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "proof"), 77);
 }
 

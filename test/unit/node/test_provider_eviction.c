@@ -206,7 +206,7 @@ static void orphaning_set_does_not(struct provider_bench *bench) {
 
 static void forced_delete_leaves_the_tag(struct provider_bench *bench) {
     make(bench);
-    ck_assert(vk_snapshots_slot_try(bench->snapshots));
+    ck_assert(vk_snapshots_slot_try(bench->snapshots, "ns"));
     evict(bench);
     expect_held_running(bench);
     ck_assert_str_eq(fake_host_log(bench->host), "");
@@ -214,7 +214,7 @@ static void forced_delete_leaves_the_tag(struct provider_bench *bench) {
 
     fake_kube_drop(bench->server, "pods", "ns", "demo-0");
     vk_provider_observe_gone(bench->provider, pod);
-    vk_snapshots_slot_release(bench->snapshots);
+    vk_snapshots_slot_release(bench->snapshots, "ns");
     ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
     cc_pod_unref(pod);
     expect_plain_delete(bench);

@@ -96,7 +96,7 @@ static void deleted_beside_a_stray(struct provider_bench *bench) {
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
     ck_assert_str_eq(fake_host_vm_state(bench->host, N), "running");
     ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "latest"));
-    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "hibernate", "pulled", false, NULL), 0);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, "ns", N, "hibernate", "pulled", false, NULL), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "pulled"), 80);
 }
 BENCH_TEST(delete__saves_no_stray_over_the_guest, deleted_beside_a_stray)

@@ -437,7 +437,7 @@ static void vm_found_stopped_after_an_inspect_timeout_is_ready_again(struct prov
 
 static void expect_latest(struct provider_bench *bench) {
     ck_assert(!fake_host_has_vm(bench->host, N));
-    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "latest", "pulled", false, NULL), 0);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, "ns", N, "latest", "pulled", false, NULL), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "pulled"), last_count);
 }
 
@@ -463,7 +463,7 @@ static void delete_leaves_no_older_hibernate_tag(struct provider_bench *bench) {
     cc_memory_registry_put_tag(bench->store, N, "hibernate", "{\"schemaVersion\":2,\"layers\":[]}");
     finish(bench);
     expect_latest(bench);
-    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "hibernate", "tagged", false, NULL), 0);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, "ns", N, "hibernate", "tagged", false, NULL), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "tagged"), last_count);
 }
 
@@ -498,7 +498,7 @@ static void delete_finishes_an_interrupted_hibernate(struct provider_bench *benc
     start_daemon(bench);
     delete_pod(bench);
     ck_assert(!fake_host_has_vm(bench->host, N));
-    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, N, "hibernate", "pulled", false, NULL), 0);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, "ns", N, "hibernate", "pulled", false, NULL), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, "pulled"), last_count);
 }
 

@@ -99,7 +99,7 @@ static void pushes_and_pulls(void *arg) {
     vk_snapshots_free(snapshots);
 
     struct vk_snapshots *there = open_on(other, true);
-    ck_assert_msg(vk_snapshots_pull(there, NAME, "hibernate", NAME "-hibernate-import", false, &err) == 0, "%s",
+    ck_assert_msg(vk_snapshots_pull(there, "ns", NAME, "hibernate", NAME "-hibernate-import", false, &err) == 0, "%s",
                   err.msg);
     ck_assert_uint_eq(fake_host_snapshot_memory(other, NAME "-hibernate-import"), 77);
     ck_assert_str_ne(fake_host_snapshot_id(other, NAME "-hibernate-import"), identity.snapshot_id);
@@ -136,14 +136,14 @@ static void writes_v2(void *arg) {
     vk_snapshots_free(snapshots);
 
     struct vk_snapshots *there = open_on(other, true);
-    ck_assert_msg(vk_snapshots_pull(there, NAME, "hibernate", "local", false, &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_pull(there, "ns", NAME, "hibernate", "local", false, &err) == 0, "%s", err.msg);
     ck_assert_uint_eq(fake_host_snapshot_memory(other, "local"), 77);
     ck_assert_uint_eq(spool_entries(), 0);
     /* A piece that the registry has lost: nothing is left under the name. */
     char digest[CC_DIGEST_BYTES];
     snprintf(digest, sizeof digest, "%.71s", strstr(strstr(manifest, "+zstd"), "sha256:"));
     cc_memory_registry_drop_blob(memory, NAME, digest);
-    ck_assert_int_eq(vk_snapshots_pull(there, NAME, "hibernate", "local", false, &err), CC_PROTOCOL);
+    ck_assert_int_eq(vk_snapshots_pull(there, "ns", NAME, "hibernate", "local", false, &err), CC_PROTOCOL);
     ck_assert(!fake_host_has_snapshot(other, "local"));
     ck_assert_uint_eq(spool_entries(), 0);
     vk_snapshots_free(there);
@@ -381,7 +381,7 @@ static void moves_through_pipes(void *arg) {
     ck_assert_ptr_null(cc_memory_registry_tag(memory, NAME, "hibernate"));
     write_file("code", "0", 1, 0644);
     ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err) == 0, "%s", err.msg);
-    ck_assert_msg(vk_snapshots_pull(snapshots, NAME, "hibernate", "local", false, &err) == 0, "%s", err.msg);
+    ck_assert_msg(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "local", false, &err) == 0, "%s", err.msg);
     snprintf(path, sizeof path, "%s/imported", directory);
     ck_assert_int_eq(cc_file_read(path, &back, NULL), 0);
     write_archive(&back);
@@ -585,11 +585,11 @@ static void pulls_what_is_absent(void *arg) {
     (void)arg;
     start(5);
     /* The copy under the name stays: nothing is known to replace it. */
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", NAME, false, &err), CC_NOT_FOUND);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", NAME, false, &err), CC_NOT_FOUND);
     ck_assert_str_eq(fake_host_log(host), "");
     ck_assert_uint_eq(fake_host_snapshot_memory(host, NAME), 5);
     cc_memory_registry_fail(memory, CC_REGISTRY_GET_MANIFEST, 1, 1, CC_UNAVAILABLE, 503, NULL, false);
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", NAME, false, &err), CC_UNAVAILABLE);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", NAME, false, &err), CC_UNAVAILABLE);
     ck_assert_uint_eq(fake_host_snapshot_memory(host, NAME), 5);
     vk_snapshots_free(snapshots);
 }
@@ -610,7 +610,7 @@ static void breaks_off(void *arg) {
     for (int k = 1; k <= 4; k++) {
         fake_host_log_clear(host);
         cc_memory_registry_fail(memory, CC_REGISTRY_GET_BLOB, k, 1, CC_PROTOCOL, 0, NULL, false);
-        ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), CC_PROTOCOL);
+        ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), CC_PROTOCOL);
         ck_assert(!fake_host_has_snapshot(host, "import"));
         if (fake_host_calls(host, "snapshot import import") == 1)
             ck_assert_str_eq(fake_host_log(host), "snapshot import import\nsnapshot rm import\n");
@@ -618,7 +618,7 @@ static void breaks_off(void *arg) {
             ck_assert_str_eq(fake_host_log(host), "");
     }
     cc_memory_registry_heal(memory);
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), 0);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(host, "import"), 5);
     vk_snapshots_free(snapshots);
 }
@@ -638,10 +638,10 @@ static void is_refused_by_the_importer(void *arg) {
     /* The second kind registers the snapshot and fails all the same. */
     fake_host_fail_nth(host, "snapshot import", 1, (struct fake_fault){.kind = FAKE_FAIL, .message = "exit status 1"});
     fake_host_fail_nth(host, "snapshot import", 2, (struct fake_fault){.kind = FAKE_FAIL_AFTER});
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), CC_IO);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), CC_IO);
     ck_assert_ptr_nonnull(strstr(err.msg, "exit status 1"));
     ck_assert_str_eq(fake_host_log(host), "snapshot import import\nsnapshot rm import\n");
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), CC_IO);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), CC_IO);
     ck_assert(!fake_host_has_snapshot(host, "import"));
     vk_snapshots_free(snapshots);
 }
@@ -659,7 +659,7 @@ struct puller {
 static void pull_one(void *arg) {
     struct puller *puller = arg;
 
-    puller->rc = vk_snapshots_pull(snapshots, NAME, "latest", "golden", puller->skip, NULL);
+    puller->rc = vk_snapshots_pull(snapshots, "ns", NAME, "latest", "golden", puller->skip, NULL);
 }
 
 static void shares(void *arg) {
@@ -693,9 +693,9 @@ static void shares(void *arg) {
 
     /* There now: no traffic at all. */
     cc_memory_registry_forget_calls(memory);
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "latest", "golden", true, &err), 0);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "latest", "golden", true, &err), 0);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_OP_COUNT), 0);
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "latest", "golden", false, &err), 0);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "latest", "golden", false, &err), 0);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot import"), 2);
     vk_snapshots_free(snapshots);
 }
@@ -722,11 +722,11 @@ static void pulls_slowly(void *arg) {
     start(9);
     ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), 0);
     cc_memory_registry_set_hook(memory, wait_before_blob, &minutes);
-    int rc = vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err);
+    int rc = vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err);
     ck_assert_msg(rc == 0, "%s", err.msg);
     ck_assert_uint_eq(fake_host_snapshot_memory(host, "import"), 9);
     minutes = 40;
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), CC_TIMEOUT);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), CC_TIMEOUT);
     vk_snapshots_free(snapshots);
 }
 
@@ -740,7 +740,7 @@ END_TEST
 static void wake_here(void *arg) {
     int *rc = arg;
 
-    *rc = vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, NULL);
+    *rc = vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, NULL);
 }
 
 static void moves_on(void *arg) {
@@ -767,7 +767,7 @@ static void moves_on(void *arg) {
     struct vk_snapshots *there = open_on(other, true);
     fake_host_add_snapshot(other, &(struct fake_snapshot_spec){.name = NAME, .image = "r:1", .nics = 1, .memory = 10});
     ck_assert_int_eq(vk_snapshots_push(there, NAME, "hibernate", "", NULL, &err), 0);
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", "import", false, &err), 0);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, &err), 0);
     ck_assert_uint_eq(fake_host_snapshot_memory(host, "import"), 10);
     ck_assert_uint_eq(fake_host_calls(host, "snapshot import"), 2);
     cc_fiber_join(fiber);
@@ -810,7 +810,7 @@ static void has_no_registry(void *arg) {
     (void)arg;
     snapshots = open_on(host, false);
     ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "", NULL, &err), CC_UNSUPPORTED);
-    ck_assert_int_eq(vk_snapshots_pull(snapshots, NAME, "hibernate", NAME, false, &err), CC_UNSUPPORTED);
+    ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", NAME, false, &err), CC_UNSUPPORTED);
     ck_assert_str_eq(fake_host_log(host), "");
     vk_snapshots_free(snapshots);
 }

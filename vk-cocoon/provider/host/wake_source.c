@@ -6,6 +6,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "provider/host/local_snapshots.h"
+#include "provider/host/copy_removal.h"
 
 /* One clock made both times. What another node has pushed is the guest's latest sleep, whatever the clocks say. */
 bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapshot_identity *tag,
@@ -82,8 +83,8 @@ static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name
     return vk_baseline_remove(provider, vm_name, err);
 }
 
-static int pull(struct vk_provider *provider, const char *vm_name, struct cc_arena *arena, struct vk_wake_source *ret,
-                struct cc_err *err) {
+static int pull(struct vk_provider *provider, const char *namespace, const char *vm_name, struct cc_arena *arena,
+                struct vk_wake_source *ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     const char *import = cc_arena_printf(arena, "%s%s", vm_name, CC_IMPORT_SUFFIX);
     struct cc_mono start = cc_now_mono();
@@ -91,7 +92,7 @@ static int pull(struct vk_provider *provider, const char *vm_name, struct cc_are
 
     if (!vk_registry(provider))
         return cc_err_set(err, CC_NOT_FOUND, "local snapshot %s is absent and no puller configured", vm_name);
-    rc = vk_snapshots_pull(provider->options.snapshots, vm_name, CC_TAG_HIBERNATE, import, false, err);
+    rc = vk_snapshots_pull(provider->options.snapshots, namespace, vm_name, CC_TAG_HIBERNATE, import, false, err);
     vk_count1(provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
     if (rc != 0)
         return cc_err_wrap(err, "pull hibernation snapshot %s", vm_name);
@@ -116,7 +117,8 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
 
     if (vk_runtime_require(&provider->options.runtime, VK_FEATURE_FROM_DIR, NULL) != 0)
         return false;
-    int rc = vk_snapshots_peer_restore(provider->options.snapshots, vm_name, arena, &source, &was_tried, &err);
+    int rc =
+        vk_snapshots_peer_restore(provider->options.snapshots, namespace, vm_name, arena, &source, &was_tried, &err);
 
     *is_incremental = source.is_incremental;
     if (was_tried)
@@ -142,7 +144,7 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
         return 0;
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
-    int rc = pull(provider, vm_name, arena, ret, err);
+    int rc = pull(provider, namespace, vm_name, arena, ret, err);
 
     if (rc == 0 || !is_incremental || cc_fiber_is_canceled())
         return rc;
@@ -161,6 +163,8 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
     int rc;
 
     *ret = (struct vk_wake_source){.snapshot = "", .directory = ""};
+    if (vk_copy_removal_finish(provider, vm_name, err) != 0)
+        return err->code;
     rc = runtime->ops->snapshot_inspect(runtime->ctx, vm_name, &local, err);
     if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "inspect local snapshot %s", vm_name);

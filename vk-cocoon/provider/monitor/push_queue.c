@@ -7,6 +7,7 @@
 #include "provider/publish/lifecycle.h"
 #include "provider/state/inbox.h"
 #include "provider/state/tasks.h"
+#include "base/text.h"
 
 bool vk_push_slot_is_awaited(const struct vk_entry *entry) {
     return entry->slot == VK_SLOT_QUEUED || entry->slot == VK_SLOT_GRANTED;
@@ -16,7 +17,7 @@ void vk_push_slot_release(struct vk_entry *entry) {
     if (entry->slot == VK_SLOT_QUEUED)
         LL_DELETE2(entry->provider->push_queue, entry, next_queued);
     else if (entry->slot != VK_SLOT_NONE)
-        vk_snapshots_slot_release(entry->provider->options.snapshots);
+        vk_snapshots_slot_release(entry->provider->options.snapshots, entry->namespace);
     entry->slot = VK_SLOT_NONE;
 }
 
@@ -34,27 +35,64 @@ int vk_push_slot_wait(struct vk_entry *entry, struct cc_err *err) {
     interrupt_checkpoints(entry->provider);
     if (entry->slot == VK_SLOT_NONE || entry->slot == VK_SLOT_QUEUED) {
         vk_push_slot_release(entry);
-        rc = vk_snapshots_slot_acquire(entry->provider->options.snapshots, err);
+        rc = vk_snapshots_slot_acquire(entry->provider->options.snapshots, entry->namespace, err);
     }
     entry->slot = rc == 0 ? VK_SLOT_HELD : VK_SLOT_NONE;
     return rc;
 }
 
+/* Waits for slots on behalf of the queued pods of one namespace. */
+struct vk_granter {
+    struct vk_granter *next;
+    struct vk_provider *provider;
+    char *namespace;
+};
+
+static struct vk_entry *first_queued(const struct vk_granter *granter) {
+    struct vk_entry *entry = granter->provider->push_queue;
+
+    while (entry && !cc_text_equal(entry->namespace, granter->namespace))
+        entry = entry->next_queued;
+    return entry;
+}
+
 /* A stopping daemon waits for a hibernate that runs, and leaves one that is queued to the next process. */
 static void grant_slots(void *argument) {
-    struct vk_provider *provider = argument;
+    const struct vk_granter *granter = argument;
+    struct vk_provider *provider = granter->provider;
 
-    while (provider->push_queue && vk_snapshots_slot_acquire(provider->options.snapshots, NULL) == 0) {
-        struct vk_entry *first = provider->push_queue;
+    while (first_queued(granter) &&
+           vk_snapshots_slot_acquire(provider->options.snapshots, granter->namespace, NULL) == 0) {
+        struct vk_entry *first = first_queued(granter);
 
         if (!first || provider->is_quiet) {
-            vk_snapshots_slot_release(provider->options.snapshots);
+            vk_snapshots_slot_release(provider->options.snapshots, granter->namespace);
             return;
         }
-        provider->push_queue = first->next_queued;
+        LL_DELETE2(provider->push_queue, first, next_queued);
         first->slot = VK_SLOT_GRANTED;
         vk_inbox_post(first, VK_ON_RETRY);
     }
+}
+
+static void granter_free(void *argument) {
+    struct vk_granter *granter = argument;
+
+    LL_DELETE(granter->provider->granters, granter);
+    free(granter->namespace);
+    free(granter);
+}
+
+static void ensure_granter(struct vk_provider *provider, const char *namespace) {
+    for (const struct vk_granter *granter = provider->granters; granter; granter = granter->next) {
+        if (cc_text_equal(granter->namespace, namespace))
+            return;
+    }
+    struct vk_granter *granter = CC_NEW(struct vk_granter);
+
+    *granter = (struct vk_granter){provider->granters, provider, cc_xstrdup(namespace)};
+    provider->granters = granter;
+    vk_task_start(provider, "push queue", grant_slots, granter, granter_free);
 }
 
 bool vk_push_slot_take_or_queue(struct vk_entry *entry) {
@@ -64,14 +102,14 @@ bool vk_push_slot_take_or_queue(struct vk_entry *entry) {
     /* No caller waits for the hibernate of an evicted pod, so only the slots keep a drain from saving all at once. */
     if ((!vk_registry(provider) && !entry->is_evicted) || entry->slot == VK_SLOT_QUEUED)
         return entry->slot != VK_SLOT_QUEUED;
-    if (entry->slot != VK_SLOT_NONE || (!provider->push_queue && vk_snapshots_slot_try(provider->options.snapshots))) {
+    if (entry->slot != VK_SLOT_NONE ||
+        (!provider->push_queue && vk_snapshots_slot_try(provider->options.snapshots, entry->namespace))) {
         entry->slot = VK_SLOT_HELD;
         return true;
     }
     entry->slot = VK_SLOT_QUEUED;
     LL_APPEND2(provider->push_queue, entry, next_queued);
-    if (!vk_task_is_running(provider, grant_slots))
-        vk_task_start(provider, "push queue", grant_slots, provider, NULL);
+    ensure_granter(provider, entry->namespace);
     return false;
 }
 

@@ -1,5 +1,5 @@
 /* The node's queue for push slots. A guest is stopped only when its push can begin (decision 82), so it waits here
- * running, and its worker is free meanwhile. entry->slot says where a pod stands. */
+ * running, and its worker is free meanwhile. Namespaces take turns. entry->slot says where a pod stands. */
 #ifndef VK_PROVIDER_MONITOR_PUSH_QUEUE_H
 #define VK_PROVIDER_MONITOR_PUSH_QUEUE_H
 

@@ -123,6 +123,27 @@ static struct vk_entry *first_in_line(const struct vk_provider *provider, bool o
     return first;
 }
 
+/* The pods that wait in the namespace of `served` move to the end of the line, in their order. */
+static void end_turn(const struct vk_entry *served) {
+    const struct cc_mono end = {cc_now_mono().ns - HASH_COUNT(served->provider->entries)};
+
+    for (int64_t place = 0;; place++) {
+        struct vk_capture *first = NULL;
+
+        for (struct vk_entry *entry = served->provider->entries; entry; entry = entry->hh.next) {
+            struct vk_capture *other = &entry->capture;
+
+            if (other->waiting_since.ns != 0 && other->is_checkpoint == served->capture.is_checkpoint &&
+                cc_text_equal(entry->namespace, served->namespace) &&
+                cc_mono_is_before(other->waiting_since, first ? first->waiting_since : end))
+                first = other;
+        }
+        if (!first)
+            return;
+        first->waiting_since.ns = end.ns + place;
+    }
+}
+
 static bool gives_way(const struct vk_op *op) {
     return op->entry->capture.is_checkpoint &&
            (op->provider->push_queue || vk_snapshots_is_pushing(op->provider->options.snapshots));
@@ -312,6 +333,7 @@ static void run(struct vk_op *op, const char *tag) {
     state->tag = NULL;
     if (is_new)
         vk_count2(op->provider->metrics.captures, state->is_checkpoint ? "checkpoint" : "snapshot", result);
+    end_turn(op->entry);
     struct vk_entry *next = first_in_line(op->provider, state->is_checkpoint);
 
     if (next)

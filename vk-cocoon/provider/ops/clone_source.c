@@ -112,12 +112,12 @@ static int check_template(struct vk_op *op, const struct vk_snapshot_record *rec
 
 /* --- the whole ---------------------------------------------------------------------------------------------------- */
 
-static int pull(struct vk_provider *provider, const struct source *source, struct vk_snapshot_record **ret,
-                struct cc_err *err) {
+static int pull(struct vk_op *op, const struct source *source, struct vk_snapshot_record **ret, struct cc_err *err) {
+    struct vk_provider *provider = op->provider;
     const struct vk_runtime *runtime = &provider->options.runtime;
     struct cc_mono start = cc_now_mono();
-    int rc =
-        vk_snapshots_pull(provider->options.snapshots, source->repository, source->reference, source->local, true, err);
+    int rc = vk_snapshots_pull(provider->options.snapshots, op->entry->namespace, source->repository, source->reference,
+                               source->local, true, err);
 
     if (rc != 0)
         return rc;
@@ -135,7 +135,7 @@ static int pull_by_digest(struct vk_op *op, struct source *source, struct vk_sna
     source->local =
         cc_arena_printf(&op->arena, VK_PULLED_PREFIX "%.*s", VK_PULLED_DIGITS, strchr(source->digest, ':') + 1);
     vk_text_replace(&op->entry->pulled_source, source->local);
-    return pull(op->provider, source, record, err);
+    return pull(op, source, record, err);
 }
 
 /* *record: the host's snapshot if the pod may use it, else NULL. */
@@ -158,7 +158,7 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
         return refuse(op, err);
     if (!vk_registry(op->provider))
         return 0;
-    int rc = pull(op->provider, source, record, err);
+    int rc = pull(op, source, record, err);
 
     return rc != 0 ? rc : check_template(op, *record, source, err);
 }

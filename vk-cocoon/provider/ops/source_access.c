@@ -29,6 +29,11 @@ int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, 
                           "annotation " CC_KEY_CLONE_FROM_DIR ": %.200s is not allowed for namespace %s; an "
                           "administrator can list it in VK_ALLOWED_DIRECTORIES",
                           directory, namespace);
+    if (path != VK_PATH_RESTORE && json_object_get(op->provider->copies.full, namespace))
+        return cc_err_set(err, CC_LIMIT,
+                          "namespace %s has too many local snapshots on node %s that no registry is known to have; "
+                          "resume those guests, or ask an administrator to remove them or raise VK_LOCAL_COPIES_MIB",
+                          namespace, op->provider->options.node_name);
     /* The registry's response would tell whether that guest exists. */
     if (path == VK_PATH_RUN && vk_name_is_hashed(vk_name_of_snapshot(op->spec.image, &op->arena)))
         return cc_err_set(err, CC_DENIED, "image %.200s names a guest's snapshot; use mode=clone instead of mode=run",

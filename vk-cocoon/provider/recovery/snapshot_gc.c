@@ -33,7 +33,7 @@ static void collect_used(struct vk_provider *provider, struct cc_arena *arena, s
     HASH_ITER (hh, provider->entries, entry, next_entry) {
         const char *repository, *tag, *image = vk_entry_annotation(entry, CC_KEY_IMAGE);
 
-        if (!entry->pod)
+        if (!entry->pod || !cc_pod_is_managed(entry->pod))
             continue;
         cc_strlist_add_unique(ret, arena, vk_entry_annotation(entry, CC_KEY_VM_NAME));
         if (entry->pulled_source)
@@ -47,7 +47,7 @@ static void collect_used(struct vk_provider *provider, struct cc_arena *arena, s
         cc_strlist_add_unique(ret, arena, named->name);
 }
 
-static bool is_used(struct vk_provider *provider, const char *base) {
+bool vk_snapshot_is_used(struct vk_provider *provider, const char *base) {
     struct cc_arena arena = {0};
     struct cc_strlist used = {0};
     bool found;
@@ -180,12 +180,12 @@ static void remove_stale(struct vk_provider *provider, const char *base) {
                     CC_KV("error", err.msg));
 }
 
-static void judge(struct vk_provider *provider, const char *id, const char *name, int64_t created_unix_s) {
+void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char *name, int64_t created_unix_s) {
     char *base cc_cleanup(cc_free_p) = cc_xstrdup(name);
     bool is_import = cc_text_ends_with(name, CC_IMPORT_SUFFIX);
 
     if (cc_text_starts_with(name, OWN_PREFIX) && cc_text_ends_with(name, CC_CAPTURE_SUFFIX) &&
-        !is_used(provider, name)) {
+        !vk_snapshot_is_used(provider, name)) {
         base[strlen(name) - strlen(CC_CAPTURE_SUFFIX)] = '\0';
         const struct vk_entry *entry = vk_entry_of_vm(provider, NULL, base);
 
@@ -195,14 +195,14 @@ static void judge(struct vk_provider *provider, const char *id, const char *name
     }
     if (is_import)
         base[strlen(name) - strlen(CC_IMPORT_SUFFIX)] = '\0';
-    if (!cc_text_starts_with(base, OWN_PREFIX) || is_used(provider, base))
+    if (!cc_text_starts_with(base, OWN_PREFIX) || vk_snapshot_is_used(provider, base))
         return;
     if (is_import || vk_name_is_pulled(base) || strchr(base, ':')) {
         remove_one(provider, name);
         return;
     }
     /* The look-up took time: a pod may have come meanwhile. */
-    if (is_superfluous(provider, base, id, created_unix_s) && !is_used(provider, base))
+    if (is_superfluous(provider, base, id, created_unix_s) && !vk_snapshot_is_used(provider, base))
         remove_stale(provider, base);
 }
 
@@ -218,7 +218,7 @@ void vk_snapshot_gc_once(struct vk_provider *provider) {
         return;
     }
     for (size_t i = 0; i < list.count && !cc_fiber_is_canceled(); i++)
-        judge(provider, list.items[i].id, list.items[i].name, list.items[i].created_unix_s);
+        vk_snapshot_gc_one(provider, list.items[i].id, list.items[i].name, list.items[i].created_unix_s);
     vk_snapshot_list_done(&list);
     vk_untagged_forget(provider, pass);
 }

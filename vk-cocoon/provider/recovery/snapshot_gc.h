@@ -7,6 +7,10 @@
 #define VK_SNAPSHOT_GC_PASS_MS 600000
 
 CC_YIELDS void vk_snapshot_gc_once(struct vk_provider *provider);
+CC_YIELDS void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char *name,
+                                  int64_t created_unix_s);
+/* A tracked pod has that VM name or clones it, or a VM of this host has it. */
+bool vk_snapshot_is_used(struct vk_provider *provider, const char *base);
 /* Until cancelled. */
 CC_YIELDS void vk_snapshot_gc_loop(void *provider);
 /* Forgets the snapshots that no pass from this one on has found without a tag. */

@@ -9,6 +9,14 @@
 
 #define VK_PARALLEL 8 /* pods that one pass over all of them handles at once */
 
+/* Local copies without a pod (recovery/copy_limit.h). */
+struct vk_copies {
+    json_t *owners; /* namespaces, by VM name */
+    json_t *full;   /* its keys are the namespaces that get no new guests */
+    char *removing; /* host/copy_removal.c */
+    struct cc_event is_due;
+};
+
 struct vk_provider {
     struct cc_loop *loop;
     struct vk_provider_options options; /* strings in the arena */
@@ -21,8 +29,10 @@ struct vk_provider {
     CC_YIELDS void (*run_worker)(void *entry); /* a pointer, because the layers that post events lie below it */
     struct cc_semaphore refreshes;             /* publish/refresh.c */
     struct vk_entry *push_queue;               /* monitor/push_queue.c */
+    struct vk_granter *granters;               /* likewise */
     struct vk_untagged *untagged;              /* recovery/snapshot_gc.c */
     json_t *address_owners;                    /* host/address_owner.c */
+    struct vk_copies copies;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */

@@ -45,6 +45,8 @@ struct vk_provider_options {
     const char *node_name, *node_ip;
     const char *snapshot_cpu_class; /* "" = unclassified */
     const char *root_directory;     /* COCOON_ROOT_DIR */
+    const char *snapshot_directory; /* borrowed; has a directory for each snapshot id. NULL: copies have no limit */
+    int64_t copy_limit_bytes;       /* for each namespace; 0 = a tenth of that file system */
     struct vk_grants grants;
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */

@@ -335,7 +335,7 @@ CC_YIELDS static void never_quiet(struct sim_world *world) {
 
 CC_YIELDS static void single_pod_left_its_vm(struct sim_world *world) {
     one_main(world);
-    fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = "vk-ns-single-be2c11", .nics = 1});
+    fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = "vk-ns-single-5e622b", .nics = 1});
     sim_await_rest(world, 60000);
 }
 

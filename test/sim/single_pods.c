@@ -26,12 +26,12 @@ static const struct single singles[] = {
                     "'vm.cocoonstack.io/ip':'" SIM_STATIC_IP "','cocoonset.cocoonstack.io/os':'windows'",
      .is_elsewhere = true},
     {.name = "single",
-     .vm_name = "vk-ns-single-be2c11",
+     .vm_name = "vk-ns-single-5e622b",
      .annotations = "'cocoonset.cocoonstack.io/managed':'true','cocoonset.cocoonstack.io/mode':'run',"
                     "'cocoonset.cocoonstack.io/os':'linux','vm.cocoonstack.io/backend':'cloud-hypervisor',"
                     "'cocoonset.cocoonstack.io/image':'r/y:1','" CC_KEY_PROBE_PORT "':'2222'"},
     {.name = "mismatch",
-     .vm_name = "vk-ns-mismatch-07d4e8",
+     .vm_name = "vk-ns-mismatch-9fbd25",
      .annotations = "'cocoonset.cocoonstack.io/managed':'true','cocoonset.cocoonstack.io/mode':'clone',"
                     "'cocoonset.cocoonstack.io/os':'linux','vm.cocoonstack.io/backend':'firecracker',"
                     "'cocoonset.cocoonstack.io/image':'r/base:1'",

@@ -85,15 +85,18 @@ START_TEST(access__names) {
 END_TEST
 
 START_TEST(access__dotted_and_long_names) {
-    static const char *const pods[] = {"demo.v1-0", "sb-3f2b8c1e-7a4d-4e5f-9b6a-0c1d2e3f4a5b-0"};
+    static const char *const pods[] = {"demo.v1-0", "sb-3f2b8c1e-7a4d-4e5f-9b6a-0c1d2e3f4a5b-0",
+                                       "shortened-team-3f2b8c1e-7a4d-4e5f-9b6a-0c1d2e3f-0"};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *vm_name = cc_vm_name("team-a", pods[_i], &arena);
     struct cc_object *own = pod_of("team-a", pods[_i], vm_name, NEW);
     struct cc_object *other = pod_of("team", vm_name + strlen("vk-team-"), vm_name, NEW);
+    const struct vk_grants all = {.vm_names = "*"};
 
+    ck_assert(cc_vm_name_is_shortened(vm_name) == (_i == 2) && cc_text_starts_with(vm_name, "vk-team-"));
     ck_assert_int_eq(vk_access_to_own_name(&(struct vk_grants){0}, cc_pod_of(own)), YES);
-    ck_assert_int_eq(vk_access_to_own_name(&(struct vk_grants){0}, cc_pod_of(other)), NO);
-    ck_assert_int_eq(vk_access_to_source(&(struct vk_grants){0}, cc_pod_of(other), vm_name), NO);
+    ck_assert_int_eq(vk_access_to_own_name(&all, cc_pod_of(other)), NO);
+    ck_assert_int_eq(vk_access_to_source(&all, cc_pod_of(other), vm_name), NO);
     ck_assert_pstr_eq(vk_name_namespace(cc_vm_name("team-a", pods[0], &arena), &arena), "team-a");
     cc_object_unref(own);
     cc_object_unref(other);
@@ -162,7 +165,7 @@ int main(void) {
     TCase *tcase = tcase_create("access");
 
     tcase_add_loop_test(tcase, access__names, 0, CC_ARRAY_LENGTH(names));
-    tcase_add_loop_test(tcase, access__dotted_and_long_names, 0, 2);
+    tcase_add_loop_test(tcase, access__dotted_and_long_names, 0, 3);
     tcase_add_loop_test(tcase, access__lists, 0, CC_ARRAY_LENGTH(values));
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);

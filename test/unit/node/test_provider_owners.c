@@ -7,6 +7,8 @@
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
 #include "support/node/provider_bench.h"
+#include "meta/vm_name.h"
+#include "runtime/snapshot_names.h"
 
 #define CLUSTER "," CC_KEY_CLUSTER "=here"
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
@@ -182,6 +184,17 @@ static void local_copy_needs_consent(struct provider_bench *bench) {
     }
 }
 
+static void shortened_names_need_consent(struct provider_bench *bench) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *name = cc_vm_name("preview-checkout-service", "sb-3f2b8c1e-7a4d-4e5f-9b6a-0c1d2e3f4a5b-0", &arena);
+    const char *const snapshots[] = {name, vk_snapshot_name_to_cli(cc_arena_printf(&arena, "fork-%s", name), &arena)};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(snapshots); i++) {
+        fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = snapshots[i], .nics = 1});
+        ck_assert_int_eq(try_clone(bench, "ns", snapshots[i]), CC_DENIED);
+    }
+}
+
 static void check_can_be_turned_off(struct provider_bench *bench) {
     push_theirs(bench, "hibernate", NULL);
     ck_assert_int_eq(try_clone(bench, "ns", THEIRS ":hibernate"), 0);
@@ -212,6 +225,8 @@ static const struct {
     {.body = clone_needs_consent},
     {.body = local_copy_needs_consent},
     {local_copy_needs_consent, {.no_registry = true}},
+    {.body = shortened_names_need_consent},
+    {shortened_names_need_consent, {.no_registry = true}},
     {check_can_be_turned_off, {.allows_foreign_clones = true}},
     {.body = ownerless_snapshots_go_by_their_names},
 };

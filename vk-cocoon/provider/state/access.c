@@ -6,6 +6,7 @@
 #include "network/ip_address.h"
 #include "provider/state/binding.h"
 #include "provider/state/pods.h"
+#include "runtime/snapshot_names.h"
 
 #define HEX_DIGITS "0123456789abcdef"
 #define ID_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
@@ -20,6 +21,8 @@ static bool consists_of(const char *text, const char *characters, size_t least) 
 }
 
 bool vk_name_is_hashed(const char *name) {
+    if (cc_vm_name_is_shortened(name))
+        return true;
     return cc_text_starts_with(name, VK_VM_PREFIX) && consists_of(strrchr(name, '-') + 1, HEX_DIGITS, HASH_DIGITS_MIN);
 }
 
@@ -34,7 +37,8 @@ bool vk_name_may_be_id(const char *name) {
 }
 
 const char *vk_name_of_snapshot(const char *snapshot, struct cc_arena *arena) {
-    const char *start = snapshot + (cc_text_starts_with(snapshot, CC_FORK_PREFIX) ? strlen(CC_FORK_PREFIX) : 0);
+    const char *whole = vk_snapshot_name_from_cli(snapshot, arena);
+    const char *start = whole + (cc_text_starts_with(whole, CC_FORK_PREFIX) ? strlen(CC_FORK_PREFIX) : 0);
     char *name = cc_arena_strndup(arena, start, strcspn(start, ":"));
 
     if (cc_text_ends_with(name, CC_IMPORT_SUFFIX))
@@ -79,7 +83,7 @@ static bool is_reserved(const char *name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
     return vk_name_is_hashed(vk_name_of_snapshot(name, &arena)) || vk_name_may_be_id(name) || strpbrk(name, ":/") ||
-           cc_text_starts_with(name, CC_FORK_PREFIX);
+           cc_text_starts_with(name, CC_FORK_PREFIX) || vk_snapshot_name_from_cli(name, &arena) != name;
 }
 
 /* --- the administrator's lists ------------------------------------------------------------------------------------ */

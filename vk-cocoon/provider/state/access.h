@@ -28,7 +28,8 @@ bool vk_access_grants_network(const struct vk_grants *grants, const char *namesp
 /* False also for a malformed address, and for one that is special on every host, such as loopback or link-local. */
 bool vk_access_grants_address(const struct vk_grants *grants, const char *namespace, const char *ip);
 
-/* The VM name in the name of a local copy, a fork baseline, an import or a capture. In the arena. */
+/* The VM name in the name of a local copy, a fork baseline, an import or a capture, also as the CLI stores it. In the
+ * arena. */
 const char *vk_name_of_snapshot(const char *snapshot, struct cc_arena *arena);
 /* Other names are those of templates and of VMs that an administrator made. */
 bool vk_name_is_of_guest(const struct vk_grants *grants, const char *vm_name);

@@ -332,8 +332,11 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
     for (size_t i = 0; i < pass->pods.count && !is_on && rc == 0; i++)
         rc = mark(pass, &pass->pods.items[i], false, err);
     show_deadline(pass, deadline_s);
-    for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
-        rc = prune(pass, snapshot_at(pass, i), err);
+    /* Also after a refused create: a full quota has no space for the next checkpoint until old ones have gone. */
+    int prune_rc = rc == CC_DENIED ? 0 : rc;
+    for (size_t i = 0; i < pass->snapshots.count && prune_rc == 0; i++)
+        prune_rc = prune(pass, snapshot_at(pass, i), rc == 0 ? err : &(struct cc_err){0});
+    rc = rc != 0 ? rc : prune_rc;
     if (rc == 0 || rc == CC_CANCELED)
         return rc;
     if (rc != CC_CONFLICT)

@@ -308,6 +308,9 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
     int rc = ensure_finalizer(pass, &ends, ret, err);
     if (rc != 0 || ends)
         return rc;
+    rc = op_skip_inherited_restore(pass, err);
+    if (rc != 0)
+        return rc;
     rc = op_adopt_orphans(pass, &ends, err);
     if (rc != 0 || ends) {
         ret->requeue_after_ms = rc == 0 ? OP_REQUEUE_WRITE_MS : 0;

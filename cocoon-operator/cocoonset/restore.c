@@ -12,6 +12,7 @@
 #include "pods/live.h"
 
 #define MESSAGE_BYTES_MAX 1024
+#define REASON_CANCELLED "Cancelled"
 
 /* --- the status --------------------------------------------------------------------------------------------------- */
 
@@ -34,12 +35,14 @@ static const char *key_of(struct op_pass *pass, struct cc_restore_request reques
     return cc_arena_printf(&pass->arena, "%s/%s", request.snapshot_name, request.request_id);
 }
 
-/* A phase of which the tags may be half written is finished, whatever the spec says by now. */
+/* A phase of which the tags may be half written is finished, whatever the spec says by now. A request that was
+ * cancelled can be made again. */
 static struct progress progress_of(struct op_pass *pass, const char *field, const struct cc_restore_status *stored,
                                    struct cc_restore_request request) {
     struct progress progress = {field, *stored, true};
     if (!cc_text_equal(stored->phase, CC_RESTORE_REPLACING) &&
-        !cc_text_equal(key_of(pass, stored->request), key_of(pass, request)))
+        (cc_text_equal(stored->reason, REASON_CANCELLED) ||
+         !cc_text_equal(key_of(pass, stored->request), key_of(pass, request))))
         progress = (struct progress){field, {.request = request, .done = stored->done}, false};
     return progress;
 }
@@ -57,17 +60,23 @@ CC_YIELDS static int advance(struct op_pass *pass, struct progress *progress, co
     int rc = op_pass_write_field(pass, progress->field, cc_restore_status_encode(status), err);
     if (rc == 0 && is_in(progress, CC_RESTORE_COMPLETED))
         op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_RESTORED, "%s", message);
+    if (rc == 0 && is_in(progress, CC_RESTORE_SKIPPED))
+        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_RESTORE_SKIPPED, "%s", message);
     if (rc == 0 && (is_in(progress, CC_RESTORE_PENDING) || is_in(progress, CC_RESTORE_FAILED)))
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESTORE_REFUSED, "%s", message);
     return rc;
 }
 
 /* The request is gone from the spec before it has changed anything. */
-CC_YIELDS static int abandon(struct op_pass *pass, const struct progress *progress,
-                             const struct cc_restore_status *stored, struct cc_err *err) {
-    if (!cc_text_equal(stored->phase, CC_RESTORE_PENDING) && !cc_text_equal(stored->phase, CC_RESTORE_HIBERNATING))
-        return 0;
-    return op_pass_write_field(pass, progress->field, cc_restore_status_encode(&progress->status), err);
+CC_YIELDS static int cancel(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    const char *message = cc_arena_printf(
+        &pass->arena,
+        "the rollback to CocoonSnapshot %s was cancelled by an edit of spec.restore; no guest was replaced",
+        progress->status.request.snapshot_name);
+    int rc = advance(pass, progress, CC_RESTORE_SKIPPED, REASON_CANCELLED, message, err);
+    if (rc == 0)
+        op_pass_recheck_after(pass, 0); /* for a request that has taken its place */
+    return rc;
 }
 
 /* --- spec.fromSnapshot -------------------------------------------------------------------------------------------- */
@@ -236,6 +245,22 @@ static bool has_copies(struct op_pass *pass, const char *name, const struct work
     return true;
 }
 
+/* A quota or a policy that refuses the snapshot ends the rollback, so that the guests run. */
+CC_YIELDS static int create_replaced(struct op_pass *pass, struct progress *progress,
+                                     const struct op_snapshot_plan *plan, struct cc_err *err) {
+    int rc = op_snapshots_create(pass, plan, err);
+    if (rc == 0 || (err->status != 403 && rc != CC_INVALID) || is_in(progress, CC_RESTORE_REPLACING))
+        return rc;
+    const char *message = cc_arena_printf(&pass->arena,
+                                          "the present state cannot be kept, so nothing was replaced; correct the "
+                                          "cause and change spec.restore.requestID: %s",
+                                          err->msg);
+    /* A full quota also refuses a second create of the snapshot that has filled it. */
+    bool exists = false;
+    rc = plan->is_dry_run ? 0 : op_snapshots_exists(pass, plan->name, &exists, err);
+    return rc != 0 || exists ? rc : advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept", message, err);
+}
+
 /* *ret_is_kept: status->replaced names a snapshot that has every tag which is still to be overwritten. */
 CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, const struct work *work,
                               bool *ret_is_kept, struct cc_err *err) {
@@ -246,7 +271,7 @@ CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, c
     plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
     if (!kept)
-        return op_snapshots_create(pass, &plan, err);
+        return create_replaced(pass, progress, &plan, err);
     if (!cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta))
         return 0;
     *ret_is_kept = has_copies(pass, plan.name, work);
@@ -325,6 +350,18 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
     return 0;
 }
 
+CC_YIELDS static int begin(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
+                           struct cc_err *err) {
+    struct op_snapshot_plan trial = {
+        .kind = CC_KIND_REPLACED, .members = seeds->items[0].member, .count = 1, .is_dry_run = true};
+    trial.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &trial);
+    int rc = pass->guests.count > 0 ? create_replaced(pass, progress, &trial, err) : 0;
+    if (rc != 0 || is_over(progress))
+        return rc;
+    return advance(pass, progress, CC_RESTORE_HIBERNATING, "Hibernating",
+                   "the set is hibernated, so that its present state can be kept", err);
+}
+
 CC_YIELDS static int roll_back(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
     struct op_seeds seeds cc_cleanup(op_seeds_done) = {0};
     bool has_begun = is_in(progress, CC_RESTORE_REPLACING);
@@ -338,17 +375,21 @@ CC_YIELDS static int roll_back(struct op_pass *pass, struct progress *progress, 
                        describe_kept(pass, progress, seeds.message), err);
     op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     if (!is_held)
-        return advance(pass, progress, CC_RESTORE_HIBERNATING, "Hibernating",
-                       "the set is hibernated, so that its present state can be kept", err);
+        return begin(pass, progress, &seeds, err);
     return replace(pass, progress, &seeds, err);
+}
+
+static bool has_no_status(const struct cc_cocoonset *set) {
+    return cc_text_is_empty(set->status.phase) && cc_text_is_empty(set->restore_status.phase);
 }
 
 /* A request that a set is created with was carried out by the set that this one is a backup of. */
 static const char *why_skipped(struct op_pass *pass, const struct progress *progress) {
     if (cc_strlist_has(&progress->status.done, key_of(pass, progress->status.request)))
         return "this request was carried out before; to repeat it, change spec.restore.requestID";
-    return pass->generation == 1 ? "the set was created with this request, which applies to an existing set only"
-                                 : NULL;
+    return pass->generation == 1 || has_no_status(pass->set)
+               ? "the set was created with this request, which applies to an existing set only"
+               : NULL;
 }
 
 int op_step_restore(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
@@ -359,8 +400,13 @@ int op_step_restore(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
     struct progress progress = progress_of(pass, "restore", stored, pass->set->restore);
     const char *skipped = progress.is_stored ? NULL : why_skipped(pass, &progress);
     int rc = 0;
-    if (!*progress.status.request.snapshot_name) {
-        rc = abandon(pass, &progress, stored, err);
+    bool is_cancelled = !progress.is_stored && (cc_text_equal(stored->phase, CC_RESTORE_PENDING) ||
+                                                cc_text_equal(stored->phase, CC_RESTORE_HIBERNATING));
+    if (is_cancelled) {
+        progress.status = *stored;
+        rc = cancel(pass, &progress, err);
+    } else if (!*progress.status.request.snapshot_name) {
+        return 0;
     } else if (skipped) {
         remember(pass, &progress.status);
         rc = advance(pass, &progress, CC_RESTORE_SKIPPED, "NothingToDo", skipped, err);
@@ -369,4 +415,9 @@ int op_step_restore(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
     }
     *ret_ends = op_pass_is_overtaken(pass);
     return rc == 0 ? 0 : cc_err_wrap(err, "roll back to CocoonSnapshot %s", progress.status.request.snapshot_name);
+}
+
+int op_skip_inherited_restore(struct op_pass *pass, struct cc_err *err) {
+    bool ends = false;
+    return has_no_status(pass->set) ? op_step_restore(pass, &ends, err) : 0;
 }

@@ -80,6 +80,16 @@ int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "list the checkpoints");
 }
 
+int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struct cc_err *err) {
+    struct cc_object_list found cc_cleanup(cc_object_list_done) = {0};
+    struct cc_kube_selection selection = {.resource = &cc_cocoonsnapshot_resource,
+                                          .namespace = op_pass_namespace(pass),
+                                          .field_selector = cc_arena_printf(&pass->arena, "metadata.name=%s", name)};
+    int rc = cc_kube_list(pass->controller->options.kube, &selection, add_item, NULL, &found, NULL, err);
+    *ret = found.count > 0;
+    return rc;
+}
+
 const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name) {
     const struct cc_cache *cache = pass->controller->options.snapshots;
     return cache ? cc_cocoonsnapshot_of(cc_cache_get(cache, op_pass_namespace(pass), name)) : NULL;
@@ -111,7 +121,8 @@ int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *pla
     struct cc_kube_ref ref = {resource, op_pass_namespace(pass), plan->name, NULL};
     if (plan->ttl_s > 0)
         cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", plan->ttl_s);
-    int rc = cc_kube_create(pass->controller->options.kube, &ref, object, NULL, err);
+    int rc = plan->is_dry_run ? cc_kube_create_dry_run(pass->controller->options.kube, &ref, object, err)
+                              : cc_kube_create(pass->controller->options.kube, &ref, object, NULL, err);
     return rc == CC_EXISTS ? 0 : rc;
 }
 

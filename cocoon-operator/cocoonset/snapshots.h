@@ -13,6 +13,8 @@ bool op_snapshots_are_on(const struct op_pass *pass);
 void op_snapshots_list(struct op_pass *pass);
 /* Replaces pass->snapshots with the set's checkpoints as the API server has them now. */
 CC_YIELDS CC_MUST_USE int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err);
+/* Asks the API server. */
+CC_YIELDS CC_MUST_USE int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struct cc_err *err);
 /* A reference from the cache; NULL when absent. */
 const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name);
 void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot);
@@ -25,6 +27,7 @@ struct op_snapshot_plan {
     int32_t ttl_s; /* 0 = none */
     /* Of a checkpoint: CC_KEY_SUPERSEDES, CC_KEY_CHECKPOINT_GUEST and CC_KEY_NODE_EPOCH. NULL = none. */
     const char *supersedes, *guest, *node_epoch;
+    bool is_dry_run;
 };
 /* One of that name that exists already is no error. */
 CC_YIELDS CC_MUST_USE int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan,

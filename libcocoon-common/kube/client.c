@@ -288,6 +288,14 @@ int cc_kube_create(const struct cc_kube *kube, const struct cc_kube_ref *ref, co
     return call_object(kube, &call, ref, object, ret, err);
 }
 
+int cc_kube_create_dry_run(const struct cc_kube *kube, const struct cc_kube_ref *ref, const json_t *object,
+                           struct cc_err *err) {
+    struct cc_kube_call call = {
+        .verb = "create", .query = "?dryRun=All", .exchange = {.method = "POST", .content_type = "application/json"}};
+
+    return call_object(kube, &call, ref, object, NULL, err);
+}
+
 int cc_kube_update(const struct cc_kube *kube, const struct cc_kube_ref *ref, const json_t *object, json_t **ret,
                    struct cc_err *err) {
     struct cc_kube_call call = {.verb = "update", .exchange = {.method = "PUT", .content_type = "application/json"}};

@@ -59,6 +59,9 @@ CC_YIELDS CC_MUST_USE int cc_kube_get(const struct cc_kube *kube, const struct c
                                       struct cc_err *err);
 CC_YIELDS CC_MUST_USE int cc_kube_create(const struct cc_kube *kube, const struct cc_kube_ref *ref,
                                          const json_t *object, json_t **ret, struct cc_err *err);
+/* Passes admission and quotas like a create, and stores nothing. */
+CC_YIELDS CC_MUST_USE int cc_kube_create_dry_run(const struct cc_kube *kube, const struct cc_kube_ref *ref,
+                                                 const json_t *object, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int cc_kube_update(const struct cc_kube *kube, const struct cc_kube_ref *ref,
                                          const json_t *object, json_t **ret, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int cc_kube_patch(const struct cc_kube *kube, const struct cc_kube_ref *ref,

@@ -456,6 +456,74 @@ def refused_checkpoint_is_retried(case):
     case.expect_kept(guests)
 
 
+def fill_quota(case):
+    """The quota controller takes up to 30 s to learn of a CRD, so the test writes the status too."""
+    limit, path = {f"count/cocoonsnapshots.{SET[:-1]}": str(len(snapshots(case)))}, f"{case.core}/resourcequotas"
+    case.api.must("POST", path, {"metadata": {"name": "full"}, "spec": {"hard": limit}})
+
+    def is_full():
+        case.api.merge(f"{path}/full/status", {"status": {"hard": limit, "used": limit}})
+        return "exceeded quota" in case.api.call("POST", f"{case.snapshots}?dryRun=All", cocoonsnapshot("probe"))[1].get("message", "")
+    wait("the quota is full", PATIENCE, is_full, 0.3)
+
+
+def rollback_ends_early(case):
+    """Cancelled; made again and refused while the set is hibernated; refused beforehand."""
+    node = case.add_node()
+    guests = case.start(cocoonset())
+    take(case, "first")
+    take(case, "second")
+    work(case)
+    with node.vk.held():
+        case.edit(restore={"snapshotName": "first"})
+        await_restore(case, "first", "Hibernating")
+        case.edit(restore=None)
+        expect("reason", await_restore(case, "first", "Skipped")["reason"], "Cancelled")
+        case.edit(restore={"snapshotName": "first"})
+        await_restore(case, "first", "Hibernating")
+        fill_quota(case)
+    await_event(case, "SnapshotRestoreSkipped", "was cancelled")
+    expect_in("message", "quota", await_restore(case, "first", "Failed")["message"])
+    case.await_running()
+    pids = node.guest_pids()
+    case.edit(restore={"snapshotName": "second"})
+    expect_in("message", "quota", await_restore(case, "second", "Failed")["message"])
+    case.await_running()
+    expect("processes and state", (node.guest_pids(), steps(case)), (pids, {"demo-0": 1}))
+    case.expect_kept(guests)
+
+
+def checkpoints_with_a_full_quota(case):
+    case.add_node()
+    case.start(cocoonset(checkpoints={"interval": "10s", "keep": 9}))
+    await_checkpoint(case, 2)
+    fill_quota(case)
+    expect_in("the Warning", "quota", case.await_warning("CheckpointFailed"))
+    taken = len(snapshots(case))
+    case.edit(checkpoints={"keep": 1})
+    await_checkpoint(case, taken + 1)
+
+
+def backup_repeats_no_rollback(case):
+    case.add_node()
+    guests = case.start(cocoonset(hibernatePolicy="release"))
+    take(case, "old")
+    roll_back(case, "old")
+    work(case)
+    case.suspend()
+    with case.cluster.operator_stopped():
+        backup = case.cocoonset()
+        case.api.merge(f"{case.sets}/demo", {"metadata": {"finalizers": None}})
+        case.api.must("DELETE", f"{case.sets}/demo")
+        backup["metadata"] = {key: backup["metadata"][key] for key in ("name", "annotations")}
+        case.api.must("POST", case.sets, backup)
+        case.edit(suspend=False)
+    await_restore(case, "old", "Skipped")
+    case.await_running()
+    expect("state", steps(case), {"demo-0": 1})
+    case.expect_kept(guests)
+
+
 def without_the_crd(case):
     crd = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsnapshots.{SET[:-1]}"
     case.cluster.observe()  # the operator's counters start again
@@ -482,5 +550,6 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                         hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
-                        damaged_discard_is_not_kept, refused_checkpoint_is_retried],
-                       alone=[deleted_on_a_dead_host, restored_from_a_backup, without_the_crd]))
+                        damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
+                        checkpoints_with_a_full_quota],
+                       alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd]))

@@ -492,6 +492,8 @@ static struct fake_answer create(struct fake_kube *kube, struct fake_route *rout
     if (strcmp(resource->kind, "Pod") == 0)
         cc_json_set_new(object, "status",
                         json_pack("{s:s,s:s}", "phase", "Pending", "qosClass", fake_qos_class(object)));
+    if (fake_route_query(route, "dryRun"))
+        return (struct fake_answer){.status = 201, .body = object};
     fake_store_write(kube, resource, NULL, object);
     return ok_stored(201, fake_store_find(kube, resource, route->namespace, name));
 }

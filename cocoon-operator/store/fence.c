@@ -97,6 +97,12 @@ CC_YIELDS static int mount_blob(void *ctx, const char *repository, const char *d
                    : fence->registry->ops->mount_blob(fence->registry->ctx, repository, digest, from, ret_mounted, err);
 }
 
+CC_NO_YIELD static uint32_t layer_limit(void *ctx) {
+    const struct op_fence *fence = ctx;
+
+    return fence->registry->ops->layer_limit(fence->registry->ctx);
+}
+
 void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, struct op_tenant tenant,
                    const struct cc_cocoonset *set) {
     *fence = (struct op_fence){.port = {&fence->ops, fence}, .tenant = tenant, .set = set, .registry = registry};
@@ -113,5 +119,6 @@ void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, s
         get_blob,
         registry->ops->stat_blob ? stat_blob : NULL,
         registry->ops->mount_blob ? mount_blob : NULL,
+        registry->ops->layer_limit ? layer_limit : NULL,
     };
 }

@@ -113,7 +113,7 @@ class Walk:
             lease = m.get("lease", HOST, "-n", "kube-node-lease")
             del lease["metadata"]["resourceVersion"]
             for words in (["label", "node", HOST, "a=b"], ["annotate", "pod", operator, "-n", "cocoon-system", "a=b"], ["replace", "-f", "-"]):
-                def is_refused():
+                def is_refused(token=token, words=words, lease=lease, limit=limit):
                     error = subprocess.run(["kubectl", f"--token={token}", *words, "--dry-run=server", "--field-manager=probe"],
                                            env=m.env, input=json.dumps(lease), capture_output=True, text=True).stderr
                     return "a node agent may write only" in error and limit in error

@@ -440,7 +440,8 @@ def workloads_of_other_providers_are_left_alone(s):
             allowed(s.workload(kind, name, 5, gated=False, **pod))
             denied(s.merge(kind, name, {'spec': {'replicas': 2}}), blocked(s, kind, name, 5, 2))
         # Once the server's cache has the last workload, it has them all.
-        until_denied(lambda: s.merge(kind, f'{name}/scale?dryRun=All', {'spec': {'replicas': 2}}), blocked(s, 'Scale', name, 5, 2))
+        until_denied(lambda kind=kind, name=name: s.merge(kind, f'{name}/scale?dryRun=All', {'spec': {'replicas': 2}}),
+                     blocked(s, 'Scale', name, 5, 2))
         for number in range(len(others)):
             allowed(s.merge(kind, f'other-{number}', {'spec': {'replicas': 2}}))
             allowed(s.scale(kind, f'other-{number}', 0))

@@ -486,8 +486,8 @@ def binary_vanishes_while_running(lane):
 
 # --- guests and leases ------------------------------------------------------------------------------------------------
 def guest_pid(lane, vm_name):
-    if pid := lane.node.vms()[vm_name]["pid"]:
-        return pid
+    if (vm := lane.node.vms()[vm_name])["state"] == "running":
+        return vm["pid"]
     raise Mismatch(f"{vm_name} has no process")  # a signal to 0 would go to the tests themselves
 
 

@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import sys
+import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, cocoonset, expect_in, run_suite  # noqa: E402
@@ -18,7 +19,8 @@ from scenario import expect  # noqa: E402
 
 OLDER = {"COCOON_SIM_PROFILE": "older"}
 CLOUD_IMAGE = "https://images.example/debian.qcow2"
-QUIET = 3  # seconds between two readings of a guest: below the default networkThreshold
+IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}
+QUIET = 3  # seconds between two readings of a guest: below that threshold
 
 
 def attempt(case, *argv):
@@ -38,13 +40,21 @@ def await_cpu_time(case, node):
     wait("the pod has CPU time", PATIENCE, seconds, 1)
 
 
+def await_pull_events(case, image):
+    def has_event(reason, start):
+        events = case.api.must("GET", f"{case.core}/events?fieldSelector=reason%3D{reason}")["items"]
+        return any(event["message"].startswith(start) for event in events)
+    wait("the events Pulling and Pulled", PATIENCE, lambda: has_event("Pulling", f'Pulling image "{image}"')
+         and has_event("Pulled", f'Successfully pulled image "{image}" in '), 0.2)
+
+
 def expect_console(case, pod):
     expect_in(f"attach to {pod}", "console: hello", case.kubectl("attach", "-i", pod, input="hello\nexit\n"))
 
 
 def resumed_guest_is_measured(case, node, stops_at_snapshot):
     case.watch.interval = QUIET
-    guests = case.start(cocoonset(idle={"suspendAfter": "10s"}), stay_awake=True)
+    guests = case.start(cocoonset(idle=IDLE), stay_awake=True)
     if not stops_at_snapshot:
         case.watch.going_back.add(case.vm_name())
     case.suspend()
@@ -94,6 +104,29 @@ def older_cli_after_a_reboot(case):
     case.await_running()
 
 
+def copy_tag(case, source, tag, repository, new_tag):
+    base, manifest = case.cluster.oci_registry.split("/", 1)[1], case.cluster.manifest(source, tag)[0]
+
+    def send(method, path, body=b"", **options):
+        url = f"{case.cluster.registry_url}/v2/{base}/{repository}/{path}"
+        urllib.request.urlopen(urllib.request.Request(url, body, method=method, **options), timeout=PATIENCE).close()
+    for blob in (manifest["config"], *manifest["layers"]):
+        send("POST", f"blobs/uploads/?mount={blob['digest']}&from={base}/{source}")
+    send("PUT", f"manifests/{new_tag}", json.dumps(manifest).encode(), headers={"Content-Type": manifest["mediaType"]})
+
+
+def older_cli_clones_a_template(case):
+    """It refuses `repository:tag` as the name of a snapshot."""
+    node = case.add_node(**OLDER)
+    guests = case.start(cocoonset())
+    case.suspend()
+    copy_tag(case, case.vm_name(), "hibernate", "templates/base", "v1")
+    node.faults("snapshot.import 1 hang 3000\n")
+    copies = case.start(cocoonset("copy", agent={"mode": "clone", "image": "templates/base:v1"}))
+    expect("boot id of the copy", copies["copy-0"], guests["demo-0"])
+    await_pull_events(case, "templates/base:v1")
+
+
 def cli_with_only_the_essentials(case):
     node = case.add_node(**OLDER)
     expect("exit status of vk-cocoon", node.vk.stop(), 0)
@@ -122,13 +155,7 @@ def cli_with_only_the_essentials(case):
 def long_pull_is_reported(case):
     case.add_node().faults("image.pull 1 hang 3000\n")
     case.start(cocoonset())
-
-    def events():
-        found = {event["reason"]: event["message"] for event in case.api.must("GET", f"{case.core}/events")["items"]}
-        return "Pulled" in found and found
-    found = wait("the event Pulled", PATIENCE, events, 0.2)
-    expect("Pulling", found["Pulling"], f'Pulling image "{IMAGE}"')
-    expect_in("Pulled", f'Successfully pulled image "{IMAGE}" in ', found["Pulled"])
+    await_pull_events(case, IMAGE)
 
 
 def passwords(node):
@@ -154,6 +181,6 @@ def default_password_can_be_kept(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([older_cli_after_a_resume, newer_cli_after_a_resume, older_cli_names_what_is_off,
-                        older_cli_after_a_reboot, cli_with_only_the_essentials,
+                        older_cli_after_a_reboot, older_cli_clones_a_template, cli_with_only_the_essentials,
                         long_pull_is_reported, password_is_random_and_not_shown, default_password_can_be_kept],
                        prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

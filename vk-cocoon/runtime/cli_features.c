@@ -16,6 +16,8 @@ static const struct requirement {
     {"vm", "run", "--cpu-period-us", VK_FEATURE_CPU_LIMITS},
     {"vm", "run", "--no-direct-io", VK_FEATURE_BUFFERED_IO},
     {"vm", "run", "--password", VK_FEATURE_PASSWORD},
+    /* No help text says which names are valid, so a flag of the recommended release stands in. */
+    {"vm", "run", "--cpu-weight", VK_FEATURE_TAGGED_NAMES},
     {"vm", "clone", "--network", VK_FEATURE_GUESTS},
     {"vm", "clone", "--output", VK_FEATURE_JSON_OUTPUT},
     {"vm", "clone", "--cpu-weight", VK_FEATURE_CPU_LIMITS},

@@ -6,6 +6,7 @@
 #include "oci/reference.h"
 #include "provider/host/name_owner.h"
 #include "provider/state/access.h"
+#include "provider/publish/pull_events.h"
 
 struct source {
     const char *repository, *reference, *local;
@@ -143,7 +144,10 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
     /* The CLI must not get a name that it could resolve to a snapshot that was not checked. */
     bool is_template = !is_of_guest(op, source->repository) && !vk_name_may_be_id(source->local);
     bool is_open = !is_of_guest(op, source->repository);
-    bool reads_tag = vk_registry(op->provider) && (op->spec.force_pull || (!*record && !is_template));
+    bool is_valid_name = !strpbrk(source->local, ":/") ||
+                         vk_runtime_require(&op->provider->options.runtime, VK_FEATURE_TAGGED_NAMES, NULL) == 0;
+    bool reads_tag =
+        vk_registry(op->provider) && (op->spec.force_pull || (!*record && !(is_template && is_valid_name)));
 
     if (reads_tag && cc_repository_is_valid(source->repository) && read_manifest(op, source, err) != 0)
         return err->code;
@@ -193,7 +197,10 @@ int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_sn
 
     if (rc != 0)
         return rc;
-    rc = fetch(op, &source, ret_record, err);
+    struct vk_pull report;
+
+    vk_pull_begin(&report, op->provider, op->pod, op->spec.image);
+    rc = vk_pull_end(&report, fetch(op, &source, ret_record, err));
     vk_count1(op->provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
     /* The beginning of an id may stand for another snapshot by the time of the clone. */
     *ret_name =

@@ -136,7 +136,7 @@ def no_right_and_windows(case):
 def failed_command_is_repeated(case):
     """The first delivery fails with the secret in the output of the CLI."""
     node = start_node(case)
-    node.faults(f"vm.exec 1 fail {MARK}\n")
+    node.faults(f"vm.exec 2 fail {MARK}\n")  # the first call sets the guest up
     case.start(cocoonset(agent={"envFrom": FROM_SECRET}))
     node.faults("")
     await_condition(case, "True", "Delivered")

@@ -7,10 +7,11 @@ import signal
 import socket
 import subprocess
 
+import cli_compare
 import guest_state
 import manual
 from activators import endpoints_of
-from cluster import Mismatch, wait
+from cluster import REPO, Mismatch, wait
 from node_agent import NODE
 from scenario import expect
 from session import MAIN, SET, Session, say
@@ -23,6 +24,14 @@ GUEST_MIB = 512
 def node(s: Session) -> None:
     """the Node is Ready, and names what this CLI lacks"""
     wait("the Node is Ready", 60, lambda: s.cluster.node_is_ready(NODE), 2)
+    condition = next(c for c in s.cluster.get("node", NODE)["status"]["conditions"] if c["type"] == "CLIFeaturesAvailable")
+    doctor = s.try_kubectl("cocoon", "doctor").stdout
+    for command, word in (("vm", "hibernate"), ("vm", "reconcile-stale-create"), ("vm run", "--cpu-weight"),
+                          ("vm clone", "--restore-mode")):
+        if word not in s.host.cocoon(*command.split(), "--help").split():
+            expect(f"the Node and doctor name {word}", (word in condition["message"], word in doctor), (True, True))
+            s.not_shown.append(f"`{command} {word}`, which this CLI lacks")
+    say(f"  CLIFeaturesAvailable={condition['status']}: {condition['message']}")
 
 
 def boot(s: Session) -> None:
@@ -31,7 +40,8 @@ def boot(s: Session) -> None:
     manifest = json.loads(s.cluster.kubectl("create", "--dry-run=client", "-o", "json", "-f", "-", input=text))
     agent, toolboxes = manifest["spec"]["agent"], manifest["spec"]["toolboxes"]
     for guest in (agent, *toolboxes):
-        guest.update(image=s.image, resources={"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}})
+        guest.update(image=s.image, resources={"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}},
+                     guestAgentTimeoutSeconds=PATIENCE, lockRootPassword=guest is agent)
     manifest["spec"]["snapshotPolicy"] = "never"  # the default keeps a tag of each deleted guest
     s.cluster.apply(manifest)
     agents = [f"{SET}-{slot}" for slot in range(agent["replicas"] + 1)]
@@ -42,8 +52,13 @@ def boot(s: Session) -> None:
         say(f"  {pod} is Ready, and exec works")
     for pod in found:
         s.in_guest(pod, guest_state.PLANT)
+        expect(f"root's password in {pod}", s.in_guest(pod, "passwd -S root").split()[1], "L" if pod in agents else "P")
     guest_state.expect_forks([found[pod] for pod in agents])
-    expect("missing events of the pull", {"Pulling", "Pulled"} - s.event_reasons(MAIN), set())
+    reasons = s.event_reasons(MAIN)
+    say(f"  events of {MAIN}: {' '.join(sorted(reasons))}")
+    expect("missing events of the pull", {"Pulling", "Pulled"} - reasons, set())
+    expect("a Warning about the CPU limit", "CPULimitNotEnforced" in reasons,
+           "--cpu-quota-us" not in s.host.cocoon("vm", "run", "--help"))
 
 
 def expect_metrics(s: Session, pod: str) -> None:
@@ -212,4 +227,15 @@ def delete(s: Session) -> None:
     say("  no pod, VM, hypervisor, local snapshot, tag, network namespace or address is left")
 
 
-STAGES = {stage.__name__: stage for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, kill, delete)}
+def compare(s: Session) -> None:
+    """the cases that cocoon-sim is held to, on this CLI"""
+    output = s.host.run(f"python3 - --image {s.image} --network cocoon-bridge --patience {PATIENCE} -- /usr/local/bin/cocoon",
+                        (REPO / "test/cluster/cli_conformance.py").read_bytes())
+    (REPO / "build/real-host-cli.json").write_text(output + "\n")
+    observed = json.loads(output)
+    expect("differences from the recorded CLI", cli_compare.differences(observed), [])
+    say(f"  {len(observed)} cases, no unexplained difference")
+
+
+STAGES = {stage.__name__: stage
+          for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, kill, delete, compare)}

@@ -37,8 +37,9 @@ class Host:
             f'Host host\nHostName {ADDRESS}\nUser root\nIdentityFile "{disk}/key"\nIdentitiesOnly yes\nBatchMode yes\n'
             f'UserKnownHostsFile "{disk}/known_hosts"\nConnectTimeout 60\nServerAliveInterval 60\nLogLevel ERROR\n'
             f"ControlMaster auto\nControlPath {self.dir}/ssh\nControlPersist 600\n")
-        # QEMU emulates AMD's virtualization extensions, but not Intel's.
-        processor = "-accel tcg,thread=multi -cpu EPYC,+svm,+npt" if is_emulated else "-accel kvm -cpu host"
+        # QEMU emulates AMD's virtualization extensions, but not Intel's. For this processor family Linux turns on few
+        # mitigations of speculative execution, which are very slow to emulate.
+        processor = "-accel tcg,thread=multi -cpu EPYC,family=18,+svm,+npt" if is_emulated else "-accel kvm -cpu host"
         self.qemu = Daemon("qemu", [
             "qemu-system-x86_64", *processor.split(), "-M", "q35", "-smp", "2", "-m", "6G", "-nodefaults", "-no-reboot",
             "-display", "none", "-serial", f"file:{self.dir}/console.log", "-device", "virtio-rng-pci",
@@ -61,7 +62,7 @@ class Host:
         return ["ssh", "-F", str(self.dir / "ssh_config"), "host", f"export COCOON_DNS={GUEST_GATEWAY}\n{script}"]
 
     def run(self, script: str, data: bytes = b"") -> str:
-        done = subprocess.run(self.argv("set -e\n" + script), input=data, capture_output=True, timeout=PATIENCE, check=False)
+        done = subprocess.run(self.argv("set -e\n" + script), input=data, capture_output=True, timeout=3 * PATIENCE, check=False)
         if done.returncode:
             raise Mismatch(f"on the host: {script}: exit {done.returncode}: {done.stderr.decode(errors='replace').strip()}")
         return done.stdout.decode(errors="replace").strip()

@@ -48,10 +48,20 @@ class Host:
             "-drive", f"file={disk}/disk,format=raw,if=virtio,snapshot=on",
             "-netdev", "tap,id=uplink,ifname=uplink,script=no,downscript=no", "-device", "virtio-net-pci,netdev=uplink,romfile=",
         ], dict(os.environ, TMPDIR=str(self.dir)), self.dir / "qemu.log").start()
-        wait("the host accepts SSH", PATIENCE, lambda: not self.qemu.alive() or self.run("echo up"), 2)
+        wait("the host accepts SSH", PATIENCE, lambda: not self.qemu.alive() or self.has_booted(), 2)
         if not self.qemu.alive():
             raise Mismatch(f"QEMU has ended; see {self.dir}/console.log\n{self.qemu.log_tail()}")
         wait("the host has /dev/kvm (EMULATE=1 does without this machine's KVM)", 60, lambda: self.run("ls /dev/kvm"), 1)
+
+    def has_booted(self) -> bool:
+        """On a busy machine an emulated processor sometimes gets no timer interrupts from the start; only a new boot helps."""
+        console = self.dir / "console.log"
+        if b"detected stalls on CPUs" in console.read_bytes():
+            print("the host's kernel has stalled: booting it again", flush=True)
+            self.qemu.kill()
+            console.unlink()
+            self.qemu.start()
+        return bool(self.run("echo up"))
 
     def stop(self) -> None:
         if self.qemu:

@@ -34,7 +34,7 @@ class NodeAgent:
             "OCI_REGISTRY": self.registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
             "SNAPSHOT_FORMAT": "v3" if snapshot_format == "v3" else "auto",
             "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
-            "VK_NODE_CPU": "16", "VK_NODE_STORAGE": "1Ti",  # the guests share two processors, and their disks are sparse
+            "VK_NODE_CPU": "16", "VK_NODE_STORAGE": "1Ti",  # the guests share a processor, and their disks are sparse
         }
         self.host.write("/etc/cocoon/vk-cocoon.env", "".join(f"{k}={v}\n" for k, v in settings.items()).encode())
         self.snapshot_format = snapshot_format

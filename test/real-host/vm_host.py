@@ -38,30 +38,21 @@ class Host:
             f'UserKnownHostsFile "{disk}/known_hosts"\nConnectTimeout 60\nServerAliveInterval 60\nLogLevel ERROR\n'
             f"ControlMaster auto\nControlPath {self.dir}/ssh\nControlPersist 600\n")
         # QEMU emulates AMD's virtualization extensions, but not Intel's. For this processor family Linux turns on few
-        # mitigations of speculative execution, which are very slow to emulate.
-        processor = "-accel tcg,thread=multi -cpu EPYC,family=18,+svm,+npt" if is_emulated else "-accel kvm -cpu host"
+        # mitigations of speculative execution, which are very slow to emulate. With two emulated processors, one
+        # sometimes stops taking interrupts.
+        processor = "-accel tcg -smp 1 -cpu EPYC,family=18,+svm,+npt" if is_emulated else "-accel kvm -smp 2 -cpu host"
         self.qemu = Daemon("qemu", [
-            "qemu-system-x86_64", *processor.split(), "-M", "q35", "-smp", "2", "-m", "6G", "-nodefaults", "-no-reboot",
+            "qemu-system-x86_64", *processor.split(), "-M", "q35", "-m", "6G", "-nodefaults", "-no-reboot",
             "-display", "none", "-serial", f"file:{self.dir}/console.log", "-device", "virtio-rng-pci",
             "-kernel", disk / "vmlinuz", "-initrd", disk / "initrd.img",
             "-append", "root=/dev/vda rw rootflags=noinit_itable console=ttyS0 net.ifnames=0 mitigations=off panic=1",
             "-drive", f"file={disk}/disk,format=raw,if=virtio,snapshot=on",
             "-netdev", "tap,id=uplink,ifname=uplink,script=no,downscript=no", "-device", "virtio-net-pci,netdev=uplink,romfile=",
         ], dict(os.environ, TMPDIR=str(self.dir)), self.dir / "qemu.log").start()
-        wait("the host accepts SSH", PATIENCE, lambda: not self.qemu.alive() or self.has_booted(), 2)
+        wait("the host accepts SSH", PATIENCE, lambda: not self.qemu.alive() or self.run("echo up"), 2)
         if not self.qemu.alive():
             raise Mismatch(f"QEMU has ended; see {self.dir}/console.log\n{self.qemu.log_tail()}")
         wait("the host has /dev/kvm (EMULATE=1 does without this machine's KVM)", 60, lambda: self.run("ls /dev/kvm"), 1)
-
-    def has_booted(self) -> bool:
-        """On a busy machine an emulated processor sometimes gets no timer interrupts from the start; only a new boot helps."""
-        console = self.dir / "console.log"
-        if b"detected stalls on CPUs" in console.read_bytes():
-            print("the host's kernel has stalled: booting it again", flush=True)
-            self.qemu.kill()
-            console.unlink()
-            self.qemu.start()
-        return bool(self.run("echo up"))
 
     def stop(self) -> None:
         if self.qemu:

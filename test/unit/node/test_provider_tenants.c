@@ -198,6 +198,19 @@ static void clone_leaves_the_name_of_its_source_free(struct provider_bench *benc
     ck_assert_uint_eq(fake_host_snapshot_count(bench->host), 0);
 }
 
+static void clones_share_a_pull_unless_forced(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "latest", 5, NULL, NULL, false);
+    provider_bench_make(bench, "a", CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-a," CC_KEY_IMAGE "=" N);
+    provider_bench_publish(bench, N, "latest", 6, NULL, NULL, false);
+    provider_bench_make(bench, "b", CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-b," CC_KEY_IMAGE "=" N);
+    provider_bench_make(bench, "c",
+                        CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-c," CC_KEY_IMAGE "=" N "," CC_KEY_FORCE_PULL "=true");
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-ns-b"), 5);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-ns-c"), 6);
+    ck_assert_int_eq(create(bench, "other", "d", CLONE_POD "," CC_KEY_VM_NAME "=vk-other-d," CC_KEY_IMAGE "=" N),
+                     CC_DENIED);
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -265,8 +278,8 @@ static void static_address_is_checked_at_each_use(struct provider_bench *bench) 
 static void (*const cases[])(struct provider_bench *bench) = {
     no_annotation_names_a_foreign_guest,   refusal_does_not_tell_what_exists,        edits_do_not_rebind_a_pod,
     startup_adopts_no_foreign_vm,          upgrade_keeps_guests_with_any_name,       name_without_a_hash_has_one_owner,
-    directories_and_networks_need_a_grant, clone_leaves_the_name_of_its_source_free, static_toolbox_leads_to_no_vm,
-    static_address_is_checked_at_each_use,
+    directories_and_networks_need_a_grant, clone_leaves_the_name_of_its_source_free, clones_share_a_pull_unless_forced,
+    static_toolbox_leads_to_no_vm,         static_address_is_checked_at_each_use,
 };
 
 START_TEST(tenants__are_kept_apart) {

@@ -48,12 +48,13 @@ struct vk_granter {
     char *namespace;
 };
 
-static struct vk_entry *first_queued(const struct vk_granter *granter) {
-    struct vk_entry *entry = granter->provider->push_queue;
+/* The link to its first pod in the queue, or the queue's end. */
+static struct vk_entry **first_queued(const struct vk_granter *granter) {
+    struct vk_entry **link = &granter->provider->push_queue;
 
-    while (entry && !cc_text_equal(entry->namespace, granter->namespace))
-        entry = entry->next_queued;
-    return entry;
+    while (*link && !cc_text_equal((*link)->namespace, granter->namespace))
+        link = &(*link)->next_queued;
+    return link;
 }
 
 /* A stopping daemon waits for a hibernate that runs, and leaves one that is queued to the next process. */
@@ -61,15 +62,15 @@ static void grant_slots(void *argument) {
     const struct vk_granter *granter = argument;
     struct vk_provider *provider = granter->provider;
 
-    while (first_queued(granter) &&
+    while (*first_queued(granter) &&
            vk_snapshots_slot_acquire(provider->options.snapshots, granter->namespace, NULL) == 0) {
-        struct vk_entry *first = first_queued(granter);
+        struct vk_entry **link = first_queued(granter), *first = *link;
 
         if (!first || provider->is_quiet) {
             vk_snapshots_slot_release(provider->options.snapshots, granter->namespace);
             return;
         }
-        LL_DELETE2(provider->push_queue, first, next_queued);
+        *link = first->next_queued;
         first->slot = VK_SLOT_GRANTED;
         vk_inbox_post(first, VK_ON_RETRY);
     }

@@ -186,6 +186,25 @@ static int find_local(struct vk_op *op, struct source source, struct vk_snapshot
     return rc == CC_DENIED ? 0 : rc;
 }
 
+/* Without forcePull, what another pod of the namespace has pulled for this image serves, as a template does. Only for
+ * the namespace's own guests: another owner may have stopped sharing. */
+static void find_earlier_pull(struct vk_op *op, struct source *source, struct vk_snapshot_record **ret) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    const char *pulled = NULL;
+    bool is_own = false;
+
+    for (const struct vk_entry *entry = op->provider->entries; entry; entry = entry->hh.next) {
+        if (entry->pulled_source && cc_text_equal(entry->namespace, op->entry->namespace) &&
+            cc_text_equal(vk_entry_annotation(entry, CC_KEY_IMAGE), op->spec.image))
+            pulled = cc_arena_strdup(&op->arena, entry->pulled_source);
+    }
+    if (!pulled || has_own_name(op, source->repository, &is_own, NULL) != 0 || !is_own)
+        return;
+    vk_text_replace(&op->entry->pulled_source, pulled);
+    if (runtime->ops->snapshot_inspect(runtime->ctx, pulled, ret, NULL) == 0)
+        source->local = pulled;
+}
+
 int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_snapshot_record **ret_record,
                            struct cc_err *err) {
     struct source source = {0};
@@ -199,6 +218,8 @@ int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_sn
         return rc;
     struct vk_pull report;
 
+    if (!*ret_record && !op->spec.force_pull && is_of_guest(op, source.repository))
+        find_earlier_pull(op, &source, ret_record);
     vk_pull_begin(&report, op->provider, op->pod, op->spec.image);
     rc = vk_pull_end(&report, fetch(op, &source, ret_record, err));
     vk_count1(op->provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");

@@ -292,6 +292,9 @@ faults: deps ## every state machine with one request in five broken, on real ser
 .PHONY: faults
 
 # --- tests -------------------------------------------------------------------------------------------------------------
+.PHONY: quick
+quick: deps ## the unit tests near your uncommitted changes, tree rules, a few simulator seeds; SINCE=commit
+	@hack/quick
 check: deps ## unit tests, tree rules, the simulator, and the core of the integration tests on real servers
 	@hack/check
 check-long: deps ## the other integration tests; unit tests, simulator and demo under the sanitizers

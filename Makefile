@@ -298,6 +298,7 @@ quick: deps ## the unit tests near your uncommitted changes, tree rules, a few s
 check: deps ## unit tests, tree rules, the simulator, and the core of the integration tests on real servers
 	@hack/check
 check-long: deps ## the other integration tests; unit tests, simulator and demo under the sanitizers
+	@hack/deps image
 	@hack/check long
 check-newest: deps ## CRDs, admission, conformance and the demo on the newest API server, which is built from source
 	@hack/check-newest

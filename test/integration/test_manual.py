@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+"""The procedures of the manual on real servers, read from its pages. Words on the command line choose cases."""
+import contextlib
+import json
+import pathlib
+import re
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, Case, SharedCluster, all_roles, cocoonset, expect, expect_in, run_suite
+from cluster import REPO, Node, enter_namespace, wait
+from tenants import SYSTEM, TenantCluster, User, helm_program
+from test_named_snapshots import V2, V3, await_snapshot, steps, tags, take, work
+
+SETS = ("demo", "released", "fork")
+
+
+def block(page, heading, language="sh"):
+    """The first block after the heading."""
+    return re.search(rf"^#+ {heading}\n.*?```{language}\n(.*?)```", (REPO / "docs" / page).read_text(), re.S | re.M)[1]
+
+
+def bash(script, directory, environment, status=0):
+    done = subprocess.run(["bash", "-ec", script], cwd=directory, env=environment, capture_output=True, text=True,
+                          timeout=10 * PATIENCE, check=False)
+    expect(f"exit status of\n{script}\n{done.stdout}{done.stderr}", done.returncode, status)
+    return done.stderr if status else done.stdout
+
+
+def user_shell(case, backup=""):
+    """Returns a function that runs a script with the role `edit` in the case's namespace."""
+    cluster, user = case.cluster, User(case.cluster, case.namespace)
+    cluster.kubectl("config", f"--kubeconfig={user.kubeconfig}", "set-context", "--current", f"--namespace={case.namespace}")
+    home = cluster.dir / f"home-{case.namespace}"
+    (home / ".config/containers").mkdir(parents=True, exist_ok=True)
+    (home / ".config/containers/registries.conf").write_text(f'[[registry]]\nlocation = "{cluster.oci_registry}"\ninsecure = true\n')
+    environment = dict(cluster.env, HOME=str(home), KUBECONFIG=str(user.kubeconfig), PATH=f"{cluster.build}:{cluster.env['PATH']}",
+                       NAMESPACE=case.namespace, REGISTRY_URL=cluster.oci_registry, BACKUP=str(backup))
+    return lambda script, status=0: bash(script, home, environment, status)
+
+
+@contextlib.contextmanager
+def another_cluster(case, cluster_class, **environment):
+    cluster = cluster_class(case.cluster.dir / case.namespace)
+    cluster.env.update(environment)
+    try:
+        cluster.start_servers()
+        yield cluster
+    finally:
+        statuses = cluster.stop(remove=False)
+    expect("daemons that failed", [name for name, status in statuses.items() if status], [])
+
+
+def back_up(case, backup):
+    """Each role and policy. A named snapshot has the guests before their one step of work. Returns the shell and the boot ids."""
+    case.start(all_roles(snapshotPolicy="main-only"), cocoonset("released", snapshotPolicy="always", hibernatePolicy="release"))
+    take(case, "early", "released")
+    guests = case.start(cocoonset("fork", snapshotPolicy="never", fromSnapshot="early"))
+    for name in SETS:
+        work(case, name)
+    shell = user_shell(case, backup)
+    shell(block("backup.md", "Back up"))
+    return shell, guests
+
+
+def restore(case, backup, guests, newer=()):
+    """newer: the pods whose host has a snapshot with a second step of work."""
+    user_shell(case, backup)(block("backup.md", "Restore"))
+    for name in SETS:
+        case.await_running(name)
+    case.expect_kept(guests)
+    expect("work in each guest", steps(case, None), {pod: 2 if pod in newer else 1 for pod in guests})
+    await_snapshot(case, "early")
+    case.start(cocoonset("late", fromSnapshot="early"))
+    expect("a fork of the restored snapshot", (case.boot_ids()["late-0"], steps(case, "late")), (guests["released-0"], {"late-0": 0}))
+
+
+def new_cluster(case):
+    case.add_node(**V3)
+    backup = case.cluster.dir / "backup to move"
+    _, guests = back_up(case, backup)
+    with another_cluster(case, TenantCluster) as cluster:
+        cluster.start_daemons()
+        node = Node(cluster, 100)  # both clusters' bridges are in one network namespace
+        node.vk.env.update(V3, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
+        cluster.nodes.append(node.start())
+        with Case(cluster, case.namespace) as moved:
+            moved.nodes.append(node)
+            restore(moved, backup, guests)
+
+
+def deleted_namespace(case):
+    """The guests work on after the backup, so the registry and the host are left with other states than the backup's."""
+    case.add_node(**V2)
+    backup = case.cluster.dir / "backup"
+    shell, guests = back_up(case, backup)
+    shell("kubectl cocoon wake --all --wait")
+    for name in SETS:
+        case.await_running(name)
+        work(case, name)
+    expect_in("a restore over existing sets", "already has CocoonSets", shell(block("backup.md", "Restore"), status=1))
+    case.suspend("released")
+    case.api.must("DELETE", case.core)
+    wait("the namespace is gone", 2 * PATIENCE, lambda: not case.api.get(case.core), 0.5)
+    expect("tags", tags(case), {case.vm_name(pod): ["latest"] for pod in ("demo-0", "released-0")})
+    case.stack.close()  # its watch would take the return to the backup for a loss
+    with Case(case.cluster, case.namespace) as again:
+        again.nodes += case.nodes
+        restore(again, backup, guests, newer=["released-0"])
+
+
+def template(case):
+    case.add_node(**V3)
+    guests = case.start(cocoonset("builder"))
+    work(case, "builder")
+    user_shell(case)(block("images.md", "A template"))
+    case.delete(name="builder")
+    with Case(case.cluster, "clones") as other:
+        other.add_node(VK_NODE_POOL="default")
+        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("images.md", "A template", "yaml"))
+        other.await_running("from-template")
+        other.expect_kept({"from-template-0": guests["builder-0"]})
+        expect("work in the clone", steps(other, None), {"from-template-0": 1})
+
+
+def helm_upgrade(case):
+    """No kubelet runs here, so Helm waits for no pod and runs no hook. test_readme.py builds and pushes real images."""
+    def push_images(digit):
+        images = {key: {"repository": f"registry.example/acme/{key}", "tag": digit, "digest": "sha256:" + digit * 64}
+                  for key in ("operator", "node")}
+        (cluster.dir / "build/images/values.yaml").write_text(json.dumps({key: {"image": image} for key, image in images.items()}))
+        return {f"{image['repository']}@{image['digest']}" for image in images.values()}
+
+    def helm(script):
+        [command] = re.findall(r"^helm (.*)", script, re.M)
+        return bash(f'"$HELM" {command.replace("--wait", "--no-hooks")}', cluster.dir, dict(cluster.env, HELM=helm_program()))
+
+    def expect_installed(images):
+        text = cluster.kubectl("get", "deployments,daemonsets", "-A", "-o", "yaml") + helm(f"helm get hooks cocoon -n {SYSTEM}")
+        expect("images", set(re.findall(r'^ +image: "?([^"\s]+)', text, re.M)), images)
+        expect_in("the user's other values", "registry.example/snapshots", text)
+
+    with another_cluster(case, SharedCluster, KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--allow-privileged=true") as cluster:
+        (cluster.dir / "build/images").mkdir(parents=True)
+        (cluster.dir / "charts").symlink_to(REPO / "charts")
+        previous = cluster.dir / "previous.tgz"
+        if subprocess.run(["git", "archive", "-o", previous, "0630f45:charts"], cwd=REPO, check=False).returncode:
+            print("the history lacks 0.2.0: upgrading from this chart with other images")
+            previous = "charts/cocoon"
+        old = push_images("2")
+        helm(f"helm install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds -f build/images/values.yaml"
+             " --set registry.url=registry.example/snapshots,activator.enabled=true")
+        new = push_images("3")
+        helm(block("upgrade.md", "Upgrading"))
+        expect_installed(new)
+        helm(block("upgrade.md", "Rolling back"))
+        expect_installed(old)
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([new_cluster, deleted_namespace, template, helm_upgrade], cluster_class=TenantCluster))

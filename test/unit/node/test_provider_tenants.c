@@ -211,6 +211,16 @@ static void clones_share_a_pull_unless_forced(struct provider_bench *bench) {
                      CC_DENIED);
 }
 
+static void pod_of_another_class_fails_only_itself(struct provider_bench *bench) {
+    provider_bench_make(bench, "demo-0", RUN_POD);
+    fake_kube_put_pod(bench->server, "other", "job", "n1", NULL, CC_KEY_LIFECYCLE_STATE "=hibernated");
+    fake_kube_touch(bench->server, "pods", "other", "job",
+                    "{'spec':{'nodeSelector':{'" CC_KEY_SNAPSHOT_CPU_CLASS "':'x'}}}");
+    ck_assert_int_eq(request(bench, vk_provider_create, "other", "job"), CC_INVALID);
+    provider_bench_restart(bench);
+    ck_assert_str_eq(bound_id(bench, "demo-0"), fake_host_vm_id(bench->host, N));
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -276,10 +286,18 @@ static void static_address_is_checked_at_each_use(struct provider_bench *bench) 
 }
 
 static void (*const cases[])(struct provider_bench *bench) = {
-    no_annotation_names_a_foreign_guest,   refusal_does_not_tell_what_exists,        edits_do_not_rebind_a_pod,
-    startup_adopts_no_foreign_vm,          upgrade_keeps_guests_with_any_name,       name_without_a_hash_has_one_owner,
-    directories_and_networks_need_a_grant, clone_leaves_the_name_of_its_source_free, clones_share_a_pull_unless_forced,
-    static_toolbox_leads_to_no_vm,         static_address_is_checked_at_each_use,
+    no_annotation_names_a_foreign_guest,
+    refusal_does_not_tell_what_exists,
+    edits_do_not_rebind_a_pod,
+    startup_adopts_no_foreign_vm,
+    upgrade_keeps_guests_with_any_name,
+    name_without_a_hash_has_one_owner,
+    directories_and_networks_need_a_grant,
+    clone_leaves_the_name_of_its_source_free,
+    clones_share_a_pull_unless_forced,
+    static_toolbox_leads_to_no_vm,
+    static_address_is_checked_at_each_use,
+    pod_of_another_class_fails_only_itself,
 };
 
 START_TEST(tenants__are_kept_apart) {

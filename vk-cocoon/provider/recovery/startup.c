@@ -198,8 +198,11 @@ static int recover_all(struct startup *startup, struct cc_err *err) {
     size_t count = startup->pods->count;
 
     for (size_t i = 0; i < count; i++) {
-        if (vk_cpu_class_check(cc_pod_of(startup->pods->items[i]), options->snapshot_cpu_class, options->node_name,
-                               err) != 0)
+        const struct cc_pod *pod = cc_pod_of(startup->pods->items[i]);
+        /* Any user can bind a pod with another class to this node. Its create fails, and nothing else must. */
+        bool has_started = cc_wall_is_set(pod->start_time) || cc_text_equal(pod->phase, "Running");
+
+        if (has_started && vk_cpu_class_check(pod, options->snapshot_cpu_class, options->node_name, err) != 0)
             return cc_err_wrap(err, "startup compatibility check");
     }
     int rc = in_parallel(startup, startup->vm_count, judge_stale_create, err);

@@ -243,7 +243,7 @@ int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, s
     int rc = vk_pod_accept(provider, pod, &accepted, err);
 
     if (rc == CC_DENIED)
-        return 0; /* nothing of that name is this pod's */
+        return vk_refused_pod_check_delete(provider, pod, err);
     if (rc == 0)
         rc = delete_pod(provider, accepted, err);
     if (rc == 0)

@@ -221,6 +221,23 @@ static void pod_of_another_class_fails_only_itself(struct provider_bench *bench)
     ck_assert_str_eq(bound_id(bench, "demo-0"), fake_host_vm_id(bench->host, N));
 }
 
+static void refused_pod_stays_until_its_guest_is_saved(struct provider_bench *bench) {
+    static const struct vk_grants listed = {.vm_names = "ns=db1"};
+    const char *id = fake_host_add_vm(bench->host, &(struct fake_vm_spec){.name = "db1", .nics = 1, .memory = 9});
+
+    fake_kube_put_pod(bench->server, "ns", "bare", "n1", NULL, TEXT(NAMED("db1") "," CC_KEY_VM_ID "=%s", id));
+    fake_kube_touch(bench->server, "pods", "ns", "bare", STARTED);
+    provider_bench_restart(bench);
+    ck_assert_int_eq(request(bench, vk_provider_delete, "ns", "bare"), CC_DENIED);
+    bench->options.grants = &listed;
+    provider_bench_restart(bench);
+    provider_bench_sleep(60000);
+    ck_assert_int_eq(provider_bench_delete(bench, "bare", NULL), 0);
+    ck_assert(!fake_host_has_vm(bench->host, "db1"));
+    provider_bench_make(bench, "demo-0", CLONE_POD "," CC_KEY_IMAGE "=db1");
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 9);
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -298,6 +315,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     static_toolbox_leads_to_no_vm,
     static_address_is_checked_at_each_use,
     pod_of_another_class_fails_only_itself,
+    refused_pod_stays_until_its_guest_is_saved,
 };
 
 START_TEST(tenants__are_kept_apart) {

@@ -6,6 +6,7 @@
 #include "meta/vm_name.h"
 #include "provider/state/access.h"
 #include "provider/state/binding.h"
+#include "provider/state/names.h"
 
 #define CLAIMS_MS 10000
 #define MAIN_SUFFIX "-0"
@@ -165,4 +166,17 @@ int vk_pod_accept(struct vk_provider *provider, const struct cc_pod *pod, const 
     if (rc != 0)
         cc_pod_unref(cc_take(*ret));
     return rc;
+}
+
+int vk_refused_pod_check_delete(struct vk_provider *provider, const struct cc_pod *pod, struct cc_err *err) {
+    const char *name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
+    const struct vk_vm *vm = vk_named_get(provider, name);
+
+    if (!cc_wall_is_set(pod->start_time) || !vm || !cc_text_equal(vm->id, cc_pod_annotation(pod, CC_KEY_VM_ID)) ||
+        vk_name_holder(provider, name))
+        return 0;
+    return cc_err_set(err, CC_DENIED,
+                      "vm %.63s is neither saved nor removed, because that is not a VM name of namespace %s; ask an "
+                      "administrator to list it in VK_ALLOWED_VM_NAMES",
+                      name, pod->base.meta.namespace);
 }

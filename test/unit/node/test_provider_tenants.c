@@ -4,7 +4,9 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
+#include "oci/reference.h"
 #include "provider/host/address_owner.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/state/binding.h"
@@ -238,6 +240,25 @@ static void refused_pod_stays_until_its_guest_is_saved(struct provider_bench *be
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 9);
 }
 
+static void copied_guest_keeps_its_owner(struct provider_bench *bench) {
+    const char *repository = "backup-of-a-guest", *tag = TEXT("%060d", 1);
+    const char *local = cc_local_snapshot_name(repository, tag, &arena);
+    const char *pod = TEXT(CLONE_POD "," CC_KEY_IMAGE "=%s:%s", repository, tag);
+    const char *id = fake_host_vm_id(bench->host, start_neighbour(bench));
+    const struct vk_runtime *runtime = &bench->provider->options.runtime;
+    struct cc_strmap owner = {0};
+
+    cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = "other"}, &owner, &arena);
+    ck_assert_int_eq(runtime->ops->snapshot_save(runtime->ctx, repository, id, "vk-cocoon x", NULL), 0);
+    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, repository, tag, NULL, NULL, &owner, NULL), 0);
+    provider_bench_drop_local(bench, repository);
+    ck_assert_int_eq(create(bench, "ns", "demo-0", pod), CC_DENIED);
+    ck_assert_int_eq(create(bench, "other", "c", TEXT("%s," CC_KEY_VM_NAME "=vk-other-c", pod)), 0);
+    ck_assert(fake_host_has_snapshot(bench->host, local));
+    ck_assert_int_eq(create(bench, "ns", "demo-0", pod), CC_DENIED);
+    ck_assert_int_eq(create(bench, "ns", "demo-0", TEXT(CLONE_POD "," CC_KEY_IMAGE "=%s", local)), CC_DENIED);
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -316,6 +337,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     static_address_is_checked_at_each_use,
     pod_of_another_class_fails_only_itself,
     refused_pod_stays_until_its_guest_is_saved,
+    copied_guest_keeps_its_owner,
 };
 
 START_TEST(tenants__are_kept_apart) {

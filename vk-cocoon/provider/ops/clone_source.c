@@ -102,16 +102,16 @@ static int check_local_guest(struct vk_op *op, const char *snapshot, struct cc_e
     return judge(op, &tag.owner, is_own, err);
 }
 
-/* A template that was copied from a guest keeps its owner. While the registry fails, the host's copy serves. */
-static int check_template(struct vk_op *op, const struct vk_snapshot_record *record, struct source *source,
-                          struct cc_err *err) {
-    if (!vk_registry(op->provider) || op->provider->options.allows_foreign_clones ||
-        !cc_text_starts_with(record->description, "vk-cocoon "))
-        return 0;
-    return read_manifest(op, source, err) == CC_CANCELED ? CC_CANCELED : judge(op, &source->owner, true, err);
+/* A template that was copied from a guest keeps its owner. */
+static bool may_have_owner(const struct vk_op *op, const struct vk_snapshot_record *record) {
+    return vk_registry(op->provider) && !op->provider->options.allows_foreign_clones &&
+           cc_text_starts_with(record->description, "vk-cocoon ");
 }
 
-/* --- the whole ---------------------------------------------------------------------------------------------------- */
+/* While the registry fails, the host's copy serves. */
+static int check_template(struct vk_op *op, struct source *source, struct cc_err *err) {
+    return read_manifest(op, source, err) == CC_CANCELED ? CC_CANCELED : judge(op, &source->owner, true, err);
+}
 
 static int pull(struct vk_op *op, const struct source *source, struct vk_snapshot_record **ret, struct cc_err *err) {
     struct vk_provider *provider = op->provider;
@@ -164,7 +164,7 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
         return 0;
     int rc = pull(op, source, record, err);
 
-    return rc != 0 ? rc : check_template(op, *record, source, err);
+    return rc != 0 || !may_have_owner(op, *record) ? rc : check_template(op, source, err);
 }
 
 /* A guest's snapshot that the pod may not use counts as absent. The CLI also finds one by its id, so the record's name
@@ -176,9 +176,15 @@ static int find_local(struct vk_op *op, struct source source, struct vk_snapshot
     if (rc != 0)
         return rc == CC_CANCELED ? rc : 0;
     if (!is_of_guest(op, (*ret)->name)) {
+        if (!may_have_owner(op, *ret))
+            return 0;
+        /* Only the whole reference leads to the manifest that names the owner. */
+        if (vk_name_is_abbreviated((*ret)->name) &&
+            (vk_name_may_be_id(source.local) || cc_text_starts_with(op->spec.image, (*ret)->name)))
+            return refuse(op, err);
         if (vk_name_may_be_id(source.local))
             cc_ref_split((*ret)->name, &op->arena, &source.repository, &source.reference);
-        return op->spec.force_pull && !vk_name_may_be_id(source.local) ? 0 : check_template(op, *ret, &source, err);
+        return op->spec.force_pull && !vk_name_may_be_id(source.local) ? 0 : check_template(op, &source, err);
     }
     rc = check_local_guest(op, (*ret)->name, err);
     if (rc == CC_DENIED)

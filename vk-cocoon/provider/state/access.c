@@ -12,6 +12,7 @@
 #define ID_DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 #define HASH_DIGITS_MIN 6
 #define ID_PREFIX_MIN 3
+#define ABBREVIATION_DIGITS 12
 #define DOTS_TRIED 6 /* a VM name has dashes for its pod's dots; each one that is tried doubles the work */
 
 /* --- names -------------------------------------------------------------------------------------------------------- */
@@ -29,6 +30,13 @@ bool vk_name_is_hashed(const char *name) {
 bool vk_name_is_pulled(const char *name) {
     return cc_text_starts_with(name, VK_PULLED_PREFIX) &&
            consists_of(name + strlen(VK_PULLED_PREFIX), HEX_DIGITS, VK_PULLED_DIGITS);
+}
+
+bool vk_name_is_abbreviated(const char *name) {
+    const char *dash = strrchr(name, '-');
+
+    return strlen(name) == CC_VM_NAME_MAX && dash && strlen(dash + 1) == ABBREVIATION_DIGITS &&
+           consists_of(dash + 1, HEX_DIGITS, ABBREVIATION_DIGITS);
 }
 
 /* Older releases of cocoon made hexadecimal ids. */

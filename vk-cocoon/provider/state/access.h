@@ -35,6 +35,8 @@ const char *vk_name_of_snapshot(const char *snapshot, struct cc_arena *arena);
 bool vk_name_is_of_guest(const struct vk_grants *grants, const char *vm_name);
 bool vk_name_is_hashed(const char *name);
 bool vk_name_is_pulled(const char *name);
+/* It has the form that cc_local_snapshot_name gives to a long reference. */
+bool vk_name_is_abbreviated(const char *name);
 /* The cocoon CLI would also try it as the beginning of an id. */
 bool vk_name_may_be_id(const char *name);
 /* The namespace whose hash the name has, in the arena. NULL when the name alone does not tell. */

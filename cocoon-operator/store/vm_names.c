@@ -6,10 +6,10 @@
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
+#include "meta/vm_name_hash.h"
 #include "oci/reference.h"
 
 #define PREFIX "vk-"
-#define HASH_DIGITS 6
 #define CONDITION_MANAGED "vm.cocoonstack.io/Managed" /* its message is the VM name */
 #define NEVER INT64_MAX
 
@@ -18,13 +18,12 @@ static bool is_valid(const char *vm_name) {
     return cc_repository_is_valid(vm_name) && !strchr(vm_name, '/');
 }
 
-/* Not for a name that ends like a hash: the older name of a/b-c-0-1a2b3c may be the present one of a-b/c-0. */
+/* Not for a name that may have a hash: the older name of a/b-c-0-1a2b3c may be the present one of a-b/c-0. */
 static bool has_older_form(const char *namespace, const char *vm_name) {
     size_t prefix = strlen(PREFIX) + strlen(namespace) + 1;
-    const char *last = strrchr(vm_name, '-');
 
-    return last && strlen(vm_name) > prefix && cc_is_older_vm_name(namespace, vm_name + prefix, vm_name) &&
-           !(strlen(last + 1) == HASH_DIGITS && strspn(last + 1, "0123456789abcdef") == HASH_DIGITS);
+    return strlen(vm_name) > prefix && cc_is_older_vm_name(namespace, vm_name + prefix, vm_name) &&
+           !cc_vm_name_may_be_derived(vm_name);
 }
 
 /* Where the namespace may end in a name of an older form: at any dash up to the first dot, or at that dot. */
@@ -110,14 +109,20 @@ bool op_is_vm_of_set(const struct op_tenant *tenant, const struct cc_cocoonset *
 
     if (!is_valid(vm_name))
         return false;
-    if (cc_is_vm_name_of_set(tenant->namespace, name, vm_name))
-        return !has_older_form(tenant->namespace, vm_name) || is_first_user(tenant, vm_name);
-    /* A shortened name may lack a part of its toolbox's name. */
+    if (cc_is_vm_name_of_set(tenant->namespace, name, vm_name)) {
+        const char *pod_of_last_word = cc_toolbox_pod_name(name, strrchr(vm_name, '-') + 1, &arena);
+
+        /* The set a/b-c-0 must not take the hash of a-b/c-0 for the name of a toolbox. */
+        return has_older_form(tenant->namespace, vm_name)
+                   ? is_first_user(tenant, vm_name)
+                   : !cc_is_older_vm_name(tenant->namespace, pod_of_last_word, vm_name);
+    }
+    /* A shortened name may lack a part of its toolbox's name, and an older one may end like a hash. */
     for (size_t i = 0; i < set->toolbox_count; i++)
-        if (is_derived(tenant, cc_toolbox_pod_name(name, set->toolboxes[i].name, &arena), vm_name))
+        if (op_is_vm_of_pod(tenant, cc_toolbox_pod_name(name, set->toolboxes[i].name, &arena), NULL, vm_name))
             return true;
     for (size_t i = 0; i < set->status.guest_count; i++)
-        if (is_derived(tenant, set->status.guests[i].pod_name, vm_name))
+        if (op_is_vm_of_pod(tenant, set->status.guests[i].pod_name, NULL, vm_name))
             return true;
     return false;
 }

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "fuzz/fuzz.h"
+#include "meta/vm_name_hash.h"
 #include "network/ip_address.h"
 #include "provider/state/access.h"
 
@@ -15,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     char *value cc_cleanup(cc_free_p) = fuzz_line(&input);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const struct vk_grants grants = {list, list, list, list};
-    const char *owner = vk_name_namespace(vk_name_of_snapshot(value, &arena), &arena);
+    const char *owner = cc_vm_name_namespace(vk_name_of_snapshot(value, &arena), &arena);
     char text[INET6_ADDRSTRLEN];
     struct in6_addr address;
 

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
+#include "meta/vm_name_hash.h"
 #include "provider/state/access.h"
 #include "provider/state/binding.h"
 
@@ -54,6 +55,9 @@ static const struct {
     {"ns-demo", "0-505043-hibernate-import", HASHED "-hibernate-import", "", OLDER_AGENT, NO, NO},
     {"pulled", "0123456789abcdef0123456789abcdef", "vk-pulled-0123456789abcdef0123456789abcdef", "", NEW, NO, NO},
     {"ns", "demo-facade", "vk-ns-demo-facade", "", OLDER_AGENT, YES, NO},
+    {"ns", "demo-facade", "vk-ns-demo-facade", "", NEW, UNCLAIMED, NO},
+    {"ns", "db-20240101", "vk-ns-db-20240101", "", NEW, UNCLAIMED, NO},
+    {"ns", "a-b-c-d-e-f-g-h-facade", "vk-ns-a-b-c-d-e-f-g-h-facade", "", NEW, NO, NO}, /* too many readings to try */
     {"ns", "demo-0", "vk-ns-demo-0", "", NEW, UNCLAIMED, UNCLAIMED},
     {"ns", "demo-0", "vk-ns.demo-0", "", NEW, UNCLAIMED, UNCLAIMED},
     {"ns", "demo-0", "vk-ns-demo-0", "", OLDER_AGENT, YES, UNCLAIMED},
@@ -97,7 +101,7 @@ START_TEST(access__dotted_and_long_names) {
     ck_assert_int_eq(vk_access_to_own_name(&(struct vk_grants){0}, cc_pod_of(own)), YES);
     ck_assert_int_eq(vk_access_to_own_name(&all, cc_pod_of(other)), NO);
     ck_assert_int_eq(vk_access_to_source(&all, cc_pod_of(other), vm_name), NO);
-    ck_assert_pstr_eq(vk_name_namespace(cc_vm_name("team-a", pods[0], &arena), &arena), "team-a");
+    ck_assert_pstr_eq(cc_vm_name_namespace(cc_vm_name("team-a", pods[0], &arena), &arena), "team-a");
     cc_object_unref(own);
     cc_object_unref(other);
 }

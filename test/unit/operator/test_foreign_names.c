@@ -78,13 +78,25 @@ static void by_deleting_a_hibernation(struct scene *scene) {
 static void (*const ways[])(struct scene *scene) = {by_deleting_the_set, by_a_recorded_discard, by_a_resumed_pod,
                                                     by_a_wake, by_deleting_a_hibernation};
 
-enum kind { OWN, OWN_AMBIGUOUS, HASHED, HASHED_AS_OLDER, OLDER, OLDER_AMBIGUOUS, TEMPLATE, PATH, KINDS };
+enum kind {
+    OWN,
+    OWN_AMBIGUOUS,
+    OWN_LIKE_HASHED,
+    HASHED,
+    HASHED_AS_OLDER,
+    OLDER,
+    OLDER_AMBIGUOUS,
+    TEMPLATE,
+    PATH,
+    KINDS
+};
 
 static void run_case(void *arg) {
     enum kind kind = *(int *)arg % KINDS;
     struct scene scene = {0};
     const char *names[KINDS] = {cc_vm_name("ns", "demo-x-0", &scene.arena),
                                 AMBIGUOUS,
+                                "vk-ns-demo-db-202401",
                                 cc_vm_name("other", "demo-x-0", &scene.arena),
                                 cc_vm_name("ns-demo", "x-0", &scene.arena),
                                 "vk-other-demo-x-0",
@@ -93,7 +105,7 @@ static void run_case(void *arg) {
                                 "vk-ns-demo-x/golden"};
 
     scene.vm_name = names[kind];
-    scene.toolbox = kind == HASHED_AS_OLDER ? scene.vm_name + strlen("vk-ns-demo-") : "x-0";
+    scene.toolbox = kind == HASHED_AS_OLDER || kind == OWN_LIKE_HASHED ? scene.vm_name + strlen("vk-ns-demo-") : "x-0";
     scene.pod_name = cc_toolbox_pod_name("demo", scene.toolbox, &scene.arena);
     op_test_begin(&scene.t, true);
     put_other_set(&scene, kind == OWN_AMBIGUOUS ? "2099-01-01T00:00:00Z" : "2001-01-01T00:00:00Z");

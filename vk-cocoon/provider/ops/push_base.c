@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
+#include "meta/vm_name_hash.h"
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "provider/ops/live_pod.h"
@@ -67,7 +68,7 @@ static bool may_share(struct vk_op *op, const struct vk_base *template) {
         return false;
     cc_snapshot_owner_parse(&template->found.manifest->annotations, &owner);
     if (cc_text_is_empty(owner.namespace) && vk_name_is_of_guest(&op->provider->options.grants, template->repository))
-        owner.namespace = cc_text_or(vk_name_namespace(template->repository, &op->arena), "(unknown)");
+        owner.namespace = cc_text_or(cc_vm_name_namespace(template->repository, &op->arena), "(unknown)");
     return op->provider->options.allows_foreign_clones || !cc_snapshot_clone_refusal(&owner, &user, &op->arena);
 }
 

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/vm_name_hash.h"
 #include "obs/log.h"
 #include "provider/host/copy_removal.h"
 #include "provider/host/evidence.h"
@@ -50,7 +51,7 @@ void vk_copy_limit_notice(struct vk_provider *provider, const struct cc_pod *pod
 /* Guests of unknown namespaces share the limit of "". */
 static const char *namespace_of(struct pass *pass, const char *vm_name) {
     const char *known = json_string_value(json_object_get(pass->provider->copies.owners, vm_name));
-    const char *namespace = known ? cc_arena_strdup(&pass->arena, known) : vk_name_namespace(vm_name, &pass->arena);
+    const char *namespace = known ? cc_arena_strdup(&pass->arena, known) : cc_vm_name_namespace(vm_name, &pass->arena);
     struct vk_evidence tag = {0};
 
     if (!namespace) {

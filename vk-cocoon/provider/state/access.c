@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
+#include "meta/vm_name_hash.h"
 #include "network/ip_address.h"
 #include "provider/state/binding.h"
 #include "provider/state/pods.h"
@@ -13,7 +14,6 @@
 #define HASH_DIGITS_MIN 6
 #define ID_PREFIX_MIN 3
 #define ABBREVIATION_DIGITS 12
-#define DOTS_TRIED 6 /* a VM name has dashes for its pod's dots; each one that is tried doubles the work */
 
 /* --- names -------------------------------------------------------------------------------------------------------- */
 
@@ -54,36 +54,6 @@ const char *vk_name_of_snapshot(const char *snapshot, struct cc_arena *arena) {
     else if (cc_text_ends_with(name, CC_CAPTURE_SUFFIX))
         name[strlen(name) - strlen(CC_CAPTURE_SUFFIX)] = '\0';
     return name;
-}
-
-static bool derives_from(const char *vm_name, const char *namespace, char *pod_name) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    char *dashes[DOTS_TRIED];
-    unsigned count = 0;
-
-    for (char *dash = strchr(pod_name, '-'); dash && count < DOTS_TRIED; dash = strchr(dash + 1, '-'))
-        dashes[count++] = dash;
-    for (unsigned dots = 0; dots < 1U << count; dots++) {
-        for (unsigned i = 0; i < count; i++)
-            *dashes[i] = dots & 1U << i ? '.' : '-';
-        if (cc_text_equal(cc_vm_name(namespace, pod_name, &arena), vm_name))
-            return true;
-    }
-    return false;
-}
-
-const char *vk_name_namespace(const char *vm_name, struct cc_arena *arena) {
-    if (!vk_name_is_hashed(vm_name) || strlen(vm_name) > CC_VM_NAME_MAX)
-        return NULL;
-    const char *start = vm_name + strlen(VK_VM_PREFIX), *end = strrchr(vm_name, '-');
-
-    for (const char *dash = strchr(start, '-'); dash && dash < end; dash = strchr(dash + 1, '-')) {
-        const char *namespace = cc_arena_strndup(arena, start, (size_t)(dash - start));
-
-        if (derives_from(vm_name, namespace, cc_arena_strndup(arena, dash + 1, (size_t)(end - dash - 1))))
-            return namespace;
-    }
-    return NULL;
 }
 
 /* It may stand for another pod's VM or snapshot. */
@@ -167,7 +137,15 @@ bool vk_access_grants_address(const struct vk_grants *grants, const char *namesp
 static bool is_hashed_for(const char *namespace, const char *name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    return cc_text_equal(vk_name_namespace(name, &arena), namespace);
+    return cc_text_equal(cc_vm_name_namespace(name, &arena), namespace);
+}
+
+static bool only_looks_hashed(const char *name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *stem = vk_name_of_snapshot(name, &arena);
+
+    return vk_name_is_hashed(stem) && !cc_vm_name_may_be_derived(stem) && !vk_name_is_pulled(stem) &&
+           !vk_name_is_abbreviated(name);
 }
 
 /* Every status of this release that has a start time also records the binding, except a final one. */
@@ -187,8 +165,8 @@ enum vk_access vk_access_to_own_name(const struct vk_grants *grants, const struc
         return VK_ACCESS_ALLOWED;
     /* The name of such a pod may end in what looks like a hash, as that of a toolbox "facade" does. */
     if (is_older_form && was_started_by_older_agent(pod))
-        return vk_name_namespace(vk_name_of_snapshot(name, &arena), &arena) ? VK_ACCESS_DENIED : VK_ACCESS_ALLOWED;
-    if (is_reserved(name) || strlen(name) > CC_VM_NAME_MAX)
+        return cc_vm_name_namespace(vk_name_of_snapshot(name, &arena), &arena) ? VK_ACCESS_DENIED : VK_ACCESS_ALLOWED;
+    if ((is_reserved(name) && !(is_older_form && only_looks_hashed(name))) || strlen(name) > CC_VM_NAME_MAX)
         return VK_ACCESS_DENIED;
     return is_older_form || was_started_by_older_agent(pod) ? VK_ACCESS_UNLESS_CLAIMED : VK_ACCESS_DENIED;
 }

@@ -39,7 +39,5 @@ bool vk_name_is_pulled(const char *name);
 bool vk_name_is_abbreviated(const char *name);
 /* The cocoon CLI would also try it as the beginning of an id. */
 bool vk_name_may_be_id(const char *name);
-/* The namespace whose hash the name has, in the arena. NULL when the name alone does not tell. */
-const char *vk_name_namespace(const char *vm_name, struct cc_arena *arena);
 
 #endif

@@ -28,6 +28,7 @@
 #include "kube/leader.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
+#include "meta/vm_spec.h"
 #include "obs/health.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
@@ -208,8 +209,14 @@ static bool keep_pod(void *ctx, const struct cc_object *object) {
     return keep;
 }
 
+/* A host is guarded, and drained, only for the guests that the cache has. Only a node writes a start time. */
+static bool is_started_guest(const struct cc_object *object) {
+    const struct cc_pod *pod = cc_pod_of(object);
+    return cc_wall_is_set(pod->start_time) && cc_pod_is_managed(pod);
+}
+
 static struct cc_cache_limit cache_limit(const struct app *app) {
-    return (struct cc_cache_limit){(size_t)app->options->namespace_cache_mib, app->events};
+    return (struct cc_cache_limit){.namespace_mib = (size_t)app->options->namespace_cache_mib, .events = app->events};
 }
 
 static struct cc_cache *new_cache(struct app *app, const struct cc_kube_resource *resource,
@@ -219,6 +226,7 @@ static struct cc_cache *new_cache(struct app *app, const struct cc_kube_resource
                                        .keep = keep,
                                        .keep_ctx = app,
                                        .limit = cache_limit(app)};
+    options.limit.is_exempt = resource == &cc_pod_resource ? is_started_guest : NULL;
     return cc_cache_new(app->loop, &options);
 }
 

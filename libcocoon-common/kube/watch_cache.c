@@ -118,7 +118,7 @@ static bool admit(struct cc_cache *cache, const struct cc_cache_store *store, co
     /* Known objects get a margin, so that a full namespace can still suspend and delete them. */
     if (cc_cache_store_find(cache->store, key))
         bytes += bytes / 8;
-    if (bytes == 0 || cc_cache_store_fits(store, key, object, bytes))
+    if (bytes == 0 || cc_cache_store_fits(store, key, object, bytes) || (limit->is_exempt && limit->is_exempt(object)))
         return true;
     cache->has_refused = true;
     cc_log_warn("object ignored: its namespace is beyond the cache's limit", CC_KV("kind", resource->kind),
@@ -516,8 +516,9 @@ bool cc_cache_is_current(const struct cc_cache *cache) {
 }
 
 bool cc_cache_has_reached(const struct cc_cache *cache, const char *resource_version) {
-    return cache->resource_version && (cc_text_equal(cache->resource_version, resource_version) ||
-                                       cc_resource_version_is_newer(cache->resource_version, resource_version));
+    return !cache->has_refused && cache->resource_version &&
+           (cc_text_equal(cache->resource_version, resource_version) ||
+            cc_resource_version_is_newer(cache->resource_version, resource_version));
 }
 
 int cc_cache_wait_synced(struct cc_cache *cache, struct cc_err *err) {

@@ -29,6 +29,8 @@ typedef CC_NO_YIELD const char *(*cc_cache_index)(const struct cc_object *object
 struct cc_cache_limit {
     size_t namespace_mib;             /* 0 = none */
     struct cc_event_recorder *events; /* borrowed, for the Warning ObjectTooLarge; may be NULL */
+    /* Such an object counts towards the limit, but is never ignored. NULL = none. */
+    bool (*is_exempt)(const struct cc_object *object);
 };
 
 struct cc_cache_options {
@@ -60,7 +62,8 @@ CC_YIELDS void cc_cache_free(struct cc_cache *cache);
 bool cc_cache_is_synced(const struct cc_cache *cache);
 /* For readiness: synced, and lists and watches have not been failing for CC_CACHE_FAILING_MS. */
 bool cc_cache_is_current(const struct cc_cache *cache);
-/* True when list and watch have delivered every change up to that version of one of the cache's objects. */
+/* True when list and watch have delivered every change up to that version of one of the cache's objects, and none
+ * was ignored for its size. */
 bool cc_cache_has_reached(const struct cc_cache *cache, const char *resource_version);
 /* Waits for the first list. NOT_FOUND after 2 min of 404 on the resource path (CRD missing). */
 CC_YIELDS CC_MUST_USE int cc_cache_wait_synced(struct cc_cache *cache, struct cc_err *err);

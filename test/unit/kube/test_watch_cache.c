@@ -64,6 +64,10 @@ static void count_errors(void *ctx, enum cc_log_level level, const char *message
     w->errors += level == CC_LOG_ERROR;
 }
 
+static bool is_vital(const struct cc_object *object) {
+    return strcmp(object->meta.name, "vital") == 0;
+}
+
 static void world_open(struct world *w) {
     *w = (struct world){.fake = fake_kube_new(cc_loop_current())};
     w->kube.transport = fake_kube_transport(w->fake);
@@ -74,7 +78,7 @@ static void world_open(struct world *w) {
         .selection = {.resource = &widget_resource, .namespace = ""},
         .keep = keep_small,
         .keep_ctx = w,
-        .limit = {.namespace_mib = 1},
+        .limit = {.namespace_mib = 1, .is_exempt = is_vital},
     };
     w->cache = cc_cache_new(cc_loop_current(), &options);
     w->by_group = cc_cache_add_index(w->cache, group_of);
@@ -142,6 +146,8 @@ FIBER_TEST(cache__bounds_each_namespace) {
     put_padded(&w, "ns", "a", 900);
     check_seen(&w, "+small=15 +e=500 ~a=500>600 ");
 
+    ck_assert(!cc_cache_has_reached(w.cache, "1"));
+
     /* An object that is ignored is not reported as deleted. */
     cc_cache_relist(w.cache);
     settle();
@@ -151,6 +157,9 @@ FIBER_TEST(cache__bounds_each_namespace) {
     ck_assert(fake_kube_drop(w.fake, "widgets", "ns", "b"));
     ck_assert_int_eq(cc_sleep_ms(601000, NULL), 0);
     check_seen(&w, "~a=600>1 -b=500 +c=500 +d=100 ");
+    put_padded(&w, "ns", "vital", 900);
+    check_seen(&w, "+vital=900 ");
+    ck_assert(cc_cache_has_reached(w.cache, "1"));
     world_close(&w);
 }
 

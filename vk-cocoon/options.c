@@ -306,6 +306,7 @@ static void read_paths(const struct reader *reader) {
     options->checks_snapshot_owner = read_bool(reader, "VK_SNAPSHOT_OWNER_CHECK", true);
     options->grants = (struct vk_grants){.vm_names = text_of(reader, "VK_ALLOWED_VM_NAMES", ""),
                                          .directories = text_of(reader, "VK_ALLOWED_DIRECTORIES", ""),
+                                         .image_urls = text_of(reader, "VK_ALLOWED_IMAGE_URLS", ""),
                                          .networks = text_of(reader, "VK_ALLOWED_NETWORKS", ""),
                                          .addresses = text_of(reader, "VK_ALLOWED_STATIC_IPS", "")};
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);

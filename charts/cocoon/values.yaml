@@ -130,6 +130,7 @@ node:
   allowed:
     vmNames: []      # besides the names of their namespace
     directories: []  # for clone-from-dir; empty: none
+    imageURLs: []    # of cloud images, with all below them; empty: none. Their authors can read the files of a host
     networks: []     # empty: all
     staticIPs: []    # addresses and CIDRs; empty: all but those of the host and of other namespaces' pods
   # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env and envFrom. They must exist. Whoever may

@@ -157,7 +157,8 @@ static void list_pods(struct provider_bench *bench, struct cc_object_list *ret) 
     json_decref(answer);
 }
 
-static const struct vk_grants usual_grants = {.vm_names = "*,vk-ns-other-0-aaaaaa", .directories = "/var/lib"};
+static const struct vk_grants usual_grants = {
+    .vm_names = "*,vk-ns-other-0-aaaaaa", .directories = "/var/lib", .image_urls = "https://h"};
 
 int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
     struct cc_object_list pods;

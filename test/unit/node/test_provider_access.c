@@ -107,6 +107,11 @@ START_TEST(access__dotted_and_long_names) {
 }
 END_TEST
 
+static bool grants_image(const struct vk_grants *grants, const char *namespace, const char *image) {
+    return vk_access_check_image(grants, namespace, image, NULL) == 0;
+}
+
+#define IMAGE grants_image
 #define ADDRESS vk_access_grants_address
 #define DIRECTORY vk_access_grants_directory
 #define NETWORK vk_access_grants_network
@@ -150,6 +155,16 @@ static const struct {
     {DIRECTORY, "/srv/a", "/srv/ab", false},
     {DIRECTORY, "/srv/a", "/srv", false},
     {DIRECTORY, "other=/srv,ns=", "/srv/a", false},
+    {IMAGE, "", "r.example/os:1", true},
+    {IMAGE, "", "https://h/a/i", false},
+    {IMAGE, "ns=*", "http://h/i", true},
+    {IMAGE, "other=*,ns=,https:", "https://h/i", false},
+    {IMAGE, "https://h/a/", "https://h/a/i", true},
+    {IMAGE, "https://h/a/i", "https://h/a/i", true},
+    {IMAGE, "https://h", "https://h.example/i", false},
+    {IMAGE, "https://h", "https://h@x/i", false},
+    {IMAGE, "https://h/a", "https://h/a/../b", false},
+    {IMAGE, "https://h/a", "https://h/a/.%2E/b", false},
     {NETWORK, "", "any", true},
     {NETWORK, "blue", "", true},
     {NETWORK, "ns=blue,other=red", "blue", true},
@@ -158,7 +173,7 @@ static const struct {
 
 START_TEST(access__lists) {
     const char *list = values[_i].list;
-    const struct vk_grants grants = {.directories = list, .networks = list, .addresses = list};
+    const struct vk_grants grants = {.directories = list, .image_urls = list, .networks = list, .addresses = list};
 
     ck_assert_msg(values[_i].grants(&grants, "ns", values[_i].value) == values[_i].is_granted, "%s", values[_i].value);
 }

@@ -259,6 +259,16 @@ static void copied_guest_keeps_its_owner(struct provider_bench *bench) {
     ck_assert_int_eq(create(bench, "ns", "demo-0", TEXT(CLONE_POD "," CC_KEY_IMAGE "=%s", local)), CC_DENIED);
 }
 
+static void image_url_needs_a_grant(struct provider_bench *bench) {
+    const char *url = "https://h/i.img", *pod = TEXT(RUN_POD "," CC_KEY_IMAGE "=%s", url);
+
+    ck_assert_int_eq(create(bench, "ns", "demo-0", pod), CC_DENIED);
+    ck_assert_str_eq(fake_host_log(bench->host), "");
+    provider_bench_publish(bench, N, "hibernate", 5, url, url, false);
+    ck_assert_int_eq(create(bench, "ns", "demo-0", pod), 0);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 5);
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -338,6 +348,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     pod_of_another_class_fails_only_itself,
     refused_pod_stays_until_its_guest_is_saved,
     copied_guest_keeps_its_owner,
+    image_url_needs_a_grant,
 };
 
 START_TEST(tenants__are_kept_apart) {

@@ -8,6 +8,7 @@
 #include "provider/host/vms.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/pull_events.h"
+#include "provider/state/access.h"
 #include "provider/state/inbox.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
@@ -167,6 +168,8 @@ static int run(struct vk_provider *provider, struct vk_entry *entry, const struc
     struct launch *launch;
     struct vk_pull pull;
 
+    if (vk_access_check_image(&provider->options.grants, entry->namespace, spec->image, err) != 0)
+        return err->code;
     vk_pull_begin(&pull, provider, pod, spec->image);
     int rc = vk_pull_end(&pull, ensure_image(provider, spec->image, err));
 

@@ -34,6 +34,8 @@ int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, 
                           "namespace %s has too many local snapshots on node %s that no registry is known to have; "
                           "resume those guests, or ask an administrator to remove them or raise VK_LOCAL_COPIES_MIB",
                           namespace, op->provider->options.node_name);
+    if (path == VK_PATH_RUN && vk_access_check_image(grants, namespace, op->spec.image, err) != 0)
+        return err->code;
     /* The registry's response would tell whether that guest exists. */
     if (path == VK_PATH_RUN && vk_name_is_hashed(vk_name_of_snapshot(op->spec.image, &op->arena)))
         return cc_err_set(err, CC_DENIED, "image %.200s names a guest's snapshot; use mode=clone instead of mode=run",

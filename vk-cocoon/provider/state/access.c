@@ -97,11 +97,20 @@ static bool singles_out_name(const char *pattern, const char *name) {
     return !cc_text_equal(pattern, "*") && covers_name(pattern, name);
 }
 
-static bool covers_directory(const char *top, const char *directory) {
+static bool is_at_or_below(const char *top, const char *path) {
     size_t length = strlen(top) - cc_text_ends_with(top, "/");
 
-    return top[0] == '/' && strncmp(top, directory, length) == 0 &&
-           (directory[length] == '\0' || directory[length] == '/');
+    return strncmp(top, path, length) == 0 && (path[length] == '\0' || path[length] == '/');
+}
+
+static bool covers_directory(const char *top, const char *directory) {
+    return top[0] == '/' && is_at_or_below(top, directory);
+}
+
+/* A server resolves "..", also when it is percent-encoded. */
+static bool covers_url(const char *top, const char *url) {
+    return cc_text_equal(top, "*") || (cc_text_contains(top, "://") && is_at_or_below(top, url) &&
+                                       !cc_text_contains(url, "..") && !cc_text_contains_fold(url, "%2e"));
 }
 
 bool vk_name_is_of_guest(const struct vk_grants *grants, const char *vm_name) {
@@ -114,6 +123,16 @@ bool vk_access_grants_name(const struct vk_grants *grants, const char *namespace
 
 bool vk_access_grants_directory(const struct vk_grants *grants, const char *namespace, const char *directory) {
     return is_listed(grants->directories, namespace, covers_directory, directory);
+}
+
+int vk_access_check_image(const struct vk_grants *grants, const char *namespace, const char *image,
+                          struct cc_err *err) {
+    if (!cc_text_contains(image, "://") || is_listed(grants->image_urls, namespace, covers_url, image))
+        return 0;
+    return cc_err_set(err, CC_DENIED,
+                      "image %.200s is a URL that is not allowed for namespace %s; an administrator can list it in "
+                      "VK_ALLOWED_IMAGE_URLS",
+                      image, namespace);
 }
 
 bool vk_access_grants_network(const struct vk_grants *grants, const char *namespace, const char *network) {

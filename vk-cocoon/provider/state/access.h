@@ -24,6 +24,10 @@ enum vk_access vk_access_to_source(const struct vk_grants *grants, const struct 
 bool vk_access_grants_name(const struct vk_grants *grants, const char *namespace, const char *name);
 /* directory: absolute, without "." or "..". */
 bool vk_access_grants_directory(const struct vk_grants *grants, const char *namespace, const char *directory);
+/* For an image that is to be booted. DENIED, with the remedy, for a URL that is not listed: cocoon follows the backing
+ * file that a downloaded image names, so its author can read any file of the host. */
+CC_MUST_USE int vk_access_check_image(const struct vk_grants *grants, const char *namespace, const char *image,
+                                      struct cc_err *err);
 bool vk_access_grants_network(const struct vk_grants *grants, const char *namespace, const char *network);
 /* False also for a malformed address, and for one that is special on every host, such as loopback or link-local. */
 bool vk_access_grants_address(const struct vk_grants *grants, const char *namespace, const char *ip);

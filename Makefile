@@ -1,4 +1,6 @@
 # cocoon in C. `make help` lists the targets. Out-of-tree build in build/<variant>.
+# Trying the built-in rules on every header takes most of the time of a build with little to do.
+MAKEFLAGS += --no-builtin-rules
 VARIANT ?= release
 BUILD   := build/$(VARIANT)
 PREFIX  ?= /usr/local

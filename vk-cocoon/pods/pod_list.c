@@ -21,11 +21,14 @@ static void restart(void *ctx) {
     drop(ctx);
 }
 
-static int add(void *ctx, const json_t *item, struct cc_err *err) {
+static int add(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
     struct collection *collection = ctx;
     struct cc_object_list *list = &collection->list;
-    if (list->count >= VK_PODS_MAX)
-        return cc_err_set(err, CC_LIMIT, "more than %d pods are bound to this node", VK_PODS_MAX);
+    /* Any user can bind pods to this node, but only the node gives them a start time. */
+    if (list->count >= VK_PODS_MAX && !cc_json_path(item, "status", "startTime", NULL)) {
+        collection->malformed++;
+        return CC_OK;
+    }
     struct cc_object *pod = NULL;
     struct cc_err cause;
     if (cc_pod_decode(item, &pod, &cause)) {

@@ -9,10 +9,10 @@
 #include "kube/client.h"
 #include "kube/watch_cache.h"
 
-#define VK_PODS_MAX 10000 /* LIMIT beyond */
+#define VK_PODS_MAX 10000 /* beyond it, pods that have not started are left out */
 
-/* *ret: references, caller cc_object_list_done. *ret_malformed counts pods that could not be decoded (each is logged):
- * the list is then not whole, and nobody may take a VM for an orphan on its evidence. */
+/* *ret: references, caller cc_object_list_done. *ret_malformed counts pods that could not be decoded (each is logged)
+ * or were left out: the list is then not whole, and nobody may take a VM for an orphan on its evidence. */
 CC_YIELDS CC_MUST_USE int vk_pods_list(const struct cc_kube *kube, const char *node_name, struct cc_object_list *ret,
                                        size_t *ret_malformed, struct cc_err *err);
 

@@ -947,6 +947,24 @@ IN_FIBER(pod_list__lists_live_and_reports_failures) {
     tear_down(&world);
 }
 
+IN_FIBER(pod_list__has_started_pods_beyond_its_limit) {
+    struct world world;
+    set_up(&world);
+    for (int i = 0; i <= VK_PODS_MAX; i++) {
+        char *name cc_cleanup(cc_free_p) = cc_xasprintf("p%05d", i);
+        fake_kube_put_pod(world.server, "a", name, "host1", NULL, NULL);
+    }
+    put_demo(&world, "", NULL);
+    fake_kube_touch(world.server, "pods", "ns", "demo-0", "{'status':{'startTime':'2026-01-01T00:00:00Z'}}");
+    struct cc_object_list list;
+    size_t left_out = 0;
+    ck_assert_int_eq(vk_pods_list(&world.kube, "host1", &list, &left_out, NULL), CC_OK);
+    ck_assert_uint_eq(left_out, 1);
+    ck_assert_str_eq(list.items[list.count - 1]->meta.name, "demo-0");
+    cc_object_list_done(&list);
+    tear_down(&world);
+}
+
 /* The pod must be in the list: its VM would be taken for an orphan otherwise. */
 IN_FIBER(pod_list__has_a_pod_with_nul_in_a_map_key) {
     struct world world;
@@ -1036,6 +1054,7 @@ int main(void) {
     tcase_add_test(tests, pods__drain_waits_for_background_work_of_the_provider);
     tcase_add_test(tests, pod_list__lists_live_and_reports_failures);
     tcase_add_test(tests, pod_list__has_a_pod_with_nul_in_a_map_key);
+    tcase_add_test(tests, pod_list__has_started_pods_beyond_its_limit);
     tcase_add_test(tests, pod_list__counts_an_unreadable_pod_and_its_vm_is_kept);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

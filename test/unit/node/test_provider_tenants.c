@@ -269,6 +269,19 @@ static void image_url_needs_a_grant(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 5);
 }
 
+static void local_copy_belongs_to_the_owner_of_its_tag(struct provider_bench *bench) {
+    const char *pod = CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-c," CC_KEY_IMAGE "=" N;
+    struct cc_strmap owner = {0};
+
+    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .nics = 1});
+    for (int is_own = 0; is_own <= 1; is_own++) {
+        cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = is_own ? "ns" : "ns-demo"},
+                                &owner, &arena);
+        ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, N, "hibernate", NULL, NULL, &owner, NULL), 0);
+        ck_assert_int_eq(create(bench, "ns", "c", pod), is_own ? 0 : CC_DENIED);
+    }
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -349,6 +362,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     refused_pod_stays_until_its_guest_is_saved,
     copied_guest_keeps_its_owner,
     image_url_needs_a_grant,
+    local_copy_belongs_to_the_owner_of_its_tag,
 };
 
 START_TEST(tenants__are_kept_apart) {

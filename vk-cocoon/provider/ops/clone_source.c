@@ -82,15 +82,13 @@ static int has_own_name(struct vk_op *op, const char *snapshot, bool *ret, struc
 }
 
 /* The host's snapshot of a VM's name need not be what `:latest` names: it may be that guest's last hibernate. So its
- * pod or its :hibernate tag has to agree. */
+ * pod or its :hibernate tag has to agree, also for a name of this namespace: short hashes can collide. */
 static int check_local_guest(struct vk_op *op, const char *snapshot, struct cc_err *err) {
     struct source tag = {.repository = vk_name_of_snapshot(snapshot, &op->arena), .reference = CC_TAG_HIBERNATE};
     bool is_own = false;
 
     if (has_own_name(op, snapshot, &is_own, err) != 0)
         return err->code;
-    if (is_own && vk_name_is_hashed(tag.repository))
-        return 0;
     const struct vk_entry *holder = vk_name_holder(op->provider, tag.repository);
 
     if (strchr(snapshot, ':') || (holder && cc_text_equal(holder->namespace, op->entry->namespace)))

@@ -7,11 +7,13 @@
 #include "meta/records.h"
 #include "meta/vm_name.h"
 #include "meta/vm_name_hash.h"
+#include "obs/log.h"
 #include "oci/reference.h"
 
 #define PREFIX "vk-"
 #define CONDITION_MANAGED "vm.cocoonstack.io/Managed" /* its message is the VM name */
-#define NEVER INT64_MAX
+
+enum claim { CLAIM_NONE, CLAIM_BY_USER, CLAIM_BY_NODE };
 
 /* A slash would lead to a template, or below the registry path of another cluster. */
 static bool is_valid(const char *vm_name) {
@@ -50,40 +52,46 @@ static bool set_uses(const struct cc_cocoonset *set, const char *vm_name) {
     return is_used;
 }
 
-/* The creation time of the oldest object that uses the name for that pod, in nanoseconds; or NEVER. */
-static int64_t first_use(const struct op_tenant *tenant, const char *namespace, const char *pod_name,
-                         const char *vm_name) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const struct cc_object *pod = cc_cache_get(tenant->pods, namespace, pod_name);
-    int64_t first = pod && cc_text_equal(cc_pod_annotation(cc_pod_of(pod), CC_KEY_VM_NAME), vm_name)
-                        ? pod->meta.creation.ns
-                        : NEVER;
-
-    cc_object_unref(pod);
-    for (const char *dash = strchr(pod_name, '-'); dash; dash = strchr(dash + 1, '-')) {
-        const struct cc_object *set =
-            cc_cache_get(tenant->sets, namespace, cc_arena_strndup(&arena, pod_name, (size_t)(dash - pod_name)));
-        if (set && set->meta.creation.ns < first && set_uses(cc_cocoonset_of(set), vm_name))
-            first = set->meta.creation.ns;
-        cc_object_unref(set);
-    }
-    return first;
+static bool is_reported_by_node(const struct cc_pod *pod, const char *vm_name) {
+    const struct cc_condition *managed =
+        pod ? cc_condition_find(pod->conditions, pod->condition_count, CONDITION_MANAGED) : NULL;
+    return managed && cc_text_equal(managed->message, vm_name);
 }
 
-static bool is_first_user(const struct op_tenant *tenant, const char *vm_name) {
+static enum claim claim_of(const struct op_tenant *tenant, const char *namespace, const char *pod_name,
+                           const char *vm_name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_pod *pod = cc_pod_of(cc_cache_get(tenant->pods, namespace, pod_name));
+    bool is_reported = is_reported_by_node(pod, vm_name);
+    bool is_used = pod && cc_text_equal(cc_pod_annotation(pod, CC_KEY_VM_NAME), vm_name);
+
+    cc_pod_unref(pod);
+    for (const char *dash = strchr(pod_name, '-'); dash && !is_used; dash = strchr(dash + 1, '-')) {
+        const struct cc_object *set =
+            cc_cache_get(tenant->sets, namespace, cc_arena_strndup(&arena, pod_name, (size_t)(dash - pod_name)));
+        is_used = set && set_uses(cc_cocoonset_of(set), vm_name);
+        cc_object_unref(set);
+    }
+    return is_reported ? CLAIM_BY_NODE : is_used ? CLAIM_BY_USER : CLAIM_NONE;
+}
+
+/* The age of an object proves nothing, since its user can add the annotation at any time. */
+static bool has_best_claim(const struct op_tenant *tenant, const char *vm_name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *start = vm_name + strlen(PREFIX);
-    int64_t own = NEVER, others = NEVER;
+    enum claim own = claim_of(tenant, tenant->namespace, start + strlen(tenant->namespace) + 1, vm_name);
 
     for (const char *end = next_separator(vm_name, NULL); end; end = next_separator(vm_name, end)) {
         const char *namespace = cc_arena_strndup(&arena, start, (size_t)(end - start));
-        int64_t first = first_use(tenant, namespace, end + 1, vm_name);
-        if (cc_text_equal(namespace, tenant->namespace))
-            own = first;
-        else if (first < others)
-            others = first;
+        enum claim other =
+            cc_text_equal(namespace, tenant->namespace) ? CLAIM_NONE : claim_of(tenant, namespace, end + 1, vm_name);
+        if (other != CLAIM_NONE && other >= own) {
+            cc_log_warn("VM name refused: another namespace claims it too", CC_KV("vm", vm_name),
+                        CC_KV("other", namespace));
+            return false;
+        }
     }
-    return others == NEVER || own < others;
+    return true;
 }
 
 static bool is_derived(const struct op_tenant *tenant, const char *pod_name, const char *vm_name) {
@@ -93,14 +101,11 @@ static bool is_derived(const struct op_tenant *tenant, const char *pod_name, con
 
 bool op_is_vm_of_pod(const struct op_tenant *tenant, const char *pod_name, const struct cc_pod *pod,
                      const char *vm_name) {
-    const struct cc_condition *managed =
-        pod ? cc_condition_find(pod->conditions, pod->condition_count, CONDITION_MANAGED) : NULL;
-
     if (!is_valid(vm_name))
         return false;
     if (cc_is_older_vm_name(tenant->namespace, pod_name, vm_name) && has_older_form(tenant->namespace, vm_name))
-        return is_first_user(tenant, vm_name);
-    return is_derived(tenant, pod_name, vm_name) || (managed && cc_text_equal(managed->message, vm_name));
+        return has_best_claim(tenant, vm_name);
+    return is_derived(tenant, pod_name, vm_name) || is_reported_by_node(pod, vm_name);
 }
 
 bool op_is_vm_of_set(const struct op_tenant *tenant, const struct cc_cocoonset *set, const char *vm_name) {
@@ -114,7 +119,7 @@ bool op_is_vm_of_set(const struct op_tenant *tenant, const struct cc_cocoonset *
 
         /* The set a/b-c-0 must not take the hash of a-b/c-0 for the name of a toolbox. */
         return has_older_form(tenant->namespace, vm_name)
-                   ? is_first_user(tenant, vm_name)
+                   ? has_best_claim(tenant, vm_name)
                    : !cc_is_older_vm_name(tenant->namespace, pod_of_last_word, vm_name);
     }
     /* A shortened name may lack a part of its toolbox's name, and an older one may end like a hash. */

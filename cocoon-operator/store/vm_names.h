@@ -2,8 +2,8 @@
  * annotation that holds one, and the manifests of Go and 0.1.0 nodes name no owner. Nothing here yields.
  *
  * A name must derive from the namespace and a pod's name. That is not enough for the older forms without a hash:
- * vk-a-b-c-0 derives from a/b-c-0 and from a-b/c-0. It belongs to the namespace whose set or pod is the oldest to use
- * it. */
+ * vk-a-b-c-0 derives from a/b-c-0 and from a-b/c-0. If both use it, it belongs to the one whose pod's node reports it,
+ * or else to neither. */
 #ifndef OP_STORE_VM_NAMES_H
 #define OP_STORE_VM_NAMES_H
 

@@ -8,6 +8,7 @@ struct scene {
     struct op_test t;
     struct cc_arena arena;
     const char *vm_name, *toolbox, *pod_name;
+    bool is_reported;
 };
 
 static const char *record_of(struct scene *scene, const char *list) {
@@ -27,6 +28,10 @@ static void put_renamed_pod(struct scene *scene, int state) {
     op_put_agent(&scene->t, 0, P_RUNS);
     op_put_toolbox(&scene->t, 0, state);
     op_annotate(&scene->t, "pods", scene->pod_name, CC_KEY_VM_NAME, scene->vm_name);
+    if (scene->is_reported)
+        fake_kube_touch(scene->t.api, "pods", "ns", scene->pod_name,
+                        "{'status':{'conditions':[{'type':'Ready','status':'True'},"
+                        "{'type':'vm.cocoonstack.io/Managed','status':'True','message':'" AMBIGUOUS "'}]}}");
 }
 
 static void delete_object(struct scene *scene, const char *plural, const char *name) {
@@ -81,6 +86,7 @@ static void (*const ways[])(struct scene *scene) = {by_deleting_the_set, by_a_re
 enum kind {
     OWN,
     OWN_AMBIGUOUS,
+    OWN_REPORTED,
     OWN_LIKE_HASHED,
     HASHED,
     HASHED_AS_OLDER,
@@ -88,13 +94,15 @@ enum kind {
     OLDER_AMBIGUOUS,
     TEMPLATE,
     PATH,
+    CLAIMED_LATER,
     KINDS
 };
 
 static void run_case(void *arg) {
     enum kind kind = *(int *)arg % KINDS;
-    struct scene scene = {0};
+    struct scene scene = {.is_reported = kind == OWN_REPORTED};
     const char *names[KINDS] = {cc_vm_name("ns", "demo-x-0", &scene.arena),
+                                AMBIGUOUS,
                                 AMBIGUOUS,
                                 "vk-ns-demo-db-202401",
                                 cc_vm_name("other", "demo-x-0", &scene.arena),
@@ -102,13 +110,15 @@ static void run_case(void *arg) {
                                 "vk-other-demo-x-0",
                                 AMBIGUOUS,
                                 "golden",
-                                "vk-ns-demo-x/golden"};
+                                "vk-ns-demo-x/golden",
+                                AMBIGUOUS};
 
     scene.vm_name = names[kind];
     scene.toolbox = kind == HASHED_AS_OLDER || kind == OWN_LIKE_HASHED ? scene.vm_name + strlen("vk-ns-demo-") : "x-0";
     scene.pod_name = cc_toolbox_pod_name("demo", scene.toolbox, &scene.arena);
     op_test_begin(&scene.t, true);
-    put_other_set(&scene, kind == OWN_AMBIGUOUS ? "2099-01-01T00:00:00Z" : "2001-01-01T00:00:00Z");
+    if (kind != OWN_AMBIGUOUS)
+        put_other_set(&scene, kind == CLAIMED_LATER ? "2099-01-01T00:00:00Z" : "2001-01-01T00:00:00Z");
     op_put_set(
         &scene.t, 1,
         cc_arena_printf(&scene.arena,
@@ -128,8 +138,11 @@ static void run_case(void *arg) {
 }
 
 START_TEST(foreign_names__are_not_used) {
+    bool has_pod = ways[_i] != by_deleting_the_set && ways[_i] != by_a_recorded_discard;
+
     for (int kind = 0; kind < KINDS; kind++)
-        cc_test_run_virtual(run_case, &(int){_i * KINDS + kind});
+        if (kind != OWN_REPORTED || has_pod)
+            cc_test_run_virtual(run_case, &(int){_i * KINDS + kind});
 }
 END_TEST
 

@@ -34,11 +34,12 @@ echo $n | dd of=/var/counted-$n conv=fsync status=none
 
 
 def identity(session: Session, pod: str, more: str = "") -> dict[str, str]:
-    """Also checks the guest's clock."""
+    """Also checks the guest's clock, and that the node reported no failed part of its setup, such as the reseed."""
     begun = time.time()
     found = dict(line.split("=", 1) for line in session.in_guest(pod, IDENTITY + more).splitlines())
     if not begun - CLOCK_TOLERANCE_S <= int(found["clock"]) <= time.time() + CLOCK_TOLERANCE_S:
         raise Mismatch(f"the clock of {pod} showed {found['clock']} between {begun:.0f} and {time.time():.0f}")
+    expect(f"Warnings of {pod}", session.event_reasons(pod) & {"GuestSetupIncomplete", "GuestAgentUnavailable"}, set())
     return found
 
 

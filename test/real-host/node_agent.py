@@ -62,7 +62,3 @@ class NodeAgent:
         if self.pid:
             expect("pid of vk-cocoon, which ends only when the test ends it", self.main_pid(), self.pid)
             self.peak_kib = max(self.peak_kib, int(self.host.run(f"grep VmHWM /proc/{self.pid}/status").split()[1]))
-
-    def metric(self, series: str) -> float:
-        found = re.search(rf"^cocoon_vk_{re.escape(series)} (\S+)", http_get(f"http://{ADDRESS}:9091/metrics"), re.M)
-        return float(found.group(1)) if found else 0

@@ -2,6 +2,7 @@
 """The main job on the real cocoon CLI and Cloud Hypervisor; see docs/real-host.md.
 
   real_host.py                  starts a cluster and a host, and runs the stages; KEEP=1 then waits for Ctrl-C
+  real_host.py check            says which inputs are missing
   real_host.py again STAGE...   installs the current vk-cocoon on the kept host, and runs these stages
   real_host.py host COMMAND     runs a shell command on the kept host
   real_host.py kubectl WORD...  runs kubectl against the kept cluster
@@ -159,5 +160,7 @@ def main(verb: str = "run", *words: str) -> bool:
 if __name__ == "__main__":
     try:
         sys.exit(0 if main(*sys.argv[1:]) else 1)
+    except KeyboardInterrupt:
+        sys.exit("real-host: interrupted")
     except Mismatch as problem:
         sys.exit(f"real-host: {problem}")

@@ -1,5 +1,4 @@
 """The story. `boot` creates the set, and each later stage up to `delete` finds it running and leaves it so."""
-import contextlib
 import json
 import os
 import re
@@ -43,6 +42,7 @@ def boot(s: Session) -> None:
         guest.update(image=s.image, resources={"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}},
                      guestAgentTimeoutSeconds=PATIENCE, lockRootPassword=guest is agent)
     manifest["spec"]["snapshotPolicy"] = "never"  # the default keeps a tag of each deleted guest
+    needs_pull = not s.host.records("image")
     s.cluster.apply(manifest)
     agents = [f"{SET}-{slot}" for slot in range(agent["replicas"] + 1)]
     found = {}
@@ -56,7 +56,8 @@ def boot(s: Session) -> None:
     guest_state.expect_forks([found[pod] for pod in agents])
     reasons = s.event_reasons(MAIN)
     say(f"  events of {MAIN}: {' '.join(sorted(reasons))}")
-    expect("missing events of the pull", {"Pulling", "Pulled"} - reasons, set())
+    if needs_pull:
+        expect("missing events of the pull", {"Pulling", "Pulled"} - reasons, set())
     expect("a Warning about the CPU limit", "CPULimitNotEnforced" in reasons,
            "--cpu-quota-us" not in s.host.cocoon("vm", "run", "--help"))
 
@@ -93,15 +94,19 @@ def kubelet(s: Session) -> None:
     """exec, logs, attach and pod metrics"""
     done = s.try_kubectl("exec", "-i", MAIN, "--", "sh", "-c", "cat; echo problem >&2; exit 7", data="input\n")
     expect("exec", (done.stdout, done.stderr.splitlines()[:1], done.returncode), ("input\n", ["problem"], 7))
-    lines = wait("kubectl logs shows the hypervisor's log", 30, lambda: (
-        (text := s.kubectl("logs", "--tail=5", MAIN)).splitlines() == s.host.cocoon("vm", "logs", s.vm_name(MAIN)).splitlines()[-5:]
-        and [text]), 2)[0].splitlines()
+    lines = s.kubectl("logs", "--tail=5", MAIN).splitlines()
+    expect("kubectl logs", lines, s.host.cocoon("vm", "logs", s.vm_name(MAIN)).splitlines()[-5:])
     say(f"  exec passes stdin, stderr and the exit code; logs shows the last {len(lines)} lines of the hypervisor")
     if not lines:
         s.not_shown.append("the content of kubectl logs: the hypervisor logged nothing")
     for pod in sorted(s.cluster.pods())[:2]:  # a booted guest and a clone
         expect_metrics(s, pod)
         expect_console(s, pod)
+
+
+def ssh_greeting(endpoint: tuple[str, int]) -> bytes:
+    with socket.create_connection(endpoint, timeout=PATIENCE) as connection, connection.makefile("rb") as response:
+        return response.read(7)
 
 
 def resume_from_registry(s: Session, snapshot_format: str) -> None:
@@ -119,6 +124,8 @@ def resume_from_registry(s: Session, snapshot_format: str) -> None:
     s.plugin("wake", SET)
     for pod, state in before.items():
         guest_state.expect_resumed(s, pod, state)
+        address = s.cluster.get("pod", pod)["status"]["podIP"]
+        expect(f"greeting at the new address of {pod}", ssh_greeting((address, 22)), b"SSH-2.0")
     expect_metrics(s, MAIN)
 
 
@@ -146,13 +153,14 @@ def incremental(s: Session) -> None:
         return sum(path.stat().st_size for path in s.cluster.dir.glob("registry/docker/registry/v2/blobs/*/*/*/data"))
 
     before = guest_state.read(s, MAIN)
-    for since in ("a resume and two commands", "a resume alone"):
+    for since in ("a resume, two commands and a connection", "a resume alone"):
         size = stored()
         s.suspend()
         added = (stored() - size) / MIB
         say(f"  after {since}: {added:.2f} MiB, {added / GUEST_MIB:.2%} of {GUEST_MIB} MiB of memory")
         s.plugin("wake", SET)
     guest_state.expect_resumed(s, MAIN, before)
+    expect("the hibernate of a guest that did nothing is below 1 % of its memory", added < GUEST_MIB / 100, True)
 
 
 def rollback(s: Session) -> None:
@@ -182,8 +190,7 @@ def idle(s: Session) -> None:
         expect("status.suspendReason", s.cluster.cocoonset(SET)["status"].get("suspendReason"), "Idle")
         if cause == "connection":
             endpoint = endpoints_of(s.cluster.get("endpointslice", f"{SET}-cocoon"), "tcp-22")[0]
-            with socket.create_connection(endpoint, timeout=PATIENCE) as connection, connection.makefile("rb") as response:
-                expect("greeting of the guest through the activator", response.read(7), b"SSH-2.0")
+            expect("greeting of the guest through the activator", ssh_greeting(endpoint), b"SSH-2.0")
         guest_state.expect_resumed(s, MAIN, before)
     s.edit(idle=None, service=None)
 
@@ -197,10 +204,11 @@ def kill(s: Session) -> None:
     before = guest_state.read(s, MAIN)
     s.edit(suspend=True)
     wait("an upload is under way", PATIENCE, lambda: any(p.stat().st_size > MIB for p in set(uploads.glob("*/data")) - earlier), 0.01)
-    with contextlib.ExitStack() as stack:  # the registry stands still, so that the push cannot finish first
-        os.kill(s.registry_pid, signal.SIGSTOP)
-        stack.callback(os.kill, s.registry_pid, signal.SIGCONT)
+    os.kill(s.registry_pid, signal.SIGSTOP)  # so that the push cannot finish first
+    try:
         s.agent.kill()
+    finally:
+        os.kill(s.registry_pid, signal.SIGCONT)
     expect("the interrupted push left a tag", "hibernate" in s.cluster.tags().get(name, []), False)
     expect("VMs after the kill", s.host.vms(), [name])
     s.agent.wait_until_ready()

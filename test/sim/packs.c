@@ -148,8 +148,10 @@ void sim_packs_tick(struct sim_world *world) {
 
     if (!world->writes_v3 || !world->faults_on || sim_random_below(draw, MEAN_TICKS_BETWEEN_EVENTS) != 0)
         return;
-    sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][0]++;
+    if (world->registry_is_down)
+        return;
+    sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][1]++;
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set))

@@ -88,6 +88,14 @@ static const struct cc_guest_status *listed_guest(struct op_pass *pass, const st
     return NULL;
 }
 
+/* Its node has resumed the guest from another snapshot. */
+static bool is_late_write(const struct op_stored *tag, const struct cc_pod *pod) {
+    struct cc_memory_id tagged = {.epoch = cc_epoch_of_manifest(&tag->manifest->annotations)};
+    struct cc_memory_id resumed = cc_pod_memory(pod);
+    memcpy(tagged.digest, tag->digest, sizeof tagged.digest);
+    return *resumed.digest && cc_tag_is_outdated(&tagged, &resumed);
+}
+
 CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
                             struct cc_err *err) {
     struct op_stored tag cc_cleanup(op_stored_done) = {0};
@@ -105,7 +113,7 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
     member.vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     member.time = cc_now_wall();
     bool has_tag = tag.manifest && !op_stored_refusal(&tag, &user, &pass->arena);
-    if (has_tag && is_of_vm(history->last, pod))
+    if (has_tag && (is_of_vm(history->last, pod) || is_late_write(&tag, pod)))
         plan.supersedes = tag.digest;
     else if (has_tag)
         member.source_digest = tag.digest; /* a VM's first checkpoint is the snapshot that it resumed from */

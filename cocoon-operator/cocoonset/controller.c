@@ -38,6 +38,9 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "cocoonset/memory.h"
+#include "cocoonset/recovery.h"
+#include "cocoonset/stranded.h"
 
 /* The controller, with the state that no step reads. */
 struct controller {
@@ -299,6 +302,21 @@ CC_YIELDS static int run_set(struct op_pass *pass, struct cc_reconcile_result *r
     return scale(pass, ret, err);
 }
 
+/* Brings the records up to date before any step acts on them. */
+CC_YIELDS static int observe_guests(struct op_pass *pass, struct cc_err *err) {
+    int rc = op_stash_unwanted(pass, err);
+    if (rc == 0)
+        rc = op_recovery_import(pass, err);
+    if (rc != 0)
+        return rc;
+    rc = op_memory_observe(pass, err);
+    if (rc == 0)
+        rc = op_losses_observe(pass, err);
+    else if (rc == CC_DENIED || rc == CC_INVALID)
+        cc_ignore(op_losses_observe(pass, &(struct cc_err){0}), "it only lets the status show the refusal");
+    return rc != 0 ? rc : op_step_recovery(pass, err);
+}
+
 CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     if (json_object_get(orphaned_sets(pass->controller), pass->set->base.meta.uid))
         return op_step_orphan(pass, err);
@@ -320,15 +338,15 @@ CC_YIELDS static int run_pass(struct op_pass *pass, struct cc_reconcile_result *
     op_snapshots_list(pass);
     rc = catch_up(pass, &ends, ret, err);
     if (rc == 0 && !ends)
-        rc = op_stash_unwanted(pass, err);
-    if (rc == 0 && !ends)
-        rc = op_losses_observe(pass, err);
+        rc = observe_guests(pass, err);
     if (rc == 0 && !ends)
         rc = op_step_failover(pass, err);
     if (rc == 0 && !ends)
         rc = op_losses_observe_missing(pass, err);
     if (rc == 0 && !ends)
         rc = op_sync_pods(pass, err);
+    if (rc == 0 && !ends)
+        rc = op_step_stranded(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = op_step_evictions(pass, err);
     if (rc == 0 && !ends)

@@ -14,6 +14,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "cocoonset/memory.h"
 
 bool op_is_cr_restorable(struct op_pass *pass, const char *pod_name) {
     const struct cc_object_list *listed = op_pass_hibernations(pass);
@@ -75,6 +76,8 @@ int op_drop_stale_snapshot(struct op_pass *pass, const char *pod_name, const cha
     if (rc == 0)
         rc = find_live_pod(pass, pod_name, &exists, err);
     bool is_kept = false;
+    if (rc == 0 && !exists)
+        rc = op_memory_repair_tag(pass, pod_name, vm_name, err);
     if (rc == 0 && !exists)
         rc = op_undo_keep_tag(pass, pod_name, vm_name, &is_kept, err);
     if (rc == 0 && is_kept)
@@ -215,8 +218,11 @@ CC_YIELDS static int post(struct op_pass *pass, const struct blueprint *blueprin
         cc_json_set_text(annotations_of(blueprint->pod), CC_KEY_RESTORE, "true");
     if (blueprint->needs_v3)
         require_v3(pass, blueprint->pod);
-    if (blueprint->managed)
+    if (blueprint->managed) {
         op_owner_metadata(pass, NULL, json_object_get(blueprint->pod, "metadata"));
+        op_memory_annotate_new(pass, blueprint->pod_name, restore || op_reclaim_has(&pass->record, blueprint->vm_name),
+                               json_object_get(blueprint->pod, "metadata"));
+    }
     struct cc_kube_ref ref = {
         .resource = &cc_pod_resource, .namespace = op_pass_namespace(pass), .name = blueprint->pod_name};
     struct cc_err failure = {0};

@@ -18,6 +18,7 @@
 #include "oci/reference.h"
 #include "pods/copies.h"
 #include "pods/live.h"
+#include "cocoonset/memory.h"
 
 #define OP_POD_GRACE_S 1             /* of the pods that we create (contract/02 16.1) */
 #define DELETE_ATTEMPTS 5            /* on a pod that is written to meanwhile */
@@ -191,6 +192,22 @@ CC_YIELDS static int drop_hibernate_tag(struct op_pass *pass, const char *vm_nam
     return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:%s", vm_name, CC_TAG_HIBERNATE);
 }
 
+/* So that the recorded snapshot is the one that becomes `:latest`. */
+CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
+    struct cc_strlist slots = {0};
+    int rc = 0;
+    if (op_memory_is_on(pass))
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && rc == 0; i++) {
+        struct op_memory memory = op_record_get(&pass->memories, slots.items[i]);
+        const char *vm_name = *memory.id.digest ? op_pass_vm_name(pass, slots.items[i]) : NULL;
+        if (vm_name && cc_strlist_has(names, vm_name) && cc_should_keep_latest(pass->set, vm_name) &&
+            op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
+            rc = op_memory_repair_tag(pass, slots.items[i], vm_name, err);
+    }
+    return rc;
+}
+
 /* A tag that cannot be dropped keeps the finalizer and the stash; dropping `:latest` is best effort. */
 CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
@@ -277,6 +294,8 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
     /* Before the first pod goes: what the pods know about their VMs goes with them. */
     int rc = op_pass_stash(pass, &names, err);
+    if (rc == 0)
+        rc = op_memory_observe(pass, err);
     if (rc != 0)
         return cc_err_wrap(err, "delete");
     if (pass->pods.count > 0) {
@@ -306,7 +325,9 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
     for (size_t i = 0; i < ownerless_vms.count; i++)
         cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
-    rc = drop_tags(pass, &names, err);
+    rc = repair_tags(pass, &names, err);
+    if (rc == 0)
+        rc = drop_tags(pass, &names, err);
     if (rc == 0)
         rc = drop_bases_of_empty_slots(pass, &names, &ownerless_vms, err);
     if (rc == 0)

@@ -16,6 +16,8 @@
 #define OP_EVENT_WAKE_NO_CAPACITY "WakeNoCapacity"
 #define OP_EVENT_MIGRATE_NO_CAPACITY "MigrateNoCapacity"
 #define OP_EVENT_STORAGE_NOT_FREED "SnapshotStorageNotFreed"
+#define OP_EVENT_TAG_OUTDATED "SnapshotTagOutdated"
+#define OP_EVENT_RESUMING_ELSEWHERE "ResumingElsewhere"
 #define OP_EVENT_STATE_LOST "GuestStateLost"
 
 /* Causes of a loss that the operator finds; those of the node are in meta/state_loss.h. */

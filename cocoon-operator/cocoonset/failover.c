@@ -137,6 +137,16 @@ CC_YIELDS static int report(struct op_pass *pass, struct cc_guest_status *guest,
     return op_losses_store(pass, err);
 }
 
+/* The tag was deleted when the VM of that checkpoint ran, and a late write has brought it back. */
+static bool is_late_write(struct op_pass *pass, const struct cc_guest_status *guest, const struct op_seed *seed,
+                          const struct op_stored *tag) {
+    struct cc_memory_id recorded = op_record_get(&pass->memories, guest->pod_name).id;
+    struct cc_epoch tagged = cc_epoch_of_manifest(&tag->manifest->annotations);
+    return !guest->hibernated && cc_text_equal(seed->member->vm_id, guest->vm_id) &&
+           !op_reclaim_has(&pass->record, seed->vm_name) && !*recorded.digest && tagged.pod > 0 &&
+           cc_epoch_compare(tagged, recorded.epoch) <= 0;
+}
+
 /* A checkpoint that the registry has lost gives way to the one before it. */
 CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest, const char *vm_name,
                             const struct op_stored *tag, struct cc_err *err) {
@@ -148,7 +158,7 @@ CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest,
         if (cc_text_equal(op_stored_annotation(tag, CC_ANNOTATION_COPIED_FROM), mark))
             return guest->hibernated ? 0 : report(pass, guest, vm_name, checkpoint, err);
         /* Any other tag is a hibernate that came after the checkpoint. */
-        if (tag->manifest &&
+        if (tag->manifest && !is_late_write(pass, guest, &seed, tag) &&
             !cc_text_equal(tag->digest, cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_SUPERSEDES)))
             return 0;
         int rc = op_seed_write(pass, checkpoint, &seed, mark, err);

@@ -30,8 +30,9 @@ struct op_set_notes {
     size_t departed_count;
     /* status.guests and status.stateLosses as last sent, while an older CRD prunes them; a reference, or NULL. */
     const struct cc_cocoonset *pruned;
-    struct cc_mono failure_shown; /* when the status last got another error message */
-    bool knows_checkpoints;       /* the cache has once agreed with the server about them */
+    struct cc_mono failure_shown;    /* when the status last got another error message */
+    struct cc_mono resume_requested; /* since when a hibernated pod waits for its node; 0 = none does */
+    bool knows_checkpoints;          /* the cache has once agreed with the server about them */
 };
 
 /* All zero is an empty one. */

@@ -7,6 +7,7 @@
 #include "meta/pod_factory.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
+#include "cocoonset/memory.h"
 
 CC_NO_YIELD static const char *index_by_vm(const struct cc_object *pod, struct cc_arena *arena) {
     (void)arena;
@@ -92,8 +93,7 @@ void op_names_of_others(struct op_pass *pass, const struct cc_strlist *names, st
 
 int op_read_own_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_tag *ret,
                     struct cc_err *err) {
-    struct cc_snapshot_owner owner = op_pass_owner(pass);
-    int rc = op_tag_read(op_pass_registry(pass), &owner, vm_name, CC_TAG_HIBERNATE, &pass->arena, ret, err);
+    int rc = op_memory_read_tag(pass, pod_name, vm_name, ret, err);
     if (rc != 0)
         return cc_err_wrap(err, "read the snapshot of %s", vm_name);
     if (ret->is_present && !ret->has_owner && !op_reclaim_has(&pass->record, vm_name) &&

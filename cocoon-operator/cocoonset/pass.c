@@ -12,7 +12,7 @@
 #include "cocoonset/status.h"
 #include "kube/patch.h"
 #include "meta/idle.h"
-#include "oci/delete_tag.h"
+#include "store/collect.h"
 #include "pods/failures.h"
 #include "pods/live.h"
 #include "meta/keys.h"
@@ -49,6 +49,8 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
                           &pass->record))
         report_malformed(pass, CC_KEY_HIBERNATE_RECLAIM, "a record of VM names");
     check_history(pass);
+    pass->stored_memories = op_pass_set_annotation(pass, CC_KEY_SNAPSHOTS);
+    op_record_parse(pass->stored_memories, op_pass_set_name(pass), &pass->arena, &pass->memories);
     const struct cc_condition *progressing =
         cc_condition_find(take_set->status.conditions, take_set->status.condition_count, "Progressing");
     if (progressing && progressing->observed_generation == pass->generation &&
@@ -61,6 +63,7 @@ void op_pass_done(struct op_pass *pass) {
     if (pass->hibernations_listed)
         cc_object_list_done(&pass->hibernations);
     cc_object_list_done(&pass->snapshots);
+    op_record_done(&pass->memories);
     for (size_t i = 0; i < pass->retired_count; i++)
         cc_object_unref(pass->retired[i]);
     free(pass->retired);
@@ -385,7 +388,7 @@ int op_pass_keep_snapshot(struct op_pass *pass, struct op_owned_pod *owned, stru
 
 int op_pass_delete_tag(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
     struct cc_tag_deletion deletion;
-    int rc = cc_registry_delete_tag_reporting(op_pass_registry(pass), vm_name, tag, &deletion, err);
+    int rc = op_collect_tag(op_pass_registry(pass), vm_name, tag, &deletion, err);
     if (rc == 0 && deletion.storage_kept)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STORAGE_NOT_FREED, "%s", deletion.message);
     return rc;
@@ -452,6 +455,7 @@ static bool is_newest(struct op_pass *pass, const struct cc_object_meta *live) {
     const struct cc_object_meta *known = &pass->set->base.meta;
     return known->generation == pass->generation && cc_text_equal(live->uid, known->uid) &&
            live->generation == known->generation && cc_text_equal(live->resource_version, known->resource_version) &&
+           cc_text_equal(cc_strmap_text(&live->annotations, CC_KEY_SNAPSHOTS), pass->stored_memories) &&
            is_record_known(pass, live);
 }
 
@@ -496,6 +500,23 @@ bool op_pass_record(struct op_pass *pass, const char *vm_name, enum op_vm_change
 
 int op_pass_write_record(struct op_pass *pass, struct cc_err *err) {
     return op_pass_annotate_set(pass, CC_KEY_HIBERNATE_RECLAIM, cc_reclaim_encode(&pass->record, &pass->arena), err);
+}
+
+int op_pass_write_memories(struct op_pass *pass, const char *text, struct cc_err *err) {
+    const struct cc_object_meta *meta = &pass->set->base.meta;
+    if (cc_text_equal(cc_text_or(text, ""), pass->stored_memories))
+        return 0;
+    /* The response to an earlier write may have brought a newer version. */
+    if (!cc_text_equal(op_pass_set_annotation(pass, CC_KEY_SNAPSHOTS), pass->stored_memories))
+        return cc_err_set(err, CC_CONFLICT, "annotation " CC_KEY_SNAPSHOTS " was changed meanwhile");
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(meta->uid);
+    cc_patch_annotation(patch, CC_KEY_SNAPSHOTS, text);
+    cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", meta->resource_version);
+    int rc = patch_set(pass, NULL, patch, err);
+    if (rc == CC_CONFLICT)
+        pass->refused_version = meta->resource_version;
+    pass->stored_memories = op_pass_set_annotation(pass, CC_KEY_SNAPSHOTS);
+    return rc == 0 ? 0 : cc_err_wrap(err, "write annotation " CC_KEY_SNAPSHOTS);
 }
 
 int op_pass_forget(struct op_pass *pass, const struct cc_strlist *vm_names, struct cc_err *err) {

@@ -26,6 +26,7 @@
 #include "pods/tags.h"
 #include "store/slots.h"
 #include "store/fence.h"
+#include "guest/record.h"
 
 #define OP_REASON_REGISTRY_REQUIRED "RegistryRequired" /* of condition Progressing */
 #define OP_REQUEUE_WRITE_MS 1000                       /* after a write: finalizer, create, delete */
@@ -57,6 +58,8 @@ struct op_pass {
     struct op_pods pods;
     struct cc_reclaim_record record; /* of the set's annotation, with this pass's changes */
     struct cc_mutex record_lock;     /* for writes of the record from concurrent creates (decision 11) */
+    struct op_record memories;       /* with this reconcile's changes; cocoonset/memory.h */
+    const char *stored_memories;     /* the annotation that they were read from or written to */
     /* What the spec asks for and cannot have without a registry (decision 52); NULL = nothing. Shown by the status. */
     const char *refusal;
     /* What else the set waits for, as a reason and message of condition Progressing; NULL = nothing. */
@@ -164,6 +167,8 @@ CC_YIELDS CC_MUST_USE int op_pass_stash(struct op_pass *pass, const struct cc_st
 bool op_pass_record(struct op_pass *pass, const char *vm_name, enum op_vm_change change);
 /* Writes the record when its text differs from the annotation. */
 CC_YIELDS CC_MUST_USE int op_pass_write_record(struct op_pass *pass, struct cc_err *err);
+/* Writes the annotation of pass->memories, on the version of the set that is known: else CONFLICT. NULL removes it. */
+CC_YIELDS CC_MUST_USE int op_pass_write_memories(struct op_pass *pass, const char *text, struct cc_err *err);
 /* Forget of contract/03 A.4: drops the VMs from the record and writes it; no call when none was in it. Safe from
  * concurrent creates. */
 CC_YIELDS CC_MUST_USE int op_pass_forget(struct op_pass *pass, const struct cc_strlist *vm_names, struct cc_err *err);

@@ -5,6 +5,7 @@
 #include "meta/built_from.h"
 #include "meta/idle.h"
 #include "meta/pod_metadata.h"
+#include "cocoonset/memory.h"
 
 #define ANNOTATIONS "annotations"
 
@@ -74,6 +75,7 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
     if (pass->set->has_spec && cc_pod_is_managed(pod)) {
         cc_pod_metadata_disruption(pass->set, cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)), meta, metadata);
         op_owner_metadata(pass, meta, metadata);
+        op_memory_annotate(pass, pod, metadata);
     }
     if (cc_generation_of(&meta->annotations, CC_KEY_GENERATION) != pass->generation &&
         (json_object_size(metadata) > 0 || !is_toggled(pass, pod)))

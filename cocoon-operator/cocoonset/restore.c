@@ -10,6 +10,7 @@
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
 #include "pods/live.h"
+#include "cocoonset/memory.h"
 
 #define MESSAGE_BYTES_MAX 1024
 #define REASON_CANCELLED "Cancelled"
@@ -215,7 +216,9 @@ CC_YIELDS static int read_tags(struct op_pass *pass, const struct op_seeds *seed
     for (size_t i = 0; i < seeds->count; i++) {
         const struct op_seed *seed = &seeds->items[i];
         struct op_stored stored cc_cleanup(op_stored_done) = {0};
-        int rc = op_stored_read(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, &stored, err);
+        int rc = op_memory_repair_tag(pass, seed->pod_name, seed->vm_name, err);
+        if (rc == 0)
+            rc = op_stored_read(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, &stored, err);
         const char *refusal = op_stored_refusal(&stored, &user, &pass->arena);
         const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
         if (rc != 0)
@@ -318,6 +321,8 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged",
                            describe_kept(pass, progress, err->msg), err);
     }
+    if (rc == 0)
+        rc = op_memory_store(pass, err);
     if (rc != 0)
         return rc;
     remember(pass, &progress->status);

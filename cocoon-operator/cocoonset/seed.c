@@ -8,6 +8,7 @@
 #include "obs/log.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
+#include "cocoonset/memory.h"
 
 void op_seeds_done(struct op_seeds *seeds) {
     op_snapshot_unref_p(&seeds->snapshot);
@@ -163,5 +164,7 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
                         (struct cc_pair){CC_ANNOTATION_COPIED_FROM, mark}, err);
     if (rc == 0)
         give_base(pass, seed->vm_name, &stored);
+    if (rc == 0)
+        rc = op_memory_repair_tag(pass, seed->pod_name, seed->vm_name, err);
     return rc;
 }

@@ -10,6 +10,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "cocoonset/memory.h"
 
 enum op_gate_step op_suspend_gate_step(const struct cc_pod *pod, int64_t generation) {
     /* A Failed pod has no live VM left to snapshot. One that is only lifecycle-failed may still have one: it is waited
@@ -80,7 +81,9 @@ CC_YIELDS static int make_record_durable(struct op_pass *pass, struct cc_err *er
     if (cc_text_equal(annotations[0].value, op_pass_set_annotation(pass, CC_KEY_HIBERNATE_RECLAIM)))
         return has_pod_to_ask(pass) ? op_pass_confirm_set(pass, err) : 0;
     bool starts = has_pod_to_ask(pass) && !op_pass_phase_is(pass, OP_PHASE_SUSPENDING);
-    int rc = op_pass_annotate_set_with(pass, annotations, starts ? 2 : 1, err);
+    int rc = op_memory_check_space(pass, err);
+    if (rc == 0)
+        rc = op_pass_annotate_set_with(pass, annotations, starts ? 2 : 1, err);
     pass->has_started_suspend = starts && rc == 0;
     return rc;
 }
@@ -115,7 +118,7 @@ CC_YIELDS static int probe_gate(struct op_pass *pass, bool *ret_open, struct cc_
             continue;
         bool present = false;
         const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
-        int rc = cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &present, err);
+        int rc = op_memory_has_tag(pass, pod->base.meta.name, vm_name, &present, err);
         if (rc != 0)
             return cc_err_wrap(err, "probe the snapshot of %s", vm_name);
         if (present != (step == OP_GATE_PROBE))
@@ -272,7 +275,8 @@ int op_step_suspend(struct op_pass *pass, struct cc_reconcile_result *ret, struc
         }
         return rc == 0 ? 0 : cc_err_wrap(err, "suspend");
     }
-    if (releases)
+    rc = op_memory_store(pass, err);
+    if (rc == 0 && releases)
         return op_release_seats(pass, ret, err);
     for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)
         if (gate_step(pass, pass->pods.items[i].pod) == OP_GATE_NO_VM)

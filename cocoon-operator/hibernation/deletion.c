@@ -9,6 +9,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "pods/tags.h"
+#include "store/collect.h"
 
 /* The set records a snapshot within a pass, which the deletion of the CR causes. */
 #define HAND_OVER_POLL_MS 1000
@@ -139,7 +140,7 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
     enum op_tag_state state = OP_TAG_ABSENT;
     int rc = op_tag_probe(op_hibernation_registry(pass), &owner, vm_name, CC_TAG_HIBERNATE, &state, &failure);
     if (rc == 0 && state == OP_TAG_OWN)
-        rc = cc_registry_delete_tag(op_hibernation_registry(pass), vm_name, CC_TAG_HIBERNATE, &failure);
+        rc = op_collect_tag(op_hibernation_registry(pass), vm_name, CC_TAG_HIBERNATE, NULL, &failure);
     if (rc == CC_CANCELED) {
         if (err)
             *err = failure;

@@ -7,6 +7,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "pods/tags.h"
+#include "store/collect.h"
 
 /* The cache may lag behind a hibernation that somebody else asked for since, and then the tag is what that one has just
  * pushed: the pod is asked for past it. */
@@ -27,7 +28,7 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
     if (rc == 0 && present && !awake)
         cc_log_info("snapshot kept: the pod is not awake any more", CC_KV("vm", vm_name));
     if (rc == 0 && present && awake)
-        rc = cc_registry_delete_tag(registry, vm_name, CC_TAG_HIBERNATE, err);
+        rc = op_collect_tag(registry, vm_name, CC_TAG_HIBERNATE, NULL, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "delete hibernation snapshot %s", vm_name);
 }
 

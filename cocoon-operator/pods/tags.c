@@ -10,13 +10,15 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
                 const char *tag, struct cc_arena *arena, struct op_tag *ret, struct cc_err *err) {
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
-    *ret = (struct op_tag){.image = "", .evicted_pod = "", .state_loss = ""};
-    int rc = cc_registry_annotations(registry, vm_name, tag, arena, &ret->is_present, &annotations, err);
+    *ret = (struct op_tag){.made_from = "", .image = "", .evicted_pod = "", .state_loss = ""};
+    int rc = cc_registry_describe(registry, vm_name, tag, arena, &ret->is_present, &annotations, ret->id.digest, err);
     if (rc != 0)
         return rc;
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->has_owner = !cc_text_is_empty(owner.set);
     ret->is_incremental = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3);
+    ret->id.epoch = cc_epoch_of_manifest(&annotations);
+    ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->image = cc_strmap_text(&annotations, CC_ANNOTATION_BASE_IMAGE);
     ret->evicted_pod = cc_strmap_text(&annotations, CC_ANNOTATION_EVICTED_POD);
     ret->state_loss = cc_strmap_text(&annotations, CC_ANNOTATION_STATE_LOSS);

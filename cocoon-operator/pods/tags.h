@@ -4,11 +4,14 @@
 
 #include "meta/snapshot_owner.h"
 #include "oci/registry.h"
+#include "meta/epoch.h"
 
 /* Strings live in the arena; "" = not recorded. */
 struct op_tag {
     bool is_present, has_owner;
     bool is_incremental; /* format v3, which older nodes cannot read */
+    struct cc_memory_id id;
+    const char *made_from; /* the digest of the snapshot that it was converted from */
     const char *image;
     const char *evicted_pod; /* the UID of the pod whose eviction made the snapshot */
     const char *state_loss;  /* that pod's state-loss annotation */

@@ -4,10 +4,10 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "obs/log.h"
-#include "oci/pages.h"
 #include "oci/reference.h"
 #include "pods/copies.h"
 #include "retention/uses.h"
+#include "store/collect.h"
 
 #define SETS_FRESH_MS 5000
 
@@ -56,16 +56,11 @@ CC_YIELDS static int narrow_to_unused(struct collection *collection, struct cc_e
     return rc != 0 ? rc : list_due(collection, err);
 }
 
-/* The base has the same memory. It goes first, because nothing leads to it once `:latest` is gone. */
 CC_YIELDS static int delete_tags(const struct cc_registry *registry, const char *vm_name, struct cc_err *err) {
-    struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
-    int rc = cc_base_tag_read(registry, vm_name, CC_TAG_BASE_OF CC_TAG_LATEST, &base, err);
+    bool was_present = false;
+    int rc = op_collect_template(registry, vm_name, CC_TAG_LATEST, &was_present, NULL, err);
 
-    if (rc == 0 && base.kind == CC_BASE_TAG_BASE)
-        rc = cc_registry_delete_tag(registry, vm_name, CC_TAG_BASE_OF CC_TAG_LATEST, err);
-    if (rc == 0)
-        rc = cc_registry_delete_tag(registry, vm_name, CC_TAG_LATEST, err);
-    if (rc == 0)
+    if (rc == 0 && was_present)
         cc_log_info("expired :latest deleted", CC_KV("vm", vm_name));
     return rc;
 }

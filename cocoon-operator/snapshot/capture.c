@@ -8,6 +8,8 @@
 #include "pods/copies.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
+#include "guest/record.h"
+#include "pods/lookup.h"
 
 #define REASON_CAPTURING "Capturing"
 #define REASON_CAPTURE_FAILED "CaptureFailed"
@@ -121,6 +123,32 @@ static struct cc_snapshot_owner user_of(struct step *step) {
     return user;
 }
 
+/* Replaces *reference if a late write has moved the tag off the snapshot that the set or the pod records. */
+CC_YIELDS static int find_recorded(struct step *step, const char **reference, struct cc_err *err) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    const struct cc_object *set =
+        cc_cache_get(reconcile->options->sets, op_snapshot_namespace(reconcile), reconcile->status.set_name);
+    struct op_record record cc_cleanup(op_record_done) = {0};
+    struct cc_snapshot_owner user = user_of(step);
+    struct op_source_facts facts = {0};
+    struct op_lookup found;
+    if (set)
+        op_record_parse(cc_strmap_get(&set->meta.annotations, CC_KEY_SNAPSHOTS), reconcile->status.set_name,
+                        &reconcile->arena, &record);
+    if (set && cc_text_equal(record.uid, set->meta.uid))
+        facts.recorded = op_record_get(&record, step->member->pod_name).id;
+    cc_object_unref(set);
+    if (step->pod && cc_epoch_compare(cc_pod_memory(step->pod).epoch, facts.recorded.epoch) > 0)
+        facts.recorded = cc_pod_memory(step->pod);
+    if (!*facts.recorded.digest)
+        return 0;
+    int rc = op_look_up_source(reconcile->options->registry, &user, step->member->vm_name, facts, &reconcile->arena,
+                               &found, err);
+    if (rc == 0 && found.source == OP_SOURCE_RECORDED)
+        *reference = cc_arena_strdup(&reconcile->arena, facts.recorded.digest);
+    return rc;
+}
+
 /* Leaves the member as it is when there is nothing to copy. Damage and a lasting refusal are final: a discard may be
  * waiting.
  */
@@ -139,7 +167,10 @@ CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_er
                              err->msg);
         return 0;
     }
-    rc = op_stored_read(registry, vm_name, reference, &stored, err);
+    if (cc_text_equal(reference, CC_TAG_HIBERNATE))
+        rc = find_recorded(step, &reference, err);
+    if (rc == 0)
+        rc = op_stored_read(registry, vm_name, reference, &stored, err);
     const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);
     if (refusal)
         rc = cc_snapshot_unusable(err,

@@ -3,7 +3,7 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
-#include "oci/delete_tag.h"
+#include "store/collect.h"
 
 static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
     return duration_ms - (cc_now_wall().ns / CC_NS_PER_MS - since.ns / CC_NS_PER_MS);
@@ -32,9 +32,7 @@ CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const str
         cc_text_equal(member->state, CC_MEMBER_REQUESTED) ? left_ms(reconcile->status.withdrawn, OP_LATE_WRITE_MS) : 0;
     struct cc_tag_deletion deletion = {0};
     bool is_present = false;
-    int rc = cc_registry_has_tag(registry, member->vm_name, reconcile->status.tag, &is_present, err);
-    if (rc == 0 && is_present)
-        rc = cc_registry_delete_tag_reporting(registry, member->vm_name, reconcile->status.tag, &deletion, err);
+    int rc = op_collect_template(registry, member->vm_name, reconcile->status.tag, &is_present, &deletion, err);
     if (deletion.storage_kept)
         op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotStorageNotFreed", deletion.message);
     if (!is_present && wait_ms > 0)

@@ -123,6 +123,16 @@ static int decode_spec(const json_t *spec, struct cc_arena *arena, struct cc_coc
     return rc;
 }
 
+static size_t count_annotation_bytes(const json_t *json) {
+    json_t *annotations = cc_json_path(json, "metadata", "annotations", NULL), *value;
+    const char *key;
+    size_t bytes = 0;
+
+    json_object_foreach (annotations, key, value)
+        bytes += strlen(key) + json_string_length(value);
+    return bytes;
+}
+
 static int decode_members(const json_t *json, struct cc_cocoonset *set, struct cc_err *err) {
     struct cc_arena *arena = &set->base.arena;
     const json_t *spec;
@@ -130,6 +140,7 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
 
     if (rc < 0)
         return rc;
+    set->annotation_bytes = count_annotation_bytes(json);
     rc = cc_api_read_object(json, "", "spec", &spec, err);
     if (rc == 0)
         rc = decode_spec(spec, arena, set, err);

@@ -160,6 +160,7 @@ struct cc_cocoonset {
     struct cc_strlist unreadable;        /* a message for each value of the spec that cannot be read */
     struct cc_activity_status activity;
     struct cc_service service;
+    size_t annotation_bytes; /* of all keys and values, also those that are not decoded */
 };
 static inline const struct cc_cocoonset *cc_cocoonset_of(const struct cc_object *object) {
     return (const struct cc_cocoonset *)object;

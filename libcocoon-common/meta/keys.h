@@ -22,6 +22,9 @@
 #define CC_KEY_NO_DIRECT_IO "vm.cocoonstack.io/no-direct-io"
 #define CC_KEY_PROBE_PORT "vm.cocoonstack.io/probe-port"
 
+#define CC_KEY_EPOCH "vm.cocoonstack.io/epoch" /* these three: meta/epoch.h */
+#define CC_KEY_RESUME_FROM "vm.cocoonstack.io/resume-from"
+#define CC_KEY_SNAPSHOT "vm.cocoonstack.io/snapshot"
 #define CC_KEY_VM_ID "vm.cocoonstack.io/id"
 #define CC_KEY_IP "vm.cocoonstack.io/ip"
 #define CC_KEY_VNC_PORT "vm.cocoonstack.io/vnc-port"
@@ -123,6 +126,7 @@
 #define CC_KEY_DEAD_LETTER "cocoonset.cocoonstack.io/dead-letter"
 #define CC_KEY_REBUILD_HISTORY "cocoonset.cocoonstack.io/rebuild-history"
 #define CC_KEY_DELETE_VM_NAMES "cocoonset.cocoonstack.io/delete-vm-names"
+#define CC_KEY_SNAPSHOTS "cocoonset.cocoonstack.io/snapshots"
 #define CC_KEY_HIBERNATE_RECLAIM "cocoonset.cocoonstack.io/hibernate-reclaim"
 #define CC_KEY_SUSPENDING_SINCE "cocoonset.cocoonstack.io/suspending-since"
 #define CC_KEY_HIBERNATED_ON_NODE "cocoonset.cocoonstack.io/hibernated-on-node"

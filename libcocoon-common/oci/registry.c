@@ -41,9 +41,15 @@ int cc_registry_has_tag(const struct cc_registry *registry, const char *reposito
 
 int cc_registry_annotations(const struct cc_registry *registry, const char *repository, const char *tag,
                             struct cc_arena *arena, bool *ret_found, struct cc_strmap *ret, struct cc_err *err) {
+    return cc_registry_describe(registry, repository, tag, arena, ret_found, ret, NULL, err);
+}
+
+int cc_registry_describe(const struct cc_registry *registry, const char *repository, const char *reference,
+                         struct cc_arena *arena, bool *ret_found, struct cc_strmap *ret, char *ret_digest,
+                         struct cc_err *err) {
     struct cc_manifest_bytes bytes cc_cleanup(cc_manifest_bytes_done) = {0};
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
-    int rc = registry->ops->get_manifest(registry->ctx, repository, tag, &bytes, err);
+    int rc = registry->ops->get_manifest(registry->ctx, repository, reference, &bytes, err);
     if (rc == CC_NOT_FOUND) {
         *ret_found = false;
         *ret = (struct cc_strmap){0};
@@ -52,7 +58,7 @@ int cc_registry_annotations(const struct cc_registry *registry, const char *repo
     if (rc == 0)
         rc = cc_manifest_parse(bytes.body.data, bytes.body.len, &manifest, err);
     if (rc) {
-        cc_err_wrap(err, "snapshot image of %s:%s", repository, tag);
+        cc_err_wrap(err, "snapshot image of %s:%s", repository, reference);
         return rc;
     }
     bool is_tombstone = cc_manifest_is_tombstone(manifest);
@@ -62,6 +68,8 @@ int cc_registry_annotations(const struct cc_registry *registry, const char *repo
     *ret = (struct cc_strmap){0};
     if (!is_tombstone)
         cc_strmap_copy(ret, arena, &manifest->annotations);
+    if (!is_tombstone && ret_digest)
+        cc_digest_of(bytes.body.data, bytes.body.len, ret_digest);
     return 0;
 }
 

@@ -92,6 +92,10 @@ CC_YIELDS CC_MUST_USE int cc_registry_base_image(const struct cc_registry *regis
 CC_YIELDS CC_MUST_USE int cc_registry_annotations(const struct cc_registry *registry, const char *repository,
                                                   const char *tag, struct cc_arena *arena, bool *ret_found,
                                                   struct cc_strmap *ret, struct cc_err *err);
+/* The same with the digest of the manifest (CC_DIGEST_BYTES; may be NULL), which is left alone when it is absent. */
+CC_YIELDS CC_MUST_USE int cc_registry_describe(const struct cc_registry *registry, const char *repository,
+                                               const char *reference, struct cc_arena *arena, bool *ret_found,
+                                               struct cc_strmap *ret, char *ret_digest, struct cc_err *err);
 /* The whole procedure of decisions 'Deleting a tag'. Absent = success. Never removes another tag. */
 CC_YIELDS CC_MUST_USE int cc_registry_delete_tag(const struct cc_registry *registry, const char *repository,
                                                  const char *tag, struct cc_err *err);

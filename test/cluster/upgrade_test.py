@@ -1,5 +1,6 @@
 """make upgrade-test: sets that an earlier release left running, suspended and released come through an upgrade with no pod
 recreated and no guest lost. A guest moves between a node of each release, and a drain afterwards keeps them all.
+One set is half way through a suspend. With 0.2.0, a rollback and a second upgrade follow.
 
 It runs once for each release. FROM_RELEASE=VERSION chooses one."""
 import contextlib
@@ -46,10 +47,10 @@ def hibernated_by_previous_release(case, name):
             case.watch.history(vm).highest = counter
 
 
-def upgrade_node(node):
+def upgrade_node(node, folder=BUILD):
     expect("exit status of the previous vk-cocoon", node.vk.stop(), 0)
-    node.vk.argv[0] = str(BUILD / "vk-cocoon")
-    expect_program(node.vk.start(), BUILD)
+    node.vk.argv[0] = str(folder / "vk-cocoon")
+    expect_program(node.vk.start(), folder)
 
 
 def move_between_releases(case, name, new, old):
@@ -64,9 +65,34 @@ def move_between_releases(case, name, new, old):
     case.await_running(name)
 
 
+def switch_to(case, folder):
+    """All daemons. The CRDs stay, as after `helm rollback`."""
+    with case.cluster.operator_stopped():
+        install(case.cluster, "cocoon-operator", folder)
+        for node in case.nodes:
+            upgrade_node(node, folder)
+    expect_program(case.cluster.operator, folder)
+
+
+def roll_back_and_upgrade(case, guests):
+    """The earlier release leaves the records of this one as they are, so they are out of date at the second upgrade."""
+    for folder in (pathlib.Path(os.environ["PREVIOUS_RELEASE"]), BUILD):
+        for name in ("suspended", "released"):
+            case.suspend(name)
+        record = case.cocoonset("released")["metadata"]["annotations"][SET + "snapshots"]
+        expect("the record has the last snapshot", case.snapshot_digest("released-0") in record, folder != BUILD)
+        switch_to(case, folder)
+        for name in ("suspended", "released"):
+            case.edit(name, suspend=False)
+            case.await_running(name)
+        case.expect_kept(guests)
+    print(f"after a rollback and a second upgrade: the same {len(guests)} guests", flush=True)
+
+
 def upgrade(case):
     cluster, source = case.cluster, case.add_node()
-    guests = case.start(all_roles("running"), all_roles("suspended"), cocoonset("released", hibernatePolicy="release"))
+    guests = case.start(all_roles("running"), all_roles("suspended"), cocoonset("released", hibernatePolicy="release"),
+                        cocoonset("halfway"))
     for name in ("suspended", "released"):
         with hibernated_by_previous_release(case, name):
             case.suspend(name)
@@ -89,14 +115,21 @@ def upgrade(case):
     # In the order of docs/upgrade.md: CRDs, operator, nodes.
     subprocess.run([BUILD / "cocoon-operator", "apply-crds", REPO / "charts/cocoon/crds"], env=cluster.env, check=True,
                    capture_output=True)
-    with cluster.operator_stopped():
-        install(cluster, "cocoon-operator", BUILD)
+    with hibernated_by_previous_release(case, "halfway"):
+        with source.vk.held():
+            case.edit("halfway", suspend=True)
+            case.await_phase("Suspending", "halfway")
+            with cluster.operator_stopped():
+                install(cluster, "cocoon-operator", BUILD)
+        case.await_phase("Suspended", "halfway")
     expect_program(cluster.operator, BUILD)
+    expect("guests that the suspend has stopped", len(set(pids) - set(source.guest_pids())), 1)
+    pids, snapshots["halfway-0"] = source.guest_pids(), case.snapshot_digest("halfway-0")
     expect_untouched()
     upgrade_node(source)
     expect_untouched()
 
-    for name in ("suspended", "released"):
+    for name in ("suspended", "released", "halfway"):
         case.edit(name, suspend=False)
         case.await_running(name)
     case.expect_kept(guests)
@@ -111,10 +144,12 @@ def upgrade(case):
 
     upgrade_node(target)
     case.drain(source)
-    for name in ("running", "suspended", "released"):
+    for name in ("running", "suspended", "released", "halfway"):
         case.await_running_on(target, name)
     case.expect_kept(guests)
     print(f"after a drain: the same {len(guests)} guests on {target.name}", flush=True)
+    if os.environ["FROM_RELEASE"] != "0.1.0":
+        roll_back_and_upgrade(case, guests)
 
 
 def from_each_release():

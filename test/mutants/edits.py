@@ -4,3 +4,5 @@ OP = "cocoon-operator/cocoonset/"
 VK = "vk-cocoon/provider/"
 # A guest that falls silent has its VM looked at: what else notices a VM that is down can only be missed without that.
 NO_LOOK_AT_THE_SILENT = (VK + "monitor/probe.c", "if (is_due && !vk_inbox_expects(prober->entry, VK_ON_RECHECK))", "if (!prober)")
+# The write of the epoch fences a push too, so the read of the pod can only be missed without it.
+NO_EPOCH_BEFORE_THE_PUSH = (VK + "ops/tag.c", "rc = vk_commit_reserve(op, err);", "op->memory.epoch.pod = 0;")

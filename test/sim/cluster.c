@@ -232,6 +232,7 @@ void sim_cluster_run(void *arg) {
         }
         sim_guests_tick(world);
         sim_packs_tick(world);
+        sim_late_writes_tick(world);
         sim_named_check(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);

@@ -64,6 +64,7 @@ void sim_ledger_free(struct sim_world *world) {
     while (world->vms) {
         struct sim_vm *vm = world->vms;
         world->vms = vm->next;
+        free(vm->late.manifest);
         free(vm);
     }
     free(world->values);
@@ -158,6 +159,10 @@ static uint64_t tag_value(struct sim_world *world, struct sim_vm *vm) {
 
     if (vm->tag_seen != changes) {
         const char *digest = cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE);
+        /* A late write takes no memory out of the registry: the guest must still resume from what it displaced. */
+        if (digest && cc_text_equal(digest, vm->late.digest) &&
+            cc_memory_registry_manifest(world->store, vm->name, vm->late.displaced, NULL))
+            digest = vm->late.displaced;
         vm->tag_value = digest ? manifest_value(world, vm->name, digest) : 0;
         vm->tag_seen = changes;
     }

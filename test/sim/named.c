@@ -212,13 +212,31 @@ void sim_named_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t m
                                     .breaks = lineage->breaks + (is_new || memory < vm->value)};
 }
 
-/* Silence alone is no reason. */
+/* No host has a VM of it, and the registry has its snapshot. Invariant (b) sees to it that its node starts none later.
+ */
+static bool is_only_in_registry(struct sim_world *world, const char *pod) {
+    const struct sim_vm *vm = sim_ledger_of_pod(world, pod);
+    uint64_t stored = vm ? sim_ledger_tag_value(world, vm->name) : 0;
+
+    for (size_t i = 0; i < world->node_count && stored > 0; i++)
+        if (sim_ledger_guest_on(world, i, vm))
+            return false;
+    return stored > 0 &&
+           cc_text_equal(sim_annotation(sim_pod(world, pod), CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
+}
+
+/* Silence alone is no reason while the guest may have a VM. */
 void sim_named_check_pod_delete(struct sim_daemon *daemon, const char *pod, const json_t *options) {
     const struct sim_world *world = daemon->world;
     const json_t *present = sim_pod(world, pod);
 
     if (daemon->kind != SIM_OPERATOR || cc_json_int(options, "gracePeriodSeconds", -1) != 0 ||
         !cc_text_equal(text_at(options, "preconditions", "uid"), text_at(present, "metadata", "uid")))
+        return;
+    const char *version = text_at(options, "preconditions", "resourceVersion");
+
+    if (!cc_text_is_empty(version) && (!cc_text_equal(version, text_at(present, "metadata", "resourceVersion")) ||
+                                       is_only_in_registry(daemon->world, pod)))
         return;
     for (size_t i = 0; i < world->node_count; i++)
         if (cc_text_equal(world->nodes[i].name, text_at(present, "spec", "nodeName")) && world->nodes[i].losses == 0)

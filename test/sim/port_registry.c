@@ -142,6 +142,8 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
         sim_check_tag_delete(daemon, repository, reference, held);
     else if (strcmp(reference, CC_TAG_HIBERNATE) == 0 && forgets(daemon->world))
         return leave(&call, 0, err);
+    else if (strcmp(reference, CC_TAG_HIBERNATE) == 0 && sim_late_write_hold(daemon, repository, bytes))
+        return leave(&call, cc_err_set(err, CC_OUTCOME_UNKNOWN, "registry: 504 gateway timeout"), err);
     sim_named_before_put(daemon, repository, reference, bytes);
     rc = call.server.ops->put_manifest(call.server.ctx, repository, reference, media_type, bytes, count, err);
     if (rc == 0)

@@ -172,6 +172,12 @@ CC_YIELDS void story_firecracker(struct sim_world *world);
 CC_YIELDS void story_static_nics(struct sim_world *world);
 CC_YIELDS void story_network_late(struct sim_world *world);
 
+/* scenarios_record.c */
+CC_YIELDS void story_late_write_released(struct sim_world *world);
+CC_YIELDS void story_late_write_retained(struct sim_world *world);
+CC_YIELDS void story_late_write_deleted(struct sim_world *world);
+CC_YIELDS void story_stranded(struct sim_world *world);
+
 /* scenarios_forced.c */
 CC_YIELDS void story_late_push(struct sim_world *world);
 CC_YIELDS void story_late_rollback(struct sim_world *world);

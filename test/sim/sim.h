@@ -211,6 +211,13 @@ struct sim_use { /* idle.c */
     unsigned sessions[SIM_NODES_MAX]; /* that are open */
 };
 
+/* A write of :hibernate that has timed out (late_writes.c). */
+struct sim_late_write {
+    char *manifest; /* while it is on its way */
+    char set_uid[40];
+    char digest[CC_DIGEST_BYTES], displaced[CC_DIGEST_BYTES]; /* once it has arrived */
+};
+
 struct sim_vm {
     char name[64], set[16], pod[32];
     bool is_sub_agent;
@@ -231,6 +238,7 @@ struct sim_vm {
     bool has_late_tag;                /* that was on its way then: nobody has recorded it, and it stays */
     char ids[SIM_NODES_MAX][32];      /* of its VM on each host, "" = none */
     char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
+    struct sim_late_write late;
     struct sim_loss loss;
     struct sim_lineage lineage;
     struct sim_use use;
@@ -364,7 +372,7 @@ struct sim_world {
     int64_t kill_at_step;
     int64_t two_leaders_until_ms; /* what a deposed leader wrote may not have reached its successor yet */
     /* Scenario: so many of the next removes and creations of VMs stop half-way, pushed tags are forgotten. */
-    unsigned half_removes, half_creates, forgotten_tags;
+    unsigned half_removes, half_creates, forgotten_tags, late_writes;
 
     bool user_errs; /* a user's next request is refused by the API server */
     bool is_over;   /* daemons end and do not start again */
@@ -467,6 +475,11 @@ bool sim_has_base(const struct sim_world *world, const char *vm_name);
 void sim_registry_collect(struct sim_world *world);
 /* Changes a byte of one layer of the VM's :base. False when there is none, or a snapshot may share it. */
 bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choice);
+/* True: the write is held back, and its sender gets a timeout. */
+bool sim_late_write_hold(struct sim_daemon *daemon, const char *vm_name, const char *manifest);
+/* It arrives now if the guest is hibernated on a snapshot that its set records. */
+void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm);
+void sim_late_writes_tick(struct sim_world *world);
 void sim_packs_tick(struct sim_world *world); /* draws both while faults are on */
 /* named_users.c: users of CocoonSnapshots, and hosts that are lost for good. */
 CC_YIELDS void sim_named_run(void *arg);

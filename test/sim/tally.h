@@ -25,6 +25,7 @@
     X(REGISTRY_LOST_AFTER, "registry: request done, answer lost", 15000, WRITES)                                       \
     X(REGISTRY_HANG, "registry: hangs", 5000, BOTH)                                                                    \
     X(REGISTRY_CUT_PUSH, "registry: push cut half-way", 20000, WRITES)                                                 \
+    X(REGISTRY_LATE, "registry: a tag write times out, and arrives later", 100000, WRITES)                             \
     X(REGISTRY_FORGETS, "registry: accepts a tag and forgets it", 40000, WRITES)                                       \
     X(CLI_FAILS, "CLI: fails", 15000, BOTH)                                                                            \
     X(CLI_LIES, "CLI: done, reports failure", 15000, WRITES)                                                           \

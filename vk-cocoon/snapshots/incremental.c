@@ -151,6 +151,8 @@ int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push
 
     if (rc != 0)
         return rc;
+    if (target->ret_digest)
+        snprintf(target->ret_digest, CC_DIGEST_BYTES, "%s", result.digest);
     snapshots->progress.pushes += cc_text_equal(target->tag, CC_TAG_HIBERNATE);
     if (own_base && cc_base_tag_write(&snapshots->registry, vm_name, own_base->tag, result.digest, &why) != 0)
         warn(own_base, "base not written, the next hibernate uploads more", &why);

@@ -22,15 +22,16 @@ static struct vk_snapshot_record *record_of(const struct cc_snapshot_config *con
 
 /* Whom to ask; UNSUPPORTED when there is nobody. */
 static int find_peer(struct vk_snapshots *snapshots, const char *vm_name, struct cc_arena *arena, const char **ret_node,
-                     const char **ret_url, struct cc_snapshot_config *ret_config, bool *is_incremental,
+                     const char **ret_url, struct cc_snapshot_config *ret_config, struct vk_peer_source *source,
                      struct cc_err *err) {
     struct cc_snapshot_identity identity;
-    int rc = cc_snapshot_describe(&snapshots->registry, vm_name, CC_TAG_HIBERNATE, arena, &identity, ret_config, err);
+    int rc = cc_snapshot_describe(&snapshots->registry, vm_name, cc_text_or(source->reference, CC_TAG_HIBERNATE), arena,
+                                  &identity, ret_config, err);
 
     if (rc != 0)
         return rc;
-    if (identity.is_incremental && !*is_incremental) {
-        *is_incremental = true;
+    if (identity.is_incremental && !source->is_incremental) {
+        source->is_incremental = true;
         return cc_err_set(err, CC_UNSUPPORTED, "the registry sends less");
     }
     if (cc_text_is_empty(identity.from_node) || cc_text_equal(identity.from_node, snapshots->node_name))
@@ -50,7 +51,7 @@ int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namesp
     *ret_tried = false;
     if (!snapshots->has_registry || !snapshots->peers.fetch)
         return cc_err_set(err, CC_UNSUPPORTED, "snapshots are not fetched from peers");
-    int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, &ret->is_incremental, err);
+    int rc = find_peer(snapshots, vm_name, arena, &node, &url, &config, ret, err);
     if (rc == 0)
         rc = vk_gate_enter(&snapshots->peer_gate, namespace, err);
     if (rc != 0)

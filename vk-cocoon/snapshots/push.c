@@ -156,8 +156,13 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
 int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
                               const char *base_image, const struct cc_push_fence *fence,
                               const struct cc_strmap *annotations, struct cc_err *err) {
-    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations};
-    int rc = vk_snapshots_push_as(snapshots, &target, err);
+    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations, NULL};
+
+    return vk_snapshots_push_counted(snapshots, &target, err);
+}
+
+int vk_snapshots_push_counted(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
+    int rc = vk_snapshots_push_as(snapshots, target, err);
 
     snapshots->progress.pushes += rc == 0;
     return rc;
@@ -184,6 +189,8 @@ int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_ta
     int rc = vk_push_verified(snapshots, &options, push_whole, &source, &result, err);
     if (rc != 0)
         return rc;
+    if (target->ret_digest)
+        snprintf(target->ret_digest, CC_DIGEST_BYTES, "%s", result.digest);
     snprintf(bytes, sizeof bytes, "%" PRId64, result.bytes);
     cc_log_info("snapshot pushed", CC_KV("repository", vm_name), CC_KV("tag", tag), CC_KV("digest", result.digest),
                 CC_KV("bytes", bytes));

@@ -12,6 +12,7 @@
 #include "oci/reference.h"
 #include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
+#include "meta/keys.h"
 
 #define PULL_BUDGET_MIB 2048 /* the library's own default is larger (contract/05 7) */
 
@@ -111,7 +112,8 @@ static void free_pull(void *arg) {
 static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     const struct vk_runtime *runtime = &pull->snapshots->runtime;
     struct cc_scope patience cc_cleanup(cc_scope_close);
-    const char *vm_name = strcmp(pull->tag, CC_TAG_HIBERNATE) == 0 ? pull->repository : NULL;
+    bool is_resume = strcmp(pull->tag, CC_TAG_HIBERNATE) == 0 || cc_text_ends_with(pull->local, CC_IMPORT_SUFFIX);
+    const char *vm_name = is_resume ? pull->repository : NULL;
     struct vk_meter meter = vk_meter_begin(pull->snapshots, vm_name, "downloading", false);
     struct vk_import import = {.runtime = runtime, .name = pull->local, .patience = &patience, .meter = &meter};
     struct cc_writer sink = vk_import_sink(&import);

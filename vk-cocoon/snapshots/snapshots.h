@@ -50,6 +50,7 @@ struct vk_push_target {
     const char *vm_name, *tag, *base_image;
     const struct cc_push_fence *fence;   /* NULL = none */
     const struct cc_strmap *annotations; /* further ones of the manifest; NULL = none */
+    char *ret_digest;                    /* of the manifest, once it is durable; CC_DIGEST_BYTES, or NULL */
 };
 
 /* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with
@@ -69,6 +70,9 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_push_in_slot(struct vk_snapshots *snapsho
                                                     const char *tag, const char *base_image,
                                                     const struct cc_push_fence *fence,
                                                     const struct cc_strmap *annotations, struct cc_err *err);
+/* The same with a target. Both count as progress of the push queue. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_push_counted(struct vk_snapshots *snapshots, const struct vk_push_target *target,
+                                                    struct cc_err *err);
 /* The same for a local snapshot of another name, and without a slot. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_target *target,
                                                struct cc_err *err);
@@ -100,6 +104,7 @@ struct vk_peer_source {
     const char *directory, *node;      /* in the arena; the directory ends with vk_snapshots_drop_staged */
     struct vk_snapshot_record *record; /* the caller's */
     bool is_incremental;
+    const char *reference; /* set by the caller: the manifest to restore; NULL = :hibernate */
 };
 CC_YIELDS CC_MUST_USE int vk_snapshots_peer_restore(struct vk_snapshots *snapshots, const char *namespace,
                                                     const char *vm_name, struct cc_arena *arena,

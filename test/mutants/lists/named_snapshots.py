@@ -63,7 +63,7 @@ MUTANTS = [
         "name": "deletion-keeps-the-tags",
         "scenario": "from-snapshot",
         "why": "deleting a snapshot frees nothing",
-        "edits": [(SNAPSHOT + "deletion.c", "    if (rc == 0 && is_present)", "    if (rc == -1 && is_present)")],
+        "edits": [("cocoon-operator/store/collect.c", "rc == 0 && *ret_was_present", "rc == -1 && *ret_was_present")],
     },
     {
         "name": "discard-does-not-wait-for-its-copy",
@@ -95,7 +95,7 @@ MUTANTS = [
         "name": "checkpoint-replaces-a-hibernate",
         "scenario": "hibernate-wins",
         "why": "a guest resumes from a checkpoint although it has hibernated since",
-        "edits": [(OP + "failover.c", "        if (tag->manifest &&\n", "        if (tag->manifest && !*vm_name &&\n")],
+        "edits": [(OP + "failover.c", "        if (tag->manifest &&", "        if (tag->manifest && !*vm_name &&")],
     },
     {
         "name": "tag-goes-before-the-first-checkpoint",

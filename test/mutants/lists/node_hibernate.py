@@ -1,5 +1,5 @@
 """Mutants of the node's hibernate and delete."""
-from edits import VK
+from edits import NO_EPOCH_BEFORE_THE_PUSH, VK
 
 MUTANTS = [
     {
@@ -98,8 +98,8 @@ MUTANTS = [
         "scenario": "old-cli-half-done",
         "why": "what a remove left is booted when the wish to sleep is taken back",
         "edits": [(VK + "ops/hibernate.c",
-                   "vk_entry_set_vm_state(op->entry, VK_VM_REMOVING);",
-                   "vk_entry_set_vm_state(op->entry, VK_VM_UP);")],
+                   "guest now */\n        vk_entry_set_vm_state(op->entry, VK_VM_REMOVING);",
+                   "guest now */\n        vk_entry_set_vm_state(op->entry, VK_VM_UP);")],
     },
     {
         "name": "tag-of-a-spared-guest-kept",
@@ -305,7 +305,8 @@ MUTANTS = [
         "edits": [(VK + "ops/hibernate.c",
                    "    return vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);",
                    "    return 0;"),
-                  (VK + "ops/tag.c", "&fence,", "op ? NULL : &fence,")],
+                  (VK + "ops/tag.c", "&fence,", "op ? NULL : &fence,"),
+                  NO_EPOCH_BEFORE_THE_PUSH],
     },
     {
         "name": "rollback-not-fenced",
@@ -321,7 +322,8 @@ MUTANTS = [
                    "attempt == attempts)\n"
                    "            return rc;",
                    "attempt == attempts)\n"
-                   "            return rc == CC_CONFLICT ? rc : 0;")],
+                   "            return rc == CC_CONFLICT ? rc : 0;"),
+                  NO_EPOCH_BEFORE_THE_PUSH],
     },
     {
         "name": "half-made-vm-removed",

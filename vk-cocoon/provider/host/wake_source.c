@@ -15,11 +15,12 @@ bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapsh
            copy_created_unix_s > tag->pushed.ns / CC_NS_PER_S;
 }
 
-enum local_verdict { LOCAL_USE, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
+enum local_verdict { LOCAL_USE, LOCAL_AHEAD, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
 
 /* The local copy against the tag. Only "the tag names another snapshot", and no earlier one, makes it stale. */
-static int judge_local(struct vk_provider *provider, const char *vm_name, const struct vk_snapshot_record *local,
-                       struct cc_arena *arena, enum local_verdict *ret, struct cc_err *err) {
+static int judge_local(struct vk_provider *provider, const char *vm_name, const char *reference,
+                       const struct vk_snapshot_record *local, struct cc_arena *arena, enum local_verdict *ret,
+                       struct cc_err *err) {
     const struct cc_registry *registry = vk_registry(provider);
     struct cc_snapshot_identity identity = {0};
     int rc;
@@ -29,7 +30,7 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
         *ret = LOCAL_USE;
         return 0;
     }
-    rc = cc_snapshot_identify(registry, vm_name, CC_TAG_HIBERNATE, arena, &identity, err);
+    rc = cc_snapshot_identify(registry, vm_name, reference, arena, &identity, err);
     if (rc == 0 && cc_text_equal(identity.snapshot_id, local->id)) {
         vk_count1(provider->metrics.snapshot_verify, "ok");
         *ret = LOCAL_USE;
@@ -39,7 +40,7 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
         cc_log_warn("the tag names an earlier snapshot, the guest resumes from the local copy", CC_KV("vm", vm_name),
                     CC_KV("tag", identity.snapshot_id), CC_KV("copy", local->id));
         vk_count1(provider->metrics.snapshot_verify, "ok");
-        *ret = LOCAL_USE;
+        *ret = LOCAL_AHEAD;
         return 0;
     }
     if (rc == 0) {
@@ -60,8 +61,8 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
 
 /* Without a copy beside it, as a pod that was deleted by force leaves it. A restore keeps the baseline of its lineage,
  * but of a guest that fell asleep on another node nothing here is known to be that. */
-static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name, struct cc_arena *arena,
-                               struct cc_err *err) {
+static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name, const char *reference,
+                               struct cc_arena *arena, struct cc_err *err) {
     const struct cc_registry *registry = vk_registry(provider);
     const struct vk_runtime *runtime = &provider->options.runtime;
     const char *name = cc_arena_printf(arena, "%s%s", CC_FORK_PREFIX, vm_name);
@@ -73,7 +74,7 @@ static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name
     int rc = runtime->ops->snapshot_inspect(runtime->ctx, name, &baseline, err);
 
     if (rc == 0)
-        rc = cc_snapshot_identify(registry, vm_name, CC_TAG_HIBERNATE, arena, &identity, err);
+        rc = cc_snapshot_identify(registry, vm_name, reference, arena, &identity, err);
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "verify fork baseline %s", name);
     if (cc_text_is_empty(identity.from_node) && !identity.is_copy)
@@ -83,8 +84,8 @@ static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name
     return vk_baseline_remove(provider, vm_name, err);
 }
 
-static int pull(struct vk_provider *provider, const char *namespace, const char *vm_name, struct cc_arena *arena,
-                struct vk_wake_source *ret, struct cc_err *err) {
+static int pull(struct vk_provider *provider, const char *namespace, const char *vm_name, const char *reference,
+                struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     const char *import = cc_arena_printf(arena, "%s%s", vm_name, CC_IMPORT_SUFFIX);
     struct cc_mono start = cc_now_mono();
@@ -92,7 +93,7 @@ static int pull(struct vk_provider *provider, const char *namespace, const char 
 
     if (!vk_registry(provider))
         return cc_err_set(err, CC_NOT_FOUND, "local snapshot %s is absent and no puller configured", vm_name);
-    rc = vk_snapshots_pull(provider->options.snapshots, namespace, vm_name, CC_TAG_HIBERNATE, import, false, err);
+    rc = vk_snapshots_pull(provider->options.snapshots, namespace, vm_name, reference, import, false, err);
     vk_count1(provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
     if (rc != 0)
         return cc_err_wrap(err, "pull hibernation snapshot %s", vm_name);
@@ -109,9 +110,10 @@ static int pull(struct vk_provider *provider, const char *namespace, const char 
 
 /* Best effort: false leads to the pull. is_incremental: as in vk_snapshots_peer_restore. */
 static bool fetch_from_peer(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                            bool *is_incremental, struct cc_arena *arena, struct vk_wake_source *ret) {
+                            const char *reference, bool *is_incremental, struct cc_arena *arena,
+                            struct vk_wake_source *ret) {
     struct cc_mono start = cc_now_mono();
-    struct vk_peer_source source = {.is_incremental = *is_incremental};
+    struct vk_peer_source source = {.is_incremental = *is_incremental, .reference = reference};
     struct cc_err err = {0};
     bool was_tried = false;
 
@@ -136,27 +138,27 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
     return true;
 }
 
-static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, struct cc_arena *arena,
-                 struct vk_wake_source *ret, struct cc_err *err) {
+static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, const char *reference,
+                 struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
     bool is_incremental = false;
 
-    if (fetch_from_peer(provider, namespace, vm_name, &is_incremental, arena, ret))
+    if (fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
-    int rc = pull(provider, namespace, vm_name, arena, ret, err);
+    int rc = pull(provider, namespace, vm_name, reference, arena, ret, err);
 
     if (rc == 0 || !is_incremental || cc_fiber_is_canceled())
         return rc;
     cc_log_warn("snapshot not pulled, the node that pushed it is asked", CC_KV("vm", vm_name),
                 CC_KV("error", err->msg));
     *ret = (struct vk_wake_source){.snapshot = "", .directory = ""};
-    return fetch_from_peer(provider, namespace, vm_name, &is_incremental, arena, ret) ? 0 : rc;
+    return fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret) ? 0 : rc;
 }
 
 int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                           struct vk_tag_guard guard, struct cc_arena *arena, struct vk_wake_source *ret,
-                           struct cc_err *err) {
+                           const char *reference, struct vk_tag_guard guard, struct cc_arena *arena,
+                           struct vk_wake_source *ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     struct vk_snapshot_record *local cc_cleanup(vk_snapshot_record_free_p) = NULL;
     enum local_verdict verdict = LOCAL_ABSENT;
@@ -169,11 +171,12 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
     if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "inspect local snapshot %s", vm_name);
     if (local) {
-        rc = judge_local(provider, vm_name, local, arena, &verdict, err);
+        rc = judge_local(provider, vm_name, reference, local, arena, &verdict, err);
         if (rc != 0)
             return rc;
     }
-    if (verdict == LOCAL_USE) {
+    if (verdict == LOCAL_USE || verdict == LOCAL_AHEAD) {
+        ret->is_ahead = verdict == LOCAL_AHEAD;
         ret->snapshot = ret->label = cc_arena_strdup(arena, vm_name);
         ret->record = cc_take(local);
         return 0;
@@ -181,10 +184,10 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
     if (guard.check(guard.ctx, err) != 0)
         return err->code;
     rc = verdict == LOCAL_STALE    ? vk_stale_copy_remove(provider, vm_name, err)
-         : verdict == LOCAL_ABSENT ? judge_lone_baseline(provider, vm_name, arena, err)
+         : verdict == LOCAL_ABSENT ? judge_lone_baseline(provider, vm_name, reference, arena, err)
                                    : 0;
     if (rc == 0)
-        rc = fetch(provider, namespace, vm_name, arena, ret, err);
+        rc = fetch(provider, namespace, vm_name, reference, arena, ret, err);
     if (rc != 0 || verdict != LOCAL_STALE_BY_V3)
         return rc;
     /* Packs are older than their tag. Should one be damaged, the outdated copy is the best that is left. */

@@ -9,17 +9,20 @@ struct vk_wake_source {
     const char *directory; /* of a peer restore; "" = none */
     const char *label;     /* for the Woken event */
     struct vk_snapshot_record *record;
-    bool release; /* an import or a directory: removed after the clone */
+    bool is_ahead; /* the local copy, which is newer than the manifest */
+    bool release;  /* an import or a directory: removed after the clone */
 };
 /* Asked before the tag is downloaded or a local copy gives way to it; its error ends the search. */
 struct vk_tag_guard {
     CC_YIELDS int (*check)(void *ctx, struct cc_err *err);
     void *ctx;
 };
-/* Strings are in the arena; after 0 call vk_wake_source_release. namespace: of the pod, for metrics. */
+/* Strings are in the arena; after 0 call vk_wake_source_release. namespace: of the pod, for metrics.
+ * reference: the tag or digest of the manifest. */
 CC_YIELDS CC_MUST_USE int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace,
-                                                 const char *vm_name, struct vk_tag_guard guard, struct cc_arena *arena,
-                                                 struct vk_wake_source *ret, struct cc_err *err);
+                                                 const char *vm_name, const char *reference, struct vk_tag_guard guard,
+                                                 struct cc_arena *arena, struct vk_wake_source *ret,
+                                                 struct cc_err *err);
 CC_YIELDS void vk_wake_source_release(struct vk_provider *provider, struct vk_wake_source *source);
 /* The tag names what this node pushed before it made the copy: a registry restored from a backup, or a replica that
  * lags. The copy is the guest then. */

@@ -25,6 +25,9 @@
 #include "runtime/resources.h"
 #include "provider/host/name_owner.h"
 #include "provider/ops/source_access.h"
+#include "provider/ops/commit.h"
+#include "provider/publish/loss.h"
+#include "meta/state_loss.h"
 
 #define MIB (INT64_C(1) << 20)
 
@@ -165,11 +168,19 @@ static int check_owner(void *op, struct cc_err *err) {
 
 /* A delete need not wait for the download of a wake: the snapshot stays where it is. */
 static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_err *err) {
-    vk_interrupts_allow(op->entry, op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL);
-    int rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name,
-                                    (struct vk_tag_guard){check_owner, op}, &op->arena, ret, err);
+    struct vk_committed committed;
 
+    vk_interrupts_allow(op->entry, op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL);
+    int rc = vk_commit_find(op, &committed, err);
+
+    if (rc == 0)
+        rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name, committed.reference,
+                                    (struct vk_tag_guard){check_owner, op}, &op->arena, ret, err);
     vk_interrupts_end(op->entry);
+    if (rc == 0 && committed.is_older && !ret->is_ahead)
+        vk_loss_report(op->entry, CC_LOSS_OLDER_SNAPSHOT,
+                       "the registry has lost the last snapshot of vm %s; the guest resumes from the older %s",
+                       op->spec.vm_name, committed.reference);
     return rc;
 }
 

@@ -15,6 +15,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
+#include "provider/ops/commit.h"
 
 #define COMPENSATE_MS (VK_NIC_ROLLBACK_MS + 2 * VK_WRITE_MS + CC_REGISTRY_CALL_MS)
 
@@ -144,6 +145,13 @@ static int judge_failed_remove(struct vk_op *op, struct cc_err *err) {
 }
 
 static int remove_and_report(struct vk_op *op, bool was_cleared, struct cc_err *err) {
+    /* Without the commit, nothing would tell this snapshot from an older one whose write arrives late. */
+    if (!was_cleared && vk_commit_is_staged(op) && !vk_endpoint_clear(op->entry)) {
+        vk_entry_set_vm_state(op->entry, VK_VM_REMOVING);
+        return vk_op_fail(
+            op, "HibernateRemoveFailed",
+            cc_err_set(err, CC_UNAVAILABLE, "vm %s is kept until the API server has recorded its snapshot", op->vm_id));
+    }
     if (vk_remove_and_verify(op->provider, op->vm_id, err) != 0 && judge_failed_remove(op, err) != 0)
         return err->code;
     count(op, "remove", true);
@@ -237,6 +245,7 @@ static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
     op->may_be_published = is_saved;
     if (!is_saved && vk_activity_forbids_hibernate(op->entry, false))
         return leave_running(op);
+    vk_commit_begin(op);
     vk_phase_publish(op->entry, VK_PHASE_HIBERNATING, "");
     if (!vk_push_slot_take_or_queue(op->entry)) {
         try_roll_back(op);

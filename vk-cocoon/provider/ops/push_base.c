@@ -72,6 +72,22 @@ static bool may_share(struct vk_op *op, const struct vk_base *template) {
     return op->provider->options.allows_foreign_clones || !cc_snapshot_clone_refusal(&owner, &user, &op->arena);
 }
 
+struct template_tag {
+    const struct cc_registry *registry;
+    const char *repository, *tag;
+};
+
+/* The operator deletes a base together with its template, so nothing would delete one that is written afterwards. */
+CC_YIELDS static int confirm_template(void *ctx, struct cc_err *err) {
+    const struct template_tag *template = ctx;
+    bool is_present = false;
+    int rc = cc_registry_has_tag(template->registry, template->repository, template->tag, &is_present, err);
+
+    return rc != 0 || is_present
+               ? rc
+               : cc_err_set(err, CC_UNAVAILABLE, "%s:%s was deleted", template->repository, template->tag);
+}
+
 /* The base is made from the registry's template: the host's copy may be older, or a guest's own. */
 static struct cc_page_table *open_template(struct vk_op *op, const char *target) {
     struct vk_base template cc_cleanup(vk_base_done) = {0};
@@ -93,7 +109,9 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
     if (base.is_known && base.found.kind != CC_BASE_TAG_OTHER && !is_made_from(&base, template.found.digest)) {
         struct cc_strmap annotations = {0};
         struct cc_snapshot_owner owner;
-        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name, NULL};
+        struct template_tag source = {vk_registry(op->provider), repository, tag};
+        const struct cc_push_fence fence = {confirm_template, &source};
+        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name, &fence};
 
         cc_snapshot_owner_parse(&template.found.manifest->annotations, &owner);
         cc_snapshot_owner_apply(&owner, &annotations, &op->arena);

@@ -10,6 +10,7 @@
 #include "provider/ops/save_time.h"
 #include "provider/publish/patch.h"
 #include "provider/state/guest_facts.h"
+#include "provider/ops/commit.h"
 
 #define CLOCK_MARGIN_S 5 /* a pod is created right after its predecessor's push, by another clock, in whole seconds */
 
@@ -88,12 +89,15 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
     vk_save_time_annotate(op, op->spec.vm_name, &annotations);
+    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence, &annotations, NULL};
+
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0) {
+        cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_EPOCH, cc_memory_id_encode(&op->memory, &op->arena));
+        target.ret_digest = op->memory.digest;
+    }
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
-        return vk_push_incremental(
-            op, &(struct vk_push_target){op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence, &annotations},
-            err);
-    return vk_snapshots_push_in_slot(op->provider->options.snapshots, op->spec.vm_name, tag, op->spec.image, fence,
-                                     &annotations, err);
+        return vk_push_incremental(op, &target, err);
+    return vk_snapshots_push_counted(op->provider->options.snapshots, &target, err);
 }
 
 /* The write of the manifest follows. If that were interrupted, it could still arrive after the tag's deletion. */
@@ -121,7 +125,11 @@ int vk_tag_push(struct vk_op *op, struct cc_err *err) {
     if (rc == 0)
         rc = vk_tag_check_owner(op, err);
     if (rc == 0)
+        rc = vk_commit_reserve(op, err);
+    if (rc == 0)
         rc = vk_tag_push_in_slot(op, CC_TAG_HIBERNATE, &fence, err);
+    if (rc == 0)
+        vk_commit_stage(op);
     vk_push_slot_release(op->entry);
     return rc;
 }

@@ -30,7 +30,7 @@ void vk_guest_set_needs_identity(struct vk_entry *entry, bool needs) {
 }
 
 void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch) {
-    static const char *const keys[] = {CC_KEY_GUEST_AGENT, CC_KEY_IDENTITY};
+    static const char *const keys[] = {CC_KEY_GUEST_AGENT, CC_KEY_IDENTITY, CC_KEY_SNAPSHOT};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++) {
         if (*vk_entry_annotation(entry, keys[i]))

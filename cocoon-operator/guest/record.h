@@ -1,0 +1,42 @@
+/* The annotation in which a set records the snapshot of each guest (docs/contract/11-snapshot-record.md). Users restore
+ * it from backups, so it names no repository, and each digest is only a claim. Pure. */
+#ifndef OP_GUEST_RECORD_H
+#define OP_GUEST_RECORD_H
+
+#include "base/json.h"
+#include "meta/epoch.h"
+
+#define OP_RECORD_ENTRIES_MAX 1000
+
+struct op_memory {
+    struct cc_memory_id id; /* without a digest once the guest has run after that epoch */
+    bool is_resuming;       /* a pod may have resumed it */
+};
+
+struct op_record {
+    const char *set_name;
+    const char *uid; /* of the set that wrote it; NULL = the annotation is absent or malformed */
+    json_t *entries;
+};
+/* Borrows set_name. The text may be NULL, and has at most CC_RECORD_BYTES_MAX bytes. A malformed entry reads as none.
+ */
+void op_record_parse(const char *text, const char *set_name, struct cc_arena *arena, struct op_record *ret);
+void op_record_done(struct op_record *record);
+/* The entries of these pods, in that order, as far as they fit. In the arena; NULL when there are none. */
+const char *op_record_encode(const struct op_record *record, const struct cc_strlist *pod_names, size_t bytes_max,
+                             struct cc_arena *arena);
+/* The annotation of a restored set that came without one. */
+#define OP_RECORD_OF_UNKNOWN_SET "{\"uid\":\"unknown\"}"
+
+struct op_memory op_record_get(const struct op_record *record, const char *pod_name); /* all zero = none */
+void op_record_put(struct op_record *record, const char *pod_name, struct op_memory memory);
+
+enum op_pod_activity {
+    OP_POD_AT_REST, /* it has no VM, and is not about to get one */
+    OP_POD_MAY_RUN,
+    OP_POD_RUNS, /* and the set's stored status says so, by which a later loss is reported */
+};
+/* The entry after that version of the guest's pod has been seen. Its epoch never falls. */
+struct op_memory op_memory_after(struct op_memory memory, const struct cc_pod *pod, enum op_pod_activity activity);
+
+#endif

@@ -1,0 +1,54 @@
+/* A gateway answers a node's write of :hibernate with a timeout, and delivers it after a later save. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "oci/reference.h"
+#include "sim.h"
+
+#define MEAN_TICKS_TO_ARRIVAL 10
+
+static const char *uid_of(const json_t *set) {
+    return cc_text_or(cc_json_text(cc_json_member(set, "metadata"), "uid"), "");
+}
+
+/* Not drawn where garbage is collected: a displaced manifest has no tag, and would not survive that. */
+bool sim_late_write_hold(struct sim_daemon *daemon, const char *vm_name, const char *manifest) {
+    struct sim_world *world = daemon->world;
+    struct sim_vm *vm = sim_ledger_vm(world, vm_name);
+
+    if (!vm || vm->late.manifest || daemon->kind != SIM_NODE)
+        return false;
+    if (world->late_writes > 0)
+        world->late_writes--;
+    else if (world->writes_v3 || !sim_fault_hits(world, SIM_REGISTRY_LATE, true))
+        return false;
+    vm->late.manifest = cc_xstrdup(manifest);
+    snprintf(vm->late.set_uid, sizeof vm->late.set_uid, "%s", uid_of(sim_set(world, vm->set)));
+    sim_trace(world, "registry", "the write of %s:hibernate is held back", vm_name);
+    return true;
+}
+
+void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm) {
+    const json_t *set = sim_set(world, vm->set);
+    const char *tagged = cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE);
+
+    if (!vm->late.manifest || !vm->is_asleep || !tagged || !cc_text_equal(uid_of(set), vm->late.set_uid) ||
+        !strstr(sim_annotation(set, CC_KEY_SNAPSHOTS), tagged))
+        return;
+    char *manifest cc_cleanup(cc_free_p) = cc_take(vm->late.manifest);
+
+    snprintf(vm->late.displaced, sizeof vm->late.displaced, "%s", tagged);
+    cc_digest_of(manifest, strlen(manifest), vm->late.digest);
+    cc_memory_registry_put_tag(world->store, vm->name, CC_TAG_HIBERNATE, manifest);
+    sim_trace(world, "registry", "the late write of %s:hibernate arrives", vm->name);
+}
+
+void sim_late_writes_tick(struct sim_world *world) {
+    for (struct sim_vm *vm = world->vms; vm && world->faults_on && !world->options->scenario; vm = vm->next)
+        if (vm->late.manifest && sim_random_below(&world->faults_random, MEAN_TICKS_TO_ARRIVAL) == 0)
+            sim_late_write_deliver(world, vm);
+}

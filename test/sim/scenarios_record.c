@@ -1,0 +1,76 @@
+/* Stories in which the :hibernate tag alone does not tell which memory is the guest's. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "support/node/fake_host_internal.h"
+#include "scenarios.h"
+
+#define WORK_MS 20000
+#define AWAY_MS 300000
+
+CC_YIELDS static void suspend(struct sim_world *world, bool on) {
+    story_suspend(world, on);
+    story_settle(world);
+}
+
+/* The write of the first hibernate arrives after the second. Returns the memory of the second. */
+CC_YIELDS static uint64_t displace(struct sim_world *world, const struct sim_set_spec *spec) {
+    story_create(world, spec);
+    world->late_writes = 1;
+    suspend(world, true);
+    suspend(world, false);
+    sim_sleep(world, WORK_MS);
+    suspend(world, true);
+    struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    sim_late_write_deliver(world, vm);
+    if (world->options->crash_call == 0 && !*vm->late.displaced)
+        sim_violation(world, "c", "the set is suspended, and does not record the snapshot of %s", vm->name);
+    return story_memory(world, "a-0");
+}
+
+CC_YIELDS static void resume_and_end(struct sim_world *world, uint64_t memory) {
+    suspend(world, false);
+    story_expect_memory(world, "a-0", memory);
+    story_delete_set(world);
+}
+
+static void remove_local_copies(struct sim_world *world) {
+    for (size_t i = 0; i < world->node_count; i++)
+        for (struct fake_snapshot *copy = world->hosts[i]->snapshots; copy; copy = copy->next)
+            if (cc_text_equal(copy->name, sim_ledger_of_pod(world, "a-0")->name))
+                snprintf(copy->name, sizeof copy->name, "put-aside");
+}
+
+void story_late_write_released(struct sim_world *world) {
+    uint64_t memory = displace(world, &(struct sim_set_spec){.releases = true});
+
+    remove_local_copies(world);
+    resume_and_end(world, memory);
+}
+
+void story_late_write_retained(struct sim_world *world) {
+    uint64_t memory = displace(world, &(struct sim_set_spec){0});
+
+    remove_local_copies(world);
+    resume_and_end(world, memory);
+}
+
+void story_late_write_deleted(struct sim_world *world) {
+    displace(world, &(struct sim_set_spec){.releases = true, .policy = "always"});
+    story_delete_set(world);
+}
+
+void story_stranded(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = 1});
+    suspend(world, true);
+    struct sim_daemon *node = &world->nodes[story_index_of(world, "a-0")];
+    uint64_t memory = story_memory(world, "a-0");
+
+    node->is_cut_off = true;
+    story_suspend(world, false);
+    if (!story_await_phase(world, "Running", AWAY_MS) && world->options->crash_call == 0)
+        sim_violation(world, "f", "the hibernated guests of a node that is down do not resume elsewhere");
+    node->is_cut_off = false;
+    resume_and_end(world, memory);
+}

@@ -1,0 +1,24 @@
+/* The node's part of the commit protocol (docs/contract/11-snapshot-record.md). For a pod that the operator has not
+ * numbered, nothing is written and the tag alone counts. */
+#ifndef VK_PROVIDER_OPS_COMMIT_H
+#define VK_PROVIDER_OPS_COMMIT_H
+
+#include "meta/epoch.h"
+#include "provider/ops/op.h"
+
+/* Takes the pod's next epoch for this operation's push. The next write of the lifecycle state carries it. */
+void vk_commit_begin(struct vk_op *op);
+/* Before a push: 0 once the API server has op->memory's epoch, so that no later save gets the same. */
+CC_YIELDS CC_MUST_USE int vk_commit_reserve(struct vk_op *op, struct cc_err *err);
+/* After that push: the write that clears the VM id carries the digest, and is the commit. */
+void vk_commit_stage(struct vk_op *op);
+bool vk_commit_is_staged(const struct vk_op *op);
+
+struct vk_committed {
+    const char *reference; /* to resume from: a digest in op->arena, or the tag */
+    bool is_older;         /* the committed snapshot is gone, and the tag names an older one */
+};
+/* DENIED when the committed snapshot has another owner. */
+CC_YIELDS CC_MUST_USE int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *err);
+
+#endif

@@ -54,7 +54,8 @@ def create(case, user, manifest, **metadata):
 def remove_owner(case, vm, tag):
     """As a Go node or a person would have pushed it. Returns the digest."""
     manifest = case.cluster.manifest(vm, tag)[0]
-    manifest["annotations"] = {key: value for key, value in manifest["annotations"].items() if ".owner." not in key}
+    manifest["annotations"] = {key: value for key, value in manifest["annotations"].items()
+                               if ".owner." not in key and not key.endswith(".epoch")}
     reply = case.cluster.front.call("PUT", f"/v2/cocoon/{vm}/manifests/{tag}", json.dumps(manifest), {"Content-Type": MANIFEST})
     expect("status of the push", reply.status, 201)
     return case.cluster.manifest(vm, tag)[1]

@@ -148,7 +148,9 @@ MUTANTS = [
         "edits": [(VK + "host/wake_source.c",
                    "    vk_count1(provider->metrics.snapshot_verify, \"error\");\n"
                    "    return cc_err_wrap(err, \"verify local snapshot %s\", vm_name);",
-                   "    *ret = LOCAL_STALE;\n    return 0;")],
+                   "    *ret = LOCAL_STALE;\n    return 0;"),
+                  # As for a pod without a record: with one, the tag has been read before.
+                  (VK + "ops/commit.c", "|| !*committed.digest)", "|| committed.epoch.pod >= 0)")],
     },
     {
         "name": "unverified-copy-used",

@@ -182,6 +182,16 @@ static void needs_an_image(struct provider_bench *bench) {
 }
 MACOS_TEST(macos__needs_an_image, needs_an_image)
 
+static void registry_needs_a_grant(struct provider_bench *bench) {
+    bench->provider->options.grants.image_urls = "oci://r.example/good";
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, MAC_POD "," CC_KEY_IMAGE "=r.example/other/m:1");
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), CC_DENIED);
+    ck_assert_ptr_null(strstr(fake_macos_log(bench->macos), "image"));
+    provider_bench_annotate(bench, "demo-0", CC_KEY_IMAGE "=r.example/good/m:1");
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+}
+MACOS_TEST(macos__registry_needs_a_grant, registry_needs_a_grant)
+
 /* --- VNC, resources ------------------------------------------------------------------------------------------------
  */
 
@@ -606,6 +616,7 @@ int main(void) {
     tcase_add_test(tcase, macos__unknown_is_not_run);
     tcase_add_test(tcase, macos__failed_run);
     tcase_add_test(tcase, macos__needs_an_image);
+    tcase_add_test(tcase, macos__registry_needs_a_grant);
     tcase_add_test(tcase, macos__vnc_claims);
     tcase_add_test(tcase, macos__vnc_runs_out);
     tcase_add_test(tcase, macos__vnc_password);

@@ -168,7 +168,7 @@ static int run(struct vk_provider *provider, struct vk_entry *entry, const struc
     struct launch *launch;
     struct vk_pull pull;
 
-    if (vk_access_check_image(&provider->options.grants, entry->namespace, spec->image, err) != 0)
+    if (vk_access_check_macos_image(&provider->options.grants, entry->namespace, spec->image, err) != 0)
         return err->code;
     vk_pull_begin(&pull, provider, pod, spec->image);
     int rc = vk_pull_end(&pull, ensure_image(provider, spec->image, err));

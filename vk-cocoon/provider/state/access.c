@@ -135,6 +135,14 @@ int vk_access_check_image(const struct vk_grants *grants, const char *namespace,
                       image, namespace);
 }
 
+int vk_access_check_macos_image(const struct vk_grants *grants, const char *namespace, const char *image,
+                                struct cc_err *err) {
+    bool is_reference = strchr(image, '/') && !cc_text_contains(image, "://");
+    char *url cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", is_reference ? "oci://" : "", image);
+
+    return vk_access_check_image(grants, namespace, url, err);
+}
+
 bool vk_access_grants_network(const struct vk_grants *grants, const char *namespace, const char *network) {
     return cc_text_is_empty(network) || cc_text_is_empty(grants->networks) ||
            is_listed(grants->networks, namespace, cc_text_equal, network);

@@ -28,6 +28,10 @@ bool vk_access_grants_directory(const struct vk_grants *grants, const char *name
  * file that a downloaded image names, so its author can read any file of the host. */
 CC_MUST_USE int vk_access_check_image(const struct vk_grants *grants, const char *namespace, const char *image,
                                       struct cc_err *err);
+/* cocoon-macos imports an image of a registry in the same way, so its reference counts as the URL oci://REFERENCE. A
+ * name without a slash leads to no registry. */
+CC_MUST_USE int vk_access_check_macos_image(const struct vk_grants *grants, const char *namespace, const char *image,
+                                            struct cc_err *err);
 bool vk_access_grants_network(const struct vk_grants *grants, const char *namespace, const char *network);
 /* False also for a malformed address, and for one that is special on every host, such as loopback or link-local. */
 bool vk_access_grants_address(const struct vk_grants *grants, const char *namespace, const char *ip);

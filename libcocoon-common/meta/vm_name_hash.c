@@ -31,7 +31,7 @@ static bool derives_from(const char *vm_name, const char *namespace, char *pod_n
     return false;
 }
 
-const char *cc_vm_name_namespace(const char *vm_name, struct cc_arena *arena) {
+static const char *find_namespace(const char *vm_name, const char *except, struct cc_arena *arena) {
     if (!ends_like_hash(vm_name) || strlen(vm_name) > CC_VM_NAME_MAX)
         return NULL;
     const char *start = vm_name + strlen(PREFIX), *end = strrchr(vm_name, '-');
@@ -39,10 +39,21 @@ const char *cc_vm_name_namespace(const char *vm_name, struct cc_arena *arena) {
     for (const char *dash = strchr(start, '-'); dash && dash < end; dash = strchr(dash + 1, '-')) {
         const char *namespace = cc_arena_strndup(arena, start, (size_t)(dash - start));
 
-        if (derives_from(vm_name, namespace, cc_arena_strndup(arena, dash + 1, (size_t)(end - dash - 1))))
+        if (!cc_text_equal(namespace, except) &&
+            derives_from(vm_name, namespace, cc_arena_strndup(arena, dash + 1, (size_t)(end - dash - 1))))
             return namespace;
     }
     return NULL;
+}
+
+const char *cc_vm_name_namespace(const char *vm_name, struct cc_arena *arena) {
+    return find_namespace(vm_name, "", arena);
+}
+
+bool cc_vm_name_fits_other_namespace(const char *vm_name, const char *namespace) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    return find_namespace(vm_name, namespace, &arena) != NULL;
 }
 
 bool cc_vm_name_may_be_derived(const char *vm_name) {

@@ -41,6 +41,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     own->root_directory = cc_arena_strdup(&provider->arena, cc_text_or(options->root_directory, ""));
     provider->flights = cc_flights_new(loop);
     provider->address_owners = json_object();
+    provider->source_owners = json_object();
     provider->copies = (struct vk_copies){.owners = json_object(), .full = json_object()};
     vk_copy_removal_load(provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
@@ -60,6 +61,7 @@ void vk_provider_free(struct vk_provider *provider) {
     vk_entries_free(provider);
     vk_names_free(provider);
     json_decref(provider->address_owners);
+    json_decref(provider->source_owners);
     json_decref(provider->copies.owners);
     json_decref(provider->copies.full);
     free(provider->copies.removing);

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
 #include "meta/vm_name.h"
+#include "meta/vm_name_hash.h"
 #include "oci/reference.h"
 #include "provider/host/address_owner.h"
 #include "provider/recovery/snapshot_gc.h"
@@ -14,7 +15,8 @@
 
 #define NAMED(name) RUN_POD "," CC_KEY_VM_NAME "=" name
 #define HIBERNATE CC_KEY_HIBERNATE "=true"
-#define OLDER "vk-ns-demo-0" /* of ns/demo-0 and of ns-demo/0 */
+#define OLDER "vk-ns-demo-0"                       /* of ns/demo-0 and of ns-demo/0 */
+#define CONTESTED "vk-ns-a-b-c-d-e-f-18553-216a3e" /* ns and ns-a both have a pod name with this hash */
 #define OUTSIDE "192.0.2.7"
 #define STARTED "{'status':{'phase':'Running','startTime':'2026-01-01T00:00:00Z'}}"
 #define TEXT(...) cc_arena_printf(&arena, __VA_ARGS__)
@@ -282,6 +284,85 @@ static void local_copy_belongs_to_the_owner_of_its_tag(struct provider_bench *be
     }
 }
 
+static struct cc_registry_ops working;
+
+/* A create that cannot look for the pod's own tag ends before it comes to the source. */
+static int fail_for_sources(void *ctx, const char *repository, const char *reference, struct cc_manifest_bytes *ret,
+                            struct cc_err *err) {
+    return cc_text_ends_with(repository, "-c") ? working.get_manifest(ctx, repository, reference, ret, err)
+                                               : cc_err_set(err, CC_UNAVAILABLE, "HTTP status 503");
+}
+
+static void break_sources(struct provider_bench *bench) {
+    working = bench->registry_ops;
+    bench->registry_ops.get_manifest = fail_for_sources;
+}
+
+static int try_clone(struct provider_bench *bench, const char *namespace, const char *image) {
+    int rc = create(bench, namespace, "c",
+                    TEXT(CLONE_POD "," CC_KEY_SNAPSHOT_POLICY "=never," CC_KEY_VM_NAME "=vk-%s-c," CC_KEY_IMAGE "=%s",
+                         namespace, image));
+
+    ck_assert_int_eq(request(bench, vk_provider_delete, namespace, "c"), 0);
+    fake_kube_drop(bench->server, "pods", namespace, "c");
+    return rc;
+}
+
+static void push_for(struct provider_bench *bench, const char *namespace, const char *name, const char *tag) {
+    struct cc_strmap owner = {0};
+
+    cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = namespace}, &owner, &arena);
+    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, name, tag, NULL, NULL, &owner, NULL), 0);
+}
+
+static void copy_of_unknown_owner_is_refused(struct provider_bench *bench) {
+    const char *id = fake_host_vm_id(bench->host, start_neighbour(bench));
+    const struct vk_runtime *runtime = &bench->provider->options.runtime;
+
+    ck_assert_int_eq(runtime->ops->snapshot_save(runtime->ctx, "backup", id, "vk-cocoon x", NULL), 0);
+    push_for(bench, "other", "backup", "latest");
+    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = "plain", .nics = 1});
+    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .nics = 1});
+    for (int is_known = 0; is_known <= 1; is_known++) {
+        break_sources(bench);
+        ck_assert_int_eq(try_clone(bench, "ns", "backup"), is_known ? CC_DENIED : CC_UNAVAILABLE);
+        ck_assert_int_eq(try_clone(bench, "other", "backup"), is_known ? 0 : CC_UNAVAILABLE);
+        ck_assert_int_eq(try_clone(bench, "ns", "plain"), 0);
+        ck_assert_int_eq(try_clone(bench, "ns", N), 0);
+        bench->registry_ops = working;
+        ck_assert_int_eq(try_clone(bench, "other", "backup"), 0);
+    }
+    cc_memory_registry_drop_tag(bench->store, "backup", "latest");
+    ck_assert_int_eq(try_clone(bench, "other", "backup"), 0);
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(try_clone(bench, "ns", "backup"), CC_DENIED);
+        ck_assert_int_eq(try_clone(bench, "ns", "backup," CC_KEY_FORCE_PULL "=true"), CC_DENIED);
+        provider_bench_restart(bench);
+    }
+}
+
+static void equal_hash_proves_nothing(struct provider_bench *bench) {
+    ck_assert_str_eq(cc_vm_name_namespace(CONTESTED, &arena), "ns");
+    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = CONTESTED, .nics = 1});
+    ck_assert_int_eq(try_clone(bench, "ns", CONTESTED), CC_DENIED);
+    push_for(bench, "ns", CONTESTED, "hibernate");
+    break_sources(bench);
+    ck_assert_int_eq(try_clone(bench, "ns", CONTESTED), CC_UNAVAILABLE);
+    bench->registry_ops = working;
+    ck_assert_int_eq(try_clone(bench, "ns", CONTESTED), 0);
+}
+
+static void wake_checks_the_owner_of_an_equal_hash(struct provider_bench *bench) {
+    provider_bench_make(bench, "p", NAMED(CONTESTED));
+    ck_assert_int_eq(provider_bench_change(bench, "p", HIBERNATE, NULL), 0);
+    push_for(bench, "ns-a", CONTESTED, "hibernate");
+    ck_assert_int_eq(provider_bench_change(bench, "p", CC_KEY_HIBERNATE, NULL), 0);
+    ck_assert(!fake_host_has_vm(bench->host, CONTESTED));
+    push_for(bench, "ns", CONTESTED, "hibernate");
+    provider_bench_sleep(60000);
+    ck_assert(fake_host_has_vm(bench->host, CONTESTED));
+}
+
 /* --- static toolboxes --- */
 
 static int create_static(struct provider_bench *bench, const char *vm_name, const char *id, const char *ip) {
@@ -363,6 +444,9 @@ static void (*const cases[])(struct provider_bench *bench) = {
     copied_guest_keeps_its_owner,
     image_url_needs_a_grant,
     local_copy_belongs_to_the_owner_of_its_tag,
+    copy_of_unknown_owner_is_refused,
+    equal_hash_proves_nothing,
+    wake_checks_the_owner_of_an_equal_hash,
 };
 
 START_TEST(tenants__are_kept_apart) {

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "meta/vm_name_hash.h"
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "provider/host/local_snapshots.h"
@@ -176,6 +177,8 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
             return rc;
     }
     if (verdict == LOCAL_USE || verdict == LOCAL_AHEAD) {
+        if (cc_vm_name_fits_other_namespace(vm_name, namespace) && guard.check(guard.ctx, err) != 0)
+            return err->code;
         ret->is_ahead = verdict == LOCAL_AHEAD;
         ret->snapshot = ret->label = cc_arena_strdup(arena, vm_name);
         ret->record = cc_take(local);

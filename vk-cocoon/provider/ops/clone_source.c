@@ -1,12 +1,16 @@
 #include "provider/ops/clone_source.h"
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
+#include "meta/vm_name_hash.h"
 #include "oci/reference.h"
 #include "provider/host/name_owner.h"
 #include "provider/state/access.h"
 #include "provider/publish/pull_events.h"
+
+#define REMEMBERED_OWNERS_MAX 1024
 
 struct source {
     const char *repository, *reference, *local;
@@ -61,6 +65,33 @@ static int read_manifest(struct vk_op *op, struct source *source, struct cc_err 
     return 0;
 }
 
+static void remember_owner(struct vk_op *op, const char *key, const struct cc_snapshot_owner *owner) {
+    json_t *owners = op->provider->source_owners;
+
+    json_object_del(owners, key);
+    if (json_object_size(owners) >= REMEMBERED_OWNERS_MAX)
+        json_object_del(owners, json_object_iter_key(json_object_iter(owners)));
+    cc_json_set_new(owners, key, json_pack("[ssss]", owner->cluster, owner->namespace, owner->set, owner->shared_with));
+}
+
+/* For a local copy whose name does not tell its owner. Without the tag, what this process last read of it counts. */
+static int check_by_tag(struct vk_op *op, struct source tag, const struct vk_snapshot_record *copy,
+                        struct cc_err *err) {
+    /* Another tag of the same snapshot may be shared with other namespaces. */
+    const char *key = cc_arena_printf(&op->arena, "%s %s", copy->id, copy->name);
+    struct cc_snapshot_owner *owner = &tag.owner;
+    int rc = vk_registry(op->provider) ? read_manifest(op, &tag, err) : 0;
+
+    if (rc == CC_CANCELED)
+        return rc;
+    if (tag.is_found)
+        remember_owner(op, key, owner);
+    else if (json_unpack(json_object_get(op->provider->source_owners, key), "[ssss]", &owner->cluster,
+                         &owner->namespace, &owner->set, &owner->shared_with) != 0)
+        return rc == 0 ? refuse(op, err) : cc_err_set(err, CC_UNAVAILABLE, "%s", cc_arena_strdup(&op->arena, err->msg));
+    return judge(op, owner, true, err);
+}
+
 static bool is_of_guest(struct vk_op *op, const char *snapshot) {
     const char *vm_name = vk_name_of_snapshot(snapshot, &op->arena);
 
@@ -81,9 +112,17 @@ static int has_own_name(struct vk_op *op, const char *snapshot, bool *ret, struc
     return rc;
 }
 
+static bool is_contested(const struct vk_op *op, const char *vm_name) {
+    const struct vk_provider_options *options = &op->provider->options;
+
+    return !options->allows_foreign_clones && !vk_access_grants_name(&options->grants, op->entry->namespace, vm_name) &&
+           cc_vm_name_fits_other_namespace(vm_name, op->entry->namespace);
+}
+
 /* The host's snapshot of a VM's name need not be what `:latest` names: it may be that guest's last hibernate. So its
  * pod or its :hibernate tag has to agree, also for a name of this namespace: short hashes can collide. */
-static int check_local_guest(struct vk_op *op, const char *snapshot, struct cc_err *err) {
+static int check_local_guest(struct vk_op *op, const struct vk_snapshot_record *copy, struct cc_err *err) {
+    const char *snapshot = copy->name;
     struct source tag = {.repository = vk_name_of_snapshot(snapshot, &op->arena), .reference = CC_TAG_HIBERNATE};
     bool is_own = false;
 
@@ -91,6 +130,10 @@ static int check_local_guest(struct vk_op *op, const char *snapshot, struct cc_e
         return err->code;
     const struct vk_entry *holder = vk_name_holder(op->provider, tag.repository);
 
+    if (is_own && !holder && is_contested(op, tag.repository)) {
+        tag.reference = strchr(snapshot, ':') ? strchr(snapshot, ':') + 1 : tag.reference;
+        return check_by_tag(op, tag, copy, err);
+    }
     if (strchr(snapshot, ':') || (holder && cc_text_equal(holder->namespace, op->entry->namespace)))
         return is_own ? 0 : refuse(op, err);
     if (holder)
@@ -104,11 +147,6 @@ static int check_local_guest(struct vk_op *op, const char *snapshot, struct cc_e
 static bool may_have_owner(const struct vk_op *op, const struct vk_snapshot_record *record) {
     return vk_registry(op->provider) && !op->provider->options.allows_foreign_clones &&
            cc_text_starts_with(record->description, "vk-cocoon ");
-}
-
-/* While the registry fails, the host's copy serves. */
-static int check_template(struct vk_op *op, struct source *source, struct cc_err *err) {
-    return read_manifest(op, source, err) == CC_CANCELED ? CC_CANCELED : judge(op, &source->owner, true, err);
 }
 
 static int pull(struct vk_op *op, const struct source *source, struct vk_snapshot_record **ret, struct cc_err *err) {
@@ -162,7 +200,7 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
         return 0;
     int rc = pull(op, source, record, err);
 
-    return rc != 0 || !may_have_owner(op, *record) ? rc : check_template(op, source, err);
+    return rc != 0 || !may_have_owner(op, *record) ? rc : check_by_tag(op, *source, *record, err);
 }
 
 /* A guest's snapshot that the pod may not use counts as absent. The CLI also finds one by its id, so the record's name
@@ -182,9 +220,9 @@ static int find_local(struct vk_op *op, struct source source, struct vk_snapshot
             return refuse(op, err);
         if (vk_name_may_be_id(source.local))
             cc_ref_split((*ret)->name, &op->arena, &source.repository, &source.reference);
-        return op->spec.force_pull && !vk_name_may_be_id(source.local) ? 0 : check_template(op, &source, err);
+        return check_by_tag(op, source, *ret, err);
     }
-    rc = check_local_guest(op, (*ret)->name, err);
+    rc = check_local_guest(op, *ret, err);
     if (rc == CC_DENIED)
         vk_snapshot_record_free(cc_take(*ret));
     return rc == CC_DENIED ? 0 : rc;

@@ -32,6 +32,7 @@ struct vk_provider {
     struct vk_granter *granters;               /* likewise */
     struct vk_untagged *untagged;              /* recovery/snapshot_gc.c */
     json_t *address_owners;                    /* host/address_owner.c */
+    json_t *source_owners;                     /* ops/clone_source.c */
     struct vk_copies copies;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */

@@ -21,6 +21,7 @@ struct vk_kubelet {
     struct vk_kubelet_options options;
     struct vk_auth *auth;
     struct cc_http_server *server;
+    struct vk_shares sessions, forwards;
 };
 
 /* A request that is allowed. */
@@ -117,7 +118,8 @@ static void port_forward(struct call *call) {
                                        .uid = call->part_count == 3 ? call->parts[2] : "",
                                        .container = ""};
     if (begin_session(call, &target))
-        vk_port_forward_serve(&call->kubelet->options.host, &target, call->request, call->response);
+        vk_port_forward_serve(&call->kubelet->options.host, &call->kubelet->forwards, &target, call->request,
+                              call->response);
 }
 
 /* --- routing
@@ -159,6 +161,22 @@ static bool match(const struct route *route, const char *path, struct cc_arena *
     return !*rest && call->part_count >= route->min_parts;
 }
 
+/* A route with parts is about one pod, and its client decides how long it lasts. */
+static void serve_route(const struct route *route, struct call *call) {
+    if (route->max_parts == 0) {
+        route->serve(call);
+    } else if (vk_shares_take(&call->kubelet->sessions, call->parts[0])) {
+        route->serve(call);
+        vk_shares_release(&call->kubelet->sessions, call->parts[0]);
+    } else {
+        vk_respond_format(
+            call->response, 503,
+            "namespace %.63s has too many exec, attach, logs and port-forward sessions on this node; end some",
+            call->parts[0]);
+        cc_http_server_close(call->response);
+    }
+}
+
 static void dispatch(struct call *call) {
     struct cc_arena arena = {0};
     const char *method = call->request->method;
@@ -167,7 +185,7 @@ static void dispatch(struct call *call) {
         if (!match(&routes[i], call->request->path, &arena, call))
             continue;
         if (is_get || (routes[i].takes_post && cc_text_equal(method, "POST"))) {
-            routes[i].serve(call);
+            serve_route(&routes[i], call);
         } else {
             vk_respond_text(call->response, 405, "method not allowed");
             cc_http_server_set_header(call->response, "Allow", routes[i].takes_post ? "GET, HEAD, POST" : "GET, HEAD");
@@ -210,6 +228,8 @@ struct vk_kubelet *vk_kubelet_new(struct cc_loop *loop, const struct vk_kubelet_
                                            .header_read_ms = VK_KUBELET_HEADER_READ_MS,
                                            .header_bytes = VK_KUBELET_HEADER_BYTES_MAX};
     kubelet->options = *options;
+    kubelet->sessions.free = VK_KUBELET_CONNECTIONS_MAX;
+    kubelet->forwards.free = VK_FORWARD_NODE_PAIRS_MAX;
     kubelet->auth = vk_auth_new(options->kube, options->node_name);
     kubelet->server = cc_http_server_new(loop, &limits);
     if (options->tls) {

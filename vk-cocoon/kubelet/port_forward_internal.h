@@ -33,6 +33,7 @@ struct vk_forward_pair {
 struct vk_forward {
     const struct vk_forward_ops *ops;
     const struct vk_kubelet_host *host;
+    struct vk_shares *shares;
     const struct vk_session_target *target;
     const struct cc_http_server_response *response;
     struct vk_spdy_link link;
@@ -45,7 +46,7 @@ struct vk_forward {
     int channel; /* of the present message; -1 = not known yet */
 };
 
-/* Starts its fiber, which waits for `complete`. NULL when there is no memory for one more. */
+/* Starts its fiber, which waits for `complete`. NULL when the namespace or the daemon has too many. */
 struct vk_forward_pair *vk_forward_pair_new(struct vk_forward *forward, const char *key, const char *port);
 /* The client wants no more of it: it ends by itself. Cancelled in the middle of a frame it would leave the other
  * connections of the session a client that can read nothing more. */

@@ -176,12 +176,15 @@ void vk_forward_reap(struct vk_forward *forward, bool all) {
         cc_fiber_join_p(&pair->fiber);
         *at = pair->next;
         forward->pair_count--;
+        vk_shares_release(forward->shares, forward->target->namespace);
         cc_buf_done(&pair->input);
         free(pair);
     }
 }
 
 struct vk_forward_pair *vk_forward_pair_new(struct vk_forward *forward, const char *key, const char *port) {
+    if (!vk_shares_take(forward->shares, forward->target->namespace))
+        return NULL;
     struct vk_forward_pair *pair = CC_NEW(struct vk_forward_pair);
     pair->forward = forward;
     pair->fd = -1;
@@ -190,6 +193,7 @@ struct vk_forward_pair *vk_forward_pair_new(struct vk_forward *forward, const ch
     cc_buf_init(&pair->input, VK_FORWARD_BYTES + VK_LINK_READ_BYTES);
     pair->fiber = cc_fiber_start(cc_loop_current(), "port-forward", pair_main, pair);
     if (!pair->fiber) {
+        vk_shares_release(forward->shares, forward->target->namespace);
         cc_buf_done(&pair->input);
         free(pair);
         return NULL;

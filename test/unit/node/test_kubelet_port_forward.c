@@ -17,6 +17,7 @@
 #include "base/text.h"
 #include "http/spdy.h"
 #include "kubelet/kubelet.h"
+#include "kubelet/port_forward_internal.h"
 #include "obs/log.h"
 #include "support/fiber_test.h"
 #include "support/node/kubelet_world.h"
@@ -599,6 +600,58 @@ START_TEST(forward__websocket_gone) {
 }
 END_TEST
 
+static int open_session(struct scene *scene, const char *namespace, int status) {
+    char *request cc_cleanup(cc_free_p) = cc_xasprintf("POST /portForward/%s/demo-0 HTTP/1.1\r\n" HEADERS
+                                                       "X-Stream-Protocol-Version: portforward.k8s.io\r\n\r\n",
+                                                       namespace);
+    struct cc_buf head cc_cleanup(cc_buf_done);
+    int fd = cc_raw_connect(vk_kubelet_port(scene->kubelet));
+    cc_buf_init(&head, 10000);
+    cc_raw_send(fd, request, strlen(request));
+    cc_raw_receive_until(fd, "\r\n\r\n", &head);
+    ck_assert_int_eq(cc_raw_status(head.data), status);
+    return fd;
+}
+
+static void leaves_sessions_to_others(void *arg CC_UNUSED) {
+    struct scene scene;
+    int fds[223]; /* beside that of the scene */
+    open_scene(&scene);
+    kubelet_world_add_pod(&scene.world, "{'metadata':{'name':'demo-0','namespace':'other','uid':'uid-1'}}", "VM1",
+                          4000001);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(fds); i++)
+        fds[i] = open_session(&scene, "ns", 101);
+    close(open_session(&scene, "ns", 503));
+    close(open_session(&scene, "other", 101));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(fds); i++)
+        close(fds[i]);
+    close_scene(&scene);
+}
+START_TEST(forward__leaves_sessions_to_others) {
+    cc_test_run(leaves_sessions_to_others, NULL);
+}
+END_TEST
+
+static void leaves_connections_to_others(void *arg CC_UNUSED) {
+    struct vk_shares shares = {.free = 8};
+    struct vk_forward own = {
+        .shares = &shares, .target = &(struct vk_session_target){"u", "ns", "p", "", ""}, .is_gone = true};
+    struct vk_forward other = own;
+    other.target = &(struct vk_session_target){"u", "other", "p", "", ""};
+    for (int i = 0; i < 8; i++)
+        ck_assert((vk_forward_pair_new(&own, "k", "80") != NULL) == (i < 7));
+    ck_assert_ptr_nonnull(vk_forward_pair_new(&other, "k", "80"));
+    ck_assert_ptr_null(vk_forward_pair_new(&other, "k", "80"));
+    vk_forward_reap(&own, true);
+    vk_forward_reap(&other, true);
+    ck_assert_int_eq(shares.free, 8);
+    ck_assert_ptr_null(shares.taken);
+}
+START_TEST(forward__leaves_connections_to_others) {
+    cc_test_run(leaves_connections_to_others, NULL);
+}
+END_TEST
+
 int main(void) {
     cc_signal_setup();
     cc_log_set_sink(drop_record, NULL);
@@ -617,6 +670,8 @@ int main(void) {
     tcase_add_test(all, forward__websocket_slow_reader);
     tcase_add_test(all, forward__websocket_refuses);
     tcase_add_test(all, forward__websocket_gone);
+    tcase_add_test(all, forward__leaves_sessions_to_others);
+    tcase_add_test(all, forward__leaves_connections_to_others);
     suite_add_tcase(suite, all);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -85,6 +85,8 @@ struct op_pass {
     struct cc_strmap kept_as;           /* by pod name: the CocoonSnapshot that has its discarded guest */
     const struct cc_object **retired;   /* replaced versions, released at the end */
     size_t retired_count, retired_capacity;
+    const struct cc_cocoonset *rebuilds_of; /* the version whose history is in `rebuilds` (rebuild.c) */
+    struct cc_rebuild_history rebuilds;
 };
 
 /* take_set: a reference. */

@@ -121,10 +121,16 @@ CC_YIELDS static int write_history(struct op_pass *pass, struct cc_rebuild_histo
     return op_pass_annotate_set(pass, CC_KEY_REBUILD_HISTORY, cc_rebuild_encode(history, &pass->arena), err);
 }
 
+/* Users choose both the size of the history and the number of slots, so it is not parsed again for each. */
+static const struct cc_rebuild_entry *find_entry(struct op_pass *pass, const char *pod_name) {
+    if (pass->rebuilds_of != pass->set)
+        read_history(pass, &pass->rebuilds);
+    pass->rebuilds_of = pass->set;
+    return cc_rebuild_find(&pass->rebuilds, pod_name);
+}
+
 bool op_rebuild_is_blocked(struct op_pass *pass, const char *pod_name) {
-    struct cc_rebuild_history history;
-    read_history(pass, &history);
-    const struct cc_rebuild_entry *entry = cc_rebuild_find(&history, pod_name);
+    const struct cc_rebuild_entry *entry = find_entry(pass, pod_name);
     /* A set that is made again from what `kubectl get -o yaml` told brings the history of the one before. */
     return op_rebuild_entry_blocks(entry, pass->set->base.meta.generation) &&
            entry->last_deleted.ns >= pass->set->base.meta.creation.ns;
@@ -282,10 +288,8 @@ int op_rebuild_triage(struct op_pass *pass, struct op_owned_pod *owned, bool mat
         *ret = (struct op_rebuild_result){0};
         return restore_instead(pass, owned, err);
     }
-    struct cc_rebuild_history history;
-    read_history(pass, &history);
     const char *pod_name = owned->pod->base.meta.name;
-    struct op_rebuild_decision decision = op_rebuild_decide(owned->pod, matches, cc_rebuild_find(&history, pod_name),
+    struct op_rebuild_decision decision = op_rebuild_decide(owned->pod, matches, find_entry(pass, pod_name),
                                                             pass->set->base.meta.generation, cc_now_wall());
     struct op_rebuild_result result = {0};
     bool is_bad = true;

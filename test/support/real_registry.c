@@ -56,7 +56,8 @@ static struct real_registry *start(bool deletes_enabled, const char *more_storag
     snprintf(registry->host, sizeof registry->host, "127.0.0.1:%d", registry->port);
     char *config =
         cc_xasprintf("version: 0.1\nlog:\n  level: error\nstorage:\n  filesystem:\n    rootdirectory: %s/store\n"
-                     "  delete:\n    enabled: %s\n%shttp:\n  addr: %s\n",
+                     "  delete:\n    enabled: %s\n%s"
+                     "http:\n  addr: %s\n",
                      registry->directory, deletes_enabled ? "true" : "false", more_storage, registry->host);
     char *path = cc_xasprintf("%s/config.yml", registry->directory);
     cc_assert(cc_file_replace(path, config, strlen(config), 0644, NULL) == 0);

@@ -166,4 +166,4 @@ CC_NO_YIELD static bool poll_watch(struct vk_traffic_watch **watch, const struct
     return has_data;
 }
 
-const struct vk_traffic_ops vk_tap_traffic = {.poll = poll_watch, .release = release_watch};
+const struct vk_traffic_ops vk_tap_traffic = {.poll = poll_watch, .unwatch = release_watch};

@@ -11,7 +11,7 @@ struct vk_traffic_ops {
      * it can. probe_port: that of this host's TCP probe; 0 = none. */
     CC_NO_YIELD bool (*poll)(struct vk_traffic_watch **watch, const struct vk_vm *vm, int probe_port);
     /* A watch keeps the VM's network namespace alive until then. */
-    CC_NO_YIELD void (*release)(struct vk_traffic_watch *watch);
+    CC_NO_YIELD void (*unwatch)(struct vk_traffic_watch *watch);
 };
 
 /* With a packet socket on each tap. Needs CAP_SYS_ADMIN and CAP_NET_RAW. */

@@ -179,7 +179,7 @@ void vk_activity_notice(struct vk_entry *entry) {
     activity->is_stopping = false;
     cc_event_set(&activity->changed);
     if (activity->traffic && !watches_connections(entry))
-        entry->provider->options.traffic->release(cc_take(activity->traffic));
+        entry->provider->options.traffic->unwatch(cc_take(activity->traffic));
     if (!policy_of(entry, &policy)) {
         vk_text_replace(&activity->vm_id, NULL);
         return;

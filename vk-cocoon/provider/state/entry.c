@@ -69,7 +69,7 @@ static void entry_free(struct vk_entry *entry) {
     cc_pod_unref(entry->observed);
     cc_pod_unref(entry->inbox.update);
     if (entry->activity.traffic)
-        entry->provider->options.traffic->release(entry->activity.traffic);
+        entry->provider->options.traffic->unwatch(entry->activity.traffic);
     vk_vm_unref(entry->vm);
     json_decref(entry->capture.next_tries);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(strings); i++)

@@ -148,6 +148,36 @@ struct op_owned_pod *op_pods_find_vm(const struct op_pods *pods, const char *vm_
     return NULL;
 }
 
+static const char *vm_name_of(const struct op_owned_pod *owned) {
+    return cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
+}
+
+static int compare_vm_names(const void *left, const void *right) {
+    const struct op_owned_pod *a = *(struct op_owned_pod *const *)left, *b = *(struct op_owned_pod *const *)right;
+    int order = strcmp(vm_name_of(a), vm_name_of(b));
+    return order ? order : (a > b) - (a < b);
+}
+
+struct op_pods_by_vm op_pods_sort_by_vm(const struct op_pods *pods, struct cc_arena *arena) {
+    struct op_pods_by_vm sorted = {CC_ARENA_ARRAY(arena, struct op_owned_pod *, pods->count + 1), pods->count};
+    for (size_t i = 0; i < pods->count; i++)
+        sorted.items[i] = &pods->items[i];
+    qsort(sorted.items, sorted.count, sizeof(struct op_owned_pod *), compare_vm_names);
+    return sorted;
+}
+
+struct op_owned_pod *op_pods_by_vm_find(const struct op_pods_by_vm *sorted, const char *vm_name) {
+    size_t low = 0, high = sorted->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (strcmp(vm_name_of(sorted->items[middle]), vm_name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < sorted->count && cc_text_equal(vm_name_of(sorted->items[low]), vm_name) ? sorted->items[low] : NULL;
+}
+
 struct op_owned_pod *op_pods_sub_agent(const struct op_pods *pods, int32_t slot) {
     for (size_t i = 0; i < pods->sub_agent_count; i++)
         if (pods->sub_agents[i]->slot == slot)

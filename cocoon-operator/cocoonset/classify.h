@@ -55,4 +55,12 @@ struct op_owned_pod *op_pods_find_vm(const struct op_pods *pods, const char *vm_
 struct op_owned_pod *op_pods_sub_agent(const struct op_pods *pods, int32_t slot);
 struct op_owned_pod *op_pods_toolbox(const struct op_pods *pods, const char *name);
 
+/* op_pods_find_vm for a loop over many names. Valid until one of the pods is replaced; in the arena. */
+struct op_pods_by_vm {
+    struct op_owned_pod **items;
+    size_t count;
+};
+struct op_pods_by_vm op_pods_sort_by_vm(const struct op_pods *pods, struct cc_arena *arena);
+struct op_owned_pod *op_pods_by_vm_find(const struct op_pods_by_vm *sorted, const char *vm_name);
+
 #endif

@@ -12,6 +12,7 @@
 #include "cocoonset/pod_sync.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
+#include "meta/reclaim_index.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -20,13 +21,14 @@
 #include "pods/live.h"
 #include "cocoonset/memory.h"
 
-#define OP_POD_GRACE_S 1             /* of the pods that we create (contract/02 16.1) */
-#define DELETE_ATTEMPTS 5            /* on a pod that is written to meanwhile */
+#define OP_POD_GRACE_S 1  /* of the pods that we create (contract/02 16.1) */
+#define DELETE_ATTEMPTS 5 /* on a pod that is written to meanwhile */
+#define REFUSALS_WITHOUT_PAUSE 8
 #define OP_FINALIZER_ORPHAN "orphan" /* of the API server, for --cascade=orphan */
 
 static void add_name(struct cc_strlist *names, struct cc_arena *arena, const char *name) {
     if (!cc_text_is_empty(name))
-        cc_strlist_add_unique(names, arena, name);
+        cc_strlist_add(names, arena, name);
 }
 
 void op_deletion_names(const struct cc_cocoonset *set, const struct cc_reclaim_record *record,
@@ -49,7 +51,10 @@ void op_deletion_names(const struct cc_cocoonset *set, const struct cc_reclaim_r
     /* A released main has neither pod nor status, and whoever replaced the whole object took the rest away. */
     add_name(&names, arena, cc_agent_vm_name(set->base.meta.namespace, set->base.meta.name, 0, arena));
     cc_strlist_sort(&names);
-    *ret = names;
+    *ret = (struct cc_strlist){.items = names.items, .capacity = names.capacity};
+    for (size_t i = 0; i < names.count; i++)
+        if (ret->count == 0 || !cc_text_equal(ret->items[ret->count - 1], names.items[i]))
+            ret->items[ret->count++] = names.items[i];
 }
 
 /* Every pod that goes causes a pass: asking all the others again each time would cost the square of their number. */
@@ -201,7 +206,7 @@ CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *
     for (size_t i = 0; i < slots.count && rc == 0; i++) {
         struct op_memory memory = op_record_get(&pass->memories, slots.items[i]);
         const char *vm_name = *memory.id.digest ? op_pass_vm_name(pass, slots.items[i]) : NULL;
-        if (vm_name && cc_strlist_has(names, vm_name) && cc_should_keep_latest(pass->set, vm_name) &&
+        if (vm_name && cc_sorted_names_have(names, vm_name) && cc_should_keep_latest(pass->set, vm_name) &&
             op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
             rc = op_memory_repair_tag(pass, slots.items[i], vm_name, err);
     }
@@ -212,11 +217,16 @@ CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *
 CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
     struct cc_strlist others;
+    size_t refusals = 0;
     op_names_of_others(pass, names, &others);
     for (size_t i = 0; registry && i < names->count; i++) {
         const char *vm_name = names->items[i];
         if (!is_ours(pass, &others, vm_name)) {
             cc_log_warn("snapshots kept: the VM of that name is not this set's", CC_KV("vm", vm_name));
+            /* Such a name is compared with every toolbox and guest, and causes no request that would yield. */
+            int paused = ++refusals % REFUSALS_WITHOUT_PAUSE == 0 ? cc_sleep_ms(1, err) : 0;
+            if (paused != 0)
+                return paused;
             continue;
         }
         bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
@@ -252,7 +262,7 @@ CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struc
         op_managed_slots(pass->set, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count; i++) {
         const char *vm_name = op_pass_vm_name(pass, slots.items[i]);
-        if (!cc_strlist_has(names, vm_name) && !cc_strlist_has(ownerless_vms, vm_name))
+        if (!cc_sorted_names_have(names, vm_name) && !cc_strlist_has(ownerless_vms, vm_name))
             cc_strlist_add(&empty, &pass->arena, vm_name);
     }
     op_names_of_others(pass, &empty, &others);

@@ -65,10 +65,11 @@ static bool is_scaled_away(struct op_pass *pass, const char *vm_name) {
 
 CC_YIELDS static int update_list(struct op_pass *pass, struct cc_err *err) {
     const struct cc_reclaim_record *record = &pass->record;
+    struct op_pods_by_vm by_vm = op_pods_sort_by_vm(&pass->pods, &pass->arena);
     bool changed = false;
     for (size_t i = 0; i < record->vms.count; i++) {
         const char *vm_name = record->vms.items[i];
-        const struct op_owned_pod *owned = op_pods_find_vm(&pass->pods, vm_name);
+        const struct op_owned_pod *owned = op_pods_by_vm_find(&by_vm, vm_name);
         if (owned && !is_requested(owned->pod))
             changed |= op_pass_record(pass, vm_name, OP_VM_ON_DISCARD_CANCELLED);
         else if (!owned && op_pass_registry(pass) && is_scaled_away(pass, vm_name))

@@ -55,9 +55,10 @@ static bool is_slot_of_spec(const struct op_pass *pass, const char *vm_name) {
 static bool add_vanished(struct op_pass *pass) {
     bool changed = false;
     const struct cc_reclaim_record *record = &pass->record;
+    struct op_pods_by_vm by_vm = op_pods_sort_by_vm(&pass->pods, &pass->arena);
     for (size_t i = 0; i < record->vms.count; i++) {
         const char *vm_name = record->vms.items[i];
-        if (!op_pods_find_vm(&pass->pods, vm_name) && is_slot_of_spec(pass, vm_name) &&
+        if (!op_pods_by_vm_find(&by_vm, vm_name) && is_slot_of_spec(pass, vm_name) &&
             op_reclaim_state(record, vm_name) == OP_VM_RECORDED)
             changed |= op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
     }

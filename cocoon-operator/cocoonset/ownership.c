@@ -9,6 +9,8 @@
 #include "oci/reference.h"
 #include "cocoonset/memory.h"
 
+#define PREFIX_BYTES_MAX 321 /* "vk-<namespace>-<set>-" with the longest names that Kubernetes allows */
+
 CC_NO_YIELD static const char *index_by_vm(const struct cc_object *pod, struct cc_arena *arena) {
     (void)arena;
     return cc_pod_annotation(cc_pod_of(pod), CC_KEY_VM_NAME);
@@ -33,44 +35,78 @@ void op_ownership_add_indexes(struct op_cocoonset *controller) {
     controller->recording_sets = cc_cache_add_index(controller->options.sets, index_recording_set);
 }
 
-static bool is_recorded_by(struct op_pass *pass, const struct cc_object_meta *set, const char *vm_name) {
+/* Reads the record of each other set at most once, however many names are looked up. */
+struct search {
+    json_t *names;     /* by VM name: whether a set that was read records it */
+    json_t *read_sets; /* by name */
+    bool has_read_all;
+};
+
+static struct search search_for(const char *const *names, size_t count) {
+    struct search search = {.names = json_object(), .read_sets = json_object()};
+    for (size_t i = 0; i < count; i++)
+        cc_json_set_bool(search.names, names[i], false);
+    return search;
+}
+
+static void search_done(struct search *search) {
+    json_decref(search->names);
+    json_decref(search->read_sets);
+}
+
+static void read_record(struct op_pass *pass, struct search *search, const struct cc_object_meta *set) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_reclaim_record record = {0};
     if (!cc_text_equal(set->namespace, op_pass_namespace(pass)) || cc_text_equal(set->name, op_pass_set_name(pass)) ||
-        cc_object_is_deleting(set))
-        return false;
-    cc_ignore(cc_reclaim_parse(cc_strmap_get(&set->annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena, &record),
+        cc_object_is_deleting(set) || cc_json_bool(search->read_sets, set->name))
+        return;
+    cc_json_set_bool(search->read_sets, set->name, true);
+    cc_ignore(cc_reclaim_parse(cc_strmap_get(&set->annotations, CC_KEY_HIBERNATE_RECLAIM), &arena, &record),
               "its own passes tell");
     /* One that was copied from this set with its annotations has recorded VMs that it can never have. */
-    return cc_strlist_has(&record.vms, vm_name) && cc_is_vm_name_of_set(set->namespace, set->name, vm_name);
+    for (size_t i = 0; i < record.vms.count; i++) {
+        const char *vm_name = record.vms.items[i];
+        if (json_object_get(search->names, vm_name) && cc_is_vm_name_of_set(set->namespace, set->name, vm_name))
+            cc_json_set_bool(search->names, vm_name, true);
+    }
 }
 
 /* A shortened name does not begin with that of its set, so the index cannot find it. */
-static bool is_recorded_by_any(struct op_pass *pass, const char *vm_name) {
+static void read_all_records(struct op_pass *pass, struct search *search, const char *vm_name) {
     struct cc_object_list sets;
-    bool is_found = false;
     cc_cache_list(pass->controller->options.sets, &sets);
-    for (size_t i = 0; i < sets.count && !is_found; i++)
-        is_found = strstr(cc_strmap_text(&sets.items[i]->meta.annotations, CC_KEY_HIBERNATE_RECLAIM), vm_name) &&
-                   is_recorded_by(pass, &sets.items[i]->meta, vm_name);
+    for (size_t i = 0; i < sets.count; i++)
+        if (json_object_size(search->names) > 1 ||
+            strstr(cc_strmap_text(&sets.items[i]->meta.annotations, CC_KEY_HIBERNATE_RECLAIM), vm_name))
+            read_record(pass, search, &sets.items[i]->meta);
     cc_object_list_done(&sets);
-    return is_found;
+    search->has_read_all = true;
 }
 
-static bool is_recorded_by_another(struct op_pass *pass, const char *vm_name) {
-    if (cc_vm_name_is_shortened(vm_name))
-        return is_recorded_by_any(pass, vm_name);
+static void read_records_by_prefix(struct op_pass *pass, struct search *search, const char *vm_name) {
     const struct op_cocoonset *controller = pass->controller;
-    char *prefix = without_dots(cc_arena_strdup(&pass->arena, vm_name));
-    bool is_found = false;
-    for (char *dash; !is_found && (dash = strrchr(prefix, '-')) != NULL;) {
+    char *prefix = without_dots(cc_arena_strndup(&pass->arena, vm_name, strnlen(vm_name, PREFIX_BYTES_MAX)));
+    for (char *dash; (dash = strrchr(prefix, '-')) != NULL;) {
         struct cc_object_list sets;
         *dash = '\0';
         cc_cache_by_index(controller->options.sets, controller->recording_sets, prefix, &sets);
-        for (size_t i = 0; i < sets.count && !is_found; i++)
-            is_found = is_recorded_by(pass, &sets.items[i]->meta, vm_name);
+        for (size_t i = 0; i < sets.count; i++)
+            read_record(pass, search, &sets.items[i]->meta);
         cc_object_list_done(&sets);
     }
-    return is_found;
+}
+
+static bool search_finds(struct op_pass *pass, struct search *search, const char *vm_name) {
+    if (!cc_vm_name_is_shortened(vm_name))
+        read_records_by_prefix(pass, search, vm_name);
+    else if (!search->has_read_all)
+        read_all_records(pass, search, vm_name);
+    return cc_json_bool(search->names, vm_name);
+}
+
+static bool is_recorded_by_another(struct op_pass *pass, const char *vm_name) {
+    struct search search cc_cleanup(search_done) = search_for(&vm_name, 1);
+    return search_finds(pass, &search, vm_name);
 }
 
 static bool is_in_pod_of_another(const struct op_pass *pass, const char *vm_name) {
@@ -85,9 +121,10 @@ static bool is_in_pod_of_another(const struct op_pass *pass, const char *vm_name
 }
 
 void op_names_of_others(struct op_pass *pass, const struct cc_strlist *names, struct cc_strlist *ret) {
+    struct search search cc_cleanup(search_done) = search_for(names->items, names->count);
     *ret = (struct cc_strlist){0};
     for (size_t i = 0; i < names->count; i++)
-        if (is_in_pod_of_another(pass, names->items[i]) || is_recorded_by_another(pass, names->items[i]))
+        if (is_in_pod_of_another(pass, names->items[i]) || search_finds(pass, &search, names->items[i]))
             cc_strlist_add(ret, &pass->arena, names->items[i]);
 }
 

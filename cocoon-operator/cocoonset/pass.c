@@ -12,6 +12,7 @@
 #include "cocoonset/status.h"
 #include "kube/patch.h"
 #include "meta/idle.h"
+#include "meta/reclaim_index.h"
 #include "store/collect.h"
 #include "pods/failures.h"
 #include "pods/live.h"
@@ -48,6 +49,7 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
     if (!cc_reclaim_parse(cc_strmap_get(&take_set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena,
                           &pass->record))
         report_malformed(pass, CC_KEY_HIBERNATE_RECLAIM, "a record of VM names");
+    cc_reclaim_add_index(&pass->record, &pass->arena);
     check_history(pass);
     pass->stored_memories = op_pass_set_annotation(pass, CC_KEY_SNAPSHOTS);
     op_record_parse(pass->stored_memories, op_pass_set_name(pass), &pass->arena, &pass->memories);
@@ -432,10 +434,10 @@ int op_pass_stash(struct op_pass *pass, const struct cc_strlist *vm_names, struc
     cc_delete_names_parse(op_pass_set_annotation(pass, CC_KEY_DELETE_VM_NAMES), &pass->arena, &names);
     for (size_t i = 0; i < vm_names->count; i++)
         if (!cc_text_is_empty(vm_names->items[i]))
-            cc_strlist_add_unique(&names, &pass->arena, vm_names->items[i]);
+            cc_strlist_add(&names, &pass->arena, vm_names->items[i]);
     /* A pod that went away while suspended is in no status: only the record still knows its VM. */
     for (size_t i = 0; i < pass->record.vms.count; i++)
-        cc_strlist_add_unique(&names, &pass->arena, pass->record.vms.items[i]);
+        cc_strlist_add(&names, &pass->arena, pass->record.vms.items[i]);
     const char *text = cc_delete_names_encode(&names, &pass->arena);
     if (!text)
         return 0;
@@ -446,9 +448,10 @@ int op_pass_stash(struct op_pass *pass, const struct cc_strlist *vm_names, struc
  */
 static bool is_record_known(struct op_pass *pass, const struct cc_object_meta *live) {
     struct cc_reclaim_record record = {0};
-    cc_ignore(cc_reclaim_parse(cc_strmap_get(&live->annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena, &record),
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    cc_ignore(cc_reclaim_parse(cc_strmap_get(&live->annotations, CC_KEY_HIBERNATE_RECLAIM), &arena, &record),
               "a malformed one reads as it does when a pass begins");
-    return cc_text_equal(cc_reclaim_encode(&record, &pass->arena), cc_reclaim_encode(&pass->record, &pass->arena));
+    return cc_text_equal(cc_reclaim_encode(&record, &arena), cc_reclaim_encode(&pass->record, &arena));
 }
 
 static bool is_newest(struct op_pass *pass, const struct cc_object_meta *live) {
@@ -499,7 +502,8 @@ bool op_pass_record(struct op_pass *pass, const char *vm_name, enum op_vm_change
 }
 
 int op_pass_write_record(struct op_pass *pass, struct cc_err *err) {
-    return op_pass_annotate_set(pass, CC_KEY_HIBERNATE_RECLAIM, cc_reclaim_encode(&pass->record, &pass->arena), err);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    return op_pass_annotate_set(pass, CC_KEY_HIBERNATE_RECLAIM, cc_reclaim_encode(&pass->record, &arena), err);
 }
 
 int op_pass_write_memories(struct op_pass *pass, const char *text, struct cc_err *err) {

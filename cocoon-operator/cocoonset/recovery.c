@@ -63,17 +63,18 @@ CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const ch
                        "the set was restored from a backup, and the registry has neither :hibernate nor :latest of its "
                        "guest; the new pod boots fresh");
         op_guests_remove(&pass->guests, pod_name);
-    } else if (found->source == OP_SOURCE_OLDER_TAG || found->source == OP_SOURCE_OTHER_LATEST) {
+        return 0; /* no tag changes, so one write after the last slot stores all such losses */
+    }
+    if (found->source == OP_SOURCE_OLDER_TAG || found->source == OP_SOURCE_OTHER_LATEST) {
         op_loss_record(pass, pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
                        "the set was restored from a backup that records %s; the guest resumes from :%s (%s), which may "
                        "be older or newer",
                        cc_text_or(memory.id.digest, "no digest"),
                        found->source == OP_SOURCE_OLDER_TAG ? CC_TAG_HIBERNATE : CC_TAG_LATEST,
                        found->chosen.id.digest);
-    } else {
-        return 0;
+        return op_losses_store(pass, err);
     }
-    return op_losses_store(pass, err);
+    return 0;
 }
 
 /* The loss is stored first: once the tag is back, nothing shows where it came from. */
@@ -143,6 +144,8 @@ int op_step_recovery(struct op_pass *pass, struct cc_err *err) {
     op_managed_slots(pass->set, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count && rc == 0; i++)
         rc = is_restored ? recover(pass, slots.items[i], err) : check_resume(pass, slots.items[i], err);
+    if (rc == 0 && is_restored && pass->new_loss_count > 0)
+        rc = op_losses_store(pass, err);
     if (rc != 0)
         return rc;
     pass->memories.uid = pass->set->base.meta.uid;

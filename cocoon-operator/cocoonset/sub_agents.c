@@ -6,6 +6,9 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 
+/* A create may write the set, and a reconcile keeps every version in memory. The next one continues after this many. */
+#define SET_VERSIONS_MAX 128
+
 void op_scale_note_wait(struct op_scale_result *result, int64_t wait_ms) {
     if (wait_ms > 0 && (result->wait_ms == 0 || wait_ms < result->wait_ms))
         result->wait_ms = wait_ms;
@@ -98,7 +101,15 @@ CC_YIELDS static int create_missing(struct op_pass *pass, struct op_scale_result
     struct slot_create *jobs = CC_ARENA_ARRAY(&pass->arena, struct slot_create, count + 1);
     struct cc_group group;
     cc_group_init(&group, OP_CREATES_IN_FLIGHT);
-    for (size_t i = 0; i < count; i++) {
+    const struct cc_cocoonset *version = pass->set;
+    for (size_t i = 0, versions = 0; i < count; i++) {
+        versions += version != pass->set;
+        version = pass->set;
+        if (versions == SET_VERSIONS_MAX) {
+            ret->changed = true;
+            count = i;
+            break;
+        }
         jobs[i] = (struct slot_create){.pass = pass, .slot = slots[i], .outcome = OP_CREATE_EXISTS};
         if (cc_group_go(&group, "create sub-agent", create_slot, &jobs[i], NULL) != 0)
             break;

@@ -59,6 +59,7 @@ static struct op_owned_pod **pods_to_wake(struct op_pass *pass, size_t *ret_coun
 
 static void record_unsuspend(struct op_pass *pass, struct op_owned_pod *const *asleep, size_t count) {
     struct cc_reclaim_record *record = &pass->record;
+    struct op_pods_by_vm by_vm = op_pods_sort_by_vm(&pass->pods, &pass->arena);
     record->generation = pass->set->base.meta.generation;
     for (size_t i = 0; i < count; i++) {
         const char *vm_name = cc_pod_annotation(asleep[i]->pod, CC_KEY_VM_NAME);
@@ -68,8 +69,7 @@ static void record_unsuspend(struct op_pass *pass, struct op_owned_pod *const *a
     /* A VM of this suspend whose pod went away meanwhile (or is still going) gets its state back when its pod returns.
      */
     for (size_t i = 0; i < record->vms.count; i++)
-        if (op_reclaim_is_suspended(record, record->vms.items[i]) &&
-            !op_pods_find_vm(&pass->pods, record->vms.items[i]))
+        if (op_reclaim_is_suspended(record, record->vms.items[i]) && !op_pods_by_vm_find(&by_vm, record->vms.items[i]))
             op_pass_record(pass, record->vms.items[i], OP_VM_ON_POD_GONE);
     if (count == 0)
         op_reclaim_end_suspend(record, &pass->arena);
@@ -129,9 +129,10 @@ int op_reclaim_woken(struct op_pass *pass, struct cc_err *err) {
     struct cc_strlist woken = {0};
     struct cc_err first = {0};
     const struct cc_reclaim_record *record = &pass->record;
+    struct op_pods_by_vm by_vm = op_pods_sort_by_vm(&pass->pods, &pass->arena);
     for (size_t i = 0; i < record->vms.count; i++) {
         const char *vm_name = record->vms.items[i];
-        const struct op_owned_pod *owned = op_pods_find_vm(&pass->pods, vm_name);
+        const struct op_owned_pod *owned = op_pods_by_vm_find(&by_vm, vm_name);
         /* The snapshot goes only when its VM lives again, at the generation that woke it or later. */
         if (!owned || !cc_pod_is_woken_at(owned->pod, record->generation))
             continue;

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/reclaim_index.h"
 #include "pods/failures.h"
 #include "hibernation/steps.h"
 #include "kube/patch.h"
@@ -65,6 +66,20 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
         enqueue_of_pod(controller, pod, initial);
 }
 
+/* Sorted. op_set_owns_pod_name would parse both annotations again for each CR. */
+static struct cc_strlist recorded_vm_names(const struct cc_object_meta *set, struct cc_arena *arena) {
+    struct cc_reclaim_record record;
+    struct cc_strlist names;
+    cc_reclaim_parse(cc_strmap_get(&set->annotations, CC_KEY_HIBERNATE_RECLAIM), arena, &record);
+    cc_delete_names_parse(cc_strmap_get(&set->annotations, CC_KEY_DELETE_VM_NAMES), arena, &names);
+    const struct cc_strlist lists[] = {record.vms, record.restore, record.suspended, record.discard};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(lists); i++)
+        for (size_t j = 0; j < lists[i].count; j++)
+            cc_strlist_add(&names, arena, lists[i].items[j]);
+    cc_strlist_sort(&names);
+    return names;
+}
+
 /* A set that stops being suspended lets its waiting CRs go on (decision 72). */
 CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_hibernation *controller = (struct op_hibernation *)ctx;
@@ -75,9 +90,12 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
     if (!set)
         return;
     cc_cache_by_index(controller->options.hibernations, controller->by_namespace, set->meta.namespace, &listed);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist vm_names = listed.count > 0 ? recorded_vm_names(&set->meta, &arena) : (struct cc_strlist){0};
     for (size_t i = 0; i < listed.count; i++) {
         const struct cc_cocoonhibernation *hibernation = cc_cocoonhibernation_of(listed.items[i]);
-        if (op_set_owns_pod_name(cc_cocoonset_of(set), hibernation->pod_name, hibernation->vm_name))
+        if (op_set_owns_pod_name(cc_cocoonset_of(set), hibernation->pod_name, "") ||
+            cc_sorted_names_have(&vm_names, cc_text_or(hibernation->vm_name, "")))
             enqueue(controller, listed.items[i], initial);
     }
     cc_object_list_done(&listed);

@@ -1,5 +1,7 @@
 #include "pods/reclaim.h"
 
+#include "meta/reclaim_index.h"
+
 static enum op_vm_state state_of(bool is_suspended, bool needs_restore) {
     if (is_suspended)
         return needs_restore ? OP_VM_SUSPENDED_RESTORE : OP_VM_SUSPENDED;
@@ -38,11 +40,11 @@ static enum op_vm_state next_state(enum op_vm_state state, enum op_vm_change cha
 }
 
 enum op_vm_state op_reclaim_state(const struct cc_reclaim_record *record, const char *vm_name) {
-    if (cc_strlist_has(&record->discard, vm_name))
+    if (cc_reclaim_list_has(record, &record->discard, vm_name))
         return OP_VM_DISCARD;
-    enum op_vm_state state =
-        state_of(cc_strlist_has(&record->suspended, vm_name), cc_strlist_has(&record->restore, vm_name));
-    return state != OP_VM_RECORDED || cc_strlist_has(&record->vms, vm_name) ? state : OP_VM_UNRECORDED;
+    enum op_vm_state state = state_of(cc_reclaim_list_has(record, &record->suspended, vm_name),
+                                      cc_reclaim_list_has(record, &record->restore, vm_name));
+    return state != OP_VM_RECORDED || cc_reclaim_list_has(record, &record->vms, vm_name) ? state : OP_VM_UNRECORDED;
 }
 
 bool op_reclaim_has(const struct cc_reclaim_record *record, const char *vm_name) {
@@ -61,21 +63,22 @@ bool op_reclaim_has_suspended(const struct cc_reclaim_record *record) {
     return record->suspended.count > 0;
 }
 
-static void list(struct cc_strlist *names, const char *vm_name, bool is_listed, struct cc_arena *arena) {
+static void list(struct cc_reclaim_record *record, struct cc_strlist *names, const char *vm_name, bool is_listed,
+                 struct cc_arena *arena) {
     if (!is_listed)
-        cc_strlist_remove(names, vm_name);
-    else if (!cc_strlist_has(names, vm_name))
-        cc_strlist_add(names, arena, cc_arena_strdup(arena, vm_name));
+        cc_reclaim_list_remove(record, names, vm_name);
+    else
+        cc_reclaim_list_add(record, names, vm_name, arena);
 }
 
 bool op_reclaim_apply(struct cc_reclaim_record *record, const char *vm_name, enum op_vm_change change,
                       struct cc_arena *arena) {
     enum op_vm_state before = op_reclaim_state(record, vm_name);
     enum op_vm_state after = next_state(before, change);
-    list(&record->vms, vm_name, after != OP_VM_UNRECORDED, arena);
-    list(&record->suspended, vm_name, is_suspended(after), arena);
-    list(&record->restore, vm_name, needs_restore(after), arena);
-    list(&record->discard, vm_name, after == OP_VM_DISCARD, arena);
+    list(record, &record->vms, vm_name, after != OP_VM_UNRECORDED, arena);
+    list(record, &record->suspended, vm_name, is_suspended(after), arena);
+    list(record, &record->restore, vm_name, needs_restore(after), arena);
+    list(record, &record->discard, vm_name, after == OP_VM_DISCARD, arena);
     return after != before;
 }
 

@@ -8,6 +8,7 @@
 
 #define FREED "freed"
 #define LINE_BYTES 64
+#define HASH_FACTOR 131
 #define PORT_MAX 65535
 
 struct entry {
@@ -15,9 +16,11 @@ struct entry {
     int32_t port;
     bool is_needed;       /* during an update */
     struct cc_wall freed; /* set = quarantined */
+    struct entry *next;   /* in its bucket */
 };
 struct op_ledger {
     struct entry entries[OP_HOLDING_PORT_COUNT];
+    struct entry *buckets[OP_HOLDING_PORT_COUNT]; /* of the entries in use, by UID, which no user chooses */
 };
 
 static bool fits(const char *uid) {
@@ -28,9 +31,25 @@ static bool is_available(const struct entry *entry) {
     return !*entry->uid && !cc_wall_is_set(entry->freed);
 }
 
-static void assign(struct entry *entry, const char *uid, int32_t port) {
-    *entry = (struct entry){.port = port};
+static size_t bucket_of(const char *uid) {
+    size_t bucket = 0;
+    for (const char *at = cc_text_or(uid, ""); *at; at++)
+        bucket = (bucket * HASH_FACTOR + (unsigned char)*at) % OP_HOLDING_PORT_COUNT;
+    return bucket;
+}
+
+static void assign(struct op_ledger *ledger, struct entry *entry, const char *uid, int32_t port) {
+    struct entry **bucket = &ledger->buckets[bucket_of(uid)];
+    *entry = (struct entry){.port = port, .next = *bucket};
+    *bucket = entry;
     snprintf(entry->uid, sizeof entry->uid, "%s", uid);
+}
+
+static void leave_bucket(struct op_ledger *ledger, const struct entry *entry) {
+    struct entry **link = &ledger->buckets[bucket_of(entry->uid)];
+    while (*link != entry)
+        link = &(*link)->next;
+    *link = entry->next;
 }
 
 static bool parse_line(struct op_ledger *ledger, char *line) {
@@ -46,7 +65,7 @@ static bool parse_line(struct op_ledger *ledger, char *line) {
         return cc_rfc3339_parse(line, &entry->freed);
     if (!fits(owner) || !cc_parse_int32(line, 1, PORT_MAX, &port))
         return false;
-    assign(entry, owner, port);
+    assign(ledger, entry, owner, port);
     return true;
 }
 
@@ -90,10 +109,11 @@ static bool belongs_to(const struct entry *entry, const struct op_port_claim *cl
 int32_t op_ledger_find(const struct op_ledger *ledger, const struct op_port_claim *claim) {
     if (op_is_holding_port(claim->known) && belongs_to(&ledger->entries[claim->known - OP_HOLDING_PORT_FIRST], claim))
         return claim->known;
-    for (int32_t i = 0; i < OP_HOLDING_PORT_COUNT; i++)
-        if (belongs_to(&ledger->entries[i], claim))
-            return OP_HOLDING_PORT_FIRST + i;
-    return 0;
+    const struct entry *lowest = NULL;
+    for (const struct entry *entry = ledger->buckets[bucket_of(claim->uid)]; entry; entry = entry->next)
+        if (belongs_to(entry, claim) && (!lowest || entry < lowest))
+            lowest = entry;
+    return lowest ? OP_HOLDING_PORT_FIRST + (int32_t)(lowest - ledger->entries) : 0;
 }
 
 static struct entry *entry_of(struct op_ledger *ledger, int32_t holding_port) {
@@ -118,6 +138,7 @@ static bool free_unneeded(struct op_ledger *ledger, const struct op_port_demand 
         if (entry->is_needed) {
             entry->is_needed = false;
         } else if (*entry->uid) {
+            leave_bucket(ledger, entry);
             *entry = (struct entry){.freed = now};
             has_changed = true;
         } else if (cc_wall_is_set(entry->freed) && entry->freed.ns < now.ns - OP_QUARANTINE_S * CC_NS_PER_S) {
@@ -138,7 +159,7 @@ static bool assign_known(struct op_ledger *ledger, const struct op_port_demand *
         const struct op_port_claim *claim = &demand->claims[i];
         struct entry *entry = entry_of(ledger, claim->known);
         if (entry && is_available(entry) && lacks_port(ledger, claim)) {
-            assign(entry, claim->uid, claim->port);
+            assign(ledger, entry, claim->uid, claim->port);
             has_changed = true;
         }
     }
@@ -156,7 +177,7 @@ static bool assign_new(struct op_ledger *ledger, const struct op_port_demand *de
             next++;
         if (next == demand->claim_count)
             break;
-        assign(entry, demand->claims[next].uid, demand->claims[next].port);
+        assign(ledger, entry, demand->claims[next].uid, demand->claims[next].port);
         next++;
         has_changed = true;
     }

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/pod_metadata.h"
+#include "meta/reclaim_index.h"
 #include "meta/records.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -118,6 +119,7 @@ static void add_slots(struct op_snapshot_reconcile *reconcile, const struct cc_c
     cc_ignore(cc_reclaim_parse(cc_strmap_get(&set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &reconcile->arena,
                                &record),
               "the set's own reconciles report it");
+    cc_reclaim_add_index(&record, &reconcile->arena);
     reserve(reconcile, slots.count);
     for (size_t i = 0; i < slots.count; i++)
         add_slot(reconcile, set, &record, slots.items[i]);

@@ -79,13 +79,13 @@ static enum claim claim_of(const struct op_tenant *tenant, const char *namespace
 static bool has_best_claim(const struct op_tenant *tenant, const char *vm_name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *start = vm_name + strlen(PREFIX);
-    enum claim own = claim_of(tenant, tenant->namespace, start + strlen(tenant->namespace) + 1, vm_name);
+    const char *own_pod = start + strlen(tenant->namespace) + 1;
 
     for (const char *end = next_separator(vm_name, NULL); end; end = next_separator(vm_name, end)) {
         const char *namespace = cc_arena_strndup(&arena, start, (size_t)(end - start));
         enum claim other =
             cc_text_equal(namespace, tenant->namespace) ? CLAIM_NONE : claim_of(tenant, namespace, end + 1, vm_name);
-        if (other != CLAIM_NONE && other >= own) {
+        if (other != CLAIM_NONE && other >= claim_of(tenant, tenant->namespace, own_pod, vm_name)) {
             cc_log_warn("VM name refused: another namespace claims it too", CC_KV("vm", vm_name),
                         CC_KV("other", namespace));
             return false;
@@ -112,7 +112,7 @@ bool op_is_vm_of_set(const struct op_tenant *tenant, const struct cc_cocoonset *
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *name = set->base.meta.name;
 
-    if (!is_valid(vm_name))
+    if (!is_valid(vm_name) || !cc_text_starts_with(vm_name, PREFIX))
         return false;
     if (cc_is_vm_name_of_set(tenant->namespace, name, vm_name)) {
         const char *pod_of_last_word = cc_toolbox_pod_name(name, strrchr(vm_name, '-') + 1, &arena);

@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/reclaim_index.h"
 #include "meta/vm_name.h"
 
 /* NULL when the text is absent, too long or no JSON object. */
@@ -136,20 +137,17 @@ const char *cc_reclaim_vm_name(const struct cc_reclaim_record *record, const cha
                                struct cc_arena *arena) {
     const char *vm_name = cc_vm_name(namespace, pod_name, arena);
 
-    if (cc_strlist_has(&record->vms, vm_name))
+    if (cc_reclaim_list_has(record, &record->vms, vm_name))
         return vm_name;
-    for (size_t i = 0; i < record->vms.count; i++)
-        if (cc_is_older_vm_name(namespace, pod_name, record->vms.items[i]))
-            return record->vms.items[i];
-    return vm_name;
+    return cc_text_or(cc_reclaim_older_name(record, namespace, pod_name), vm_name);
 }
 
 bool cc_reclaim_forget(struct cc_reclaim_record *record, const char *vm_name) {
-    if (!cc_strlist_remove(&record->vms, vm_name))
+    if (!cc_reclaim_list_remove(record, &record->vms, vm_name))
         return false;
-    cc_strlist_remove(&record->restore, vm_name);
-    cc_strlist_remove(&record->suspended, vm_name);
-    cc_strlist_remove(&record->discard, vm_name);
+    cc_reclaim_list_remove(record, &record->restore, vm_name);
+    cc_reclaim_list_remove(record, &record->suspended, vm_name);
+    cc_reclaim_list_remove(record, &record->discard, vm_name);
     return true;
 }
 

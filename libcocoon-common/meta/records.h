@@ -21,6 +21,7 @@ struct cc_reclaim_record {
     /* The cluster in which the record began; NULL or "" = unknown. A set that is restored from a backup elsewhere may
      * use that cluster's snapshots. */
     const char *cluster;
+    struct cc_reclaim_index *index; /* NULL unless meta/reclaim_index.h has added one */
 };
 /* Absent, empty or malformed text: an empty record. False when it was malformed. */
 bool cc_reclaim_parse(const char *text, struct cc_arena *arena, struct cc_reclaim_record *ret);

@@ -33,7 +33,8 @@ MUTANTS = [
                   (OP + "unsuspend.c",
                    "    record_unsuspend(pass, asleep, count);\n",
                    "    record_unsuspend(pass, asleep, count);\n"
-                   "    pass->record.suspended = pass->record.restore = (struct cc_strlist){0};\n")],
+                   "    pass->record.suspended = pass->record.restore = (struct cc_strlist){0};\n"
+                   "    pass->record.index = NULL;\n")],
     },
     {
         "name": "later-generation-asked",

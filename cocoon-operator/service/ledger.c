@@ -47,7 +47,7 @@ static void assign(struct op_ledger *ledger, struct entry *entry, const char *ui
 
 static void leave_bucket(struct op_ledger *ledger, const struct entry *entry) {
     struct entry **link = &ledger->buckets[bucket_of(entry->uid)];
-    while (*link != entry)
+    while (*link && *link != entry)
         link = &(*link)->next;
     *link = entry->next;
 }

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
@@ -84,7 +85,7 @@ static void announce(struct op_pass *pass, const struct cc_loss_status *loss) {
 static void forget_departed(struct op_pass *pass) {
     struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     for (size_t i = notes ? notes->departed_count : 0; i-- > 0;)
-        if (notes->departed[i].is_read)
+        if (notes->departed[i].is_read && !op_memory_needs_departed(pass, notes->departed[i].pod))
             op_notes_forget_departed(notes, i);
 }
 

@@ -122,6 +122,14 @@ static void observe_departed(struct op_pass *pass) {
     }
 }
 
+bool op_memory_needs_departed(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
+    struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
+    bool has_successor = listed && !cc_text_equal(listed->pod->base.meta.uid, pod->base.meta.uid);
+    return op_memory_is_on(pass) && memory.is_resuming && !has_successor && !has_vm(pod) &&
+           !is_behind(pod, memory.id.epoch);
+}
+
 int op_memory_observe(struct op_pass *pass, struct cc_err *err) {
     struct op_pods pods;
     int rc = 0;

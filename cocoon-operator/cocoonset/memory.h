@@ -14,6 +14,9 @@ bool op_memory_is_restored(const struct op_pass *pass);
 
 /* Records what the pods show, also those that have just gone. So it runs before op_losses_observe. */
 CC_YIELDS CC_MUST_USE int op_memory_observe(struct op_pass *pass, struct cc_err *err);
+/* True for a pod that has gone without a VM after this reconcile observed it. The next one must still see its last
+ * version, or it would report the resume as lost. */
+bool op_memory_needs_departed(struct op_pass *pass, const struct cc_pod *pod);
 /* Writes pass->memories if they have changed. CONFLICT when the set has. */
 CC_YIELDS CC_MUST_USE int op_memory_store(struct op_pass *pass, struct cc_err *err);
 

@@ -162,6 +162,31 @@ static void a_resume_whose_pod_goes_unseen_is_reported(void *arg) {
     }
 }
 
+CC_YIELDS static void drop_pod_during_write(void *ctx, const char *method, const char *path) {
+    struct op_test *t = ctx;
+    if (!cc_text_equal(method, "PATCH") || !strstr(path, "/cocoonsets/") || !op_has_pod(t, "demo-0"))
+        return;
+    op_drop_pod(t, "demo-0");
+    ck_assert_int_eq(cc_sleep_ms(100, NULL), 0);
+}
+
+static void a_pod_that_goes_while_the_record_is_written_is_no_loss(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin(&t, "{'suspend':true," AGENT "}", "{'phase':'Suspending'}");
+    op_put_agent(&t, 0, P_SLEEPS);
+    push(&t, "hibernate", "", "demo");
+    op_passes(&t, 3);
+    op_edit_spec(&t, 2, "{" AGENT "}");
+    fake_kube_on_request(t.api, drop_pod_during_write, &t);
+    cc_ignore(op_pass(&t), "it may fail on the pod that has gone");
+    fake_kube_heal(t.api);
+    op_passes(&t, 4);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_pstr_eq(loss(&t), NULL);
+    op_test_end(&t);
+}
+
 static void full_annotations_stop_no_guest(void *arg) {
     const size_t bytes = (size_t)256 * 1024 - 300;
     char *filler cc_cleanup(cc_free_p) = cc_xcalloc(bytes + 1, 1);
@@ -184,6 +209,7 @@ static const cc_fiber_fn cases[] = {the_tag_wins_unless_it_is_older,
                                     a_backup_does_not_displace_the_guest_of_a_later_set,
                                     a_record_cannot_outrank_the_live_pod,
                                     a_resume_whose_pod_goes_unseen_is_reported,
+                                    a_pod_that_goes_while_the_record_is_written_is_no_loss,
                                     full_annotations_stop_no_guest};
 
 START_TEST(record__cases) {

@@ -18,7 +18,7 @@ class Unusable(Exception):
 def sources() -> list[str]:
     """What the simulator is built from, relative to the root."""
     paths = (path for folder in FOLDERS for path in (ROOT / folder).rglob("*") if path.suffix in SUFFIXES)
-    return sorted(str(path.relative_to(ROOT)) for path in paths) + ["Makefile"]
+    return sorted(str(path.relative_to(ROOT)) for path in paths) + ["Makefile", "vk-cocoon/provider/guest/setup.sh"]
 
 
 def mutate(mutant: dict[str, Any]) -> dict[str, str]:

@@ -43,8 +43,9 @@ static void tombstones(void *arg CC_UNUSED) {
     *manner = (struct cc_memory_registry_manner){.refuse_tag_delete = true};
     cc_memory_registry_put_snapshot(scene.store, VM, CC_TAG_HIBERNATE, "guest", NULL, NULL);
     digest = cc_memory_registry_tag(scene.store, VM, CC_TAG_HIBERNATE);
-    cc_memory_registry_put_tag(scene.store, VM, snapshot_tag(99),
-                               cc_memory_registry_manifest(scene.store, VM, digest, NULL));
+    char *copy = cc_xstrdup(cc_memory_registry_manifest(scene.store, VM, digest, NULL));
+    cc_memory_registry_put_tag(scene.store, VM, snapshot_tag(99), copy);
+    free(copy);
     CHECK_OK(cc_registry_delete_tag(&scene.port, VM, CC_TAG_HIBERNATE, &err));
     ck_assert_ptr_nonnull(cc_memory_registry_tag(scene.store, VM, snapshot_tag(99)));
     ck_assert_uint_eq(cc_memory_registry_tag_count(scene.store), 2);

@@ -79,8 +79,8 @@ static void check_header_line(const char *line, size_t length, struct cc_http_re
             return refuse(refusal, 400, "control character in a header value");
 }
 
-static bool is_field(const char *line, const char *name_and_colon) {
-    return strncasecmp(line, name_and_colon, strlen(name_and_colon)) == 0;
+static bool is_field(const char *line, size_t length, const char *name_and_colon) {
+    return length >= strlen(name_and_colon) && strncasecmp(line, name_and_colon, strlen(name_and_colon)) == 0;
 }
 
 static void check_lines(const char *bytes, size_t count, struct cc_http_refusal *refusal) {
@@ -97,7 +97,7 @@ static void check_lines(const char *bytes, size_t count, struct cc_http_refusal 
             check_request_line(line, length, refusal);
         else
             check_header_line(line, length, refusal);
-        lengths += is_field(line, "Content-Length:") || is_field(line, "Transfer-Encoding:");
+        lengths += is_field(line, length, "Content-Length:") || is_field(line, length, "Transfer-Encoding:");
         line = newline + 1;
     }
     /* RFC 9112 6: two statements about the length of a message are how requests are smuggled past a proxy. */

@@ -7,7 +7,7 @@
 #include "meta/vm_spec.h"
 
 #define DIGEST_PREFIX "sha256:"
-/* As in oci/snapshot.h, which this layer does not include. */
+/* As in oci/manifest.h, which this layer does not include. */
 #define ANNOTATION_COPIED_FROM "cocoonstack.snapshot.copied-from"
 #define ANNOTATION_KEPT_AS "cocoonstack.snapshot.kept-as"
 

@@ -1,6 +1,7 @@
 #include "oci/layer_limit.h"
 
 #include "base/text.h"
+#include "oci/manifest.h"
 
 #define RESERVED_LAYERS 64 /* one for each file that follows the large ones */
 
@@ -21,28 +22,4 @@ int64_t cc_layer_limit_chunk_bytes(uint32_t limit, size_t used, int64_t file_byt
     int64_t chunks = ((int64_t)limit - RESERVED_LAYERS - (int64_t)used) / 2;
     int64_t needed = chunks > 1 ? (file_bytes - 1) / chunks + 1 : file_bytes;
     return limit > 0 && needed > chunk_bytes ? needed : chunk_bytes;
-}
-
-/* A pack and its index are two layers, and the map is one. */
-uint32_t cc_layer_limit_packs(uint32_t limit) {
-    return limit > 0 && (limit - 1) / 2 < CC_PACKS_MAX ? (limit - 1) / 2 : CC_PACKS_MAX;
-}
-
-/* The free quarter lets the next pushes add packs without merging again. */
-uint32_t cc_layer_limit_merge_packs(struct cc_page_table *table, uint32_t packs_max) {
-    const uint32_t full = CC_PACK_PAGES_MAX;
-    for (uint32_t merged = 0;; merged++) {
-        struct cc_pack *smallest = NULL;
-        uint64_t kept = 0, moved_pages = 0;
-        for (uint32_t i = 0; i < table->pack_count; i++) {
-            struct cc_pack *pack = &table->packs[i];
-            kept += pack->is_usable;
-            moved_pages += pack->is_usable ? 0 : pack->live_pages;
-            if (pack->is_usable && pack->live_pages < (smallest ? smallest->live_pages : full))
-                smallest = pack;
-        }
-        if (!smallest || kept + (moved_pages + full - 1) / full <= packs_max * 3 / 4)
-            return merged;
-        smallest->is_usable = false;
-    }
 }

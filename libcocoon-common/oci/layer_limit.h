@@ -4,7 +4,6 @@
 #ifndef CC_OCI_LAYER_LIMIT_H
 #define CC_OCI_LAYER_LIMIT_H
 
-#include "oci/page_table.h"
 #include "oci/registry.h"
 
 #define CC_LAYER_LIMIT_ECR 500U /* also assumed of any registry that has refused more */
@@ -16,11 +15,5 @@ bool cc_layer_limit_explains(const struct cc_err *refusal, const char *manifest,
 /* The chunk size in bytes, at least chunk_bytes, for a file that follows `used` layers. The files that are still to
  * come are unknown, so it gets half of what is left. Within CC_LAYER_LIMIT_ECR, any 64 files fit. */
 int64_t cc_layer_limit_chunk_bytes(uint32_t limit, size_t used, int64_t file_bytes, int64_t chunk_bytes);
-
-/* The most packs that a v3 snapshot may have. */
-uint32_t cc_layer_limit_packs(uint32_t limit);
-/* Makes the packs with the fewest live pages unusable, until at most three quarters of packs_max remain once those
- * pages are in full packs, or until only full packs remain. Returns their number. */
-uint32_t cc_layer_limit_merge_packs(struct cc_page_table *table, uint32_t packs_max);
 
 #endif

@@ -3,8 +3,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/manifest.h"
 #include "oci/media_types.h"
-#include "oci/snapshot.h"
 
 const char *cc_artifact_kind_name(enum cc_artifact_kind kind) {
     switch (kind) {

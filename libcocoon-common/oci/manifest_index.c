@@ -5,7 +5,7 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "oci/snapshot.h"
+#include "oci/manifest.h"
 
 #define CHILDREN_MAX 10000
 

@@ -317,7 +317,7 @@ int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push
                                               .options = options,
                                               .table = take_base,
                                               .buffer = cc_xmalloc(READ_BYTES),
-                                              .packs_max = cc_layer_limit_packs(cc_layer_limit_of(registry)),
+                                              .packs_max = cc_repack_packs_max(cc_layer_limit_of(registry)),
                                               .pack_bytes = options->pack_bytes};
     *ret = (struct cc_snapshot_push_result){0};
     cc_draft_init(&push.draft, registry, snapshot);
@@ -334,7 +334,7 @@ int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push
     }
     if (rc == 0 && push.table->pack_count > push.packs_max) {
         ret->repacked += cc_repack_choose(push.table);
-        ret->repacked += cc_layer_limit_merge_packs(push.table, push.packs_max);
+        ret->repacked += cc_repack_merge(push.table, push.packs_max);
         push.pack_bytes = INT64_MAX;
         rc = run_pass(&push, archive, err);
     }

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "oci/manifest.h"
 #include "oci/media_types.h"
-#include "oci/snapshot.h"
 #include "oci/tombstone.h"
 
 void cc_manifest_bytes_done(struct cc_manifest_bytes *manifest) {

@@ -16,13 +16,13 @@
 #include "base/codec.h"
 #include "base/error.h"
 #include "base/strmap.h"
+#include "oci/manifest.h"
 
 #define CC_REGISTRY_CALL_MS 45000
 /* A blob transfer in which nothing moves for so long is given up (TIMEOUT); a registry that has all of a large blob may
  * take longer to say so. */
 #define CC_REGISTRY_STALL_MS 300000
 #define CC_REGISTRY_TOO_LARGE 413 /* err->status of an upload that no retry will get through */
-#define CC_MANIFEST_BYTES_MAX ((size_t)100 * 1024 * 1024)
 
 struct cc_manifest_bytes {
     struct cc_buf body; /* initialised by the callee, caller cc_manifest_bytes_done */

@@ -79,3 +79,27 @@ uint32_t cc_repack_choose(struct cc_page_table *table) {
     uint32_t dropped = exceeds(table, CC_REPACK_PERCENT_START) ? drop_emptiest(table) : 0;
     return dropped + merge_generations(table);
 }
+
+/* A pack and its index are two layers, and the map is one. */
+uint32_t cc_repack_packs_max(uint32_t limit) {
+    return limit > 0 && (limit - 1) / 2 < CC_PACKS_MAX ? (limit - 1) / 2 : CC_PACKS_MAX;
+}
+
+/* The free quarter lets the next pushes add packs without merging again. */
+uint32_t cc_repack_merge(struct cc_page_table *table, uint32_t packs_max) {
+    const uint32_t full = CC_PACK_PAGES_MAX;
+    for (uint32_t merged = 0;; merged++) {
+        struct cc_pack *smallest = NULL;
+        uint64_t kept = 0, moved_pages = 0;
+        for (uint32_t i = 0; i < table->pack_count; i++) {
+            struct cc_pack *pack = &table->packs[i];
+            kept += pack->is_usable;
+            moved_pages += pack->is_usable ? 0 : pack->live_pages;
+            if (pack->is_usable && pack->live_pages < (smallest ? smallest->live_pages : full))
+                smallest = pack;
+        }
+        if (!smallest || kept + (moved_pages + full - 1) / full <= packs_max * 3 / 4)
+            return merged;
+        smallest->is_usable = false;
+    }
+}

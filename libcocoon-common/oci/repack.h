@@ -18,4 +18,10 @@ bool cc_repack_is_overdue(const struct cc_page_table *table);
  * smallest generations. Returns their number. */
 uint32_t cc_repack_choose(struct cc_page_table *table);
 
+/* The most packs that a v3 snapshot may have within a limit of layers; 0 means no limit. */
+uint32_t cc_repack_packs_max(uint32_t limit);
+/* Makes the packs with the fewest live pages unusable, until at most three quarters of packs_max remain once those
+ * pages are in full packs, or until only full packs remain. Returns their number. */
+uint32_t cc_repack_merge(struct cc_page_table *table, uint32_t packs_max);
+
 #endif

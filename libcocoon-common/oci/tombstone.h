@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "oci/manifest.h"
 #include "oci/registry.h"
-#include "oci/snapshot.h"
 
 /* A HEAD that gives a larger size cannot be of a tombstone. */
 #define CC_TOMBSTONE_BYTES_MAX 1024

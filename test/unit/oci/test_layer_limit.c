@@ -5,6 +5,7 @@
 
 #include "oci/http_registry.h"
 #include "oci/layer_limit.h"
+#include "oci/repack.h"
 #include "oci/tar.h"
 #include "support/fake_http.h"
 #include "support/snapshot_fixture.h"
@@ -44,7 +45,7 @@ static void files_of_any_size_fit(struct scene *scene CC_UNUSED) {
         ck_assert_int_eq(cc_layer_limit_chunk_bytes(0, 0, size, MIB), MIB);
     }
     ck_assert_int_eq(cc_layer_limit_chunk_bytes(500, 0, 218 * MIB, MIB), MIB);
-    ck_assert_uint_eq(cc_layer_limit_packs(500), 249);
+    ck_assert_uint_eq(cc_repack_packs_max(500), 249);
 }
 
 static void packs_are_merged(struct scene *scene) {

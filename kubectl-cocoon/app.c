@@ -1,7 +1,6 @@
 #include "app.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "aio/fiber.h"
@@ -12,27 +11,14 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "base/version.h"
+#include "commands.h"
 #include "connection.h"
+#include "doctor.h"
 #include "kube/http_transport.h"
 #include "obs/log.h"
 #include "output.h"
 #include "requests.h"
 #include "usage.h"
-
-const char *kc_error_text(const struct cc_err *err, struct cc_arena *arena) {
-    char tail[24];
-    const char *message = err->msg;
-
-    if (err->status == 0 || err->reason[0] == '\0')
-        return cc_arena_printf(arena, "error: %s", message);
-    /* "get CocoonSet default/x: <the server's own words> (HTTP 404)" */
-    const char *own = strstr(message, ": ");
-    char *text = cc_arena_strdup(arena, own ? own + 2 : message);
-    snprintf(tail, sizeof tail, " (HTTP %d)", err->status);
-    if (cc_text_ends_with(text, tail))
-        text[strlen(text) - strlen(tail)] = '\0';
-    return cc_arena_printf(arena, "Error from server (%s): %s", err->reason, text);
-}
 
 CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
     switch (app->arguments.command) {

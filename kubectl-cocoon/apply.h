@@ -2,7 +2,7 @@
 #ifndef KC_APPLY_H
 #define KC_APPLY_H
 
-#include "app.h"
+#include "context.h"
 #include "wait.h"
 
 /* The change of one object. */

@@ -1,5 +1,5 @@
 /* `kubectl cocoon suspend`, `wake` and `migrate`: one patch of each set, and when --wait is done. */
-#include "app.h"
+#include "commands.h"
 
 #include <inttypes.h>
 

@@ -3,7 +3,7 @@
 #define KC_CLUSTER_H
 
 #include "api/cocoonset.h"
-#include "app.h"
+#include "context.h"
 #include "kube/client.h"
 #include "kube/watch_cache.h"
 

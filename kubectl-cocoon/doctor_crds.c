@@ -1,5 +1,5 @@
 /* The check `crds` of `kubectl cocoon doctor`. */
-#include "doctor.h"
+#include "doctor_checks.h"
 
 #include "base/json.h"
 #include "base/text.h"

@@ -1,6 +1,6 @@
 /* The checks `nodes`, `cli` and `kubelet` of `kubectl cocoon doctor`. Each problem has a line of its own; the nodes
  * without one share a line. */
-#include "doctor.h"
+#include "doctor_checks.h"
 
 #include "aio/sync.h"
 #include "api/node.h"

@@ -1,6 +1,6 @@
 /* The check `operator` of `kubectl cocoon doctor`. The leader's Lease proves that an operator runs; the Deployment only
  * helps to explain why none does. */
-#include "doctor.h"
+#include "doctor_checks.h"
 
 #include <inttypes.h>
 

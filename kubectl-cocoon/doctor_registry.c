@@ -1,6 +1,6 @@
 /* The check `registry` of `kubectl cocoon doctor`: what the daemons do with a snapshot, done with a two-byte artifact.
  */
-#include "doctor.h"
+#include "doctor_checks.h"
 
 #include <inttypes.h>
 

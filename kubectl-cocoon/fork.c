@@ -1,5 +1,5 @@
 /* `kubectl cocoon fork SNAPSHOT NEWSET...`: creates sets with spec.fromSnapshot. */
-#include "app.h"
+#include "commands.h"
 
 #include "apply.h"
 #include "base/json.h"

@@ -1,5 +1,5 @@
 /* `kubectl cocoon hibernate POD... [--wake]`: creates the pod's CocoonHibernation, or changes its desire. */
-#include "app.h"
+#include "commands.h"
 
 #include "aio/fiber.h"
 #include "api/cocoonhibernation.h"

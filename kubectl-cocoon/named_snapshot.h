@@ -3,7 +3,7 @@
 #define KC_NAMED_SNAPSHOT_H
 
 #include "api/cocoonsnapshot.h"
-#include "app.h"
+#include "context.h"
 
 struct kc_named_snapshot {
     json_t *json; /* with status.setSpec, which the typed object lacks */

@@ -1,6 +1,7 @@
 #include "output.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include <yaml.h>
 
@@ -106,4 +107,19 @@ void kc_print_document(FILE *out, enum kc_output output, const json_t *value) {
     }
     char *text cc_cleanup(cc_free_p) = json_dumps(value, JSON_INDENT(4));
     fprintf(out, "%s\n", text);
+}
+
+const char *kc_error_text(const struct cc_err *err, struct cc_arena *arena) {
+    char tail[24];
+    const char *message = err->msg;
+
+    if (err->status == 0 || err->reason[0] == '\0')
+        return cc_arena_printf(arena, "error: %s", message);
+    /* "get CocoonSet default/x: <the server's own words> (HTTP 404)" */
+    const char *own = strstr(message, ": ");
+    char *text = cc_arena_strdup(arena, own ? own + 2 : message);
+    snprintf(tail, sizeof tail, " (HTTP %d)", err->status);
+    if (cc_text_ends_with(text, tail))
+        text[strlen(text) - strlen(tail)] = '\0';
+    return cc_arena_printf(arena, "Error from server (%s): %s", err->reason, text);
 }

@@ -7,6 +7,7 @@
 
 #include "arguments.h"
 #include "base/arena.h"
+#include "base/error.h"
 
 /* True for -o json and -o yaml. */
 bool kc_output_is_document(enum kc_output output);
@@ -16,5 +17,7 @@ void kc_print_document(FILE *out, enum kc_output output, const json_t *value);
 void kc_print_inline(FILE *out, const char *text);
 /* "1.0Mi", "12Gi"; "-" for a negative size. In the arena. */
 const char *kc_size_text(int64_t bytes, struct cc_arena *arena);
+/* "Error from server (NotFound): cocoonsets... \"x\" not found", as kubectl says it. In the arena. */
+const char *kc_error_text(const struct cc_err *err, struct cc_arena *arena);
 
 #endif

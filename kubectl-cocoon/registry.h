@@ -2,7 +2,7 @@
 #ifndef KC_REGISTRY_H
 #define KC_REGISTRY_H
 
-#include "app.h"
+#include "context.h"
 #include "oci/http_registry.h"
 
 /* --registry, else OCI_REGISTRY; borrowed. NULL or "" when neither is set. */

@@ -1,5 +1,5 @@
 /* `kubectl cocoon restore SET SNAPSHOT`: writes a new request to spec.restore. */
-#include "app.h"
+#include "commands.h"
 
 #include "apply.h"
 #include "base/json.h"

@@ -2,7 +2,7 @@
 #ifndef KC_SET_PROGRESS_H
 #define KC_SET_PROGRESS_H
 
-#include "app.h"
+#include "context.h"
 #include "kube/watch_cache.h"
 #include "wait.h"
 

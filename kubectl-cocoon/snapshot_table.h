@@ -2,7 +2,7 @@
 #ifndef KC_SNAPSHOT_TABLE_H
 #define KC_SNAPSHOT_TABLE_H
 
-#include "app.h"
+#include "context.h"
 #include "kube/watch_cache.h"
 
 /* A row {name, kind, source, state, ...} for each of the snapshots that belongs to the set, the oldest first. set: NULL

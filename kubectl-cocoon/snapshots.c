@@ -1,6 +1,6 @@
 /* `kubectl cocoon snapshots SET`: the registry's tags of each VM of the set, and the set's CocoonSnapshots. The
  * registry is asked from here, with the caller's own credentials. */
-#include "app.h"
+#include "commands.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* `kubectl cocoon status [SET...] [--watch]`. */
-#include "app.h"
+#include "commands.h"
 
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* `kubectl cocoon snapshot SET|pod/POD [NAME]`: creates a CocoonSnapshot. */
-#include "app.h"
+#include "commands.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #define KC_WAIT_H
 
 #include "api/pod.h"
-#include "app.h"
+#include "context.h"
 
 #define KC_WAIT_POLL_MS 1000
 #define KC_WAIT_LOST_MAX 30 /* probes in a row that may fail: an API server that restarts is waited for */

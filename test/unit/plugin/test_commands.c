@@ -10,6 +10,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "base/yaml.h"
+#include "commands.h"
 #include "meta/keys.h"
 #include "oci/tombstone.h"
 #include "output.h"

@@ -6,9 +6,11 @@
 #include <stdlib.h>
 
 #include "aio/fiber.h"
+#include "app.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "doctor_checks.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"

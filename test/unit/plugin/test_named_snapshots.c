@@ -10,6 +10,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "commands.h"
+#include "output.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 

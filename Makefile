@@ -52,7 +52,7 @@ endif
 # The call graph is a second output of the compiler, which ccache does not keep.
 LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
 
-LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c))
+LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
 OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c))
 NODE_SOURCES     := $(sort $(wildcard vk-cocoon/*.c vk-cocoon/*/*.c vk-cocoon/*/*/*.c))
 PLUGIN_SOURCES   := $(sort $(wildcard kubectl-cocoon/*.c))

@@ -8,19 +8,19 @@ MUTANTS = [
         "name": "changed-page-is-reused",
         "scenario": "v3-delta",
         "why": "a guest resumes with the memory of its last hibernate but one",
-        "edits": [(OCI + "page_diff.c", "memcmp(old_hash, batch->hashes[i], CC_SHA256_BYTES) != 0", "false")],
+        "edits": [(OCI + "pages/page_diff.c", "memcmp(old_hash, batch->hashes[i], CC_SHA256_BYTES) != 0", "false")],
     },
     {
         "name": "base-not-read-back",
         "scenario": "v3-damaged",
         "why": "a snapshot refers to a damaged pack, and its VM is removed",
-        "edits": [(OCI + "page_base.c", "if (opening->options->check == CC_BASE_CHECK_CONTENT) {", "if (!opening->options) {")],
+        "edits": [(OCI + "pages/page_base.c", "if (opening->options->check == CC_BASE_CHECK_CONTENT) {", "if (!opening->options) {")],
     },
     {
         "name": "blobs-not-checked-after-the-tag",
         "scenario": "v3-collected",
         "why": "a garbage collection during the push costs the guest",
-        "edits": [(OCI + "page_push.c", "    if (rc == 0) {\n        rc = cc_manifest_check_blobs(",
+        "edits": [(OCI + "pages/page_push.c", "    if (rc == 0) {\n        rc = cc_manifest_check_blobs(",
                    "    if (rc == -1) {\n        rc = cc_manifest_check_blobs(")],
     },
     {
@@ -33,7 +33,7 @@ MUTANTS = [
         "name": "never-repacked",
         "scenario": "v3-repack",
         "why": "a snapshot grows with its history",
-        "edits": [(OCI + "page_push.c", "if (rc == 0 && cc_repack_is_overdue(push.table)) {", "if (rc == -1) {")],
+        "edits": [(OCI + "pages/page_push.c", "if (rc == 0 && cc_repack_is_overdue(push.table)) {", "if (rc == -1) {")],
     },
     {
         "name": "base-not-written",

@@ -55,7 +55,7 @@ LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(she
 LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
 OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c))
 NODE_SOURCES     := $(sort $(wildcard vk-cocoon/*.c vk-cocoon/*/*.c vk-cocoon/*/*/*.c))
-PLUGIN_SOURCES   := $(sort $(wildcard kubectl-cocoon/*.c))
+PLUGIN_SOURCES   := $(sort $(wildcard kubectl-cocoon/*.c kubectl-cocoon/*/*.c))
 SIM_SOURCES      := $(sort $(wildcard test/cocoon-sim/*.c))
 UNIT_SOURCES     := $(sort $(wildcard test/unit/*/test_*.c))
 SUPPORT_SOURCES  := $(sort $(wildcard test/support/*.c))
@@ -123,6 +123,7 @@ $(BUILD)/obj/test/unit/plugin/%.o: EXTRA_CFLAGS = -Itest -Ikubectl-cocoon
 $(BUILD)/obj/test/unit/%.o: EXTRA_CFLAGS ?= -Itest
 $(BUILD)/obj/test/fuzz/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/obj/test/fuzz/fuzz_node_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon
+$(BUILD)/obj/test/fuzz/fuzz_plugin_%.o: EXTRA_CFLAGS = -Itest -Ikubectl-cocoon
 $(BUILD)/obj/test/fuzz/fuzz_operator_%.o: EXTRA_CFLAGS = -Itest -Icocoon-operator
 
 # The assembler embeds the script, so the compiler does not list it as a dependency.

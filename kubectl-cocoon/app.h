@@ -2,7 +2,7 @@
 #ifndef KC_APP_H
 #define KC_APP_H
 
-#include "context.h"
+#include "cluster/context.h"
 
 #define KC_EXIT_FAILED 1
 #define KC_EXIT_USAGE 2

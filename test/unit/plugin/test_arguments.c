@@ -1,5 +1,5 @@
 /* The command line of `kubectl cocoon`. */
-#include "arguments.h"
+#include "args/arguments.h"
 
 #include <check.h>
 #include <stdio.h>

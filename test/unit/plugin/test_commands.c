@@ -10,13 +10,13 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "base/yaml.h"
-#include "commands.h"
+#include "commands/commands.h"
 #include "meta/keys.h"
 #include "oci/tombstone.h"
-#include "output.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
+#include "view/output.h"
 
 struct run {
     struct fake_kube *kube;

@@ -1,6 +1,6 @@
 /* `kubectl cocoon doctor` against an API server and a registry in memory: the cases that real servers show only slowly,
  * or not at all. test/integration/test_plugin.py has the others. */
-#include "doctor.h"
+#include "doctor/doctor.h"
 
 #include <check.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "doctor_checks.h"
+#include "doctor/checks.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"

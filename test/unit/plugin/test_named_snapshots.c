@@ -10,10 +10,10 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "commands.h"
-#include "output.h"
+#include "commands/commands.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
+#include "view/output.h"
 
 #define WORDS_MAX 12
 #define STEP_MS 2500

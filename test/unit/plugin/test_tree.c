@@ -1,5 +1,5 @@
 /* `kubectl cocoon status`: the tree, and what each line waits for. */
-#include "tree.h"
+#include "view/tree.h"
 
 #include <check.h>
 #include <stdlib.h>

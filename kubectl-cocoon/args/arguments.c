@@ -1,0 +1,481 @@
+#include "args/arguments.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "base/time.h"
+
+#define DIGITS "0123456789"
+
+const char *kc_check_name(enum kc_check check) {
+    static const char *const names[KC_CHECK_COUNT] = {"crds", "operator", "nodes", "cli", "kubelet", "registry"};
+
+    return names[check];
+}
+
+/* True when the first `length` bytes of text are exactly `word`. */
+static bool is_word(const char *text, size_t length, const char *word) {
+    return strlen(word) == length && strncmp(text, word, length) == 0;
+}
+
+/* --- values ------------------------------------------------------------------------------------------------------- */
+
+/* Reads digits with an optional fraction, and advances *text. False when there is no digit. */
+static bool read_number(const char **text, double *ret) {
+    const char *at = *text;
+    double value = 0, scale = 1;
+    bool has_digit = false, in_fraction = false;
+
+    for (; (*at >= '0' && *at <= '9') || (*at == '.' && !in_fraction); at++) {
+        if (*at == '.') {
+            in_fraction = true;
+            continue;
+        }
+        has_digit = true;
+        scale = in_fraction ? scale / 10 : scale;
+        value = in_fraction ? value + (*at - '0') * scale : value * 10 + (*at - '0');
+    }
+    *text = at;
+    *ret = value;
+    return has_digit;
+}
+
+/* A duration in Go's syntax, such as 1m30s or 1.5h, up to KC_TIMEOUT_MAX_MS. Only a zero gives 0. */
+static bool parse_duration(const char *text, int64_t *ret_ms) {
+    static const struct {
+        const char *name;
+        double ms;
+    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"µs", 1e-3}, {"ms", 1}, {"s", 1e3}, {"m", 6e4}, {"h", 36e5}};
+    double total = 0;
+
+    if (cc_text_equal(text, "0"))
+        text = "0s";
+    do {
+        double number, unit = 0;
+        if (!read_number(&text, &number))
+            return false;
+        size_t length = strcspn(text, DIGITS ".");
+        for (size_t i = 0; i < CC_ARRAY_LENGTH(units); i++)
+            unit = is_word(text, length, units[i].name) ? units[i].ms : unit;
+        total += number * unit;
+        if (unit <= 0 || total > (double)KC_TIMEOUT_MAX_MS)
+            return false;
+        text += length;
+    } while (*text);
+    *ret_ms = total > 0 && total < 1 ? 1 : (int64_t)(total + 0.5);
+    return true;
+}
+
+static int set_timeout(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    if (!parse_duration(value, &arguments->timeout_ms))
+        return cc_err_set(err, CC_INVALID, "--timeout=%s: expected a duration up to 168h, such as 90s or 1m30s", value);
+    if (arguments->timeout_ms == 0)
+        arguments->timeout_ms = KC_TIMEOUT_MAX_MS;
+    return 0;
+}
+
+/* kubectl reads a bare number as seconds here, and only here. */
+static int set_request_timeout(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    int64_t seconds;
+
+    if (cc_parse_int64(value, 0, KC_TIMEOUT_MAX_MS / 1000, &seconds))
+        arguments->request_timeout_ms = seconds * 1000;
+    else if (!parse_duration(value, &arguments->request_timeout_ms))
+        return cc_err_set(err, CC_INVALID, "--request-timeout=%s: expected seconds or a duration, such as 5 or 500ms",
+                          value);
+    return 0;
+}
+
+static int set_ttl(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    if (!cc_duration_parse(value, &arguments->ttl_s) || arguments->ttl_s == 0)
+        return cc_err_set(err, CC_INVALID,
+                          "--ttl=%s: expected whole hours, minutes and seconds from 1s to 87600h, such as 24h or 1h30m",
+                          value);
+    return 0;
+}
+
+static int set_output(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    static const char *const formats[] = {
+        [KC_OUTPUT_JSON] = "json", [KC_OUTPUT_YAML] = "yaml", [KC_OUTPUT_NAME] = "name", [KC_OUTPUT_WIDE] = "wide"};
+
+    for (enum kc_output output = KC_OUTPUT_JSON; output <= KC_OUTPUT_WIDE; output++) {
+        if (cc_text_equal_fold(value, formats[output])) {
+            arguments->output = output;
+            return 0;
+        }
+    }
+    return cc_err_set(err, CC_INVALID,
+                      "unable to match a printer suitable for the output format \"%s\", allowed formats are: "
+                      "json,name,wide,yaml; for templates, use `kubectl get cocoonsets`",
+                      value);
+}
+
+/* A client-side dry run is sent to the server too: the commands read from it anyway. */
+static int set_dry_run(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    if (cc_text_equal(value, "server") || cc_text_equal(value, "client") || cc_text_equal(value, "none"))
+        arguments->dry_run = !cc_text_equal(value, "none");
+    else if (!cc_parse_bool(value, &arguments->dry_run))
+        return cc_err_set(err, CC_INVALID, "--dry-run=%s: expected none, server or client", value);
+    return 0;
+}
+
+static int set_verbosity(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    if (!cc_parse_int32(value, 0, INT32_MAX, &arguments->verbosity))
+        return cc_err_set(err, CC_INVALID, "-v=%s: expected a number", value);
+    return 0;
+}
+
+static int add_group(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    struct kc_connection *connection = &arguments->connection;
+
+    if (connection->as_group_count == KC_GROUPS_MAX)
+        return cc_err_set(err, CC_INVALID, "--as-group is given more than %d times", KC_GROUPS_MAX);
+    connection->as_groups[connection->as_group_count++] = value;
+    return 0;
+}
+
+static int add_skips(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    for (const char *at = value; *at;) {
+        size_t length = strcspn(at, ",");
+        enum kc_check check = KC_CHECK_CRDS;
+        while (check < KC_CHECK_COUNT && !is_word(at, length, kc_check_name(check)))
+            check++;
+        if (check == KC_CHECK_COUNT)
+            return cc_err_set(err, CC_INVALID, "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry",
+                              value);
+        arguments->skip[check] = true;
+        at += length + (at[length] == ',');
+    }
+    return 0;
+}
+
+static int refuse_entry(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    (void)arguments;
+    (void)value;
+    return cc_err_set(err, CC_INVALID, "--cluster and --user are not supported; select both with --context");
+}
+
+/* --- flags -------------------------------------------------------------------------------------------------------- */
+
+struct flag {
+    const char *name;
+    char letter;    /* 0 = none */
+    bool is_switch; /* takes a value only after '=' */
+    size_t offset;  /* of the bool or string, unless there is a function */
+    int (*set)(struct kc_arguments *arguments, const char *value, struct cc_err *err);
+};
+
+#define AT(field) offsetof(struct kc_arguments, field)
+static const struct flag flags[] = {
+    {"namespace", 'n', .offset = AT(namespace)},
+    {"all-namespaces", 'A', .is_switch = true, .offset = AT(all_namespaces)},
+    {"selector", 'l', .offset = AT(selector)},
+    {"all", .is_switch = true, .offset = AT(all)},
+    {"output", 'o', .set = set_output},
+    {"no-headers", .is_switch = true, .offset = AT(no_headers)},
+    {"watch", 'w', .is_switch = true, .offset = AT(watch)},
+    {"wait", .is_switch = true, .offset = AT(wait)},
+    {"timeout", .set = set_timeout},
+    {"dry-run", .is_switch = true, .set = set_dry_run},
+    {"field-manager", .offset = AT(field_manager)},
+    {"wake", .is_switch = true, .offset = AT(wake)},
+    {"ttl", .set = set_ttl},
+    {"node", .offset = AT(node)},
+    {"registry", .offset = AT(registry)},
+    {"skip", .set = add_skips},
+    {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
+    {"client", .is_switch = true, .offset = AT(client)},
+    {"kubeconfig", .offset = AT(connection.kubeconfig)},
+    {"context", .offset = AT(connection.context)},
+    {"cluster", .set = refuse_entry},
+    {"user", .set = refuse_entry},
+    {"server", 's', .offset = AT(connection.server)},
+    {"certificate-authority", .offset = AT(connection.certificate_authority)},
+    {"tls-server-name", .offset = AT(connection.tls_server_name)},
+    {"insecure-skip-tls-verify", .is_switch = true, .offset = AT(connection.insecure)},
+    {"token", .offset = AT(connection.token)},
+    {"client-certificate", .offset = AT(connection.client_certificate)},
+    {"client-key", .offset = AT(connection.client_key)},
+    {"as", .offset = AT(connection.as_user)},
+    {"as-uid", .offset = AT(connection.as_uid)},
+    {"as-group", .set = add_group},
+    {"request-timeout", .set = set_request_timeout},
+    {"v", 'v', .set = set_verbosity},
+};
+
+struct parser {
+    char *const *argv;
+    int argc, index;
+    struct kc_arguments arguments;
+};
+
+static bool has_control_character(const char *text) {
+    for (; *text; text++) {
+        if ((unsigned char)*text < ' ' || *text == 0x7f)
+            return true;
+    }
+    return false;
+}
+
+/* value: what was attached to the flag, or NULL. A flag that needs one takes the next argument then. */
+static int set_flag(struct parser *parser, const struct flag *flag, const char *value, struct cc_err *err) {
+    void *field = (char *)&parser->arguments + flag->offset;
+
+    if (!value && flag->is_switch)
+        value = "true";
+    if (!value && parser->index + 1 >= parser->argc)
+        return cc_err_set(err, CC_INVALID, "flag needs an argument: %s", parser->argv[parser->index]);
+    if (!value)
+        value = parser->argv[++parser->index];
+    if (*value == '\0')
+        return cc_err_set(err, CC_INVALID, "--%s needs a value", flag->name);
+    /* Some values become HTTP headers. */
+    if (has_control_character(value))
+        return cc_err_set(err, CC_INVALID, "the value of --%s contains a control character", flag->name);
+    if (flag->set)
+        return flag->set(&parser->arguments, value, err);
+    if (!flag->is_switch)
+        *(const char **)field = value;
+    else if (!cc_parse_bool(value, (bool *)field))
+        return cc_err_set(err, CC_INVALID, "--%s=%s: expected true or false", flag->name, value);
+    return 0;
+}
+
+/* --name, --name=value or --name value. */
+static int read_long_flag(struct parser *parser, struct cc_err *err) {
+    const char *name = parser->argv[parser->index] + 2;
+    size_t length = strcspn(name, "=");
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(flags); i++) {
+        if (is_word(name, length, flags[i].name))
+            return set_flag(parser, &flags[i], name[length] == '=' ? name + length + 1 : NULL, err);
+    }
+    return cc_err_set(err, CC_INVALID, "unknown flag: --%s", name);
+}
+
+static const struct flag *find_letter(char letter) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(flags); i++) {
+        if (flags[i].letter == letter)
+            return &flags[i];
+    }
+    return NULL;
+}
+
+/* -n value, -nvalue or -n=value, after any number of switches: -Awojson. */
+static int read_short_flags(struct parser *parser, struct cc_err *err) {
+    const char *argument = parser->argv[parser->index];
+    int rc = 0;
+
+    for (const char *at = argument + 1; *at && rc == 0; at++) {
+        const struct flag *flag = find_letter(*at);
+        if (!flag)
+            return cc_err_set(err, CC_INVALID, "unknown flag: %s", argument);
+        if (!flag->is_switch || at[1] == '=')
+            return set_flag(parser, flag, at[1] ? at + 1 + (at[1] == '=') : NULL, err);
+        rc = set_flag(parser, flag, NULL, err);
+    }
+    return rc;
+}
+
+/* --- commands and their names ------------------------------------------------------------------------------------- */
+
+struct type {
+    const char *singular, *plural, *short_name;
+    const char *group; /* NULL = core */
+};
+static const struct type set_type = {"cocoonset", "cocoonsets", "cs", "cocoonset.cocoonstack.io"};
+static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "csnap", "cocoonset.cocoonstack.io"};
+static const struct type pod_type = {"pod", "pods", "po", NULL};
+static const struct type node_type = {"node", "nodes", "no", NULL};
+
+static const struct command {
+    const char *name;
+    enum kc_command command;
+    int names_min, names_max;
+    const struct type *type; /* of its first name */
+    const char *syntax;
+    const struct type *other_type; /* of the names after the first */
+} commands[] = {
+    {"status", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]", &set_type},
+    {"get", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]", &set_type},
+    {"suspend", KC_SUSPEND, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"wake", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"resume", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"migrate", KC_MIGRATE, 2, 2, &set_type, "SET NODE", &node_type},
+    {"hibernate", KC_HIBERNATE, 1, KC_NAMES_MAX, &pod_type, "POD...", &pod_type},
+    {"snapshot", KC_SNAPSHOT, 1, 2, &set_type, "SET [NAME] or pod/POD [NAME]", &snapshot_type},
+    {"restore", KC_RESTORE, 2, 2, &set_type, "SET SNAPSHOT", &snapshot_type},
+    {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET...", &set_type},
+    {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
+    {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
+    {"version", KC_VERSION, 0, 0, NULL, "no argument", NULL},
+    {"help", KC_HELP, 0, 1, NULL, "[COMMAND]", NULL},
+};
+
+static int find_command(const char *name, const struct command **ret, struct cc_err *err) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(commands); i++) {
+        if (cc_text_equal(commands[i].name, name)) {
+            *ret = &commands[i];
+            return 0;
+        }
+    }
+    return cc_err_set(err, CC_INVALID, "unknown command \"%s\"", name);
+}
+
+/* The spellings that kubectl knows: CocoonSet, cocoonsets, cs, and each with .GROUP or .v1.GROUP. */
+static bool is_type(const char *text, size_t length, const struct type *type) {
+    char word[80];
+
+    if (length >= sizeof word)
+        return false;
+    memcpy(word, text, length);
+    word[length] = '\0';
+    char *group = strchr(word, '.');
+    if (group) {
+        *group++ = '\0';
+        if (!type->group || !cc_text_equal(group + (cc_text_starts_with(group, "v1.") ? 3 : 0), type->group))
+            return false;
+    }
+    return cc_text_equal_fold(word, type->singular) || cc_text_equal_fold(word, type->plural) ||
+           cc_text_equal(word, type->short_name);
+}
+
+/* `snapshot pod/demo-1` or `snapshot pod demo-1`. */
+static bool names_a_pod(const struct kc_arguments *arguments) {
+    if (arguments->name_count == 0)
+        return false;
+    size_t length = strcspn(arguments->names[0], "/");
+    return (arguments->names[0][length] == '/' || arguments->name_count > 1) &&
+           is_type(arguments->names[0], length, &pod_type);
+}
+
+/* `suspend cocoonset demo`. A lone word stays a name, so that a set may be called "cs". */
+static void drop_leading_type(const struct command *command, const struct type *type, struct kc_arguments *arguments) {
+    bool is_selected = arguments->selector || arguments->all || arguments->all_namespaces;
+    int following = is_selected ? 0 : command->names_min > 1 ? command->names_min : 1;
+
+    if (!type || arguments->name_count <= following || !is_type(arguments->names[0], strlen(arguments->names[0]), type))
+        return;
+    arguments->name_count--;
+    memmove(arguments->names, arguments->names + 1, (size_t)arguments->name_count * sizeof *arguments->names);
+}
+
+static int read_name(const char **name, const struct type *type, struct cc_err *err) {
+    const char *slash = strchr(*name, '/');
+
+    if (slash && !is_type(*name, (size_t)(slash - *name), type))
+        return cc_err_set(err, CC_INVALID, "\"%s\" is not a name of a %s: expected NAME or %s/NAME", *name,
+                          type->singular, type->singular);
+    if (slash)
+        *name = slash + 1;
+    if (!cc_name_is_dns1123_subdomain(*name))
+        return cc_err_set(err, CC_INVALID, "\"%s\" is not a name: expected lower-case letters, digits, - and .", *name);
+    return 0;
+}
+
+static int check_names(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
+    bool is_selected = arguments->selector || arguments->all;
+    bool can_select = command->command == KC_STATUS || command->command == KC_SUSPEND || command->command == KC_WAKE;
+    int rc = 0;
+
+    arguments->source_is_pod = command->command == KC_SNAPSHOT && names_a_pod(arguments);
+    const struct type *type = arguments->source_is_pod ? &pod_type : command->type;
+    drop_leading_type(command, type, arguments);
+    if (is_selected && !can_select)
+        return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake");
+    if (is_selected && arguments->name_count > 0)
+        return cc_err_set(err, CC_INVALID, "a name cannot be combined with -l or --all");
+    if (!is_selected && (arguments->name_count < command->names_min || arguments->name_count > command->names_max))
+        return cc_err_set(err, CC_INVALID, "%s takes %s", command->name, command->syntax);
+    for (int i = 0; type && i < arguments->name_count && rc == 0; i++)
+        rc = read_name(&arguments->names[i], i == 0 ? type : command->other_type, err);
+    return rc == 0 && arguments->node ? read_name(&arguments->node, &node_type, err) : rc;
+}
+
+static int check_connection(const struct kc_connection *connection, struct cc_err *err) {
+    if (!connection->client_certificate != !connection->client_key)
+        return cc_err_set(err, CC_INVALID, "--client-certificate and --client-key must be given together");
+    if (connection->insecure && connection->certificate_authority)
+        return cc_err_set(err, CC_INVALID,
+                          "--certificate-authority cannot be combined with --insecure-skip-tls-verify");
+    return 0;
+}
+
+static int check_flags(const struct kc_arguments *arguments, struct cc_err *err) {
+    enum kc_command command = arguments->command;
+    bool skips = false;
+
+    for (int i = 0; i < KC_CHECK_COUNT; i++)
+        skips = skips || arguments->skip[i];
+    if (arguments->all_namespaces && arguments->name_count > 0)
+        return cc_err_set(err, CC_INVALID, "a resource cannot be retrieved by name across all namespaces");
+    if (arguments->all_namespaces && command != KC_STATUS)
+        return cc_err_set(err, CC_INVALID, "only status works across all namespaces; use -n NAMESPACE");
+    if (arguments->wake && command != KC_HIBERNATE)
+        return cc_err_set(err, CC_INVALID, "--wake belongs to hibernate; to resume a set, use `wake SET`");
+    if (arguments->ttl_s > 0 && command != KC_SNAPSHOT)
+        return cc_err_set(err, CC_INVALID, "--ttl belongs to snapshot");
+    if (arguments->node && command != KC_FORK)
+        return cc_err_set(err, CC_INVALID, "--node belongs to fork; to move a set, use `migrate SET NODE`");
+    if (arguments->wait && command == KC_STATUS)
+        return cc_err_set(err, CC_INVALID, "status does not wait; use --watch, or `kubectl wait`");
+    if (arguments->wait && command == KC_SNAPSHOTS)
+        return cc_err_set(err, CC_INVALID, "snapshots does not wait or watch");
+    if ((skips || arguments->direct_kubelet) && command != KC_DOCTOR)
+        return cc_err_set(err, CC_INVALID, "--skip and --direct-kubelet belong to doctor");
+    if (arguments->dry_run && command == KC_DOCTOR)
+        return cc_err_set(err, CC_INVALID, "doctor has no dry run; with --skip=registry it writes nothing");
+    return check_connection(&arguments->connection, err);
+}
+
+static int finish(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
+    arguments->command = command->command;
+    if (arguments->watch && command->command != KC_STATUS) {
+        arguments->watch = false;
+        arguments->wait = true;
+    }
+    int rc = check_names(command, arguments, err);
+    if (rc == 0)
+        rc = check_flags(arguments, err);
+    /* What is not stored never completes. */
+    arguments->wait = arguments->wait && !arguments->dry_run;
+    return rc;
+}
+
+int kc_arguments_parse(int argc, char *const *argv, struct kc_arguments *ret, struct cc_err *err) {
+    struct parser parser = {.argv = argv, .argc = argc, .arguments = {.timeout_ms = KC_DEFAULT_TIMEOUT_MS}};
+    struct kc_arguments *arguments = &parser.arguments;
+    const struct command *command = NULL;
+    bool flags_ended = false;
+    int rc = 0;
+
+    for (parser.index = 1; parser.index < argc && rc == 0; parser.index++) {
+        const char *word = argv[parser.index];
+        bool is_flag = !flags_ended && word[0] == '-' && word[1];
+        bool is_help = cc_text_equal(word, "-h") || cc_text_equal(word, "--help");
+
+        if (is_flag && (is_help || cc_text_equal(word, "--version"))) {
+            *ret =
+                (struct kc_arguments){.command = is_help ? KC_HELP : KC_VERSION, .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
+            return 0;
+        }
+        if (is_flag && cc_text_equal(word, "--"))
+            flags_ended = true;
+        else if (is_flag)
+            rc = word[1] == '-' ? read_long_flag(&parser, err) : read_short_flags(&parser, err);
+        else if (!command)
+            rc = find_command(word, &command, err);
+        else if (arguments->name_count == KC_NAMES_MAX)
+            rc = cc_err_set(err, CC_INVALID, "more than %d names; select sets with -l or --all", KC_NAMES_MAX);
+        else
+            arguments->names[arguments->name_count++] = word;
+    }
+    if (rc != 0)
+        return rc;
+    if (!command)
+        return cc_err_set(err, CC_INVALID, "no command was given");
+    rc = finish(command, arguments, err);
+    if (rc == 0)
+        *ret = *arguments;
+    return rc;
+}

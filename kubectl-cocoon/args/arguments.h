@@ -1,0 +1,75 @@
+/* The command line of `kubectl cocoon`. Pure. */
+#ifndef KC_ARGS_ARGUMENTS_H
+#define KC_ARGS_ARGUMENTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/attributes.h"
+#include "base/error.h"
+
+#define KC_NAMES_MAX 256
+#define KC_GROUPS_MAX 32
+#define KC_DEFAULT_TIMEOUT_MS INT64_C(600000)
+#define KC_TIMEOUT_MAX_MS (INT64_C(7) * 24 * 3600 * 1000)
+
+enum kc_command {
+    KC_STATUS,
+    KC_SUSPEND,
+    KC_WAKE,
+    KC_MIGRATE,
+    KC_HIBERNATE,
+    KC_SNAPSHOT,
+    KC_RESTORE,
+    KC_FORK,
+    KC_SNAPSHOTS,
+    KC_DOCTOR,
+    KC_VERSION,
+    KC_HELP,
+};
+
+enum kc_output { KC_OUTPUT_TEXT, KC_OUTPUT_JSON, KC_OUTPUT_YAML, KC_OUTPUT_NAME, KC_OUTPUT_WIDE };
+
+/* The checks of `doctor`, in the order in which they are printed. */
+enum kc_check { KC_CHECK_CRDS, KC_CHECK_OPERATOR, KC_CHECK_NODES, KC_CHECK_CLI, KC_CHECK_KUBELET, KC_CHECK_REGISTRY };
+#define KC_CHECK_COUNT (KC_CHECK_REGISTRY + 1)
+const char *kc_check_name(enum kc_check check);
+
+/* kubectl's flags that override the kubeconfig. */
+struct kc_connection {
+    const char *kubeconfig, *context;
+    const char *server, *certificate_authority, *tls_server_name;
+    const char *token, *client_certificate, *client_key;
+    const char *as_user, *as_uid, *as_groups[KC_GROUPS_MAX];
+    int as_group_count;
+    bool insecure;
+};
+
+/* Strings are borrowed from argv; NULL = not given. */
+struct kc_arguments {
+    enum kc_command command;
+    const char *names[KC_NAMES_MAX]; /* without their TYPE/ */
+    int name_count;
+    const char *namespace, *selector;
+    struct kc_connection connection;
+    const char *registry;
+    const char *node; /* fork --node */
+    enum kc_output output;
+    bool all_namespaces, all, no_headers;
+    bool wait, watch, dry_run;
+    const char *field_manager; /* NULL or "" = the default */
+    bool wake;                 /* hibernate --wake */
+    bool source_is_pod;        /* snapshot: the first name is that of a pod */
+    bool direct_kubelet;       /* doctor */
+    bool client;               /* version --client; the plugin has no other version to print */
+    bool skip[KC_CHECK_COUNT];
+    int64_t timeout_ms;         /* of --wait; always positive */
+    int64_t request_timeout_ms; /* 0 = the client's own limit */
+    int64_t ttl_s;              /* snapshot --ttl; 0 = none */
+    int32_t verbosity;
+};
+
+/* INVALID says what is wrong and what is accepted. */
+CC_MUST_USE int kc_arguments_parse(int argc, char *const *argv, struct kc_arguments *ret, struct cc_err *err);
+
+#endif

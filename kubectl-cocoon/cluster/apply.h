@@ -1,0 +1,33 @@
+/* What the commands that change objects share: write each one, wait for each one, print the results. */
+#ifndef KC_CLUSTER_APPLY_H
+#define KC_CLUSTER_APPLY_H
+
+#include "cluster/context.h"
+#include "cluster/wait.h"
+
+/* The change of one object. */
+struct kc_change {
+    struct kc_app *app;
+    const void *ctx;    /* of its kind */
+    const char *name;   /* from the command line; the write may replace it by the name of the object that it wrote */
+    const char *result; /* set by the write: "is being suspended" */
+    json_t *object;     /* set by the write: the API server's response. kc_apply releases it */
+    int64_t generation; /* of that object */
+    bool is_deferred;   /* set by the write: it takes effect later, so --wait only waits for the operator to see it */
+    bool has_failed;
+};
+
+struct kc_change_kind {
+    const struct cc_kube_resource *resource;
+    const char *type; /* printed before the name: "cocoonset.cocoonset.cocoonstack.io" */
+    CC_YIELDS int (*write)(struct kc_change *change, struct cc_err *err);
+    kc_probe_fn probe; /* its ctx is the kc_change */
+    const void *ctx;   /* the command's own data for both; borrowed, may be NULL */
+};
+
+/* All objects are written before the first is waited for, and --timeout covers all of them. A failure does not stop the
+ * others: the last error is returned, and earlier ones are printed on app->progress. */
+CC_YIELDS CC_MUST_USE int kc_apply(struct kc_app *app, const struct kc_change_kind *kind, const char *const *names,
+                                   size_t count, struct cc_err *err);
+
+#endif

@@ -1,0 +1,76 @@
+#include "cluster/wait.h"
+
+#include <string.h>
+
+#include "aio/fiber.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/vm_spec.h"
+#include "view/output.h"
+
+/* A terminal shows one line that changes; elsewhere each change is a line. */
+static void tell(struct kc_app *app, const struct kc_progress *progress, char last[sizeof progress->text],
+                 int64_t seconds) {
+    if (app->is_terminal) {
+        fputs("\r\033[K", app->progress);
+        kc_print_inline(app->progress, progress->text);
+        fprintf(app->progress, " (%llds)", (long long)seconds);
+    } else if (strcmp(last, progress->text) != 0) {
+        kc_print_inline(app->progress, progress->text);
+        fputc('\n', app->progress);
+    }
+    fflush(app->progress);
+    memcpy(last, progress->text, sizeof progress->text);
+}
+
+void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod) {
+    const char *message = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE);
+    size_t used = strlen(progress->text);
+
+    if (cc_text_starts_with(message, CC_MESSAGE_PROGRESS))
+        snprintf(progress->text + used, sizeof progress->text - used, "; %s: %s", pod->base.meta.name,
+                 message + strlen(CC_MESSAGE_PROGRESS));
+}
+
+static bool is_final(int rc) {
+    return rc == CC_NOT_FOUND || rc == CC_DENIED || rc == CC_INVALID || rc == CC_CANCELED;
+}
+
+CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, kc_probe_fn probe, void *ctx,
+                                     struct cc_err *err) {
+    struct kc_progress progress = {.text = ""};
+    char last[sizeof progress.text] = "";
+    int lost = 0;
+
+    for (;;) {
+        struct cc_err failure = {0};
+        int rc = probe(ctx, &progress, &failure);
+
+        lost = rc == 0 ? 0 : lost + 1;
+        if (rc != 0 && (is_final(rc) || lost > KC_WAIT_LOST_MAX)) {
+            *err = failure;
+            return rc;
+        }
+        if (rc == 0)
+            tell(app, &progress, last, cc_mono_diff_ms(cc_now_mono(), start) / 1000);
+        if (rc == 0 && progress.is_done)
+            return 0;
+        int64_t left_ms = app->arguments.timeout_ms - cc_mono_diff_ms(cc_now_mono(), start);
+        rc = cc_sleep_ms(left_ms < KC_WAIT_POLL_MS ? left_ms : KC_WAIT_POLL_MS, err);
+        if (rc != 0)
+            return rc;
+        if (left_ms <= KC_WAIT_POLL_MS) {
+            app->wait_timed_out = true;
+            return cc_err_set(err, CC_TIMEOUT, "timed out waiting for the condition: %s",
+                              cc_text_or(last, failure.msg));
+        }
+    }
+}
+
+int kc_wait(struct kc_app *app, struct cc_mono start, kc_probe_fn probe, void *ctx, struct cc_err *err) {
+    int rc = poll_until_done(app, start, probe, ctx, err);
+
+    if (app->is_terminal)
+        fputc('\n', app->progress);
+    return rc;
+}

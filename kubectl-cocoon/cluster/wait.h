@@ -1,0 +1,24 @@
+/* --wait: polls until a probe reports that the change is complete, and prints the progress. */
+#ifndef KC_CLUSTER_WAIT_H
+#define KC_CLUSTER_WAIT_H
+
+#include "api/pod.h"
+#include "cluster/context.h"
+
+#define KC_WAIT_POLL_MS 1000
+#define KC_WAIT_LOST_MAX 30 /* probes in a row that may fail: an API server that restarts is waited for */
+
+struct kc_progress {
+    bool is_done;
+    char text[400]; /* "demo: Suspending, 1/3 ready" */
+};
+/* Appends what the pod's node reports of a transfer of its snapshot, if anything. */
+void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod);
+/* One poll. NOT_FOUND, DENIED and INVALID end the wait, other errors are tried again. */
+typedef CC_YIELDS int (*kc_probe_fn)(void *ctx, struct kc_progress *ret, struct cc_err *err);
+
+/* TIMEOUT with the last progress once --timeout has passed since `start`. It probes at least once. */
+CC_YIELDS CC_MUST_USE int kc_wait(struct kc_app *app, struct cc_mono start, kc_probe_fn probe, void *ctx,
+                                  struct cc_err *err);
+
+#endif

@@ -1,0 +1,175 @@
+#include "commands/snapshot_table.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/cocoonsnapshot.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/vm_name.h"
+#include "view/output.h"
+#include "view/tree.h"
+
+#define COLUMNS 9
+
+/* --- rows --------------------------------------------------------------------------------------------------------- */
+
+static bool has_pod(const struct cc_cocoonset *set, const char *pod_name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *name = set->base.meta.name;
+    int32_t slot;
+
+    for (size_t i = 0; i < set->toolbox_count; i++) {
+        if (cc_text_equal(cc_toolbox_pod_name(name, set->toolboxes[i].name, &arena), pod_name))
+            return true;
+    }
+    return cc_text_starts_with(pod_name, cc_arena_printf(&arena, "%s-", name)) &&
+           cc_parse_int32(pod_name + strlen(name) + 1, 0, set->agent.replicas, &slot);
+}
+
+/* The status names the set only once the capture has begun. */
+static bool belongs_to(const struct cc_cocoonsnapshot *snapshot, const char *set_name, const struct cc_cocoonset *set) {
+    const char *known =
+        cc_text_or(snapshot->status.set_name, cc_strmap_get(&snapshot->base.meta.labels, CC_KEY_SET_NAME));
+
+    if (!cc_text_is_empty(known))
+        return cc_text_equal(known, set_name);
+    if (cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind))
+        return cc_text_equal(snapshot->source_name, set_name);
+    return set && has_pod(set, snapshot->source_name);
+}
+
+static void set_time(json_t *row, const char *key, struct cc_wall time) {
+    char text[CC_RFC3339_BYTES];
+
+    if (cc_wall_is_set(time))
+        cc_json_set_text(row, key, cc_rfc3339_seconds(time, text));
+}
+
+static void set_sizes(json_t *row, const struct cc_cocoonsnapshot_status *status) {
+    int64_t stored = 0, uploaded = 0;
+
+    for (size_t i = 0; i < status->member_count; i++) {
+        stored += status->members[i].stored_bytes;
+        uploaded += status->members[i].uploaded_bytes;
+    }
+    cc_json_set_int(row, "storedBytes", stored);
+    cc_json_set_int(row, "uploadedBytes", uploaded);
+}
+
+static json_t *row_of(const struct cc_cocoonsnapshot *snapshot) {
+    const struct cc_object_meta *meta = &snapshot->base.meta;
+    const struct cc_cocoonsnapshot_status *status = &snapshot->status;
+    json_t *row = json_object();
+    struct cc_wall expiry = {0};
+
+    cc_json_set_text(row, "name", meta->name);
+    cc_json_set_text(row, "kind", cc_text_or(cc_strmap_get(&meta->labels, CC_KEY_SNAPSHOT_KIND), "named"));
+    cc_json_set_new(row, "source",
+                    json_pack("{s:s, s:s}", "kind", snapshot->source_kind, "name", snapshot->source_name));
+    cc_json_set_text(row, "state",
+                     cc_object_is_deleting(meta) ? "Terminating" : cc_text_or(status->phase, CC_SNAPSHOT_PENDING));
+    cc_json_set_text_nonempty(row, "tag", status->tag);
+    set_time(row, "creationTimestamp", meta->creation);
+    if (snapshot->ttl_seconds >= 0 && cc_wall_is_set(status->finished) &&
+        !__builtin_add_overflow(status->finished.ns, snapshot->ttl_seconds * CC_NS_PER_S, &expiry.ns))
+        set_time(row, "expirationTime", expiry);
+    if (cc_cocoonsnapshot_is_ready(snapshot))
+        set_sizes(row, status);
+    else
+        cc_json_set_text_nonempty(row, "message", cc_cocoonsnapshot_message(snapshot));
+    return row;
+}
+
+static int compare_by_age(const void *a, const void *b) {
+    const struct cc_object_meta *one = &(*(const struct cc_object *const *)a)->meta;
+    const struct cc_object_meta *other = &(*(const struct cc_object *const *)b)->meta;
+
+    if (one->creation.ns != other->creation.ns)
+        return one->creation.ns < other->creation.ns ? -1 : 1;
+    return strcmp(one->name, other->name);
+}
+
+json_t *kc_snapshot_rows(const struct cc_object_list *snapshots, const char *set_name, const struct cc_cocoonset *set) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_object **own = CC_ARENA_ARRAY(&arena, const struct cc_object *, snapshots->count + 1);
+    json_t *rows = json_array();
+    size_t count = 0;
+
+    for (size_t i = 0; i < snapshots->count; i++) {
+        if (belongs_to(cc_cocoonsnapshot_of(snapshots->items[i]), set_name, set))
+            own[count++] = snapshots->items[i];
+    }
+    qsort(own, count, sizeof *own, compare_by_age);
+    for (size_t i = 0; i < count; i++)
+        cc_json_append_new(rows, row_of(cc_cocoonsnapshot_of(own[i])));
+    return rows;
+}
+
+/* --- text --------------------------------------------------------------------------------------------------------- */
+
+struct line {
+    const char *cells[COLUMNS];
+};
+
+static struct cc_wall time_of(const json_t *row, const char *key) {
+    struct cc_wall time = {0};
+
+    return cc_rfc3339_parse(cc_text_or(cc_json_text(row, key), ""), &time) ? time : (struct cc_wall){0};
+}
+
+static struct line line_of(const json_t *row, struct cc_wall now, struct cc_arena *arena) {
+    const json_t *source = cc_json_member(row, "source");
+    bool is_pod = cc_text_equal(cc_json_text(source, "kind"), cc_pod_resource.kind);
+    struct cc_wall expiry = time_of(row, "expirationTime");
+
+    return (struct line){{
+        cc_json_text(row, "name"),
+        cc_json_text(row, "kind"),
+        cc_arena_printf(arena, "%s/%s", is_pod ? "pod" : "cocoonset", cc_json_text(source, "name")),
+        cc_json_text(row, "state"),
+        kc_age(time_of(row, "creationTimestamp"), now, arena),
+        kc_size_text(cc_json_int(row, "storedBytes", -1), arena),
+        kc_size_text(cc_json_int(row, "uploadedBytes", -1), arena),
+        cc_wall_is_set(expiry) ? cc_arena_printf(arena, "in %s", kc_age(now, expiry, arena)) : "-",
+        cc_text_or(cc_json_text(row, "message"), "-"),
+    }};
+}
+
+static void print_table(struct kc_app *app, const json_t *rows, struct cc_wall now) {
+    size_t count = json_array_size(rows) + 1;
+    struct line *lines = CC_ARENA_ARRAY(&app->arena, struct line, count);
+    size_t widths[COLUMNS] = {0};
+
+    lines[0] =
+        (struct line){{"SNAPSHOT", "KIND", "SOURCE", "STATE", "AGE", "STORED", "UPLOADED", "EXPIRES", "MESSAGE"}};
+    for (size_t i = 1; i < count; i++)
+        lines[i] = line_of(json_array_get(rows, i - 1), now, &app->arena);
+    for (size_t i = 0; i < count; i++) {
+        for (int column = 0; column < COLUMNS; column++) {
+            size_t width = strlen(lines[i].cells[column]);
+            widths[column] = width > widths[column] ? width : widths[column];
+        }
+    }
+    for (size_t i = app->arguments.no_headers; i < count; i++) {
+        for (int column = 0; column < COLUMNS - 1; column++) {
+            kc_print_inline(app->out, lines[i].cells[column]);
+            fprintf(app->out, "%*s", (int)(widths[column] - strlen(lines[i].cells[column])) + 3, "");
+        }
+        kc_print_inline(app->out, lines[i].cells[COLUMNS - 1]);
+        fputc('\n', app->out);
+    }
+}
+
+void kc_snapshot_table_print(struct kc_app *app, const json_t *rows, struct cc_wall now) {
+    const json_t *row;
+    size_t i;
+
+    if (app->arguments.output != KC_OUTPUT_NAME) {
+        print_table(app, rows, now);
+        return;
+    }
+    json_array_foreach (rows, i, row)
+        fprintf(app->out, KC_SNAPSHOT_TYPE "/%s\n", cc_json_text(row, "name"));
+}

@@ -1,0 +1,85 @@
+/* `kubectl cocoon snapshot SET|pod/POD [NAME]`: creates a CocoonSnapshot. */
+#include "commands/commands.h"
+
+#include <string.h>
+
+#include "aio/fiber.h"
+#include "api/cocoonsnapshot.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cluster/apply.h"
+#include "cluster/cluster.h"
+
+#define NAME_BYTES_MAX 253
+#define TIME_SUFFIX_BYTES (sizeof "-20260830-120000" - 1)
+
+/* "demo-20260830-120000", in UTC. */
+static const char *default_name(const char *source, struct cc_wall now, struct cc_arena *arena) {
+    char time[CC_RFC3339_BYTES];
+    size_t length = strnlen(source, NAME_BYTES_MAX - TIME_SUFFIX_BYTES);
+
+    /* A cut may end on a dot, which no dash may follow. */
+    length -= source[length - 1] == '.';
+    cc_rfc3339_seconds(now, time);
+    return cc_arena_printf(arena, "%.*s-%.4s%.2s%.2s-%.2s%.2s%.2s", (int)length, source, time, time + 5, time + 8,
+                           time + 11, time + 14, time + 17);
+}
+
+CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
+    struct kc_change *change = (struct kc_change *)ctx;
+    const struct cc_object *object = NULL;
+    int rc = kc_get(change->app, &cc_cocoonsnapshot_resource, change->name, &object, err);
+
+    if (rc != 0)
+        return rc;
+    const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
+    const char *message = cc_cocoonsnapshot_message(snapshot);
+    snprintf(ret->text, sizeof ret->text, "%s: %s%s%s", change->name,
+             cc_text_or(snapshot->status.phase, "waiting for the operator"), *message ? ", " : "", message);
+    ret->is_done = cc_cocoonsnapshot_is_ready(snapshot);
+    if (cc_object_is_deleting(&object->meta))
+        rc = cc_err_set(err, CC_INVALID, "stopped waiting: CocoonSnapshot %s is being deleted", change->name);
+    else if (cc_text_equal(snapshot->status.phase, CC_SNAPSHOT_FAILED))
+        rc = cc_err_set(err, CC_INVALID, "CocoonSnapshot %s has failed: %s", change->name, message);
+    cc_object_unref(object);
+    return rc;
+}
+
+CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
+    struct kc_app *app = change->app;
+    const struct kc_arguments *arguments = &app->arguments;
+    const struct cc_kube_resource *source = arguments->source_is_pod ? &cc_pod_resource : &cc_cocoonset_resource;
+    struct cc_kube_ref source_ref = kc_ref(app, source, arguments->names[0]);
+    struct cc_kube_ref ref = kc_ref(app, &cc_cocoonsnapshot_resource, change->name);
+    json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
+        "{s:s, s:s, s:{s:s}, s:{s:{s:s, s:s}}}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
+        "metadata", "name", change->name, "spec", "source", "kind", source->kind, "name", source_ref.name);
+    /* A snapshot of a misspelt name would wait for its source forever. */
+    int rc = cc_kube_get(&app->kube, &source_ref, NULL, err);
+
+    if (rc != 0 && rc != CC_DENIED)
+        return rc;
+    if (arguments->ttl_s > 0)
+        cc_json_set_int(cc_json_member(object, "spec"), "ttlSecondsAfterFinished", arguments->ttl_s);
+    change->result = arguments->wait ? "is ready to use" : "created";
+    rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
+    if (rc == CC_EXISTS)
+        return cc_err_set(err, CC_EXISTS, "CocoonSnapshot %s already exists; give another name, or delete it first",
+                          change->name);
+    if (rc == CC_NOT_FOUND)
+        return cc_err_set(err, CC_NOT_FOUND,
+                          "cannot create CocoonSnapshot %s in namespace %s: its CRD is not installed; "
+                          "`kubectl cocoon doctor` names the remedy",
+                          change->name, app->namespace);
+    return rc;
+}
+
+int kc_take_snapshot(struct kc_app *app, struct cc_err *err) {
+    static const struct kc_change_kind kind = {
+        .resource = &cc_cocoonsnapshot_resource, .type = KC_SNAPSHOT_TYPE, .write = create, .probe = probe};
+    const struct kc_arguments *arguments = &app->arguments;
+    const char *name =
+        arguments->name_count > 1 ? arguments->names[1] : default_name(arguments->names[0], cc_now_wall(), &app->arena);
+
+    return kc_apply(app, &kind, &name, 1, err);
+}

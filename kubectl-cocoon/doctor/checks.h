@@ -1,0 +1,23 @@
+/* The checks of `kubectl cocoon doctor`. */
+#ifndef KC_DOCTOR_CHECKS_H
+#define KC_DOCTOR_CHECKS_H
+
+#include "doctor/report.h"
+#include "oci/registry.h"
+
+#define KC_DOCTOR_REPOSITORY "cocoon-doctor" /* below the registry's base; names of VMs begin with "vk-" */
+#define KC_DOCTOR_KUBELET_MS 10000
+
+/* Each check reports through kc_doctor_add, also its errors. */
+CC_YIELDS void kc_doctor_check_crds(struct kc_doctor *doctor);
+CC_YIELDS void kc_doctor_check_operator(struct kc_doctor *doctor);
+/* The checks nodes, cli and kubelet, except those that are skipped. */
+CC_YIELDS void kc_doctor_check_nodes(struct kc_doctor *doctor);
+CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
+
+/* OCI_REGISTRY of the operator's Deployment, in the app's arena; NULL when it cannot be read. */
+CC_YIELDS const char *kc_doctor_operator_registry(struct kc_doctor *doctor);
+/* Pushes, overwrites, reads and deletes one tag of KC_DOCTOR_REPOSITORY. base: for messages. */
+CC_YIELDS void kc_doctor_probe_registry(struct kc_doctor *doctor, const struct cc_registry *registry, const char *base);
+
+#endif

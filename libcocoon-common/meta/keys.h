@@ -65,6 +65,7 @@
 #define CC_KEY_LIFECYCLE_STATE "vm.cocoonstack.io/lifecycle-state"
 #define CC_KEY_LIFECYCLE_GENERATION "vm.cocoonstack.io/lifecycle-observed-generation"
 #define CC_KEY_LIFECYCLE_MESSAGE "vm.cocoonstack.io/lifecycle-state-message"
+#define CC_KEY_LIFECYCLE_REASON "vm.cocoonstack.io/lifecycle-reason" /* meta/pod_reason.h */
 /* The message of state `failed`, when nobody could tell whether the VM runs (decision 50). */
 #define CC_MESSAGE_VM_UNKNOWN "vm inspect did not resolve within budget"
 /* Part of a `failed` message: the node has created no VM, because the pod asks for a fork and its VM has a snapshot. */

@@ -1,6 +1,7 @@
 /* What a pod's status and annotations say about its VM: contract/02 chapter 13, contract/03 A.2. Also the two snapshot
  * decisions of contract/02 11.2 and 11.3. */
 #include "base/text.h"
+#include "meta/pod_reason.h"
 #include "meta/vm_spec.h"
 
 #define POLICY_NEVER "never"
@@ -43,7 +44,7 @@ bool cc_pod_vm_is_live(const struct cc_pod *pod) {
 
 bool cc_pod_may_hold_guest(const struct cc_pod *pod) {
     const struct cc_strmap *annotations = annotations_of(pod);
-    bool is_vm_unknown = cc_text_equal(cc_strmap_text(annotations, CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_VM_UNKNOWN);
+    bool is_vm_unknown = cc_pod_reason(pod) == CC_POD_REASON_VM_UNKNOWN;
 
     if (cc_pod_is_failed(pod))
         return false;

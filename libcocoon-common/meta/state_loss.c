@@ -7,6 +7,7 @@
 #include "base/text.h"
 
 #define CAUSE_BYTES_MAX 64
+#define VM_ID_BYTES_MAX 128
 
 const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_arena *arena) {
     json_t *object cc_cleanup(cc_json_decref_p) = json_object();
@@ -16,6 +17,7 @@ const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_are
     cc_json_set_text(object, "time", cc_rfc3339_seconds(loss->time, time));
     cc_json_set_text(object, "cause", loss->cause);
     cc_json_set_text(object, "message", message);
+    cc_json_set_text(object, "vmID", cc_text_or(loss->vm_id, ""));
     char *text cc_cleanup(cc_free_p) = cc_json_dump(object);
 
     return cc_arena_strdup(arena, text);
@@ -28,6 +30,12 @@ static bool is_word(const char *text) {
     return letters > 0 && letters <= CAUSE_BYTES_MAX && text[letters] == '\0';
 }
 
+static const char *vm_id_of_older_node(const char *message, struct cc_arena *arena) {
+    const char *id = cc_text_starts_with(message, "vm ") ? message + strlen("vm ") : "";
+
+    return cc_arena_strndup(arena, id, strcspn(id, ", "));
+}
+
 bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_state_loss *ret) {
     json_t *object cc_cleanup(cc_json_decref_p) = NULL;
 
@@ -38,11 +46,17 @@ bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_sta
 
     ret->cause = cc_arena_strdup(arena, cc_text_or(cc_json_text(object, "cause"), ""));
     ret->message = cc_arena_strdup(arena, message);
+    const char *vm_id = json_string_value(json_object_get(object, "vmID"));
+
+    ret->vm_id = vm_id ? cc_arena_strdup(arena, vm_id) : vm_id_of_older_node(message, arena);
+    if (strlen(ret->vm_id) > VM_ID_BYTES_MAX)
+        ret->vm_id = "";
     return is_word(ret->cause) && cc_rfc3339_parse(cc_text_or(cc_json_text(object, "time"), ""), &ret->time);
 }
 
 bool cc_state_loss_is_vm_gone(const char *cause, const char *message, const char *vm_id) {
-    char *prefix cc_cleanup(cc_free_p) = cc_xasprintf("vm %s ", cc_text_or(vm_id, ""));
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    return !cc_text_is_empty(vm_id) && cc_text_equal(cause, CC_LOSS_VM_GONE) && cc_text_starts_with(message, prefix);
+    return !cc_text_is_empty(vm_id) && cc_text_equal(cause, CC_LOSS_VM_GONE) &&
+           cc_text_equal(vm_id_of_older_node(message, &arena), vm_id);
 }

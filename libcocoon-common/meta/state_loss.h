@@ -19,14 +19,17 @@
 struct cc_state_loss {
     struct cc_wall time; /* on the node's clock; identifies the loss */
     const char *cause, *message;
+    const char *vm_id; /* of the VM that was lost; NULL or "" = the loss is of a snapshot */
 };
 
-/* {"time":"<RFC 3339>","cause":"...","message":"..."}, in the arena. The message is cut to its limit. */
+/* {"time":"<RFC 3339>","cause":"...","message":"...","vmID":"..."}, in the arena. The message is cut to its limit. */
 const char *cc_state_loss_encode(const struct cc_state_loss *loss, struct cc_arena *arena);
 /* False when the text is absent, malformed, longer than the limit, or its cause is not one word of up to 64 letters.
- * The strings are in the arena; the message is cut to its limit, and "" when absent. */
+ * The strings are in the arena; the message is cut to its limit, and "" when absent. Nodes up to 0.2.0 report no
+ * vmID: it is then taken from the message. */
 bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_state_loss *ret);
-/* True for a report with cause VMGone that is of this very VM. Its message begins with "vm <id> ". */
+/* True for a report with cause VMGone that is of this very VM. For reports that were stored without their
+ * vmID. */
 bool cc_state_loss_is_vm_gone(const char *cause, const char *message, const char *vm_id);
 
 #endif

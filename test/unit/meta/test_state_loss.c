@@ -25,6 +25,17 @@ START_TEST(state_loss__round_trip) {
 }
 END_TEST
 
+START_TEST(state_loss__names_its_vm) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_state_loss loss = {{CC_NS_PER_S}, CC_LOSS_VM_GONE, "vm OTHER vanished", "A1"}, read;
+
+    ck_assert(cc_state_loss_parse(cc_state_loss_encode(&loss, &arena), &arena, &read));
+    ck_assert_str_eq(read.vm_id, "A1");
+    ck_assert(cc_state_loss_parse("{" TIME ",\"cause\":\"VMStopped\",\"message\":\"vm B2, started\"}", &arena, &read));
+    ck_assert_str_eq(read.vm_id, "B2");
+}
+END_TEST
+
 static const char *const refused[] = {
     NULL,
     "",
@@ -72,6 +83,7 @@ int main(void) {
     TCase *tests = tcase_create("all");
 
     tcase_add_test(tests, state_loss__round_trip);
+    tcase_add_test(tests, state_loss__names_its_vm);
     tcase_add_loop_test(tests, state_loss__refuses, 0, sizeof refused / sizeof *refused);
     tcase_add_test(tests, state_loss__is_bounded);
     suite_add_tcase(suite, tests);

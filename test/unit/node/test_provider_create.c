@@ -175,6 +175,14 @@ static void boots_fresh_without_evidence(struct provider_bench *bench) {
 }
 BENCH_TEST(create__boots_fresh_without_evidence, boots_fresh_without_evidence)
 
+static void assert_reason(struct provider_bench *bench, const char *name, enum cc_pod_reason reason) {
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    ck_assert_ptr_nonnull(strstr(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_REASON), name));
+    ck_assert_int_eq(cc_pod_reason(pod), reason);
+    cc_pod_unref(pod);
+}
+
 static void unknown_evidence_refuses(struct provider_bench *bench) {
     put(bench, CLONE_POD);
     cc_memory_registry_fail(bench->store, CC_REGISTRY_GET_MANIFEST, 1, -1, CC_UNAVAILABLE, 503, "registry down", false);
@@ -186,6 +194,7 @@ static void unknown_evidence_refuses(struct provider_bench *bench) {
     ck_assert_ptr_nonnull(
         strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), "refusing fresh boot"));
     ck_assert_double_eq(provider_bench_metric(bench, metrics(bench)->hibernate_evidence, "unavailable", NULL, NULL), 1);
+    assert_reason(bench, "SnapshotUnknown", CC_POD_REASON_SNAPSHOT_UNKNOWN);
     CC_VECTOR("07-C4");
 }
 BENCH_TEST(create__unknown_evidence_refuses, unknown_evidence_refuses)
@@ -222,6 +231,7 @@ static void explicit_source_conflicts(struct provider_bench *bench) {
     provider_bench_publish(bench, N, "hibernate", 5, "r/y:1", NULL, true);
     put(bench, CLONE_POD ",vm.cocoonstack.io/fork-from=vk-main");
     refuse(bench, "explicit clone source");
+    assert_reason(bench, "SourceConflict", CC_POD_REASON_SOURCE_CONFLICT);
     put(bench, CLONE_POD ",vm.cocoonstack.io/fork-from=vk-main,vm.cocoonstack.io/restore-from-hibernate=true");
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 5);
@@ -650,6 +660,7 @@ static void deferred_boot(struct provider_bench *bench) {
     provider_bench_drive(bench, 60000);
     ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_BOOT_DEFERRED);
+    assert_reason(bench, "BootDeferred", CC_POD_REASON_BOOT_DEFERRED);
     provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
     provider_bench_drive(bench, 10000);
     ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");

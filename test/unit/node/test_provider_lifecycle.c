@@ -345,6 +345,7 @@ static void one_patch(struct provider_bench *bench) {
     char *body = cc_json_dump_sorted(patch->body);
     char *expected =
         cc_xasprintf("{\"metadata\":{\"annotations\":{\"vm.cocoonstack.io/lifecycle-observed-generation\":\"5\","
+                     "\"vm.cocoonstack.io/lifecycle-reason\":null,"
                      "\"vm.cocoonstack.io/lifecycle-state\":\"hibernating\","
                      "\"vm.cocoonstack.io/lifecycle-state-message\":null},\"uid\":\"%s\"}}",
                      entry_of(bench)->pod->base.meta.uid);

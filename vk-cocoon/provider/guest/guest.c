@@ -58,8 +58,7 @@ enum vk_setup vk_setup_of_found(const struct cc_pod *pod, const struct vk_vm *vm
     enum vk_phase phase = vk_pod_phase(pod);
     bool is_published = cc_text_equal(cc_pod_annotation(pod, CC_KEY_VM_ID), vm->id);
     bool is_creating = phase == VK_PHASE_CREATING || phase == VK_PHASE_NONE;
-    bool lacks_evidence =
-        vk_phase_is_failed(phase) && strstr(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), VK_MESSAGE_NO_EVIDENCE);
+    bool lacks_evidence = vk_phase_is_failed(phase) && cc_pod_reason(pod) == CC_POD_REASON_SNAPSHOT_UNKNOWN;
 
     for (enum vk_setup setup = VK_SETUP_PENDING; is_published && setup < VK_SETUP_COUNT; setup++) {
         if (cc_text_equal(cc_pod_annotation(pod, CC_KEY_POST_CLONE_STATE), vk_setup_mark(setup)))

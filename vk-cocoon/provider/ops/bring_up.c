@@ -178,7 +178,7 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_e
                                     (struct vk_tag_guard){check_owner, op}, &op->arena, ret, err);
     vk_interrupts_end(op->entry);
     if (rc == 0 && committed.is_older && !ret->is_ahead)
-        vk_loss_report(op->entry, CC_LOSS_OLDER_SNAPSHOT,
+        vk_loss_report(op->entry, CC_LOSS_OLDER_SNAPSHOT, "",
                        "the registry has lost the last snapshot of vm %s; the guest resumes from the older %s",
                        op->spec.vm_name, committed.reference);
     return rc;
@@ -292,7 +292,7 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
     int rc = vk_clone_source_ensure(op, &local, &record, err);
 
     if (rc != 0)
-        return rc;
+        return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
     if (record && !cc_text_is_empty(record->hypervisor) && !cc_text_is_empty(spec->backend) &&
         !cc_text_equal(record->hypervisor, spec->backend))
         return cc_err_set(err, CC_INVALID, "snapshot %s was taken on %s and cannot be cloned onto backend %s", local,
@@ -320,7 +320,7 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
     vk_pull_begin(&pull, op->provider, op->pod, spec->image);
     if (vk_pull_end(&pull, vk_snapshots_ensure_run_image(op->provider->options.snapshots, spec->image, spec->force_pull,
                                                          &op->arena, &options.image, err)) != 0)
-        return err->code;
+        return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     options.cpus = vk_cpus_of(op->pod);
     options.memory = vk_memory_flag_of(op->pod, &op->arena);
     options.storage = vk_size_flag(spec->storage, &op->arena);

@@ -40,7 +40,7 @@ static void keep_unknown(struct vk_op *op) {
 
     if (note_trouble(entry, VK_TROUBLE_UNKNOWN) >= VK_POLL_BUDGET_MS && entry->state.phase != VK_PHASE_FAILED_VM) {
         vk_event_warn(op->provider, op->pod, "VMInspectTimeout", "%s", CC_MESSAGE_VM_UNKNOWN);
-        vk_phase_publish(entry, VK_PHASE_FAILED_VM, CC_MESSAGE_VM_UNKNOWN);
+        vk_phase_publish_for(entry, VK_PHASE_FAILED_VM, CC_POD_REASON_VM_UNKNOWN, CC_MESSAGE_VM_UNKNOWN);
     }
     if (!vk_inbox_expects(entry, VK_ON_RECHECK))
         check_again(entry, VK_POLL_FIRST_MS, VK_POLL_LONGEST_MS);

@@ -35,7 +35,8 @@ static int fail(struct vk_op *op, const char *reason, bool is_restore, const str
     vk_count_lifecycle(op->provider, "create", "failed", "");
     vk_event_warn(op->provider, op->pod, reason, "create: %s", err->msg);
     cc_log_warn("create failed", CC_KV("pod", op->entry->key), CC_KV("reason", reason), CC_KV("error", err->msg));
-    vk_phase_publish(op->entry, VK_PHASE_FAILED_OPERATION, err->msg);
+    vk_phase_publish_for(op->entry, VK_PHASE_FAILED_OPERATION,
+                         op->pod_reason == CC_POD_REASON_NONE ? CC_POD_REASON_ERROR : op->pod_reason, err->msg);
     return err->code;
 }
 
@@ -94,8 +95,8 @@ static void report_missing_snapshot(struct vk_op *op) {
     const char *node = op->provider->options.node_name;
 
     if (!vk_pod_has_run(op->pod) && (cc_text_equal(expected, "true") || cc_text_equal(expected, node)))
-        vk_loss_report(op->entry, CC_LOSS_SNAPSHOT_GONE, "node %s found no snapshot of vm %s; the new pod boots fresh",
-                       node, op->spec.vm_name);
+        vk_loss_report(op->entry, CC_LOSS_SNAPSHOT_GONE, "",
+                       "node %s found no snapshot of vm %s; the new pod boots fresh", node, op->spec.vm_name);
 }
 
 /* May this pod boot, and from what? When that is unknown, it may not (contract/07 5.3). */
@@ -124,7 +125,7 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
     if (*ret_is_hibernated)
         return 0;
     if (!is_marked && evidence.kind == VK_EVIDENCE_NONE && is_wake_of_untagged(op, &is_marked, err) != 0)
-        return err->code;
+        return vk_op_fail_for(op, CC_POD_REASON_SNAPSHOT_UNKNOWN, err->code);
     verdict = vk_evidence_judge(is_marked, evidence.kind, vk_pod_has_source(op->pod) && !vk_pod_has_run(op->pod),
                                 evidence.image, spec->image);
     name = verdict_name(verdict);
@@ -147,8 +148,9 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
     case VK_VERDICT_UNAVAILABLE:
         vk_event_warn(provider, op->pod, "HibernateEvidenceUnavailable", "%s", evidence.error.msg);
         *err = evidence.error;
-        return err->code;
+        return vk_op_fail_for(op, CC_POD_REASON_SNAPSHOT_UNKNOWN, err->code);
     case VK_VERDICT_SOURCE_CONFLICT:
+        op->pod_reason = CC_POD_REASON_SOURCE_CONFLICT;
         return cc_err_set(err, CC_CONFLICT,
                           "vm %s has hibernated state but the pod names an " CC_MESSAGE_SOURCE_CONFLICT
                           "; deleting tag "
@@ -207,7 +209,7 @@ static int check_boot_is_wanted(struct vk_op *op, struct cc_err *err) {
                           op->spec.vm_name);
     if (!op->entry->published.defers_boot)
         return 0;
-    vk_phase_publish(op->entry, VK_PHASE_FAILED_OPERATION, CC_MESSAGE_BOOT_DEFERRED);
+    vk_phase_publish_for(op->entry, VK_PHASE_FAILED_OPERATION, CC_POD_REASON_BOOT_DEFERRED, CC_MESSAGE_BOOT_DEFERRED);
     return defer_boot(err);
 }
 
@@ -309,6 +311,12 @@ static int get_vm(struct vk_op *op, struct cc_err *err) {
     return succeed(op, is_adopted);
 }
 
+static enum cc_pod_reason reason_of_last_attempt(const struct vk_entry *entry) {
+    enum cc_pod_reason reason = cc_pod_reason(entry->pod);
+
+    return reason == CC_POD_REASON_PROGRESSING ? CC_POD_REASON_NONE : reason;
+}
+
 int vk_op_create(struct vk_op *op, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool had_vm = entry->vm != NULL;
@@ -317,15 +325,15 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     if (had_vm && !vk_entry_is(entry, op->pod->base.meta.uid))
         return cc_err_set(err, CC_CONFLICT, "pod %s: vm %s of its predecessor is still there", entry->key,
                           entry->vm->name);
-    if (!had_vm && cc_pod_defers_boot(op->pod) &&
-        cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_MESSAGE), CC_MESSAGE_BOOT_DEFERRED))
+    if (!had_vm && cc_pod_defers_boot(op->pod) && cc_pod_is_lifecycle_failed(op->pod) &&
+        cc_pod_reason(op->pod) == CC_POD_REASON_BOOT_DEFERRED)
         return defer_boot(err);
     if (!had_vm && check_stray(op, err) != 0)
         return err->code;
     vk_entry_track(entry, op->pod);
     if (had_vm)
         return succeed(op, true);
-    enum vk_write written = vk_phase_publish(entry, VK_PHASE_CREATING, "");
+    enum vk_write written = vk_phase_publish_for(entry, VK_PHASE_CREATING, reason_of_last_attempt(entry), "");
     int rc = 0;
 
     /* The cache may be behind an eviction or a final DELETE: a VM made for such a pod would be removed at once. */

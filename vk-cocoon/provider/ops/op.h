@@ -28,14 +28,21 @@ struct vk_op {
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
     bool is_held;               /* the error of a delete only says that it has to wait */
 
-    const char *origin; /* "create", "update" or "reconcile": begins the message of an event */
-    const char *reason; /* of the event for a failure */
-    bool is_final;      /* a retry of the failure is useless */
+    const char *origin;            /* "create", "update" or "reconcile": begins the message of an event */
+    const char *reason;            /* of the event for a failure */
+    enum cc_pod_reason pod_reason; /* of a failed create; NONE = no specific one */
+    bool is_final;                 /* a retry of the failure is useless */
 };
 
 /* Sets the reason and returns rc. */
 static inline int vk_op_fail(struct vk_op *op, const char *reason, int rc) {
     op->reason = reason;
+    return rc;
+}
+
+/* Sets pod_reason and returns rc. */
+static inline int vk_op_fail_for(struct vk_op *op, enum cc_pod_reason reason, int rc) {
+    op->pod_reason = reason;
     return rc;
 }
 

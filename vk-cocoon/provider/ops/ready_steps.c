@@ -41,10 +41,16 @@ static bool was_interrupted(struct vk_op *op) {
     return is_canceled;
 }
 
+static enum cc_pod_reason reason_of_failed(enum vk_step step) {
+    if (step == VK_STEP_CLASSIFY)
+        return CC_POD_REASON_SNAPSHOT_UNKNOWN;
+    return step == VK_STEP_LEASE ? CC_POD_REASON_NO_LEASE : CC_POD_REASON_ERROR;
+}
+
 static int64_t fail(struct vk_op *op, const char *reason, const char *event, const char *message) {
     vk_event_warn(op->provider, op->pod, reason, "%s", event);
     op->entry->readiness.has_failed = true;
-    vk_phase_publish(op->entry, VK_PHASE_FAILED_SETUP, message);
+    vk_phase_publish_for(op->entry, VK_PHASE_FAILED_SETUP, reason_of_failed(op->entry->state.step), message);
     return VK_STEP_FAILED;
 }
 

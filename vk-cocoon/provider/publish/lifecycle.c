@@ -40,8 +40,12 @@ static int patch_intent(struct vk_entry *entry, const char *message, struct cc_e
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->intent.uid);
     json_t *pod cc_cleanup(cc_json_decref_p) = NULL;
     uint64_t serial = entry->intent.serial;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    enum cc_pod_reason reason =
+        entry->published.progress_serial == serial ? CC_POD_REASON_PROGRESSING : entry->intent.reason;
 
     cc_lifecycle_patch(&lifecycle, patch);
+    cc_patch_annotation(patch, CC_KEY_LIFECYCLE_REASON, cc_pod_reason_encode(reason, &lifecycle, &arena));
     vk_guest_facts_patch(entry, patch);
     /* Only a create needs the response: it makes no VM for a pod that is terminating or defers its boot. */
     int rc = vk_patch_pod(entry, NULL, patch, entry->state.phase == VK_PHASE_CREATING ? &pod : NULL, err);
@@ -99,7 +103,7 @@ void vk_lifecycle_echo(struct vk_entry *entry) {
     if (!entry->intent.uid ||
         cc_generation_of(&entry->pod->base.meta.annotations, CC_KEY_GENERATION) == entry->intent.generation)
         return;
-    vk_entry_set_phase(entry, entry->state.phase, entry->intent.message);
+    vk_entry_set_phase_for(entry, entry->state.phase, entry->intent.reason, entry->intent.message);
     if (has_status)
         entry->published.ready_serial = entry->intent.serial;
     vk_lifecycle_flush(entry);

@@ -31,7 +31,7 @@ void vk_loss_flush(struct vk_entry *entry) {
     cc_ignore(vk_publish(entry, "loss of guest memory", 1, write_loss, NULL), "it stays pending");
 }
 
-void vk_loss_report(struct vk_entry *entry, const char *cause, const char *format, ...) {
+void vk_loss_report(struct vk_entry *entry, const char *cause, const char *vm_id, const char *format, ...) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     char message[CC_STATE_LOSS_MESSAGE_BYTES];
     struct cc_state_loss known;
@@ -46,25 +46,25 @@ void vk_loss_report(struct vk_entry *entry, const char *cause, const char *forma
     cc_log_warn("guest memory lost", CC_KV("pod", entry->key), CC_KV("cause", cause), CC_KV("message", message));
     vk_event_warn(entry->provider, entry->pod, "GuestMemoryLost", "%s", message);
     vk_entry_annotate(entry, CC_KEY_STATE_LOSS,
-                      cc_state_loss_encode(&(struct cc_state_loss){cc_now_wall(), cause, message}, &arena));
+                      cc_state_loss_encode(&(struct cc_state_loss){cc_now_wall(), cause, message, vm_id}, &arena));
     entry->published.is_loss_pending = true;
     vk_loss_flush(entry);
 }
 
 void vk_loss_report_stop(struct vk_entry *entry, const struct vk_vm *vm) {
-    vk_loss_report(entry, CC_LOSS_VM_STOPPED,
+    vk_loss_report(entry, CC_LOSS_VM_STOPPED, vm->id,
                    "vm %s, started at %s, stopped without a snapshot on node %s; it is cold-booted from its disk",
                    vm->id, cc_text_or(vm->started, "an unknown time"), entry->provider->options.node_name);
 }
 
 void vk_loss_report_gone(struct vk_entry *entry, const char *vm_id) {
-    vk_loss_report(entry, CC_LOSS_VM_GONE, "vm %s vanished from node %s without a snapshot", vm_id,
+    vk_loss_report(entry, CC_LOSS_VM_GONE, vm_id, "vm %s vanished from node %s without a snapshot", vm_id,
                    entry->provider->options.node_name);
 }
 
 void vk_loss_report_older(struct vk_entry *entry, const char *vm_id) {
     vk_loss_report(
-        entry, CC_LOSS_OLDER_SNAPSHOT,
+        entry, CC_LOSS_OLDER_SNAPSHOT, vm_id,
         "vm %s went down on node %s; the guest resumes from its last snapshot, without anything it did later", vm_id,
         entry->provider->options.node_name);
 }

@@ -51,12 +51,22 @@ void vk_refresh(struct vk_entry *entry) {
         request(entry, STATUS);
 }
 
-enum vk_write vk_phase_publish(struct vk_entry *entry, enum vk_phase phase, const char *message) {
-    vk_entry_set_phase(entry, phase, message);
+static enum vk_write publish_phase(struct vk_entry *entry) {
     enum vk_write result = vk_lifecycle_flush(entry);
 
     vk_refresh(entry);
     return result;
+}
+
+enum vk_write vk_phase_publish(struct vk_entry *entry, enum vk_phase phase, const char *message) {
+    vk_entry_set_phase(entry, phase, message);
+    return publish_phase(entry);
+}
+
+enum vk_write vk_phase_publish_for(struct vk_entry *entry, enum vk_phase phase, enum cc_pod_reason reason,
+                                   const char *message) {
+    vk_entry_set_phase_for(entry, phase, reason, message);
+    return publish_phase(entry);
 }
 
 /* A push that has failed before reports nothing: one that always fails at its end would never time out. */

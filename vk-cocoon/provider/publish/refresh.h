@@ -13,6 +13,8 @@
 void vk_refresh(struct vk_entry *entry);
 /* For the worker: sets the phase, writes it, and starts a refresh. */
 CC_YIELDS enum vk_write vk_phase_publish(struct vk_entry *entry, enum vk_phase phase, const char *message);
+CC_YIELDS enum vk_write vk_phase_publish_for(struct vk_entry *entry, enum vk_phase phase, enum cc_pod_reason reason,
+                                             const char *message);
 /* A vk_transfer_report_fn, whose ctx is the provider: shows the text in the lifecycle message of the VM's pod. */
 CC_NO_YIELD void vk_report_transfer(void *provider, const char *vm_name, const char *text);
 /* Both run until cancelled. */

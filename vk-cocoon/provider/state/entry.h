@@ -6,6 +6,7 @@
 
 #include <uthash.h>
 
+#include "meta/pod_reason.h"
 #include "provider/state/context.h"
 #include "provider/state/pods.h"
 #include "provider/state/readiness.h"
@@ -13,6 +14,7 @@
 /* The rest of the lifecycle annotations that belong to state.phase. It outlives a pod whose create has failed. */
 struct vk_intent {
     char *uid, *message; /* NULL while the phase is NONE */
+    enum cc_pod_reason reason;
     int64_t generation;
     uint64_t serial; /* grows with every change */
 };

@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/pod_reason.h"
 
 const char *vk_phase_name(enum vk_phase phase) {
     static const char *const names[VK_PHASE_COUNT] = {
@@ -26,14 +27,14 @@ const char *vk_setup_mark(enum vk_setup setup) {
 }
 
 enum vk_phase vk_pod_phase(const struct cc_pod *pod) {
-    const char *message = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE);
+    enum cc_pod_reason reason = cc_pod_reason(pod);
     enum vk_phase phase = VK_PHASE_FAILED_OPERATION;
 
     while (phase != VK_PHASE_NONE &&
            !cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), vk_phase_name(phase)))
         phase--;
     if (phase == VK_PHASE_FAILED_OPERATION &&
-        (strstr(message, VK_MESSAGE_NO_LEASE) || strstr(message, VK_MESSAGE_NO_EVIDENCE) ||
+        (reason == CC_POD_REASON_NO_LEASE || reason == CC_POD_REASON_SNAPSHOT_UNKNOWN ||
          cc_text_equal(cc_pod_annotation(pod, CC_KEY_POST_CLONE_STATE), vk_setup_mark(VK_SETUP_FAILED))))
         return VK_PHASE_FAILED_SETUP;
     return phase;

@@ -7,7 +7,7 @@
 #include "meta/vm_spec.h"
 #include "provider/state/machine.h"
 
-/* Parts of lifecycle messages by which a later process recognises a failure that it has to check again. */
+/* Parts of lifecycle messages by which older releases recognise these failures after a downgrade. */
 #define VK_MESSAGE_NO_LEASE "dhcp lease not observed"
 #define VK_MESSAGE_NO_EVIDENCE "is unknown, refusing fresh boot"
 

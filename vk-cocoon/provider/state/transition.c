@@ -18,6 +18,7 @@ static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_ACTIVITY,
                                        CC_KEY_LIFECYCLE_STATE,
                                        CC_KEY_LIFECYCLE_GENERATION,
+                                       CC_KEY_LIFECYCLE_REASON,
                                        CC_KEY_LIFECYCLE_MESSAGE};
 
 bool vk_is_own_annotation(const char *key) {
@@ -62,6 +63,8 @@ static void apply_intent(const struct vk_entry *entry, struct cc_pod *pod) {
                                      entry->intent.message};
 
     cc_lifecycle_apply(&lifecycle, &pod->base.meta.annotations, &pod->base.arena);
+    set_annotation(pod, CC_KEY_LIFECYCLE_REASON,
+                   cc_pod_reason_encode(entry->intent.reason, &lifecycle, &pod->base.arena));
 }
 
 static void drop_intent(struct vk_entry *entry) {
@@ -191,21 +194,28 @@ void vk_entry_set_vm_state(struct vk_entry *entry, enum vk_vm_state vm) {
 
 /* --- the rest ----------------------------------------------------------------------------------------------------- */
 
-static void set_intent(struct vk_entry *entry, enum vk_phase phase, int64_t generation, char *take_message) {
+static void set_intent(struct vk_entry *entry, enum vk_phase phase, enum cc_pod_reason reason, int64_t generation,
+                       char *take_message) {
     if (phase != VK_PHASE_CREATING && phase != VK_PHASE_FAILED_SETUP)
         CHANGE(entry, step, VK_STEP_NONE);
     CHANGE(entry, phase, phase);
     vk_text_replace(&entry->intent.uid, entry->pod->base.meta.uid);
     free(entry->intent.message);
     entry->intent.message = take_message;
+    entry->intent.reason = reason;
     entry->intent.generation = generation;
     entry->intent.serial++;
 }
 
 void vk_entry_set_phase(struct vk_entry *entry, enum vk_phase phase, const char *message) {
+    vk_entry_set_phase_for(entry, phase, vk_phase_is_failed(phase) ? CC_POD_REASON_ERROR : CC_POD_REASON_NONE, message);
+}
+
+void vk_entry_set_phase_for(struct vk_entry *entry, enum vk_phase phase, enum cc_pod_reason reason,
+                            const char *message) {
     struct cc_pod *copy = cc_pod_clone(entry->pod);
 
-    set_intent(entry, phase, cc_generation_of(&copy->base.meta.annotations, CC_KEY_GENERATION),
+    set_intent(entry, phase, reason, cc_generation_of(&copy->base.meta.annotations, CC_KEY_GENERATION),
                cc_utf8_publishable(message, VK_LIFECYCLE_MESSAGE_BYTES));
     apply_intent(entry, copy);
     replace_pod(entry, copy);
@@ -217,7 +227,8 @@ void vk_entry_inherit_phase(struct vk_entry *entry) {
 
     cc_lifecycle_parse(&entry->pod->base.meta.annotations, &lifecycle);
     if (phase != VK_PHASE_NONE)
-        set_intent(entry, phase, lifecycle.observed_generation, cc_xstrdup(cc_text_or(lifecycle.message, "")));
+        set_intent(entry, phase, vk_phase_is_failed(phase) ? cc_pod_reason(entry->pod) : CC_POD_REASON_NONE,
+                   lifecycle.observed_generation, cc_xstrdup(cc_text_or(lifecycle.message, "")));
 }
 
 void vk_entry_set_setup(struct vk_entry *entry, enum vk_setup setup) {

@@ -27,6 +27,9 @@ void vk_entry_set_vm_state(struct vk_entry *entry, enum vk_vm_state vm);
 
 /* For the generation of the tracked pod. A phase that has no steps towards ready ends them. */
 void vk_entry_set_phase(struct vk_entry *entry, enum vk_phase phase, const char *message);
+/* The same with a reason other than the default, which is ERROR for a failure and else NONE. */
+void vk_entry_set_phase_for(struct vk_entry *entry, enum vk_phase phase, enum cc_pod_reason reason,
+                            const char *message);
 /* Takes over the phase that an earlier process wrote to the tracked pod. */
 void vk_entry_inherit_phase(struct vk_entry *entry);
 void vk_entry_set_setup(struct vk_entry *entry, enum vk_setup setup);

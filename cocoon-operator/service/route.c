@@ -2,12 +2,11 @@
 
 #include <arpa/inet.h>
 
+#include "api/conditions.h"
+#include "base/alloc.h"
 #include "base/text.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
-#include "base/alloc.h"
-
-#define CONDITION_UNMANAGED "vm.cocoonstack.io/Unmanaged"
 
 bool op_address_is_routable(const char *text) {
     static const struct {
@@ -36,7 +35,7 @@ bool op_pod_is_endpoint(const struct cc_pod *pod) {
  * write. Older nodes do not, so the annotation counts too. A pod on the host's network is no guest at all. */
 static bool has_guest_address(const struct cc_pod *pod) {
     const struct cc_condition *unmanaged =
-        cc_condition_find(pod->conditions, pod->condition_count, CONDITION_UNMANAGED);
+        cc_condition_find(pod->conditions, pod->condition_count, CC_CONDITION_UNMANAGED);
     return !(unmanaged && cc_text_equal(unmanaged->status, "True")) && cc_pod_is_managed(pod) &&
            !cc_text_equal(pod->pod_ip, pod->host_ip);
 }

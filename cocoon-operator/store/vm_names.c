@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "api/conditions.h"
 #include "base/text.h"
 #include "meta/keys.h"
 #include "meta/records.h"
@@ -11,7 +12,6 @@
 #include "oci/reference.h"
 
 #define PREFIX "vk-"
-#define CONDITION_MANAGED "vm.cocoonstack.io/Managed" /* its message is the VM name */
 
 enum claim { CLAIM_NONE, CLAIM_BY_USER, CLAIM_BY_NODE };
 
@@ -54,7 +54,7 @@ static bool set_uses(const struct cc_cocoonset *set, const char *vm_name) {
 
 static bool is_reported_by_node(const struct cc_pod *pod, const char *vm_name) {
     const struct cc_condition *managed =
-        pod ? cc_condition_find(pod->conditions, pod->condition_count, CONDITION_MANAGED) : NULL;
+        pod ? cc_condition_find(pod->conditions, pod->condition_count, CC_CONDITION_MANAGED) : NULL;
     return managed && cc_text_equal(managed->message, vm_name);
 }
 

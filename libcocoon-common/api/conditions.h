@@ -1,10 +1,14 @@
-/* Condition merge rule: contract/01 3.3. */
+/* Conditions and their merge rule: contract/01 3.3. */
 #ifndef CC_API_CONDITIONS_H
 #define CC_API_CONDITIONS_H
 
 #include "api/pod.h"
 #include "base/arena.h"
 #include "base/time.h"
+
+/* A node records one of these in the status of each pod, which users cannot write. */
+#define CC_CONDITION_MANAGED "vm.cocoonstack.io/Managed"     /* its message is the VM name */
+#define CC_CONDITION_UNMANAGED "vm.cocoonstack.io/Unmanaged" /* status.podIP is an address that a user chose */
 
 /* Merges `wanted` into the array (items, count): found by type; status changed or new type: last_transition = now;
  * reason, message, observed_generation always taken; others kept in order. The result is a new array in the arena; the

@@ -26,7 +26,7 @@ static struct cc_object *pod_of(const char *namespace, const char *name, const c
         cc_json_set_text(status, "startTime", "2026-01-01T00:00:00Z");
     if (history >= BOUND)
         cc_json_set_new(status, "conditions",
-                        json_pack("[{s:s, s:s, s:s}]", "type", VK_CONDITION_MANAGED, "status", "True", "message",
+                        json_pack("[{s:s, s:s, s:s}]", "type", CC_CONDITION_MANAGED, "status", "True", "message",
                                   history == BOUND ? vm_name : "another"));
     ck_assert_int_eq(cc_pod_decode(json, &pod, NULL), 0);
     return pod;

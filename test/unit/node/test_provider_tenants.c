@@ -393,7 +393,7 @@ static void expect_reachable(struct provider_bench *bench, bool is_reachable) {
     provider_bench_sleep(VK_ADDRESS_PROBE_AGE_MS);
     ck_assert_str_eq(provider_bench_status(bench, "box", "podIP"), is_reachable ? OUTSIDE : "");
     ck_assert_str_eq(provider_bench_condition(bench, "box", "Ready"), is_reachable ? "True" : "False");
-    ck_assert_str_eq(provider_bench_condition(bench, "box", VK_CONDITION_UNMANAGED), "True");
+    ck_assert_str_eq(provider_bench_condition(bench, "box", CC_CONDITION_UNMANAGED), "True");
 }
 
 static void static_address_is_checked_at_each_use(struct provider_bench *bench) {

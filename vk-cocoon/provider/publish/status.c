@@ -75,7 +75,7 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
     }
     settle_times(input, ret);
     if (cc_wall_is_set(ret->times.start_time) || cc_wall_is_set(input->pod->start_time)) {
-        ret->binding = cc_pod_is_managed(input->pod) ? VK_CONDITION_MANAGED : VK_CONDITION_UNMANAGED;
+        ret->binding = cc_pod_is_managed(input->pod) ? CC_CONDITION_MANAGED : CC_CONDITION_UNMANAGED;
         ret->vm_name = cc_pod_is_managed(input->pod) ? cc_pod_annotation(input->pod, CC_KEY_VM_NAME) : "";
     }
     if (input->has_vm)

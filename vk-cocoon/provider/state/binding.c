@@ -5,9 +5,9 @@
 #include "meta/vm_spec.h"
 
 struct vk_binding vk_binding_of(const struct cc_pod *pod) {
-    const struct cc_condition *managed = cc_condition_find(pod->conditions, pod->condition_count, VK_CONDITION_MANAGED);
+    const struct cc_condition *managed = cc_condition_find(pod->conditions, pod->condition_count, CC_CONDITION_MANAGED);
 
-    if (cc_condition_find(pod->conditions, pod->condition_count, VK_CONDITION_UNMANAGED))
+    if (cc_condition_find(pod->conditions, pod->condition_count, CC_CONDITION_UNMANAGED))
         return (struct vk_binding){.is_recorded = true};
     return (struct vk_binding){.is_recorded = managed != NULL, .vm_name = managed ? managed->message : NULL};
 }

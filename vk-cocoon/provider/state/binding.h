@@ -3,10 +3,7 @@
 #ifndef VK_PROVIDER_STATE_BINDING_H
 #define VK_PROVIDER_STATE_BINDING_H
 
-#include "api/pod.h"
-
-#define VK_CONDITION_MANAGED "vm.cocoonstack.io/Managed"     /* its message is the VM name */
-#define VK_CONDITION_UNMANAGED "vm.cocoonstack.io/Unmanaged" /* status.podIP is an address that a user chose */
+#include "api/conditions.h"
 
 struct vk_binding {
     bool is_recorded;

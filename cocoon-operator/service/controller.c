@@ -4,7 +4,6 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "service/objects.h"
-#include "service/reconcile.h"
 
 #define WORKERS 4
 #define ACTIVATOR_PODS CC_KEY_APP_NAME "=cocoon-activator"

@@ -3,19 +3,7 @@
 #ifndef OP_SERVICE_CONTROLLER_H
 #define OP_SERVICE_CONTROLLER_H
 
-#include "kube/client.h"
-#include "kube/event_recorder.h"
-#include "kube/watch_cache.h"
-
-/* All pointers are borrowed. */
-struct op_service_options {
-    const struct cc_kube *kube;
-    struct cc_cache *sets, *pods; /* handlers are added here: create before cc_cache_start */
-    struct cc_event_recorder *events;
-    struct cc_metrics *metrics;
-    struct cc_cache_limit cache_limit;
-    const char *activator_namespace; /* of its pods and of the ledger; NULL or "" = there is no activator */
-};
+#include "service/reconcile.h"
 
 struct op_service;
 struct op_service *op_service_new(struct cc_loop *loop, const struct op_service_options *options);

@@ -2,13 +2,23 @@
 #ifndef OP_SERVICE_RECONCILE_H
 #define OP_SERVICE_RECONCILE_H
 
+#include "kube/event_recorder.h"
 #include "kube/work_queue.h"
-#include "service/controller.h"
 #include "service/holding_ports.h"
 
 #define OP_EVENT_SERVICE_FAILED "ServiceFailed"
 /* No watch reports that a right was granted, or that somebody else's Service is gone. */
 #define OP_SERVICE_RETRY_MS 60000
+
+/* All pointers are borrowed. */
+struct op_service_options {
+    const struct cc_kube *kube;
+    struct cc_cache *sets, *pods; /* handlers are added here: create before cc_cache_start */
+    struct cc_event_recorder *events;
+    struct cc_metrics *metrics;
+    struct cc_cache_limit cache_limit;
+    const char *activator_namespace; /* of its pods and of the ledger; NULL or "" = there is no activator */
+};
 
 struct op_service_context {
     struct op_service_options options;

@@ -7,7 +7,10 @@
 #include "base/time.h"
 #include "kube/watch_cache.h"
 
-enum flag_kind { FLAG_TEXT, FLAG_BOOL, FLAG_COUNT };
+#define FIELD(name) offsetof(struct op_options, name)
+
+/* Namespaces and durations are stored as text. */
+enum flag_kind { FLAG_TEXT, FLAG_NAMESPACE, FLAG_DURATION, FLAG_BOOL, FLAG_COUNT };
 
 /* Where a flag goes, and the variable that gives its default. */
 struct flag {
@@ -18,22 +21,21 @@ struct flag {
 };
 
 static const struct flag flags[] = {
-    {"metrics-bind-address", "METRICS_ADDR", FLAG_TEXT, offsetof(struct op_options, metrics_address)},
-    {"health-probe-bind-address", "PROBE_ADDR", FLAG_TEXT, offsetof(struct op_options, health_address)},
-    {"leader-elect", "LEADER_ELECT", FLAG_BOOL, offsetof(struct op_options, leader_elect)},
-    {"lease-namespace", "LEASE_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, lease_namespace)},
-    {"cocoonset-concurrency", "COCOONSET_CONCURRENCY", FLAG_COUNT, offsetof(struct op_options, cocoonset_concurrency)},
-    {"hibernation-concurrency", "HIBERNATION_CONCURRENCY", FLAG_COUNT,
-     offsetof(struct op_options, hibernation_concurrency)},
-    {"cluster-id", "CLUSTER_ID", FLAG_TEXT, offsetof(struct op_options, cluster_id)},
-    {"guard-namespace", "GUARD_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, guard_namespace)},
-    {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, activator_namespace)},
-    {"discard-retention", "DISCARD_RETENTION", FLAG_TEXT, offsetof(struct op_options, discard_retention)},
-    {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_TEXT, offsetof(struct op_options, endpoints_delay)},
-    {"namespace-cache-mib", NULL, FLAG_COUNT, offsetof(struct op_options, namespace_cache_mib)},
-    {"latest-retention", "LATEST_RETENTION", FLAG_TEXT, offsetof(struct op_options, latest_retention)},
-    {"retention-namespace", "RETENTION_NAMESPACE", FLAG_TEXT, offsetof(struct op_options, retention_namespace)},
-    {"kubeconfig", NULL, FLAG_TEXT, offsetof(struct op_options, kubeconfig)},
+    {"metrics-bind-address", "METRICS_ADDR", FLAG_TEXT, FIELD(metrics_address)},
+    {"health-probe-bind-address", "PROBE_ADDR", FLAG_TEXT, FIELD(health_address)},
+    {"leader-elect", "LEADER_ELECT", FLAG_BOOL, FIELD(leader_elect)},
+    {"lease-namespace", "LEASE_NAMESPACE", FLAG_NAMESPACE, FIELD(lease_namespace)},
+    {"cocoonset-concurrency", "COCOONSET_CONCURRENCY", FLAG_COUNT, FIELD(cocoonset_concurrency)},
+    {"hibernation-concurrency", "HIBERNATION_CONCURRENCY", FLAG_COUNT, FIELD(hibernation_concurrency)},
+    {"cluster-id", "CLUSTER_ID", FLAG_TEXT, FIELD(cluster_id)},
+    {"guard-namespace", "GUARD_NAMESPACE", FLAG_NAMESPACE, FIELD(guard_namespace)},
+    {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_NAMESPACE, FIELD(activator_namespace)},
+    {"discard-retention", "DISCARD_RETENTION", FLAG_DURATION, FIELD(discard_retention)},
+    {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_DURATION, FIELD(endpoints_delay)},
+    {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
+    {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
+    {"retention-namespace", "RETENTION_NAMESPACE", FLAG_NAMESPACE, FIELD(retention_namespace)},
+    {"kubeconfig", NULL, FLAG_TEXT, FIELD(kubeconfig)},
 };
 
 const char *op_options_usage(void) {
@@ -70,13 +72,20 @@ static const char *system_getenv(void *ctx, const char *name) {
     return getenv(name);
 }
 
-static void *member_of(struct op_options *options, const struct flag *flag) {
-    return (char *)options + flag->offset;
-}
-
 /* Any int32 is kept: a count below 1 is refused at setup, where the message says what is accepted. */
-static bool parse_count(const char *text, int64_t *ret) {
-    return cc_parse_int64(text, INT32_MIN, INT32_MAX, ret);
+static int set_flag(struct op_options *options, const struct flag *flag, const char *value, struct cc_err *err) {
+    void *member = (char *)options + flag->offset;
+
+    if (flag->kind == FLAG_BOOL) {
+        if (!cc_parse_bool(value, member))
+            return cc_err_set(err, CC_INVALID, "--%s=%s: not a boolean (true or false)", flag->name, value);
+    } else if (flag->kind == FLAG_COUNT) {
+        if (!cc_parse_int64(value, INT32_MIN, INT32_MAX, member))
+            return cc_err_set(err, CC_INVALID, "--%s=%s: not a number", flag->name, value);
+    } else {
+        *(const char **)member = value;
+    }
+    return 0;
 }
 
 static int read_variables(op_getenv_fn get_env, void *ctx, struct cc_arena *arena, struct op_options *options,
@@ -86,20 +95,10 @@ static int read_variables(op_getenv_fn get_env, void *ctx, struct cc_arena *aren
         const char *value = flag->variable ? get_env(ctx, flag->variable) : NULL;
         if (cc_text_is_empty(value))
             continue;
-        switch (flag->kind) {
-        case FLAG_TEXT:
-            *(const char **)member_of(options, flag) = cc_arena_strdup(arena, value);
-            break;
-        case FLAG_BOOL:
-            /* A malformed boolean keeps the default (decision 62). */
-            cc_ignore(cc_parse_bool(value, (bool *)member_of(options, flag)), "contract/04 B1");
-            break;
-        case FLAG_COUNT:
-            if (!parse_count(value, (int64_t *)member_of(options, flag)))
-                return cc_err_set(err, CC_INVALID, "%s=\"%s\" is not a number: accepted is 1..%d", flag->variable,
-                                  value, OP_CONCURRENCY_MAX);
-            break;
-        }
+        /* A malformed boolean keeps the default (decision 62). */
+        if (set_flag(options, flag, cc_arena_strdup(arena, value), err) != 0 && flag->kind == FLAG_COUNT)
+            return cc_err_set(err, CC_INVALID, "%s=\"%s\" is not a number: accepted is 1..%d", flag->variable, value,
+                              OP_CONCURRENCY_MAX);
     }
     return 0;
 }
@@ -109,23 +108,6 @@ static const struct flag *find_flag(const char *name, size_t length) {
         if (strlen(flags[i].name) == length && strncmp(flags[i].name, name, length) == 0)
             return &flags[i];
     return NULL;
-}
-
-static int set_flag(struct op_options *options, const struct flag *flag, const char *value, struct cc_err *err) {
-    switch (flag->kind) {
-    case FLAG_TEXT:
-        *(const char **)member_of(options, flag) = value;
-        return 0;
-    case FLAG_BOOL:
-        if (cc_parse_bool(value, (bool *)member_of(options, flag)))
-            return 0;
-        return cc_err_set(err, CC_INVALID, "--%s=%s: not a boolean (true or false)", flag->name, value);
-    case FLAG_COUNT:
-        if (parse_count(value, (int64_t *)member_of(options, flag)))
-            return 0;
-        return cc_err_set(err, CC_INVALID, "--%s=%s: not a number", flag->name, value);
-    }
-    return 0;
 }
 
 /* One or two dashes; --name=value or --name value; a bare boolean is true (contract/04 B1). */
@@ -199,12 +181,6 @@ enum op_options_outcome op_options_parse(int argc, char *const *argv, op_getenv_
     return OP_OPTIONS_RUN;
 }
 
-static int check_namespace(const char *flag, const char *variable, const char *value, struct cc_err *err) {
-    if (cc_name_is_label_value(cc_text_or(value, "")))
-        return 0;
-    return cc_err_set(err, CC_INVALID, "--%s (%s) is \"%s\": must be the name of a namespace", flag, variable, value);
-}
-
 static int check_count(const char *flag, const char *variable, int64_t count, struct cc_err *err) {
     if (count >= 1 && count <= OP_CONCURRENCY_MAX)
         return 0;
@@ -219,12 +195,16 @@ static int32_t seconds_of(const char *text, const char *fallback) {
     return (int32_t)seconds;
 }
 
-static int check_duration(const char *flag, const char *variable, const char *text, struct cc_err *err) {
-    if (seconds_of(text, "0s") >= 0)
+static int check_text(const struct op_options *options, const struct flag *flag, struct cc_err *err) {
+    if (flag->kind != FLAG_NAMESPACE && flag->kind != FLAG_DURATION)
         return 0;
-    return cc_err_set(err, CC_INVALID,
-                      "--%s (%s) is \"%s\": must be a duration such as 24h, 90m or 0s, of at most ten years", flag,
-                      variable, text);
+    const char *text = *(const char *const *)((const char *)options + flag->offset);
+    bool is_duration = flag->kind == FLAG_DURATION;
+    if (is_duration ? seconds_of(text, "0s") >= 0 : cc_name_is_label_value(cc_text_or(text, "")))
+        return 0;
+    return cc_err_set(err, CC_INVALID, "--%s (%s) is \"%s\": must be %s", flag->name, flag->variable, text,
+                      is_duration ? "a duration such as 24h, 90m or 0s, of at most ten years"
+                                  : "the name of a namespace");
 }
 
 int op_options_check(const struct op_options *options, struct cc_err *err) {
@@ -239,20 +219,8 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
                         "--cluster-id (CLUSTER_ID) is \"%s\": must be at most 63 of A-Z a-z 0-9 - _ . with a letter or "
                         "digit at both ends",
                         options->cluster_id);
-    if (rc == 0)
-        rc = check_namespace("lease-namespace", "LEASE_NAMESPACE", options->lease_namespace, err);
-    if (rc == 0)
-        rc = check_namespace("guard-namespace", "GUARD_NAMESPACE", options->guard_namespace, err);
-    if (rc == 0)
-        rc = check_namespace("activator-namespace", "ACTIVATOR_NAMESPACE", options->activator_namespace, err);
-    if (rc == 0)
-        rc = check_duration("discard-retention", "DISCARD_RETENTION", options->discard_retention, err);
-    if (rc == 0)
-        rc = check_duration("endpoints-delay", "ENDPOINTS_DELAY", options->endpoints_delay, err);
-    if (rc == 0)
-        rc = check_duration("latest-retention", "LATEST_RETENTION", options->latest_retention, err);
-    if (rc == 0)
-        rc = check_namespace("retention-namespace", "RETENTION_NAMESPACE", options->retention_namespace, err);
+    for (size_t i = 0; rc == 0 && i < CC_ARRAY_LENGTH(flags); i++)
+        rc = check_text(options, &flags[i], err);
     if (rc == 0 && op_options_latest_retention_s(options) > 0 && cc_text_is_empty(options->retention_namespace))
         rc = cc_err_set(err, CC_INVALID, "--latest-retention needs --retention-namespace (RETENTION_NAMESPACE)");
     return rc;

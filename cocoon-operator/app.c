@@ -26,6 +26,7 @@
 #include "kube/event_recorder.h"
 #include "kube/http_transport.h"
 #include "kube/leader.h"
+#include "kube/uuid.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
@@ -34,9 +35,9 @@
 #include "obs/metrics.h"
 #include "oci/http_registry.h"
 #include "pods/unread.h"
+#include "retention/collector.h"
 #include "service/controller.h"
 #include "snapshot/controller.h"
-#include "retention/collector.h"
 
 #define PROGRAM "cocoon-operator"
 #define LEASE_NAME "cocoon-operator.cocoonset.cocoonstack.io"
@@ -117,16 +118,10 @@ static int set_up_kube(struct app *app, struct cc_err *err) {
 }
 
 static void set_identity(struct app *app) {
-    char host[256] = "";
+    char host[256] = "", uuid[CC_UUID_BYTES];
     if (gethostname(host, sizeof host - 1) != 0 || !*host)
         snprintf(host, sizeof host, "%s", PROGRAM);
-    uint64_t high = cc_random();
-    uint64_t low = cc_random();
-    high = (high & ~UINT64_C(0xf000)) | UINT64_C(0x4000);     /* version 4 */
-    low = (low & ~(UINT64_C(3) << 62)) | (UINT64_C(2) << 62); /* variant 1 */
-    app->identity =
-        cc_arena_printf(&app->arena, "%s_%08" PRIx64 "-%04" PRIx64 "-%04" PRIx64 "-%04" PRIx64 "-%012" PRIx64, host,
-                        high >> 32, (high >> 16) & 0xffff, high & 0xffff, low >> 48, low & UINT64_C(0xffffffffffff));
+    app->identity = cc_arena_printf(&app->arena, "%s_%s", host, cc_uuid_random(app->loop, uuid));
 }
 
 /* Decision 39: a standby is ready too, as soon as it could take over. */
@@ -199,14 +194,10 @@ static bool keep_pod(void *ctx, const struct cc_object *object) {
     if (cc_strmap_has(&object->meta.labels, CC_KEY_SET_NAME) ||
         cc_strmap_has(&object->meta.annotations, CC_KEY_VM_NAME))
         return true;
-    struct cc_arena arena;
-    struct cc_object_list named;
-    cc_arena_init(&arena);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_object_list named cc_cleanup(cc_object_list_done);
     cc_cache_by_index(app->hibernations, app->hibernations_by_pod, cc_object_key(&object->meta, &arena), &named);
-    bool keep = named.count > 0;
-    cc_object_list_done(&named);
-    cc_arena_done(&arena);
-    return keep;
+    return named.count > 0;
 }
 
 /* A host is guarded, and drained, only for the guests that the cache has. Only a node writes a start time. */
@@ -485,15 +476,11 @@ static void on_shutdown_limit(struct cc_timer *timer) {
     _exit(1);
 }
 
-static void end_fiber(struct cc_fiber **fiber) {
-    cc_fiber_join_p(fiber);
-}
-
 /* Also takes down a set-up that failed half way. */
 CC_YIELDS static void tear_down(struct app *app) {
     app->shutdown_limit.fire = on_shutdown_limit;
     cc_timer_start(app->loop, &app->shutdown_limit, cc_mono_add_ms(cc_loop_now_mono(app->loop), OP_SHUTDOWN_LIMIT_MS));
-    end_fiber(&app->work);
+    cc_fiber_join_p(&app->work);
     cc_cache_free(app->pods);
     cc_cache_free(app->sets);
     cc_cache_free(app->hibernations);
@@ -506,13 +493,13 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_http_server_free(app->metrics_server);
     cc_http_server_free(app->health_server);
     /* Nothing of this replica works any more: a successor may start at once (decision 38). */
-    end_fiber(&app->election);
+    cc_fiber_join_p(&app->election);
     cc_event_recorder_free(app->events);
     cc_http_registry_free(app->http_registry);
     cc_kube_http_transport_free(app->transport);
     cc_kube_config_free(app->config);
     cc_metrics_free(app->metrics);
-    end_fiber(&app->signals);
+    cc_fiber_join_p(&app->signals);
     cc_timer_stop(app->loop, &app->shutdown_limit);
 }
 

@@ -4,10 +4,7 @@
 
 /* One patch holds the cordon and its annotation, so that neither can exist without the other. */
 static int set_cordon(struct op_host *host, size_t index, bool is_cordoned, struct cc_err *err) {
-    json_t *patch cc_cleanup(cc_json_decref_p) = json_object();
-    json_t *spec = json_object();
-    cc_json_set_bool(spec, "unschedulable", is_cordoned);
-    cc_json_set_new(patch, "spec", spec);
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:b}}", "spec", "unschedulable", is_cordoned);
     op_node_patch_key(patch, "annotations", OP_KEY_CORDONED_FOR, is_cordoned ? host->name : NULL);
     return op_host_patch_virtual_node(host, index, patch, err);
 }

@@ -13,12 +13,9 @@ const char *op_guard_name(enum op_guard_role role, const char *host, struct cc_a
     const char *prefix = role == OP_ROLE_GUARD ? "cocoon-guard-" : "cocoon-sensor-";
     if (strlen(host) <= HOST_BYTES_MAX)
         return cc_arena_printf(arena, "%s%s", prefix, host);
-    uint64_t hash = UINT64_C(0xcbf29ce484222325); /* FNV-1a */
-    for (const char *c = host; *c; c++)
-        hash = (hash ^ (unsigned char)*c) * UINT64_C(0x100000001b3);
     /* A part of a DNS name may not begin with a hyphen. */
     int kept = HOST_BYTES_KEPT - (host[HOST_BYTES_KEPT - 1] == '.');
-    return cc_arena_printf(arena, "%s%.*s-%016" PRIx64, prefix, kept, host, hash);
+    return cc_arena_printf(arena, "%s%.*s-%016" PRIx64, prefix, kept, host, cc_text_hash(host, 0));
 }
 
 static json_t *copy_of(const json_t *object) {

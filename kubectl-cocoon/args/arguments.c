@@ -8,7 +8,8 @@
 #define DIGITS "0123456789"
 
 const char *kc_check_name(enum kc_check check) {
-    static const char *const names[KC_CHECK_COUNT] = {"crds", "operator", "nodes", "cli", "kubelet", "registry"};
+    static const char *const names[KC_CHECK_COUNT] = {"crds",    "operator", "nodes",     "cli",
+                                                      "kubelet", "registry", "back-to-go"};
 
     return names[check];
 }
@@ -140,7 +141,7 @@ static int add_skips(struct kc_arguments *arguments, const char *value, struct c
         enum kc_check check = KC_CHECK_CRDS;
         while (check < KC_CHECK_COUNT && !is_word(at, length, kc_check_name(check)))
             check++;
-        if (check == KC_CHECK_COUNT)
+        if (check > KC_CHECK_REGISTRY)
             return cc_err_set(err, CC_INVALID, "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry",
                               value);
         arguments->skip[check] = true;
@@ -184,6 +185,7 @@ static const struct flag flags[] = {
     {"registry", .offset = AT(registry)},
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
+    {"back-to-go", .is_switch = true, .offset = AT(back_to_go)},
     {"client", .is_switch = true, .offset = AT(client)},
     {"kubeconfig", .offset = AT(connection.kubeconfig)},
     {"context", .offset = AT(connection.context)},
@@ -423,6 +425,8 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         return cc_err_set(err, CC_INVALID, "snapshots does not wait or watch");
     if ((skips || arguments->direct_kubelet) && command != KC_DOCTOR)
         return cc_err_set(err, CC_INVALID, "--skip and --direct-kubelet belong to doctor");
+    if (arguments->back_to_go && command != KC_DOCTOR)
+        return cc_err_set(err, CC_INVALID, "--back-to-go belongs to doctor");
     if (arguments->dry_run && command == KC_DOCTOR)
         return cc_err_set(err, CC_INVALID, "doctor has no dry run; with --skip=registry it writes nothing");
     return check_connection(&arguments->connection, err);

@@ -31,8 +31,16 @@ enum kc_command {
 enum kc_output { KC_OUTPUT_TEXT, KC_OUTPUT_JSON, KC_OUTPUT_YAML, KC_OUTPUT_NAME, KC_OUTPUT_WIDE };
 
 /* The checks of `doctor`, in the order in which they are printed. */
-enum kc_check { KC_CHECK_CRDS, KC_CHECK_OPERATOR, KC_CHECK_NODES, KC_CHECK_CLI, KC_CHECK_KUBELET, KC_CHECK_REGISTRY };
-#define KC_CHECK_COUNT (KC_CHECK_REGISTRY + 1)
+enum kc_check {
+    KC_CHECK_CRDS,
+    KC_CHECK_OPERATOR,
+    KC_CHECK_NODES,
+    KC_CHECK_CLI,
+    KC_CHECK_KUBELET,
+    KC_CHECK_REGISTRY,
+    KC_CHECK_BACK_TO_GO, /* only with --back-to-go */
+};
+#define KC_CHECK_COUNT (KC_CHECK_BACK_TO_GO + 1)
 const char *kc_check_name(enum kc_check check);
 
 /* kubectl's flags that override the kubeconfig. */
@@ -61,6 +69,7 @@ struct kc_arguments {
     bool wake;                 /* hibernate --wake */
     bool source_is_pod;        /* snapshot: the first name is that of a pod */
     bool direct_kubelet;       /* doctor */
+    bool back_to_go;           /* doctor */
     bool client;               /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
     int64_t timeout_ms;         /* of --wait; always positive */

@@ -38,6 +38,7 @@ const char *kc_usage(void) {
            "      --registry BASE      snapshots, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
            "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry\n"
            "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
+           "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"
            "\n"
            "As in kubectl:\n"
            "  --kubeconfig, --context, --as, --as-group, --as-uid, --request-timeout, -s/--server, --token,\n"

@@ -31,13 +31,15 @@ CC_YIELDS static void check_cluster_once(struct kc_doctor *doctor) {
         kc_doctor_check_operator(doctor);
     if (!skip[KC_CHECK_NODES] || !skip[KC_CHECK_CLI] || !skip[KC_CHECK_KUBELET])
         kc_doctor_check_nodes(doctor);
+    if (doctor->app->arguments.back_to_go)
+        kc_doctor_check_back_to_go(doctor);
 }
 
 /* --wait serves `helm test` right after an installation, when the daemons are still starting. */
 CC_YIELDS static int check_cluster(struct kc_doctor *doctor, struct cc_err *err) {
     const struct kc_arguments *arguments = &doctor->app->arguments;
     struct cc_mono start = cc_now_mono();
-    bool is_wanted = false;
+    bool is_wanted = arguments->back_to_go;
 
     for (int check = 0; check < KC_CHECK_REGISTRY; check++)
         is_wanted = is_wanted || !arguments->skip[check];

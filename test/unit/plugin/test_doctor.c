@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "doctor/checks.h"
+#include "meta/keys.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
@@ -244,6 +245,43 @@ START_TEST(doctor__wait_repeats_the_checks_until_they_pass) {
 }
 END_TEST
 
+/* --- back to Go --------------------------------------------------------------------------------------------------- */
+
+static void check_back_to_go(void *arg) {
+    (void)arg;
+    kc_doctor_check_back_to_go(&the.doctor);
+}
+
+#define HASHED "vk-prod-demo-0-1a2b3c"
+#define RELEASE "'spec':{'hibernatePolicy':'release'}"
+static const struct {
+    const char *set, *vm_name; /* of the pod demo-0; NULL = no pod */
+    const char *message, *remedy;
+} ways_back[] = {
+    {"'spec':{}", NULL, "every guest", NULL},
+    {"'spec':{'suspend':true},'status':{'guests':[{'podName':'demo-0'}]}", HASHED, "every guest", NULL},
+    {"'spec':{'suspend':true}", NULL, "prod/demo may lose a guest", "wake demo -n prod"},
+    {"'spec':{},'status':{'guests':[{'podName':'demo-0'},{'podName':'demo-1'}]}", HASHED, "pod demo-1", "wake"},
+    {RELEASE, HASHED, "prod/demo would lose its guest", "retain"},
+    {RELEASE, "vk-prod-demo-0", "every guest", NULL},
+    {"'spec':{'suspend':'yes'}", NULL, "prod/demo is not checked", "correct"},
+};
+
+START_TEST(doctor__names_the_sets_that_the_go_operator_would_boot_fresh) {
+    fake_kube_put_text(the.kube, cc_arena_printf(&the.app.arena,
+                                                 "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
+                                                 "'metadata':{'name':'demo','namespace':'prod'},%s}",
+                                                 ways_back[_i].set));
+    if (ways_back[_i].vm_name)
+        fake_kube_put_text(the.kube, cc_arena_printf(&the.app.arena,
+                                                     "{'apiVersion':'v1','kind':'Pod',"
+                                                     "'metadata':{'name':'demo-0','namespace':'prod',"
+                                                     "'labels':{'%s':'demo'},'annotations':{'%s':'%s'}}}",
+                                                     CC_KEY_SET_NAME, CC_KEY_VM_NAME, ways_back[_i].vm_name));
+    expect(check_back_to_go, ways_back[_i].remedy ? "failed" : "ok", ways_back[_i].message, ways_back[_i].remedy);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("doctor");
     TCase *tests = tcase_create("doctor");
@@ -260,6 +298,8 @@ int main(void) {
     tcase_add_loop_test(tests, doctor__each_failure_of_the_kubelet_port_has_its_remedy, 0,
                         CC_ARRAY_LENGTH(proxy_failures));
     tcase_add_loop_test(tests, doctor__wait_repeats_the_checks_until_they_pass, 0, 2);
+    tcase_add_loop_test(tests, doctor__names_the_sets_that_the_go_operator_would_boot_fresh, 0,
+                        CC_ARRAY_LENGTH(ways_back));
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "meta/position.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
 #include "pods/copies.h"
@@ -175,6 +176,9 @@ CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_er
     if (refusal)
         rc = cc_snapshot_unusable(err,
                                   cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", vm_name, CC_TAG_HIBERNATE, refusal));
+    /* The copy drops the mark that says that the position is of another guest, or from before a rollback. */
+    if (*op_stored_annotation(&stored, CC_ANNOTATION_COPIED_FROM))
+        cc_strmap_remove(&stored.manifest->annotations, CC_ANNOTATION_POSITION);
     if (rc == 0 && stored.manifest)
         rc =
             op_stored_copy(registry, vm_name, &stored, vm_name, tag, (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);

@@ -90,6 +90,12 @@ static void lease_new_nic(struct fake_host *host, const struct vk_nic *nic) {
     fake_host_set_lease(host, nic->mac, ip);
 }
 
+/* Two starts differ even if no virtual time has passed. */
+static const char *start_time(const struct fake_host *host, struct cc_arena *arena) {
+    return cc_rfc3339_nanos((struct cc_wall){cc_now_wall().ns + host->next_id},
+                            cc_arena_alloc(arena, CC_RFC3339_BYTES));
+}
+
 static void add_nics(struct fake_host *host, struct vk_vm *record, size_t count, const char *static_ip) {
     struct vk_nic *nics = CC_ARENA_ARRAY(&record->arena, struct vk_nic, count + 1);
 
@@ -138,7 +144,7 @@ struct fake_vm *fake_vm_create(struct fake_host *host, const char *name, const c
     record->state = cc_arena_strdup(&record->arena, cc_text_or(state, "running"));
     record->pid = vk_vm_is_running(record) ? 1000 + host->next_id : 0;
     record->created = cc_now_wall();
-    record->started = cc_arena_printf(&record->arena, "start-%u", host->next_id);
+    record->started = start_time(host, &record->arena);
     record->cpus = host->vm_cpus;
     record->memory_bytes = host->vm_memory_bytes;
     add_nics(host, record, nics, static_ip);
@@ -174,7 +180,7 @@ void fake_vm_set_state(struct fake_host *host, struct fake_vm *vm, const char *s
     record->state = cc_arena_strdup(&record->arena, state);
     record->pid = vk_vm_is_running(record) ? 1000 + ++host->next_id : 0;
     if (vk_vm_is_running(record)) {
-        record->started = cc_arena_printf(&record->arena, "start-%u", host->next_id);
+        record->started = start_time(host, &record->arena);
         vm->saved_memory = 0;
     }
     replace_record(vm, record);

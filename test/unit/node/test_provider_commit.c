@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "meta/epoch.h"
+#include "base/json.h"
+#include "meta/position.h"
 #include "meta/keys.h"
+#include "oci/media_types.h"
 #include "support/node/provider_bench.h"
 
 static const char *tagged(struct provider_bench *bench) {
@@ -94,8 +96,122 @@ static void local_copy_stands_in(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "");
 }
 
+/* Changes one annotation of a tag, as if another node or pod had pushed it. */
+static void rewrite(struct provider_bench *bench, const char *tag, const char *key, const char *value) {
+    const char *digest = cc_memory_registry_tag(bench->store, N, tag);
+    json_t *manifest = json_loads(cc_memory_registry_manifest(bench->store, N, digest, NULL), 0, NULL);
+
+    cc_json_set_text(json_object_get(manifest, "annotations"), key, value);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(manifest);
+
+    cc_memory_registry_put_tag(bench->store, N, tag, text);
+    json_decref(manifest);
+}
+
+static void local_copy_outranks_another_nodes_late_write(struct provider_bench *bench) {
+    displace_and_collect(bench);
+    rewrite(bench, "hibernate", CC_ANNOTATION_FROM_NODE, "n2");
+    request(bench, false);
+    ck_assert_uint_eq(provider_bench_count_events(bench, "cloned from " N), 2);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "");
+}
+
+static void save_as_latest(struct provider_bench *bench, uint64_t memory) {
+    make(bench);
+    fake_host_set_vm_memory(bench->host, N, memory);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    provider_bench_sleep(5000);
+}
+
+/* What 0.2.0 did for a clone of <vm>:latest on the host of that hibernated guest. */
+static void import_latest_under_the_guests_name(struct provider_bench *bench) {
+    save_as_latest(bench, 11);
+    make(bench);
+    fake_host_set_vm_memory(bench->host, N, 22);
+    request(bench, true);
+    provider_bench_drop_local(bench, N);
+    ck_assert_int_eq(vk_snapshots_pull(bench->snapshots, "ns", N, "latest", N, true, NULL), 0);
+}
+
+static void import_is_not_the_guest(struct provider_bench *bench) {
+    import_latest_under_the_guests_name(bench);
+    request(bench, false);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 22);
+}
+
+static void import_of_a_deleted_tag_is_not_the_guest(struct provider_bench *bench) {
+    import_latest_under_the_guests_name(bench);
+    cc_memory_registry_drop_tag(bench->store, N, "latest");
+    request(bench, false);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 22);
+}
+
+/* :latest has memory 11, from another node with that clock. A pod with memory 22 is then deleted by force. */
+static void force_delete_beside(struct provider_bench *bench, const char *position, const char *pushed) {
+    save_as_latest(bench, 11);
+    rewrite(bench, "latest", CC_ANNOTATION_FROM_NODE, "n2");
+    rewrite(bench, "latest", CC_ANNOTATION_POSITION, position);
+    rewrite(bench, "latest", CC_ANNOTATION_CREATED, pushed);
+    make(bench);
+    fake_host_set_vm_memory(bench->host, N, 22);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
+    cc_pod_unref(pod);
+}
+
+static void successor_with_a_slow_clock_keeps_latest(struct provider_bench *bench) {
+    force_delete_beside(bench, "8.0 deleted 4000000000 next", "1990-01-01T00:00:00Z");
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 11);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 22);
+}
+
+static void predecessor_with_a_fast_clock_does_not(struct provider_bench *bench) {
+    force_delete_beside(bench, "6.0 deleted 1000 last", "2090-01-01T00:00:00Z");
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 22);
+}
+
+static void capture(struct provider_bench *bench, const char *tag) {
+    char *change cc_cleanup(cc_free_p) =
+        cc_xasprintf(CC_KEY_CAPTURE_PREFIX "%s=%s", tag, provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID));
+
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", change, NULL), 0);
+    provider_bench_sleep(5000);
+}
+
+static void expect_position(struct provider_bench *bench, const char *tag, const char *start) {
+    const char *position = provider_bench_tag_annotation(bench, N, tag, CC_ANNOTATION_POSITION);
+
+    ck_assert_msg(strncmp(position, start, strlen(start)) == 0, ":%s is at '%s'", tag, position);
+}
+
+static void every_push_has_its_position(struct provider_bench *bench) {
+    make(bench);
+    capture(bench, "checkpoint-1");
+    expect_position(bench, "checkpoint-1", "7.0 running ");
+    request(bench, true);
+    expect_position(bench, "hibernate", "7.1 hibernated ");
+    request(bench, false);
+    capture(bench, "checkpoint-2");
+    expect_position(bench, "checkpoint-2", "7.1 running ");
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    expect_position(bench, "latest", "7.1 deleted ");
+}
+
 static void (*const cases[])(struct provider_bench *bench) = {
-    nothing_is_pushed_without_its_epoch, vm_stays_until_the_commit, older_snapshot_is_reported, local_copy_stands_in};
+    nothing_is_pushed_without_its_epoch,
+    vm_stays_until_the_commit,
+    older_snapshot_is_reported,
+    local_copy_stands_in,
+    local_copy_outranks_another_nodes_late_write,
+    import_is_not_the_guest,
+    import_of_a_deleted_tag_is_not_the_guest,
+    successor_with_a_slow_clock_keeps_latest,
+    predecessor_with_a_fast_clock_does_not,
+    every_push_has_its_position,
+};
 
 START_TEST(commit__holds) {
     provider_bench_run(NULL, cases[_i]);

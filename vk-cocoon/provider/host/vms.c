@@ -6,10 +6,21 @@
 #include "obs/log.h"
 
 #define LEASE_RELEASE_MS 5000 /* for one MAC */
+#define STARTED_FIELD " started="
 
 /* Later releases read what this one stored: keep the format. */
 char *vk_save_describe(enum vk_save kind, const char *vm_id, const char *started) {
-    return cc_xasprintf("vk-cocoon %s vm=%s started=%s", kind == VK_SAVE_FINAL ? "hibernate" : "save", vm_id, started);
+    return cc_xasprintf("vk-cocoon %s vm=%s" STARTED_FIELD "%s", kind == VK_SAVE_FINAL ? "hibernate" : "save", vm_id,
+                        started);
+}
+
+struct cc_wall vk_save_started(const char *description) {
+    const char *field = strstr(cc_text_or(description, ""), STARTED_FIELD);
+    const char *value = field ? field + strlen(STARTED_FIELD) : "";
+    char *text cc_cleanup(cc_free_p) = cc_xstrndup(value, strcspn(value, " "));
+    struct cc_wall started;
+
+    return cc_rfc3339_parse(text, &started) ? started : (struct cc_wall){0};
 }
 
 static enum vk_save classify_as(enum vk_save kind, const char *description, const char *vm_id, const char *started) {

@@ -22,6 +22,8 @@ enum vk_save {
 };
 /* The description for a LIVE or FINAL save. The caller frees it. */
 char *vk_save_describe(enum vk_save kind, const char *vm_id, const char *started);
+/* When the VM of that description had been started; not set if it does not say. */
+struct cc_wall vk_save_started(const char *description);
 /* Pure. started: of the VM's record; NULL when the VM is gone, and then any run of it counts.
  * marked: a description, with or without VK_DESCRIPTION_HAS_ENV. */
 enum vk_save vk_save_classify(const char *marked, const char *vm_id, const char *started);

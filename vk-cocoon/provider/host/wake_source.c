@@ -9,21 +9,15 @@
 #include "provider/host/local_snapshots.h"
 #include "provider/host/copy_removal.h"
 
-/* One clock made both times. What another node has pushed is the guest's latest sleep, whatever the clocks say. */
-bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapshot_identity *tag,
-                      int64_t copy_created_unix_s) {
-    return cc_text_equal(tag->from_node, provider->options.node_name) && cc_wall_is_set(tag->pushed) &&
-           copy_created_unix_s > tag->pushed.ns / CC_NS_PER_S;
-}
-
 enum local_verdict { LOCAL_USE, LOCAL_AHEAD, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
 
 /* The local copy against the tag. Only "the tag names another snapshot", and no earlier one, makes it stale. */
-static int judge_local(struct vk_provider *provider, const char *vm_name, const char *reference,
+static int judge_local(struct vk_provider *provider, const char *vm_name, const struct vk_committed *committed,
                        const struct vk_snapshot_record *local, struct cc_arena *arena, enum local_verdict *ret,
                        struct cc_err *err) {
     const struct cc_registry *registry = vk_registry(provider);
     struct cc_snapshot_identity identity = {0};
+    bool is_ahead = false;
     int rc;
 
     if (!registry) {
@@ -31,13 +25,15 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
         *ret = LOCAL_USE;
         return 0;
     }
-    rc = cc_snapshot_identify(registry, vm_name, reference, arena, &identity, err);
+    rc = cc_snapshot_identify(registry, vm_name, committed->reference, arena, &identity, err);
     if (rc == 0 && cc_text_equal(identity.snapshot_id, local->id)) {
         vk_count1(provider->metrics.snapshot_verify, "ok");
         *ret = LOCAL_USE;
         return 0;
     }
-    if (rc == 0 && vk_tag_is_behind(provider, &identity, local->created_unix_s)) {
+    if (rc == 0)
+        rc = vk_copy_is_ahead(provider, vm_name, local, committed, &identity, &is_ahead, err);
+    if (is_ahead) {
         cc_log_warn("the tag names an earlier snapshot, the guest resumes from the local copy", CC_KV("vm", vm_name),
                     CC_KV("tag", identity.snapshot_id), CC_KV("copy", local->id));
         vk_count1(provider->metrics.snapshot_verify, "ok");
@@ -158,10 +154,11 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
 }
 
 int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                           const char *reference, struct vk_tag_guard guard, struct cc_arena *arena,
+                           const struct vk_committed *committed, struct vk_tag_guard guard, struct cc_arena *arena,
                            struct vk_wake_source *ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     struct vk_snapshot_record *local cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    const char *reference = committed->reference;
     enum local_verdict verdict = LOCAL_ABSENT;
     int rc;
 
@@ -172,7 +169,7 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
     if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "inspect local snapshot %s", vm_name);
     if (local) {
-        rc = judge_local(provider, vm_name, reference, local, arena, &verdict, err);
+        rc = judge_local(provider, vm_name, committed, local, arena, &verdict, err);
         if (rc != 0)
             return rc;
     }

@@ -2,7 +2,7 @@
 #ifndef VK_PROVIDER_HOST_WAKE_SOURCE_H
 #define VK_PROVIDER_HOST_WAKE_SOURCE_H
 
-#include "provider/state/context.h"
+#include "provider/host/copy_age.h"
 
 struct vk_wake_source {
     const char *snapshot;  /* local name to clone from; "" when there is a directory */
@@ -17,16 +17,11 @@ struct vk_tag_guard {
     CC_YIELDS int (*check)(void *ctx, struct cc_err *err);
     void *ctx;
 };
-/* Strings are in the arena; after 0 call vk_wake_source_release. namespace: of the pod, for metrics.
- * reference: the tag or digest of the manifest. */
+/* Strings are in the arena; after 0 call vk_wake_source_release. namespace: of the pod, for metrics. */
 CC_YIELDS CC_MUST_USE int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace,
-                                                 const char *vm_name, const char *reference, struct vk_tag_guard guard,
-                                                 struct cc_arena *arena, struct vk_wake_source *ret,
-                                                 struct cc_err *err);
+                                                 const char *vm_name, const struct vk_committed *committed,
+                                                 struct vk_tag_guard guard, struct cc_arena *arena,
+                                                 struct vk_wake_source *ret, struct cc_err *err);
 CC_YIELDS void vk_wake_source_release(struct vk_provider *provider, struct vk_wake_source *source);
-/* The tag names what this node pushed before it made the copy: a registry restored from a backup, or a replica that
- * lags. The copy is the guest then. */
-bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapshot_identity *tag,
-                      int64_t copy_created_unix_s);
 
 #endif

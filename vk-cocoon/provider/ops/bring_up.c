@@ -174,7 +174,7 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_e
     int rc = vk_commit_find(op, &committed, err);
 
     if (rc == 0)
-        rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name, committed.reference,
+        rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name, &committed,
                                     (struct vk_tag_guard){check_owner, op}, &op->arena, ret, err);
     vk_interrupts_end(op->entry);
     if (rc == 0 && committed.is_older && !ret->is_ahead)

@@ -167,6 +167,9 @@ static int confirm_request(void *ctx, struct cc_err *err) {
 
     if (rc == 0 && !is_requested(op->entry, live, op->entry->capture.tag))
         rc = cc_err_set(err, CC_CONFLICT, "the request was withdrawn");
+    /* From the API server: an epoch that only this process knows could be given to a later hibernate. */
+    if (rc == 0 && op->position.stage == CC_STAGE_NONE)
+        op->position = cc_position_of_pod(live, CC_STAGE_RUNNING);
     cc_pod_unref(live);
     return rc;
 }
@@ -235,6 +238,7 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
     vk_guest_facts_export(op->entry, &annotations, &op->arena);
     cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
+    cc_position_apply(&op->position, &annotations, &op->arena);
     vk_save_time_annotate(op, name, &annotations);
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
                                       : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);

@@ -35,6 +35,16 @@ void vk_commit_begin(struct vk_op *op) {
     vk_commit_stage(op);
 }
 
+struct cc_position vk_commit_position(const struct vk_op *op, const char *tag) {
+    bool is_hibernate = cc_text_equal(tag, CC_TAG_HIBERNATE);
+    struct cc_position position =
+        cc_position_of_pod(vk_entry_newest(op->entry, op->pod), is_hibernate ? CC_STAGE_HIBERNATED : CC_STAGE_DELETED);
+
+    if (position.epoch.pod > 0)
+        position.epoch = is_hibernate ? op->memory.epoch : cc_epoch_max(position.epoch, cc_pod_epoch(tracked_pod(op)));
+    return position;
+}
+
 static int write_patch(struct vk_entry *entry, const void *patch, struct cc_err *err) {
     return vk_patch_pod(entry, NULL, patch, NULL, err);
 }
@@ -97,6 +107,9 @@ int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *er
     if (!cc_tag_is_outdated(&tag.id, &committed))
         return 0;
     rc = read_manifest(op, committed.digest, &found, err);
+    struct cc_memory_id saved = cc_memory_id_parse(cc_pod_annotation(tracked_pod(op), CC_KEY_SNAPSHOT));
+
+    ret->was_saved_here = cc_text_equal(saved.digest, committed.digest);
     ret->is_older = !found.is_present;
     if (rc != 0 || !found.is_present)
         return rc;

@@ -4,6 +4,7 @@
 #define VK_PROVIDER_OPS_COMMIT_H
 
 #include "meta/epoch.h"
+#include "provider/host/copy_age.h"
 #include "provider/ops/op.h"
 
 /* Takes the pod's next epoch for this operation's push. The next write of the lifecycle state carries it. */
@@ -13,12 +14,10 @@ CC_YIELDS CC_MUST_USE int vk_commit_reserve(struct vk_op *op, struct cc_err *err
 /* After that push: the write that clears the VM id carries the digest, and is the commit. */
 void vk_commit_stage(struct vk_op *op);
 bool vk_commit_is_staged(const struct vk_op *op);
+/* Of this operation's push to :hibernate, or to another tag for the deletion of its pod. */
+struct cc_position vk_commit_position(const struct vk_op *op, const char *tag);
 
-struct vk_committed {
-    const char *reference; /* to resume from: a digest in op->arena, or the tag */
-    bool is_older;         /* the committed snapshot is gone, and the tag names an older one */
-};
-/* DENIED when the committed snapshot has another owner. */
+/* The reference is in op->arena. DENIED when the committed snapshot has another owner. */
 CC_YIELDS CC_MUST_USE int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *err);
 
 #endif

@@ -21,9 +21,11 @@ enum durable { DURABLE_NO, DURABLE_TAG_ONLY, DURABLE_LOCAL_ONLY, DURABLE_BOTH, D
 /* A pod that booted a new guest may find the copy of an earlier guest of its name, which nothing has removed yet. */
 static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot_record *local, enum vk_save save) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
+    /* The start time is by the same clock as the copy's. */
+    struct cc_wall began = cc_wall_is_set(op->pod->start_time) ? op->pod->start_time : meta->creation;
 
     return save == VK_SAVE_NONE && vk_pod_has_id(op->pod) && !cc_flag_is_set(&meta->annotations, CC_KEY_RESTORE) &&
-           local->created_unix_s > 0 && local->created_unix_s < meta->creation.ns / CC_NS_PER_S;
+           local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S;
 }
 
 /* Where the snapshot of this VM name is. BOTH: the tag names the local one; DIFFERENT: another one. *ret_save: what the

@@ -3,9 +3,9 @@
 #ifndef VK_PROVIDER_OPS_OP_H
 #define VK_PROVIDER_OPS_OP_H
 
+#include "meta/position.h"
 #include "provider/guest/type.h"
 #include "provider/state/inbox.h"
-#include "meta/epoch.h"
 
 #define VK_IP_WAIT_MS 45000 /* for the lease of a new VM */
 
@@ -20,10 +20,11 @@ struct vk_op {
     const char *vm_id;     /* of the VM that was bound as the operation began; "" = none */
     struct cc_arena arena; /* freed after the operation */
     bool is_nic_dropped;
-    bool owns_tag;              /* the :hibernate tag was found to be absent or the pod's own */
-    bool may_be_published;      /* the manifest of the VM's last save may have reached the registry */
-    struct cc_wall saved;       /* when this operation began to save the guest; not set if it has not */
-    struct cc_memory_id memory; /* of its push to :hibernate; ops/commit.h */
+    bool owns_tag;               /* the :hibernate tag was found to be absent or the pod's own */
+    bool may_be_published;       /* the manifest of the VM's last save may have reached the registry */
+    struct cc_wall saved;        /* when this operation began to save the guest; not set if it has not */
+    struct cc_memory_id memory;  /* of its push to :hibernate; ops/commit.h */
+    struct cc_position position; /* of its capture */
     bool has_looked_for_base;
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
     bool is_held;               /* the error of a delete only says that it has to wait */

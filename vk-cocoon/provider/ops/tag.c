@@ -26,8 +26,15 @@ const char *vk_tag_judge_owner(struct vk_op *op, const char *tag, const struct c
 }
 
 static bool is_of_later_pod(const struct vk_op *op, const struct cc_strmap *annotations) {
+    struct cc_position tagged = cc_position_of_manifest(annotations), own = vk_commit_position(op, CC_TAG_LATEST);
+    enum cc_order order = cc_position_compare(&tagged, &own);
     struct cc_wall pushed;
 
+    if (order != CC_ORDER_UNKNOWN)
+        return order == CC_ORDER_NEWER && !cc_text_equal(tagged.pod_uid, own.pod_uid);
+    if (tagged.stage != CC_STAGE_NONE)
+        return tagged.pod_created_unix_s > own.pod_created_unix_s;
+    /* Older nodes record nothing but their clock. */
     return !cc_text_equal(cc_strmap_get(annotations, CC_ANNOTATION_FROM_NODE), op->pod->node_name) &&
            cc_rfc3339_parse(cc_strmap_text(annotations, CC_ANNOTATION_CREATED), &pushed) &&
            pushed.ns - CLOCK_MARGIN_S * CC_NS_PER_S > op->pod->base.meta.creation.ns;
@@ -77,7 +84,9 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
     const struct cc_pod *pod = vk_entry_newest(op->entry, op->pod);
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
+    struct cc_position position = vk_commit_position(op, tag);
 
+    cc_position_apply(&position, &annotations, &op->arena);
     cc_snapshot_owner_of_pod(pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
     vk_guest_facts_export(op->entry, &annotations, &op->arena);

@@ -12,7 +12,7 @@
 struct vk_tag {
     bool is_present;
     bool is_of_eviction;  /* the eviction of this very pod made it */
-    bool is_of_later_pod; /* another node pushed it after this pod was created */
+    bool is_of_later_pod; /* a successor of this pod saved it */
     const char *refusal;  /* why it is not this pod's, with the remedy, in op->arena; NULL = it is, or it is absent */
 };
 /* The refusal for a tag whose owner has been read already. */

@@ -41,7 +41,7 @@ CC_YIELDS static void put(struct sim_world *world, size_t index) {
     const struct cc_reader reader = {read_archive, &source};
     struct cc_err err = {0};
 
-    world->bases[index] = snapshot.memory = ++world->counter;
+    world->bases[index] = snapshot.memory = sim_memory_after(world, 0);
     snprintf(snapshot.id, sizeof snapshot.id, "BASE%zu", index + 1);
     snprintf(snapshot.name, sizeof snapshot.name, "%s", images[index]);
     snprintf(snapshot.image_digest, sizeof snapshot.image_digest, "sha256:%064d", 7);

@@ -1,8 +1,8 @@
 /* Invariants (a) and (b): what became of each VM's memory.
  *
- * The memory of a guest is one number. All numbers of a world come from one counter, so a newer number is a newer
- * state, and the state of a VM is safe as long as its newest number is somewhere: in a VM, in the :hibernate tag, in a
- * local snapshot. After every call of a daemon the ledger looks for the newest copy of each VM. */
+ * The memory of a guest is one number. All numbers of a world come from one counter, and ancestry.c knows which
+ * came from which. A guest is safe as long as its number is where a resume can find it: in a VM, behind the :hibernate
+ * tag or a pin, in a local snapshot. After every call of a daemon the ledger looks for it there. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,6 +68,7 @@ void sim_ledger_free(struct sim_world *world) {
         free(vm);
     }
     free(world->values);
+    free(world->parents);
 }
 
 /* --- permissions ---------------------------------------------------------------------------------------------------
@@ -361,15 +362,15 @@ static void note_birth(struct sim_world *world, struct sim_vm *vm, struct fake_v
     else if (image)
         note_clone(world, vm, live, host, image);
     sim_named_note_birth(world, vm, live->memory, is_adopted);
-    sim_losses_note_birth(vm, live->memory, live->memory == 0);
+    sim_losses_note_birth(world, vm, live->memory);
     if (live->memory == 0) {
-        live->memory = ++world->counter; /* a fresh boot */
+        live->memory = sim_memory_after(world, 0); /* a fresh boot */
         vm->birth = live->memory;
         vm->is_of_any_image = is_adopted;
         if (owed > 0 && !may_lose)
             sim_violation(world, "a", "vm %s %s on node-%zu, but its memory %llu is owed", vm->name,
                           image ? "began anew from its image" : "booted fresh", host, (unsigned long long)owed);
-    } else if (live->memory < owed && !may_lose) {
+    } else if (!may_lose && !sim_memory_includes(world, live->memory, owed)) {
         sim_violation(world, "a", "vm %s came up on node-%zu with memory %llu, but %llu is owed", vm->name, host,
                       (unsigned long long)live->memory, (unsigned long long)owed);
     } else if (!image) {
@@ -421,6 +422,26 @@ static void note_sleep(struct sim_world *world, struct sim_vm *vm) {
     sim_trace(world, "ledger", "%s sleeps with memory %llu", vm->name, (unsigned long long)vm->value);
 }
 
+static bool is_stored(struct sim_world *world, struct sim_vm *vm) {
+    if (sim_memory_includes(world, tag_value(world, vm), vm->value))
+        return true;
+    for (size_t i = 0; i < world->node_count; i++)
+        for (const struct fake_snapshot *snapshot = world->hosts[i]->snapshots; snapshot; snapshot = snapshot->next)
+            if (is_copy_of(snapshot->name, vm->name) && sim_memory_includes(world, snapshot->memory, vm->value))
+                return true;
+    return sim_pins_of(world, vm).has_guest;
+}
+
+/* best: the newest memory in a VM of it. */
+static void note_loss(struct sim_world *world, struct sim_vm *vm, uint64_t best) {
+    newer(&best, tag_value(world, vm));
+    newer(&best, sim_ledger_local_value(world, vm->name));
+    if (!vm->may_lose && !vm->is_forfeit)
+        sim_violation(world, "a", "memory %llu of vm %s is lost: the newest copy is %llu",
+                      (unsigned long long)vm->value, vm->name, (unsigned long long)best);
+    vm->value = best;
+}
+
 static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
     uint64_t best = 0;
     size_t present = 0, running = 0;
@@ -456,15 +477,8 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
     }
     if (running > 1)
         sim_violation(world, "b", "vm %s lives on %zu hosts", vm->name, running);
-    if (best < vm->value)
-        newer(&best, tag_value(world, vm));
-    if (best < vm->value)
-        newer(&best, sim_ledger_local_value(world, vm->name));
-    if (best < vm->value && !vm->may_lose && !vm->is_forfeit)
-        sim_violation(world, "a", "memory %llu of vm %s is lost: the newest copy is %llu",
-                      (unsigned long long)vm->value, vm->name, (unsigned long long)best);
-    if (best < vm->value)
-        vm->value = best;
+    if (!sim_memory_includes(world, best, vm->value) && !is_stored(world, vm))
+        note_loss(world, vm, best);
     if (present == 0)
         note_sleep(world, vm);
 }
@@ -482,7 +496,7 @@ void sim_ledger_grow(struct sim_world *world) {
 
             if (!live || !vk_vm_is_running(live->record) || !cc_text_equal(vm->ids[i], live->record->id))
                 continue;
-            live->memory = ++world->counter;
+            live->memory = sim_memory_after(world, live->memory);
             vm->value = live->memory;
         }
     }

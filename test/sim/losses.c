@@ -67,8 +67,8 @@ void sim_losses_observe(struct sim_world *world) {
     }
 }
 
-void sim_losses_note_birth(struct sim_vm *vm, uint64_t memory, bool is_fresh) {
-    if (vm->loss.is_listed && (is_fresh || memory < vm->loss.newest)) {
+void sim_losses_note_birth(const struct sim_world *world, struct sim_vm *vm, uint64_t memory) {
+    if (vm->loss.is_listed && (memory == 0 || !sim_memory_includes(world, memory, vm->loss.newest))) {
         vm->loss.is_due = true;
         vm->loss.is_listed = false;
     }

@@ -212,7 +212,7 @@ void sim_named_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t m
                                     .breaks = lineage->breaks + (is_new || memory < vm->value)};
 }
 
-/* No host has a VM of it, and the registry has its snapshot. Invariant (b) sees to it that its node starts none later.
+/* No host has a VM of it, and the registry has all its work. Invariant (b) sees to it that its node starts none later.
  */
 static bool is_only_in_registry(struct sim_world *world, const char *pod) {
     const struct sim_vm *vm = sim_ledger_of_pod(world, pod);
@@ -221,7 +221,7 @@ static bool is_only_in_registry(struct sim_world *world, const char *pod) {
     for (size_t i = 0; i < world->node_count && stored > 0; i++)
         if (sim_ledger_guest_on(world, i, vm))
             return false;
-    return stored > 0 &&
+    return stored > 0 && (vm->may_lose || sim_memory_includes(world, stored, vm->value)) &&
            cc_text_equal(sim_annotation(sim_pod(world, pod), CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
 }
 

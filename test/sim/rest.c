@@ -76,6 +76,9 @@ static bool is_gone(struct look *look, const struct sim_vm *vm, const json_t *se
     if (has_tag(look->world, vm->name) && !vm->has_late_tag && !sim_is_recorded(set, vm) && !sim_is_stashed(set, vm) &&
         !sim_hibernation_of(look->world, vm->pod))
         return not_yet(look, "tag :hibernate of %s is there without an owner", vm->name);
+    if ((!set || !has_tag(look->world, vm->name)) && !sim_is_recorded(set, vm) &&
+        sim_pins_of(look->world, vm).count > 0)
+        return not_yet(look, "a pin of %s is there without an owner", vm->name);
     if (!set && sim_has_base(look->world, vm->name))
         return not_yet(look, "a base of %s is there without an owner", vm->name);
     return true;
@@ -84,6 +87,8 @@ static bool is_gone(struct look *look, const struct sim_vm *vm, const json_t *se
 static bool is_asleep(struct look *look, const struct sim_vm *vm, const json_t *pod) {
     uint64_t tag = sim_ledger_tag_value(look->world, vm->name);
 
+    if (sim_pins_of(look->world, vm).count > 1)
+        return not_yet(look, "a pin of an earlier snapshot of %s is left", vm->name);
     if (!pod) /* made, and restored, when the set is resumed; its memory is watched by the ledger */
         return true;
     /* A suspend does not boot a guest in order to hibernate it: nothing runs, and there is no memory to keep. */
@@ -124,6 +129,8 @@ static bool is_awake(struct look *look, const struct sim_vm *vm, const json_t *p
                        sim_annotation(pod, CC_KEY_IP));
     if (has_tag(look->world, vm->name) && !vm->has_late_tag)
         return not_yet(look, "tag :hibernate of %s is there while it is awake", vm->name);
+    if (sim_pins_of(look->world, vm).count > 0)
+        return not_yet(look, "a pin of %s is there while its guest runs", vm->name);
     return true;
 }
 

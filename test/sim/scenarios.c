@@ -242,6 +242,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-write-released", "an old write of the tag arrives while the pod is released", 2, story_late_write_released},
     {"late-write-retained", "an old write of the tag arrives before a resume in place", 1, story_late_write_retained},
     {"late-write-deleted", "an old write of the tag arrives before the set is deleted", 1, story_late_write_deleted},
+    {"copy-unverified", "a host has an older copy while the registry serves no blobs", 1, story_copy_unverified},
+    {"tag-delete-refused", "the tag of a resumed guest cannot be deleted for a while", 1, story_tag_delete_refused},
     {"stranded", "a set is resumed while the node of its hibernated pods is down", 2, story_stranded},
     {"stray", "a main comes back to a node where a forced deletion has left its earlier life", 2, story_stray},
     {"stray-evicted", "a hibernated main is evicted from such a node", 2, story_stray_evicted},

@@ -173,6 +173,8 @@ CC_YIELDS void story_static_nics(struct sim_world *world);
 CC_YIELDS void story_network_late(struct sim_world *world);
 
 /* scenarios_record.c */
+CC_YIELDS void story_tag_delete_refused(struct sim_world *world);
+CC_YIELDS void story_copy_unverified(struct sim_world *world);
 CC_YIELDS void story_late_write_released(struct sim_world *world);
 CC_YIELDS void story_late_write_retained(struct sim_world *world);
 CC_YIELDS void story_late_write_deleted(struct sim_world *world);

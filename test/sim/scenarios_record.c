@@ -74,3 +74,33 @@ void story_stranded(struct sim_world *world) {
     node->is_cut_off = false;
     resume_and_end(world, memory);
 }
+
+/* The manifest can be read, so the resume gets as far as comparing the host's copy with the snapshot's config. */
+void story_copy_unverified(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){0});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    suspend(world, true);
+    for (struct fake_snapshot *copy = world->hosts[0]->snapshots; copy; copy = copy->next) {
+        if (!cc_text_equal(copy->name, vm->name))
+            continue;
+        snprintf(copy->id, sizeof copy->id, "EARLIER");
+        copy->memory = vm->birth;
+    }
+    cc_memory_registry_fail(world->store, CC_REGISTRY_GET_BLOB, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
+    story_suspend(world, false);
+    sim_sleep(world, WORK_MS);
+    cc_memory_registry_heal(world->store);
+    resume_and_end(world, vm->value);
+}
+
+void story_tag_delete_refused(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){0});
+    suspend(world, true);
+    cc_memory_registry_fail(world->store, CC_REGISTRY_DELETE_MANIFEST, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
+    story_suspend(world, false);
+    sim_sleep(world, WORK_MS);
+    sim_daemon_kill(&world->operators[0], "before the registry deletes again");
+    cc_memory_registry_heal(world->store);
+    resume_and_end(world, story_memory(world, "a-0"));
+}

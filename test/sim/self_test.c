@@ -59,6 +59,33 @@ static void ready_snapshot_is_gone(struct sim_world *world) {
     sim_named_check(world);
 }
 
+CC_YIELDS static void pin_is_left(struct sim_world *world) {
+    one_main_asleep(world);
+    char *manifest = story_tagged_manifest(world, vm_of(world, MAIN_VM)->name);
+
+    story_suspend(world, false);
+    story_settle(world);
+    cc_memory_registry_put_tag(world->store, vm_of(world, MAIN_VM)->name, "hibernate-0123456789abcdef", manifest);
+    free(manifest);
+    sim_await_rest(world, 0);
+}
+
+CC_YIELDS static void resumes_as_another_guest(struct sim_world *world) {
+    one_main_asleep(world);
+    fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name});
+    fake_host_set_vm_memory(world->hosts[0], vm_of(world, MAIN_VM)->name, sim_memory_after(world, 0));
+    sim_ledger_observe(world);
+}
+
+CC_YIELDS static void moved_without_its_last_work(struct sim_world *world) {
+    one_main_asleep(world);
+    json_t *options cc_cleanup(cc_json_decref_p) = json_pack("{s:i, s:O}", "gracePeriodSeconds", 0, "preconditions",
+                                                             cc_json_member(sim_pod(world, MAIN_VM), "metadata"));
+
+    vm_of(world, MAIN_VM)->value = sim_memory_after(world, vm_of(world, MAIN_VM)->value);
+    sim_named_check_pod_delete(&world->operators[0], MAIN_VM, options);
+}
+
 static void spec_is_written(struct sim_world *world) {
     json_t *patch cc_cleanup(cc_json_decref_p) = sim_json("{'spec':{'suspend':true}}");
 
@@ -174,8 +201,9 @@ CC_YIELDS static void removed_unsaved(struct sim_world *world) {
 
 CC_YIELDS static void guest_of_another_image(struct sim_world *world) {
     one_main_asleep(world);
-    fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){
-                                          .name = vm_of(world, MAIN_VM)->name, .memory = UINT32_MAX, .image = "r/y:2"});
+    fake_host_add_vm(world->hosts[0], &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name,
+                                                             .memory = story_memory(world, MAIN_VM),
+                                                             .image = "r/y:2"});
     sim_ledger_observe(world);
 }
 
@@ -199,15 +227,17 @@ CC_YIELDS static void guest_in_use_is_deleted(struct sim_world *world) {
 
 CC_YIELDS static void two_hosts_run_it(struct sim_world *world) {
     one_main(world);
-    fake_host_add_vm(world->hosts[1 - host_of(world, MAIN_VM)],
-                     &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name, .memory = UINT32_MAX});
+    fake_host_add_vm(
+        world->hosts[1 - host_of(world, MAIN_VM)],
+        &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name, .memory = story_memory(world, MAIN_VM)});
     sim_ledger_observe(world);
 }
 
 CC_YIELDS static void one_host_runs_it_twice(struct sim_world *world) {
     one_main(world);
-    fake_host_add_vm(world->hosts[host_of(world, MAIN_VM)],
-                     &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name, .memory = UINT32_MAX});
+    fake_host_add_vm(
+        world->hosts[host_of(world, MAIN_VM)],
+        &(struct fake_vm_spec){.name = vm_of(world, MAIN_VM)->name, .memory = story_memory(world, MAIN_VM)});
     sim_ledger_observe(world);
 }
 
@@ -432,6 +462,7 @@ static const struct {
     {"a", {"a guest comes up as that of another image", "as a guest of", 2, guest_of_another_image}},
     {"a", {"a fork starts at the baseline of a main before", "forks from memory", 2, fork_of_a_dead_main}},
     {"a", {"a pod whose guest is in use is deleted", "is in use", 2, guest_in_use_is_deleted}},
+    {"a", {"a guest resumes with the newer memory of another", "came up", 2, resumes_as_another_guest}},
     {"b", {"two hosts run a guest", "lives on 2 hosts", 2, two_hosts_run_it}},
     {"b", {"one host runs a guest twice", "live on node", 2, one_host_runs_it_twice}},
     {"b", {"the lease of a live guest is released", "releases the lease", 2, lease_of_a_live_guest}},
@@ -444,6 +475,7 @@ static const struct {
     {"d", {"a VM without an owner at rest", "without an owner", 2, vm_without_an_owner}},
     {"d", {"a tag without an owner at rest", "tag :hibernate", 2, tag_without_an_owner}},
     {"f", {"a base without an owner at rest", "a base of", 2, base_without_an_owner}},
+    {"f", {"a pin outlives the resume", "a pin of", 2, pin_is_left}},
     {"e", {"both daemons write one annotation", "annotation k", 2, both_write_one_key}},
     {"e", {"a pod is created with an annotation of the nodes", "both write", 2, operator_creates_with_a_key_of_nodes}},
     {"f", {"a set that does not reach what it asks for", "not at rest", 2, never_reached}},
@@ -470,6 +502,7 @@ static const struct {
     {"i", {":latest is written as v3", "older readers refuse", 2, latest_in_the_new_format}},
     {"i", {"a v3 guest may land on an older node", "lets any node", 2, guest_for_any_node}},
     {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
+    {"j", {"a guest is moved whose last work only its host has", "by force", 2, moved_without_its_last_work}},
     {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},
 };
 

@@ -276,9 +276,20 @@ bool sim_ledger_has_published_vm(const struct sim_world *world, const struct sim
 bool sim_ledger_has_vm_saved_at_shutdown(const struct sim_world *world, const struct sim_vm *vm, const json_t *pod);
 void sim_ledger_forget_tags(struct sim_world *world); /* blobs have changed under them */
 void sim_ledger_free(struct sim_world *world);
-/* losses.c. is_fresh: it booted, or was cloned from its image. */
+/* ancestry.c. A new state of a guest that had `parent`; 0 = of one that has booted. */
+uint64_t sim_memory_after(struct sim_world *world, uint64_t parent);
+/* It is `earlier`, or a guest has worked from there to it. Every memory includes 0. */
+bool sim_memory_includes(const struct sim_world *world, uint64_t memory, uint64_t earlier);
+/* pins.c */
+struct sim_pins {
+    size_t count;   /* without tombstones */
+    bool has_guest; /* one has its present memory */
+};
+bool sim_is_pin(const char *tag);
+struct sim_pins sim_pins_of(struct sim_world *world, const struct sim_vm *vm);
+/* losses.c. memory: 0 = it booted, or was cloned from its image. */
 void sim_losses_observe(struct sim_world *world);
-void sim_losses_note_birth(struct sim_vm *vm, uint64_t memory, bool is_fresh);
+void sim_losses_note_birth(const struct sim_world *world, struct sim_vm *vm, uint64_t memory);
 void sim_losses_check(struct sim_world *world); /* at rest */
 
 /* --- checkers ------------------------------------------------------------------------------------------------------
@@ -378,7 +389,8 @@ struct sim_world {
     bool is_over;   /* daemons end and do not start again */
     bool is_ended;  /* the helpers of the world end */
     bool is_failed;
-    uint64_t counter; /* memory values */
+    uint64_t counter;  /* memory values */
+    uint64_t *parents; /* of each, from 1 on */
     struct sim_vm *vms;
     int64_t losses_version; /* of the API server, when losses.c last read it */
     struct sim_writer *writers;

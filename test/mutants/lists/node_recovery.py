@@ -154,7 +154,7 @@ MUTANTS = [
     },
     {
         "name": "unverified-copy-used",
-        "scenario": "migrate",
+        "scenario": "copy-unverified",
         "why": "a registry that cannot be asked wakes what an earlier round left",
         "edits": [(VK + "host/wake_source.c",
                    "    vk_count1(provider->metrics.snapshot_verify, \"error\");\n"

@@ -74,7 +74,7 @@ MUTANTS = [
     {
         "name": "record-forgotten-on-a-failed-tag-delete",
         "why": "the tag stays, and nothing remembers that it is owed a reclaim",
-        "scenario": "sleep",
+        "scenario": "tag-delete-refused",
         "edits": [(OP + "unsuspend.c", "        if (rc == 0 && gone)\n", "        if (rc != 0 || gone)\n")],
     },
     {

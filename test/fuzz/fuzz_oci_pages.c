@@ -2,7 +2,7 @@
  * back a whole archive, and a push against it as a base must fail or give one.
  *
  * Input: edits of four bytes: the blob (0 map before compression, 1 index, 2 pack; 3 cuts the map), two of offset, the
- * new byte. */
+ * new byte. The push costs far more than a pull, so only an input without bytes after its last edit has one. */
 #include <string.h>
 #include <zstd.h>
 
@@ -14,15 +14,22 @@
 #include "support/paged_guest.h"
 
 #define BLOBS 3
-#define BLOB_BYTES_MAX ((size_t)1 << 18)
+#define BLOB_BYTES_MAX ((size_t)1 << 15)
+#define GUEST_PAGES 4
 
 struct trial {
     const uint8_t *edits;
     size_t count;
-    const char *spool;
+    char *spool;
+    struct cc_loop *loop;
+    struct cc_memory_registry *original; /* holds the snapshot before any edit */
+    struct cc_base_tag tag;
+    struct cc_descriptor original_layers[BLOBS];
     struct cc_memory_registry *store;
     struct cc_registry port;
     struct paged_guest guest;
+    ZSTD_CCtx *compressor;
+    ZSTD_DCtx *decompressor;
 };
 
 static int push(struct trial *trial, struct cc_page_table *take_base, struct cc_err *err) {
@@ -34,12 +41,11 @@ static int push(struct trial *trial, struct cc_page_table *take_base, struct cc_
 }
 
 static void edit_layer(struct trial *trial, struct cc_descriptor *layer, size_t blob) {
-    char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(BLOB_BYTES_MAX);
-    char *packed cc_cleanup(cc_free_p) = cc_xmalloc(BLOB_BYTES_MAX);
+    static char bytes[BLOB_BYTES_MAX], packed[BLOB_BYTES_MAX];
     size_t count = 0;
-    const char *stored = cc_memory_registry_blob(trial->store, "vm", layer->digest, &count);
+    const char *stored = cc_memory_registry_blob(trial->original, "vm", trial->original_layers[blob].digest, &count);
     if (blob == 0)
-        count = ZSTD_decompress(bytes, BLOB_BYTES_MAX, stored, count);
+        count = ZSTD_decompressDCtx(trial->decompressor, bytes, BLOB_BYTES_MAX, stored, count);
     else
         memcpy(bytes, stored, count);
     for (const uint8_t *edit = trial->edits; edit + 4 <= trial->edits + trial->count && count > 0; edit += 4) {
@@ -49,7 +55,7 @@ static void edit_layer(struct trial *trial, struct cc_descriptor *layer, size_t 
         else if (edit[0] % (BLOBS + 1) == BLOBS && blob == 0)
             count = offset;
     }
-    count = blob == 0 ? ZSTD_compress(packed, BLOB_BYTES_MAX, bytes, count, 1) : count;
+    count = blob == 0 ? ZSTD_compressCCtx(trial->compressor, packed, BLOB_BYTES_MAX, bytes, count, 1) : count;
     layer->digest = cc_memory_registry_put_blob(trial->store, "vm", blob == 0 ? packed : bytes, count);
     layer->size = (int64_t)count;
 }
@@ -65,37 +71,63 @@ static void pull(struct trial *trial) {
     fuzz_require(rc == 0 ? paged_guest_equals(&trial->guest, &archive) : strstr(err.msg, "blob sha256:") != NULL);
 }
 
-static void run(void *arg) {
-    struct trial *trial = arg;
-    const struct cc_base_options options = {.repository = "vm", .target = "vm", .spool_directory = trial->spool};
-    struct cc_base_tag tag cc_cleanup(cc_base_tag_done) = {0};
+/* Once for each process. The zero page gives the memory file two extents. */
+static void push_original(struct trial *trial) {
+    trial->spool = cc_xstrdup(fuzz_file("", 0));
+    *strrchr(trial->spool, '/') = '\0';
+    trial->compressor = ZSTD_createCCtx();
+    trial->decompressor = ZSTD_createDCtx();
+    trial->original = cc_memory_registry_new();
+    trial->port = cc_memory_registry_port(trial->original);
+    paged_guest_init(&trial->guest, 1, GUEST_PAGES);
+    memset(trial->guest.files[0].bytes + 2 * CC_PAGE_BYTES, 0, CC_PAGE_BYTES);
+    fuzz_require(push(trial, NULL, NULL) == 0 && cc_base_tag_read(&trial->port, "vm", "t", &trial->tag, NULL) == 0);
+    fuzz_require(trial->tag.manifest->layer_count == BLOBS);
+    memcpy(trial->original_layers, trial->tag.manifest->layers, sizeof trial->original_layers);
+}
+
+static void store_edited(struct trial *trial) {
     struct cc_buf text cc_cleanup(cc_buf_done);
+    size_t count = 0;
+    const char *config = cc_memory_registry_blob(trial->original, "vm", trial->tag.manifest->config.digest, &count);
+    cc_buf_init(&text, BLOB_BYTES_MAX);
+    cc_memory_registry_put_blob(trial->store, "vm", config, count);
+    for (size_t blob = 0; blob < BLOBS; blob++)
+        edit_layer(trial, &trial->tag.manifest->layers[blob], blob);
+    cc_snapshot_manifest_encode(trial->tag.manifest, &text);
+    cc_memory_registry_put_tag(trial->store, "vm", "t", text.data);
+}
+
+static void use_as_base(struct trial *trial) {
+    const struct cc_base_options options = {.repository = "vm", .target = "vm", .spool_directory = trial->spool};
     struct cc_page_table *base = NULL;
     uint32_t left_out = 0;
-    cc_buf_init(&text, BLOB_BYTES_MAX);
-    fuzz_require(push(trial, NULL, NULL) == 0 && cc_base_tag_read(&trial->port, "vm", "t", &tag, NULL) == 0);
-    fuzz_require(tag.manifest->layer_count == BLOBS);
-    for (size_t blob = 0; blob < BLOBS; blob++)
-        edit_layer(trial, &tag.manifest->layers[blob], blob);
-    cc_snapshot_manifest_encode(tag.manifest, &text);
-    cc_memory_registry_put_tag(trial->store, "vm", "t", text.data);
-    pull(trial);
-    if (cc_base_open(&trial->port, tag.manifest, &options, &base, &left_out, NULL) == 0 && push(trial, base, NULL) == 0)
+    if (cc_base_open(&trial->port, trial->tag.manifest, &options, &base, &left_out, NULL) == 0 &&
+        push(trial, base, NULL) == 0)
         pull(trial);
 }
 
+static void run(void *arg) {
+    struct trial *trial = arg;
+    if (!trial->original)
+        push_original(trial);
+    trial->store = cc_memory_registry_new();
+    trial->port = cc_memory_registry_port(trial->store);
+    store_edited(trial);
+    pull(trial);
+    if (trial->count % 4 == 0)
+        use_as_base(trial);
+    cc_memory_registry_free(trial->store);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
-    char *spool cc_cleanup(cc_free_p) = cc_xstrdup(fuzz_file("", 0));
-    struct trial trial = {.edits = data, .count = size, .spool = spool, .store = cc_memory_registry_new()};
-    struct cc_loop *loop = cc_test_loop_virtual();
-    *strrchr(spool, '/') = '\0';
-    trial.port = cc_memory_registry_port(trial.store);
-    paged_guest_init(&trial.guest, 1, 36);
-    fuzz_require(cc_fiber_spawn(loop, "pages", run, &trial));
-    cc_loop_run(loop);
-    fuzz_require(cc_loop_fiber_count(loop) == 0);
-    cc_loop_free(loop);
-    paged_guest_done(&trial.guest);
-    cc_memory_registry_free(trial.store);
+    static struct trial trial;
+    trial.edits = data;
+    trial.count = size;
+    if (!trial.loop)
+        trial.loop = cc_test_loop_virtual();
+    fuzz_require(cc_fiber_spawn(trial.loop, "pages", run, &trial));
+    cc_loop_run(trial.loop);
+    fuzz_require(cc_loop_fiber_count(trial.loop) == 0);
     return 0;
 }

@@ -8,6 +8,8 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 
+#define SHORT_TEXT_BYTES 256 /* such a text is formatted only once */
+
 /* What an unallocated buffer shows; never written. */
 static char empty_text[1];
 
@@ -73,19 +75,28 @@ int cc_buf_puts(struct cc_buf *buf, const char *text) {
 }
 
 int cc_buf_putc(struct cc_buf *buf, char byte) {
-    return cc_buf_append(buf, &byte, 1);
+    if (buf->len + 1 >= buf->capacity || buf->len >= buf->limit)
+        return cc_buf_append(buf, &byte, 1);
+    char *end = buf->data + buf->len++;
+    end[0] = byte;
+    end[1] = '\0';
+    return 0;
 }
 
 int cc_buf_printf(struct cc_buf *buf, const char *format, ...) {
+    char short_text[SHORT_TEXT_BYTES];
     va_list arguments, again;
     va_start(arguments, format);
     va_copy(again, arguments);
-    int length = vsnprintf(NULL, 0, format, arguments);
+    int length = vsnprintf(short_text, sizeof short_text, format, arguments);
     va_end(arguments);
     int rc = CC_LIMIT;
     char *room = length >= 0 ? cc_buf_reserve(buf, (size_t)length) : NULL;
     if (room && length > 0) {
-        vsnprintf(room, (size_t)length + 1, format, again);
+        if ((size_t)length < sizeof short_text)
+            memcpy(room, short_text, (size_t)length);
+        else
+            vsnprintf(room, (size_t)length + 1, format, again);
         cc_buf_commit(buf, (size_t)length);
     }
     if (room)

@@ -12,7 +12,8 @@ static void replace_invalid(char *text) {
     size_t length = strlen(text);
     for (size_t at = 0; at < length;) {
         size_t bytes = 1;
-        while (bytes <= 4 && at + bytes <= length && !cc_utf8_is_valid(text + at, bytes))
+        while ((unsigned char)text[at] >= 0x80 && bytes <= 4 && at + bytes <= length &&
+               !cc_utf8_is_valid(text + at, bytes))
             bytes++;
         if (bytes > 4 || at + bytes > length) {
             text[at] = '?';

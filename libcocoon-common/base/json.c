@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/buf.h"
+#include "base/json_compact.h"
 #include "base/text.h"
 
 /* jansson recurses once per level: measure the depth first. Also finds integers that jansson would refuse. */
@@ -75,13 +76,18 @@ static json_t *load_big_integers(const char *bytes, size_t count, size_t flags, 
 int cc_json_parse(const char *bytes, size_t count, size_t limit, json_t **ret, struct cc_err *err) {
     if (count > limit)
         return cc_err_set(err, CC_LIMIT, "JSON of %zu bytes, at most %zu are accepted", count, limit);
+    json_t *value = count > 0 ? cc_json_read_compact(bytes, count, NULL, NULL) : NULL;
+    if (value) {
+        *ret = value;
+        return 0;
+    }
     bool big_integer = false;
     int rc = scan(bytes, count, &big_integer, err);
     if (rc)
         return rc;
     size_t flags = JSON_DECODE_ANY | JSON_ALLOW_NUL;
     json_error_t why;
-    json_t *value = json_loadb(bytes, count, flags, &why);
+    value = json_loadb(bytes, count, flags, &why);
     if (!value && big_integer)
         value = load_big_integers(bytes, count, flags, &why);
     if (!value)
@@ -90,18 +96,17 @@ int cc_json_parse(const char *bytes, size_t count, size_t limit, json_t **ret, s
     return 0;
 }
 
-static char *dump(const json_t *value, size_t flags) {
-    char *text = json_dumps(value, flags | JSON_COMPACT | JSON_ENCODE_ANY);
-    cc_assert(text != NULL);
-    return text;
-}
-
 char *cc_json_dump(const json_t *value) {
-    return dump(value, 0);
+    struct cc_buf text;
+    cc_buf_init(&text, PTRDIFF_MAX);
+    cc_json_write_compact(&text, value);
+    return cc_buf_steal(&text);
 }
 
 char *cc_json_dump_sorted(const json_t *value) {
-    return dump(value, JSON_SORT_KEYS);
+    char *text = json_dumps(value, JSON_SORT_KEYS | JSON_COMPACT | JSON_ENCODE_ANY);
+    cc_assert(text != NULL);
+    return text;
 }
 
 json_t *cc_json_member(const json_t *object, const char *key) {

@@ -276,22 +276,33 @@ static int value_complete(struct cc_scan *scan, json_t **ret_item, struct cc_err
     return value_parse(scan, scan->unread, ret_item, err);
 }
 
+/* API servers end each frame with a newline, and most frames arrive whole. Such a frame is parsed where it is, without
+ * a scan and a copy. NULL: it is not one of those. */
+static json_t *take_whole_frame(struct cc_scan *scan) {
+    if (scan->state != STREAM_VALUE || scan->next == scan->end || *scan->next != '{')
+        return NULL;
+    const char *newline = memchr(scan->next, '\n', (size_t)(scan->end - scan->next));
+
+    if (!newline || (size_t)(newline - scan->next) > scan->value.limit)
+        return NULL;
+    json_t *frame = cc_kube_read(scan->next, (size_t)(newline - scan->next), scan->unread);
+    if (frame)
+        scan->next = newline + 1;
+    return frame;
+}
+
 int cc_scan_next(struct cc_scan *scan, enum cc_scan_event *ret, json_t **ret_item, struct cc_err *err) {
-    while (scan->next < scan->end) {
+    json_t *item = take_whole_frame(scan);
+
+    while (!item && scan->next < scan->end) {
         int rc = 0;
 
         if (is_inside(scan)) {
-            json_t *item = NULL;
             bool complete;
 
             rc = value_read(scan, &complete, err);
             if (rc == 0 && complete)
                 rc = value_complete(scan, &item, err);
-            if (item) {
-                *ret = CC_SCAN_ITEM;
-                *ret_item = item;
-                return 0;
-            }
         } else if (is_blank(*scan->next)) {
             scan->next++;
         } else {
@@ -300,7 +311,9 @@ int cc_scan_next(struct cc_scan *scan, enum cc_scan_event *ret, json_t **ret_ite
         if (rc)
             return rc;
     }
-    *ret = CC_SCAN_NEED;
+    if (item)
+        *ret_item = item;
+    *ret = item ? CC_SCAN_ITEM : CC_SCAN_NEED;
     return 0;
 }
 

@@ -36,6 +36,16 @@ static void check_dump(const json_t *value, char *(*dump)(const json_t *value)) 
     fuzz_require(strcmp(text, second) == 0);
 }
 
+/* Integers beyond 64 bits are all that we accept and jansson does not. */
+static void check_against_jansson(const char *bytes, size_t size, const json_t *value) {
+    json_error_t why;
+    json_t *expected cc_cleanup(cc_json_decref_p) = json_loadb(bytes, size, JSON_DECODE_ANY | JSON_ALLOW_NUL, &why);
+    fuzz_require(expected || json_error_code(&why) == json_error_numeric_overflow);
+    char *ours cc_cleanup(cc_free_p) = cc_json_dump(value);
+    char *theirs cc_cleanup(cc_free_p) = json_dumps(expected ? expected : value, JSON_COMPACT | JSON_ENCODE_ANY);
+    fuzz_require(strcmp(ours, theirs) == 0);
+}
+
 /* A repair leaves an acceptable document alone, and any beginning of one can be closed. */
 static void check_repair(const char *bytes, size_t size, bool is_accepted) {
     struct cc_buf whole cc_cleanup(cc_buf_done), prefix cc_cleanup(cc_buf_done);
@@ -65,6 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         return 0;
     }
     fuzz_require(depth_of(value) <= CC_JSON_DEPTH_MAX);
+    check_against_jansson((const char *)data, size, value);
     check_dump(value, cc_json_dump);
     check_dump(value, cc_json_dump_sorted);
 

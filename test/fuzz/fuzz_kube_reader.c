@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
 
     if (!whole || memmem(data, size, skipped, strlen(skipped)))
         return 0;
-    fuzz_require(cc_json_parse((const char *)data, size, size, &expected, NULL) == 0);
+    expected = json_loadb((const char *)data, size, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
     fuzz_require(json_equal(whole, expected) && part);
     if (json_is_object(expected)) {
         json_object_del(expected, "spec");

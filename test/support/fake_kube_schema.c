@@ -156,6 +156,13 @@ static const char *in_body(const char *field) {
     return cc_text_starts_with(field, "status.") ? field + strlen("status.") : field;
 }
 
+static char *path_of(const char *field, const char *key) {
+    char *path = cc_xmalloc(strlen(field) + strlen(key) + sizeof ".");
+
+    stpcpy(stpcpy(stpcpy(path, field), *field ? "." : ""), key);
+    return path;
+}
+
 static const char *type_of(const json_t *value) {
     switch (json_typeof(value)) {
     case JSON_OBJECT:
@@ -197,13 +204,14 @@ static void check_enum(struct check *check, const json_t *schema, const char *fi
     const json_t *allowed = cc_json_member(schema, "enum");
     json_t *item;
     size_t i;
-    char *list cc_cleanup(cc_free_p) = cc_xstrdup("");
 
     if (!allowed)
         return;
-    json_array_foreach (allowed, i, item) {
+    json_array_foreach (allowed, i, item)
         if (json_equal(item, (json_t *)value))
             return;
+    char *list cc_cleanup(cc_free_p) = cc_xstrdup("");
+    json_array_foreach (allowed, i, item) {
         char *longer = cc_xasprintf("%s%s\"%s\"", list, i ? ", " : "", json_string_value(item));
         free(list);
         list = longer;
@@ -269,7 +277,7 @@ static void check_object(struct check *check, const json_t *schema, const char *
     json_array_foreach (cc_json_member(schema, "required"), i, item) {
         if (json_object_get(object, json_string_value(item)))
             continue;
-        char *below cc_cleanup(cc_free_p) = cc_xasprintf("%s%s%s", field, *field ? "." : "", json_string_value(item));
+        char *below cc_cleanup(cc_free_p) = path_of(field, json_string_value(item));
         violate(check, below, "FieldValueRequired", cc_xstrdup("Required value"));
     }
     json_object_foreach ((json_t *)object, key, item) {
@@ -277,7 +285,7 @@ static void check_object(struct check *check, const json_t *schema, const char *
 
         if (*field == '\0' && check->old && json_object_get(check->old, key) == item)
             continue; /* shared, so not changed */
-        char *below cc_cleanup(cc_free_p) = cc_xasprintf("%s%s%s", field, *field ? "." : "", key);
+        char *below cc_cleanup(cc_free_p) = path_of(field, key);
 
         if (strcmp(below, "metadata") != 0 && (property || additional))
             check_value(check, property ? property : additional, below, item);
@@ -481,7 +489,7 @@ static void check_rules(struct check *check, const json_t *schema, const char *f
 
         if (!json_is_object(item))
             continue;
-        char *below cc_cleanup(cc_free_p) = cc_xasprintf("%s%s%s", field, *field ? "." : "", key);
+        char *below cc_cleanup(cc_free_p) = path_of(field, key);
         check_rules(check, property, below, cc_json_member(old, key), item);
     }
 }

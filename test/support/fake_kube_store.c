@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/json.h"
+#include "base/json_compact.h"
 #include "base/text.h"
 #include "support/fake_kube_internal.h"
 
@@ -31,7 +32,7 @@ const struct fake_resource *fake_resource_find(const struct fake_kube *kube, con
     for (size_t i = 0; i < kube->resource_count; i++) {
         const struct fake_resource *resource = kube->resources[i];
 
-        if (!resource->removed && strcmp(resource->plural, plural) == 0 &&
+        if (!resource->removed && *resource->plural == *plural && strcmp(resource->plural, plural) == 0 &&
             (!api_version || strcmp(resource->api_version, api_version) == 0))
             return resource;
     }
@@ -53,7 +54,7 @@ const struct fake_resource *fake_resource_of_kind(const struct fake_kube *kube, 
 
 static int compare(const struct fake_object *object, const struct fake_resource *resource, const char *namespace,
                    const char *name) {
-    int order = strcmp(object->resource->plural, resource->plural);
+    int order = object->resource == resource ? 0 : strcmp(object->resource->plural, resource->plural);
 
     if (order == 0)
         order = strcmp(object->namespace, namespace);
@@ -105,8 +106,7 @@ static void put_value(struct fake_text *text, struct cc_buf *into, const char *k
         /* A write changes few of their members. */
         put_members(text, into, member, earlier);
     } else {
-        char *made cc_cleanup(cc_free_p) = cc_json_dump(member);
-        cc_buf_puts(into, made);
+        cc_json_write_compact(into, member);
     }
 }
 
@@ -139,6 +139,7 @@ static struct fake_text *text_of(const json_t *json, const struct fake_text *ear
 
     text->references = 1;
     cc_buf_init(&bytes, TEXT_BYTES_MAX);
+    cc_buf_reserve(&bytes, earlier ? earlier->count : 0);
     put_members(text, &bytes, json, earlier);
     cc_assert(!bytes.overflown);
     text->count = bytes.len;

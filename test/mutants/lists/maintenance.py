@@ -18,7 +18,7 @@ MUTANTS = [
         "name": "boot-not-deferred",
         "scenario": "boot-deferred",
         "why": "a guest boots while its set is Suspended",
-        "edits": [(VK + "ops/create.c", "if (!op->entry->published.defers_boot)", "if (op)")],
+        "edits": [(VK + "ops/create.c", "if (op->entry->published.result != VK_WRITE_POD_DEFERS_BOOT)", "if (op)")],
     },
     {
         "name": "eviction-is-a-delete",

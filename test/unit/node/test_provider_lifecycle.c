@@ -682,7 +682,7 @@ static void probe_schedule(struct provider_bench *bench) {
     fake_host_set_latency(bench->host, "ping", 1);
     make(bench, RUN_POD);
     struct vk_entry *entry = entry_of(bench);
-    ck_assert(entry->probe.ready);
+    ck_assert(entry->probe.result == VK_PROBE_READY);
     ck_assert_str_eq(entry->probe.message, "ping ok");
     size_t before = fake_host_calls(bench->host, "ping");
     provider_bench_sleep(10000);
@@ -695,13 +695,13 @@ static void probe_schedule(struct provider_bench *bench) {
     fake_host_fail_nth(bench->host, "ping", 1, lost);
     fake_host_fail_nth(bench->host, "ping", 2, lost);
     provider_bench_sleep(16000);
-    ck_assert(entry->probe.ready);
+    ck_assert(entry->probe.result == VK_PROBE_READY);
     ck_assert_uint_eq(patches(bench), 0);
     CC_VECTOR("08-10.65");
 
     for (unsigned i = 1; i <= 4; i++)
         fake_host_fail_nth(bench->host, "ping", i, lost);
-    while (entry->probe.ready)
+    while (entry->probe.result == VK_PROBE_READY)
         provider_bench_sleep(1);
     before = fake_host_calls(bench->host, "ping");
     provider_bench_sleep(90);
@@ -720,7 +720,7 @@ BENCH_TEST(probe__debounces, probe_schedule)
 static void first_probe_fails(struct provider_bench *bench) {
     fake_host_fail_nth(bench->host, "ping", 1, (struct fake_fault){.kind = FAKE_FAIL});
     provider_bench_make(bench, "demo-0", RUN_POD);
-    ck_assert(!entry_of(bench)->probe.ready);
+    ck_assert(entry_of(bench)->probe.result != VK_PROBE_READY);
     provider_bench_sleep(50);
     fake_kube_forget_requests(bench->server);
     provider_bench_sleep(5000);

@@ -467,7 +467,7 @@ static void deletes(struct provider_bench *bench) {
     ck_assert_int_ne(provider_bench_delete(bench, "demo-0", &err), 0);
     ck_assert_ptr_nonnull(strstr(err.msg, "remove vm qemu-" N));
     ck_assert_ptr_nonnull(entry_of(bench)->vm);
-    ck_assert(!entry_of(bench)->probe.ready);
+    ck_assert(entry_of(bench)->probe.result != VK_PROBE_READY);
     ck_assert_str_eq(fake_host_log(bench->host), ""); /* no lease released */
     fake_macos_kill_guest(bench->macos, N);
     provider_bench_sleep(30000);

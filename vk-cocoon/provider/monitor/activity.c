@@ -79,7 +79,7 @@ static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
     activity->usage = usage;
     activity->sampled = cc_now_mono();
     activity->probe_bytes = 0;
-    activity->skips_cpu = entry->capture.is_saving;
+    activity->skips_cpu = entry->capture.pause == VK_PAUSE_SAVING;
 }
 
 /* --- the annotation ----------------------------------------------------------------------------------------------- */

@@ -12,11 +12,11 @@ static void hasten_waiting(struct vk_provider *provider) {
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
         bool awaits_lease = entry->state.step == VK_STEP_LEASE;
 
-        if ((!awaits_lease && !entry->probe.lacks_address) || cc_text_is_empty(vk_address_of(entry)))
+        if ((!awaits_lease && entry->probe.result != VK_PROBE_NO_ADDRESS) || cc_text_is_empty(vk_address_of(entry)))
             continue;
         if (awaits_lease)
             vk_inbox_post(entry, VK_ON_STEP);
-        if (entry->probe.lacks_address)
+        if (entry->probe.result == VK_PROBE_NO_ADDRESS)
             vk_probe_now(entry);
     }
 }

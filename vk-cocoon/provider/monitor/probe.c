@@ -104,24 +104,23 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
 
 /* Takes the result in; true when the debounced readiness flipped. */
 static bool judge(struct vk_probe *probe, const struct outcome *outcome) {
-    bool was_ready = probe->ready;
+    bool was_ready = probe->result == VK_PROBE_READY;
 
-    probe->lacks_address = outcome->has_no_address;
     if (outcome->ready) {
         probe->failures = 0;
-        probe->ready = true;
+        probe->result = VK_PROBE_READY;
         probe->interval_ns = READY_INTERVAL_NS;
     } else {
         probe->failures++;
         if (was_ready && !outcome->gone && !outcome->has_no_address && probe->failures < FAILURES_TO_FLIP)
             return false; /* nobody sees a result that is not confirmed (08 6) */
-        probe->ready = false;
+        probe->result = outcome->has_no_address ? VK_PROBE_NO_ADDRESS : VK_PROBE_SILENT;
         probe->interval_ns = was_ready || probe->interval_ns == 0 ? FIRST_INTERVAL_NS : probe->interval_ns * 3 / 2;
         if (probe->interval_ns > LONGEST_INTERVAL_NS)
             probe->interval_ns = LONGEST_INTERVAL_NS;
     }
     snprintf(probe->message, sizeof probe->message, "%s", outcome->message);
-    return was_ready != probe->ready;
+    return was_ready != outcome->ready;
 }
 
 struct prober {
@@ -142,11 +141,12 @@ static void prober_free(void *argument) {
 /* A guest that falls silent may be one whose VM stopped while the stream of events hangs or lags. */
 static void report_silence(struct prober *prober, bool is_urgent) {
     struct cc_mono now = cc_now_mono();
-    bool is_due = is_urgent || (!prober->entry->probe.ready && !cc_mono_is_before(now, prober->check_due));
+    bool is_due =
+        is_urgent || (prober->entry->probe.result != VK_PROBE_READY && !cc_mono_is_before(now, prober->check_due));
 
     if (is_due && !vk_inbox_expects(prober->entry, VK_ON_RECHECK))
         vk_inbox_post(prober->entry, VK_ON_VM_SILENT);
-    if (is_due || prober->entry->probe.ready)
+    if (is_due || prober->entry->probe.result == VK_PROBE_READY)
         prober->check_due = cc_mono_add_ms(now, SILENT_CHECK_MS);
 }
 
@@ -178,7 +178,7 @@ static void run(void *argument) {
             return;
         if (is_flip && entry->state.step == VK_STEP_PROBE)
             vk_inbox_post(entry, VK_ON_STEP);
-        report_silence(prober, outcome.is_unmet || (is_flip && !probe->ready));
+        report_silence(prober, outcome.is_unmet || (is_flip && probe->result != VK_PROBE_READY));
     }
 }
 

@@ -62,7 +62,8 @@ static bool is_requested(const struct vk_entry *entry, const struct cc_pod *pod,
 void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
     bool has_request = entry->pod && vk_registry(entry->provider) && is_requested(entry, entry->pod, NULL);
 
-    entry->capture.may_be_paused |= entry->vm && event == VK_ON_ADOPT;
+    if (entry->vm && event == VK_ON_ADOPT)
+        entry->capture.pause = VK_PAUSE_UNKNOWN;
     if (has_request)
         vk_inbox_post(entry, VK_ON_CAPTURE);
     else
@@ -261,7 +262,7 @@ static int end_pause(struct vk_op *op, struct cc_err *err) {
 
     if (rc == 0 && guest.is_running)
         rc = runtime->ops->start(runtime->ctx, op->vm_id, err);
-    op->entry->capture.may_be_paused = rc != 0;
+    op->entry->capture.pause = rc == 0 ? VK_PAUSE_NONE : VK_PAUSE_UNKNOWN;
     return rc;
 }
 
@@ -278,9 +279,12 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     rc = prepare(op, err);
     if (rc != 0)
         return rc;
-    op->entry->capture.is_saving = op->entry->activity.skips_cpu = true;
+    enum vk_pause before = op->entry->capture.pause;
+
+    op->entry->capture.pause = VK_PAUSE_SAVING;
+    op->entry->activity.skips_cpu = true;
     rc = save(op, name, err);
-    op->entry->capture.is_saving = false;
+    op->entry->capture.pause = before;
     if (rc == 0)
         rc = allow_interrupts(op, err);
     if (rc == 0)
@@ -355,7 +359,7 @@ int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
         state->waiting_since = (struct cc_mono){0};
         return 0;
     }
-    if (state->may_be_paused)
+    if (state->pause == VK_PAUSE_UNKNOWN)
         cc_ignore(end_pause(op, &(struct cc_err){0}), "the next capture tries again");
     state->is_checkpoint = is_checkpoint(tag);
     if (state->waiting_since.ns == 0)

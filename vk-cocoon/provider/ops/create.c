@@ -207,7 +207,7 @@ static int check_boot_is_wanted(struct vk_op *op, struct cc_err *err) {
     if (vk_lifecycle_is_pending(op->entry))
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not booted before its pod's lifecycle state is written",
                           op->spec.vm_name);
-    if (!op->entry->published.defers_boot)
+    if (op->entry->published.result != VK_WRITE_POD_DEFERS_BOOT)
         return 0;
     vk_phase_publish_for(op->entry, VK_PHASE_FAILED_OPERATION, CC_POD_REASON_BOOT_DEFERRED, CC_MESSAGE_BOOT_DEFERRED);
     return defer_boot(err);

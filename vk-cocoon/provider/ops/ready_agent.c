@@ -214,7 +214,7 @@ int vk_agent_await(struct vk_op *op, int64_t *ret_pause_ms, struct cc_err *err) 
     vk_interrupts_end(entry);
     if (readiness->agent.is_done) {
         /* The probe has backed off while the guest booted. */
-        if (readiness->delay_ms > 0 && !entry->probe.ready)
+        if (readiness->delay_ms > 0 && entry->probe.result != VK_PROBE_READY)
             vk_probe_now(entry);
         return 0;
     }

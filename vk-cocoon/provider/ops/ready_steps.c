@@ -66,7 +66,7 @@ bool vk_guest_answers(const struct vk_entry *entry) {
     if (entry->provider->options.network.skips_ping && is_static &&
         cc_text_is_empty(vk_entry_annotation(entry, CC_KEY_PROBE_PORT)))
         return false;
-    return entry->probe.ready;
+    return entry->probe.result == VK_PROBE_READY;
 }
 
 static int64_t ensure_nic(struct vk_op *op) {
@@ -265,9 +265,9 @@ static int64_t await_lease(struct vk_op *op) {
 static int64_t await_probe(struct vk_op *op) {
     if (op->type->control != VK_CONTROL_RUN_ONLY)
         return VK_STEP_DONE;
-    if (op->entry->probe.ready)
+    if (op->entry->probe.result == VK_PROBE_READY)
         vk_endpoint_sync(op->entry);
-    return op->entry->probe.ready ? VK_STEP_DONE : VK_STEP_BLOCKED;
+    return op->entry->probe.result == VK_PROBE_READY ? VK_STEP_DONE : VK_STEP_BLOCKED;
 }
 
 int64_t vk_step_try(struct vk_op *op) {

@@ -13,27 +13,27 @@ bool vk_env_annotation_set(struct vk_entry *entry, const struct cc_env_report *r
     if (cc_text_equal(vk_entry_annotation(entry, CC_KEY_ENVIRONMENT), cc_text_or(text, "")))
         return false;
     vk_entry_annotate(entry, CC_KEY_ENVIRONMENT, text);
-    entry->published.is_environment_pending = true;
+    entry->published.pending_reports |= VK_REPORT_ENVIRONMENT;
     return true;
 }
 
 static int write_report(struct vk_entry *entry, const void *unused, struct cc_err *err) {
     (void)unused;
-    if (!entry->published.is_environment_pending)
+    if (!(entry->published.pending_reports & VK_REPORT_ENVIRONMENT))
         return 0;
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->pod->base.meta.uid);
 
     cc_patch_annotation(patch, CC_KEY_ENVIRONMENT,
                         cc_strmap_get(&entry->pod->base.meta.annotations, CC_KEY_ENVIRONMENT));
-    entry->published.is_environment_pending = false;
+    entry->published.pending_reports &= ~(unsigned)VK_REPORT_ENVIRONMENT;
     int rc = vk_patch_pod(entry, NULL, patch, NULL, err);
 
     if (rc != 0 && !vk_is_pod_gone(err) && entry->pod)
-        entry->published.is_environment_pending = true;
+        entry->published.pending_reports |= VK_REPORT_ENVIRONMENT;
     return rc;
 }
 
 void vk_env_annotation_flush(struct vk_entry *entry) {
-    if (entry->published.is_environment_pending)
+    if (entry->published.pending_reports & VK_REPORT_ENVIRONMENT)
         cc_ignore(vk_publish(entry, "delivery of the environment", 1, write_report, NULL), "it stays pending");
 }

@@ -35,6 +35,17 @@ static int write_ready_status(struct vk_entry *entry, const void *unused, struct
     return rc;
 }
 
+/* pod: the response to a write; NULL = it was not read. */
+static enum vk_write result_of(const json_t *pod) {
+    const json_t *annotations = cc_json_path(pod, "metadata", "annotations", NULL);
+
+    if (cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
+        return VK_WRITE_POD_TERMINATING;
+    return cc_json_member(annotations, CC_KEY_DEFER_BOOT) && cc_json_member(annotations, CC_KEY_HIBERNATE)
+               ? VK_WRITE_POD_DEFERS_BOOT
+               : VK_WRITE_DONE;
+}
+
 static int patch_intent(struct vk_entry *entry, const char *message, struct cc_err *err) {
     struct cc_lifecycle lifecycle = {vk_phase_name(entry->state.phase), entry->intent.generation, message};
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->intent.uid);
@@ -53,12 +64,7 @@ static int patch_intent(struct vk_entry *entry, const char *message, struct cc_e
     if (rc != 0 && !vk_is_pod_gone(err))
         return rc;
     entry->published.serial = serial;
-    if (pod)
-        entry->published.defers_boot = cc_json_path(pod, "metadata", "annotations", CC_KEY_DEFER_BOOT, NULL) &&
-                                       cc_json_path(pod, "metadata", "annotations", CC_KEY_HIBERNATE, NULL);
-    entry->published.result = rc != 0                                                    ? VK_WRITE_POD_GONE
-                              : cc_json_path(pod, "metadata", "deletionTimestamp", NULL) ? VK_WRITE_POD_TERMINATING
-                                                                                         : VK_WRITE_DONE;
+    entry->published.result = rc != 0 ? VK_WRITE_POD_GONE : result_of(pod);
     return rc;
 }
 

@@ -14,16 +14,16 @@
 
 static int write_loss(struct vk_entry *entry, const void *unused, struct cc_err *err) {
     (void)unused;
-    if (!entry->published.is_loss_pending)
+    if (!(entry->published.pending_reports & VK_REPORT_LOSS))
         return 0;
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->pod->base.meta.uid);
 
     cc_patch_annotation(patch, CC_KEY_STATE_LOSS, vk_entry_annotation(entry, CC_KEY_STATE_LOSS));
-    entry->published.is_loss_pending = false;
+    entry->published.pending_reports &= ~(unsigned)VK_REPORT_LOSS;
     int rc = vk_patch_pod(entry, NULL, patch, NULL, err);
 
     if (rc != 0 && !vk_is_pod_gone(err) && *vk_entry_annotation(entry, CC_KEY_STATE_LOSS))
-        entry->published.is_loss_pending = true;
+        entry->published.pending_reports |= VK_REPORT_LOSS;
     return rc;
 }
 
@@ -47,7 +47,7 @@ void vk_loss_report(struct vk_entry *entry, const char *cause, const char *vm_id
     vk_event_warn(entry->provider, entry->pod, "GuestMemoryLost", "%s", message);
     vk_entry_annotate(entry, CC_KEY_STATE_LOSS,
                       cc_state_loss_encode(&(struct cc_state_loss){cc_now_wall(), cause, message, vm_id}, &arena));
-    entry->published.is_loss_pending = true;
+    entry->published.pending_reports |= VK_REPORT_LOSS;
     vk_loss_flush(entry);
 }
 

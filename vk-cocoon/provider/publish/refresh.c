@@ -89,8 +89,7 @@ void vk_flush_loop(void *argument) {
 
     while (cc_sleep_ms(VK_FLUSH_PASS_MS, NULL) == 0) {
         for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-            if (vk_lifecycle_is_pending(entry) || entry->published.is_loss_pending ||
-                entry->published.is_environment_pending)
+            if (vk_lifecycle_is_pending(entry) || entry->published.pending_reports != 0)
                 request(entry, PENDING_ANNOTATIONS);
         }
     }

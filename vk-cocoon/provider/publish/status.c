@@ -19,10 +19,9 @@ static void settle_times(const struct vk_status_input *input, struct vk_status *
     const struct vk_status_memory *before = input->before;
 
     ret->times = *before;
-    if (!before->has_ready || before->ready != ret->ready)
+    ret->times.ready = ret->ready ? VK_READY_TRUE : VK_READY_FALSE;
+    if (before->ready != ret->times.ready)
         ret->times.ready_since = input->now;
-    ret->times.has_ready = true;
-    ret->times.ready = ret->ready;
     if (ret->initialized && !cc_wall_is_set(before->initialized_since))
         ret->times.initialized_since = input->now;
     if (ret->state != CC_STATE_RUNNING)
@@ -276,8 +275,7 @@ void vk_status_remember(struct vk_status_memory *memory, const struct cc_pod *se
 
     memory->start_time = server->start_time;
     if (ready) {
-        memory->has_ready = true;
-        memory->ready = cc_text_equal(ready->status, "True");
+        memory->ready = cc_text_equal(ready->status, "True") ? VK_READY_TRUE : VK_READY_FALSE;
         memory->ready_since = ready->last_transition;
     }
     if (initialized && cc_text_equal(initialized->status, "True"))

@@ -13,7 +13,7 @@ static void build(struct vk_entry *entry, struct vk_status *ret) {
                                               .wants_sleep = vk_entry_wants_hibernate(entry),
                                               .ip = vk_address_of(entry),
                                               .lifecycle = vk_phase_name(entry->state.phase),
-                                              .probe_ready = entry->probe.ready,
+                                              .probe_ready = entry->probe.result == VK_PROBE_READY,
                                               .probe_message = entry->probe.message,
                                               .before = &entry->published.times,
                                               .now = cc_now_wall()},

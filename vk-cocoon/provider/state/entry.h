@@ -45,43 +45,54 @@ struct vk_inbox {
     enum vk_interrupt interrupt;
 };
 
+enum vk_probe_result { VK_PROBE_SILENT, VK_PROBE_NO_ADDRESS, VK_PROBE_READY };
 struct vk_probe {
     bool active;
-    unsigned serial;    /* a later probe has another one */
-    bool ready;         /* debounced */
-    bool lacks_address; /* at the latest probe */
+    unsigned serial;             /* a later probe has another one */
+    enum vk_probe_result result; /* debounced */
     unsigned failures;
     int64_t interval_ns;
     char message[200];
 };
 
+enum vk_ready_condition { VK_READY_ABSENT, VK_READY_FALSE, VK_READY_TRUE };
 /* Times in the status that must not move while nothing changes (contract/08 3.6 C7). */
 struct vk_status_memory {
     struct cc_wall start_time, container_started, ready_since, initialized_since;
-    bool has_ready, ready; /* the value that ready_since belongs to */
+    enum vk_ready_condition ready; /* the value that ready_since belongs to */
     int32_t restart_count;
     struct cc_wall last_started, last_finished; /* of the run before the last restart */
 };
 
-enum vk_write { VK_WRITE_FAILED, VK_WRITE_DONE, VK_WRITE_POD_TERMINATING, VK_WRITE_POD_GONE };
+enum vk_write {
+    VK_WRITE_FAILED,
+    VK_WRITE_DONE,
+    VK_WRITE_POD_DEFERS_BOOT, /* these two: done, and the response to `creating` shows that */
+    VK_WRITE_POD_TERMINATING,
+    VK_WRITE_POD_GONE,
+};
+enum vk_report { VK_REPORT_LOSS = 1, VK_REPORT_ENVIRONMENT = 2 };
 /* What the API server has, as far as its responses tell. */
 struct vk_published {
     struct cc_mutex lock;  /* held for each write, so that the last to arrive is the last that was true */
     uint64_t serial;       /* of the intent that needs no further write */
     enum vk_write result;  /* of that one */
-    bool defers_boot;      /* by the response to the last `creating` */
     uint64_t ready_serial; /* of the `ready` whose status is written */
     char *progress;        /* replaces the message of intent progress_serial */
     uint64_t progress_serial;
-    char *endpoint; /* id, address, mark and VNC port in one string; NULL = none, "" = unknown */
-    bool is_loss_pending;
-    bool is_environment_pending;
+    char *endpoint;           /* id, address, mark and VNC port in one string; NULL = none, "" = unknown */
+    unsigned pending_reports; /* enum vk_report */
     struct vk_status_memory times;
     unsigned refresh; /* publish/refresh.c */
     bool status_failed;
     struct cc_mono last_recheck;
 };
 
+enum vk_pause {
+    VK_PAUSE_NONE,
+    VK_PAUSE_SAVING,
+    VK_PAUSE_UNKNOWN, /* a save that was killed with the last process leaves the guest paused */
+};
 /* Snapshots of the running guest (ops/capture.h). */
 struct vk_capture {
     json_t *next_tries;           /* by tag, monotonic nanoseconds; NULL = none has been tried */
@@ -89,8 +100,7 @@ struct vk_capture {
     const char *tag;              /* that is being captured; borrowed from the operation; NULL = none */
     bool is_checkpoint;           /* that one, or the one that waits */
     struct cc_mono waiting_since; /* for its turn; 0 = it does not */
-    bool is_saving;
-    bool may_be_paused; /* by a save that was killed with the last process */
+    enum vk_pause pause;
 };
 
 /* Whether the guest is in use (monitor/activity.h). */

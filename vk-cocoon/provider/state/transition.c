@@ -115,8 +115,7 @@ void vk_entry_untrack(struct vk_entry *entry) {
     entry->activity.is_idle = entry->activity.is_wanted = false;
     entry->probe = (struct vk_probe){.serial = entry->probe.serial + 1};
     vk_text_replace(&entry->published.endpoint, NULL);
-    entry->published.is_loss_pending = false;
-    entry->published.is_environment_pending = false;
+    entry->published.pending_reports = 0;
     entry->environment_delay_ms = 0;
     entry->published.times = (struct vk_status_memory){0};
 }

@@ -39,7 +39,7 @@ MUTANTS = [
         "name": "base-not-written",
         "scenario": "v3-delta",
         "why": "every hibernate uploads the whole guest",
-        "edits": [(VK + "ops/push_base.c", "is_own(op, &own) ? &own : NULL", "NULL")],
+        "edits": [(VK + "ops/push_base.c", "writes_base ? &own : NULL", "NULL")],
     },
     {
         "name": "fork-baseline-not-shared",

@@ -68,6 +68,42 @@ static const char *tagged(struct provider_bench *bench, const char *tag) {
     return cc_memory_registry_tag(bench->store, N, tag);
 }
 
+static struct provider_bench *hooked;
+
+/* What the base belongs to is deleted while its manifest is on its way. */
+static int put_base_late(void *ctx CC_UNUSED, const char *repository, const char *reference,
+                         const char *media_type CC_UNUSED, const void *bytes, size_t count,
+                         struct cc_err *err CC_UNUSED) {
+    char *manifest cc_cleanup(cc_free_p) = cc_xstrndup(bytes, count);
+
+    if (cc_text_equal(reference, "base-of-1"))
+        cc_memory_registry_drop_tag(hooked->store, repository, "1");
+    if (cc_text_equal(reference, "base")) {
+        const struct cc_pod *pod = provider_bench_pod(hooked, "demo-0");
+
+        fake_kube_drop(hooked->server, "pods", "ns", "demo-0");
+        fake_kube_drop(hooked->server, "cocoonsets", "ns", "demo");
+        vk_provider_observe_gone(hooked->provider, pod);
+        cc_pod_unref(pod);
+    }
+    cc_memory_registry_put_tag(hooked->store, repository, reference, manifest);
+    return 0;
+}
+
+static void late_bases_are_deleted(struct provider_bench *bench) {
+    provider_bench_publish(bench, "r/y", "1", 9, NULL, NULL, false);
+    make_from(bench, CLONE_POD CLUSTER);
+    hooked = bench;
+    bench->registry_ops.put_manifest = put_base_late;
+    request(bench, TAG);
+    provider_bench_sleep(5000);
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, "r/y", "1"));
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, "r/y", "base-of-1"));
+    ck_assert_ptr_null(provider_bench_pod(bench, "demo-0"));
+    ck_assert_ptr_null(tagged(bench, "base"));
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, TAG), 77);
+}
+
 static const char *result(struct provider_bench *bench) {
     return provider_bench_annotation(bench, "demo-0", CC_KEY_CAPTURE_RESULT);
 }
@@ -431,6 +467,7 @@ static const struct {
     {.body = capture_under_way_is_not_collected},
     {.body = another_namespace_cannot_clone_a_capture},
     {request_without_a_registry_is_ignored, {.no_registry = true}},
+    {late_bases_are_deleted, {.writes_v3 = true}},
     {guest_keeps_running, {.writes_v3 = true}},
     {hibernate_tag_and_local_copy_are_untouched, {.writes_v3 = true}},
     {withdrawal_that_the_watch_missed_writes_no_manifest, {.writes_v3 = true}},

@@ -15,6 +15,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/recovery/startup.h"
+#include "provider/state/busy.h"
 #include "provider/state/inbox.h"
 #include "provider/state/names.h"
 #include "provider/state/pods.h"
@@ -128,9 +129,9 @@ static bool is_resuming(const struct vk_entry *entry) {
 /* The pod controller knows these messages, and tries again without showing a failure (contract/07 12.2, 14.3). */
 static int check_free(const struct vk_entry *entry, struct cc_err *err) {
     if (entry && vk_inbox_has_delete(entry))
-        return cc_err_set(err, CC_UNAVAILABLE, "delete operation still in flight for pod %s", entry->key);
+        return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE, "delete operation still in flight for pod %s", entry->key));
     if (entry && is_resuming(entry))
-        return cc_err_set(err, CC_UNAVAILABLE, "resumed operation still in flight for %s", entry->key);
+        return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE, "resumed operation still in flight for %s", entry->key));
     return 0;
 }
 
@@ -207,9 +208,11 @@ static int delete_pod(struct vk_provider *provider, const struct cc_pod *pod, st
         return 0; /* a later pod has the name, and nothing of it is touched */
     /* A hibernate that was requested before the delete comes first, as it would if it had not had to wait. */
     if (entry && vk_push_slot_is_awaited(entry) && cc_pod_is_hibernating(pod))
-        return cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key);
+        return vk_busy(err,
+                       cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key));
     if (entry && is_eviction_under_way(entry, pod))
-        return cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key);
+        return vk_busy(err,
+                       cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s", entry->key));
     return call(provider, VK_ON_DELETE, pod, err);
 }
 

@@ -8,6 +8,7 @@
 #include "aio/loop.h"
 #include "api/pod.h"
 #include "kube/watch_cache.h"
+#include "provider/state/busy.h"
 #include "provider/state/options.h"
 
 struct vk_provider;

@@ -255,6 +255,7 @@ static void other_incarnations(struct provider_bench *bench) {
     provider_bench_sleep(1000);
     ck_assert_int_ne(vk_provider_delete(bench->provider, now, &err), 0);
     ck_assert_str_eq(err.msg, "delete operation still in flight for pod ns/demo-0");
+    ck_assert_str_eq(err.reason, "Busy");
     ck_assert_int_eq(vk_provider_delete(bench->provider, predecessor, NULL), 0); /* touches nothing even now */
     ck_assert_int_ne(provider_bench_update(bench, "demo-0", NULL), 0);
     ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);

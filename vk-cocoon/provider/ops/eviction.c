@@ -13,6 +13,7 @@
 #include "provider/publish/events.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/loss.h"
+#include "provider/state/busy.h"
 #include "provider/state/transition.h"
 
 #define WARNING_PAUSE_MS 600000 /* events expire after an hour */
@@ -20,7 +21,8 @@
 
 static int hold(struct vk_op *op, const char *why, struct cc_err *err) {
     op->is_held = true;
-    return cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s: %s", op->entry->key, why);
+    return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE, "hibernate operation still in flight for pod %s: %s",
+                                   op->entry->key, why));
 }
 
 static void use_pod(struct vk_op *op, const struct cc_pod *take_pod) {

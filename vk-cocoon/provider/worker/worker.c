@@ -21,6 +21,7 @@
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/backoff.h"
+#include "provider/state/busy.h"
 #include "provider/state/inbox.h"
 #include "provider/state/transition.h"
 
@@ -139,7 +140,8 @@ static int handle(struct vk_entry *entry, enum vk_pod_event event, struct cc_err
     bool is_counted = action != VK_ACTION_RESUME_HIBERNATE;
 
     if (action == VK_ACTION_NONE && entry->provider->is_shutting_down)
-        return cc_err_set(err, CC_UNAVAILABLE, "shutdown operation still in flight for pod %s", entry->key);
+        return vk_busy(err,
+                       cc_err_set(err, CC_UNAVAILABLE, "shutdown operation still in flight for pod %s", entry->key));
     if (action == VK_ACTION_ECHO && event == VK_ON_RETRY)
         clear_retry(entry);
     if (!actions[action].is_update)

@@ -5,6 +5,7 @@ BENCH_COST_PARTS=operator,node,scale selects; BENCH_COST_SIZES=20,200,2000 are t
 the last two; BENCH_COST_ROUNDS=3 of each build give a median; BENCH_PROFILE=folder records this build with perf."""
 import concurrent.futures
 import contextlib
+import hashlib
 import os
 import pathlib
 import signal
@@ -125,6 +126,13 @@ class Operators:
         return figures
 
 
+def with_hashed_name(pod):
+    """The VM name that the operator would give it. For one without a hash the node looks for other namespaces' claims."""
+    metadata = pod["metadata"]
+    metadata["annotations"]["vm.cocoonstack.io/name"] += "-" + hashlib.sha256(f"default/{metadata['name']}".encode()).hexdigest()[:6]
+    return pod
+
+
 class Nodes:
     """Creates pods that are bound to a node and belong to no set, on one new host after the other."""
 
@@ -132,7 +140,7 @@ class Nodes:
         self.cluster, self.api, self.ready = cluster, Api(cluster.dir / "kube"), set()
         follow(self.api, PODS, lambda kind, pod: self.ready.add(pod["metadata"]["name"]) if is_ready(pod) else None)
 
-    def measure(self, folder):
+    def measure(self, folder, is_hashed):
         node = Node(self.cluster, len(self.cluster.nodes) + 1)
         node.vk.argv[0] = str(folder / "vk-cocoon")
         self.cluster.nodes.append(node.start())
@@ -140,9 +148,10 @@ class Nodes:
         wait(f"node {node.name} Ready", 30, lambda: self.cluster.node_is_ready(node.name))
         figures = {"start": start_cpu_ms(node.vk, node.metrics_port)}
         pods = [bare_pod(f"{node.number}-{number}", node) for number in range(NODE_PODS)]
+        pods = [with_hashed_name(pod) if is_hashed else pod for pod in pods]
         time.sleep(TAIL_S)
         sent = sum(requests_by_verb(node.metrics_port).values())
-        with profiled(node.vk, folder, "node"):
+        with profiled(node.vk, folder, "node" if is_hashed else "node-unhashed"):
             cpu = cpu_ms(node.vk.pid)
             for pod in pods:
                 self.api.must("POST", PODS, pod)
@@ -183,11 +192,14 @@ def compare_operators(operators, previous):
 
 
 def compare_nodes(nodes, previous):
-    before, after = in_turn(previous, nodes.measure)
+    before, after = in_turn(previous, lambda folder: nodes.measure(folder, True))
     ratio("vk-cocoon, CPU for a pod", before, after, "cpu", "ms", MAX_GROWTH)
     row(f"vk-cocoon, API requests for a pod (before: {before['requests']:.3g})", after["requests"], "", 6)
     ratio("vk-cocoon, CPU of a start", before, after, "start", "ms", MAX_GROWTH)
     ratio("vk-cocoon, peak memory", before, after, "memory", "MiB", MAX_GROWTH)
+    before, after = in_turn(previous, lambda folder: nodes.measure(folder, False))
+    ratio("vk-cocoon, CPU for a pod whose VM name has no hash", before, after, "cpu", "ms", MAX_GROWTH)
+    row(f"vk-cocoon, API requests for such a pod (before: {before['requests']:.3g})", after["requests"], "", 6)
 
 
 def compare_sizes(operators):

@@ -11,6 +11,8 @@
 #include "provider/state/tasks.h"
 #include "provider/state/transition.h"
 
+#define SOON_MS 1000
+
 /* Bits of published.refresh. */
 enum { RUNNING = 1, STATUS = 2, PENDING_ANNOTATIONS = 4 };
 
@@ -49,6 +51,15 @@ static void request(struct vk_entry *entry, unsigned parts) {
 void vk_refresh(struct vk_entry *entry) {
     if (entry->pod)
         request(entry, STATUS);
+}
+
+static void refresh_after_pause(void *entry) {
+    if (cc_sleep_ms(SOON_MS, NULL) == 0)
+        vk_refresh(entry);
+}
+
+void vk_refresh_soon(struct vk_entry *entry) {
+    vk_task_start(entry->provider, "delayed pod refresh", refresh_after_pause, vk_entry_pin(entry), vk_entry_unpin);
 }
 
 static enum vk_write publish_phase(struct vk_entry *entry) {

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/cached_patch.h"
 #include "meta/reclaim_index.h"
 #include "pods/failures.h"
 #include "hibernation/steps.h"
@@ -25,34 +26,28 @@ CC_NO_YIELD static const char *index_by_namespace(const struct cc_object *object
 }
 
 static void enqueue(struct op_hibernation *controller, const struct cc_object *object, bool initial) {
-    struct cc_arena arena;
-    cc_arena_init(&arena);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     cc_work_queue_add(controller->queue, cc_object_key(&object->meta, &arena), initial);
-    cc_arena_done(&arena);
 }
 
 CC_NO_YIELD static void on_hibernation(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                        bool initial) {
     struct op_hibernation *controller = (struct op_hibernation *)ctx;
     const struct cc_object *object = after ? after : before;
-    if (!object)
-        return;
     if (!after)
-        op_announced_forget(controller->announced, object->meta.uid);
+        json_object_del(controller->announced, object->meta.uid);
     enqueue(controller, object, initial);
 }
 
 /* Every CR that names the pod. */
 static void enqueue_of_pod(struct op_hibernation *controller, const struct cc_object *pod, bool initial) {
-    struct cc_arena arena;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_object_list named;
-    cc_arena_init(&arena);
     cc_cache_by_index(controller->options.hibernations, controller->options.hibernations_by_pod,
                       cc_object_key(&pod->meta, &arena), &named);
     for (size_t i = 0; i < named.count; i++)
         enqueue(controller, named.items[i], initial);
     cc_object_list_done(&named);
-    cc_arena_done(&arena);
 }
 
 CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
@@ -61,23 +56,7 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
     if (before && after && cc_text_equal(before->meta.uid, after->meta.uid) &&
         cc_strmap_equal(&before->meta.annotations, &after->meta.annotations))
         return;
-    const struct cc_object *pod = after ? after : before;
-    if (pod)
-        enqueue_of_pod(controller, pod, initial);
-}
-
-/* Sorted. op_set_owns_pod_name would parse both annotations again for each CR. */
-static struct cc_strlist recorded_vm_names(const struct cc_object_meta *set, struct cc_arena *arena) {
-    struct cc_reclaim_record record;
-    struct cc_strlist names;
-    cc_reclaim_parse(cc_strmap_get(&set->annotations, CC_KEY_HIBERNATE_RECLAIM), arena, &record);
-    cc_delete_names_parse(cc_strmap_get(&set->annotations, CC_KEY_DELETE_VM_NAMES), arena, &names);
-    const struct cc_strlist lists[] = {record.vms, record.restore, record.suspended, record.discard};
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(lists); i++)
-        for (size_t j = 0; j < lists[i].count; j++)
-            cc_strlist_add(&names, arena, lists[i].items[j]);
-    cc_strlist_sort(&names);
-    return names;
+    enqueue_of_pod(controller, after ? after : before, initial);
 }
 
 /* A set that stops being suspended lets its waiting CRs go on (decision 72). */
@@ -87,11 +66,9 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
         return;
     const struct cc_object *set = after ? after : before;
     struct cc_object_list listed;
-    if (!set)
-        return;
     cc_cache_by_index(controller->options.hibernations, controller->by_namespace, set->meta.namespace, &listed);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_strlist vm_names = listed.count > 0 ? recorded_vm_names(&set->meta, &arena) : (struct cc_strlist){0};
+    struct cc_strlist vm_names = listed.count > 0 ? op_recorded_vm_names(&set->meta, &arena) : (struct cc_strlist){0};
     for (size_t i = 0; i < listed.count; i++) {
         const struct cc_cocoonhibernation *hibernation = cc_cocoonhibernation_of(listed.items[i]);
         if (op_set_owns_pod_name(cc_cocoonset_of(set), hibernation->pod_name, "") ||
@@ -108,9 +85,10 @@ struct op_hibernation *op_hibernation_new(struct cc_loop *loop, const struct op_
     struct op_hibernation *controller = CC_NEW(struct op_hibernation);
     controller->loop = loop;
     controller->options = *options;
-    controller->announced = op_announced_new();
+    controller->announced = json_object();
     controller->failures = op_failures_new();
-    op_hibernation_metrics_init(&controller->metrics, options->metrics);
+    if (options->metrics)
+        op_hibernation_declare_metrics(controller, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonhibernation", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
     controller->by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
@@ -125,7 +103,7 @@ void op_hibernation_free(struct op_hibernation *controller) {
     if (!controller)
         return;
     cc_work_queue_free(controller->queue);
-    op_announced_free(controller->announced);
+    json_decref(controller->announced);
     op_failures_free(controller->failures);
     op_progress_done(&controller->progress);
     free(controller);
@@ -159,16 +137,9 @@ CC_YIELDS static int ensure_finalizer(struct op_hibernation_pass *pass, bool *re
         return 0;
     struct cc_kube_ref ref = {
         .resource = &cc_cocoonhibernation_resource, .namespace = meta->namespace, .name = meta->name};
-    json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *newer = NULL;
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
-    if (rc == 0)
-        rc = cc_cocoonhibernation_resource.decode(answer, &newer, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "add the finalizer");
-    cc_cache_observe(pass->controller->options.hibernations, newer);
-    cc_object_unref(newer);
-    return 0;
+    int rc = cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.hibernations, &ref, patch,
+                                  NULL, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "add the finalizer");
 }
 
 /* Decision 52: without a registry a snapshot cannot leave its node, so nothing is begun. Phases of a time with a
@@ -273,21 +244,18 @@ CC_YIELDS static void show_failure(struct op_hibernation_pass *pass, const struc
 
 int op_hibernation_reconcile(struct op_hibernation *controller, const char *key, struct cc_reconcile_result *ret,
                              struct cc_err *err) {
-    struct cc_arena arena;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *namespace;
     const char *name;
-    cc_arena_init(&arena);
     cc_object_key_split(key, &arena, &namespace, &name);
     const struct cc_object *hibernation = cc_cache_get(controller->options.hibernations, namespace, name);
-    cc_arena_done(&arena);
     *ret = (struct cc_reconcile_result){0};
     if (!hibernation) {
         op_failures_clear(controller->failures, key);
         return 0;
     }
-    struct op_hibernation_pass pass;
+    struct op_hibernation_pass pass = {.controller = controller, .hibernation = cc_cocoonhibernation_of(hibernation)};
     struct cc_err failure = {0};
-    op_hibernation_pass_init(&pass, controller, cc_cocoonhibernation_of(hibernation));
     int rc = run_pass(&pass, ret, &failure);
     if (rc == 0)
         op_failures_clear(controller->failures, key);

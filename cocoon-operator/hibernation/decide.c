@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "hibernation/pass.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
@@ -88,14 +87,17 @@ bool op_set_asks_for_slot(const struct cc_cocoonset *set, const char *vm_name) {
     return slot > 0 && slot <= set->agent.replicas;
 }
 
-static bool is_stashed(const struct cc_cocoonset *set, const char *vm_name) {
-    struct cc_arena arena;
-    struct cc_strlist stash = {0};
-    cc_arena_init(&arena);
-    cc_delete_names_parse(cc_strmap_text(&set->base.meta.annotations, CC_KEY_DELETE_VM_NAMES), &arena, &stash);
-    bool found = cc_strlist_has(&stash, vm_name);
-    cc_arena_done(&arena);
-    return found;
+struct cc_strlist op_recorded_vm_names(const struct cc_object_meta *set, struct cc_arena *arena) {
+    struct cc_reclaim_record record;
+    struct cc_strlist names;
+    cc_reclaim_parse(cc_strmap_get(&set->annotations, CC_KEY_HIBERNATE_RECLAIM), arena, &record);
+    cc_delete_names_parse(cc_strmap_get(&set->annotations, CC_KEY_DELETE_VM_NAMES), arena, &names);
+    const struct cc_strlist lists[] = {record.vms, record.restore, record.suspended, record.discard};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(lists); i++)
+        for (size_t j = 0; j < lists[i].count; j++)
+            cc_strlist_add(&names, arena, lists[i].items[j]);
+    cc_strlist_sort(&names);
+    return names;
 }
 
 bool op_set_owns_pod_name(const struct cc_cocoonset *set, const char *pod_name, const char *vm_name) {
@@ -107,7 +109,8 @@ bool op_set_owns_pod_name(const struct cc_cocoonset *set, const char *pod_name, 
         if (cc_parse_int32(suffix, 0, set->agent.replicas, &slot) || is_toolbox(set, suffix))
             return true;
     }
-    return is_in_status(set, pod_name) ||
-           (!cc_text_is_empty(vm_name) &&
-            (op_set_records(set, vm_name) != OP_RECORDED_NOT || is_stashed(set, vm_name)));
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist names =
+        cc_text_is_empty(vm_name) ? (struct cc_strlist){0} : op_recorded_vm_names(&set->base.meta, &arena);
+    return is_in_status(set, pod_name) || cc_strlist_has(&names, vm_name);
 }

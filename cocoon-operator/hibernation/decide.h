@@ -22,6 +22,12 @@
 #define OP_CR_ACTIVE "Active"
 #define OP_CR_FAILED "Failed"
 
+#define OP_WAITING_PREFIX "waiting: CocoonSet "
+#define OP_REASON_PENDING "Pending"
+#define OP_REASON_DONE "Done"
+#define OP_REASON_FAILED "Failed"
+#define OP_REASON_REGISTRY_REQUIRED "RegistryRequired"
+
 enum op_hibernation_path { OP_PATH_HIBERNATE, OP_PATH_WAKE, OP_PATH_UNKNOWN };
 /* A reversed desire never interrupts a transition in flight: until the node is done, the tag and the reports of the
  * round before still stand and would read as the new round's end. */
@@ -41,6 +47,8 @@ bool op_is_expired(const struct cc_cocoonhibernation *hibernation, const char *p
 /* The phases whose snapshot is what the pod has to come back from: kept while the pod is away. */
 bool op_carries_restore_intent(const char *phase);
 
+/* The VMs that the set's annotations list, sorted; in the arena. */
+struct cc_strlist op_recorded_vm_names(const struct cc_object_meta *set, struct cc_arena *arena);
 /* The set makes, or made, the pod of that name and VM, whether the pod is there or not. */
 bool op_set_owns_pod_name(const struct cc_cocoonset *set, const char *pod_name, const char *vm_name);
 /* What the set's record says of a VM. Pure. */

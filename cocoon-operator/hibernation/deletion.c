@@ -190,15 +190,8 @@ int op_hibernation_delete(struct op_hibernation_pass *pass, struct cc_reconcile_
             return 0;
         }
     }
-    op_announced_forget(pass->controller->announced, meta->uid);
     struct cc_kube_ref ref = {
         .resource = &cc_cocoonhibernation_resource, .namespace = meta->namespace, .name = meta->name};
-    struct cc_err failure = {0};
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, &failure);
-    if (rc != 0 && rc != CC_NOT_FOUND) {
-        if (err)
-            *err = failure;
-        return cc_err_wrap(err, "remove the finalizer");
-    }
-    return 0;
+    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+    return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "remove the finalizer");
 }

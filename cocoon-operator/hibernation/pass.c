@@ -8,18 +8,13 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "pods/live.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "store/vm_names.h"
-
-void op_hibernation_pass_init(struct op_hibernation_pass *pass, struct op_hibernation *controller,
-                              const struct cc_cocoonhibernation *take_hibernation) {
-    *pass = (struct op_hibernation_pass){.controller = controller, .hibernation = take_hibernation};
-    cc_arena_init(&pass->arena);
-}
 
 void op_hibernation_pass_done(struct op_hibernation_pass *pass) {
     if (pass->vm_lock)
@@ -68,16 +63,10 @@ static void take_pod(struct op_hibernation_pass *pass, const struct cc_pod *take
 
 int op_hibernation_find_pod(struct op_hibernation_pass *pass, struct cc_err *err) {
     const char *name = pass->hibernation->pod_name;
-    const struct cc_object *cached = cc_cache_get(pass->controller->options.pods, op_hibernation_namespace(pass), name);
-    if (cached) {
-        take_pod(pass, cc_pod_of(cached));
-        return 0;
-    }
-    const struct cc_pod *live = NULL;
-    int rc = op_read_live_pod(pass->controller->options.kube, op_hibernation_namespace(pass), name, &live, err);
-    if (rc == 0)
-        take_pod(pass, live);
-    return rc;
+    take_pod(pass, cc_pod_of(cc_cache_get(pass->controller->options.pods, op_hibernation_namespace(pass), name)));
+    return pass->pod ? 0
+                     : op_read_live_pod(pass->controller->options.kube, op_hibernation_namespace(pass), name,
+                                        &pass->pod, err);
 }
 
 const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
@@ -109,15 +98,11 @@ int op_hibernation_request(struct op_hibernation_pass *pass, bool want, struct c
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(meta->uid);
     cc_patch_annotation(patch, CC_KEY_HIBERNATE, want ? "true" : NULL);
     struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
-    json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *newer = NULL;
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
-    if (rc == 0)
-        rc = cc_pod_resource.decode(answer, &newer, err);
+    int rc =
+        cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.pods, &ref, patch, &newer, err);
     if (rc != 0)
         return cc_err_wrap(err, "write annotation %s of pod %s/%s", CC_KEY_HIBERNATE, meta->namespace, meta->name);
-    /* The next pass must not judge the pod by an older state than the one it asked for. */
-    cc_cache_observe(pass->controller->options.pods, newer);
     take_pod(pass, cc_pod_of(newer));
     return 0;
 }
@@ -194,19 +179,15 @@ CC_YIELDS static int write_status(struct op_hibernation_pass *pass, const struct
                               .namespace = meta->namespace,
                               .name = meta->name,
                               .subresource = "status"};
-    json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *newer = NULL;
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
-    if (rc == 0)
-        rc = cc_cocoonhibernation_resource.decode(answer, &newer, err);
+    int rc = cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.hibernations, &ref, patch,
+                                  &newer, err);
     pass->status_write_failed = rc != 0;
     if (rc != 0)
         return cc_err_wrap(err, "write status");
     if (!cc_text_equal(present->phase, wanted->phase))
         cc_log_info("phase changed", CC_KV("from", present->phase), CC_KV("to", wanted->phase),
                     CC_KV("pod", present->pod_name));
-    /* An old phase in the cache could send the next pass down the other path while this transition is in flight. */
-    cc_cache_observe(pass->controller->options.hibernations, newer);
     cc_object_unref(&pass->hibernation->base);
     pass->hibernation = cc_cocoonhibernation_of(newer);
     return 0;

@@ -2,34 +2,21 @@
 #ifndef OP_HIBERNATION_PASS_H
 #define OP_HIBERNATION_PASS_H
 
-#include <stdbool.h>
-
 #include "aio/sync.h"
-#include "api/cocoonhibernation.h"
-#include "api/pod.h"
-#include "base/arena.h"
-#include "base/attributes.h"
-#include "base/error.h"
-#include "hibernation/announce.h"
-#include "hibernation/controller.h"
 #include "hibernation/decide.h"
+#include "hibernation/options.h"
 #include "pods/progress.h"
 
 #define OP_HIBERNATION_POLL_MS 5000
-#define OP_WAITING_PREFIX "waiting: CocoonSet "
-
-#define OP_REASON_PENDING "Pending"
-#define OP_REASON_DONE "Done"
-#define OP_REASON_FAILED "Failed"
-#define OP_REASON_REGISTRY_REQUIRED "RegistryRequired"
+#define OP_EVENT_RETRY_REQUESTED "RetryRequested"
 
 struct op_hibernation {
     struct cc_loop *loop;
     struct op_hibernation_options options;
-    struct op_hibernation_metrics metrics;
+    struct cc_metric *hibernate_seconds, *wake_seconds; /* result; may be NULL */
     struct cc_work_queue *queue;
     size_t by_namespace; /* index of the CocoonHibernations */
-    struct op_announced *announced;
+    json_t *announced;   /* by UID, the last announced lastTransitionTime in nanoseconds */
     struct op_failures *failures;
     struct op_progress progress;
 };
@@ -43,9 +30,7 @@ struct op_hibernation_pass {
     struct cc_mutex *vm_lock; /* held; NULL = none */
 };
 
-/* take_hibernation: a reference. done also releases the lock. */
-void op_hibernation_pass_init(struct op_hibernation_pass *pass, struct op_hibernation *controller,
-                              const struct cc_cocoonhibernation *take_hibernation);
+/* Releases the references to both objects, and the lock. */
 void op_hibernation_pass_done(struct op_hibernation_pass *pass);
 
 const char *op_hibernation_namespace(const struct op_hibernation_pass *pass);

@@ -3,21 +3,7 @@
 #ifndef OP_SNAPSHOT_CONTROLLER_H
 #define OP_SNAPSHOT_CONTROLLER_H
 
-#include "kube/client.h"
-#include "kube/event_recorder.h"
-#include "kube/watch_cache.h"
-#include "kube/work_queue.h"
-#include "oci/registry.h"
-
-/* All pointers are borrowed. */
-struct op_snapshot_options {
-    const struct cc_kube *kube;
-    struct cc_cache *sets, *pods, *snapshots; /* handlers are added here: create before cc_cache_start */
-    const struct cc_registry *registry;       /* NULL = none */
-    struct cc_event_recorder *events;
-    struct cc_metrics *metrics;
-    const char *cluster_id; /* NULL = unknown */
-};
+#include "snapshot/options.h"
 
 /* *ret false, with a warning in the log: the cluster lacks the CRD, or the operator may not list it. Retries other
  * errors until the fiber is cancelled or its deadline passes. */

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
 #include "store/vm_names.h"
@@ -65,16 +66,12 @@ CC_YIELDS static int send(struct op_snapshot_reconcile *reconcile, const char *s
                           struct cc_err *err) {
     const struct cc_object_meta *meta = &reconcile->first->base.meta;
     struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, subresource};
-    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *newer = NULL;
-    int rc = cc_kube_patch(reconcile->options->kube, &ref, CC_PATCH_MERGE, patch, &response, err);
-    if (rc == 0)
-        rc = cc_cocoonsnapshot_decode(response, &newer, err);
+    int rc = cc_kube_patch_cached(reconcile->options->kube, reconcile->options->snapshots, &ref, patch, &newer, err);
     if (rc != 0)
         return rc;
     cc_object_unref(&reconcile->snapshot->base);
     reconcile->snapshot = cc_cocoonsnapshot_of(newer);
-    cc_cache_observe(reconcile->options->snapshots, newer);
     return 0;
 }
 
@@ -100,18 +97,11 @@ int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc
                         bool is_wanted, struct cc_err *err) {
     struct cc_kube_ref ref = {&cc_pod_resource, op_snapshot_namespace(reconcile), member->pod_name, NULL};
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(member->pod_uid);
-    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *pod = NULL;
-    struct cc_err failure = {0};
     cc_patch_annotation(patch, cc_arena_printf(&reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", reconcile->status.tag),
                         is_wanted ? member->vm_id : NULL);
-    int rc = cc_kube_patch(reconcile->options->kube, &ref, CC_PATCH_MERGE, patch, &response, &failure);
-    if (rc == 0 && cc_pod_decode(response, &pod, NULL) == 0)
-        cc_cache_observe(reconcile->options->pods, pod);
-    cc_object_unref(pod);
-    if (rc == 0 || rc == CC_NOT_FOUND || failure.uid_mismatch)
+    int rc = cc_kube_patch_cached(reconcile->options->kube, reconcile->options->pods, &ref, patch, NULL, err);
+    if (rc == 0 || rc == CC_NOT_FOUND || err->uid_mismatch)
         return 0;
-    *err = failure;
     return cc_err_wrap(err, "%s the capture of pod %s", is_wanted ? "request" : "withdraw", member->pod_name);
 }
 

@@ -3,7 +3,7 @@
 #define OP_SNAPSHOT_RECONCILE_H
 
 #include "api/cocoonsnapshot.h"
-#include "snapshot/controller.h"
+#include "snapshot/options.h"
 #include "api/pod.h"
 
 /* A pod that changes causes a reconcile sooner. */

@@ -200,6 +200,25 @@ static void every_push_has_its_position(struct provider_bench *bench) {
     expect_position(bench, "latest", "7.1 deleted ");
 }
 
+static void late_patches_are_repaired(struct provider_bench *bench) {
+    make(bench);
+    fake_kube_fail(bench->server,
+                   &(struct fake_kube_fault){
+                       .kind = FAKE_KUBE_STATUS, .status = 504, .method = "PATCH", .path = "/pods/demo-0", .count = 1});
+    request(bench, true);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=hibernating");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_SNAPSHOT "=7.1");
+    provider_bench_drive(bench, 40000);
+    expect_committed(bench, "7.1");
+    request(bench, false);
+    char *id cc_cleanup(cc_free_p) = cc_xstrdup(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID));
+
+    provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID);
+    provider_bench_drive(bench, 40000);
+    ck_assert_str_ne(id, "");
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), id);
+}
+
 static void (*const cases[])(struct provider_bench *bench) = {
     nothing_is_pushed_without_its_epoch,
     vm_stays_until_the_commit,
@@ -211,6 +230,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     successor_with_a_slow_clock_keeps_latest,
     predecessor_with_a_fast_clock_does_not,
     every_push_has_its_position,
+    late_patches_are_repaired,
 };
 
 START_TEST(commit__holds) {

@@ -11,13 +11,12 @@
 #include "provider/state/guest_facts.h"
 #include "provider/state/transition.h"
 
-/* NULL when the tracked pod has no id. The caller frees it. */
-static char *describe(const struct vk_entry *entry, const char *ip) {
-    if (!vk_pod_has_id(entry->pod))
+/* NULL when the pod has no id. The caller frees it. */
+static char *describe(const struct cc_pod *pod, const char *ip) {
+    if (!vk_pod_has_id(pod))
         return NULL;
-    return cc_xasprintf("%s %s %s %s", vk_entry_annotation(entry, CC_KEY_VM_ID), ip,
-                        vk_entry_annotation(entry, CC_KEY_POST_CLONE_STATE),
-                        vk_entry_annotation(entry, CC_KEY_VNC_PORT));
+    return cc_xasprintf("%s %s %s %s", cc_pod_annotation(pod, CC_KEY_VM_ID), ip,
+                        cc_pod_annotation(pod, CC_KEY_POST_CLONE_STATE), cc_pod_annotation(pod, CC_KEY_VNC_PORT));
 }
 
 static void copy_annotation(json_t *patch, const struct cc_pod *pod, const char *key) {
@@ -29,7 +28,7 @@ static int write_endpoint(struct vk_entry *entry, const void *extras, struct cc_
     if (!entry->pod || !cc_pod_is_managed(entry->pod))
         return 0;
     const char *ip = vk_address_of(entry), *known = entry->published.endpoint;
-    char *wanted cc_cleanup(cc_free_p) = describe(entry, ip);
+    char *wanted cc_cleanup(cc_free_p) = describe(entry->pod, ip);
 
     if (wanted && (!entry->vm || !cc_text_equal(entry->vm->id, vk_entry_annotation(entry, CC_KEY_VM_ID))))
         return 0; /* the id of a VM that has vanished stays until the worker has accounted for it */
@@ -102,7 +101,16 @@ void vk_setup_publish(struct vk_entry *entry, enum vk_setup setup, const char *h
     publish(entry, extras);
 }
 
+bool vk_endpoint_mark_overwritten(struct vk_entry *entry) {
+    char *shown cc_cleanup(cc_free_p) = describe(entry->observed, cc_pod_annotation(entry->observed, CC_KEY_IP));
+
+    if (!cc_pod_is_managed(entry->pod) || cc_text_equal(shown, entry->published.endpoint))
+        return false;
+    vk_text_replace(&entry->published.endpoint, "");
+    return true;
+}
+
 void vk_endpoint_inherit(struct vk_entry *entry) {
     free(entry->published.endpoint);
-    entry->published.endpoint = describe(entry, vk_entry_annotation(entry, CC_KEY_IP));
+    entry->published.endpoint = describe(entry->pod, vk_entry_annotation(entry, CC_KEY_IP));
 }

@@ -17,5 +17,7 @@ CC_YIELDS bool vk_endpoint_clear(struct vk_entry *entry);
 CC_YIELDS void vk_setup_publish(struct vk_entry *entry, enum vk_setup setup, const char *hint, const char *errors);
 /* Takes the tracked pod's annotations for what the API server has. */
 void vk_endpoint_inherit(struct vk_entry *entry);
+/* True if entry->observed has another endpoint than was written; the next sync then writes it again. */
+bool vk_endpoint_mark_overwritten(struct vk_entry *entry);
 
 #endif

@@ -119,5 +119,6 @@ void vk_lifecycle_inherit(struct vk_entry *entry) {
     vk_entry_inherit_phase(entry);
     entry->published.serial = entry->published.ready_serial = entry->intent.serial;
     entry->published.result = VK_WRITE_DONE;
+    entry->published.may_be_overwritten = true;
     vk_status_remember(&entry->published.times, entry->pod);
 }

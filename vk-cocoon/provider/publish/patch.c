@@ -27,6 +27,7 @@ int vk_publish(struct vk_entry *entry, const char *what, int attempts, vk_write_
             return rc;
         rc = write(entry, arg, &err);
         cc_mutex_unlock(&entry->published.lock);
+        entry->published.may_be_overwritten |= rc != 0;
         if (rc == 0 || rc == CC_CANCELED || vk_is_pod_gone(&err))
             return rc;
         if (attempt == attempts && what)

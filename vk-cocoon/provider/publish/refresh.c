@@ -6,6 +6,7 @@
 #include "provider/publish/env_annotation.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/loss.h"
+#include "provider/publish/overwritten.h"
 #include "provider/publish/patch.h"
 #include "provider/publish/status_write.h"
 #include "provider/state/tasks.h"
@@ -110,7 +111,10 @@ void vk_drift_loop(void *argument) {
     struct vk_provider *provider = argument;
 
     for (int64_t delay_ms = VK_DRIFT_FIRST_MS; cc_sleep_ms(delay_ms, NULL) == 0; delay_ms = VK_DRIFT_PASS_MS) {
-        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+            if (vk_mark_overwritten(entry))
+                request(entry, PENDING_ANNOTATIONS);
             vk_refresh(entry);
+        }
     }
 }

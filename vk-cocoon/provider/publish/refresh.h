@@ -7,7 +7,7 @@
 
 #define VK_FLUSH_PASS_MS 15000 /* repeats lifecycle and loss annotations that could not be written */
 #define VK_DRIFT_FIRST_MS 10000
-#define VK_DRIFT_PASS_MS 30000 /* compares every pod's status and address */
+#define VK_DRIFT_PASS_MS 30000 /* compares every pod's status, address and annotations */
 
 /* Writes endpoint and status in the background, where they differ. */
 void vk_refresh(struct vk_entry *entry);

@@ -85,6 +85,7 @@ struct vk_published {
     struct vk_status_memory times;
     unsigned refresh; /* publish/refresh.c */
     bool status_failed;
+    bool may_be_overwritten; /* by a write that has failed, or by one of the last process (publish/overwritten.h) */
     struct cc_mono last_recheck;
 };
 

@@ -7,7 +7,12 @@ Plain HTTP/1.1 in, HTTP or HTTPS out. Which request is broken, and how, follows 
 the request among those of its verb; the second of each verb is always broken, so that none gets off, and never three
 of a verb one after the other, which no retry outlasts. A request is
 refused by a reset, answered with 500, 429 or 504 without effect, or takes effect and its answer is lost. Ended with
-SIGTERM it leaves {"verb": {"seen": n, "broken": {"how": n}}} in the report."""
+SIGTERM it leaves {"verb": {"seen": n, "broken": {"how": n}}} in the report.
+
+With a rate of 0 nothing is broken at random. Two more options imitate a registry's gateway:
+
+    "hold": suffix     the first PUT to such a path gets a 504, and reaches the registry only on `GET /deliver`
+    "layers_max": n    a manifest with more layers is refused"""
 import asyncio
 import json
 import random
@@ -18,7 +23,7 @@ import struct
 import sys
 
 WAYS = ("reset", "500", "429", "504", "lost")
-STATUS_TEXT = {"500": "Internal Server Error", "429": "Too Many Requests", "504": "Gateway Timeout"}
+STATUS_TEXT = {"405": "Method Not Allowed", "500": "Internal Server Error", "429": "Too Many Requests", "504": "Gateway Timeout"}
 
 
 class Broken(Exception):
@@ -76,6 +81,7 @@ def abort(writer):
 class Proxy:
     def __init__(self, options):
         self.options, self.verbs = options, {}
+        self.held = None
         self.context = None
         if options.get("ca"):
             self.context = ssl.create_default_context(cafile=options["ca"])
@@ -87,12 +93,21 @@ class Proxy:
         seen["seen"] += 1
         draw = random.Random(f"{self.options['seed']}/{self.options['name']}/{verb}/{seen['seen']}")
         streak, seen["streak"] = seen.get("streak", 0), 0
-        if streak == 2 or (draw.random() >= self.options["rate"] and seen["seen"] != 2):
+        if not self.options["rate"] or streak == 2 or (draw.random() >= self.options["rate"] and seen["seen"] != 2):
             return None
         way = draw.choice(WAYS)
         seen["broken"][way] = seen["broken"].get(way, 0) + 1
         seen["streak"] = streak + 1
         return way
+
+    def gateway_refusal(self, line, headers, body):
+        """None, or the status for this PUT."""
+        path = line.split(" ")[1]
+        if "hold" in self.options and not self.held and path.endswith(self.options["hold"]):
+            self.held = line, headers, body
+            return "504"
+        is_limited = "layers_max" in self.options and "/manifests/" in path
+        return "405" if is_limited and len(json.loads(body)["layers"]) > self.options["layers_max"] else None
 
     async def connect(self):
         return await asyncio.open_connection(self.options["host"], self.options["upstream"], ssl=self.context,
@@ -120,6 +135,10 @@ class Proxy:
         verb = verb_of(self.options["name"], method, path)
         way = self.way_of(verb)
         body = await read_body(reader, headers)
+        if path == "/deliver":
+            line, headers, body = self.held
+        elif method == "PUT":
+            way = self.gateway_refusal(line, headers, body) or way
         if way == "reset":
             abort(writer)
             raise Broken

@@ -9,8 +9,8 @@ import pathlib
 import subprocess
 import sys
 
-from cases import SET, all_roles, cocoonset, expect, run_suite
-from cluster import REPO, enter_namespace
+from cases import PATIENCE, SET, all_roles, cocoonset, expect, run_suite
+from cluster import REPO, enter_namespace, wait
 
 DAEMONS = ("cocoon-operator", "vk-cocoon")
 NO_HISTORY = 77  # exit status of hack/previous-release
@@ -74,9 +74,18 @@ def switch_to(case, folder):
     expect_program(case.cluster.operator, folder)
 
 
+def work(case):
+    """Until the watch has seen, of each guest, a counter that no earlier snapshot has."""
+    histories = [case.watch.history(case.vm_name(pod)) for pod in case.boot_ids()]
+    before = [history.highest for history in histories]
+    wait("the guests work", PATIENCE,
+         lambda: case.boot_ids() and all(history.highest > old for history, old in zip(histories, before, strict=True)), 0.3)
+
+
 def roll_back_and_upgrade(case, guests):
     """The earlier release leaves the records of this one as they are, so they are out of date at the second upgrade."""
     for folder in (pathlib.Path(os.environ["PREVIOUS_RELEASE"]), BUILD):
+        work(case)
         for name in ("suspended", "released"):
             case.suspend(name)
         record = case.cocoonset("released")["metadata"]["annotations"][SET + "snapshots"]

@@ -1,24 +1,36 @@
 #!/usr/bin/env python3
 """Which memory a guest resumes with when its :hibernate tag, its set or its node is not as it was left, on real servers.
-Words on the command line choose cases."""
+Words on the command line choose cases. many_layers moves 4 GiB several times, and runs only when it is named."""
 import contextlib
+import hashlib
 import json
+import os
 import pathlib
 import sys
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, VM, all_roles, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
-from cluster import enter_namespace, wait  # noqa: E402
+from cluster import REPO, Daemon, enter_namespace, free_ports, http_get, wait  # noqa: E402
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
 
-def registry(case, method, vm, path, body=None):
+def registry(case, method, vm, path, body=None, content_type=MANIFEST):
     url = f"{case.cluster.registry_url}/v2/cocoon/{vm}/{path}"
-    request = urllib.request.Request(url, body, {"Accept": MANIFEST, "Content-Type": MANIFEST}, method=method)
+    request = urllib.request.Request(url, body, {"Accept": MANIFEST, "Content-Type": content_type}, method=method)
     with urllib.request.urlopen(request, timeout=PATIENCE) as response:
         return response.read()
+
+
+def upload(case, vm, document):
+    """Returns digest and size of the new blob."""
+    body = json.dumps(document).encode()
+    digest = "sha256:" + hashlib.sha256(body).hexdigest()
+    with urllib.request.urlopen(f"{case.cluster.registry_url}/v2/cocoon/{vm}/blobs/uploads/", b"", PATIENCE) as response:
+        path = response.headers["Location"].split(f"/{vm}/", 1)[1]
+    registry(case, "PUT", vm, f"{path}&digest={digest}", body, "application/octet-stream")
+    return {"digest": digest, "size": len(body)}
 
 
 def resume(case, **spec):
@@ -42,35 +54,82 @@ def take(case, name):
 
 
 @contextlib.contextmanager
-def late_write(case):
-    """Hibernates twice; then the PUT of the first arrives once more. The guest resumes inside the block."""
-    guests, vm = case.boot_ids(), case.vm_name()
-    case.suspend()
-    first = registry(case, "GET", vm, "manifests/hibernate")
-    resume(case)
-    work(case)
-    case.suspend()
-    second = case.cluster.manifest(vm, "hibernate")[0]
-    registry(case, "PUT", vm, "manifests/hibernate", first)
-    expect("layers of a CocoonSnapshot taken now", case.cluster.manifest(vm, take(case, "now"))[0]["layers"], second["layers"])
-    yield
-    case.expect_kept(guests)
+def gateway(case, **faults):
+    """Yields the address of a fault_proxy.py in front of the registry."""
+    cluster, name = case.cluster, f"gateway-{case.namespace}"
+    with contextlib.ExitStack() as stack:
+        with cluster.node_lock:  # the port is taken only once it listens
+            port, = free_ports(1)
+            options = {"name": "registry", "host": "127.0.0.1", "port": port, "upstream": int(cluster.registry_url.rsplit(":", 1)[1]),
+                       "seed": 0, "rate": 0, "report": str(cluster.dir / f"{name}.json"), **faults}
+            proxy = Daemon(name, [sys.executable, REPO / "test/cluster/fault_proxy.py", json.dumps(options)], cluster.env,
+                           cluster.dir / f"{name}.log")
+            stack.callback(proxy.start().stop)
+            wait("the gateway", PATIENCE, lambda: http_get(f"http://127.0.0.1:{port}/v2/"))
+        yield f"127.0.0.1:{port}"
+
+
+@contextlib.contextmanager
+def late_write(case, manifest, **environment):
+    """A gateway times out on the first PUT of :hibernate, and delivers it after the second hibernate. The guest resumes
+    inside the block, which gets its node."""
+    with gateway(case, hold="/manifests/hibernate") as address:
+        node = case.add_node(OCI_REGISTRY=f"{address}/cocoon", **environment)
+        guests, vm = case.start(manifest), case.vm_name()
+        case.suspend()
+        resume(case)
+        work(case)
+        case.suspend()
+        second = case.cluster.manifest(vm, "hibernate")[0]
+        http_get(f"http://{address}/deliver")
+        expect("epoch of the tag", case.cluster.manifest(vm, "hibernate")[0]["annotations"]["cocoonstack.snapshot.epoch"], "1.1")
+        expect("layers of a CocoonSnapshot taken now", case.cluster.manifest(vm, take(case, "now"))[0]["layers"], second["layers"])
+        yield node
+        case.expect_kept(guests)
 
 
 def late_write_released(case):
-    case.add_node()
-    case.start(cocoonset(hibernatePolicy="release"))
-    with late_write(case):
+    with late_write(case, cocoonset(hibernatePolicy="release")):
         resume(case, nodeName=case.add_node().name)
     expect_in("the Warning", "was set back to", case.await_warning("SnapshotTagOutdated"))
 
 
 def late_write_retained(case):
-    node = case.add_node(SNAPSHOT_FORMAT="v3")
-    case.start(cocoonset())
-    with late_write(case):
+    with late_write(case, cocoonset(), SNAPSHOT_FORMAT="v3") as node:
         node.cocoon("snapshot", "rm", case.vm_name())
         resume(case)
+
+
+@contextlib.contextmanager
+def free_memory(case):
+    """The file of the main's memory, after the part that the simulated guest uses."""
+    node, record = case.vm_of(case.pods()["demo-0"])
+    with (node.root / "run/cloudhypervisor" / record["id"] / "memory-ranges").open("r+b") as memory:
+        memory.seek(4 << 20)
+        yield memory
+
+
+def many_layers(case):
+    """A guest has written more than fits into 500 layers of the smallest packs, and the registry takes no more."""
+    written, mib = hashlib.sha256(), 4300
+    with gateway(case, layers_max=500) as address:
+        node = case.add_node(OCI_REGISTRY=f"{address}/cocoon", SNAPSHOT_FORMAT="v3")
+        guests = case.start(cocoonset())
+        with free_memory(case) as memory:
+            for data in map(os.urandom, [1 << 20] * mib):
+                written.update(data)
+                memory.write(data)
+        case.edit(suspend=True)
+        wait("Suspended", 600, lambda: case.cocoonset()["status"]["phase"] == "Suspended", 1)
+        expect_in("the first push", "500", case.await_warning("HibernatePushFailed"))
+        manifest = case.cluster.manifest(case.vm_name(), "hibernate")[0]
+        expect("format", manifest["annotations"]["cocoonstack.snapshot.format"], "v3")
+        node.cocoon("snapshot", "rm", case.vm_name())
+        case.edit(suspend=False)
+        wait("Running", 600, lambda: case.cocoonset()["status"]["phase"] == "Running", 1)
+        case.expect_kept(guests)
+        with free_memory(case) as memory:
+            expect("the guest's data", hashlib.file_digest(memory, "sha256").hexdigest(), written.hexdigest())
 
 
 def restore_after_namespace_deletion(case):
@@ -137,23 +196,32 @@ def clone_leaves_no_base(case):
 
 def released_by_go(case):
     """The set and the tag are rewritten to the form of the Go operator v0.3.3: a VM name without a hash, no owner in the
-    manifest, no reclaim record and no status.guests."""
+    manifest, no description in its config, two annotations on the set, and a status that names no VM."""
     node = case.add_node()
     guests = case.start(cocoonset(hibernatePolicy="release"))
     case.suspend()
     vm, older = case.vm_name(), f"vk-{case.namespace}-demo-0"
     with case.cluster.operator_stopped():
         manifest, digest = case.cluster.manifest(vm, "hibernate")
-        for blob in (manifest["config"], *manifest["layers"]):
+        for blob in manifest["layers"]:
             registry(case, "POST", older, f"blobs/uploads/?mount={blob['digest']}&from=cocoon/{vm}")
         manifest["annotations"] = {key: value for key, value in manifest["annotations"].items()
                                    if key.endswith((".baseimage", ".created"))}
+        config = json.loads(registry(case, "GET", vm, f"blobs/{manifest['config']['digest']}"))
+        manifest["config"].update(upload(case, older, {key: value for key, value in config.items() if key not in ("description", "engine")}))
         registry(case, "PUT", older, "manifests/hibernate", json.dumps(manifest).encode())
         registry(case, "DELETE", vm, f"manifests/{digest}")
         case.api.merge(f"{case.sets}/demo", {"metadata": {"annotations": {
             **dict.fromkeys(case.cocoonset()["metadata"]["annotations"]),
             SET + "delete-vm-names": older, SET + "hibernated-on-node": node.name}}})
-        case.api.merge(f"{case.sets}/demo/status", {"status": {"guests": None, "selector": None}})
+        found = case.cocoonset()
+        common = {"observedGeneration": found["metadata"]["generation"]}
+        conditions = [{"type": kind, "status": "False", "reason": reason, "message": message, **common,
+                       "lastTransitionTime": found["metadata"]["creationTimestamp"]}
+                      for kind, reason, message in (("Ready", "AgentsNotReady", "0/1 agents ready, 0/0 toolboxes ready"),
+                                                    ("Progressing", "Stable", "Suspended"))]
+        case.api.merge(f"{case.sets}/demo/status", {"status": {
+            **dict.fromkeys(found["status"]), **common, "phase": "Suspended", "readyAgents": 0, "desiredAgents": 1, "conditions": conditions}})
     resume(case)
     expect("VM name", case.pods()["demo-0"]["metadata"]["annotations"][VM + "name"], older)
     case.expect_kept(guests)
@@ -161,5 +229,6 @@ def released_by_go(case):
 
 if __name__ == "__main__":
     enter_namespace()
+    on_request = [many_layers] if "many_layers" in sys.argv else []
     sys.exit(run_suite([host_is_down, backup_retained, backup_released, late_write_released, late_write_retained,
-                        clone_leaves_no_base], alone=[released_by_go]))
+                        clone_leaves_no_base], alone=[released_by_go, *on_request]))

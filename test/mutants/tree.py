@@ -2,6 +2,7 @@
 import contextlib
 import pathlib
 import re
+import shutil
 import subprocess
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -9,6 +10,8 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOLDERS = ["cocoon-operator", "vk-cocoon", "libcocoon-common", "test/support", "test/sim", "charts/cocoon/crds"]
 SUFFIXES = (".c", ".h", ".yaml")
+# Every mutant is linked once, and mold does that several times faster.
+LINKER = ["LDFLAGS=-pthread -fuse-ld=mold"] if shutil.which("mold") else []
 
 
 class Unusable(Exception):
@@ -83,7 +86,7 @@ class Tree:
     def make(self, targets: list[str], jobs: int) -> None:
         """With the project's own Makefile, so that its warnings count."""
         command = ["make", f"-j{jobs}", "BUILD=out", "VARIANT=release", "VERSION=mutant", "REVISION=mutant",
-                   "BUILD_TIME=mutant", *targets]
+                   "BUILD_TIME=mutant", *LINKER, *targets]
         done = subprocess.run(command, cwd=self.path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               check=False)
         if done.returncode != 0:

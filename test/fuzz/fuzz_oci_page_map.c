@@ -1,5 +1,5 @@
-/* The readers of a v3 index and page map alone. fuzz_oci_pages reaches them through a push and a pull, which is too
- * slow to explore them.
+/* The readers of a v3 index and page map alone. fuzz_oci_pages reaches them through a pull, which is far
+ * slower.
  *
  * Input: the frame table of a pack with two frames, then a decompressed map. */
 #include <string.h>

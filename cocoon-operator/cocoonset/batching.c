@@ -1,7 +1,7 @@
 #include "cocoonset/batching.h"
 
 #include "base/text.h"
-#include "meta/keys.h"
+#include "kube/work_queue.h"
 #include "meta/vm_spec.h"
 
 static bool needs_attention(const struct cc_pod *pod) {

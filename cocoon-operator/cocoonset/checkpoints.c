@@ -5,14 +5,17 @@
 #include "base/text.h"
 #include "cocoonset/keep_latest.h"
 #include "cocoonset/node_state.h"
+#include "cocoonset/pod_writes.h"
+#include "cocoonset/set_writes.h"
+#include "cocoonset/snapshots.h"
+#include "cocoonset/status_writes.h"
 #include "cocoonset/undo.h"
-#include "cocoonset/unsuspend.h"
 #include "meta/pod_metadata.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
-#include "obs/log.h"
-#include "oci/reference.h"
+#include "pods/copies.h"
 #include "pods/live.h"
+#include "pods/tags.h"
 
 #define INFIX "-" CC_KIND_CHECKPOINT "-"
 #define EVENT_FAILED "CheckpointFailed"
@@ -58,6 +61,13 @@ static bool is_of_vm(const struct cc_cocoonsnapshot *checkpoint, const struct cc
            cc_text_equal(checkpoint->planned[0].vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
 }
 
+bool op_lacks_first_checkpoint(const struct op_pass *pass, const struct cc_pod *pod) {
+    return pass->set->checkpoints.interval_s > 0 && op_snapshots_are_on(pass) &&
+           op_is_managed_slot(pass->set, pod->base.meta.name) &&
+           cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) &&
+           !is_of_vm(history_of(pass, pod->base.meta.name).last_ready, pod);
+}
+
 /* --- creating ----------------------------------------------------------------------------------------------------- */
 
 /* Each VM has its own second within the interval, which spreads the work of a node. */
@@ -88,35 +98,28 @@ static const struct cc_guest_status *listed_guest(struct op_pass *pass, const st
     return NULL;
 }
 
-/* Its node has resumed the guest from another snapshot. */
-static bool is_late_write(const struct op_stored *tag, const struct cc_pod *pod) {
-    struct cc_memory_id tagged = {.epoch = cc_epoch_of_manifest(&tag->manifest->annotations)};
-    struct cc_memory_id resumed = cc_pod_memory(pod);
-    memcpy(tagged.digest, tag->digest, sizeof tagged.digest);
-    return *resumed.digest && cc_tag_is_outdated(&tagged, &resumed);
-}
-
 CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, const struct history *history,
                             struct cc_err *err) {
-    struct op_stored tag cc_cleanup(op_stored_done) = {0};
+    struct op_source_facts facts = {.recorded = cc_pod_memory(pod)};
+    struct op_choice resumed;
     struct cc_snapshot_owner user = op_pass_owner(pass);
     struct cc_snapshot_member member = op_member_of_pod(pod);
     struct op_snapshot_plan plan = {.kind = CC_KIND_CHECKPOINT, .members = &member, .count = 1};
     struct op_node_state node;
     int rc = op_node_read(pass, pod->node_name, &node, err);
     if (rc == 0)
-        rc = op_stored_read(op_pass_registry(pass), member.vm_name, CC_TAG_HIBERNATE, &tag, err);
+        rc = op_look_up_source(op_pass_registry(pass), &user, member.vm_name, &facts, &pass->arena, &resumed, err);
     if (rc != 0)
         return rc;
     plan.node_epoch = node.epoch;
     plan.guest = op_guest_id(listed_guest(pass, pod));
     member.vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     member.time = cc_now_wall();
-    bool has_tag = tag.manifest && !op_stored_refusal(&tag, &user, &pass->arena);
-    if (has_tag && (is_of_vm(history->last, pod) || is_late_write(&tag, pod)))
-        plan.supersedes = tag.digest;
+    bool has_tag = facts.tag->is_present && !facts.tag->refusal;
+    if (has_tag && (is_of_vm(history->last, pod) || resumed.source != OP_SOURCE_TAG))
+        plan.supersedes = facts.tag->id.digest;
     else if (has_tag)
-        member.source_digest = tag.digest; /* a VM's first checkpoint is the snapshot that it resumed from */
+        member.source_digest = facts.tag->id.digest; /* the first checkpoint is the snapshot that it resumed */
     plan.name = free_name(pass, member.pod_name, history->last_number);
     op_pass_recheck_after(pass, pass->set->checkpoints.interval_s * 1000);
     return op_snapshots_create(pass, &plan, err);
@@ -127,7 +130,8 @@ CC_YIELDS static int create(struct op_pass *pass, const struct cc_pod *pod, cons
 CC_YIELDS static int mark(struct op_pass *pass, struct op_owned_pod *owned, bool on, struct cc_err *err) {
     return cc_pod_is_checkpointed(owned->pod) == on
                ? 0
-               : op_pass_annotate_pod(pass, owned, CC_KEY_CHECKPOINTED, on ? "true" : NULL, err);
+               : op_pass_annotate_pod(pass, owned, (struct cc_pair){CC_KEY_CHECKPOINTED, on ? "true" : NULL}, false,
+                                      err);
 }
 
 /* Numbers order the checkpoints, so one that is free again must not be used after a higher one. The cache is enough
@@ -185,9 +189,9 @@ CC_YIELDS static int schedule(struct op_pass *pass, struct op_owned_pod *owned, 
 
 /* The controller of a CocoonHibernation leaves the tag of a recorded VM to this one. */
 CC_YIELDS static int claim_tag(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    bool is_news = op_is_cr_hibernated(pass, pod->base.meta.name) &&
+    bool is_news = op_pass_hold(pass, pod->base.meta.name).hibernates &&
                    op_pass_record(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME), OP_VM_ON_SNAPSHOT);
-    return is_news ? op_pass_write_record(pass, err) : 0;
+    return is_news ? op_pass_store(pass, err) : 0;
 }
 
 /* In seconds since 1970. */
@@ -331,8 +335,6 @@ int op_step_checkpoints(struct op_pass *pass, struct cc_err *err) {
             deadline_s = deadline_of(pass, pod, &history);
         if (!op_snapshots_are_on(pass))
             continue;
-        if (!is_of_vm(history.last_ready, pod))
-            cc_strlist_add(&pass->unsaved_tags, &pass->arena, cc_pod_annotation(pod, CC_KEY_VM_NAME));
         if (rc == 0)
             rc = cc_pod_is_hibernating(pod) ? claim_tag(pass, pod, err)
                                             : schedule(pass, &pass->pods.items[i], &history, err);

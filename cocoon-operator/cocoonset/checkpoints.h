@@ -6,11 +6,14 @@
 #ifndef OP_COCOONSET_CHECKPOINTS_H
 #define OP_COCOONSET_CHECKPOINTS_H
 
-#include "cocoonset/snapshots.h"
+#include "api/cocoonsnapshot.h"
+#include "cocoonset/pass.h"
 
 /* The number of a checkpoint of that pod name that is not being deleted; 0 for any other snapshot. */
 int64_t op_checkpoint_number(const struct cc_cocoonsnapshot *snapshot, const char *pod_name);
-/* Creates the checkpoints that are due and deletes those that are no longer kept. Fills pass->unsaved_tags. A failure
+/* Until it has one, the snapshot that the pod has resumed stays. */
+bool op_lacks_first_checkpoint(const struct op_pass *pass, const struct cc_pod *pod);
+/* Creates the checkpoints that are due and deletes those that are no longer kept. A failure
  * is reported and retried here, so that it holds up nothing else; CANCELED is the only error. */
 CC_YIELDS CC_MUST_USE int op_step_checkpoints(struct op_pass *pass, struct cc_err *err);
 /* For the deletion of the set, after its pods have gone and `:latest` is written. Keeps the newest checkpoint of a

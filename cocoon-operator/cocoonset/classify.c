@@ -191,3 +191,16 @@ struct op_owned_pod *op_pods_toolbox(const struct op_pods *pods, const char *nam
             return pods->toolboxes[i];
     return NULL;
 }
+
+int op_toolboxes_check(const struct cc_cocoonset *set, struct cc_err *err) {
+    for (size_t i = 0; i < set->toolbox_count; i++) {
+        const char *name = set->toolboxes[i].name;
+        int64_t number;
+        if (cc_parse_int64(name, INT64_MIN, INT64_MAX, &number))
+            return cc_err_set(err, CC_INVALID, "toolbox name \"%s\" in spec must not be an integer", name);
+        for (size_t k = 0; k < i; k++)
+            if (cc_text_equal(set->toolboxes[k].name, name))
+                return cc_err_set(err, CC_INVALID, "duplicate toolbox name \"%s\" in spec", name);
+    }
+    return 0;
+}

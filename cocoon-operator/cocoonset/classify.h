@@ -2,13 +2,6 @@
 #ifndef OP_COCOONSET_CLASSIFY_H
 #define OP_COCOONSET_CLASSIFY_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "api/cocoonset.h"
-#include "api/pod.h"
-#include "base/arena.h"
 #include "meta/drift.h"
 
 enum op_pod_kind { OP_POD_OTHER, OP_POD_MAIN, OP_POD_SUB_AGENT, OP_POD_TOOLBOX };
@@ -62,5 +55,7 @@ struct op_pods_by_vm {
 };
 struct op_pods_by_vm op_pods_sort_by_vm(const struct op_pods *pods, struct cc_arena *arena);
 struct op_owned_pod *op_pods_by_vm_find(const struct op_pods_by_vm *sorted, const char *vm_name);
+/* Names are unique and none of them reads as a number, which an agent pod would have. Pure. */
+CC_MUST_USE int op_toolboxes_check(const struct cc_cocoonset *set, struct cc_err *err);
 
 #endif

@@ -1,12 +1,11 @@
 #include "cocoonset/conclude.h"
 
-#include "aio/loop.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "cocoonset/leaving.h"
 #include "cocoonset/losses.h"
-#include "cocoonset/main_agent.h"
-#include "cocoonset/status.h"
+#include "cocoonset/set_writes.h"
+#include "cocoonset/status_writes.h"
 #include "cocoonset/suspend.h"
 #include "cocoonset/waiting.h"
 
@@ -28,17 +27,17 @@ static const char *failure_message(struct op_pass *pass, const struct cc_err *fa
 /* A reconcile that has created or deleted a pod knows an outdated list of them, and the next one follows at once. So
  * does the next one after a conflict. */
 static bool is_followed_at_once(const struct op_pass *pass, int rc, const struct cc_reconcile_result *result) {
-    return rc == CC_CONFLICT || pass->deleted_pod ||
-           (rc == 0 && result->requeue_after_ms == OP_REQUEUE_WRITE_MS && !pass->written_phase);
+    return rc == CC_CONFLICT || pass->written.has_deleted_pod ||
+           (rc == 0 && result->requeue_after_ms == OP_REQUEUE_WRITE_MS && !pass->written.phase);
 }
 
 CC_YIELDS static int write_status(struct op_pass *pass, const struct cc_err *failure, struct cc_err *err) {
     const char *shown = pass->failure;
     pass->failure = failure->code == CC_OK ? NULL : failure_message(pass, failure);
-    if (pass->written_phase)
-        return pass->failure == shown ? 0 : op_pass_write_status(pass, pass->written_phase, err);
+    if (pass->written.phase)
+        return pass->failure == shown ? 0 : op_pass_write_status(pass, pass->written.phase, err);
     /* The present status may be all that still names the VM of a pod that has gone. */
-    int rc = failure->code == CC_OK ? 0 : op_take_care_of_leaving(pass, err);
+    int rc = failure->code == CC_OK || pass->written.has_store_failed ? 0 : op_take_care_of_leaving(pass, err);
     if (rc != 0)
         return rc;
     if (cc_cocoonset_is_suspended(pass->set))
@@ -53,7 +52,7 @@ static void watch_nodes(struct op_pass *pass) {
                       cc_condition_find(status->conditions, status->condition_count, OP_CONDITION_STALLED);
     int64_t wait_ms = is_waiting ? op_wait_recheck_ms(pass->set, &pass->pods, cc_now_wall()) : 0;
     if (wait_ms > 0)
-        cc_work_queue_add_after(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena), wait_ms);
+        op_pass_recheck_after(pass, wait_ms);
 }
 
 int op_conclude(struct op_pass *pass, int rc, const struct cc_reconcile_result *result, struct cc_err *err) {
@@ -64,7 +63,9 @@ int op_conclude(struct op_pass *pass, int rc, const struct cc_reconcile_result *
         return rc;
     failure.code = rc;
     int own_rc = op_losses_flush(pass, &own);
-    if (own_rc == 0 && !pass->status_write_failed && !op_pass_is_overtaken(pass) &&
+    if (own_rc == 0 && !pass->written.has_store_failed && rc != 0 && !op_pass_is_overtaken(pass))
+        cc_ignore(op_pass_store(pass, &own), "the status is to show the first failure");
+    if (own_rc == 0 && !pass->written.has_status_failed && !op_pass_is_overtaken(pass) &&
         !is_followed_at_once(pass, rc, result))
         own_rc = write_status(pass, &failure, &own);
     if (rc == 0 && own_rc == 0 && result->requeue_after_ms == 0)

@@ -4,6 +4,7 @@
 #define OP_COCOONSET_CONCLUDE_H
 
 #include "cocoonset/pass.h"
+#include "kube/work_queue.h"
 
 #define OP_FAILURE_MESSAGE_HOLD_MS 30000 /* an error message stays in the status at least so long */
 

@@ -2,24 +2,24 @@
 
 #include "base/json.h"
 #include "base/text.h"
-#include "cocoonset/bases.h"
 #include "cocoonset/checkpoints.h"
+#include "cocoonset/garbage.h"
 #include "cocoonset/keep_latest.h"
-#include "cocoonset/live_pods.h"
+#include "cocoonset/memory.h"
 #include "cocoonset/node_state.h"
 #include "cocoonset/orphan_marker.h"
 #include "cocoonset/ownership.h"
 #include "cocoonset/pod_sync.h"
+#include "cocoonset/pod_writes.h"
+#include "cocoonset/set_writes.h"
 #include "kube/patch.h"
-#include "meta/keys.h"
 #include "meta/reclaim_index.h"
-#include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "pods/copies.h"
 #include "pods/live.h"
-#include "cocoonset/memory.h"
+#include "pods/tags.h"
 
 #define OP_POD_GRACE_S 1  /* of the pods that we create (contract/02 16.1) */
 #define DELETE_ATTEMPTS 5 /* on a pod that is written to meanwhile */
@@ -70,12 +70,12 @@ CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *own
     /* The response to that patch is a later version too. */
     if (rc != 0 || !op_pod_is_owned(pass->set, owned->pod))
         return rc == CC_NOT_FOUND ? 0 : rc;
-    rc = op_pass_delete_pod_unchanged(pass, owned->pod, err);
+    rc = op_pass_delete_pod(pass, owned->pod, true, err);
     for (int attempt = 0; rc == CC_CONFLICT && attempt < DELETE_ATTEMPTS; attempt++) {
         rc = op_pass_read_pod(pass, owned, &present, err);
         if (rc != 0 || !present || !op_pod_is_owned(pass->set, owned->pod))
             return rc;
-        rc = op_pass_delete_pod_unchanged(pass, owned->pod, err);
+        rc = op_pass_delete_pod(pass, owned->pod, true, err);
     }
     return rc;
 }
@@ -96,7 +96,7 @@ CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_po
     if (rc == 0 && node.updates_leftover_tag)
         return 0;
     if (rc != CC_CANCELED && !cc_code_is_transient(rc))
-        rc = op_pass_drop_tag_of_woken(pass, pod, &gone, &failure);
+        rc = op_collect_resumed(pass, pod, &gone, &failure);
     if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {
         if (err)
             *err = failure;
@@ -105,8 +105,7 @@ CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_po
     if (rc != 0)
         cc_log_warn("tag of a running VM not dropped", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
     /* The stash has the name. Left in the record, it would be probed again on every reconcile. */
-    const char *names[] = {vm_name};
-    return gone ? op_pass_forget(pass, &(struct cc_strlist){.items = names, .count = 1, .capacity = 1}, err) : 0;
+    return gone && op_pass_record(pass, vm_name, OP_VM_ON_TAG_GONE) ? op_pass_store(pass, err) : 0;
 }
 
 CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
@@ -120,29 +119,6 @@ CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_resul
             return rc;
     }
     return 0;
-}
-
-/* The set as the server has it now. *ret_gone: it is no longer there, or another one has its name, or it is not being
- * deleted: then nothing of this deletion may touch the registry. */
-CC_YIELDS static int read_live_set(struct op_pass *pass, bool *ret_gone, struct cc_err *err) {
-    struct cc_kube_ref ref = {
-        .resource = &cc_cocoonset_resource, .namespace = op_pass_namespace(pass), .name = op_pass_set_name(pass)};
-    const char *uid = pass->set->base.meta.uid;
-    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_err failure = {0};
-    int rc = cc_kube_get(pass->controller->options.kube, &ref, &json, &failure);
-    *ret_gone = rc == CC_NOT_FOUND;
-    if (*ret_gone)
-        return 0;
-    if (rc != 0) {
-        if (err)
-            *err = failure;
-        return rc;
-    }
-    rc = op_pass_replace_set(pass, json, err);
-    *ret_gone =
-        rc == 0 && (!cc_text_equal(pass->set->base.meta.uid, uid) || !cc_object_is_deleting(&pass->set->base.meta));
-    return rc;
 }
 
 bool op_is_being_orphaned(const struct cc_object_meta *meta) {
@@ -161,40 +137,38 @@ static bool was_orphaned(const struct cc_cocoonset *set, const struct cc_strlist
     return false;
 }
 
-/* A node may still be pushing to the very tag. */
-CC_YIELDS static int any_live_pod(struct op_pass *pass, bool *ret, struct cc_strlist *ret_ownerless_vms,
-                                  struct cc_err *err) {
-    struct op_pods live;
-    int rc = op_list_labelled_pods(pass, &live, ret_ownerless_vms, err);
-    *ret = live.count > 0;
-    op_pods_done(&live);
-    return rc;
-}
-
 /* The names come from annotations that anybody may write who may edit the set, and the registry is everybody's. */
 static bool is_ours(const struct op_pass *pass, const struct cc_strlist *others, const char *vm_name) {
     return op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name) && !cc_strlist_has(others, vm_name);
 }
 
 /* A hibernated VM has no guest for its node to save at the pod's deletion, so its snapshot becomes `:latest` first. A
- * crash in between leaves both tags on one manifest, and the next reconcile continues from there (decision 87). */
-CC_YIELDS static int drop_hibernate_tag(struct op_pass *pass, const char *vm_name, bool keeps_latest,
-                                        struct cc_err *err) {
-    const struct cc_registry *registry = op_pass_registry(pass);
-    struct cc_snapshot_owner owner = op_pass_owner(pass);
-    enum op_tag_state hibernate = OP_TAG_ABSENT, latest = OP_TAG_ABSENT;
-    int rc = op_tag_probe(registry, &owner, vm_name, CC_TAG_HIBERNATE, &hibernate, err);
-    bool present = hibernate == OP_TAG_OWN;
-    if (rc == 0 && present && keeps_latest)
-        rc = op_tag_probe(registry, &owner, vm_name, CC_TAG_LATEST, &latest, err);
-    /* The policy keeps the snapshot, and `:latest` is another owner's: it stays under its present tag. */
-    if (latest == OP_TAG_FOREIGN)
-        return 0;
-    if (rc == 0 && present && keeps_latest)
-        rc = op_keep_as_latest(pass, vm_name, err);
-    if (rc == 0 && present)
-        rc = op_pass_delete_tag(pass, vm_name, CC_TAG_HIBERNATE, err);
-    return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:%s", vm_name, CC_TAG_HIBERNATE);
+ * crash in between leaves both tags on one manifest, and the next reconcile continues from there. If `:latest` is
+ * another owner's, the snapshot stays under its present tag. */
+CC_YIELDS static int drop_snapshot(struct op_pass *pass, struct op_collection *of, bool keeps_latest,
+                                   struct cc_err *err) {
+    enum op_tag_state hibernate = OP_TAG_OWN, latest = OP_TAG_ABSENT;
+    int rc = keeps_latest ? op_tag_probe(of->registry, &of->user, of->vm_name, CC_TAG_HIBERNATE, &hibernate, err) : 0;
+    if (rc == 0 && hibernate == OP_TAG_OWN && keeps_latest)
+        rc = op_tag_probe(of->registry, &of->user, of->vm_name, CC_TAG_LATEST, &latest, err);
+    bool drops_tag = hibernate == OP_TAG_OWN && latest != OP_TAG_FOREIGN;
+    if (rc == 0 && drops_tag && keeps_latest)
+        rc = op_keep_as_latest(pass, of->vm_name, err);
+    if (rc == 0)
+        rc = drops_tag ? op_collect_guest(of, err) : op_collect_pins(of, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:hibernate", of->vm_name);
+}
+
+/* A base holds a guest's memory too. */
+CC_YIELDS static int drop_bases(struct op_pass *pass, const char *vm_name, bool keeps_latest, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    int rc = op_collect_base(&of, CC_TAG_BASE, err);
+    if (rc == 0 && cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), vm_name) == 0)
+        rc = op_collect_base(&of, CC_TAG_FORK_BASE, err);
+    if (rc == 0 && !keeps_latest)
+        rc = op_collect_base(&of, CC_TAG_BASE_OF CC_TAG_LATEST, err);
+    op_garbage_report(pass, &of);
+    return rc;
 }
 
 /* So that the recorded snapshot is the one that becomes `:latest`. */
@@ -208,7 +182,7 @@ CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *
         const char *vm_name = *memory.id.digest ? op_pass_vm_name(pass, slots.items[i]) : NULL;
         if (vm_name && cc_sorted_names_have(names, vm_name) && cc_should_keep_latest(pass->set, vm_name) &&
             op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
-            rc = op_memory_repair_tag(pass, slots.items[i], vm_name, err);
+            rc = op_memory_has_tag(pass, slots.items[i], vm_name, &(bool){0}, err);
     }
     return rc;
 }
@@ -230,25 +204,20 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
             continue;
         }
         bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
-        int rc = drop_hibernate_tag(pass, vm_name, keeps_latest, err);
+        struct op_collection of = op_garbage_of(pass, vm_name);
+        int rc = drop_snapshot(pass, &of, keeps_latest, err);
         if (rc == 0)
-            rc = op_drop_bases(pass, vm_name, keeps_latest, err);
+            rc = drop_bases(pass, vm_name, keeps_latest, err);
         if (rc == 0 && keeps_latest)
             rc = op_retention_record(&pass->controller->options.retention, pass->controller->options.kube, registry,
                                      pass->set, vm_name, err);
-        if (rc != 0)
-            return rc;
-        if (keeps_latest)
-            continue;
-        struct cc_err failure = {0};
-        rc = op_pass_drop_own_tag(pass, vm_name, CC_TAG_LATEST, &failure);
-        if (rc == CC_CANCELED) {
-            if (err)
-                *err = failure;
-            return rc;
+        if (rc == 0 && !keeps_latest && op_collect_own_tag(&of, CC_TAG_LATEST, err) != 0) {
+            cc_log_warn("latest tag not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
+            rc = err->code == CC_CANCELED ? CC_CANCELED : 0;
         }
+        op_garbage_report(pass, &of);
         if (rc != 0)
-            cc_log_warn("latest tag not dropped", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
+            return rc;
     }
     return 0;
 }
@@ -268,67 +237,54 @@ CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struc
     op_names_of_others(pass, &empty, &others);
     for (size_t i = 0; i < empty.count && rc == 0; i++)
         if (is_ours(pass, &others, empty.items[i]))
-            rc = op_drop_bases(pass, empty.items[i], true, err);
+            rc = drop_bases(pass, empty.items[i], true, err);
     return rc;
 }
 
 CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_remove_finalizer(&pass->set->base.meta, CC_FINALIZER_SET);
-    if (!patch)
-        return 0;
-    struct cc_kube_ref ref = {
-        .resource = &cc_cocoonset_resource, .namespace = op_pass_namespace(pass), .name = op_pass_set_name(pass)};
-    struct cc_err failure = {0};
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, &failure);
-    if (rc != 0 && rc != CC_NOT_FOUND) {
-        if (err)
-            *err = failure;
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonset_resource, op_pass_set_name(pass));
+    int rc = patch ? cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err) : 0;
+    if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "remove the finalizer");
-    }
     cc_log_info("cocoonset deleted");
     return 0;
-}
-
-int op_step_orphan(struct op_pass *pass, struct cc_err *err) {
-    int rc = remove_finalizer(pass, err);
-    return rc == 0 ? 0 : cc_err_wrap(err, "delete with --cascade=orphan");
 }
 
 int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     if (!cc_strlist_has(&pass->set->base.meta.finalizers, CC_FINALIZER_SET))
         return 0; /* our part is done; others may still hold the object */
-    if (op_is_being_orphaned(&pass->set->base.meta))
-        return op_step_orphan(pass, err);
+    if (op_is_being_orphaned(&pass->set->base.meta) ||
+        json_object_get(pass->controller->orphaned_sets, pass->set->base.meta.uid))
+        return remove_finalizer(pass, err);
+    struct cc_strlist names, ownerless_vms = {0};
+    struct op_pods pods cc_cleanup(op_pods_done) = {0};
+    const struct cc_cocoonset *live;
+    bool is_marker_orphaned = false;
+
     op_pass_list_pods(pass, true);
-    struct cc_strlist names;
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
     /* Before the first pod goes: what the pods know about their VMs goes with them. */
-    int rc = op_pass_stash(pass, &names, err);
+    int rc = op_memory_observe(pass, err);
     if (rc == 0)
-        rc = op_memory_observe(pass, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "delete");
-    if (pass->pods.count > 0) {
-        rc = delete_pods(pass, ret, err);
-        return rc == 0 ? 0 : cc_err_wrap(err, "delete");
-    }
-    bool gone = false;
-    bool pods_left = false;
-    bool is_marker_orphaned = false;
-    struct cc_strlist ownerless_vms = {0};
-    rc = read_live_set(pass, &gone, err);
-    if (rc == 0 && !gone)
-        rc = any_live_pod(pass, &pods_left, &ownerless_vms, err);
-    if (rc == 0 && !gone && !pods_left)
+        rc = op_pass_stash(pass, &names, err);
+    if (rc != 0 || pass->pods.count > 0)
+        return rc != 0 ? rc : delete_pods(pass, ret, err);
+    /* Another set may have the name by now, and a node may still be pushing to the very tag. */
+    rc = op_pass_read_set(pass, &live, err);
+    if (!live || !cc_text_equal(live->base.meta.uid, pass->set->base.meta.uid) ||
+        !cc_object_is_deleting(&live->base.meta))
+        return rc;
+    op_pass_replace_set(pass, live);
+    rc = op_list_live_pods(pass, &pods, &ownerless_vms, err);
+    if (rc == 0 && pods.count == 0)
         rc = op_orphan_marker_is_orphaned(pass, &is_marker_orphaned, err);
     if (rc != 0)
-        return cc_err_wrap(err, "delete");
-    if (gone)
-        return 0;
-    if (op_is_being_orphaned(&pass->set->base.meta) || is_marker_orphaned ||
-        (!pods_left && was_orphaned(pass->set, &ownerless_vms)))
-        return op_step_orphan(pass, err);
-    if (pods_left) {
+        return rc;
+    if (op_is_being_orphaned(&live->base.meta) || is_marker_orphaned ||
+        (pods.count == 0 && was_orphaned(live, &ownerless_vms)))
+        return remove_finalizer(pass, err);
+    if (pods.count > 0) {
         ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
         return 0;
     }
@@ -342,7 +298,5 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
         rc = drop_bases_of_empty_slots(pass, &names, &ownerless_vms, err);
     if (rc == 0)
         rc = op_delete_checkpoints(pass, err);
-    if (rc == 0)
-        rc = remove_finalizer(pass, err);
-    return rc == 0 ? 0 : cc_err_wrap(err, "delete");
+    return rc != 0 ? rc : remove_finalizer(pass, err);
 }

@@ -3,6 +3,7 @@
 #define OP_COCOONSET_DELETION_H
 
 #include "cocoonset/pass.h"
+#include "kube/work_queue.h"
 
 /* The VM names whose tags the deletion owes: the union of stash, status, record and pods, sorted. Pure; in the arena.
  */
@@ -13,7 +14,5 @@ CC_YIELDS CC_MUST_USE int op_step_delete(struct op_pass *pass, struct cc_reconci
 
 /* The set is being deleted with `--cascade=orphan`, and the garbage collector has not finished. Pure. */
 bool op_is_being_orphaned(const struct cc_object_meta *meta);
-/* Removes our finalizer and nothing else: no pod and no snapshot is deleted. */
-CC_YIELDS CC_MUST_USE int op_step_orphan(struct op_pass *pass, struct cc_err *err);
 
 #endif

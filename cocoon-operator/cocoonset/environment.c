@@ -3,7 +3,6 @@
 #include "api/conditions.h"
 #include "base/text.h"
 #include "meta/env_report.h"
-#include "meta/keys.h"
 #include "meta/vm_spec.h"
 
 /* The condition is that of the agent with the highest. */

@@ -2,7 +2,6 @@
 #ifndef OP_COCOONSET_ENVIRONMENT_H
 #define OP_COCOONSET_ENVIRONMENT_H
 
-#include "api/cocoonset.h"
 #include "cocoonset/classify.h"
 
 #define OP_CONDITION_ENVIRONMENT "EnvironmentDelivered"

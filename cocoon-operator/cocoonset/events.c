@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "meta/state_loss.h"
+#include "meta/vm_spec.h"
 
 static const char *const set_labels[] = {"namespace", "cocoonset", NULL};
 static const char *const placement_labels[] = {"namespace", "cocoonset", "placement", NULL};
@@ -55,4 +56,10 @@ void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_
                                               "Idle sets that were resumed, by cause.", cause_labels);
     families->losses = cc_metrics_counter(metrics, "cocoon_operator_guest_state_lost_total",
                                           "Guests whose memory was lost in whole or in part, by cause.", cause_labels);
+}
+
+const char *op_failure_reason(const struct cc_pod *pod) {
+    if (cc_pod_is_lifecycle_failed(pod))
+        return OP_EVENT_POD_LIFECYCLE_FAILED;
+    return cc_pod_is_failed(pod) ? OP_EVENT_MAIN_AGENT_FAILED : NULL;
 }

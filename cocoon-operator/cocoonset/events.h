@@ -2,6 +2,7 @@
 #ifndef OP_COCOONSET_EVENTS_H
 #define OP_COCOONSET_EVENTS_H
 
+#include "api/pod.h"
 #include "obs/metrics.h"
 
 #define OP_EVENT_SUSPEND_TIMED_OUT "SuspendTimedOut"
@@ -18,6 +19,9 @@
 #define OP_EVENT_STORAGE_NOT_FREED "SnapshotStorageNotFreed"
 #define OP_EVENT_TAG_OUTDATED "SnapshotTagOutdated"
 #define OP_EVENT_RESUMING_ELSEWHERE "ResumingElsewhere"
+#define OP_EVENT_RESUME_REPEATED "ResumeRepeated"
+#define OP_EVENT_RESTORE_FAILED "RestoreFailed"
+#define OP_EVENT_DISCARD_IGNORED "DiscardIgnored"
 #define OP_EVENT_STATE_LOST "GuestStateLost"
 
 /* Causes of a loss that the operator finds; those of the node are in meta/state_loss.h. */
@@ -44,5 +48,7 @@ struct op_cocoonset_metrics {
 void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause);
 /* Declares the families; metrics NULL = all members NULL. Once per registry. */
 void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_metrics *metrics);
+/* Event reason of a terminal main; NULL when it is not terminal. Pure. */
+const char *op_failure_reason(const struct cc_pod *pod);
 
 #endif

@@ -1,5 +1,7 @@
 #include "cocoonset/expiry_policy.h"
 
+#include "cocoonset/status_writes.h"
+
 static bool is_decided(const struct cc_cocoonset *set) {
     return set->expiry_status.time.ns == set->expiry.time.ns;
 }
@@ -24,10 +26,11 @@ int op_expiry_decide(struct op_pass *pass, struct cc_err *err) {
     if (!pass->set->expiry.deletes || pass->set->expiry.form == CC_TIME_PLAIN)
         return 0;
     if (!is_decided(pass->set))
-        rc = op_pass_write_field(pass, "expiry",
-                                 json_pack("{s:s,s:s}", "shutdownTime", cc_rfc3339_nanos(pass->set->expiry.time, time),
-                                           "shutdownPolicy", is_new_time(pass) ? "Delete" : "Suspend"),
-                                 err);
+        rc = op_pass_write_fields(pass,
+                                  json_pack("{s:{s:s,s:s}}", "expiry", "shutdownTime",
+                                            cc_rfc3339_nanos(pass->set->expiry.time, time), "shutdownPolicy",
+                                            is_new_time(pass) ? "Delete" : "Suspend"),
+                                  err);
     if (rc == 0 && !op_expiry_deletes(pass->set))
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_DELETION_WITHHELD,
                       "spec.lifecycle.shutdownTime has a form that 0.2.0 ignored, so the set is suspended at that time "

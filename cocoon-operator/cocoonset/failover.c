@@ -1,17 +1,18 @@
 #include "cocoonset/failover.h"
 
-#include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/checkpoints.h"
 #include "cocoonset/losses.h"
+#include "cocoonset/memory.h"
 #include "cocoonset/node_state.h"
-#include "cocoonset/rebuild.h"
+#include "cocoonset/pod_writes.h"
 #include "cocoonset/seed.h"
+#include "cocoonset/snapshots.h"
 #include "cocoonset/undo.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "oci/reference.h"
-#include "pods/live.h"
+#include "pods/reclaim.h"
+#include "pods/tags.h"
 
 #define NODE_RECHECK_MS 10000
 
@@ -31,14 +32,11 @@ CC_YIELDS static int release_if_out_of_service(struct op_pass *pass, const struc
         return rc;
     /* The pod of a hibernated guest leads to its local copy, so it stays while the registry does not answer. */
     bool has_tag = false;
-    if (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)))
-        rc = cc_registry_has_tag(op_pass_registry(pass), op_pass_vm_name(pass, meta->name), CC_TAG_HIBERNATE, &has_tag,
-                                 err);
+    if (!op_pod_has_vm(pod))
+        rc = op_has_snapshot(op_pass_registry(pass), op_pass_vm_name(pass, meta->name), &has_tag, err);
     if (rc != 0)
         return cc_err_wrap(err, "read the snapshot of pod %s", meta->name);
-    rc = cc_kube_delete(pass->controller->options.kube,
-                        &(struct cc_kube_ref){&cc_pod_resource, meta->namespace, meta->name, NULL},
-                        &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = 0}, err);
+    rc = op_pass_delete_pod_by_force(pass, pod, false, err);
     if (rc == 0)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_OUT_OF_SERVICE,
                       "pod %s was deleted by force, because node %s is out of service", meta->name, pod->node_name);
@@ -50,7 +48,7 @@ CC_YIELDS static int release_if_vm_is_lost(struct op_pass *pass, const struct cc
     if (cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) || !op_pod_has_id_of_lost_vm(pod) ||
         !op_loss_is_reported_gone(pass, op_guests_find(&pass->guests, pod->base.meta.name)))
         return 0;
-    int rc = op_pass_delete_pod_unchanged(pass, pod, err);
+    int rc = op_pass_delete_pod(pass, pod, true, err);
     return rc == CC_CONFLICT ? 0 : rc; /* the change of the pod brings the next reconcile */
 }
 
@@ -60,8 +58,8 @@ CC_YIELDS static int watch_silent_pods(struct op_pass *pass, struct cc_err *err)
     op_pass_all_pods(pass, &pods);
     for (size_t i = 0; i < pods.count && rc == 0; i++) {
         const struct cc_pod *pod = pods.items[i].pod;
-        bool is_hibernated = cc_pod_is_hibernating(pod) && cc_cocoonset_is_suspended(pass->set) &&
-                             cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
+        bool is_hibernated =
+            cc_pod_is_hibernating(pod) && cc_cocoonset_is_suspended(pass->set) && op_pod_reports_hibernated(pod);
         if (cc_pod_is_ready(pod) || is_hibernated || !*pod->node_name ||
             !op_guests_find(&pass->guests, pod->base.meta.name))
             continue;
@@ -137,31 +135,26 @@ CC_YIELDS static int report(struct op_pass *pass, struct cc_guest_status *guest,
     return op_losses_store(pass, err);
 }
 
-/* The tag was deleted when the VM of that checkpoint ran, and a late write has brought it back. */
-static bool is_late_write(struct op_pass *pass, const struct cc_guest_status *guest, const struct op_seed *seed,
-                          const struct op_stored *tag) {
-    struct cc_memory_id recorded = op_record_get(&pass->memories, guest->pod_name).id;
-    struct cc_epoch tagged = cc_epoch_of_manifest(&tag->manifest->annotations);
-    return !guest->hibernated && cc_text_equal(seed->member->vm_id, guest->vm_id) &&
-           !op_reclaim_has(&pass->record, seed->vm_name) && !*recorded.digest && tagged.pod > 0 &&
-           cc_epoch_compare(tagged, recorded.epoch) <= 0;
-}
-
 /* A checkpoint that the registry has lost gives way to the one before it. */
 CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest, const char *vm_name,
-                            const struct op_stored *tag, struct cc_err *err) {
+                            struct cc_err *err) {
     for (const struct cc_cocoonsnapshot *checkpoint = newest_below(pass, guest, INT64_MAX);
          checkpoint && cc_cocoonsnapshot_is_ready(checkpoint);
          checkpoint = newest_below(pass, guest, number_for(&checkpoint->base, guest))) {
         const struct op_seed seed = {&checkpoint->status.members[0], guest->pod_name, vm_name};
-        const char *mark = op_seed_mark(pass, checkpoint, CC_KIND_CHECKPOINT);
-        if (cc_text_equal(op_stored_annotation(tag, CC_ANNOTATION_COPIED_FROM), mark))
-            return guest->hibernated ? 0 : report(pass, guest, vm_name, checkpoint, err);
-        /* Any other tag is a hibernate that came after the checkpoint. */
-        if (tag->manifest && !is_late_write(pass, guest, &seed, tag) &&
-            !cc_text_equal(tag->digest, cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_SUPERSEDES)))
-            return 0;
-        int rc = op_seed_write(pass, checkpoint, &seed, mark, err);
+        struct op_offer offer = {OP_OFFER_CHECKPOINT, op_seed_mark(pass, checkpoint, CC_KIND_CHECKPOINT),
+                                 cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_SUPERSEDES),
+                                 .is_of_lost_vm =
+                                     !guest->hibernated && cc_text_equal(seed.member->vm_id, guest->vm_id)};
+        struct op_choice choice = {0};
+        int rc = op_checkpoint_position(pass, checkpoint, &offer.position, err);
+        if (rc == 0)
+            rc = op_memory_choose(pass, guest->pod_name, vm_name, (struct op_source_facts){.offer = offer}, &choice,
+                                  err);
+        if (rc != 0 ||
+            (choice.source != OP_SOURCE_OFFER && (choice.source != OP_SOURCE_OFFER_COPIED || guest->hibernated)))
+            return rc;
+        rc = choice.source == OP_SOURCE_OFFER ? op_seed_write(pass, checkpoint, &seed, offer.mark, err) : 0;
         if (!cc_snapshot_is_unusable(rc, err))
             return rc != 0 ? rc : report(pass, guest, vm_name, checkpoint, err);
         cc_log_warn("checkpoint cannot be used", CC_KV("name", checkpoint->base.meta.name), CC_KV("error", err->msg));
@@ -173,15 +166,11 @@ CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest,
 CC_YIELDS static int decide(struct op_pass *pass, struct cc_guest_status *guest, bool *ret_is_decided,
                             struct cc_err *err) {
     const char *vm_name = op_pass_vm_name(pass, guest->pod_name);
-    const struct cc_pod *pod =
-        cc_pod_of(cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), guest->pod_name));
-    struct op_stored tag cc_cleanup(op_stored_done) = {0};
-    int rc =
-        pod ? 0 : op_read_live_pod(pass->controller->options.kube, op_pass_namespace(pass), guest->pod_name, &pod, err);
-    bool has_pod = pod != NULL, is_other = pod && !op_guest_is_in(guest, pod) && !op_pod_is_owned(pass->set, pod),
-         is_lost = true;
-    cc_pod_unref(pod);
-    *ret_is_decided = is_other; /* the create reports a pod that has taken the name */
+    const struct cc_pod *pod;
+    int rc = op_pass_find_pod(pass, guest->pod_name, true, &pod, err);
+    bool has_pod = pod != NULL, has_tag = false, is_lost = true;
+    /* The create reports a pod that has taken the name. */
+    *ret_is_decided = pod && !op_guest_is_in(guest, pod) && !op_pod_is_owned(pass->set, pod);
     if (rc == 0 && !has_pod)
         rc = op_snapshots_list_checkpoints(pass, err);
     if (rc != 0 || has_pod)
@@ -190,16 +179,16 @@ CC_YIELDS static int decide(struct op_pass *pass, struct cc_guest_status *guest,
     *ret_is_decided = !newest || cc_cocoonsnapshot_is_ready(newest);
     if (!newest || !*ret_is_decided)
         return 0;
-    rc = op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &tag, err);
-    if (rc == 0 && !tag.manifest)
+    rc = op_has_snapshot(op_pass_registry(pass), vm_name, &has_tag, err);
+    if (rc == 0 && !has_tag)
         rc = was_lost(pass, guest, newest, &is_lost, err);
     if (rc != 0)
         return rc;
     bool fits = !op_seed_mismatch(pass, &newest->status.members[0], guest->pod_name, NULL) &&
                 op_reclaim_state(&pass->record, vm_name) != OP_VM_DISCARD;
     if (is_lost && fits)
-        return resume(pass, guest, vm_name, &tag, err);
-    return tag.manifest ? 0 : retire(pass, guest, newest, err);
+        return resume(pass, guest, vm_name, err);
+    return has_tag ? 0 : retire(pass, guest, newest, err);
 }
 
 static bool may_have_checkpoint(struct op_pass *pass, const struct cc_guest_status *guest) {

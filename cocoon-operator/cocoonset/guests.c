@@ -4,8 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "meta/keys.h"
-#include "meta/vm_name.h"
+#include "guest/state.h"
 #include "meta/vm_spec.h"
 #include "pods/reclaim.h"
 
@@ -41,20 +40,23 @@ struct cc_guest_status *op_guests_find(const struct op_guests *guests, const cha
     return bsearch(&key, guests->items, guests->count, sizeof key, compare_names);
 }
 
-void op_guests_put_hibernated(struct op_guests *guests, const struct cc_pod *pod, struct cc_arena *arena) {
-    const struct cc_guest_status *known = op_guests_find(guests, pod->base.meta.name);
-    struct cc_guest_status guest = {.pod_name = cc_arena_strdup(arena, pod->base.meta.name),
-                                    .pod_uid = cc_arena_strdup(arena, pod->base.meta.uid),
-                                    .vm_id = known ? known->vm_id : "",
-                                    .node_name = cc_arena_strdup(arena, pod->node_name),
-                                    .hibernated = true,
-                                    .first_pod_uid = known ? known->first_pod_uid : NULL};
-    struct cc_guest_status *items = CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->count + 1);
-    op_guests_remove(guests, guest.pod_name);
-    memcpy(items, guests->items, guests->count * sizeof *items);
-    items[guests->count++] = guest;
-    guests->items = items;
-    sort(guests);
+void op_guests_put_hibernated(struct op_guests *guests, const char *pod_name, const struct cc_pod *pod,
+                              struct cc_arena *arena) {
+    struct cc_guest_status *guest = op_guests_find(guests, pod_name);
+    if (!guest && guests->count >= guests->capacity) {
+        guests->capacity = 2 * guests->count + 1;
+        guests->items = memcpy(CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->capacity), guests->items,
+                               guests->count * sizeof *guest);
+    }
+    if (!guest) {
+        for (guest = &guests->items[guests->count++]; guest > guests->items && strcmp(guest[-1].pod_name, pod_name) > 0;
+             guest--)
+            *guest = guest[-1];
+        *guest = (struct cc_guest_status){.pod_name = cc_arena_strdup(arena, pod_name), .vm_id = ""};
+    }
+    guest->pod_uid = pod ? cc_arena_strdup(arena, pod->base.meta.uid) : "";
+    guest->node_name = pod ? cc_arena_strdup(arena, pod->node_name) : "";
+    guest->hibernated = true;
 }
 
 void op_guests_remove(struct op_guests *guests, const char *pod_name) {
@@ -151,21 +153,17 @@ void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_st
 
 /* --- from the pods ------------------------------------------------------------------------------------------------ */
 
-static bool is_reported_hibernated(const struct cc_pod *pod) {
-    return cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
-}
-
 /* The node clears the VM id once the snapshot is durable, and reports `hibernated` after that. */
 static void update(struct cc_guest_status *guest, const struct cc_pod *pod) {
     const char *vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
     guest->pod_uid = pod->base.meta.uid;
     if (cc_text_is_empty(vm_id)) {
-        guest->hibernated |= is_reported_hibernated(pod) || cc_pod_is_hibernating(pod);
+        guest->hibernated |= op_pod_reports_hibernated(pod) || cc_pod_is_hibernating(pod);
         return;
     }
     guest->vm_id = vm_id;
     guest->node_name = pod->node_name;
-    guest->hibernated = is_reported_hibernated(pod);
+    guest->hibernated = op_pod_reports_hibernated(pod);
 }
 
 void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
@@ -182,7 +180,7 @@ void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set,
         if (!cc_pod_is_managed(pod) || !op_is_managed_slot(set, pod->base.meta.name))
             continue;
         struct cc_guest_status *guest = op_guests_find(&known, pod->base.meta.name);
-        if (!guest && (is_reported_hibernated(pod) || !cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)))) {
+        if (!guest && (op_pod_reports_hibernated(pod) || op_pod_has_vm(pod))) {
             guest = &next.items[next.count++];
             *guest = (struct cc_guest_status){.pod_name = pod->base.meta.name,
                                               .pod_uid = pod->base.meta.uid,

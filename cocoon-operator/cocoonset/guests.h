@@ -4,13 +4,12 @@
 #ifndef OP_COCOONSET_GUESTS_H
 #define OP_COCOONSET_GUESTS_H
 
-#include "api/cocoonset.h"
 #include "cocoonset/classify.h"
 #include "meta/records.h"
 
 struct op_guests {
     struct cc_guest_status *items; /* in ascending pod name */
-    size_t count;
+    size_t count, capacity;        /* a capacity of 0 is unknown */
 };
 
 /* The spec asks for a pod of that name with a VM of its own. */
@@ -23,8 +22,9 @@ void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_st
                     struct op_guests *ret);
 /* NULL when absent. Valid until the next change. */
 struct cc_guest_status *op_guests_find(const struct op_guests *guests, const char *pod_name);
-/* Adds or replaces the entry of a pod whose guest is hibernated on its node. The strings are copied. */
-void op_guests_put_hibernated(struct op_guests *guests, const struct cc_pod *pod, struct cc_arena *arena);
+/* Adds or replaces the entry of a hibernated guest. pod may be NULL. The strings are copied. */
+void op_guests_put_hibernated(struct op_guests *guests, const char *pod_name, const struct cc_pod *pod,
+                              struct cc_arena *arena);
 void op_guests_remove(struct op_guests *guests, const char *pod_name);
 /* Adds and updates the entries of pods that have a guest, and drops those of slots that have left the spec and have no
  * pod. An entry of another pod of the same name is left alone. */

@@ -3,13 +3,14 @@
 #include <string.h>
 
 #include "base/date_time.h"
-#include "cocoonset/expiry_policy.h"
-#include "base/json.h"
 #include "base/text.h"
-#include "cocoonset/unsuspend.h"
+#include "cocoonset/expiry_policy.h"
+#include "cocoonset/pod_writes.h"
+#include "cocoonset/status_writes.h"
 #include "meta/idle.h"
 #include "meta/vm_spec.h"
 #include "pods/copies.h"
+#include "pods/reclaim.h"
 
 #define WAKE_REQUEST_BYTES_MAX 256
 #define RECHECK_LONGEST_MS 3600000 /* the clock may be set meanwhile */
@@ -57,7 +58,7 @@ static bool are_all_idle(struct op_pass *pass, struct cc_wall *last) {
     for (size_t i = 0; i < slots.count; i++) {
         const struct op_owned_pod *owned = op_pods_find(&pass->pods, slots.items[i]);
         struct cc_wall since;
-        if (owned && op_is_cr_hibernated(pass, slots.items[i]) && is_held_otherwise(owned->pod))
+        if (owned && op_pass_hold(pass, slots.items[i]).hibernates && is_held_otherwise(owned->pod))
             continue;
         /* One that is still recorded has the tag of its last hibernate, which must not pass for that of the next. */
         if (!owned || !cc_pod_is_ready(owned->pod) || cc_pod_is_hibernating(owned->pod) ||
@@ -171,8 +172,8 @@ CC_YIELDS static int drop_conditions(struct op_pass *pass, struct cc_err *err) {
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++) {
         struct op_owned_pod *owned = &pass->pods.items[i];
         if (cc_strmap_has(&owned->pod->base.meta.annotations, CC_KEY_HIBERNATE_IF_IDLE) &&
-            (!cc_pod_is_hibernating(owned->pod) || op_is_cr_hibernated(pass, owned->pod->base.meta.name)))
-            rc = op_pass_annotate_pod(pass, owned, CC_KEY_HIBERNATE_IF_IDLE, NULL, err);
+            (!cc_pod_is_hibernating(owned->pod) || op_pass_hold(pass, owned->pod->base.meta.name).hibernates))
+            rc = op_pass_annotate_pod(pass, owned, (struct cc_pair){CC_KEY_HIBERNATE_IF_IDLE, NULL}, false, err);
     }
     return rc;
 }

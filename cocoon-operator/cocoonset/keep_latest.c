@@ -2,13 +2,15 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/set_writes.h"
+#include "cocoonset/snapshots.h"
 #include "meta/keys.h"
-#include "obs/log.h"
 #include "oci/media_types.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "oci/tombstone.h"
 #include "pods/copies.h"
+#include "store/pins.h"
 
 #define EVENT_CHECKPOINT_KEPT "CheckpointKept"
 
@@ -18,14 +20,13 @@
 
 struct tagged {
     struct cc_manifest *parsed; /* NULL when absent or malformed */
-    struct cc_manifest_bytes manifest;
+    struct cc_position position;
     bool is_present;
     char digest[CC_DIGEST_BYTES];
     struct cc_wall pushed; /* by the clock of the node that pushed it; not set when unknown */
 };
 
 static void tagged_done(struct tagged *tagged) {
-    cc_manifest_bytes_done(&tagged->manifest);
     cc_manifest_free(tagged->parsed);
 }
 
@@ -35,9 +36,10 @@ static const char *annotation_of(const struct tagged *tagged, const char *key) {
 
 CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
                               struct tagged *ret, struct cc_err *err) {
-    const struct cc_buf *body = &ret->manifest.body;
+    struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
+    const struct cc_buf *body = &manifest.body;
     struct cc_wall pushed;
-    int rc = registry->ops->get_manifest(registry->ctx, vm_name, tag, &ret->manifest, err);
+    int rc = registry->ops->get_manifest(registry->ctx, vm_name, tag, &manifest, err);
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : rc;
     ret->is_present = !cc_bytes_are_tombstone(body->data, body->len);
@@ -45,14 +47,20 @@ CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm
     if (ret->is_present && cc_manifest_parse(body->data, body->len, &ret->parsed, NULL) == 0 &&
         cc_rfc3339_parse(annotation_of(ret, CC_ANNOTATION_CREATED), &pushed))
         ret->pushed = pushed;
+    if (ret->parsed)
+        ret->position = cc_position_of_manifest(&ret->parsed->annotations);
     return 0;
 }
 
-/* The VM ran on after a wake whose tag was never reclaimed, and its node saved it for this deletion. The times come
- * from three clocks, so only a clear distance counts; a `:latest` from long before the deletion is that of another VM.
+/* The VM ran on after a wake whose tag was never reclaimed, and its node saved it for this deletion. Older nodes record
+ * only times, which come from three clocks, so only a clear distance counts; a `:latest` from long before the deletion
+ * is that of another VM.
  */
 static bool is_superseded(const struct tagged *hibernate, const struct tagged *latest, struct cc_wall deleted) {
     int64_t margin_ns = (int64_t)OP_CLOCK_MARGIN_MS * CC_NS_PER_MS;
+    enum cc_order order = cc_position_compare(&latest->position, &hibernate->position);
+    if (order != CC_ORDER_UNKNOWN)
+        return order == CC_ORDER_NEWER;
     return cc_wall_is_set(hibernate->pushed) && cc_wall_is_set(latest->pushed) &&
            latest->pushed.ns / 2 - hibernate->pushed.ns / 2 > margin_ns / 2 && /* halved against overflow */
            latest->pushed.ns >= deleted.ns - margin_ns;
@@ -64,24 +72,9 @@ static bool may_be_newer(const struct tagged *latest, struct cc_wall deleted) {
            latest->pushed.ns >= deleted.ns - (int64_t)OP_CLOCK_MARGIN_MS * CC_NS_PER_MS;
 }
 
-CC_YIELDS static int read_back(const struct cc_registry *registry, const char *vm_name, const char *tag,
-                               const char *digest, struct cc_err *err) {
-    int rc = cc_snapshot_read_back(registry, vm_name, tag, digest, err);
-    /* The controller takes CONFLICT for a lost optimistic lock and would not report it. */
-    if (rc == CC_CONFLICT)
-        return cc_err_set(err, CC_UNAVAILABLE, "the registry accepted the manifest, but the tag names another one");
-    if (rc == 0)
-        cc_log_info("snapshot kept", CC_KV("vm", vm_name), CC_KV("tag", tag), CC_KV("digest", digest));
-    return rc;
-}
-
 CC_YIELDS static int put_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
                              const struct tagged *source, struct cc_err *err) {
-    const struct cc_manifest_bytes *manifest = &source->manifest;
-    int rc =
-        registry->ops->put_manifest(registry->ctx, vm_name, tag, cc_text_or(manifest->media_type, CC_TYPE_OCI_MANIFEST),
-                                    manifest->body.data, manifest->body.len, err);
-    return rc != 0 ? rc : read_back(registry, vm_name, tag, source->digest, err);
+    return op_point_tag_at(registry, vm_name, tag, source->digest, source->digest, err);
 }
 
 /* `:latest` is what templates are made of, so 0.1.0 and the Go implementation must be able to read it. */
@@ -109,7 +102,7 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
     cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->digest);
     rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
-    return rc != 0 ? rc : read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
+    return rc != 0 ? rc : op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
 }
 
 CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
@@ -146,7 +139,7 @@ int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *
 /* The tag is the set's own and complete, and was not saved before the member. A push may come long after its save, so
  * its time counts only where the save's is unknown. */
 CC_YIELDS static int is_as_new(struct op_pass *pass, const char *tag, const struct cc_snapshot_member *member,
-                               bool *ret, struct cc_err *err) {
+                               const struct cc_position *taken, bool *ret, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = op_pass_owner(pass);
     struct cc_snapshot_facts facts = {0};
@@ -158,6 +151,11 @@ CC_YIELDS static int is_as_new(struct op_pass *pass, const char *tag, const stru
            (cc_wall_is_set(facts.created) ||
             cc_rfc3339_parse(op_stored_annotation(&stored, CC_ANNOTATION_CREATED), &facts.created)) &&
            facts.created.ns >= member->time.ns;
+    /* Only the snapshots of older nodes are left to their clocks. */
+    struct cc_position saved =
+        is_own ? cc_position_of_manifest(&stored.manifest->annotations) : (struct cc_position){0};
+    if (rc == 0 && saved.stage != CC_STAGE_NONE && taken->stage != CC_STAGE_NONE)
+        *ret = cc_position_compare(&saved, taken) >= CC_ORDER_SAME;
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
@@ -167,9 +165,12 @@ int op_keep_unsaved_checkpoint(struct op_pass *pass, const struct cc_cocoonsnaps
     const struct cc_snapshot_member *member = &checkpoint->status.members[0];
     bool is_saved = false;
     *ret_is_kept = false;
-    int rc = is_as_new(pass, CC_TAG_LATEST, member, &is_saved, err);
+    struct cc_position taken;
+    int rc = op_checkpoint_position(pass, checkpoint, &taken, err);
+    if (rc == 0)
+        rc = is_as_new(pass, CC_TAG_LATEST, member, &taken, &is_saved, err);
     if (rc == 0 && !is_saved)
-        rc = is_as_new(pass, CC_TAG_HIBERNATE, member, &is_saved, err);
+        rc = is_as_new(pass, CC_TAG_HIBERNATE, member, &taken, &is_saved, err);
     if (rc != 0 || is_saved)
         return rc;
     json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s, s:{s:n}}}", "metadata", "resourceVersion",

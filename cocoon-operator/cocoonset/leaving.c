@@ -2,8 +2,7 @@
 
 #include "api/cocoonhibernation.h"
 #include "base/text.h"
-#include "meta/keys.h"
-#include "meta/vm_name.h"
+#include "cocoonset/set_writes.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
 
@@ -14,13 +13,10 @@ static void add(struct op_pass *pass, struct cc_strlist *names, const char *vm_n
 
 /* Older operators drop the tag of a sub-agent that `restore` does not list; main and toolboxes they restore anyway. */
 static bool needs_restore_owed(const struct op_pass *pass, const struct op_owned_pod *owned) {
-    struct cc_lifecycle lifecycle;
     const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
     enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
-    cc_lifecycle_parse(&owned->pod->base.meta.annotations, &lifecycle);
     return owned->kind == OP_POD_SUB_AGENT && owned->slot <= pass->set->agent.replicas &&
-           cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) &&
-           (state == OP_VM_UNRECORDED || state == OP_VM_RECORDED);
+           op_pod_reports_hibernated(owned->pod) && (state == OP_VM_UNRECORDED || state == OP_VM_RECORDED);
 }
 
 /* No status lists a pod that is being deleted, nor does a spec need to ask for it again. */
@@ -50,26 +46,27 @@ static bool is_slot_of_spec(const struct op_pass *pass, const char *vm_name) {
     return slot > 0 && slot <= pass->set->agent.replicas;
 }
 
-/* A recorded sub-agent whose pod has vanished, with its Node for example. Its next pod is restored in any case; listing
- * it makes an older operator do the same after a downgrade. */
-static bool add_vanished(struct op_pass *pass) {
-    bool changed = false;
+/* A sub-agent of the spec whose pod has vanished is restored in any case; listing it makes an older operator do the
+ * same. One that was scaled away returns as a new fork, unless a CocoonHibernation may have hibernated it. */
+static bool follow_recorded(struct op_pass *pass) {
     const struct cc_reclaim_record *record = &pass->record;
     struct op_pods_by_vm by_vm = op_pods_sort_by_vm(&pass->pods, &pass->arena);
+    bool changed = false;
     for (size_t i = 0; i < record->vms.count; i++) {
         const char *vm_name = record->vms.items[i];
-        if (!op_pods_by_vm_find(&by_vm, vm_name) && is_slot_of_spec(pass, vm_name) &&
-            op_reclaim_state(record, vm_name) == OP_VM_RECORDED)
+        const struct op_owned_pod *owned = op_pods_by_vm_find(&by_vm, vm_name);
+        if (owned && !cc_flag_is_set(&owned->pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT))
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_DISCARD_CANCELLED);
+        if (owned || !op_pass_registry(pass) || op_reclaim_state(record, vm_name) != OP_VM_RECORDED)
+            continue;
+        int32_t slot = cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), vm_name);
+        if (slot > 0 && slot <= pass->set->agent.replicas)
             changed |= op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
+        else if (slot > 0 &&
+                 !op_pass_hold(pass, cc_agent_pod_name(op_pass_set_name(pass), slot, &pass->arena)).may_have_snapshot)
+            changed |= op_pass_record(pass, vm_name, OP_VM_ON_DISCARD);
     }
     return changed;
-}
-
-static bool wants_toolbox(const struct cc_cocoonset *set, const char *name) {
-    for (size_t i = 0; i < set->toolbox_count; i++)
-        if (cc_text_equal(set->toolboxes[i].name, name))
-            return true;
-    return false;
 }
 
 static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
@@ -81,7 +78,9 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
     }
     for (size_t i = 0; i < set->status.toolbox_count; i++) {
         const struct cc_toolbox_status *toolbox = &set->status.toolboxes[i];
-        if (!wants_toolbox(set, toolbox->name) && !op_pods_find(&pass->pods, toolbox->pod_name))
+        const struct cc_toolbox_spec *wanted;
+        if (!op_is_in_spec(set, &(struct op_owned_pod){.kind = OP_POD_TOOLBOX, .toolbox = toolbox->name}, &wanted) &&
+            !op_pods_find(&pass->pods, toolbox->pod_name))
             add(pass, names, toolbox->vm_name);
     }
     for (size_t i = 0; i < set->status.guest_count; i++) {
@@ -129,13 +128,13 @@ int op_stash_unwanted(struct op_pass *pass, struct cc_err *err) {
 
 int op_take_care_of_leaving(struct op_pass *pass, struct cc_err *err) {
     struct cc_strlist names = {0};
-    if (!op_pass_registry(pass) || !pass->set->has_spec)
+    if (!pass->set->has_spec)
         return 0;
-    bool changed = add_sleepers_on_their_way(pass, &names);
-    changed |= add_vanished(pass);
-    if (is_any_pod_down(pass))
+    bool changed = follow_recorded(pass);
+    changed |= op_pass_registry(pass) && add_sleepers_on_their_way(pass, &names);
+    if (op_pass_registry(pass) && is_any_pod_down(pass))
         changed |= take_over(pass);
-    int rc = changed ? op_pass_write_record(pass, err) : 0;
+    int rc = changed ? op_pass_store(pass, err) : 0;
     if (rc == 0 && names.count > 0)
         rc = op_pass_stash(pass, &names, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "keep the snapshots that are left to the set");

@@ -6,12 +6,14 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory.h"
-#include "meta/keys.h"
+#include "cocoonset/pod_writes.h"
+#include "cocoonset/set_writes.h"
+#include "cocoonset/status_writes.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "pods/live.h"
+#include "pods/tags.h"
 
 #define FLUSH_RETRIES 2
 
@@ -91,20 +93,16 @@ static void forget_departed(struct op_pass *pass) {
 
 /* True when the set has changed, but not its guests or losses. The pass then has the new version. */
 CC_YIELDS static bool catch_up(struct op_pass *pass) {
-    const struct cc_object_meta *meta = &pass->set->base.meta;
-    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *live = NULL;
-    if (cc_kube_get(pass->controller->options.kube,
-                    &(struct cc_kube_ref){&cc_cocoonset_resource, meta->namespace, meta->name, NULL}, &json,
-                    NULL) != 0 ||
-        cc_cocoonset_decode(json, &live, NULL) != 0)
+    const struct cc_cocoonset *live;
+    if (op_pass_read_set(pass, &live, &(struct cc_err){0}) != 0 || !live)
         return false;
-    json_t *changes cc_cleanup(cc_json_decref_p) =
-        cc_cocoonset_status_patch(&pass->set->status, &cc_cocoonset_of(live)->status);
-    bool is_same = cc_text_equal(live->meta.uid, meta->uid) && !cc_json_path(changes, "status", "guests", NULL) &&
+    json_t *changes cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(&pass->set->status, &live->status);
+    bool is_same = cc_text_equal(live->base.meta.uid, pass->set->base.meta.uid) &&
+                   !cc_json_path(changes, "status", "guests", NULL) &&
                    !cc_json_path(changes, "status", "stateLosses", NULL);
-    cc_object_unref(live);
-    return is_same && op_pass_replace_set(pass, json, &(struct cc_err){0}) == 0;
+    if (is_same)
+        op_pass_replace_set(pass, live);
+    return is_same;
 }
 
 /* When the response is lost the entry may be stored, and would then never be announced: twice is better than never. */
@@ -156,8 +154,7 @@ static bool read_report(struct op_pass *pass, const struct cc_pod *pod, struct c
 
 /* Its node had confirmed a snapshot, by its state or by clearing the VM id. */
 static bool left_hibernated(const struct cc_pod *pod) {
-    return cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) ||
-           (cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)) && cc_pod_is_hibernating(pod));
+    return op_pod_reports_hibernated(pod) || (!op_pod_has_vm(pod) && cc_pod_is_hibernating(pod));
 }
 
 /* The end of this very VM is recorded already: its pod went during the reconcile that found it missing. */
@@ -188,7 +185,7 @@ static bool read_departed(struct op_pass *pass) {
         /* After a relist the last version that the cache had may be older than what the status was made from. */
         bool is_outdated =
             cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
-        bool has_vm = !cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID));
+        bool has_vm = op_pod_has_vm(pod);
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
             (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
             guest->hibernated = left_hibernated(pod);
@@ -197,7 +194,7 @@ static bool read_departed(struct op_pass *pass) {
         /* It was evicted before any status listed it, and its tag must not be left without a name in the set. */
         if (!guest && cc_pod_is_hibernated_by_eviction(pod) && left_hibernated(pod) &&
             !op_pods_find(&pass->pods, pod->base.meta.name) && !notes->departed[i].is_read) {
-            op_guests_put_hibernated(&pass->guests, pod, &pass->arena);
+            op_guests_put_hibernated(&pass->guests, pod->base.meta.name, pod, &pass->arena);
             is_changed = true;
         }
         notes->departed[i].is_read = true;
@@ -214,10 +211,6 @@ enum verdict {
     VERDICT_BOOTS_FRESH,
 };
 
-static bool is_marked(const struct cc_pod *pod) {
-    return cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE);
-}
-
 /* A node restores an unmarked main or toolbox whenever it finds a snapshot. With a registry, the reclaim record lists
  * the VM before such a pod is created, and does not if there is no tag. Without one, the snapshot is on its old node.
  */
@@ -226,7 +219,7 @@ static enum verdict judge(struct op_pass *pass, const struct op_owned_pod *owned
     const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
     if (!guest || op_guest_is_in(guest, pod) || !op_is_managed_slot(pass->set, pod->base.meta.name))
         return VERDICT_SAME_POD;
-    if (is_marked(pod))
+    if (op_pod_is_marked_for_restore(pod))
         return VERDICT_RESTORES;
     if (op_pass_registry(pass))
         return op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ? VERDICT_RESTORES
@@ -278,7 +271,7 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
     struct cc_guest_status *guest = op_guests_find(&pass->guests, owned->pod->base.meta.name);
     const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
     bool is_reported = op_loss_is_reported_gone(pass, guest);
-    *ret_store |= !is_marked(owned->pod);
+    *ret_store |= !op_pod_is_marked_for_restore(owned->pod);
     if (verdict == VERDICT_BOOTS_FRESH) {
         if (!is_reported)
             report_fresh_boot(pass, guest, vm_name);
@@ -317,12 +310,10 @@ CC_YIELDS static int observe_missing(struct op_pass *pass, struct cc_guest_statu
                                      struct cc_err *err) {
     const struct cc_pod *live = NULL;
     bool has_tag = false;
-    int rc = op_read_live_pod(pass->controller->options.kube, op_pass_namespace(pass), guest->pod_name, &live, err);
-    bool is_there = live != NULL;
-    cc_pod_unref(live);
-    if (rc == 0 && !is_there)
+    int rc = op_pass_find_pod(pass, guest->pod_name, false, &live, err);
+    if (rc == 0 && !live)
         rc = find_eviction(pass, guest, &has_tag, err);
-    if (rc != 0 || is_there)
+    if (rc != 0 || live)
         return rc;
     const char *vm_name = op_pass_vm_name(pass, guest->pod_name);
     *ret_store = true;
@@ -341,7 +332,7 @@ CC_YIELDS static int record_pushed_snapshot(struct op_pass *pass, const struct c
     if (!op_pass_registry(pass) || !cc_text_equal(loss->cause, CC_LOSS_OLDER_SNAPSHOT) ||
         cc_text_is_empty(loss->vm_name) || !op_pass_record(pass, loss->vm_name, OP_VM_ON_SNAPSHOT))
         return 0;
-    return op_pass_write_record(pass, err);
+    return op_pass_store(pass, err);
 }
 
 /* A cache that lags may show a pod, or an annotation, from before what the status has: the server is asked before
@@ -417,6 +408,6 @@ int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, st
     int rc = observe_pod(pass, owned, &must_store, err);
     if (rc != 0)
         return rc;
-    op_guests_put_hibernated(&pass->guests, owned->pod, &pass->arena);
+    op_guests_put_hibernated(&pass->guests, owned->pod->base.meta.name, owned->pod, &pass->arena);
     return op_losses_store(pass, err);
 }

@@ -1,20 +1,17 @@
 #include "cocoonset/node_state.h"
 
 #include "api/node.h"
-#include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "pods/live.h"
 
 int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret, struct cc_err *err) {
-    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *object = NULL;
+    const struct cc_object *object;
     *ret = (struct op_node_state){.host = "", .epoch = ""};
-    int rc = cc_kube_get(pass->controller->options.kube,
-                         &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &json, err);
-    if (rc == 0)
-        rc = cc_node_decode(json, &object, err);
-    if (rc != 0)
-        return rc == CC_NOT_FOUND ? 0 : rc;
+    int rc = op_read_live(pass->controller->options.kube,
+                          &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &object, err);
+    if (!object)
+        return rc;
     const struct cc_node *node = cc_node_of(object);
     const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
     long long since_s = ready ? ready->last_transition.ns / CC_NS_PER_S : 0;

@@ -4,11 +4,7 @@
 #ifndef OP_COCOONSET_NOTES_H
 #define OP_COCOONSET_NOTES_H
 
-#include <stdbool.h>
-#include <stddef.h>
-
 #include "api/cocoonset.h"
-#include "base/time.h"
 #include "kube/watch_cache.h"
 
 struct op_departed_pod {

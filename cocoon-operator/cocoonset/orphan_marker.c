@@ -2,7 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
-#include "meta/keys.h"
+#include "cocoonset/set_writes.h"
 #include "meta/pod_factory.h"
 #include "obs/log.h"
 

@@ -4,10 +4,11 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/pod_writes.h"
+#include "cocoonset/set_writes.h"
+#include "meta/keys.h"
 #include "meta/pod_factory.h"
-#include "meta/vm_spec.h"
-#include "oci/reference.h"
-#include "cocoonset/memory.h"
+#include "meta/vm_name.h"
 
 #define PREFIX_BYTES_MAX 321 /* "vk-<namespace>-<set>-" with the longest names that Kubernetes allows */
 
@@ -104,11 +105,6 @@ static bool search_finds(struct op_pass *pass, struct search *search, const char
     return cc_json_bool(search->names, vm_name);
 }
 
-static bool is_recorded_by_another(struct op_pass *pass, const char *vm_name) {
-    struct search search cc_cleanup(search_done) = search_for(&vm_name, 1);
-    return search_finds(pass, &search, vm_name);
-}
-
 static bool is_in_pod_of_another(const struct op_pass *pass, const char *vm_name) {
     struct cc_object_list pods;
     bool is_found = false;
@@ -128,21 +124,19 @@ void op_names_of_others(struct op_pass *pass, const struct cc_strlist *names, st
             cc_strlist_add(ret, &pass->arena, names->items[i]);
 }
 
-int op_read_own_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_tag *ret,
-                    struct cc_err *err) {
-    int rc = op_memory_read_tag(pass, pod_name, vm_name, ret, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "read the snapshot of %s", vm_name);
-    if (ret->is_present && !ret->has_owner && !op_reclaim_has(&pass->record, vm_name) &&
-        is_recorded_by_another(pass, vm_name))
-        ret->refusal = "belongs to another CocoonSet with a pod of the same name; rename this CocoonSet or its toolbox";
-    if (!ret->refusal)
-        return 0;
-    const char *message = cc_arena_printf(&pass->arena, "pod %s is not created: snapshot %s:%s %s", pod_name, vm_name,
-                                          CC_TAG_HIBERNATE, ret->refusal);
+bool op_report_foreign_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *tag) {
+    struct search search cc_cleanup(search_done) = search_for(&vm_name, 1);
+    const char *refusal = tag->refusal;
+    if (tag->is_present && !tag->has_owner && !op_reclaim_has(&pass->record, vm_name) &&
+        search_finds(pass, &search, vm_name))
+        refusal = "belongs to another CocoonSet with a pod of the same name; rename this CocoonSet or its toolbox";
+    if (!refusal)
+        return false;
+    const char *message =
+        cc_arena_printf(&pass->arena, "pod %s is not created: snapshot %s:hibernate %s", pod_name, vm_name, refusal);
     op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_CONFLICT, "%s", message);
     op_pass_wait_for(pass, OP_EVENT_SNAPSHOT_CONFLICT, "%s", message);
-    return 0;
+    return true;
 }
 
 static bool is_adoptable(struct op_pass *pass, const struct op_owned_pod *candidate) {
@@ -166,10 +160,8 @@ CC_YIELDS static int adopt(struct op_pass *pass, struct op_owned_pod *orphan, st
         json_pack("{s:{s:s, s:s, s:o}}", "metadata", "uid", meta->uid, "resourceVersion", meta->resource_version,
                   "ownerReferences", cc_build_owner_references(pass->set));
     int rc = op_pass_confirm_set(pass, err);
-    if (rc == 0 && cc_pod_is_managed(orphan->pod)) {
-        op_pass_record(pass, cc_pod_annotation(orphan->pod, CC_KEY_VM_NAME), OP_VM_ON_SNAPSHOT);
-        rc = op_pass_write_record(pass, err);
-    }
+    if (rc == 0)
+        rc = op_pass_store_guest(pass, orphan, OP_VM_ON_SNAPSHOT, err);
     if (rc == 0)
         rc = op_pass_patch_pod(pass, orphan, patch, "the owner", err);
     if (rc != 0)

@@ -4,6 +4,7 @@
 #define OP_COCOONSET_OWNERSHIP_H
 
 #include "cocoonset/pass.h"
+#include "guest/source.h"
 
 #define OP_EVENT_SNAPSHOT_CONFLICT "SnapshotOwnerConflict" /* also a reason of condition Progressing */
 #define OP_EVENT_POD_ADOPTED "PodAdopted"
@@ -15,10 +16,9 @@ void op_ownership_add_indexes(struct op_cocoonset *controller);
  * `demo` is named like the main of `demo-db`. This is all there is to go by for a manifest without an owner. In the
  * arena. */
 void op_names_of_others(struct op_pass *pass, const struct cc_strlist *names, struct cc_strlist *ret);
-/* Reads the :hibernate tag for a pod that is to be created. If it is another set's or cluster's, ret->refusal is set,
- * and a Warning and the status say so. */
-CC_YIELDS CC_MUST_USE int op_read_own_tag(struct op_pass *pass, const char *pod_name, const char *vm_name,
-                                          struct op_tag *ret, struct cc_err *err);
+/* Whether the :hibernate tag of a pod that is to be created is another set's or cluster's. If so, a Warning and the
+ * status say that. */
+bool op_report_foreign_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *tag);
 
 /* Takes over the pods that an earlier set of this name left without an owner, if the spec asks for the same VMs. Others
  * are left alone. *ret_adopted: pass->pods is out of date. */

@@ -2,10 +2,12 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory.h"
+#include "cocoonset/pod_writes.h"
 #include "meta/built_from.h"
 #include "meta/idle.h"
 #include "meta/pod_metadata.h"
-#include "cocoonset/memory.h"
+#include "pods/reclaim.h"
 
 #define ANNOTATIONS "annotations"
 
@@ -109,9 +111,11 @@ int op_sync_pods(struct op_pass *pass, struct cc_err *err) {
 }
 
 int op_sync_remaining_generations(struct op_pass *pass, struct cc_err *err) {
+    struct cc_pair generation = {CC_KEY_GENERATION, cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation)};
     int rc = 0;
-    for (size_t i = 0; i < pass->pods.count && rc == 0 && !pass->deleted_pod; i++)
-        rc = op_pass_stamp_pod(pass, &pass->pods.items[i], err);
+    for (size_t i = 0; i < pass->pods.count && rc == 0 && !pass->written.has_deleted_pod; i++)
+        if (cc_generation_of(&pass->pods.items[i].pod->base.meta.annotations, CC_KEY_GENERATION) != pass->generation)
+            rc = op_pass_annotate_pod(pass, &pass->pods.items[i], generation, false, err);
     return rc;
 }
 

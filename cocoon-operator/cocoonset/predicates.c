@@ -3,7 +3,6 @@
 #include "base/text.h"
 #include "cocoonset/status.h"
 #include "cocoonset/waiting.h"
-#include "meta/keys.h"
 #include "meta/vm_spec.h"
 
 static bool deletion_began(const struct cc_object_meta *before, const struct cc_object_meta *after) {

@@ -2,10 +2,7 @@
 #ifndef OP_COCOONSET_PREDICATES_H
 #define OP_COCOONSET_PREDICATES_H
 
-#include <stdbool.h>
-
 #include "api/cocoonset.h"
-#include "api/pod.h"
 
 /* An update of a set: its spec changed (generation), its status changed, its deletion began, our finalizer was
  * removed, op_status_omits_ready changed, or the reclaim record of a running set with spec.idle changed. Other edits of

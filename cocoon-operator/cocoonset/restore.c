@@ -2,15 +2,17 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "cocoonset/never_created.h"
+#include "cocoonset/memory.h"
 #include "cocoonset/seed.h"
+#include "cocoonset/set_writes.h"
+#include "cocoonset/snapshots.h"
 #include "cocoonset/status.h"
-#include "cocoonset/suspend.h"
+#include "cocoonset/status_writes.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
-#include "pods/live.h"
-#include "cocoonset/memory.h"
+#include "oci/snapshot.h"
+#include "pods/tags.h"
 
 #define MESSAGE_BYTES_MAX 1024
 #define REASON_CANCELLED "Cancelled"
@@ -58,7 +60,7 @@ CC_YIELDS static int advance(struct op_pass *pass, struct progress *progress, co
     status->reason = reason;
     status->message = cc_arena_strdup(&pass->arena, message);
     progress->is_stored = true;
-    int rc = op_pass_write_field(pass, progress->field, cc_restore_status_encode(status), err);
+    int rc = op_pass_write_fields(pass, json_pack("{s:o}", progress->field, cc_restore_status_encode(status)), err);
     if (rc == 0 && is_in(progress, CC_RESTORE_COMPLETED))
         op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_RESTORED, "%s", message);
     if (rc == 0 && is_in(progress, CC_RESTORE_SKIPPED))
@@ -97,19 +99,18 @@ CC_YIELDS static int has_guests(struct op_pass *pass, bool *ret, struct cc_err *
 
 CC_YIELDS static int seed_if_new(struct op_pass *pass, const struct op_seeds *seeds, const struct op_seed *seed,
                                  struct cc_err *err) {
-    const struct cc_pod *pod = NULL;
-    bool has_tag = false;
-    int rc = op_read_live_pod(pass->controller->options.kube, op_pass_namespace(pass), seed->pod_name, &pod, err);
-    bool has_pod = pod != NULL;
-    cc_pod_unref(pod);
-    if (rc == 0 && has_pod)
+    struct op_source_facts facts = {.offer = {OP_OFFER_FORK, .mark = op_seed_mark(pass, seeds->snapshot, "")}};
+    const struct cc_pod *pod;
+    struct op_choice choice;
+    int rc = op_pass_find_pod(pass, seed->pod_name, false, &pod, err);
+    if (pod)
         return cc_err_set(err, CC_UNAVAILABLE, "pod %s exists and is not the set's; delete it to continue",
                           seed->pod_name);
     if (rc == 0)
-        rc = cc_registry_has_tag(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, &has_tag, err);
-    return rc != 0 || has_tag
+        rc = op_memory_look_up(pass, seed->pod_name, seed->vm_name, facts, &choice, err);
+    return rc != 0 || choice.source != OP_SOURCE_OFFER
                ? rc
-               : op_seed_write(pass, seeds->snapshot, seed, op_seed_mark(pass, seeds->snapshot, ""), err);
+               : op_seed_write(pass, seeds->snapshot, seed, facts.offer.mark, err);
 }
 
 CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
@@ -146,7 +147,7 @@ int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *e
         return 0;
     struct progress progress = progress_of(pass, "fromSnapshot", stored, request);
     if (!*progress.status.request.snapshot_name)
-        return op_pass_write_field(pass, progress.field, json_null(), err);
+        return op_pass_write_fields(pass, json_pack("{s:n}", progress.field), err);
     int rc = is_over(&progress) ? 0 : start_from(pass, &progress, err);
     *ret_ends = !is_in(&progress, CC_RESTORE_COMPLETED) && !is_in(&progress, CC_RESTORE_SKIPPED);
     if (rc != 0 || !*ret_ends)
@@ -158,13 +159,14 @@ int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *e
 /* --- spec.restore ------------------------------------------------------------------------------------------------- */
 
 static bool is_at_rest(const struct op_pass *pass, const struct cc_pod *pod) {
+    struct op_view view = op_pass_view(pass);
     if (!pod)
         return true;
     if (cc_object_is_deleting(&pod->base.meta))
         return false;
     return cc_pod_is_failed(pod) ||
-           (cc_pod_is_hibernating(pod) && op_suspend_gate_step(pod, pass->generation) == OP_GATE_PROBE) ||
-           (cc_pod_defers_boot(pod) && op_vm_was_never_created(pass, pod));
+           (cc_pod_is_hibernating(pod) && op_pod_save_state(pod, pass->generation) == OP_SAVE_REPORTED) ||
+           (cc_pod_defers_boot(pod) && op_vm_was_never_created(&view, pod));
 }
 
 CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds *seeds, bool *ret, struct cc_err *err) {
@@ -176,10 +178,8 @@ CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds 
     }
     for (size_t i = 0; i < seeds->count && *ret; i++) {
         const struct cc_pod *live = NULL;
-        rc = op_read_live_pod(pass->controller->options.kube, op_pass_namespace(pass), seeds->items[i].pod_name, &live,
-                              err);
+        rc = op_pass_find_pod(pass, seeds->items[i].pod_name, false, &live, err);
         *ret = rc == 0 && is_at_rest(pass, live);
-        cc_pod_unref(live);
     }
     return rc;
 }
@@ -210,31 +210,28 @@ struct work {
 
 CC_YIELDS static int read_tags(struct op_pass *pass, const struct op_seeds *seeds, const char *mark, struct work *ret,
                                struct cc_err *err) {
-    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct op_source_facts facts = {.offer = {OP_OFFER_ROLLBACK, .mark = mark}};
     *ret = (struct work){.is_replaced = CC_ARENA_ARRAY(&pass->arena, bool, seeds->count),
                          .old = CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, seeds->count)};
     for (size_t i = 0; i < seeds->count; i++) {
         const struct op_seed *seed = &seeds->items[i];
-        struct op_stored stored cc_cleanup(op_stored_done) = {0};
-        int rc = op_memory_repair_tag(pass, seed->pod_name, seed->vm_name, err);
-        if (rc == 0)
-            rc = op_stored_read(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, &stored, err);
-        const char *refusal = op_stored_refusal(&stored, &user, &pass->arena);
         const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
+        struct op_choice choice;
+        int rc = op_memory_choose(pass, seed->pod_name, seed->vm_name, facts, &choice, err);
         if (rc != 0)
             return rc;
-        if (refusal)
-            return cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", seed->vm_name, CC_TAG_HIBERNATE, refusal);
+        if (choice.source == OP_SOURCE_BLOCKED)
+            return cc_err_set(err, CC_INVALID, "snapshot %s:hibernate %s", seed->vm_name, choice.stored->refusal);
         /* The node would give its local copy up for the new tag, and that copy may be all there is. */
-        if (!stored.manifest && owned && op_suspend_gate_step(owned->pod, 0) == OP_GATE_PROBE)
+        if (!choice.stored->is_present && owned && op_pod_save_state(owned->pod, 0) == OP_SAVE_REPORTED)
             return cc_err_set(err, CC_UNAVAILABLE,
                               "the hibernated guest of pod %s is not in the registry, so it cannot be kept; to give it "
                               "up, annotate the pod with " CC_KEY_DISCARD_SNAPSHOT "=true",
                               seed->pod_name);
-        ret->is_replaced[i] = cc_text_equal(op_stored_annotation(&stored, CC_ANNOTATION_COPIED_FROM), mark);
-        if (!stored.manifest || ret->is_replaced[i])
+        ret->is_replaced[i] = choice.source == OP_SOURCE_OFFER_COPIED;
+        if (!choice.stored->is_present || ret->is_replaced[i])
             continue;
-        ret->old[ret->old_count++] = op_snapshots_member_of_tag(pass, seed->pod_name, stored.digest);
+        ret->old[ret->old_count++] = op_snapshots_member_of_tag(pass, seed->pod_name, choice.stored->id.digest);
         ret->is_being_captured |= is_being_captured(pass, seed->pod_name);
     }
     return 0;
@@ -322,7 +319,7 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
                            describe_kept(pass, progress, err->msg), err);
     }
     if (rc == 0)
-        rc = op_memory_store(pass, err);
+        rc = op_pass_store(pass, err);
     if (rc != 0)
         return rc;
     remember(pass, &progress->status);

@@ -3,12 +3,15 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "cocoonset/memory.h"
+#include "cocoonset/set_writes.h"
+#include "cocoonset/snapshots.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "obs/log.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
-#include "cocoonset/memory.h"
+#include "pods/copies.h"
 
 void op_seeds_done(struct op_seeds *seeds) {
     op_snapshot_unref_p(&seeds->snapshot);
@@ -154,7 +157,7 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
         return cc_snapshot_unusable(err, cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", source, tag, refusal));
     op_pass_record(pass, seed->vm_name, OP_VM_ON_DISCARD_CANCELLED);
     op_pass_record(pass, seed->vm_name, OP_VM_ON_POD_GONE);
-    rc = op_pass_write_record(pass, err);
+    rc = op_pass_store(pass, err);
     if (rc == 0)
         rc = op_pass_confirm_set(pass, err);
     if (rc != 0)
@@ -165,6 +168,8 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
     if (rc == 0)
         give_base(pass, seed->vm_name, &stored);
     if (rc == 0)
-        rc = op_memory_repair_tag(pass, seed->pod_name, seed->vm_name, err);
+        rc = op_record_get(&pass->memories, seed->pod_name).id.epoch.pod > 0
+                 ? op_memory_has_tag(pass, seed->pod_name, seed->vm_name, &(bool){0}, err)
+                 : 0;
     return rc;
 }

@@ -3,7 +3,8 @@
 #ifndef OP_COCOONSET_SEED_H
 #define OP_COCOONSET_SEED_H
 
-#include "cocoonset/snapshots.h"
+#include "api/cocoonsnapshot.h"
+#include "cocoonset/pass.h"
 
 /* Strings are borrowed from the snapshot, or valid until the reconcile ends. */
 struct op_seed {

@@ -1,9 +1,14 @@
 #include "cocoonset/snapshots.h"
 
+#include <string.h>
+
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/work_queue.h"
 #include "meta/keys.h"
+#include "pods/copies.h"
+#include "pods/live.h"
 
 #define HASH_DIGITS 10
 
@@ -59,16 +64,6 @@ void op_snapshots_list(struct op_pass *pass) {
                           cc_object_key(&pass->set->base.meta, &pass->arena), &pass->snapshots);
 }
 
-CC_YIELDS static int add_item(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
-    struct cc_object_list *list = ctx;
-    struct cc_object *object = NULL;
-    if (cc_cocoonsnapshot_decode(item, &object, NULL) != 0)
-        return 0;
-    list->items = cc_xrealloc(list->items, (list->count + 1) * sizeof(const struct cc_object *));
-    list->items[list->count++] = object;
-    return 0;
-}
-
 int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
     struct cc_kube_selection selection = {
         .resource = &cc_cocoonsnapshot_resource,
@@ -76,7 +71,7 @@ int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
         .label_selector = cc_arena_printf(
             &pass->arena, CC_KEY_SET_NAME "=%s," CC_KEY_SNAPSHOT_KIND "=" CC_KIND_CHECKPOINT, op_pass_set_name(pass))};
     cc_object_list_done(&pass->snapshots);
-    int rc = cc_kube_list(pass->controller->options.kube, &selection, add_item, NULL, &pass->snapshots, NULL, err);
+    int rc = op_list_live(pass->controller->options.kube, &selection, &pass->snapshots, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "list the checkpoints");
 }
 
@@ -85,7 +80,7 @@ int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struc
     struct cc_kube_selection selection = {.resource = &cc_cocoonsnapshot_resource,
                                           .namespace = op_pass_namespace(pass),
                                           .field_selector = cc_arena_printf(&pass->arena, "metadata.name=%s", name)};
-    int rc = cc_kube_list(pass->controller->options.kube, &selection, add_item, NULL, &found, NULL, err);
+    int rc = op_list_live(pass->controller->options.kube, &selection, &found, err);
     *ret = found.count > 0;
     return rc;
 }
@@ -160,4 +155,13 @@ const char *op_snapshots_name_of_copies(struct op_pass *pass, const char *prefix
         cc_digest_of(text, strlen(text), digest);
     }
     return cc_arena_printf(&pass->arena, "%s-%s-%.*s", prefix, plan->kind, HASH_DIGITS, digest + strlen("sha256:"));
+}
+
+int op_checkpoint_position(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_position *ret,
+                           struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    int rc = op_stored_read(op_pass_registry(pass), checkpoint->status.members[0].vm_name, checkpoint->status.tag,
+                            &stored, err);
+    *ret = stored.manifest ? cc_position_of_manifest(&stored.manifest->annotations) : (struct cc_position){0};
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }

@@ -2,8 +2,9 @@
 #ifndef OP_COCOONSET_SNAPSHOTS_H
 #define OP_COCOONSET_SNAPSHOTS_H
 
+#include "api/cocoonsnapshot.h"
 #include "cocoonset/pass.h"
-#include "pods/copies.h"
+#include "meta/position.h"
 
 /* Adds the indexes and the watch handler, before the caches start. */
 void op_snapshots_watch(struct op_cocoonset *controller);
@@ -42,5 +43,8 @@ struct cc_snapshot_member op_snapshots_member_of_tag(struct op_pass *pass, const
 bool op_snapshot_has_copy(const struct cc_cocoonsnapshot *snapshot, const char *digest);
 /* "<prefix>-<kind>-<hash of the members' digests>", in the arena. */
 const char *op_snapshots_name_of_copies(struct op_pass *pass, const char *prefix, const struct op_snapshot_plan *plan);
+/* Of a ready snapshot of one VM; unknown if the registry has lost it. */
+CC_YIELDS CC_MUST_USE int op_checkpoint_position(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
+                                                 struct cc_position *ret, struct cc_err *err);
 
 #endif

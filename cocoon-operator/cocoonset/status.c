@@ -4,8 +4,6 @@
 #include "base/text.h"
 #include "cocoonset/environment.h"
 #include "cocoonset/waiting.h"
-#include "meta/keys.h"
-#include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 
 const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_main) {

@@ -2,9 +2,6 @@
 #ifndef OP_COCOONSET_STATUS_H
 #define OP_COCOONSET_STATUS_H
 
-#include "api/cocoonset.h"
-#include "base/arena.h"
-#include "base/time.h"
 #include "cocoonset/classify.h"
 
 #define OP_PHASE_PENDING "Pending"

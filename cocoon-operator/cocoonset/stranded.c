@@ -1,22 +1,20 @@
 #include "cocoonset/stranded.h"
 
 #include "base/text.h"
-#include "cocoonset/evictions.h"
 #include "cocoonset/memory.h"
 #include "cocoonset/node_state.h"
-#include "cocoonset/unsuspend.h"
+#include "cocoonset/pod_writes.h"
+#include "cocoonset/set_writes.h"
 #include "cocoonset/waiting.h"
 #include "meta/keys.h"
-#include "meta/vm_spec.h"
 #include "oci/snapshot.h"
 
 #define FIRST_READ_MS 2000 /* a node that works responds sooner, so a usual resume reads no Node */
 #define RECHECK_MS 5000
 
 static bool waits_for_node(struct op_pass *pass, const struct cc_pod *pod) {
-    return cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) &&
-           !*cc_pod_annotation(pod, CC_KEY_VM_ID) && *pod->node_name &&
-           op_is_managed_slot(pass->set, pod->base.meta.name) && !op_is_cr_hibernated(pass, pod->base.meta.name);
+    return op_pod_reports_hibernated(pod) && !*cc_pod_annotation(pod, CC_KEY_VM_ID) && *pod->node_name &&
+           op_is_managed_slot(pass->set, pod->base.meta.name) && !op_pass_hold(pass, pod->base.meta.name).hibernates;
 }
 
 static int64_t waited_ms(struct op_pass *pass, bool is_waiting) {
@@ -33,17 +31,17 @@ static int64_t waited_ms(struct op_pass *pass, bool is_waiting) {
 CC_YIELDS static int find_obstacle(struct op_pass *pass, const struct cc_pod *pod, const char **ret,
                                    struct cc_err *err) {
     const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
-    struct op_lookup found;
-    int rc = op_memory_look_up(pass, pod->base.meta.name, vm_name, &found, err);
+    struct op_choice found;
+    int rc = op_memory_look_up(pass, pod->base.meta.name, vm_name, (struct op_source_facts){0}, &found, err);
     *ret = "the registry does not have its whole snapshot";
     if (rc != 0 || (found.source != OP_SOURCE_TAG && found.source != OP_SOURCE_RECORDED))
         return rc;
     /* Go and 0.1.0 nodes record no owner, and are not known to report a resume before they begin it. */
-    if (!found.chosen.has_owner) {
+    if (!found.stored->has_owner) {
         *ret = "an older vk-cocoon hibernated it and may have resumed it";
         return 0;
     }
-    rc = cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, found.chosen.id.digest, err);
+    rc = cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, found.stored->id.digest, err);
     if (rc == 0)
         *ret = NULL;
     return rc;
@@ -52,19 +50,14 @@ CC_YIELDS static int find_obstacle(struct op_pass *pass, const struct cc_pod *po
 CC_YIELDS static int release(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
     int rc = op_pass_confirm_set(pass, err);
     if (rc == 0)
-        rc = op_record_return(pass, owned, err);
+        rc = op_pass_store_guest(pass, owned, OP_VM_ON_POD_GONE, err);
     if (rc != 0)
         return rc;
-    const struct cc_object_meta *meta = &owned->pod->base.meta;
-    struct cc_kube_delete_options unchanged = {
-        .uid = meta->uid, .grace_s = 0, .resource_version = meta->resource_version};
-    rc = cc_kube_delete(pass->controller->options.kube,
-                        &(struct cc_kube_ref){&cc_pod_resource, meta->namespace, meta->name, NULL}, &unchanged, err);
+    rc = op_pass_delete_pod_by_force(pass, owned->pod, true, err);
     if (rc == 0)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESUMING_ELSEWHERE,
                       "pod %s was deleted by force, because node %s is not Ready; its guest resumes from the registry",
-                      meta->name, owned->pod->node_name);
-    pass->deleted_pod |= rc == 0;
+                      owned->pod->base.meta.name, owned->pod->node_name);
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
@@ -98,7 +91,7 @@ CC_YIELDS static bool is_down(struct op_pass *pass, const char *name, struct cc_
     return cc_text_equal(cc_strmap_get(known, name), "down");
 }
 
-int op_step_stranded(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
+int op_step_stranded(struct op_pass *pass, struct cc_err *err) {
     struct op_pods pods = {0};
     struct cc_strmap nodes = {0};
     bool is_waiting = false;
@@ -115,6 +108,5 @@ int op_step_stranded(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
         if (waits_for_node(pass, pods.items[i].pod) && is_down(pass, pods.items[i].pod->node_name, &nodes))
             rc = handle(pass, &pods.items[i], waited >= OP_STRANDED_WAIT_MS, err);
     op_pods_done(&pods);
-    *ret_ends = is_waiting && pass->deleted_pod;
     return rc == 0 ? 0 : cc_err_wrap(err, "resume on another node");
 }

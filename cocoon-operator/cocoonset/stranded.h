@@ -7,7 +7,7 @@
 
 #define OP_STRANDED_WAIT_MS 30000 /* from the request to resume, on the operator's monotonic clock */
 
-/* Names the node in the status, and after the wait deletes such pods. *ret_ends: it has deleted one. */
-CC_YIELDS CC_MUST_USE int op_step_stranded(struct op_pass *pass, bool *ret_ends, struct cc_err *err);
+/* Names the node in the status, and after the wait deletes such pods. */
+CC_YIELDS CC_MUST_USE int op_step_stranded(struct op_pass *pass, struct cc_err *err);
 
 #endif

@@ -1,19 +1,11 @@
-/* Step 6: suspend. contract/03 6.1; hibernatePolicy release goes on as release.h says. */
+/* A suspended set: its guests are recorded and hibernated, and it is Suspended once every snapshot is confirmed. */
 #ifndef OP_COCOONSET_SUSPEND_H
 #define OP_COCOONSET_SUSPEND_H
 
 #include "cocoonset/pass.h"
+#include "kube/work_queue.h"
 
 #define OP_SUSPEND_TIMEOUT_MS 180000
-
-enum op_gate_step {
-    OP_GATE_SKIP,    /* this pod does not hold the suspend up */
-    OP_GATE_NOT_YET, /* its VM is not reported hibernated at this generation */
-    OP_GATE_PROBE,   /* reported: its tag decides */
-    OP_GATE_NO_VM,   /* its VM was never created (never_created.h): it must have no tag */
-};
-/* Pure. Never OP_GATE_NO_VM, which depends on the set too. */
-enum op_gate_step op_suspend_gate_step(const struct cc_pod *pod, int64_t generation);
 
 enum op_suspend_clock {
     OP_CLOCK_RESTART, /* write suspending-since */

@@ -2,44 +2,51 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/snapshots.h"
 #include "meta/keys.h"
-#include "oci/reference.h"
 
 static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
-    cc_strmap_set(&pass->kept_as, &pass->arena, pod_name, name);
     op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
                   "the discarded guest of pod %s is kept for %d seconds as CocoonSnapshot %s", pod_name,
                   (int)pass->controller->options.discard_retention_s, name);
 }
 
-int op_undo_keep_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret_is_done,
-                     struct cc_err *err) {
-    struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    struct cc_snapshot_owner user = op_pass_owner(pass);
-    int32_t retention_s = pass->controller->options.discard_retention_s;
-    int rc = op_snapshots_are_on(pass) && retention_s > 0
-                 ? op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &stored, err)
-                 : 0;
-    /* What is no snapshot is nothing to keep. */
-    *ret_is_done = cc_snapshot_is_unusable(rc, err) ||
-                   (rc == 0 && (!stored.manifest || op_stored_refusal(&stored, &user, &pass->arena)));
-    if (*ret_is_done || rc != 0)
-        return *ret_is_done ? 0 : rc;
-    struct cc_snapshot_member member = op_snapshots_member_of_tag(pass, pod_name, stored.digest);
-    struct op_snapshot_plan plan = {.kind = CC_KIND_DISCARDED, .members = &member, .count = 1, .ttl_s = retention_s};
+int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *stored,
+                 const char **ret_note, struct cc_err *err) {
+    struct cc_snapshot_member member = op_snapshots_member_of_tag(pass, pod_name, stored->id.digest);
+    struct op_snapshot_plan plan = {.kind = CC_KIND_DISCARDED,
+                                    .members = &member,
+                                    .count = 1,
+                                    .ttl_s = pass->controller->options.discard_retention_s};
+
+    *ret_note = "";
+    if (!op_snapshots_are_on(pass) || plan.ttl_s == 0 || !stored->is_present)
+        return 0;
     member.vm_name = vm_name;
     plan.name = op_snapshots_name_of_copies(pass, pod_name, &plan);
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
-    *ret_is_done = kept && cc_cocoonsnapshot_is_finished(kept) && !cc_object_is_deleting(&kept->base.meta);
-    if (!*ret_is_done)
+    if (!kept || !cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta)) {
+        *ret_note = NULL;
         op_pass_wait_for(pass, "KeepingSnapshot", "pod %s waits until CocoonSnapshot %s has its discarded guest",
                          pod_name, plan.name);
-    else if (op_snapshot_has_copy(kept, stored.digest))
+    } else if (op_snapshot_has_copy(kept, stored->id.digest)) {
+        *ret_note = cc_arena_printf(&pass->arena, "; it is kept as CocoonSnapshot %s", plan.name);
         announce(pass, pod_name, plan.name);
-    else
+    } else {
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
                       "the discarded guest of pod %s cannot be kept: %s", pod_name, cc_cocoonsnapshot_message(kept));
+    }
     return kept ? 0 : op_snapshots_create(pass, &plan, err);
+}
+
+bool op_undo_is_pending(const struct op_pass *pass, const char *pod_name) {
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
+        if (op_snapshot_is_kind(copy, CC_KIND_DISCARDED) && !cc_cocoonsnapshot_is_finished(copy) &&
+            cc_text_equal(copy->planned[0].pod_name, pod_name))
+            return true;
+    }
+    return false;
 }
 
 int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_err *err) {
@@ -58,9 +65,4 @@ int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot
     if (rc == 0)
         announce(pass, checkpoint->planned[0].pod_name, meta->name);
     return rc;
-}
-
-const char *op_undo_note(struct op_pass *pass, const char *pod_name) {
-    const char *name = cc_strmap_get(&pass->kept_as, pod_name);
-    return name ? cc_arena_printf(&pass->arena, "; it is kept as CocoonSnapshot %s", name) : "";
 }

@@ -2,8 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "meta/keys.h"
-#include "meta/vm_name.h"
+#include "guest/state.h"
 #include "meta/vm_spec.h"
 
 #define NEVER INT64_MAX
@@ -116,7 +115,7 @@ static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op
         return OP_WAIT_FAILED;
     if (cc_pod_unschedulable(pod))
         return OP_WAIT_UNSCHEDULABLE;
-    if (is_to_hibernate && !cc_text_is_empty(cc_pod_annotation(pod, CC_KEY_VM_ID)))
+    if (is_to_hibernate && op_pod_has_vm(pod))
         return OP_WAIT_HIBERNATING;
     if (is_to_hibernate)
         return cc_cocoonset_is_suspended(set) ? OP_WAIT_NONE : OP_WAIT_HIBERNATED;

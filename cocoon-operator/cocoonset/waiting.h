@@ -6,9 +6,6 @@
 #ifndef OP_COCOONSET_WAITING_H
 #define OP_COCOONSET_WAITING_H
 
-#include "api/cocoonset.h"
-#include "base/arena.h"
-#include "base/time.h"
 #include "cocoonset/classify.h"
 
 #define OP_CONDITION_RECONCILING "Reconciling"

@@ -3,12 +3,11 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
-#include "meta/keys.h"
 #include "meta/records.h"
-#include "meta/vm_spec.h"
 
-#define RESUMING "resuming "
+static const char *const STAGES[] = {"", "pinned ", "creating ", "resuming "};
 
 void op_record_parse(const char *text, const char *set_name, struct cc_arena *arena, struct op_record *ret) {
     json_t *json cc_cleanup(cc_json_decref_p) = NULL;
@@ -37,23 +36,31 @@ static const char *encode_entry(struct op_memory memory, struct cc_arena *arena)
     /* Every guest begins at 1.0, so a new set needs no write. */
     if (!*memory.id.digest && cc_epoch_compare(memory.id.epoch, (struct cc_epoch){1, 0}) <= 0)
         return NULL;
-    return cc_arena_printf(arena, "%s%s", memory.is_resuming ? RESUMING : "", cc_memory_id_encode(&memory.id, arena));
+    return cc_arena_printf(arena, "%s%s", *memory.id.digest ? STAGES[memory.stage] : "",
+                           cc_memory_id_encode(&memory.id, arena));
 }
 
 struct op_memory op_record_get(const struct op_record *record, const char *pod_name) {
     const char *text = cc_text_or(cc_json_text(record->entries, key_of(record, pod_name)), "");
-    bool is_resuming = cc_text_starts_with(text, RESUMING);
-    struct cc_memory_id id = cc_memory_id_parse(is_resuming ? text + strlen(RESUMING) : text);
-    return (struct op_memory){id, is_resuming && *id.digest};
+    enum op_memory_stage stage = OP_MEMORY_RESUMING;
+    while (!cc_text_starts_with(text, STAGES[stage]))
+        stage--;
+    struct cc_memory_id id = cc_memory_id_parse(text + strlen(STAGES[stage]));
+    return (struct op_memory){id, *id.digest ? stage : OP_MEMORY_SAVED};
 }
 
 void op_record_put(struct op_record *record, const char *pod_name, struct op_memory memory) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *text = encode_entry(memory, &arena);
+    record->is_changed |= !cc_text_equal(text, cc_json_text(record->entries, key_of(record, pod_name)));
     if (text)
         cc_json_set_text(record->entries, key_of(record, pod_name), text);
     else
         json_object_del(record->entries, key_of(record, pod_name));
+}
+
+void op_record_set_stage(struct op_record *record, const char *pod_name, enum op_memory_stage stage) {
+    op_record_put(record, pod_name, (struct op_memory){op_record_get(record, pod_name).id, stage});
 }
 
 const char *op_record_encode(const struct op_record *record, const struct cc_strlist *pod_names, size_t bytes_max,
@@ -91,7 +98,10 @@ struct op_memory op_memory_after(struct op_memory memory, const struct cc_pod *p
     if (activity == OP_POD_RUNS && cc_epoch_compare(epoch_before_vm(pod), memory.id.epoch) >= 0)
         return (struct op_memory){.id.epoch = epoch_before_vm(pod)};
     if (*shown.digest && (order > 0 || (order == 0 && is_new_pod && !*memory.id.digest)))
-        memory.id = shown;
-    memory.is_resuming = *memory.id.digest && activity != OP_POD_AT_REST;
+        memory = (struct op_memory){.id = shown};
+    if (activity != OP_POD_AT_REST)
+        memory.stage = OP_MEMORY_RESUMING;
+    else if (memory.stage != OP_MEMORY_PINNED)
+        memory.stage = OP_MEMORY_SAVED;
     return memory;
 }

@@ -3,20 +3,27 @@
 #ifndef OP_GUEST_RECORD_H
 #define OP_GUEST_RECORD_H
 
-#include "base/json.h"
 #include "meta/epoch.h"
 
 #define OP_RECORD_ENTRIES_MAX 1000
 
+enum op_memory_stage {
+    OP_MEMORY_SAVED,
+    OP_MEMORY_PINNED,   /* store/pins.h */
+    OP_MEMORY_CREATING, /* a pod that resumes it may have been created */
+    OP_MEMORY_RESUMING, /* a pod may have resumed it */
+};
+
 struct op_memory {
-    struct cc_memory_id id; /* without a digest once the guest has run after that epoch */
-    bool is_resuming;       /* a pod may have resumed it */
+    struct cc_memory_id id;     /* without a digest once the guest has run after that epoch */
+    enum op_memory_stage stage; /* OP_MEMORY_SAVED without a digest */
 };
 
 struct op_record {
     const char *set_name;
     const char *uid; /* of the set that wrote it; NULL = the annotation is absent or malformed */
     json_t *entries;
+    bool is_changed; /* since it was read or stored */
 };
 /* Borrows set_name. The text may be NULL, and has at most CC_RECORD_BYTES_MAX bytes. A malformed entry reads as none.
  */
@@ -30,6 +37,7 @@ const char *op_record_encode(const struct op_record *record, const struct cc_str
 
 struct op_memory op_record_get(const struct op_record *record, const char *pod_name); /* all zero = none */
 void op_record_put(struct op_record *record, const char *pod_name, struct op_memory memory);
+void op_record_set_stage(struct op_record *record, const char *pod_name, enum op_memory_stage stage);
 
 enum op_pod_activity {
     OP_POD_AT_REST, /* it has no VM, and is not about to get one */

@@ -1,41 +1,100 @@
 #include "guest/source.h"
 
-static enum op_source with_tag(const struct op_source_facts *facts) {
-    if (!*facts->recorded.digest || !cc_tag_is_outdated(&facts->tagged, &facts->recorded))
-        return OP_SOURCE_TAG;
+#include "base/text.h"
+
+bool op_image_conflicts(const char *recorded_image, const char *pod_image) {
+    return !cc_text_is_empty(recorded_image) && !cc_text_equal(recorded_image, pod_image);
+}
+
+static struct op_choice found(enum op_source source, const struct op_tag *stored) {
+    return (struct op_choice){source, source, stored, NULL};
+}
+
+static bool is_own(const struct op_tag *tag) {
+    return tag->is_present && !tag->refusal;
+}
+
+/* :latest may have it in another format. */
+static bool is_recorded(const struct op_source_facts *facts, const struct op_tag *tag) {
+    const char *digest = facts->recorded.digest;
+    return *digest && (cc_text_equal(tag->id.digest, digest) || cc_text_equal(tag->made_from, digest));
+}
+
+static struct op_choice with_tag(const struct op_source_facts *facts) {
+    const struct op_tag *tag = facts->tag;
+    bool is_outdated = cc_tag_is_outdated(&tag->id, &facts->recorded);
+    /* Either a late write of an older node, or a later hibernate under an older operator. */
+    bool is_unordered = facts->is_pinned && tag->id.epoch.pod == 0 && !*tag->copied_from;
+
+    if (!*facts->recorded.digest || is_recorded(facts, tag) || (!is_outdated && !is_unordered))
+        return found(OP_SOURCE_TAG, tag);
     /* A later set of the same name has counted from 1 again, so its guest may be the newer one. */
     if (facts->is_restored)
-        return OP_SOURCE_OLDER_TAG;
-    if (facts->manifest == OP_UNREAD)
-        return OP_SOURCE_READ_MANIFEST;
-    return facts->manifest == OP_OWN ? OP_SOURCE_RECORDED : OP_SOURCE_OLDER_TAG;
+        return found(is_outdated ? OP_SOURCE_OLDER_TAG : OP_SOURCE_TAG, tag);
+    if (!facts->pin)
+        return found(OP_SOURCE_READ_PIN, tag);
+    if (!is_outdated)
+        return (struct op_choice){OP_SOURCE_TAG, OP_SOURCE_TAG, tag, is_own(facts->pin) ? facts->pin : NULL};
+    if (is_own(facts->pin))
+        return found(OP_SOURCE_RECORDED, facts->pin);
+    if (!facts->manifest)
+        return found(OP_SOURCE_READ_MANIFEST, tag);
+    return is_own(facts->manifest) ? found(OP_SOURCE_RECORDED, facts->manifest) : found(OP_SOURCE_OLDER_TAG, tag);
 }
 
-/* The deletion of a set moves its snapshots to :latest. While the set exists, a user who deletes the tag discards the
- * guest. */
-static enum op_source without_tag(const struct op_source_facts *facts) {
-    if (!facts->is_restored)
-        return OP_SOURCE_NONE;
-    if (facts->latest == OP_UNREAD)
-        return OP_SOURCE_READ_LATEST;
-    if (facts->latest == OP_OWN && facts->is_latest_recorded)
-        return OP_SOURCE_LATEST;
+/* The deletion of a set moves its snapshots to :latest. */
+static struct op_choice from_backup(const struct op_source_facts *facts) {
+    if (!facts->latest)
+        return found(OP_SOURCE_READ_LATEST, facts->tag);
+    if (is_own(facts->latest) && is_recorded(facts, facts->latest))
+        return found(OP_SOURCE_LATEST, facts->latest);
     /* A copy of a set under another name has its entries, and never had its guests. */
     if (!facts->is_expected)
-        return OP_SOURCE_NONE;
-    return facts->latest == OP_OWN ? OP_SOURCE_OTHER_LATEST : OP_SOURCE_GONE;
+        return found(OP_SOURCE_NONE, facts->tag);
+    return is_own(facts->latest) ? found(OP_SOURCE_OTHER_LATEST, facts->latest) : found(OP_SOURCE_GONE, facts->tag);
 }
 
-enum op_source op_guest_source(const struct op_source_facts *facts) {
-    switch (facts->tag) {
-    case OP_UNREAD:
-        return OP_SOURCE_READ_TAG;
-    case OP_ABSENT:
-        return without_tag(facts);
-    case OP_OWN:
+static struct op_choice in_registry(const struct op_source_facts *facts) {
+    if (!facts->tag || facts->tag->refusal)
+        return found(facts->tag ? OP_SOURCE_BLOCKED : OP_SOURCE_READ_TAG, facts->tag);
+    if (facts->tag->is_present)
         return with_tag(facts);
-    case OP_FOREIGN:
-        break;
-    }
-    return OP_SOURCE_BLOCKED;
+    if (facts->is_restored)
+        return from_backup(facts);
+    if (!facts->pin)
+        return found(*facts->recorded.digest ? OP_SOURCE_READ_PIN : OP_SOURCE_NONE, facts->tag);
+    return is_own(facts->pin) ? found(OP_SOURCE_TAG_DELETED, facts->pin) : found(OP_SOURCE_NONE, facts->tag);
+}
+
+static bool is_checkpoint_newer(const struct op_source_facts *facts, const struct op_tag *tag) {
+    /* The tag was deleted when the VM of that checkpoint ran, and a late write has brought it back. */
+    bool is_late_write = facts->offer.is_of_lost_vm && !facts->is_expected && !*facts->recorded.digest &&
+                         tag->id.epoch.pod > 0 && cc_epoch_compare(tag->id.epoch, facts->recorded.epoch) <= 0;
+    return is_late_write || cc_text_equal(tag->id.digest, facts->offer.supersedes) ||
+           cc_position_compare(&tag->position, &facts->offer.position) == CC_ORDER_OLDER;
+}
+
+static bool takes_offer(const struct op_source_facts *facts, const struct op_tag *stored) {
+    if (facts->offer.kind == OP_OFFER_CHECKPOINT)
+        return !facts->is_discarded && (!facts->tag->is_present || is_checkpoint_newer(facts, stored));
+    return facts->offer.kind == OP_OFFER_ROLLBACK || (facts->offer.kind == OP_OFFER_FORK && !facts->tag->is_present);
+}
+
+struct op_choice op_guest_source(const struct op_source_facts *facts) {
+    struct op_choice choice = in_registry(facts);
+
+    if (choice.found <= OP_SOURCE_BLOCKED)
+        return choice;
+    if (facts->offer.mark && facts->tag->is_present && cc_text_equal(choice.stored->copied_from, facts->offer.mark))
+        choice.source = OP_SOURCE_OFFER_COPIED;
+    else if (takes_offer(facts, choice.stored))
+        choice.source = OP_SOURCE_OFFER;
+    else if (facts->is_discarded)
+        choice.source = OP_SOURCE_DISCARDED;
+    else if (facts->image && op_image_conflicts(choice.stored->image, facts->image))
+        choice.source = OP_SOURCE_OTHER_IMAGE;
+    if (choice.source == OP_SOURCE_OFFER && facts->offer.kind == OP_OFFER_CHECKPOINT &&
+        choice.found == OP_SOURCE_TAG_DELETED)
+        choice.displaced = choice.stored;
+    return choice;
 }

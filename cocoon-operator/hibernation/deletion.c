@@ -1,14 +1,10 @@
-#include "api/cocoonset.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "hibernation/steps.h"
 #include "kube/patch.h"
-#include "pods/live.h"
-#include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "oci/reference.h"
-#include "pods/tags.h"
+#include "pods/live.h"
 #include "store/collect.h"
 
 /* The set records a snapshot within a pass, which the deletion of the CR causes. */
@@ -134,21 +130,12 @@ CC_YIELDS static int judge(struct op_hibernation_pass *pass, const char *vm_name
 
 /* A registry that fails does not hold the object: the snapshot may stay behind, and its set's deletion collects it. */
 CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
-    struct cc_err failure = {0};
-    struct cc_snapshot_owner owner = {.cluster = pass->controller->options.cluster_id,
-                                      .namespace = op_hibernation_namespace(pass)};
-    enum op_tag_state state = OP_TAG_ABSENT;
-    int rc = op_tag_probe(op_hibernation_registry(pass), &owner, vm_name, CC_TAG_HIBERNATE, &state, &failure);
-    if (rc == 0 && state == OP_TAG_OWN)
-        rc = op_collect_tag(op_hibernation_registry(pass), vm_name, CC_TAG_HIBERNATE, NULL, &failure);
-    if (rc == CC_CANCELED) {
-        if (err)
-            *err = failure;
-        return rc;
-    }
-    if (rc != 0)
-        cc_log_error("snapshot not dropped", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
-    return 0;
+    struct cc_snapshot_owner user = {.cluster = pass->controller->options.cluster_id,
+                                     .namespace = op_hibernation_namespace(pass)};
+    int rc = op_collect_guest(&(struct op_collection){op_hibernation_registry(pass), user, .vm_name = vm_name}, err);
+    if (rc != 0 && rc != CC_CANCELED)
+        cc_log_error("snapshot not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
+    return rc == CC_CANCELED ? rc : 0;
 }
 
 /* *ret_waits: the owning set has to take the snapshot over first. */

@@ -1,34 +1,21 @@
-#include "base/text.h"
-#include "hibernation/decide.h"
 #include "hibernation/steps.h"
-#include "pods/live.h"
-#include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "oci/reference.h"
-#include "pods/tags.h"
 #include "store/collect.h"
 
 /* The cache may lag behind a hibernation that somebody else asked for since, and then the tag is what that one has just
  * pushed: the pod is asked for past it. */
 CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
-    const struct cc_registry *registry = op_hibernation_registry(pass);
-    struct cc_snapshot_owner owner;
-    enum op_tag_state state = OP_TAG_ABSENT;
-    bool awake = false;
+    struct op_collection of = {op_hibernation_registry(pass), .vm_name = vm_name, .pod = pass->pod,
+                               .kube = pass->controller->options.kube};
     if (!op_hibernation_owns_vm(pass, pass->pod->base.meta.name, pass->pod, vm_name)) {
         cc_log_warn("snapshot kept: the VM of that name is not known to be this pod's", CC_KV("vm", vm_name));
         return 0;
     }
-    cc_snapshot_owner_of_pod(pass->pod, &owner);
-    int rc = op_tag_probe(registry, &owner, vm_name, CC_TAG_HIBERNATE, &state, err);
-    bool present = state == OP_TAG_OWN;
-    if (rc == 0 && present)
-        rc = op_confirm_awake(pass->controller->options.kube, pass->pod, &awake, err);
-    if (rc == 0 && present && !awake)
+    cc_snapshot_owner_of_pod(pass->pod, &of.user);
+    int rc = op_collect_guest(&of, err);
+    if (rc == 0 && of.is_needed)
         cc_log_info("snapshot kept: the pod is not awake any more", CC_KV("vm", vm_name));
-    if (rc == 0 && present && awake)
-        rc = op_collect_tag(registry, vm_name, CC_TAG_HIBERNATE, NULL, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "delete hibernation snapshot %s", vm_name);
 }
 

@@ -4,11 +4,9 @@
 #include <string.h>
 #include <uthash.h>
 
-#include "aio/loop.h"
 #include "base/alloc.h"
 #include "base/text.h"
-#include "meta/keys.h"
-#include "meta/vm_spec.h"
+#include "meta/pod_reason.h"
 
 struct op_progress_entry {
     char *uid, *message;
@@ -40,8 +38,7 @@ static void note(struct op_progress *progress, const struct cc_pod *pod) {
         return;
     }
     cc_lifecycle_parse(&pod->base.meta.annotations, &lifecycle);
-    if (!cc_text_equal(lifecycle.state, CC_STATE_HIBERNATING) ||
-        !cc_text_starts_with(lifecycle.message, CC_MESSAGE_PROGRESS) ||
+    if (!cc_text_equal(lifecycle.state, CC_STATE_HIBERNATING) || cc_pod_reason(pod) != CC_POD_REASON_PROGRESSING ||
         (entry && cc_text_equal(entry->message, lifecycle.message)))
         return;
     if (!entry) {

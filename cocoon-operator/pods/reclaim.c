@@ -33,6 +33,7 @@ static enum op_vm_state next_state(enum op_vm_state state, enum op_vm_change cha
         return state == OP_VM_DISCARD ? OP_VM_RECORDED : state;
     case OP_VM_ON_TAG_GONE:
         return OP_VM_UNRECORDED;
+    case OP_VM_NO_CHANGE:
     case OP_VM_CHANGE_COUNT:
         break;
     }

@@ -17,6 +17,7 @@ enum op_vm_state {
 };
 
 enum op_vm_change {
+    OP_VM_NO_CHANGE,
     OP_VM_ON_SNAPSHOT,    /* it has a snapshot, or is about to get one */
     OP_VM_ON_SUSPEND,     /* its set hibernates it */
     OP_VM_ON_POD_GONE,    /* its pod has gone or is going, and the guest is to return */

@@ -2,21 +2,10 @@
 #ifndef OP_PODS_TAGS_H
 #define OP_PODS_TAGS_H
 
+#include "guest/source.h"
 #include "meta/snapshot_owner.h"
 #include "oci/registry.h"
-#include "meta/epoch.h"
 
-/* Strings live in the arena; "" = not recorded. */
-struct op_tag {
-    bool is_present, has_owner;
-    bool is_incremental; /* format v3, which older nodes cannot read */
-    struct cc_memory_id id;
-    const char *made_from; /* the digest of the snapshot that it was converted from */
-    const char *image;
-    const char *evicted_pod; /* the UID of the pod whose eviction made the snapshot */
-    const char *state_loss;  /* that pod's state-loss annotation */
-    const char *refusal;     /* why `user` may not use it (cc_snapshot_owner_refusal); NULL = it may */
-};
 /* PROTOCOL when the manifest cannot be parsed. */
 CC_YIELDS CC_MUST_USE int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
                                       const char *vm_name, const char *tag, struct cc_arena *arena, struct op_tag *ret,
@@ -31,5 +20,13 @@ CC_YIELDS CC_MUST_USE int op_tag_probe(const struct cc_registry *registry, const
 CC_YIELDS CC_MUST_USE int op_tag_probe_expected(const struct cc_registry *registry,
                                                 const struct cc_snapshot_owner *user, const char *vm_name,
                                                 const char *tag, enum op_tag_state *ret, struct cc_err *err);
+/* op_guest_source, with the manifests that it asks for read into *facts. One request, unless the tag is not the
+ * recorded one. */
+CC_YIELDS CC_MUST_USE int op_look_up_source(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
+                                            const char *vm_name, struct op_source_facts *facts, struct cc_arena *arena,
+                                            struct op_choice *ret, struct cc_err *err);
+/* Whether :hibernate exists, whoever owns it. */
+CC_YIELDS CC_MUST_USE int op_has_snapshot(const struct cc_registry *registry, const char *vm_name, bool *ret,
+                                          struct cc_err *err);
 
 #endif

@@ -3,14 +3,13 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "meta/position.h"
+#include "guest/record.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
 #include "pods/copies.h"
 #include "pods/live.h"
+#include "pods/tags.h"
 #include "snapshot/members.h"
-#include "guest/record.h"
-#include "pods/lookup.h"
 
 #define REASON_CAPTURING "Capturing"
 #define REASON_CAPTURE_FAILED "CaptureFailed"
@@ -132,7 +131,7 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
     struct op_record record cc_cleanup(op_record_done) = {0};
     struct cc_snapshot_owner user = user_of(step);
     struct op_source_facts facts = {0};
-    struct op_lookup found;
+    struct op_choice found;
     if (set)
         op_record_parse(cc_strmap_get(&set->meta.annotations, CC_KEY_SNAPSHOTS), reconcile->status.set_name,
                         &reconcile->arena, &record);
@@ -143,10 +142,10 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
         facts.recorded = cc_pod_memory(step->pod);
     if (!*facts.recorded.digest)
         return 0;
-    int rc = op_look_up_source(reconcile->options->registry, &user, step->member->vm_name, facts, &reconcile->arena,
+    int rc = op_look_up_source(reconcile->options->registry, &user, step->member->vm_name, &facts, &reconcile->arena,
                                &found, err);
     if (rc == 0 && found.source == OP_SOURCE_RECORDED)
-        *reference = cc_arena_strdup(&reconcile->arena, facts.recorded.digest);
+        *reference = found.stored->id.digest;
     return rc;
 }
 

@@ -1,24 +1,145 @@
 #include "store/collect.h"
 
 #include "base/alloc.h"
+#include "base/text.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
+#include "pods/live.h"
+#include "pods/tags.h"
+#include "store/pins.h"
 
-int op_collect_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
-                   struct cc_tag_deletion *ret, struct cc_err *err) {
-    struct cc_tag_deletion unused;
-    return cc_registry_delete_tag_reporting(registry, vm_name, tag, ret ? ret : &unused, err);
+CC_YIELDS static int check_pod(struct op_collection *of, struct cc_err *err) {
+    bool is_awake = !of->pod;
+    int rc = of->pod && !of->is_needed ? op_confirm_awake(of->kube, of->pod, &is_awake, err) : 0;
+    of->is_needed = !is_awake;
+    return rc;
+}
+
+CC_YIELDS static int delete_tag(struct op_collection *of, const char *tag, struct cc_err *err) {
+    struct cc_tag_deletion deletion = {0};
+    int rc = check_pod(of, err);
+    if (rc == 0 && !of->is_needed)
+        rc = cc_registry_delete_tag_reporting(of->registry, of->vm_name, tag, &deletion, err);
+    if (deletion.storage_kept)
+        of->deletion = deletion;
+    return rc;
+}
+
+int op_collect_own_tag(struct op_collection *of, const char *tag, struct cc_err *err) {
+    enum op_tag_state state = OP_TAG_ABSENT;
+    int rc = of->pod ? op_tag_probe_expected(of->registry, &of->user, of->vm_name, tag, &state, err)
+                     : op_tag_probe(of->registry, &of->user, of->vm_name, tag, &state, err);
+    return rc == 0 && state == OP_TAG_OWN ? delete_tag(of, tag, err) : rc;
+}
+
+int op_collect_base(struct op_collection *of, const char *tag, struct cc_err *err) {
+    struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
+    struct cc_snapshot_owner owner;
+    int rc = cc_base_tag_read(of->registry, of->vm_name, tag, &base, err);
+    if (rc == 0 && base.kind == CC_BASE_TAG_BASE) {
+        cc_snapshot_owner_parse(&base.manifest->annotations, &owner);
+        if (!of->user.namespace || !cc_snapshot_owner_refusal(&owner, &of->user, &base.manifest->arena))
+            rc = delete_tag(of, tag, err);
+    }
+    return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:%s", of->vm_name, tag);
 }
 
 int op_collect_template(const struct cc_registry *registry, const char *vm_name, const char *tag, bool *ret_was_present,
                         struct cc_tag_deletion *ret, struct cc_err *err) {
     char *base_tag cc_cleanup(cc_free_p) = cc_xasprintf(CC_TAG_BASE_OF "%s", tag);
-    struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
+    struct op_collection of = {.registry = registry, .vm_name = vm_name};
+
     *ret_was_present = false;
-    int rc = cc_base_tag_read(registry, vm_name, base_tag, &base, err);
-    if (rc == 0 && base.kind == CC_BASE_TAG_BASE)
-        rc = op_collect_tag(registry, vm_name, base_tag, NULL, err);
+    int rc = op_collect_base(&of, base_tag, err);
     if (rc == 0)
         rc = cc_registry_has_tag(registry, vm_name, tag, ret_was_present, err);
-    return rc == 0 && *ret_was_present ? op_collect_tag(registry, vm_name, tag, ret, err) : rc;
+    if (rc == 0 && *ret_was_present)
+        rc = delete_tag(&of, tag, err);
+    if (ret)
+        *ret = of.deletion;
+    return rc;
+}
+
+/* Nothing is pinned without a cluster id. Where tags cannot be listed, only the pin of :hibernate is found. */
+CC_YIELDS static int list_tags(const struct op_collection *of, struct cc_arena *arena, struct cc_strlist *ret,
+                               struct cc_err *err) {
+    *ret = (struct cc_strlist){0};
+    if (cc_text_is_empty(of->user.cluster))
+        return 0;
+    int rc = of->registry->ops->list_tags(of->registry->ctx, of->vm_name, arena, ret, err);
+    if (rc == 0 || cc_code_is_transient(rc))
+        return rc;
+    struct op_tag tag;
+    *ret = (struct cc_strlist){0};
+    rc = op_tag_read(of->registry, &of->user, of->vm_name, CC_TAG_HIBERNATE, arena, &tag, err);
+    if (rc == 0 && tag.is_present)
+        cc_strlist_add(ret, arena, op_pin_tag(tag.id.digest, arena));
+    return rc;
+}
+
+CC_YIELDS static int delete_pins(struct op_collection *of, const struct cc_strlist *tags, struct cc_err *err) {
+    for (size_t i = 0; i < tags->count && !of->is_needed; i++) {
+        struct op_pin pin;
+        if (!op_is_pin_tag(tags->items[i]))
+            continue;
+        int rc = op_pin_read(of->registry, &of->user, of->vm_name, tags->items[i], &pin, err);
+        if (rc == 0)
+            rc = delete_tag(of, tags->items[i], err);
+        if (rc != 0 && rc != CC_NOT_FOUND)
+            return rc;
+    }
+    return 0;
+}
+
+int op_collect_pins(struct op_collection *of, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags;
+    int rc = list_tags(of, &arena, &tags, err);
+    return rc != 0 ? rc : delete_pins(of, &tags, err);
+}
+
+/* The only pin of a repository that otherwise has just :hibernate and bases, so that no tag shares its manifest or the
+ * pinned one. NULL = it has more or less than that. */
+CC_YIELDS static const char *find_sole_pin(const struct op_collection *of, const struct cc_strlist *tags) {
+    const char *pin = NULL;
+    for (size_t i = 0; i < tags->count; i++) {
+        const char *tag = tags->items[i];
+        struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
+        if (!pin && op_is_pin_tag(tag))
+            pin = tag;
+        else if (!cc_text_equal(tag, CC_TAG_HIBERNATE) &&
+                 (cc_base_tag_read(of->registry, of->vm_name, tag, &base, &(struct cc_err){0}) != 0 ||
+                  base.kind != CC_BASE_TAG_BASE))
+            return NULL;
+    }
+    return cc_strlist_has(tags, CC_TAG_HIBERNATE) ? pin : NULL;
+}
+
+/* The usual case after a resume, in fewer requests than one careful deletion. False: that has to do all of it. */
+CC_YIELDS static bool delete_both_by_digest(struct op_collection *of, const struct cc_strlist *tags) {
+    const struct cc_registry *registry = of->registry;
+    const char *tag = of->pod ? find_sole_pin(of, tags) : NULL;
+    struct op_collection trial = *of;
+    struct cc_err unused;
+    struct op_pin pin;
+    return tag && op_pin_read(registry, &of->user, of->vm_name, tag, &pin, &unused) == 0 &&
+           check_pod(&trial, &unused) == 0 && !trial.is_needed &&
+           registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.digest, &unused) == 0 &&
+           registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.pinned, &unused) == 0;
+}
+
+/* The pins go first, since a pin without the tag reads as a tag that a user has deleted. */
+int op_collect_guest(struct op_collection *of, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags;
+    bool is_tag_gone = false;
+    int rc = list_tags(of, &arena, &tags, err);
+    if (rc == 0 && delete_both_by_digest(of, &tags)) {
+        tags = (struct cc_strlist){0};
+        rc = of->registry->ops->list_tags(of->registry->ctx, of->vm_name, &arena, &tags, err);
+        is_tag_gone = !cc_strlist_has(&tags, CC_TAG_HIBERNATE);
+    }
+    if (rc == 0)
+        rc = delete_pins(of, &tags, err);
+    return rc != 0 || is_tag_gone ? rc : op_collect_own_tag(of, CC_TAG_HIBERNATE, err);
 }

@@ -1,15 +1,32 @@
-/* The only code of the operator that deletes from the registry. The caller has found that the tag is its own, and that
- * no guest needs it. */
+/* The only code of the operator that deletes from the registry. An absent tag is success. */
 #ifndef OP_STORE_COLLECT_H
 #define OP_STORE_COLLECT_H
 
+#include "kube/client.h"
+#include "meta/snapshot_owner.h"
 #include "oci/delete_tag.h"
 
-/* An absent tag is success. ret may be NULL. */
-CC_YIELDS CC_MUST_USE int op_collect_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
-                                         struct cc_tag_deletion *ret, struct cc_err *err);
-/* For a tag that pods can clone: also deletes base-of-<tag>, in which their nodes keep the same memory. That goes
- * first, and also when the tag is absent. */
+/* What may be deleted of one VM. The tags of other owners stay. Everything is borrowed. */
+struct op_collection {
+    const struct cc_registry *registry;
+    struct cc_snapshot_owner user;
+    const char *vm_name;
+    /* A pod that has resumed the guest, or NULL. The API server must show it running right before each delete. */
+    const struct cc_pod *pod;
+    const struct cc_kube *kube;
+
+    bool is_needed;                  /* result: it did not, so the rest stays */
+    struct cc_tag_deletion deletion; /* result: of a tag whose storage was not freed */
+};
+/* :hibernate and every pin. */
+CC_YIELDS CC_MUST_USE int op_collect_guest(struct op_collection *of, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int op_collect_pins(struct op_collection *of, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int op_collect_own_tag(struct op_collection *of, const char *tag, struct cc_err *err);
+/* Only if the tag is the base of incremental snapshots. */
+CC_YIELDS CC_MUST_USE int op_collect_base(struct op_collection *of, const char *tag, struct cc_err *err);
+
+/* For a tag that pods can clone, whose owner the caller has checked: also deletes base-of-<tag>, in which their nodes
+ * keep the same memory. That goes first, and also when the tag is absent. */
 CC_YIELDS CC_MUST_USE int op_collect_template(const struct cc_registry *registry, const char *vm_name, const char *tag,
                                               bool *ret_was_present, struct cc_tag_deletion *ret, struct cc_err *err);
 

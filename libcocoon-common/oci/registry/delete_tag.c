@@ -263,6 +263,7 @@ static void report_kept_storage(const struct deletion *deletion, struct cc_tag_d
     cc_err_wrap(&warning, "%s:%s is deleted, but its storage was not freed; remove untagged manifests in the registry",
                 deletion->repository, deletion->tag);
     ret->storage_kept = true;
+    ret->is_unsupported = warning.code == CC_UNSUPPORTED;
     snprintf(ret->message, sizeof ret->message, "%s", warning.msg);
 }
 

@@ -26,6 +26,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/controller.h"
+#include "cocoonset/reconcile.h"
 #include "hibernation/controller.h"
 #include "kube/event_recorder.h"
 #include "kube/watch_cache.h"

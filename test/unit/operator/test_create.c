@@ -2,7 +2,8 @@
 #include "op_harness.h"
 
 #include "cocoonset/create.h"
-#include "cocoonset/pass.h"
+#include "cocoonset/set_writes.h"
+#include "guest/source.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"
 #define SPEC2 "{'agent':{'image':'" IMG2 "'}}"

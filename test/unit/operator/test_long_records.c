@@ -90,13 +90,12 @@ static void another_set_records_the_names(void) {
     ck_assert(op_has_tag(&t, "vk-ns-demo-x-999", "hibernate"));
 }
 
-static void creates_that_write_the_set_take_several_reconciles(void) {
+static void many_creates_share_a_write_of_the_set(void) {
     op_put_set(&t, 1, "{'agent':{'image':'i','replicas':400}}", NULL);
     op_put_agent(&t, 0, P_RUNS);
     put_record((struct cc_reclaim_record){.vms = numbered_names("vk-ns-demo-", 400)});
     ck_assert_int_eq(op_pass(&t), 0);
-    ck_assert(op_has_pod(&t, "demo-1") && !op_has_pod(&t, "demo-400"));
-    op_passes(&t, 5);
+    ck_assert_uint_le(fake_kube_requests(t.api, "PATCH", "/cocoonsets/"), 6);
     ck_assert_uint_eq(fake_kube_count(t.api, "pods"), 401);
 }
 
@@ -137,7 +136,7 @@ static void (*const cases[])(void) = {a_suspend_ends,
                                       every_slot_is_looked_up,
                                       the_set_is_deleted,
                                       another_set_records_the_names,
-                                      creates_that_write_the_set_take_several_reconciles,
+                                      many_creates_share_a_write_of_the_set,
                                       a_backup_has_lost_every_snapshot,
                                       the_index_changes_no_result};
 

@@ -1,7 +1,7 @@
 /* Steps 7 and 11, the main agent: contract/03, decisions 7 to 9. */
 #include "op_harness.h"
 
-#include "cocoonset/main_agent.h"
+#include "cocoonset/events.h"
 #include "cocoonset/pass.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"

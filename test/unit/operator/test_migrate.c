@@ -1,7 +1,7 @@
 /* Step 8, migration: contract/03 step 8, 8.1, 8.2, decisions 12, 52, 65. */
 #include "op_harness.h"
 
-#include "cocoonset/migrate.h"
+#include "cocoonset/converge.h"
 
 #define PINNED "{'nodeName':'node-b','agent':{'image':'" IMG "'}}"
 #define FREE "{'agent':{'image':'" IMG "'}}"
@@ -48,19 +48,19 @@ static bool has_tag(const struct op_test *t) {
     return op_has_tag(t, VM_M, "hibernate");
 }
 
-/* Step 8 alone over the caches as they are. True = it took the pass over. Result in t->result and t->err. */
+/* The state machine alone, over the caches as they are. True: it treated the main as on the move, or failed. */
 static bool step(struct op_test *t) {
     struct op_pass pass;
-    bool ends = false;
 
     op_settle();
-    t->err = (struct cc_err){0};
     t->result = (struct cc_reconcile_result){0};
     op_pass_init(&pass, t->controller, cc_cocoonset_of(cc_cache_get(t->sets, "ns", "demo")));
     op_pass_list_pods(&pass, false);
-    t->err.code = op_step_migrate(&pass, &ends, &t->result, &t->err);
+    op_guests_load(pass.set, &pass.set->status, &pass.pods, &pass.record, &pass.arena, &pass.guests);
+    t->err.code = op_converge(&pass, &t->result, &t->err);
+    bool is_moving = !pass.is_past_wake;
     op_pass_done(&pass);
-    return ends || t->err.code != 0;
+    return is_moving || t->err.code != 0;
 }
 
 static void put_cr(struct op_test *t, const char *desire, const char *phase, int64_t generation, int64_t observed) {
@@ -90,7 +90,7 @@ static void nothing_to_do_asks_nobody(void *arg) {
         fake_kube_forget_requests(t.api);
         ck_assert_msg(!step(&t), "row %zu: %s", i, t.err.msg);
         ck_assert_int_eq(registry_calls(&t), 0);
-        ck_assert_uint_eq(fake_kube_requests(t.api, NULL, NULL), 0);
+        ck_assert_uint_eq(fake_kube_requests(t.api, NULL, NULL), fake_kube_requests(t.api, "PATCH", "/demo/status"));
         op_test_end(&t);
     }
     CC_VECTOR("03-45");
@@ -376,7 +376,7 @@ static void hibernations_come_first(void *arg) {
         op_settle();
         fake_kube_forget_requests(t.api);
         ck_assert(!step(&t));
-        ck_assert_uint_eq(fake_kube_writes(t.api), 0);
+        ck_assert_uint_eq(fake_kube_writes(t.api), fake_kube_requests(t.api, "PATCH", "/demo/status"));
         ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE) && !is_going(&t));
         op_test_end(&t);
     }

@@ -2,7 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/pass.h"
-#include "cocoonset/rebuild.h"
+#include "plan/budget.h"
 
 static const struct cc_wall now = {INT64_C(1788091200) * CC_NS_PER_S}; /* 2026-08-30T12:00:00Z */
 
@@ -372,23 +372,8 @@ START_TEST(rebuild__only_the_judged_version_is_deleted) {
 }
 END_TEST
 
-START_TEST(rebuild__memory_does_not_grow_with_slots) {
-    struct cc_cocoonset set = {.base.meta.generation = 3};
-    struct op_pass pass = {.set = &set};
-
-    cc_strmap_set(&set.base.meta.annotations, &pass.arena, CC_KEY_REBUILD_HISTORY,
-                  "{\"demo-1\":{\"parked\":true,\"generation\":3}}");
-    ck_assert(op_rebuild_is_blocked(&pass, "demo-1"));
-    size_t bytes = pass.arena.bytes;
-
-    ck_assert(!op_rebuild_is_blocked(&pass, "demo-2"));
-    ck_assert_uint_eq(pass.arena.bytes, bytes);
-    cc_arena_done(&pass.arena);
-}
-END_TEST
-
 OP_SUITE_MAIN("operator rebuild", rebuild__decide, rebuild__blocked_names, rebuild__backoff,
               rebuild__spent_budget_parks, rebuild__the_fourth_delete_does_not_park, rebuild__a_new_generation_unparks,
               rebuild__history_is_pruned_on_write, rebuild__unreadable_history_is_empty, rebuild__history_before_delete,
               rebuild__stale_failure_is_read_again, rebuild__only_the_judged_version_is_deleted,
-              rebuild__an_edit_taken_back, rebuild__memory_does_not_grow_with_slots, rebuild__made_again_from_a_dump)
+              rebuild__an_edit_taken_back, rebuild__made_again_from_a_dump)

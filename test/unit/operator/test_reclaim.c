@@ -22,7 +22,7 @@ static const int expected[OP_VM_CHANGE_COUNT][OP_VM_STATE_COUNT] = {
     [OP_VM_ON_SNAPSHOT] = {R, R, S, P, SP, D},  [OP_VM_ON_SUSPEND] = {S, S, S, SP, SP, D},
     [OP_VM_ON_POD_GONE] = {P, P, SP, P, SP, D}, [OP_VM_ON_UNSUSPENDED] = {U, R, R, P, P, D},
     [OP_VM_ON_DISCARD] = {D, D, D, D, D, D},    [OP_VM_ON_DISCARD_CANCELLED] = {U, R, S, P, SP, R},
-    [OP_VM_ON_TAG_GONE] = {U, U, U, U, U, U},
+    [OP_VM_ON_TAG_GONE] = {U, U, U, U, U, U},   [OP_VM_NO_CHANGE] = {U, R, S, P, SP, D},
 };
 
 START_TEST(reclaim__every_change_of_every_state) {

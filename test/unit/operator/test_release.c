@@ -1,6 +1,7 @@
 /* hibernatePolicy release: contract/03 6.2. */
 #include "op_harness.h"
 
+#include "cocoonset/actions.h"
 #include "cocoonset/pass.h"
 
 #define RELEASED "{'suspend':true,'hibernatePolicy':'release','agent':{'image':'" IMG "'}}"
@@ -190,16 +191,16 @@ static void wrappers_skip(void *arg) {
     op_pass_list_pods(&pass, false);
     ck_assert_ptr_nonnull(pass.pods.main);
     ck_assert_int_eq(cc_generation_of(&pass.pods.main->pod->base.meta.annotations, CC_KEY_GENERATION), 7);
-    ck_assert_int_eq(op_pass_hibernate_pod(&pass, pass.pods.main, true, &err), 0);
-    ck_assert_int_eq(op_pass_keep_snapshot(&pass, pass.pods.main, &err), 0);
+    struct op_view view = op_pass_view(&pass);
+    struct op_guest guest = {.pod_name = "demo-0", .vm_name = VM_M, .owned = pass.pods.main};
+    ck_assert_int_eq(op_carry_out(&pass, &view, &guest, &(struct op_decision){.action = OP_DO_HIBERNATE}, &err), 0);
+    /* The release gets as far as the flag, and then finds that nothing asks for it. */
+    ck_assert_int_eq(op_carry_out(&pass, &view, &guest, &(struct op_decision){.action = OP_DO_RELEASE}, &err),
+                     CC_CONFLICT);
     ck_assert_uint_eq(pod_patches(&t), 0);
     op_pass_done(&pass);
     op_annotate(&t, "pods", "demo-0", CC_KEY_HIBERNATE, NULL);
     op_settle();
-    op_pass_init(&pass, t.controller, cc_cocoonset_of(cc_cache_get(t.sets, "ns", "demo")));
-    op_pass_list_pods(&pass, false);
-    ck_assert_int_eq(op_pass_hibernate_pod(&pass, pass.pods.main, false, &err), 0);
-    op_pass_done(&pass);
     /* The generation stamp: a whole pass patches nothing either. */
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_uint_eq(pod_patches(&t), 0);

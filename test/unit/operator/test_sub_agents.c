@@ -2,7 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/pass.h"
-#include "cocoonset/sub_agents.h"
+#include "cocoonset/create.h"
 
 #define SPEC(replicas) "{'agent':{'image':'" IMG "','replicas':" replicas "}}"
 
@@ -224,7 +224,7 @@ static void names_are_stashed_before_the_delete(void *arg) {
     fake_kube_fail(t.api,
                    &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS, .method = "DELETE", .count = 1, .status = 500});
     ck_assert_int_ne(op_pass(&t), 0);
-    ck_assert_str_eq(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1);
+    ck_assert_str_eq(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1 "," VM_TB);
     ck_assert(op_has_pod(&t, "demo-1"));
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_int_eq(t.result.requeue_after_ms, 1000);

@@ -2,7 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/pass.h"
-#include "cocoonset/toolboxes.h"
+#include "cocoonset/classify.h"
 
 #define WITH(toolboxes) "{'agent':{'image':'" IMG "'},'toolboxes':[" toolboxes "]}"
 #define TB "{'name':'tb','image':'" IMG "'}"

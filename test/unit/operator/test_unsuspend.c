@@ -2,7 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/pass.h"
-#include "cocoonset/unsuspend.h"
+#include "cocoonset/converge.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"
 #define SPEC_1 "{'agent':{'image':'" IMG "','replicas':1}}"
@@ -12,30 +12,26 @@ static const char *record_of(const struct op_test *t) {
     return op_set_annotation(t, CC_KEY_HIBERNATE_RECLAIM);
 }
 
-/* The bookkeeping alone, over the caches as they are. */
+/* The state machine alone, over the caches as they are. */
 static int unsuspend(struct op_test *t) {
-    const struct cc_object *set = cc_cache_get(t->sets, "ns", "demo");
     struct op_pass pass;
 
-    op_pass_init(&pass, t->controller, cc_cocoonset_of(set));
+    op_pass_init(&pass, t->controller, cc_cocoonset_of(cc_cache_get(t->sets, "ns", "demo")));
     op_pass_list_pods(&pass, false);
+    op_guests_load(pass.set, &pass.set->status, &pass.pods, &pass.record, &pass.arena, &pass.guests);
     t->err = (struct cc_err){0};
-    int rc = op_unsuspend(&pass, &t->err);
+    int rc = op_converge(&pass, &t->result, &t->err);
     op_pass_done(&pass);
     return rc;
 }
 
 static int reclaim(struct op_test *t) {
     op_settle();
-    const struct cc_object *set = cc_cache_get(t->sets, "ns", "demo");
-    struct op_pass pass;
+    return unsuspend(t);
+}
 
-    op_pass_init(&pass, t->controller, cc_cocoonset_of(set));
-    op_pass_list_pods(&pass, false);
-    t->err = (struct cc_err){0};
-    int rc = op_reclaim_woken(&pass, &t->err);
-    op_pass_done(&pass);
-    return rc;
+static size_t status_writes(const struct op_test *t) {
+    return fake_kube_requests(t->api, "PATCH", "/demo/status");
 }
 
 static void clears_every_request(void *arg) {
@@ -74,7 +70,7 @@ static void a_clean_set_costs_nothing(void *arg) {
     ck_assert_int_eq(unsuspend(&t), 0);
     ck_assert_int_eq(reclaim(&t), 0);
     ck_assert_ptr_null(record_of(&t));
-    ck_assert_uint_eq(fake_kube_writes(t.api), 0);
+    ck_assert_uint_eq(fake_kube_writes(t.api), status_writes(&t));
     ck_assert_int_eq(cc_memory_registry_calls(t.store, CC_REGISTRY_OP_COUNT), 0);
     CC_VECTOR("03-85");
     op_test_end(&t);
@@ -100,7 +96,7 @@ static void stale_pods_do_not_rewrite_the_record(void *arg) {
     ck_assert_int_eq(unsuspend(&t), 0);
     ck_assert_int_eq(unsuspend(&t), 0);
     ck_assert_str_eq(record_of(&t), "{\"generation\":3,\"vms\":[\"vk-ns-old\",\"" VM_M "\",\"" VM_S1 "\"]}");
-    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo"), 1);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo") - status_writes(&t), 1);
     CC_VECTOR("03-86");
     fake_kube_hold_watches(t.api, false);
     op_test_end(&t);
@@ -189,9 +185,9 @@ static void a_missing_pod_is_owed_a_restore(void *arg) {
             op_test_begin(&t, true);
             op_put_set(&t, 2, SPEC_1, NULL);
             op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, rows[i].record);
-            op_put_agent(&t, 0, asleep ? P_SLEEPS : P_RUNS);
+            op_put_agent(&t, 0, asleep ? P_SLEEPS : 0);
             if (rows[i].present)
-                op_put_agent(&t, 1, asleep ? P_SLEEPS : P_RUNS);
+                op_put_agent(&t, 1, asleep ? P_SLEEPS : 0);
             op_settle();
             ck_assert_int_eq(unsuspend(&t), 0);
             ck_assert_str_eq(record_of(&t), rows[i].want);
@@ -262,6 +258,8 @@ static void only_a_woken_vm_gives_its_tag_back(void *arg) {
             op_put_agent(&t, 0, rows[i].state);
             op_set_state(&t, "demo-0", rows[i].state, rows[i].observed);
         }
+        if (rows[i].state & P_HIBERNATE)
+            op_put_hibernation(&t, "demo-0", "Hibernate", "Hibernating");
         op_put_tag(&t, VM_M, "hibernate", IMG);
         ck_assert_int_eq(reclaim(&t), 0);
         ck_assert_msg(op_has_tag(&t, VM_M, "hibernate") == !rows[i].dropped, "%s", rows[i].what);
@@ -309,6 +307,7 @@ static void each_vm_for_itself(void *arg) {
     op_put_set(&t, 2, SPEC_1, NULL);
     op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM,
                     "{\"generation\":2,\"vms\":[\"" VM_M "\",\"" VM_S1 "\"],\"restore\":[\"" VM_S1 "\"]}");
+    op_put_agent(&t, 0, 0);
     op_put_agent(&t, 1, P_RUNS);
     ck_assert_int_eq(reclaim(&t), 0);
     ck_assert_str_eq(record_of(&t), RECORD_2);

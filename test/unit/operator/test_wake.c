@@ -1,7 +1,7 @@
 /* Step 9, wake: contract/03, decision 10. */
 #include "op_harness.h"
 
-#include "cocoonset/wake.h"
+#include "plan/transit.h"
 
 #define AWAKE "{'hibernatePolicy':'release','agent':{'image':'" IMG "'}}"
 #define PREFERRED "spec/affinity/nodeAffinity/preferredDuringSchedulingIgnoredDuringExecution/0/"

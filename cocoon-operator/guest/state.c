@@ -1,0 +1,62 @@
+#include "guest/state.h"
+
+#include "base/text.h"
+#include "meta/state_loss.h"
+#include "meta/vm_spec.h"
+
+enum op_guest_state op_guest_state_of(const struct cc_pod *pod) {
+    if (!pod)
+        return OP_GUEST_ABSENT;
+    if (cc_object_is_deleting(&pod->base.meta))
+        return OP_GUEST_TERMINATING;
+    if (cc_pod_is_failed(pod))
+        return OP_GUEST_FAILED;
+    if (cc_text_is_empty(pod->node_name) && !cc_pod_vm_is_live(pod))
+        return OP_GUEST_UNSCHEDULED;
+    if (cc_pod_is_hibernating(pod))
+        return op_pod_reports_hibernated(pod) ? OP_GUEST_HIBERNATED : OP_GUEST_HIBERNATING;
+    return cc_pod_vm_is_live(pod) ? OP_GUEST_RUNNING : OP_GUEST_STARTING;
+}
+
+bool op_pod_has_vm(const struct cc_pod *pod) {
+    return *cc_pod_annotation(pod, CC_KEY_VM_ID) != '\0';
+}
+
+bool op_pod_is_marked_for_restore(const struct cc_pod *pod) {
+    return cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE);
+}
+
+bool op_pod_reports_hibernated(const struct cc_pod *pod) {
+    return cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
+}
+
+bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
+    struct cc_arena arena = {0};
+    struct cc_state_loss loss;
+    bool is_gone = cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+                   cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && loss.time.ns >= pod->start_time.ns;
+    cc_arena_done(&arena);
+    return is_gone;
+}
+
+bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_state_loss loss;
+    return cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+           cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && *loss.vm_id &&
+           cc_text_equal(loss.vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
+}
+
+bool op_pod_has_lost_guest(const struct cc_pod *pod) {
+    return !cc_pod_is_hibernating(pod) &&
+           (op_pod_has_id_of_lost_vm(pod) || (op_pod_reports_vm_gone(pod) && !op_pod_has_vm(pod)));
+}
+
+/* A pod whose lifecycle state alone is `failed` may still have a VM. */
+enum op_save_state op_pod_save_state(const struct cc_pod *pod, int64_t generation) {
+    if (!cc_pod_is_managed(pod) || cc_pod_is_failed(pod))
+        return OP_SAVE_NOT_NEEDED;
+    bool is_reported = op_pod_reports_hibernated(pod) &&
+                       cc_generation_of(&pod->base.meta.annotations, CC_KEY_LIFECYCLE_GENERATION) >= generation;
+    return is_reported && *cc_pod_annotation(pod, CC_KEY_VM_NAME) ? OP_SAVE_REPORTED : OP_SAVE_PENDING;
+}

@@ -1,0 +1,39 @@
+/* The state of a guest, read from its pod in each reconcile and never stored. Pure. */
+#ifndef OP_GUEST_STATE_H
+#define OP_GUEST_STATE_H
+
+#include "api/pod.h"
+
+enum op_guest_state {
+    OP_GUEST_ABSENT, /* no pod: new, released or lost, which guest/source.h tells apart */
+    OP_GUEST_UNSCHEDULED,
+    OP_GUEST_STARTING, /* its node boots or resumes it, or has failed to and retries */
+    OP_GUEST_RUNNING,
+    OP_GUEST_HIBERNATING,
+    OP_GUEST_HIBERNATED,
+    OP_GUEST_FAILED, /* the pod's phase is Failed, so no node works on it */
+    OP_GUEST_TERMINATING,
+};
+enum op_guest_state op_guest_state_of(const struct cc_pod *pod); /* pod may be NULL */
+
+bool op_pod_has_vm(const struct cc_pod *pod);
+bool op_pod_is_marked_for_restore(const struct cc_pod *pod);
+/* Whether or not hibernation is still requested: a node restores nothing before it has written another state. */
+bool op_pod_reports_hibernated(const struct cc_pod *pod);
+/* Its node has reported that a VM of this pod vanished unsaved. The pod may have another one by now. Pure. */
+bool op_pod_reports_vm_gone(const struct cc_pod *pod);
+/* That report is of the VM whose id the pod still has, as after a restart of a node that has lost it. */
+bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod);
+/* The pod has had no VM since that report. */
+bool op_pod_has_lost_guest(const struct cc_pod *pod);
+
+enum op_save_state {
+    OP_SAVE_NOT_NEEDED,
+    OP_SAVE_PENDING,  /* its VM is not reported hibernated at that generation */
+    OP_SAVE_REPORTED, /* its tag decides */
+    OP_SAVE_NO_VM,    /* its VM was never created (plan/view.h), so it must have no tag */
+};
+/* Never OP_SAVE_NO_VM, which depends on the set too. */
+enum op_save_state op_pod_save_state(const struct cc_pod *pod, int64_t generation);
+
+#endif

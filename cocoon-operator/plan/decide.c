@@ -1,0 +1,316 @@
+#include "plan/decide.h"
+
+#include "base/text.h"
+#include "cocoonset/status.h"
+#include "meta/pod_metadata.h"
+#include "meta/pod_reason.h"
+#include "plan/transit.h"
+
+static const struct op_decision NOTHING;
+
+static struct op_decision annotate(const char *key, const char *value) {
+    return (struct op_decision){.action = OP_DO_ANNOTATE, .annotation = {key, value}};
+}
+
+/* --- a pod that has failed, or no longer fits the spec ------------------------------------------------------------ */
+
+static bool has_no_guest(const struct cc_pod *pod) {
+    enum op_guest_state state = op_guest_state_of(pod);
+    return !cc_pod_is_managed(pod) || state == OP_GUEST_FAILED || state == OP_GUEST_UNSCHEDULED;
+}
+
+const char *op_edit_obstacle(const struct op_view *view, const struct op_owned_pod *owned, const char **ret_field) {
+    const struct cc_pod *pod = owned->pod;
+    bool can_hibernate = cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS));
+
+    if ((can_hibernate && view->has_registry) || has_no_guest(pod) ||
+        (cc_pod_is_lifecycle_failed(pod) && !cc_pod_may_hold_guest(pod)) ||
+        op_drift_of(view->set, owned, ret_field) != CC_DRIFT_POD)
+        return NULL;
+    if (!can_hibernate)
+        return "a macOS guest cannot be hibernated";
+    return cc_text_equal(*ret_field, CC_DRIFT_REASON_POOL) ? "without a registry its guest cannot leave its node"
+                                                           : NULL;
+}
+
+static enum cc_drift pending_drift(const struct op_view *view, const struct op_guest *guest) {
+    const char *field;
+    enum cc_drift drift = op_drift_of(view->set, guest->owned, NULL);
+    return drift == CC_DRIFT_POD && op_edit_obstacle(view, guest->owned, &field) ? CC_DRIFT_NONE : drift;
+}
+
+/* The cache may still show the pod that the last rebuild deleted, and parking that one would block its replacement. */
+static struct op_decision rebuild(const struct op_view *view, const struct op_guest *guest, bool is_outdated,
+                                  unsigned guards) {
+    struct op_rebuild_decision budget =
+        op_rebuild_decide(guest->owned->pod, !is_outdated, guest->rebuilds, view->set->base.meta.generation, view->now);
+    bool is_parked = budget.action == OP_REBUILD_PARK || budget.action == OP_REBUILD_LEAVE_PARKED;
+    struct op_decision next = {.rebuild = budget,
+                               .is_outdated = is_outdated,
+                               .phase = is_parked ? OP_PHASE_FAILED : NULL,
+                               .wait_ms = budget.wait_ms};
+
+    if (budget.action == OP_REBUILD_PARK || budget.action == OP_REBUILD_UNPARK || budget.action == OP_REBUILD_DELETE) {
+        next.action = OP_DO_REBUILD;
+        next.guards = is_parked ? OP_IF_POD_AGREES : guards;
+    }
+    return next;
+}
+
+/* A failed pod is left to its node while it has a snapshot to restore. It does not always show that: an older operator
+ * creates it unmarked, and another node agent may report no start time. */
+static struct op_decision recover(const struct op_view *view, const struct op_guest *guest) {
+    const struct cc_pod *pod = guest->owned->pod;
+    struct op_decision next = rebuild(view, guest, false, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
+
+    /* It was created to fork because no snapshot was known, and its node has found one. */
+    if (guest->owned->kind == OP_POD_SUB_AGENT && cc_pod_is_lifecycle_failed(pod) &&
+        !op_pod_is_marked_for_restore(pod) && cc_pod_reason(pod) == CC_POD_REASON_SOURCE_CONFLICT) {
+        next = annotate(CC_KEY_RESTORE, "true");
+        next.record = OP_VM_ON_SNAPSHOT;
+    }
+    if (next.action != OP_DO_REBUILD || cc_pod_is_failed(pod) || !cc_pod_is_managed(pod) || !*guest->vm_name)
+        return next;
+    if (!view->has_registry)
+        return op_reclaim_has(view->record, guest->vm_name) && !op_pod_has_lost_guest(pod) ? NOTHING : next;
+    if (guest->tag == OP_UNREAD)
+        return (struct op_decision){.action = OP_DO_READ_TAG};
+    return guest->tag == OP_PRESENT ? NOTHING : next;
+}
+
+/* An edit needs a new pod, but no new VM: the guest is hibernated, and resumes there. */
+static struct op_decision carry_over(const struct op_view *view, const struct op_guest *guest) {
+    const struct cc_pod *pod = guest->owned->pod;
+    struct op_decision next = {.wait_ms = OP_REQUEUE_WAIT_MS, .notice = OP_NOTICE_REPLACING_POD};
+    bool has_vanished = cc_pod_is_lifecycle_failed(pod) && op_pod_reports_vm_gone(pod);
+
+    /* A VM that has vanished never reports `hibernated`. Without the request its node starts what is left of it. */
+    if (has_vanished && cc_pod_is_hibernating(pod) && !guest->hold.hibernates)
+        next.action = OP_DO_RESUME;
+    /* The node's attempt ends in a guest or in a failure. */
+    if (has_vanished || !cc_pod_may_hold_guest(pod) || op_pod_has_id_of_lost_vm(pod))
+        return next;
+    next.record = OP_VM_ON_POD_GONE;
+    if (op_guest_state_of(pod) != OP_GUEST_HIBERNATED) {
+        next.action = OP_DO_HIBERNATE;
+        next.guards = cc_pod_is_hibernating(pod) ? 0 : OP_IF_SET_UNCHANGED;
+    } else if (!view->has_registry || guest->tag == OP_PRESENT) {
+        next.action = OP_DO_RELEASE;
+        next.guards = OP_IF_SET_UNCHANGED | OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED;
+    } else if (guest->tag == OP_UNREAD) {
+        next.action = OP_DO_READ_TAG;
+    }
+    return next;
+}
+
+static struct op_decision converge(const struct op_view *view, const struct op_guest *guest, enum cc_drift drift) {
+    const struct cc_pod *pod = guest->owned->pod;
+    /* One that was judged without a node may have been bound since, and have a guest. */
+    unsigned guards = op_guest_state_of(pod) == OP_GUEST_UNSCHEDULED ? OP_IF_POD_UNCHANGED : 0;
+
+    if (drift == CC_DRIFT_VM)
+        return rebuild(view, guest, true, guards);
+    if (drift == CC_DRIFT_POD && has_no_guest(pod))
+        return rebuild(view, guest, true, guards | OP_IF_POD_AGREES);
+    struct op_decision next = recover(view, guest);
+    bool is_healthy = next.action == OP_DO_NOTHING && next.rebuild.action == OP_REBUILD_NOTHING;
+    return drift == CC_DRIFT_POD && is_healthy ? carry_over(view, guest) : next;
+}
+
+/* --- a guest that is to run --------------------------------------------------------------------------------------- */
+
+/* A guest that is being carried over completes its hibernation. One that is hibernated already would lose its memory to
+ * an edit if it were resumed first. */
+static bool resumes_in_next_pod(const struct op_guest *guest, enum cc_drift drift) {
+    const struct cc_pod *pod = guest->owned->pod;
+    return cc_pod_is_managed(pod) &&
+           (drift == CC_DRIFT_POD || (drift == CC_DRIFT_VM && op_pod_reports_hibernated(pod)));
+}
+
+static struct op_decision run_main(const struct op_view *view, const struct op_guest *guest, enum cc_drift drift) {
+    const struct cc_pod *pod = guest->owned->pod;
+
+    if (*view->last_node && op_guest_state_of(pod) == OP_GUEST_RUNNING && !cc_pod_is_terminal(pod))
+        return (struct op_decision){.action = OP_DO_FORGET_NODE};
+    if (drift != CC_DRIFT_NONE)
+        return converge(view, guest, drift);
+    if (cc_pod_is_terminal(pod))
+        return (struct op_decision){.phase = OP_PHASE_FAILED, .notice = OP_NOTICE_MAIN_FAILED};
+    return cc_pod_is_ready(pod) ? NOTHING
+                                : (struct op_decision){.phase = OP_PHASE_PENDING, .wait_ms = OP_REQUEUE_WAIT_MS};
+}
+
+static struct op_decision run(const struct op_view *view, const struct op_guest *guest, bool is_main) {
+    const struct cc_pod *pod = guest->owned->pod;
+    const struct cc_toolbox_spec *toolbox;
+    enum cc_drift drift = pending_drift(view, guest);
+    /* If a move has failed to hibernate it, a resume would let the node lift the failure and the move start over. */
+    bool is_stuck = is_main && cc_pod_is_terminal(pod) && view->has_registry && op_is_off_target(view->set, pod);
+    bool is_to_resume = cc_pod_is_hibernating(pod) && !guest->hold.hibernates && !is_stuck;
+    struct op_decision next = NOTHING;
+
+    if (is_to_resume && !resumes_in_next_pod(guest, drift))
+        return (struct op_decision){.action = OP_DO_RESUME, .record = OP_VM_ON_SNAPSHOT};
+    /* The snapshot goes only when its VM runs again, at the generation that resumed it or later. */
+    if (op_reclaim_has(view->record, guest->vm_name) && cc_pod_is_woken_at(pod, view->record->generation) &&
+        !guest->keeps_snapshot && !view->has_main_failed)
+        return (struct op_decision){.action = OP_DO_COLLECT, .record = OP_VM_ON_TAG_GONE};
+    if (is_main)
+        next = run_main(view, guest, drift);
+    else if (view->is_main_ready && !guest->is_misplaced)
+        next = op_is_in_spec(view->set, guest->owned, &toolbox) ? converge(view, guest, drift)
+                                                                : (struct op_decision){.action = OP_DO_REMOVE};
+    if (is_to_resume)
+        next.record = OP_VM_ON_POD_GONE;
+    return next;
+}
+
+/* --- a guest of a suspended set ----------------------------------------------------------------------------------- */
+
+static struct op_decision hibernate(const struct op_view *view, const struct op_guest *guest) {
+    const struct cc_pod *pod = guest->owned->pod;
+
+    /* Without a registry a main may hibernate only on a node that the set has recorded. */
+    if (!view->has_registry && guest->owned->kind == OP_POD_MAIN && cc_text_is_empty(pod->node_name))
+        return NOTHING;
+    /* It has a guest after all, and the suspend would wait for it for ever. */
+    if (cc_pod_defers_boot(pod) && op_has_trace_of_guest(view, pod))
+        return annotate(CC_KEY_DEFER_BOOT, NULL);
+    if (view->set->suspend || cc_pod_is_hibernating(pod))
+        return (struct op_decision){.action = OP_DO_HIBERNATE};
+    /* Without a new generation, only the order of the writes tells a node's report from that of the hibernate before.
+     * So a pod that still says `hibernated` is asked once its node has responded to the resume. */
+    if (op_pod_save_state(pod, 0) == OP_SAVE_REPORTED)
+        return NOTHING;
+    return (struct op_decision){.action = OP_DO_HIBERNATE, .guards = OP_IF_POD_UNCHANGED};
+}
+
+static struct op_decision finish_suspend(const struct op_view *view, const struct cc_pod *pod) {
+    enum op_save_state save = op_save_state_of(view, pod);
+    struct op_decision next = NOTHING;
+
+    /* A Failed pod takes no capacity, and somebody may want to look at it. */
+    if (op_view_releases(view) && op_guest_state_of(pod) != OP_GUEST_FAILED && save != OP_SAVE_PENDING)
+        return (struct op_decision){.action = OP_DO_RELEASE};
+    /* Its node is to stop trying. A node writes to the pod before each attempt, so a conflict shows one under way. */
+    if (save == OP_SAVE_NO_VM && !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DEFER_BOOT)) {
+        next = annotate(CC_KEY_DEFER_BOOT, "true");
+        next.guards = OP_IF_POD_UNCHANGED;
+    }
+    return next;
+}
+
+/* --- the decision ------------------------------------------------------------------------------------------------- */
+
+static struct op_decision create(const struct op_view *view, const struct op_guest *guest, bool is_main) {
+    const struct cc_object_meta *set = &view->set->base.meta;
+    bool is_suspended = cc_cocoonset_is_suspended(view->set);
+
+    if (is_suspended ? !is_main || op_view_releases(view) : !is_main && !view->is_main_ready)
+        return NOTHING;
+    /* A set that is created from the output of `kubectl get` brings the history of the one before. */
+    if (op_rebuild_entry_blocks(guest->rebuilds, set->generation) &&
+        guest->rebuilds->last_deleted.ns >= set->creation.ns)
+        return (struct op_decision){.phase = OP_PHASE_FAILED};
+    return (struct op_decision){.action = OP_DO_CREATE,
+                                .phase = is_main && !is_suspended ? op_transit_phase(view) : NULL};
+}
+
+struct op_decision op_decide(const struct op_view *view, const struct op_guest *guest) {
+    const struct cc_pod *pod = guest->owned->pod;
+    enum op_guest_state state = op_guest_state_of(pod);
+    bool is_main = guest->owned->kind == OP_POD_MAIN && !guest->is_misplaced;
+    struct op_decision next;
+
+    if (state == OP_GUEST_ABSENT)
+        return create(view, guest, is_main);
+    if (state == OP_GUEST_TERMINATING)
+        return (struct op_decision){.wait_ms = OP_REQUEUE_WAIT_MS};
+    if (cc_cocoonset_is_suspended(view->set))
+        return view->is_saved ? finish_suspend(view, pod) : hibernate(view, guest);
+    if (!is_main || !view->has_registry || cc_pod_is_terminal(pod))
+        return run(view, guest, is_main);
+    if (op_decide_transit(view, guest, &next))
+        return next;
+    next = run(view, guest, true);
+    if (op_wake_state_of(view->set->status.phase, view->last_node, pod) == OP_WAKE_CONFIRM)
+        next.guards |= OP_IF_POD_AGREES;
+    return next;
+}
+
+/* --- what does not wait for the spec ------------------------------------------------------------------------------ */
+
+/* The node hibernates an evicted guest, and waits until it is recorded: with a registry for a limited time, because the
+ * tag alone is enough to resume from. Without one, a guest that was recorded and then not saved would keep its next pod
+ * waiting for a snapshot. */
+static struct op_decision evict(const struct op_view *view, const struct op_guest *guest) {
+    const struct cc_pod *pod = guest->owned->pod;
+    bool is_discarded = cc_pod_is_discarded_by_eviction(pod),
+         is_saved = !is_discarded && op_pod_reports_hibernated(pod);
+    bool is_to_record = !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED) && *guest->vm_name &&
+                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) && (view->has_registry || is_saved);
+
+    if (!is_discarded && !cc_pod_is_hibernated_by_eviction(pod))
+        return NOTHING;
+    /* This is how a user gives up a guest whose eviction cannot finish. One that is saved holds nothing up. */
+    if (cc_text_equal(view->set->disruption_policy, CC_DISRUPTION_DISCARD) && !(is_saved && is_to_record))
+        return is_discarded ? NOTHING : annotate(CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_DISCARD);
+    if (is_discarded)
+        return annotate(CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_HIBERNATE);
+    if (!is_to_record)
+        return (struct op_decision){.notice = OP_NOTICE_EVICTING};
+    return (struct op_decision){.action = OP_DO_ALLOW_EVICTION,
+                                .guards = OP_IF_SET_UNCHANGED,
+                                .record = OP_VM_ON_POD_GONE,
+                                .notice = OP_NOTICE_EVICTING};
+}
+
+/* Left on a pod that has a VM, the annotation would discard the snapshot of its next hibernation. */
+static struct op_decision discard(const struct cc_pod *pod) {
+    struct op_decision next = annotate(CC_KEY_DISCARD_SNAPSHOT, NULL);
+    next.guards = OP_IF_POD_AGREES;
+    next.notice = OP_NOTICE_DISCARD_IGNORED;
+    if (op_pod_has_vm(pod))
+        return next;
+    return (struct op_decision){
+        .action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED, .record = OP_VM_ON_DISCARD};
+}
+
+/* Without a registry a main is pinned to the node of its local snapshot, whatever the spec says. With one, the
+ * migration of a set that is not suspended replaces a wrong pin itself. */
+static bool has_outdated_pin(const struct op_view *view, const struct cc_pod *main) {
+    if (!view->has_registry && *view->last_node)
+        return false;
+    if (!cc_text_is_empty(view->set->node_name) && main->required_hostname_count == 0)
+        return true;
+    return (!view->has_registry || cc_cocoonset_is_suspended(view->set)) && op_is_pinned_elsewhere(view->set, main);
+}
+
+/* A pod that runs may lack the CPU class of the spec; one that waits may not. */
+static bool would_be_placed_otherwise(const struct op_view *view, const struct op_owned_pod *owned) {
+    const struct cc_toolbox_spec *toolbox;
+    bool lacks_class = !cc_text_is_empty(view->set->snapshot_class) &&
+                       !*cc_strmap_text(&owned->pod->node_selector, CC_KEY_SNAPSHOT_CPU_CLASS);
+    return op_is_in_spec(view->set, owned, &toolbox) &&
+           (lacks_class || op_drift_of(view->set, owned, NULL) != CC_DRIFT_NONE ||
+            (owned->kind == OP_POD_MAIN && has_outdated_pin(view, owned->pod)));
+}
+
+struct op_decision op_decide_urgent(const struct op_view *view, const struct op_guest *guest) {
+    const struct cc_pod *pod = guest->owned->pod;
+    enum op_guest_state state = op_guest_state_of(pod);
+
+    if (state == OP_GUEST_TERMINATING)
+        return evict(view, guest);
+    if (state == OP_GUEST_ABSENT || !view->set->has_spec)
+        return NOTHING;
+    if (cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT) && *guest->vm_name)
+        return discard(pod);
+    /* The budget is new with each edit. It bounds the deletes when an admission webhook changes every new pod. */
+    if (state == OP_GUEST_UNSCHEDULED && would_be_placed_otherwise(view, guest->owned))
+        return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
+    if (state == OP_GUEST_STARTING && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
+        (cc_pod_may_hold_guest(pod) || op_reclaim_has(view->record, guest->vm_name)))
+        return (struct op_decision){.notice = OP_NOTICE_RESTORE_FAILED};
+    return NOTHING;
+}

@@ -53,7 +53,7 @@ endif
 LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
 
 LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
-OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c))
+OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c cocoon-operator/*/*/*.c))
 NODE_SOURCES     := $(sort $(wildcard vk-cocoon/*.c vk-cocoon/*/*.c vk-cocoon/*/*/*.c))
 PLUGIN_SOURCES   := $(sort $(wildcard kubectl-cocoon/*.c kubectl-cocoon/*/*.c))
 SIM_SOURCES      := $(sort $(wildcard test/cocoon-sim/*.c))

@@ -4,7 +4,7 @@
 #ifndef OP_COCOONSET_BATCHING_H
 #define OP_COCOONSET_BATCHING_H
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 
 #define OP_BATCH_MS 1000 /* the longest that the status lags behind such a write */
 

@@ -2,12 +2,12 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "cocoonset/leaving.h"
-#include "cocoonset/losses.h"
-#include "cocoonset/set_writes.h"
-#include "cocoonset/status_writes.h"
-#include "cocoonset/suspend.h"
-#include "cocoonset/waiting.h"
+#include "cocoonset/memory/leaving.h"
+#include "cocoonset/memory/losses.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/status_writes.h"
+#include "cocoonset/requests/suspend.h"
+#include "plan/waiting.h"
 
 #define FAILURE_BYTES_MAX 1024
 

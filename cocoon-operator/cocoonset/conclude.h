@@ -3,7 +3,7 @@
 #ifndef OP_COCOONSET_CONCLUDE_H
 #define OP_COCOONSET_CONCLUDE_H
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 #include "kube/work_queue.h"
 
 #define OP_FAILURE_MESSAGE_HOLD_MS 30000 /* an error message stays in the status at least so long */

@@ -8,13 +8,13 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/batching.h"
-#include "cocoonset/deletion.h"
-#include "cocoonset/ownership.h"
-#include "cocoonset/predicates.h"
+#include "cocoonset/memory/ownership.h"
+#include "cocoonset/pass/snapshots.h"
 #include "cocoonset/reconcile.h"
-#include "cocoonset/snapshots.h"
-#include "cocoonset/status.h"
+#include "cocoonset/requests/deletion.h"
 #include "meta/vm_spec.h"
+#include "plan/predicates.h"
+#include "plan/status.h"
 #include "pods/failures.h"
 
 /* --- watches: contract/03 part E -------------------------------------------------------------------------------- */

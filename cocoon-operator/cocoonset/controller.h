@@ -2,7 +2,7 @@
 #ifndef OP_COCOONSET_CONTROLLER_H
 #define OP_COCOONSET_CONTROLLER_H
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 
 /* Adds watch handlers with the predicates of 03 E. */
 struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_cocoonset_options *options);

@@ -2,7 +2,7 @@
 #ifndef OP_COCOONSET_RECONCILE_H
 #define OP_COCOONSET_RECONCILE_H
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 #include "kube/work_queue.h"
 
 /* key: "namespace/name". */

@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "guest/reclaim.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
-#include "pods/reclaim.h"
 
 enum op_hibernation_path op_hibernation_path(const char *desire, const char *phase) {
     if (cc_text_equal(desire, OP_DESIRE_HIBERNATE))

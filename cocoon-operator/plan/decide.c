@@ -1,9 +1,9 @@
 #include "plan/decide.h"
 
 #include "base/text.h"
-#include "cocoonset/status.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
+#include "plan/status.h"
 #include "plan/transit.h"
 
 static const struct op_decision NOTHING;

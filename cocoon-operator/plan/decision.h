@@ -2,8 +2,8 @@
 #ifndef OP_PLAN_DECISION_H
 #define OP_PLAN_DECISION_H
 
+#include "guest/reclaim.h"
 #include "plan/budget.h"
-#include "pods/reclaim.h"
 
 enum op_action {
     OP_DO_NOTHING,

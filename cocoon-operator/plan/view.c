@@ -2,9 +2,9 @@
 
 #include "api/cocoonhibernation.h"
 #include "base/text.h"
-#include "cocoonset/status.h"
+#include "guest/reclaim.h"
 #include "meta/pod_reason.h"
-#include "pods/reclaim.h"
+#include "plan/status.h"
 
 struct op_hold op_hold_of(const struct cc_object_list *hibernations, const char *pod_name) {
     struct op_hold hold = {0};

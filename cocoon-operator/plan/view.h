@@ -2,7 +2,7 @@
 #ifndef OP_PLAN_VIEW_H
 #define OP_PLAN_VIEW_H
 
-#include "cocoonset/guests.h"
+#include "guest/guests.h"
 #include "guest/state.h"
 #include "kube/watch_cache.h"
 

@@ -5,9 +5,9 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "pods/copies.h"
 #include "retention/uses.h"
 #include "store/collect.h"
+#include "store/copies.h"
 
 #define SETS_FRESH_MS 5000
 

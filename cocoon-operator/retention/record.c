@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "pods/copies.h"
+#include "store/copies.h"
 
 const struct cc_kube_resource op_retention_record_resource = {
     .api_version = "v1", .kind = "ConfigMap", .plural = "configmaps", .namespaced = true};

@@ -6,10 +6,10 @@
 #include "guest/record.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
-#include "pods/copies.h"
 #include "pods/live.h"
-#include "pods/tags.h"
 #include "snapshot/members.h"
+#include "store/copies.h"
+#include "store/tags.h"
 
 #define REASON_CAPTURING "Capturing"
 #define REASON_CAPTURE_FAILED "CaptureFailed"

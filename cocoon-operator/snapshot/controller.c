@@ -6,11 +6,11 @@
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "pods/copies.h"
 #include "pods/failures.h"
 #include "snapshot/capture.h"
 #include "snapshot/deletion.h"
 #include "snapshot/members.h"
+#include "store/copies.h"
 
 #define WORKERS 4
 #define IN_USE_RECHECK_MS 2000

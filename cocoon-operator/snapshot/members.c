@@ -8,8 +8,8 @@
 #include "meta/records.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
-#include "pods/copies.h"
 #include "pods/live.h"
+#include "store/copies.h"
 
 #define REASON_UNSUPPORTED "Unsupported"
 

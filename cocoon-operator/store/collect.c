@@ -5,8 +5,8 @@
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "pods/live.h"
-#include "pods/tags.h"
 #include "store/pins.h"
+#include "store/tags.h"
 
 CC_YIELDS static int check_pod(struct op_collection *of, struct cc_err *err) {
     bool is_awake = !of->pod;

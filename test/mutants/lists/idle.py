@@ -34,25 +34,25 @@ MUTANTS = [
         "name": "one-idle-vm-suspends-its-set",
         "scenario": "idle",
         "why": "a set is suspended while a sub-agent works",
-        "edits": [(OP + "idle.c", "        has_report = true;\n", "        return true;\n")],
+        "edits": [(OP + "requests/idle.c", "        has_report = true;\n", "        return true;\n")],
     },
     {
         "name": "exec-wakes-nothing",
         "scenario": "idle-exec",
         "why": "kubectl exec waits for a guest that nobody resumes",
-        "edits": [(OP + "idle.c", 'return is_any_in_use(pass) ? "activity" : NULL;', "return NULL;")],
+        "edits": [(OP + "requests/idle.c", 'return is_any_in_use(pass) ? "activity" : NULL;', "return NULL;")],
     },
     {
         "name": "connection-wakes-nothing",
         "scenario": "idle",
         "why": "a held connection waits in vain",
-        "edits": [(OP + "idle.c", "wake_cause(pass, is_requested ? request : NULL);", "wake_cause(pass, NULL);")],
+        "edits": [(OP + "requests/idle.c", "wake_cause(pass, is_requested ? request : NULL);", "wake_cause(pass, NULL);")],
     },
     {
         "name": "stale-report-completes-an-expiry",
         "scenario": "idle-stale-report",
         "why": "without a new generation, the report of the last hibernate passes for that of the next",
-        "edits": [(OP + "suspend.c", "    if (pass->set->suspend || cc_pod_is_hibernating(owned->pod))\n"
+        "edits": [(OP + "requests/suspend.c", "    if (pass->set->suspend || cc_pod_is_hibernating(owned->pod))\n"
                    "        return op_pass_hibernate_pod(pass, owned, true, err);",
                    "    if (pass->set || cc_pod_is_hibernating(owned->pod))\n"
                    "        return op_pass_hibernate_pod(pass, owned, true, err);")],
@@ -61,13 +61,13 @@ MUTANTS = [
         "name": "idle-misses-the-reclaim",
         "scenario": "idle-slow-reclaim",
         "why": "a woken set that was reported idle before its tag was deleted is never suspended again",
-        "edits": [(OP + "predicates.c", "after->idle.suspend_after_s > 0 &&", "after->idle.suspend_after_s < 0 &&")],
+        "edits": [("cocoon-operator/plan/predicates.c", "after->idle.suspend_after_s > 0 &&", "after->idle.suspend_after_s < 0 &&")],
     },
     {
         "name": "every-expiry-deletes",
         "scenario": "expiry",
         "why": "a set that asks to be suspended is deleted",
-        "edits": [(OP + "idle.c", "*ret_ends = op_expiry_deletes(pass->set) && has_expired(pass);",
+        "edits": [(OP + "requests/idle.c", "*ret_ends = op_expiry_deletes(pass->set) && has_expired(pass);",
                    "*ret_ends = has_expired(pass);")],
     },
 ]

@@ -57,7 +57,7 @@ MUTANTS = [
         "name": "latest-stays-v3",
         "scenario": "v3-delta",
         "why": "older nodes and the Go implementation cannot clone what a deleted set has left",
-        "edits": [(OP + "keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)", "CC_ANNOTATION_FORMAT), vm_name)")],
+        "edits": [(OP + "memory/keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)", "CC_ANNOTATION_FORMAT), vm_name)")],
     },
     {
         "name": "base-of-a-deleted-set",
@@ -70,6 +70,6 @@ MUTANTS = [
         "name": "v3-guest-for-any-node",
         "scenario": "v3-drain",
         "why": "a guest is given to a node that cannot read its snapshot",
-        "edits": [(OP + "create.c", "    if (blueprint->needs_v3)\n", "    if (blueprint->needs_v3 && !pass)\n")],
+        "edits": [(OP + "act/create.c", "    if (blueprint->needs_v3)\n", "    if (blueprint->needs_v3 && !pass)\n")],
     },
 ]

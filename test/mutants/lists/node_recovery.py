@@ -215,7 +215,7 @@ MUTANTS = [
         "edits": [(VK + "host/evidence.c",
                    "        return VK_VERDICT_IMAGE_CONFLICT;",
                    "        return is_marked ? VK_VERDICT_RESTORE_MARKED : VK_VERDICT_RESTORE_FOUND;"),
-                  (OP + "create.c",
+                  (OP + "act/create.c",
                    "    return !cc_text_is_empty(recorded_image) && !cc_text_equal(recorded_image, pod_image);",
                    "    return !pod_image && !cc_text_equal(recorded_image, pod_image);")],
     },

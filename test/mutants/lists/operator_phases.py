@@ -6,7 +6,7 @@ MUTANTS = [
         "name": "annotations-before-the-record",
         "scenario": "sleep",
         "why": "an operator that dies in between no longer knows who sleeps",
-        "edits": [(OP + "suspend.c",
+        "edits": [(OP + "requests/suspend.c",
                    "    int rc = make_record_durable(pass, err);\n",
                    "    int rc = 0;\n    for (size_t i = 0; rc == 0 && i < pass->pods.count; i++)\n"
                    "        rc = op_pass_hibernate_pod(pass, &pass->pods.items[i], true, err);\n"
@@ -17,19 +17,19 @@ MUTANTS = [
         "scenario": "deleted-asleep",
         "why": "the tags of slots that left are never found again",
         "edits": [
-            (OP + "pass.c", "    if (!text)\n        return 0;\n    return op_pass_annotate_set(pass, CC_KEY_DELETE_VM_NAMES, text, err);",
+            (OP + "pass/pass.c", "    if (!text)\n        return 0;\n    return op_pass_annotate_set(pass, CC_KEY_DELETE_VM_NAMES, text, err);",
              "    (void)err;\n    return text ? 0 : 0;"),
-            (OP + "deletion.c", "    for (size_t i = 0; i < record->vms.count; i++)\n        add_name(&names, arena, record->vms.items[i]);\n",
+            (OP + "requests/deletion.c", "    for (size_t i = 0; i < record->vms.count; i++)\n        add_name(&names, arena, record->vms.items[i]);\n",
              "    (void)record;\n"),
             # The list of guests in the status is a third source of names.
-            (OP + "deletion.c", "        if (!op_pods_find(pods, set->status.guests[i].pod_name))\n", "        if (!pods)\n"),
+            (OP + "requests/deletion.c", "        if (!op_pods_find(pods, set->status.guests[i].pod_name))\n", "        if (!pods)\n"),
         ],
     },
     {
         "name": "stale-tag-gate-off",
         "scenario": "registry-less",
         "why": "an old tag is taken for this suspend's",
-        "edits": [(OP + "suspend.c",
+        "edits": [(OP + "requests/suspend.c",
                    "!cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED) || lifecycle.observed_generation < generation)",
                    "generation < 0)")],
     },
@@ -37,14 +37,14 @@ MUTANTS = [
         "name": "pod-uid-unchecked",
         "scenario": "deleted-set",
         "why": "a late deletion hits the next incarnation",
-        "edits": [(OP + "pass.c", "        .uid = meta->uid, .grace_s = -1, .resource_version = only_unchanged ? meta->resource_version : NULL};",
+        "edits": [(OP + "pass/pass.c", "        .uid = meta->uid, .grace_s = -1, .resource_version = only_unchanged ? meta->resource_version : NULL};",
                    "        .uid = NULL, .grace_s = -1, .resource_version = NULL};\n    (void)only_unchanged;")],
     },
     {
         "name": "operator-writes-the-lifecycle",
         "scenario": "sleep",
         "why": "two writers of one key",
-        "edits": [(OP + "pass.c",
+        "edits": [(OP + "pass/pass.c",
                    "    if (only_unchanged)\n",
                    "    cc_patch_annotation(patch, CC_KEY_LIFECYCLE_STATE, \"\");\n    if (only_unchanged)\n")],
     },
@@ -52,8 +52,8 @@ MUTANTS = [
         "name": "status-written-every-pass",
         "scenario": "hibernation",
         "why": "a settled set is never quiet",
-        "edits": [(OP + "pass.c", "    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))\n        return 0;\n", ""),
-                  (OP + "pass.c", "    if (!patch)\n        return 0;\n    /* A status that",
+        "edits": [(OP + "pass/pass.c", "    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))\n        return 0;\n", ""),
+                  (OP + "pass/pass.c", "    if (!patch)\n        return 0;\n    /* A status that",
                    "    if (!patch)\n        return op_pass_annotate_set(pass, \"sim/again\", cc_arena_printf(&pass->arena, \"%lld\", "
                    "(long long)cc_now_wall().ns), err);\n    /* A status that")],
     },
@@ -63,8 +63,8 @@ MUTANTS = [
         "scenario": "migrate",
         "edits": [
             (OP + "migrate.c", "return live ? OP_MOVE_FINISH : OP_MOVE_WATCH;", "return OP_MOVE_FINISH;"),
-            (OP + "pass.c", "if (rc == 0 && present && awake)", "if (rc == 0 && present)"),
-            (OP + "pass.c", "*ret_gone = !present || awake;", "*ret_gone = true;"),
+            (OP + "pass/pass.c", "if (rc == 0 && present && awake)", "if (rc == 0 && present)"),
+            (OP + "pass/pass.c", "*ret_gone = !present || awake;", "*ret_gone = true;"),
         ],
     },
     {
@@ -114,7 +114,7 @@ MUTANTS = [
         "name": "guest-forgotten-with-its-pod",
         "scenario": "deleted-awake",
         "why": "the status drops the guest of a missing pod, and its replacement boots fresh unreported",
-        "edits": [(OP + "guests.c", "        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name) ||",
+        "edits": [("cocoon-operator/guest/guests.c", "        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name) ||",
                    "        if (!set->has_spec ||")],
     },
 ]

@@ -18,12 +18,12 @@ MUTANTS = [
         "name": "record-tag-not-repaired",
         "scenario": "late-write-deleted",
         "why": "a deleted set leaves older memory as :latest",
-        "edits": [(OP + "memory.c", "found.source == OP_SOURCE_RECORDED ? repair(", "found.source == OP_SOURCE_GONE ? repair(")],
+        "edits": [(OP + "memory/memory.c", "found.source == OP_SOURCE_RECORDED ? repair(", "found.source == OP_SOURCE_GONE ? repair(")],
     },
     {
         "name": "record-stranded-deleted-unchecked",
         "scenario": "stranded",
         "why": "a pod is deleted by force although its node may have just begun to resume it",
-        "edits": [(OP + "stranded.c", ".resource_version = meta->resource_version", ".resource_version = NULL")],
+        "edits": [(OP + "act/stranded.c", ".resource_version = meta->resource_version", ".resource_version = NULL")],
     },
 ]

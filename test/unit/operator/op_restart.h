@@ -4,7 +4,7 @@
 
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 
 /* Only the CocoonSet controller is started again: op_hibernation_pass must not be called afterwards. */
 CC_UNUSED static void op_restart_sets(struct op_test *t) {

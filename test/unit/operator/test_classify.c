@@ -1,5 +1,5 @@
 /* Who is who among the pods: contract/03 step 4, contract/02 chapter 17. */
-#include "cocoonset/classify.h"
+#include "guest/classify.h"
 
 #include <check.h>
 #include <stdarg.h>

@@ -1,7 +1,7 @@
 /* The pass skeleton and the watches: contract/03 B, steps 1 to 5 and 14, part E; F01, F03, F07, F28. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"
 #define SPEC_FULL "{'agent':{'image':'" IMG "','replicas':2},'toolboxes':[{'name':'tb','image':'" IMG "'}]}"

@@ -1,8 +1,8 @@
 /* The snapshot image rule and restore marking of a created pod: contract/03 C and D. */
 #include "op_harness.h"
 
-#include "cocoonset/create.h"
-#include "cocoonset/set_writes.h"
+#include "cocoonset/act/create.h"
+#include "cocoonset/pass/set_writes.h"
 #include "guest/source.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"

@@ -1,7 +1,7 @@
 /* Step 2, a set that is being deleted: contract/03, decisions 41 and 81, F03. */
 #include "op_harness.h"
 
-#include "cocoonset/deletion.h"
+#include "cocoonset/requests/deletion.h"
 #include "oci/media_types.h"
 
 /* A deleted set with that policy, whose status lists the VMs ("slot" of its name, or a toolbox); no pods. */

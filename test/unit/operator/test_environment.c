@@ -6,7 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
-#include "cocoonset/environment.h"
+#include "plan/environment.h"
 #include "meta/env_report.h"
 #include "meta/keys.h"
 #include "meta/pod_factory.h"

@@ -1,9 +1,9 @@
 /* Sets whose records are as long as the API server allows. They are read whole and keep their order. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 #include "meta/reclaim_index.h"
-#include "pods/reclaim.h"
+#include "guest/reclaim.h"
 
 #define ALL_SLOTS "{'agent':{'image':'i','replicas':10000}}"
 #define SHORT_NAMES 42000

@@ -2,7 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/conclude.h"
-#include "cocoonset/losses.h"
+#include "cocoonset/memory/losses.h"
 
 #define AGENT "'agent':{'image':'" IMG "'}"
 #define SPEC "{" AGENT "}"

@@ -1,8 +1,8 @@
 /* Steps 7 and 11, the main agent: contract/03, decisions 7 to 9. */
 #include "op_harness.h"
 
-#include "cocoonset/events.h"
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/events.h"
+#include "cocoonset/pass/pass.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"
 #define HISTORY_SPENT "{\"demo-0\":{\"count\":4,\"lastDeleted\":\"2026-08-30T13:00:00Z\",\"generation\":3}}"

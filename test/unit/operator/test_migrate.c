@@ -1,7 +1,7 @@
 /* Step 8, migration: contract/03 step 8, 8.1, 8.2, decisions 12, 52, 65. */
 #include "op_harness.h"
 
-#include "cocoonset/converge.h"
+#include "cocoonset/act/converge.h"
 
 #define PINNED "{'nodeName':'node-b','agent':{'image':'" IMG "'}}"
 #define FREE "{'agent':{'image':'" IMG "'}}"

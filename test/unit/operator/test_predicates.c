@@ -1,5 +1,5 @@
 /* Which watch events cause a pass: contract/03 part E. */
-#include "cocoonset/predicates.h"
+#include "plan/predicates.h"
 
 #include <check.h>
 

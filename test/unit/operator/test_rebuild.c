@@ -1,7 +1,7 @@
 /* Rebuild budget and dead letters: contract/03 11.3, decision 6. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 #include "plan/budget.h"
 
 static const struct cc_wall now = {INT64_C(1788091200) * CC_NS_PER_S}; /* 2026-08-30T12:00:00Z */

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "pods/reclaim.h"
+#include "guest/reclaim.h"
 
 #define OTHER_ONLY "{\"generation\":3,\"vms\":[\"other\"],\"restore\":[\"other\"]}"
 #define BOTH "{\"generation\":3,\"vms\":[\"other\",\"vm\"],"

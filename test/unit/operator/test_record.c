@@ -3,7 +3,7 @@
 #include "meta/snapshot_owner.h"
 #include "oci/snapshot.h"
 #include "op_harness.h"
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 
 #define AGENT "'agent':{'image':'" IMG "'}"
 #define RECLAIM "{\"generation\":0,\"vms\":[\"" VM_M "\"],\"suspended\":[\"" VM_M "\"]}"

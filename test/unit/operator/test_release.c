@@ -1,8 +1,8 @@
 /* hibernatePolicy release: contract/03 6.2. */
 #include "op_harness.h"
 
-#include "cocoonset/actions.h"
-#include "cocoonset/pass.h"
+#include "cocoonset/act/actions.h"
+#include "cocoonset/pass/pass.h"
 
 #define RELEASED "{'suspend':true,'hibernatePolicy':'release','agent':{'image':'" IMG "'}}"
 

@@ -1,7 +1,7 @@
 /* The `:latest` of a deleted set expires, unless anything speaks against that. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
+#include "cocoonset/pass/pass.h"
 #include "oci/snapshot_copy.h"
 #include "retention/collector.h"
 

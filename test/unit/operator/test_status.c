@@ -1,5 +1,5 @@
 /* The status of a set: contract/03 step 14, contract/01 10.5. */
-#include "cocoonset/status.h"
+#include "plan/status.h"
 
 #include <check.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* Step 12, sub-agents: contract/03, decision 11, F02. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
-#include "cocoonset/create.h"
+#include "cocoonset/pass/pass.h"
+#include "cocoonset/act/create.h"
 
 #define SPEC(replicas) "{'agent':{'image':'" IMG "','replicas':" replicas "}}"
 

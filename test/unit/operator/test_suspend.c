@@ -1,7 +1,7 @@
 /* Step 6, suspend: contract/03 6.1 and 6.3. */
 #include "op_harness.h"
 
-#include "cocoonset/suspend.h"
+#include "cocoonset/requests/suspend.h"
 
 #define SUSPENDED_SPEC "{'suspend':true,'agent':{'image':'" IMG "'}}"
 #define SUSPENDED_SPEC_1 "{'suspend':true,'agent':{'image':'" IMG "','replicas':1}}"

@@ -1,8 +1,8 @@
 /* Step 13, toolboxes: contract/03. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
-#include "cocoonset/classify.h"
+#include "cocoonset/pass/pass.h"
+#include "guest/classify.h"
 
 #define WITH(toolboxes) "{'agent':{'image':'" IMG "'},'toolboxes':[" toolboxes "]}"
 #define TB "{'name':'tb','image':'" IMG "'}"

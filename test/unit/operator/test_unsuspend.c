@@ -1,8 +1,8 @@
 /* Step 10, unsuspend and reclaim: contract/03 10.1 and 10.2. */
 #include "op_harness.h"
 
-#include "cocoonset/pass.h"
-#include "cocoonset/converge.h"
+#include "cocoonset/pass/pass.h"
+#include "cocoonset/act/converge.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'}}"
 #define SPEC_1 "{'agent':{'image':'" IMG "','replicas':1}}"

@@ -2,8 +2,8 @@
  * suspend. The controller runs with its workers, so that timers and the number of status writes are the real ones. */
 #include "op_harness.h"
 
-#include "cocoonset/status.h"
-#include "cocoonset/waiting.h"
+#include "plan/status.h"
+#include "plan/waiting.h"
 
 #define AGENT "'agent':{'image':'tpl:v1'}"
 #define PAIR "'agent':{'image':'tpl:v1','replicas':1}"

@@ -1,0 +1,269 @@
+#include "cocoonset/act/create.h"
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/act/pod_sync.h"
+#include "cocoonset/memory/garbage.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/memory/ownership.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/status_writes.h"
+#include "meta/pod_factory.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "plan/status.h"
+
+struct job {
+    struct op_pass *pass;
+    struct op_creation *item;
+    const char *vm_name;
+    json_t *pod;
+    const struct op_tag *snapshot; /* that it resumes; NULL = none, or no registry */
+    enum op_memory_stage stage;    /* before this */
+    bool is_prepared;
+    struct cc_err failure;
+};
+
+static json_t *annotations_of(json_t *pod) {
+    return cc_json_path(pod, "metadata", "annotations", NULL);
+}
+
+static bool is_main(const struct job *job) {
+    return !job->item->toolbox && job->item->slot == 0;
+}
+
+/* --- the pod ------------------------------------------------------------------------------------------------------ */
+
+/* Without a registry a hibernated main has its only snapshot on its last node, which wins over spec.nodeName. */
+static int build(struct job *job, struct cc_err *err) {
+    const struct op_pass *pass = job->pass;
+    const char *last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE);
+    struct cc_cocoonset set = *pass->set;
+    struct cc_pod_build_options options = {0};
+
+    if (job->item->toolbox)
+        return cc_build_toolbox_pod(&set, job->item->toolbox, false, &job->pod, err);
+    if (!is_main(job))
+        options = (struct cc_pod_build_options){.main_vm_name = cc_pod_annotation(pass->pods.main->pod, CC_KEY_VM_NAME),
+                                                .main_node = pass->pods.main->pod->node_name};
+    else if (!op_pass_registry(pass) && *last_node)
+        set.node_name = last_node;
+    return cc_build_agent_pod(&set, job->item->slot, &options, &job->pod, err);
+}
+
+/* A sub-agent is bound to the node of its main past the scheduler. After an eviction that node may be cordoned or full,
+ * and it may not read v3. Without a registry a guest can resume on one node only. */
+static void place(const struct job *job, const struct cc_guest_status *guest) {
+    struct op_pass *pass = job->pass;
+    json_t *spec = json_object_get(job->pod, "spec");
+    const char *bound = cc_json_text(spec, "nodeName"),
+               *last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE);
+    bool needs_v3 = job->snapshot && job->snapshot->is_incremental;
+    bool reads_v3 = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_V3);
+
+    if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
+        cc_pod_place(job->pod, NULL, last_node);
+    else if (bound && job->snapshot && (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3)))
+        cc_pod_place(job->pod, NULL, cc_arena_strdup(&pass->arena, bound));
+    else if (!op_pass_registry(pass) && !is_main(job) && guest && guest->hibernated &&
+             !cc_text_is_empty(guest->node_name) && !cc_text_equal(guest->node_name, bound) &&
+             op_reclaim_needs_restore(&pass->record, job->vm_name))
+        cc_pod_place(job->pod, guest->node_name, NULL);
+    if (needs_v3 && !json_object_get(spec, "nodeSelector"))
+        cc_json_set_new(spec, "nodeSelector", json_object());
+    if (needs_v3)
+        cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_V3, "true");
+}
+
+/* A node restores an unmarked main or toolbox if it finds a snapshot, but boots it fresh should the registry deny the
+ * tag for a moment; and it refuses to fork over one. Only the node sees whether an unmarked pod finds its snapshot. */
+static void mark(struct job *job) {
+    struct op_pass *pass = job->pass;
+    const char *pod_name = job->item->pod_name;
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+    json_t *annotations = annotations_of(job->pod);
+    bool forks = cc_json_text(annotations, CC_KEY_FORK_FROM) != NULL,
+         is_recorded = op_reclaim_has(&pass->record, job->vm_name);
+
+    if (job->snapshot ? forks || is_recorded || job->item->phase || cc_cocoonset_is_suspended(pass->set) ||
+                            *job->snapshot->evicted_pod || op_pass_hold(pass, pod_name).has_snapshot
+                      : forks && op_reclaim_needs_restore(&pass->record, job->vm_name))
+        cc_json_set_text(annotations, CC_KEY_RESTORE, "true");
+    else if (job->snapshot)
+        cc_json_set_text(annotations, CC_KEY_EXPECTS_SNAPSHOT, "true");
+    else if (!op_pass_registry(pass) && guest && guest->hibernated && !forks)
+        cc_json_set_text(annotations, CC_KEY_EXPECTS_SNAPSHOT, cc_text_or(guest->node_name, "true"));
+    /* So that the snapshot is deleted later, also if its CocoonHibernation goes meanwhile. */
+    if (job->snapshot && !is_recorded)
+        op_pass_record(pass, job->vm_name, forks ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
+    place(job, guest);
+    op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));
+    op_memory_annotate_new(pass, pod_name, job->snapshot != NULL, json_object_get(job->pod, "metadata"));
+    job->stage = op_record_get(&pass->memories, pod_name).stage;
+    if (job->snapshot && job->stage < OP_MEMORY_CREATING)
+        op_record_set_stage(&pass->memories, pod_name, OP_MEMORY_CREATING);
+}
+
+/* --- its memory --------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
+    struct op_pass *pass = job->pass;
+    const char *pod_name = job->item->pod_name;
+    struct op_source_facts facts = {.image = cc_text_or(cc_json_text(annotations_of(job->pod), CC_KEY_IMAGE), "")};
+    struct op_choice choice;
+    int rc = op_memory_choose(pass, pod_name, job->vm_name, facts, &choice, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "read the snapshot of %s", job->vm_name);
+    job->is_prepared = !op_report_foreign_tag(pass, pod_name, job->vm_name, choice.stored);
+    if (!job->is_prepared)
+        job->item->outcome = OP_CREATE_TAKEN;
+    else if (choice.source >= OP_SOURCE_TAG_DELETED)
+        rc = op_collect_discarded(pass, pod_name, facts.image, &choice, &job->is_prepared, err);
+    else if (choice.stored->is_present)
+        job->snapshot = choice.stored;
+    /* Should the tag turn up again, it is not this new guest that may have it deleted. */
+    if (job->is_prepared && !job->snapshot) {
+        op_pass_record(pass, job->vm_name, OP_VM_ON_TAG_GONE);
+        job->item->phase = NULL;
+    }
+    return rc;
+}
+
+/* Until the old pod is gone its guest may still fall asleep: whatever is read of its snapshot now may be over when the
+ * name is free, and a pod that was made by it would be refused over that snapshot for good. */
+static bool is_old_pod_leaving(const struct op_pass *pass, const char *pod_name) {
+    const struct cc_object *cached = cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), pod_name);
+    bool is_leaving = cached && cc_object_is_deleting(&cached->meta);
+    cc_object_unref(cached);
+    return is_leaving;
+}
+
+CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
+    struct job *job = arg;
+    struct op_pass *pass = job->pass;
+    const struct op_creation *item = job->item;
+    bool is_managed = !item->toolbox || !cc_toolbox_is_static(item->toolbox);
+
+    job->failure.code = build(job, &job->failure);
+    if (job->failure.code != 0 || is_old_pod_leaving(pass, item->pod_name) ||
+        cc_strlist_has(&pass->postponed_pods, item->pod_name))
+        return 0;
+    cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
+    job->is_prepared = !is_managed || !op_pass_registry(pass);
+    if (!job->is_prepared)
+        job->failure.code = choose_source(job, &job->failure);
+    else if (op_reclaim_state(&pass->record, job->vm_name) == OP_VM_DISCARD)
+        op_pass_record(pass, job->vm_name, OP_VM_ON_TAG_GONE);
+    if (job->is_prepared && is_managed)
+        mark(job);
+    return 0;
+}
+
+/* --- the POST ----------------------------------------------------------------------------------------------------- */
+
+static int name_guest(const struct job *job, struct cc_err *err) {
+    const struct cc_toolbox_spec *toolbox = job->item->toolbox;
+    return cc_err_wrap(err, "create %s %s", toolbox ? "toolbox" : "agent",
+                       toolbox ? toolbox->name : job->item->pod_name);
+}
+
+int op_name_collision(const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_object_meta *meta = &pod->base.meta;
+    return cc_err_set(err, CC_INVALID, "name collision with existing pod %s/%s (role=%s)", meta->namespace, meta->name,
+                      cc_strmap_text(&meta->labels, CC_KEY_ROLE));
+}
+
+/* Why a pod that has the name will never be seen as the agent; NULL when it will. Pods are listed by that label. */
+static const char *find_obstacle(const struct op_pass *pass, const struct cc_pod *pod) {
+    if (!op_pod_is_owned(pass->set, pod))
+        return "does not belong to this CocoonSet: it is left alone, delete it to continue";
+    if (!cc_text_equal(cc_strmap_text(&pod->base.meta.labels, CC_KEY_SET_NAME), op_pass_set_name(pass)))
+        return "has lost its label " CC_KEY_SET_NAME ": put the set's name back there, or delete the pod to continue";
+    return NULL;
+}
+
+/* AlreadyExists is fine for a pod of ours that the cache does not show. Any other keeps the set waiting for ever. */
+CC_YIELDS static int check_existing(const struct job *job, struct cc_err *err) {
+    struct op_pass *pass = job->pass;
+    const struct cc_pod *pod;
+    int rc = op_pass_find_pod(pass, job->item->pod_name, false, &pod, err);
+    const char *obstacle = pod ? find_obstacle(pass, pod) : NULL;
+
+    if (pod && job->item->toolbox && (!op_pod_is_owned(pass->set, pod) || op_classify_one(pod).kind != OP_POD_TOOLBOX))
+        return op_name_collision(pod, err);
+    if (obstacle) {
+        job->item->outcome = OP_CREATE_TAKEN;
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POD_NAME_TAKEN, "pod %s/%s exists and %s",
+                      op_pass_namespace(pass), pod->base.meta.name, obstacle);
+    }
+    return job->item->toolbox ? rc : 0;
+}
+
+/* What refuses one pod, such as a quota, most likely refuses the next, so that error ends the others. */
+CC_YIELDS static int post(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    struct op_pass *pass = job->pass;
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_pod_resource, job->item->pod_name);
+
+    if (!job->is_prepared)
+        return 0;
+    op_notes_forget_witness(&pass->controller->notes, pass->set);
+    int rc = cc_kube_create(pass->controller->options.kube, &ref, job->pod, NULL, err);
+    if (rc == 0) {
+        job->item->outcome = OP_CREATED;
+        cc_log_info("pod created", CC_KV("pod", ref.name),
+                    CC_KV("restore", cc_json_text(annotations_of(job->pod), CC_KEY_RESTORE)));
+    }
+    if (rc == CC_EXISTS)
+        job->failure.code = check_existing(job, &job->failure);
+    /* The record stays as it is if a pod of ours may exist. */
+    if (rc == 0 || rc == CC_OUTCOME_UNKNOWN || rc == CC_TIMEOUT || rc == CC_CANCELED)
+        job->snapshot = NULL;
+    return rc == 0 || rc == CC_EXISTS ? 0 : name_guest(job, err);
+}
+
+CC_YIELDS static int for_each(struct job *jobs, size_t count, cc_group_fn work, struct cc_err *err) {
+    struct cc_group group;
+    cc_group_init(&group, OP_CREATES_IN_FLIGHT);
+    for (size_t i = 0; i < count; i++)
+        if (cc_group_go(&group, "create pod", work, &jobs[i], NULL) != 0)
+            break;
+    return cc_group_wait(&group, err);
+}
+
+/* An operator that restarts before the pod exists continues by the phase. A pod of an image that has just been edited
+ * would be refused over its snapshot for good. */
+CC_YIELDS static int store(struct op_pass *pass, const struct job *first, bool was_in_transit, struct cc_err *err) {
+    const char *phase = first->item->phase;
+    int rc = op_pass_annotate_set(pass, was_in_transit && !phase ? CC_KEY_HIBERNATED_ON_NODE : NULL, NULL, err);
+    if (rc == 0 && first->is_prepared && cc_text_equal(phase, OP_PHASE_WAKING))
+        rc = op_pass_write_status(pass, phase, err);
+    return rc == 0 && first->is_prepared && phase ? op_pass_confirm_set(pass, err) : rc;
+}
+
+int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count, struct cc_err *err) {
+    struct job *jobs cc_cleanup(cc_free_p) = cc_xcalloc(count, sizeof *jobs);
+    bool was_in_transit = items[0].phase != NULL;
+
+    for (size_t i = 0; i < count; i++)
+        jobs[i] = (struct job){.pass = pass, .item = &items[i], .vm_name = op_pass_vm_name(pass, items[i].pod_name)};
+    /* Without a registry only the set says where a guest is, and on any other node it would boot fresh. */
+    int rc = op_pass_registry(pass) ? 0 : op_pass_confirm_set(pass, err);
+    if (rc == 0)
+        rc = for_each(jobs, count, prepare, err);
+    if (rc == 0)
+        rc = store(pass, jobs, was_in_transit, err);
+    if (rc == 0)
+        rc = for_each(jobs, count, post, err);
+    for (struct job *job = jobs; job < jobs + count; job++) {
+        json_decref(job->pod);
+        if (job->snapshot)
+            op_record_set_stage(&pass->memories, job->item->pod_name, job->stage);
+        if (rc == 0 && job->failure.code != 0) {
+            *err = job->failure;
+            rc = name_guest(job, err);
+        }
+    }
+    return rc;
+}

@@ -1,0 +1,126 @@
+#include "cocoonset/act/pod_sync.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/pod_writes.h"
+#include "guest/reclaim.h"
+#include "meta/built_from.h"
+#include "meta/idle.h"
+#include "meta/pod_metadata.h"
+
+#define ANNOTATIONS "annotations"
+
+void op_owner_metadata(struct op_pass *pass, const struct cc_object_meta *present, json_t *metadata) {
+    struct cc_snapshot_owner owner = op_pass_owner(pass);
+    /* An operator that cannot learn the cluster's id does not take it from the pods. */
+    if (*owner.cluster)
+        cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_CLUSTER, owner.cluster);
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_SHARE_SNAPSHOTS, owner.shared_with);
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_ADOPT_SNAPSHOTS, owner.adopts);
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_IDLE_POLICY,
+                        cc_idle_policy_encode(&pass->set->idle, &pass->arena));
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_IDLE_CONNECTIONS,
+                        pass->set->idle_counts_connections ? "true" : "");
+}
+
+/* A pod of an older operator gets the record while it still agrees with the spec. It may lack the spec's class. */
+static void add_record(struct op_pass *pass, const struct op_owned_pod *owned, const struct cc_toolbox_spec *toolbox,
+                       json_t *metadata) {
+    struct cc_built_from built;
+    if (*cc_pod_annotation(owned->pod, CC_KEY_BUILT_FROM) || op_drift_of(pass->set, owned, NULL) != CC_DRIFT_NONE ||
+        cc_built_from_spec(pass->set, toolbox, &pass->arena, &built, NULL) != 0)
+        return;
+    built.snapshot_class = cc_strmap_text(&owned->pod->node_selector, CC_KEY_SNAPSHOT_CPU_CLASS);
+    cc_pod_metadata_put(metadata, &owned->pod->base.meta, ANNOTATIONS, CC_KEY_BUILT_FROM,
+                        cc_built_from_encode(&built, &pass->arena));
+}
+
+/* A pod that has left the spec is still deleted by the set's present snapshotPolicy. That of a deletion which has begun
+ * must not change under its node, so the patch holds only for the version that was read. */
+static void add_settings(const struct op_pass *pass, const struct op_owned_pod *owned, json_t *metadata) {
+    const struct cc_object_meta *meta = &owned->pod->base.meta;
+    const struct cc_toolbox_spec *toolbox;
+    if (op_is_in_spec(pass->set, owned, &toolbox))
+        cc_pod_metadata_settings(pass->set, toolbox, meta, metadata);
+    else if (pass->set->has_spec && !cc_text_is_empty(pass->set->snapshot_policy))
+        cc_pod_metadata_put(metadata, meta, ANNOTATIONS, CC_KEY_SNAPSHOT_POLICY, pass->set->snapshot_policy);
+    if (json_object_get(json_object_get(metadata, ANNOTATIONS), CC_KEY_SNAPSHOT_POLICY))
+        cc_json_set_text(metadata, "resourceVersion", meta->resource_version);
+}
+
+CC_YIELDS static int send(struct op_pass *pass, struct op_owned_pod *owned, json_t *take_metadata, const char *what,
+                          struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:o}", "metadata", take_metadata);
+    if (json_object_size(take_metadata) == 0)
+        return 0;
+    cc_json_set_text(take_metadata, "uid", owned->pod->base.meta.uid);
+    return op_pass_patch_pod(pass, owned, patch, what, err);
+}
+
+/* A suspend or an unsuspend is about to patch it. */
+static bool is_toggled(const struct op_pass *pass, const struct cc_pod *pod) {
+    if (!pass->set->has_spec || cc_cocoonset_is_suspended(pass->set) == cc_pod_is_hibernating(pod))
+        return false;
+    return cc_cocoonset_is_suspended(pass->set) ||
+           op_reclaim_is_suspended(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+}
+
+CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    const struct cc_pod *pod = owned->pod;
+    const struct cc_object_meta *meta = &pod->base.meta;
+    const struct cc_toolbox_spec *toolbox;
+    json_t *metadata = json_object();
+    add_settings(pass, owned, metadata);
+    if (op_is_in_spec(pass->set, owned, &toolbox))
+        add_record(pass, owned, toolbox, metadata);
+    if (pass->set->has_spec && cc_pod_is_managed(pod)) {
+        cc_pod_metadata_disruption(pass->set, cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)), meta, metadata);
+        op_owner_metadata(pass, meta, metadata);
+        op_memory_annotate(pass, pod, metadata);
+    }
+    if (cc_generation_of(&meta->annotations, CC_KEY_GENERATION) != pass->generation &&
+        (json_object_size(metadata) > 0 || !is_toggled(pass, pod)))
+        cc_pod_metadata_put(metadata, meta, ANNOTATIONS, CC_KEY_GENERATION,
+                            cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation));
+    return send(pass, owned, metadata, ANNOTATIONS, err);
+}
+
+CC_YIELDS static int sync_custom_keys(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    json_t *metadata = json_object();
+    struct cc_err failure = {0};
+    cc_pod_metadata_custom(pass->set, &owned->pod->base.meta, metadata);
+    int rc = send(pass, owned, metadata, "spec.podMetadata", &failure);
+    if (rc == CC_DENIED || (rc == CC_INVALID && !failure.uid_mismatch)) {
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POD_METADATA_REFUSED, "%s", failure.msg);
+        return 0;
+    }
+    if (rc != 0 && err)
+        *err = failure;
+    return rc;
+}
+
+int op_sync_pods(struct op_pass *pass, struct cc_err *err) {
+    int rc = 0;
+    for (size_t i = 0; i < pass->pods.count && rc == 0; i++) {
+        rc = sync_own_keys(pass, &pass->pods.items[i], err);
+        if (rc == 0 && pass->set->has_spec)
+            rc = sync_custom_keys(pass, &pass->pods.items[i], err);
+    }
+    return rc;
+}
+
+int op_sync_remaining_generations(struct op_pass *pass, struct cc_err *err) {
+    struct cc_pair generation = {CC_KEY_GENERATION, cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation)};
+    int rc = 0;
+    for (size_t i = 0; i < pass->pods.count && rc == 0 && !pass->written.has_deleted_pod; i++)
+        if (cc_generation_of(&pass->pods.items[i].pod->base.meta.annotations, CC_KEY_GENERATION) != pass->generation)
+            rc = op_pass_annotate_pod(pass, &pass->pods.items[i], generation, false, err);
+    return rc;
+}
+
+int op_sync_settings(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    json_t *metadata = json_object();
+    add_settings(pass, owned, metadata);
+    return send(pass, owned, metadata, ANNOTATIONS, err);
+}

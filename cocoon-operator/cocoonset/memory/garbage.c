@@ -1,0 +1,75 @@
+#include "cocoonset/memory/garbage.h"
+
+#include "cocoonset/memory/losses.h"
+#include "cocoonset/memory/undo.h"
+#include "cocoonset/pass/set_writes.h"
+#include "kube/work_queue.h"
+#include "meta/keys.h"
+#include "meta/state_loss.h"
+#include "pods/live.h"
+
+struct op_collection op_garbage_of(struct op_pass *pass, const char *vm_name) {
+    return (struct op_collection){.registry = op_pass_registry(pass),
+                                  .user = op_pass_owner(pass),
+                                  .vm_name = vm_name,
+                                  .kube = pass->controller->options.kube};
+}
+
+void op_garbage_report(struct op_pass *pass, const struct op_collection *done) {
+    if (!done->deletion.storage_kept)
+        return;
+    pass->controller->cannot_pin |= done->deletion.is_unsupported;
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STORAGE_NOT_FREED, "%s", done->deletion.message);
+}
+
+int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret_is_gone, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+    struct cc_mutex *lock = op_vm_lock_of(pass->controller->options.vm_locks, of.vm_name);
+
+    *ret_is_gone = false;
+    if (!of.registry)
+        return op_confirm_awake(of.kube, pod, ret_is_gone, err);
+    /* So that no other set waits for this clean-up. */
+    cc_work_queue_move_to_background(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena));
+    int rc = cc_mutex_lock(lock, err);
+    if (rc != 0)
+        return rc;
+    of.pod = pod;
+    rc = op_collect_guest(&of, err);
+    cc_mutex_unlock(lock);
+    op_garbage_report(pass, &of);
+    *ret_is_gone = rc == 0 && !of.is_needed;
+    return rc == 0 ? 0 : cc_err_wrap(err, "drop the snapshot of %s", of.vm_name);
+}
+
+/* The decision is in the set, and a pod that the cache lacks may be hibernated on that very tag, so both are read live.
+ * A tag that was found absent is not deleted: the registry may have failed to show it. */
+int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char *image, const struct op_choice *choice,
+                         bool *ret_is_gone, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, op_pass_vm_name(pass, pod_name));
+    const struct cc_pod *pod = NULL;
+    const char *note = NULL;
+    int rc = op_pass_confirm_set(pass, err);
+    if (rc == 0)
+        rc = op_pass_find_pod(pass, pod_name, false, &pod, err);
+    if (rc == 0 && !pod)
+        rc = op_undo_keep(pass, pod_name, of.vm_name, choice->stored, &note, err);
+    if (rc == 0 && note)
+        rc = choice->found == OP_SOURCE_TAG_DELETED ? op_collect_pins(&of, err) : op_collect_guest(&of, err);
+    op_garbage_report(pass, &of);
+    *ret_is_gone = rc == 0 && note;
+    if (!*ret_is_gone)
+        return rc == 0 ? 0 : cc_err_wrap(err, "drop the stale snapshot of %s", of.vm_name);
+    if (choice->source == OP_SOURCE_OTHER_IMAGE)
+        op_loss_record(pass, pod_name, of.vm_name, OP_LOSS_IMAGE_CHANGED,
+                       "its snapshot was of image %s and was deleted, because the spec names %s%s",
+                       choice->stored->image, image, note);
+    else if (choice->source == OP_SOURCE_DISCARDED)
+        op_loss_record(pass, pod_name, of.vm_name, OP_LOSS_SNAPSHOT_DISCARDED,
+                       "its snapshot was deleted on request: by annotation %s, or by an earlier scale-down%s",
+                       CC_KEY_DISCARD_SNAPSHOT, note);
+    else
+        op_loss_record(pass, pod_name, of.vm_name, CC_LOSS_SNAPSHOT_GONE,
+                       "snapshot %s:hibernate is gone from the registry; the new pod boots fresh%s", of.vm_name, note);
+    return 0;
+}

@@ -1,0 +1,187 @@
+#include "cocoonset/memory/keep_latest.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/snapshots.h"
+#include "meta/keys.h"
+#include "oci/media_types.h"
+#include "oci/pages.h"
+#include "oci/reference.h"
+#include "oci/tombstone.h"
+#include "store/copies.h"
+#include "store/pins.h"
+
+#define EVENT_CHECKPOINT_KEPT "CheckpointKept"
+
+/* Each chunk is spooled until it is sent. */
+#define CONVERTED_CHUNK_MIB 128
+#define CONVERTED_CHUNKS_AT_ONCE 2
+
+struct tagged {
+    struct cc_manifest *parsed; /* NULL when absent or malformed */
+    struct cc_position position;
+    bool is_present;
+    char digest[CC_DIGEST_BYTES];
+    struct cc_wall pushed; /* by the clock of the node that pushed it; not set when unknown */
+};
+
+static void tagged_done(struct tagged *tagged) {
+    cc_manifest_free(tagged->parsed);
+}
+
+static const char *annotation_of(const struct tagged *tagged, const char *key) {
+    return tagged->parsed ? cc_strmap_text(&tagged->parsed->annotations, key) : "";
+}
+
+CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
+                              struct tagged *ret, struct cc_err *err) {
+    struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
+    const struct cc_buf *body = &manifest.body;
+    struct cc_wall pushed;
+    int rc = registry->ops->get_manifest(registry->ctx, vm_name, tag, &manifest, err);
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    ret->is_present = !cc_bytes_are_tombstone(body->data, body->len);
+    cc_digest_of(body->data, body->len, ret->digest);
+    if (ret->is_present && cc_manifest_parse(body->data, body->len, &ret->parsed, NULL) == 0 &&
+        cc_rfc3339_parse(annotation_of(ret, CC_ANNOTATION_CREATED), &pushed))
+        ret->pushed = pushed;
+    if (ret->parsed)
+        ret->position = cc_position_of_manifest(&ret->parsed->annotations);
+    return 0;
+}
+
+/* The VM ran on after a wake whose tag was never reclaimed, and its node saved it for this deletion. Older nodes record
+ * only times, which come from three clocks, so only a clear distance counts; a `:latest` from long before the deletion
+ * is that of another VM.
+ */
+static bool is_superseded(const struct tagged *hibernate, const struct tagged *latest, struct cc_wall deleted) {
+    int64_t margin_ns = (int64_t)OP_CLOCK_MARGIN_MS * CC_NS_PER_MS;
+    enum cc_order order = cc_position_compare(&latest->position, &hibernate->position);
+    if (order != CC_ORDER_UNKNOWN)
+        return order == CC_ORDER_NEWER;
+    return cc_wall_is_set(hibernate->pushed) && cc_wall_is_set(latest->pushed) &&
+           latest->pushed.ns / 2 - hibernate->pushed.ns / 2 > margin_ns / 2 && /* halved against overflow */
+           latest->pushed.ns >= deleted.ns - margin_ns;
+}
+
+/* An older or Go node may have saved it for this deletion. Only our own nodes bring a leftover tag up to date. */
+static bool may_be_newer(const struct tagged *latest, struct cc_wall deleted) {
+    return cc_wall_is_set(latest->pushed) && !*annotation_of(latest, CC_ANNOTATION_OWNER_CLUSTER) &&
+           latest->pushed.ns >= deleted.ns - (int64_t)OP_CLOCK_MARGIN_MS * CC_NS_PER_MS;
+}
+
+CC_YIELDS static int put_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
+                             const struct tagged *source, struct cc_err *err) {
+    return op_point_tag_at(registry, vm_name, tag, source->digest, source->digest, err);
+}
+
+/* `:latest` is what templates are made of, so 0.1.0 and the Go implementation must be able to read it. */
+CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const struct tagged *source,
+                             struct cc_err *err) {
+    struct op_cocoonset *controller = pass->controller;
+    struct cc_strmap annotations = {0};
+    struct cc_snapshot_push_result result;
+    const struct cc_snapshot_push_options options = {
+        .repository = vm_name,
+        .tag = CC_TAG_LATEST,
+        .spool_directory = controller->options.spool_directory,
+        .knobs = {.zstd_level = 1, .chunk_mib = CONVERTED_CHUNK_MIB, .concurrency = CONVERTED_CHUNKS_AT_ONCE},
+        .annotations = &annotations};
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    int rc = op_pass_begin_transfer(pass, &controller->conversions, &slot, err);
+    /* The wait may have been long, and a user may have removed the finalizer and created the set again. */
+    if (rc == 0)
+        rc = op_pass_confirm_set(pass, err);
+    if (rc != 0)
+        return rc;
+    cc_strmap_copy(&annotations, &pass->arena, &source->parsed->annotations);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
+    cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->digest);
+    rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
+    return rc != 0 ? rc : op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
+}
+
+CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
+                                    const struct tagged *latest, struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
+    struct cc_wall deleted = pass->set->base.meta.deletion;
+    if (cc_text_equal(hibernate->digest, latest->digest) || is_superseded(hibernate, latest, deleted) ||
+        cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM)))
+        return 0;
+    int rc = may_be_newer(latest, deleted) ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err) : 0;
+    if (rc != 0)
+        return rc;
+    return cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3)
+               ? convert(pass, vm_name, hibernate, err)
+               : put_tag(registry, vm_name, CC_TAG_LATEST, hibernate, err);
+}
+
+int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
+    struct tagged hibernate cc_cleanup(tagged_done) = {0};
+    struct tagged latest cc_cleanup(tagged_done) = {0};
+    int rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &hibernate, err);
+    if (rc == 0 && hibernate.is_present)
+        rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &latest, err);
+    if (rc == 0 && hibernate.is_present)
+        rc = replace_latest(pass, vm_name, &hibernate, &latest, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "tag it :%s first (this needs push access; spec.snapshotPolicy: never discards it)",
+                           CC_TAG_LATEST);
+    return 0;
+}
+
+/* --- checkpoints -------------------------------------------------------------------------------------------------- */
+
+/* The tag is the set's own and complete, and was not saved before the member. A push may come long after its save, so
+ * its time counts only where the save's is unknown. */
+CC_YIELDS static int is_as_new(struct op_pass *pass, const char *tag, const struct cc_snapshot_member *member,
+                               const struct cc_position *taken, bool *ret, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct cc_snapshot_facts facts = {0};
+    int rc = op_stored_read(op_pass_registry(pass), member->vm_name, tag, &stored, err);
+    bool is_own = rc == 0 && stored.manifest && !op_stored_refusal(&stored, &user, &pass->arena);
+    if (is_own)
+        rc = cc_snapshot_examine(op_pass_registry(pass), member->vm_name, stored.manifest, &facts, err);
+    *ret = is_own && rc == 0 &&
+           (cc_wall_is_set(facts.created) ||
+            cc_rfc3339_parse(op_stored_annotation(&stored, CC_ANNOTATION_CREATED), &facts.created)) &&
+           facts.created.ns >= member->time.ns;
+    /* Only the snapshots of older nodes are left to their clocks. */
+    struct cc_position saved =
+        is_own ? cc_position_of_manifest(&stored.manifest->annotations) : (struct cc_position){0};
+    if (rc == 0 && saved.stage != CC_STAGE_NONE && taken->stage != CC_STAGE_NONE)
+        *ret = cc_position_compare(&saved, taken) >= CC_ORDER_SAME;
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+}
+
+int op_keep_unsaved_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, bool *ret_is_kept,
+                               struct cc_err *err) {
+    const struct cc_object_meta *meta = &checkpoint->base.meta;
+    const struct cc_snapshot_member *member = &checkpoint->status.members[0];
+    bool is_saved = false;
+    *ret_is_kept = false;
+    struct cc_position taken;
+    int rc = op_checkpoint_position(pass, checkpoint, &taken, err);
+    if (rc == 0)
+        rc = is_as_new(pass, CC_TAG_LATEST, member, &taken, &is_saved, err);
+    if (rc == 0 && !is_saved)
+        rc = is_as_new(pass, CC_TAG_HIBERNATE, member, &taken, &is_saved, err);
+    if (rc != 0 || is_saved)
+        return rc;
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s, s:{s:n}}}", "metadata", "resourceVersion",
+                                                           meta->resource_version, "labels", CC_KEY_SNAPSHOT_KIND);
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+    *ret_is_kept = rc == 0;
+    if (rc == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, EVENT_CHECKPOINT_KEPT,
+                      "the guest of pod %s was not saved as :latest; CocoonSnapshot %s has its newest state, and stays "
+                      "until you delete it",
+                      member->pod_name, meta->name);
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}

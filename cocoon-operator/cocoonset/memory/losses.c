@@ -1,0 +1,413 @@
+#include "cocoonset/memory/losses.h"
+
+#include <stdarg.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/pod_writes.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/status_writes.h"
+#include "meta/state_loss.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "store/tags.h"
+
+#define FLUSH_RETRIES 2
+
+/* --- noting and storing ------------------------------------------------------------------------------------------- */
+
+static void add_loss(struct op_pass *pass, struct cc_loss_status loss) {
+    struct cc_arena *arena = &pass->arena;
+    const struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, loss.pod_name) : NULL;
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(loss.message, CC_STATE_LOSS_MESSAGE_BYTES);
+    size_t count = pass->new_loss_count;
+    /* The array is full whenever its length is zero or a power of two. */
+    if ((count & (count - 1)) == 0) {
+        struct cc_loss_status *grown = CC_ARENA_ARRAY(arena, struct cc_loss_status, count ? 2 * count : 1);
+        for (size_t i = 0; i < count; i++)
+            grown[i] = pass->new_losses[i];
+        pass->new_losses = grown;
+    }
+    pass->new_losses[pass->new_loss_count++] =
+        (struct cc_loss_status){.pod_name = cc_arena_strdup(arena, loss.pod_name),
+                                .vm_name = cc_arena_strdup(arena, loss.vm_name),
+                                .vm_id = guest ? guest->vm_id : loss.vm_id,
+                                .cause = cc_arena_strdup(arena, loss.cause),
+                                .message = cc_arena_strdup(arena, message),
+                                .time = loss.time};
+}
+
+void op_loss_record(struct op_pass *pass, const char *pod_name, const char *vm_name, const char *cause,
+                    const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    char *message cc_cleanup(cc_free_p) = cc_xvasprintf(format, arguments);
+    va_end(arguments);
+    add_loss(pass, (struct cc_loss_status){.pod_name = pod_name,
+                                           .vm_name = vm_name,
+                                           .vm_id = "",
+                                           .cause = cause,
+                                           .message = message,
+                                           .time = cc_now_wall()});
+}
+
+static const struct cc_loss_status *latest_loss(struct op_pass *pass, const char *pod_name) {
+    const struct cc_loss_status *loss = op_loss_find(pass->new_losses, pass->new_loss_count, pod_name);
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    return loss ? loss : op_loss_find(history->losses, history->loss_count, pod_name);
+}
+
+/* The latest loss of each pod that the spec asks for, oldest first: the spec bounds the list. */
+static struct cc_loss_status *merge_losses(struct op_pass *pass, size_t *ret_count) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    size_t total = history->loss_count + pass->new_loss_count;
+    struct cc_loss_status *merged = CC_ARENA_ARRAY(&pass->arena, struct cc_loss_status, total + 1);
+    *ret_count = 0;
+    for (size_t i = 0; i < total; i++) {
+        const struct cc_loss_status *loss =
+            i < history->loss_count ? &history->losses[i] : &pass->new_losses[i - history->loss_count];
+        if (latest_loss(pass, loss->pod_name) == loss && op_is_managed_slot(pass->set, loss->pod_name))
+            merged[(*ret_count)++] = *loss;
+    }
+    return merged;
+}
+
+static void announce(struct op_pass *pass, const struct cc_loss_status *loss) {
+    cc_log_warn("guest state lost", CC_KV("pod", loss->pod_name), CC_KV("vm", loss->vm_name),
+                CC_KV("cause", loss->cause));
+    op_count_loss(&pass->controller->metrics, loss->cause);
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STATE_LOST, "VM %s of pod %s lost its state (%s): %s", loss->vm_name,
+                  loss->pod_name, loss->cause, loss->message);
+}
+
+/* A pod that is gone matters until what it showed is stored. */
+static void forget_departed(struct op_pass *pass) {
+    struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    for (size_t i = notes ? notes->departed_count : 0; i-- > 0;)
+        if (notes->departed[i].is_read && !op_memory_needs_departed(pass, notes->departed[i].pod))
+            op_notes_forget_departed(notes, i);
+}
+
+/* True when the set has changed, but not its guests or losses. The pass then has the new version. */
+CC_YIELDS static bool catch_up(struct op_pass *pass) {
+    const struct cc_cocoonset *live;
+    if (op_pass_read_set(pass, &live, &(struct cc_err){0}) != 0 || !live)
+        return false;
+    json_t *changes cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(&pass->set->status, &live->status);
+    bool is_same = cc_text_equal(live->base.meta.uid, pass->set->base.meta.uid) &&
+                   !cc_json_path(changes, "status", "guests", NULL) &&
+                   !cc_json_path(changes, "status", "stateLosses", NULL);
+    if (is_same)
+        op_pass_replace_set(pass, live);
+    return is_same;
+}
+
+/* When the response is lost the entry may be stored, and would then never be announced: twice is better than never. */
+CC_YIELDS static int store(struct op_pass *pass, int retries, struct cc_err *err) {
+    size_t count;
+    struct cc_loss_status *merged = merge_losses(pass, &count);
+    int rc = op_pass_write_history(pass, merged, count, err);
+    while (rc == CC_CONFLICT && retries-- > 0 && catch_up(pass))
+        rc = op_pass_write_history(pass, merged, count, err);
+    for (size_t i = 0; i < pass->new_loss_count && (rc == 0 || rc == CC_OUTCOME_UNKNOWN || rc == CC_TIMEOUT); i++)
+        announce(pass, &pass->new_losses[i]);
+    pass->new_loss_count = 0;
+    return rc == 0 ? 0 : cc_err_wrap(err, "record the loss of a guest");
+}
+
+int op_losses_flush(struct op_pass *pass, struct cc_err *err) {
+    if (pass->new_loss_count == 0 || !pass->guests.items)
+        return 0;
+    for (size_t i = 0; i < pass->new_loss_count; i++)
+        op_guests_remove(&pass->guests, pass->new_losses[i].pod_name);
+    /* These losses are this reconcile's own doing, and the next one could not tell their cause. */
+    int rc = store(pass, FLUSH_RETRIES, err);
+    if (rc == 0)
+        forget_departed(pass);
+    return rc;
+}
+
+/* --- what the node reports ---------------------------------------------------------------------------------------- */
+
+/* Completes *loss, which names the pod and its VM. True when the report is one that the status does not have yet. */
+static bool is_news(struct op_pass *pass, const char *text, struct cc_loss_status *loss) {
+    struct cc_state_loss report;
+    if (!cc_state_loss_parse(text, &pass->arena, &report) || !op_is_managed_slot(pass->set, loss->pod_name))
+        return false;
+    loss->cause = report.cause;
+    loss->message = report.message;
+    loss->time = report.time;
+    const struct cc_loss_status *known = latest_loss(pass, loss->pod_name);
+    return !known || !cc_loss_status_is_same_loss(known, loss);
+}
+
+static bool read_report(struct op_pass *pass, const struct cc_pod *pod, struct cc_loss_status *ret) {
+    *ret = (struct cc_loss_status){.pod_name = pod->base.meta.name, .vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME)};
+    if (!is_news(pass, cc_pod_annotation(pod, CC_KEY_STATE_LOSS), ret))
+        return false;
+    ret->vm_id = cc_arena_strdup(&pass->arena, cc_pod_annotation(pod, CC_KEY_VM_ID));
+    return true;
+}
+
+/* Its node had confirmed a snapshot, by its state or by clearing the VM id. */
+static bool left_hibernated(const struct cc_pod *pod) {
+    return op_pod_reports_hibernated(pod) || (!op_pod_has_vm(pod) && cc_pod_is_hibernating(pod));
+}
+
+/* The end of this very VM is recorded already: its pod went during the reconcile that found it missing. */
+static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *report) {
+    const struct cc_loss_status *known = latest_loss(pass, report->pod_name);
+    return known && !cc_text_is_empty(report->vm_id) && cc_text_equal(known->vm_id, report->vm_id) &&
+           cc_text_equal(known->cause, OP_LOSS_POD_REPLACED);
+}
+
+/* Its pod went during the reconcile that wrote the checkpoint to its tag, so that pod's last version is no news. */
+static bool has_failed_over(struct op_pass *pass, const struct cc_guest_status *guest) {
+    const struct cc_loss_status *known = latest_loss(pass, guest->pod_name);
+    return known && guest->hibernated && cc_text_equal(known->vm_id, guest->vm_id) &&
+           cc_text_equal(known->cause, OP_LOSS_CHECKPOINT);
+}
+
+/* A pod may go right after its node's last annotation. True when that changes its guest, which must then be stored: the
+ * last state of such a pod is known in memory only. */
+static bool read_departed(struct op_pass *pass) {
+    struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    bool is_changed = false;
+    for (size_t i = 0; notes && i < notes->departed_count; i++) {
+        const struct cc_pod *pod = notes->departed[i].pod;
+        struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+        struct cc_loss_status loss;
+        if (read_report(pass, pod, &loss) && !is_superseded(pass, &loss))
+            add_loss(pass, loss);
+        /* After a relist the last version that the cache had may be older than what the status was made from. */
+        bool is_outdated =
+            cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
+        bool has_vm = op_pod_has_vm(pod);
+        if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
+            (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
+            guest->hibernated = left_hibernated(pod);
+            is_changed = true;
+        }
+        /* It was evicted before any status listed it, and its tag must not be left without a name in the set. */
+        if (!guest && cc_pod_is_hibernated_by_eviction(pod) && left_hibernated(pod) &&
+            !op_pods_find(&pass->pods, pod->base.meta.name) && !notes->departed[i].is_read) {
+            op_guests_put_hibernated(&pass->guests, pod->base.meta.name, pod, &pass->arena);
+            is_changed = true;
+        }
+        notes->departed[i].is_read = true;
+    }
+    return is_changed;
+}
+
+/* --- what a new pod shows ----------------------------------------------------------------------------------------- */
+
+enum verdict {
+    VERDICT_SAME_POD,
+    VERDICT_UNDECIDED, /* it depends on the node that the pod is bound to */
+    VERDICT_RESTORES,
+    VERDICT_BOOTS_FRESH,
+};
+
+/* A node restores an unmarked main or toolbox whenever it finds a snapshot. With a registry, the reclaim record lists
+ * the VM before such a pod is created, and does not if there is no tag. Without one, the snapshot is on its old node.
+ */
+static enum verdict judge(struct op_pass *pass, const struct op_owned_pod *owned) {
+    const struct cc_pod *pod = owned->pod;
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+    if (!guest || op_guest_is_in(guest, pod) || !op_is_managed_slot(pass->set, pod->base.meta.name))
+        return VERDICT_SAME_POD;
+    if (op_pod_is_marked_for_restore(pod))
+        return VERDICT_RESTORES;
+    if (op_pass_registry(pass))
+        return op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ? VERDICT_RESTORES
+                                                                                     : VERDICT_BOOTS_FRESH;
+    if (!guest->hibernated || owned->kind == OP_POD_SUB_AGENT)
+        return VERDICT_BOOTS_FRESH;
+    if (cc_text_is_empty(pod->node_name))
+        return VERDICT_UNDECIDED;
+    return cc_text_is_empty(guest->node_name) || cc_text_equal(guest->node_name, pod->node_name) ? VERDICT_RESTORES
+                                                                                                 : VERDICT_BOOTS_FRESH;
+}
+
+/* The node has said that this very VM is gone, and then deleted its pod: that is one loss, not two. */
+bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest) {
+    const struct cc_loss_status *loss = latest_loss(pass, guest->pod_name);
+    /* Not by loss->vm_id: a report that is read late is stored with the id of the pod's next VM. */
+    return loss && !guest->hibernated && cc_state_loss_is_vm_gone(loss->cause, loss->message, guest->vm_id);
+}
+
+static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
+    const char *node = cc_text_is_empty(guest->node_name) ? "the node that ran it last"
+                                                          : cc_arena_printf(&pass->arena, "node %s", guest->node_name);
+    if (!guest->hibernated)
+        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_POD_REPLACED,
+                       "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh", node);
+    else if (op_pass_registry(pass))
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
+                       "snapshot %s:hibernate is gone from the registry; the new pod boots fresh. A local copy may be "
+                       "left on %s",
+                       vm_name, node);
+    else
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
+                       "its pod was replaced and cannot use the local snapshot; the new pod boots fresh. A copy may be "
+                       "left on %s",
+                       node);
+}
+
+static void report_older_snapshot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
+    op_loss_record(
+        pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
+        "its pod went away before the VM was hibernated; the new pod resumes from a snapshot that may be older");
+}
+
+/* *ret_store: the change cannot wait for the next status write, since the steps may change what it rests on. */
+static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned, bool *ret_store) {
+    enum verdict verdict = judge(pass, owned);
+    if (verdict == VERDICT_SAME_POD || verdict == VERDICT_UNDECIDED)
+        return;
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, owned->pod->base.meta.name);
+    const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
+    bool is_reported = op_loss_is_reported_gone(pass, guest);
+    *ret_store |= !op_pod_is_marked_for_restore(owned->pod);
+    if (verdict == VERDICT_BOOTS_FRESH) {
+        if (!is_reported)
+            report_fresh_boot(pass, guest, vm_name);
+        op_guests_remove(&pass->guests, owned->pod->base.meta.name);
+        return;
+    }
+    /* A push may have just finished, or the pod may have hibernated while no operator ran, but a warning too many is
+     * better than a silent loss. */
+    if (!is_reported && !guest->hibernated)
+        report_older_snapshot(pass, guest, vm_name);
+    if (pass->set->checkpoints.interval_s > 0)
+        guest->first_pod_uid = op_guest_id(guest);
+    guest->pod_uid = owned->pod->base.meta.uid;
+    guest->hibernated = true;
+}
+
+/* The status shows the guest running and its pod is gone. If that pod was evicted, the manifest says so. */
+CC_YIELDS static int find_eviction(struct op_pass *pass, struct cc_guest_status *guest, bool *ret_has_tag,
+                                   struct cc_err *err) {
+    struct cc_snapshot_owner owner = op_pass_owner(pass);
+    struct cc_loss_status loss = {
+        .pod_name = guest->pod_name, .vm_name = op_pass_vm_name(pass, guest->pod_name), .vm_id = ""};
+    struct op_tag tag = {0};
+    int rc = !op_pass_registry(pass)
+                 ? 0
+                 : op_tag_read(op_pass_registry(pass), &owner, loss.vm_name, CC_TAG_HIBERNATE, &pass->arena, &tag, err);
+    *ret_has_tag = tag.is_present;
+    guest->hibernated = tag.is_present && *tag.evicted_pod && cc_text_equal(tag.evicted_pod, guest->pod_uid);
+    if (guest->hibernated && is_news(pass, tag.state_loss, &loss))
+        add_loss(pass, loss);
+    return rc == 0 ? 0 : cc_err_wrap(err, "read the snapshot of pod %s", guest->pod_name);
+}
+
+/* A suspended set may create no pod for a long time, so a running guest whose pod has gone is judged without one. */
+CC_YIELDS static int observe_missing(struct op_pass *pass, struct cc_guest_status *guest, bool *ret_store,
+                                     struct cc_err *err) {
+    const struct cc_pod *live = NULL;
+    bool has_tag = false;
+    int rc = op_pass_find_pod(pass, guest->pod_name, false, &live, err);
+    if (rc == 0 && !live)
+        rc = find_eviction(pass, guest, &has_tag, err);
+    if (rc != 0 || live)
+        return rc;
+    const char *vm_name = op_pass_vm_name(pass, guest->pod_name);
+    *ret_store = true;
+    if (!guest->hibernated && !op_loss_is_reported_gone(pass, guest))
+        has_tag ? report_older_snapshot(pass, guest, vm_name) : report_fresh_boot(pass, guest, vm_name);
+    guest->hibernated = true;
+    if (!has_tag)
+        op_guests_remove(&pass->guests, guest->pod_name);
+    return 0;
+}
+
+/* A node that resumes a vanished VM from its last local snapshot pushes that first. Only the record gets the tag
+ * deleted once the guest runs. */
+CC_YIELDS static int record_pushed_snapshot(struct op_pass *pass, const struct cc_loss_status *loss,
+                                            struct cc_err *err) {
+    if (!op_pass_registry(pass) || !cc_text_equal(loss->cause, CC_LOSS_OLDER_SNAPSHOT) ||
+        cc_text_is_empty(loss->vm_name) || !op_pass_record(pass, loss->vm_name, OP_VM_ON_SNAPSHOT))
+        return 0;
+    return op_pass_store(pass, err);
+}
+
+/* A cache that lags may show a pod, or an annotation, from before what the status has: the server is asked before
+ * anything is reported. */
+CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_store,
+                                 struct cc_err *err) {
+    struct cc_loss_status loss;
+    bool present = true;
+    if (judge(pass, owned) == VERDICT_BOOTS_FRESH || read_report(pass, owned->pod, &loss)) {
+        int rc = op_pass_read_pod(pass, owned, &present, err);
+        if (rc != 0 || !present)
+            return rc;
+    }
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, owned->pod->base.meta.name);
+    if (guest && !guest->hibernated && judge(pass, owned) == VERDICT_RESTORES) {
+        bool has_tag = false;
+        int rc = find_eviction(pass, guest, &has_tag, err);
+        if (rc != 0)
+            return rc;
+        *ret_store = true; /* the tag is deleted once the guest runs */
+    }
+    follow_guest(pass, owned, ret_store);
+    if (!read_report(pass, owned->pod, &loss))
+        return 0;
+    int rc = record_pushed_snapshot(pass, &loss, err);
+    if (rc == 0)
+        add_loss(pass, loss);
+    return rc;
+}
+
+int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    int rc = 0;
+    op_guests_load(pass->set, history, &pass->pods, &pass->record, &pass->arena, &pass->guests);
+    /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
+    bool must_store = pass->guests.count > history->guest_count && !cc_cocoonset_is_suspended(pass->set);
+    must_store |= read_departed(pass);
+    for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
+        if (cc_pod_is_managed(pass->pods.items[i].pod))
+            rc = observe_pod(pass, &pass->pods.items[i], &must_store, err);
+    if (rc == 0 && (must_store || pass->new_loss_count > 0))
+        rc = store(pass, 0, err);
+    if (rc == 0)
+        forget_departed(pass);
+    else
+        pass->guests = (struct op_guests){0}; /* no later write may drop an entry whose loss is not stored */
+    return rc;
+}
+
+int op_losses_store(struct op_pass *pass, struct cc_err *err) {
+    int rc = store(pass, 0, err);
+    if (rc != 0)
+        pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
+    return rc;
+}
+
+int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
+    bool must_store = false;
+    int rc = 0;
+    for (size_t i = cc_cocoonset_is_suspended(pass->set) ? pass->guests.count : 0; i-- > 0 && rc == 0;) {
+        struct cc_guest_status *guest = &pass->guests.items[i];
+        if (!guest->hibernated && op_is_managed_slot(pass->set, guest->pod_name) &&
+            !op_pods_find(&pass->pods, guest->pod_name) && !cc_strlist_has(&pass->postponed_pods, guest->pod_name))
+            rc = observe_missing(pass, guest, &must_store, err);
+    }
+    if (rc != 0)
+        pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
+    return rc == 0 && must_store ? op_losses_store(pass, err) : rc;
+}
+
+int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    bool must_store = true;
+    int rc = observe_pod(pass, owned, &must_store, err);
+    if (rc != 0)
+        return rc;
+    op_guests_put_hibernated(&pass->guests, owned->pod->base.meta.name, owned->pod, &pass->arena);
+    return op_losses_store(pass, err);
+}

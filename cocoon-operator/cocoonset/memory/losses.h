@@ -1,0 +1,36 @@
+/* A fresh boot where a guest was expected is never silent (decision 86): it gives a Warning on the set, a count by
+ * cause, and an entry in status.stateLosses. Losses are found by comparing the pods with status.guests and by reading
+ * the nodes' state-loss annotations; op_loss_record is for a step that knows the cause better. A loss is announced when
+ * its entry has been stored, and the entry keeps it from being announced again. Causes: cocoonset/pass/events.h. */
+#ifndef OP_COCOONSET_MEMORY_LOSSES_H
+#define OP_COCOONSET_MEMORY_LOSSES_H
+
+#include "cocoonset/pass/pass.h"
+
+/* Loads pass->guests, then finds, stores and announces losses. It must run before any step changes the reclaim record,
+ * which tells whether a new pod has a snapshot to restore. Makes no request unless it finds a loss, a pod that restores
+ * without being marked for it, a running guest whose pod has gone, or a missing pod in the status of an older operator.
+ */
+CC_YIELDS CC_MUST_USE int op_losses_observe(struct op_pass *pass, struct cc_err *err);
+
+/* The same for the running guests of a suspended set whose pods have gone, unless those are postponed. */
+CC_YIELDS CC_MUST_USE int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err);
+/* Stores pass->guests and announces what op_loss_record noted, keeping those guests. After an error the reconcile must
+ * end. */
+CC_YIELDS CC_MUST_USE int op_losses_store(struct op_pass *pass, struct cc_err *err);
+/* The node has reported that this very VM vanished. */
+bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest);
+
+/* Stores the hibernated guest of a terminating pod in status.guests. If that replaces the entry of an earlier pod, the
+ * loss of that guest is stored with it. After an error the reconcile must end. */
+CC_YIELDS CC_MUST_USE int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err);
+
+/* Notes that the guest of that pod is lost for good: call it after its snapshot was deleted. The loss is stored and
+ * announced, once, by the end of the reconcile, and the pod's replacement is not reported again. The strings are
+ * copied. Does not yield, so it is safe from concurrent creates. */
+void op_loss_record(struct op_pass *pass, const char *pod_name, const char *vm_name, const char *cause,
+                    const char *format, ...) CC_PRINTF(5, 6);
+/* Stores and announces what op_loss_record noted. If that fails, a later reconcile reports the pod's replacement. */
+CC_YIELDS CC_MUST_USE int op_losses_flush(struct op_pass *pass, struct cc_err *err);
+
+#endif

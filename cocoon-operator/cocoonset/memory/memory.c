@@ -1,0 +1,261 @@
+#include "cocoonset/memory/memory.h"
+
+#include "base/text.h"
+#include "cocoonset/memory/undo.h"
+#include "cocoonset/pass/pod_writes.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/status_writes.h"
+#include "meta/pod_metadata.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "pods/live.h"
+#include "store/copies.h"
+#include "store/pins.h"
+#include "store/tags.h"
+
+/* --- pods --------------------------------------------------------------------------------------------------------- */
+
+static enum op_pod_activity activity_of(const struct cc_pod *pod, const struct op_guests *stored) {
+    if (!op_pod_has_vm(pod))
+        return cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernating(pod) ? OP_POD_AT_REST : OP_POD_MAY_RUN;
+    const struct cc_guest_status *guest = stored->count > 0 ? op_guests_find(stored, pod->base.meta.name) : NULL;
+    bool is_listed = guest && !guest->hibernated && cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
+    return is_listed && op_pod_is_awake(pod) ? OP_POD_RUNS : OP_POD_MAY_RUN;
+}
+
+static bool is_behind(const struct cc_pod *pod, struct cc_epoch epoch) {
+    return cc_pod_number(pod) > 0 && cc_epoch_compare(cc_pod_epoch(pod), epoch) < 0;
+}
+
+CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, const struct op_guests *stored,
+                                 struct cc_err *err) {
+    const char *pod_name = owned->pod->base.meta.name;
+    struct op_memory memory = op_record_get(&pass->memories, pod_name);
+    bool is_present = true;
+    int rc = is_behind(owned->pod, memory.id.epoch) ? op_pass_read_pod(pass, owned, &is_present, err) : 0;
+    if (rc != 0 || !is_present)
+        return rc;
+    /* A user has applied a record from another history. It would outrank the next saves of this pod. */
+    if (is_behind(owned->pod, memory.id.epoch))
+        memory = (struct op_memory){0};
+    memory = op_memory_after(memory, owned->pod, activity_of(owned->pod, stored));
+    op_record_put(&pass->memories, pod_name, memory);
+    return 0;
+}
+
+static bool observe_departed(struct op_pass *pass) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    for (size_t i = 0; notes && i < notes->departed_count; i++) {
+        const struct cc_pod *pod = notes->departed[i].pod;
+        struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
+        if (!op_pod_has_vm(pod) && !is_behind(pod, memory.id.epoch))
+            op_record_put(&pass->memories, pod->base.meta.name, op_memory_after(memory, pod, OP_POD_AT_REST));
+    }
+    return notes && notes->departed_count > 0;
+}
+
+bool op_memory_needs_departed(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
+    struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
+    bool has_successor = listed && !cc_text_equal(listed->pod->base.meta.uid, pod->base.meta.uid);
+    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor && !op_pod_has_vm(pod) &&
+           !is_behind(pod, memory.id.epoch);
+}
+
+int op_memory_observe(struct op_pass *pass, struct cc_err *err) {
+    struct op_pods pods;
+    int rc = 0;
+    if (!op_memory_is_on(pass) || op_memory_is_restored(pass))
+        return 0;
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    const struct op_guests stored = {history->guests, history->guest_count, 0};
+    bool has_departed = observe_departed(pass);
+    op_pass_all_pods(pass, &pods);
+    for (size_t i = 0; i < pods.count && rc == 0; i++)
+        if (cc_pod_is_managed(pods.items[i].pod))
+            rc = observe_pod(pass, &pods.items[i], &stored, err);
+    op_pods_done(&pods);
+    return rc != 0 || !has_departed ? rc : op_pass_store(pass, err);
+}
+
+static void put_number(struct op_pass *pass, int32_t previous, json_t *metadata) {
+    cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_EPOCH,
+                        cc_arena_printf(&pass->arena, "%d", (int)previous + 1));
+}
+
+static void put_snapshot(struct op_pass *pass, const struct cc_memory_id *id, json_t *metadata) {
+    cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_RESUME_FROM, cc_memory_id_encode(id, &pass->arena));
+}
+
+void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, bool has_snapshot, json_t *metadata) {
+    if (!op_memory_is_on(pass))
+        return;
+    struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    /* A first pod has no entry before its first commit. */
+    bool had_pod = (pass->guests.items && op_guests_find(&pass->guests, pod_name)) ||
+                   op_loss_find(history->losses, history->loss_count, pod_name);
+    put_number(pass, id.epoch.pod == 0 && had_pod ? 1 : id.epoch.pod, metadata);
+    if (has_snapshot && *id.digest)
+        put_snapshot(pass, &id, metadata);
+}
+
+void op_memory_annotate(struct op_pass *pass, const struct cc_pod *pod, json_t *metadata) {
+    if (!op_memory_is_on(pass))
+        return;
+    struct cc_memory_id id = op_record_get(&pass->memories, pod->base.meta.name).id, shown = cc_pod_memory(pod);
+    if (!*cc_pod_annotation(pod, CC_KEY_EPOCH))
+        put_number(pass, id.epoch.pod, metadata);
+    /* A rollback has replaced the snapshot of that epoch. */
+    if (*id.digest && *shown.digest && !op_pod_has_vm(pod) && cc_epoch_compare(id.epoch, shown.epoch) == 0 &&
+        !cc_text_equal(id.digest, shown.digest))
+        put_snapshot(pass, &id, metadata);
+}
+
+/* --- the tag ------------------------------------------------------------------------------------------------------ */
+
+/* Beyond this many guests the record may have no space to say that one is pinned. */
+#define PINNED_GUESTS_MAX 500
+
+static bool needs_pin(const struct op_pass *pass, const char *pod_name) {
+    struct op_memory memory = op_record_get(&pass->memories, pod_name);
+    return *memory.id.digest && memory.stage == OP_MEMORY_SAVED && !pass->controller->cannot_pin &&
+           pass->set->agent.replicas < PINNED_GUESTS_MAX && !cc_object_is_deleting(&pass->set->base.meta);
+}
+
+/* A pin is optional, so its failure stops nothing. False: the registry has failed. The lock keeps it from following the
+ * deletion of its snapshot. */
+CC_YIELDS static bool pin(struct op_pass *pass, const char *pod_name, const char *vm_name) {
+    struct cc_mutex *lock = op_vm_lock_of(pass->controller->options.vm_locks, vm_name);
+    struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct cc_err failure = {0};
+
+    if (cc_mutex_lock(lock, NULL) != 0)
+        return false;
+    int rc = op_pin(op_pass_registry(pass), &user, vm_name, id.digest, &failure);
+    cc_mutex_unlock(lock);
+    if (rc == 0)
+        op_record_set_stage(&pass->memories, pod_name, OP_MEMORY_PINNED);
+    if (rc == 0 || rc == CC_NOT_FOUND)
+        return true;
+    cc_log_warn("snapshot not pinned", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
+    if (cc_code_is_transient(rc))
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    return false;
+}
+
+/* An older node names no digest on its pod, so only the tag shows whether the recorded one is still its last. */
+void op_memory_pin(struct op_pass *pass) {
+    struct cc_strlist slots = {0};
+    if (op_memory_is_on(pass) && !op_memory_is_restored(pass) && json_object_size(pass->memories.entries) > 0)
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count; i++) {
+        if (!needs_pin(pass, slots.items[i]))
+            continue;
+        const struct op_owned_pod *owned = op_pods_find(&pass->pods, slots.items[i]);
+        const char *vm_name =
+            owned ? cc_pod_annotation(owned->pod, CC_KEY_VM_NAME) : op_pass_vm_name(pass, slots.items[i]);
+        bool is_certain = owned ? *cc_pod_annotation(owned->pod, CC_KEY_SNAPSHOT)
+                                : op_record_get(&pass->memories, slots.items[i]).id.epoch.save > 0;
+        if (is_certain && !pin(pass, slots.items[i], vm_name))
+            return;
+    }
+}
+
+int op_memory_look_up(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_source_facts facts,
+                      struct op_choice *ret, struct cc_err *err) {
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct op_memory memory = op_memory_is_on(pass) ? op_record_get(&pass->memories, pod_name) : (struct op_memory){0};
+
+    facts.recorded = memory.id;
+    facts.is_pinned = memory.stage == OP_MEMORY_PINNED;
+    facts.is_restored = op_memory_is_on(pass) && op_memory_is_restored(pass);
+    facts.is_expected = op_reclaim_has(&pass->record, vm_name);
+    facts.is_discarded = op_reclaim_state(&pass->record, vm_name) == OP_VM_DISCARD;
+    return op_look_up_source(op_pass_registry(pass), &user, vm_name, &facts, &pass->arena, ret, err);
+}
+
+/* An older node or a rollback wrote it, or a pod whose commit no operator has seen. */
+static void note_tag(struct op_pass *pass, const char *pod_name, struct cc_memory_id tagged) {
+    struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id;
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    if (cc_text_equal(tagged.digest, recorded.digest) || cc_tag_is_outdated(&tagged, &recorded) ||
+        (owned && is_behind(owned->pod, tagged.epoch)))
+        return;
+    tagged.epoch = cc_epoch_max(tagged.epoch, recorded.epoch);
+    op_record_put(&pass->memories, pod_name, (struct op_memory){.id = tagged});
+}
+
+CC_YIELDS static int repair(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                            const struct op_tag *stored, struct cc_err *err) {
+    struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
+    int rc = op_pass_confirm_set(pass, err);
+    if (rc == 0)
+        rc = op_point_tag_at(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, stored->id.digest, id.digest, err);
+    if (rc == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
+                      "%s:hibernate named an older snapshot, and was set back to %s", vm_name, id.digest);
+    return rc;
+}
+
+/* The resume does not wait for the copy, and a quota that refuses it stops nothing. */
+CC_YIELDS static int keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                                    const struct op_tag *displaced, struct cc_err *err) {
+    const char *note = NULL;
+    int rc = op_undo_keep(pass, pod_name, vm_name, displaced, &note, err);
+    if (rc != 0 && cc_code_is_transient(rc))
+        return rc;
+    op_pass_event(
+        pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
+        "%s:hibernate no longer names the snapshot that the set recorded, which may be the newer one and is %s%s",
+        vm_name, rc != 0 || (note && !*note) ? "not kept. " : "kept as a discarded CocoonSnapshot",
+        rc != 0 ? err->msg : "");
+    return 0;
+}
+
+int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_source_facts facts,
+                     struct op_choice *ret, struct cc_err *err) {
+    int rc = op_memory_look_up(pass, pod_name, vm_name, facts, ret, err);
+    if (rc == 0 && ret->found == OP_SOURCE_RECORDED) {
+        rc = repair(pass, pod_name, vm_name, ret->stored, err);
+        if (rc == 0)
+            rc = op_memory_look_up(pass, pod_name, vm_name, facts, ret, err);
+    }
+    if (rc == 0 && ret->displaced)
+        rc = keep_displaced(pass, pod_name, vm_name, ret->displaced, err);
+    if (rc != 0 || !op_memory_is_on(pass))
+        return rc;
+    if (ret->found == OP_SOURCE_TAG)
+        note_tag(pass, pod_name, ret->stored->id);
+    /* A fork has had no node that could write late, and its CocoonSnapshot has its memory. */
+    bool is_fork = *ret->stored->copied_from && op_record_get(&pass->memories, pod_name).id.epoch.pod == 0;
+    if (ret->source == OP_SOURCE_TAG && !is_fork && needs_pin(pass, pod_name))
+        pin(pass, pod_name, vm_name);
+    /* The node reports the loss, since only it knows whether it has a copy. */
+    if (ret->found == OP_SOURCE_OLDER_TAG)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
+                      "%s:hibernate names the older snapshot %s, and the registry has lost the recorded one; only the "
+                      "node that hibernated pod %s may still have a copy",
+                      vm_name, ret->stored->id.digest, pod_name);
+    return 0;
+}
+
+int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret, struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
+    struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id;
+    char digest[CC_DIGEST_BYTES] = "";
+    struct op_choice choice;
+
+    if (!op_memory_is_on(pass) || op_memory_is_restored(pass))
+        return op_has_snapshot(registry, vm_name, ret, err);
+    if (*recorded.digest && !needs_pin(pass, pod_name)) {
+        int rc = registry->ops->has_manifest(registry->ctx, vm_name, CC_TAG_HIBERNATE, ret, digest, NULL, err);
+        if (rc != 0 || !*ret || cc_text_equal(digest, recorded.digest))
+            return rc;
+    }
+    int rc = op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){0}, &choice, err);
+    *ret = rc == 0 && choice.stored->is_present && choice.found != OP_SOURCE_TAG_DELETED;
+    return rc;
+}

@@ -1,0 +1,165 @@
+#include "cocoonset/memory/recovery.h"
+
+#include "base/text.h"
+#include "cocoonset/memory/losses.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/set_writes.h"
+#include "meta/keys.h"
+#include "meta/state_loss.h"
+#include "meta/vm_name.h"
+#include "oci/reference.h"
+#include "store/copies.h"
+#include "store/pins.h"
+#include "store/tags.h"
+
+/* --- records of other operators ----------------------------------------------------------------------------------- */
+
+/* The Go operator v0.3.3 keeps no reclaim record, and its VM names have no hash. Of a main that it has released, only
+ * the node and delete-vm-names are left. If another namespace claims that name, the fence keeps the set waiting. */
+CC_YIELDS static int import_released_main(struct op_pass *pass, struct cc_err *err) {
+    struct cc_strlist names;
+    if (pass->pods.main || !*op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE))
+        return 0;
+    const char *pod_name = cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena);
+    const char *vm_name = op_pass_vm_name(pass, pod_name), *older = NULL;
+    if (op_reclaim_has(&pass->record, vm_name))
+        return 0;
+    cc_delete_names_parse(op_pass_set_annotation(pass, CC_KEY_DELETE_VM_NAMES), &pass->arena, &names);
+    for (size_t i = 0; i < names.count; i++)
+        if (cc_is_older_vm_name(op_pass_namespace(pass), pod_name, names.items[i]))
+            older = names.items[i];
+    bool has_newer = false;
+    int rc = older && cc_strlist_has(&names, vm_name)
+                 ? op_has_snapshot(op_pass_registry(pass), vm_name, &has_newer, err)
+                 : 0;
+    if (rc != 0 || !older || has_newer)
+        return rc;
+    rc = op_pass_confirm_set(pass, err);
+    if (rc != 0)
+        return rc;
+    op_pass_record(pass, older, OP_VM_ON_SUSPEND);
+    return op_pass_store(pass, err);
+}
+
+/* A backup from an older release shows only until the first status is written. */
+static bool is_older_backup(const struct op_pass *pass) {
+    return !pass->memories.uid && pass->record.vms.count > 0 && pass->pods.count == 0 &&
+           cc_text_is_empty(pass->set->status.phase) && cc_text_is_empty(pass->set->origin_status.phase);
+}
+
+int op_recovery_import(struct op_pass *pass, struct cc_err *err) {
+    int rc = op_pass_registry(pass) ? import_released_main(pass, err) : 0;
+    if (rc != 0 || !op_memory_is_on(pass) || !is_older_backup(pass))
+        return rc;
+    pass->memories.uid = "";
+    return op_pass_annotate_set(pass, CC_KEY_SNAPSHOTS, OP_RECORD_OF_UNKNOWN_SET, err);
+}
+
+/* --- a set from a backup ------------------------------------------------------------------------------------------ */
+
+CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                            const struct op_choice *found, struct cc_err *err) {
+    struct op_memory memory = op_record_get(&pass->memories, pod_name);
+    if (found->source == OP_SOURCE_GONE) {
+        op_loss_record(pass, pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
+                       "the set was restored from a backup, and the registry has neither :hibernate nor :latest of its "
+                       "guest; the new pod boots fresh");
+        op_guests_remove(&pass->guests, pod_name);
+        return 0; /* no tag changes, so one write after the last slot stores all such losses */
+    }
+    /* A backup has no status, and only a guest that is listed there is missed later. */
+    if (found->stored->is_present && !found->stored->refusal && !op_guests_find(&pass->guests, pod_name))
+        op_guests_put_hibernated(&pass->guests, pod_name, NULL, &pass->arena);
+    if (found->source == OP_SOURCE_OLDER_TAG || found->source == OP_SOURCE_OTHER_LATEST) {
+        op_loss_record(pass, pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
+                       "the set was restored from a backup that records %s; the guest resumes from :%s (%s), which may "
+                       "be older or newer",
+                       cc_text_or(memory.id.digest, "no digest"),
+                       found->source == OP_SOURCE_OLDER_TAG ? CC_TAG_HIBERNATE : CC_TAG_LATEST,
+                       found->stored->id.digest);
+        return op_losses_store(pass, err);
+    }
+    return 0;
+}
+
+/* The loss is stored first: once the tag is back, nothing shows where it came from. */
+CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
+    struct op_memory memory = op_record_get(&pass->memories, pod_name);
+    enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
+    struct op_choice found;
+    if (op_pods_find(&pass->pods, pod_name) || state == OP_VM_DISCARD ||
+        (state == OP_VM_UNRECORDED && !*memory.id.digest)) {
+        op_record_put(&pass->memories, pod_name, (struct op_memory){.id.epoch.pod = memory.id.epoch.pod});
+        return 0;
+    }
+    int rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err);
+    if (rc == 0)
+        rc = report(pass, pod_name, vm_name, &found, err);
+    if (rc == 0 && (found.source == OP_SOURCE_LATEST || found.source == OP_SOURCE_OTHER_LATEST)) {
+        rc = op_pass_confirm_set(pass, err);
+        if (rc == 0)
+            rc = op_point_tag_at(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, found.stored->id.digest,
+                                 found.stored->id.digest, err);
+    }
+    if (rc == 0)
+        op_record_put(&pass->memories, pod_name,
+                      found.stored->refusal ? (struct op_memory){0} : (struct op_memory){.id = found.stored->id});
+    return rc == 0 ? 0 : cc_err_wrap(err, "find the snapshot of restored pod %s", pod_name);
+}
+
+/* --- a resume that no operator saw end ---------------------------------------------------------------------------- */
+
+/* Without the mark `resuming` the pod may never have existed or resumed, so that is a Warning and no recorded loss. */
+CC_YIELDS static int check_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    struct op_memory memory = op_record_get(&pass->memories, pod_name);
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+    const struct cc_pod *pod;
+    struct op_choice found = {0};
+
+    if (!*memory.id.digest || op_pods_find(&pass->pods, pod_name) ||
+        (memory.stage < OP_MEMORY_CREATING && (pass->was_suspended || !op_pass_hold(pass, pod_name).is_waking)))
+        return 0;
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
+    int rc = op_pass_find_pod(pass, pod_name, true, &pod, err);
+    /* The loss of a guest that the status shows running is reported with its next pod. */
+    if (rc == 0 && !pod && (!guest || guest->hibernated))
+        rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err);
+    if (rc != 0 || pod)
+        return rc;
+    bool repeats =
+        found.found == OP_SOURCE_RECORDED || (found.stored && cc_text_equal(found.stored->id.digest, memory.id.digest));
+    if (repeats && memory.stage == OP_MEMORY_RESUMING) {
+        op_loss_record(pass, pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
+                       "its pod went away during or after a resume; the new pod resumes from the same snapshot, "
+                       "without what the guest may have done since");
+        rc = op_losses_store(pass, err);
+    } else if (repeats) {
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESUME_REPEATED,
+                      "a resume of pod %s had begun, and the pod is missing; if its guest ran in between, the new pod "
+                      "resumes without what it did",
+                      pod_name);
+    }
+    if (rc == 0)
+        op_record_set_stage(&pass->memories, pod_name, OP_MEMORY_SAVED);
+    return rc;
+}
+
+int op_step_recovery(struct op_pass *pass, struct cc_err *err) {
+    bool is_restored = op_memory_is_restored(pass);
+    struct cc_strlist slots;
+    int rc = 0;
+    if (!op_memory_is_on(pass) || (!is_restored && json_object_size(pass->memories.entries) == 0))
+        return 0;
+    op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && rc == 0; i++)
+        rc = is_restored ? recover(pass, slots.items[i], err) : check_resume(pass, slots.items[i], err);
+    if (rc == 0 && is_restored)
+        rc = op_losses_store(pass, err);
+    if (rc != 0 || !is_restored)
+        return rc;
+    pass->memories.uid = pass->set->base.meta.uid;
+    pass->memories.is_changed = true;
+    rc = op_memory_observe(pass, err);
+    return rc != 0 ? rc : op_pass_store(pass, err);
+}

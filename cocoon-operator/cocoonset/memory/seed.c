@@ -1,0 +1,175 @@
+#include "cocoonset/memory/seed.h"
+
+#include <string.h>
+
+#include "base/text.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/snapshots.h"
+#include "meta/keys.h"
+#include "meta/vm_name.h"
+#include "obs/log.h"
+#include "oci/pages.h"
+#include "oci/reference.h"
+#include "store/copies.h"
+
+void op_seeds_done(struct op_seeds *seeds) {
+    op_snapshot_unref_p(&seeds->snapshot);
+}
+
+const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_member *member, const char *pod_name,
+                             const char **ret_reason) {
+    struct cc_snapshot_member wanted = op_member_of_slot(pass->set, pod_name, "");
+    const struct {
+        const char *reason, *field, *has, *wants;
+    } fields[] = {
+        {"OSMismatch", "os", member->os, wanted.os},
+        {"BackendMismatch", "backend", member->backend, wanted.backend},
+        {"CPUClassMismatch", "snapshotCompatibilityClass", member->snapshot_class, wanted.snapshot_class},
+        {"ImageMismatch", "image", member->image, wanted.image},
+    };
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(fields); i++) {
+        if (cc_text_is_empty(fields[i].has) || cc_text_equal(fields[i].has, fields[i].wants))
+            continue;
+        if (ret_reason)
+            *ret_reason = fields[i].reason;
+        return cc_arena_printf(&pass->arena,
+                               "it was taken with %s \"%s\", and the spec of pod %s has \"%s\"; make them equal",
+                               fields[i].field, fields[i].has, pod_name, fields[i].wants);
+    }
+    return NULL;
+}
+
+static const char *pod_for(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                           const struct cc_snapshot_member *member) {
+    const char *source = snapshot->status.set_name, *own = op_pass_set_name(pass);
+    if (cc_text_equal(source, own))
+        return member->pod_name;
+    const char *suffix =
+        *source && cc_text_starts_with(member->pod_name, source) ? member->pod_name + strlen(source) : "";
+    const char *namesake = cc_arena_printf(&pass->arena, "%s%s", own, suffix);
+    int32_t slot;
+    bool is_toolbox = *suffix && !cc_parse_int32(suffix + 1, 0, INT32_MAX, &slot);
+    return snapshot->status.member_count > 1 || (is_toolbox && op_is_managed_slot(pass->set, namesake))
+               ? namesake
+               : cc_agent_pod_name(own, 0, &pass->arena);
+}
+
+/* NULL when every VM that has a slot fits it. */
+static const char *match(struct op_pass *pass, struct op_seeds *seeds) {
+    const struct cc_cocoonsnapshot_status *status = &seeds->snapshot->status;
+    seeds->items = CC_ARENA_ARRAY(&pass->arena, struct op_seed, status->member_count);
+    for (size_t i = 0; i < status->member_count; i++) {
+        const char *pod_name = pod_for(pass, seeds->snapshot, &status->members[i]);
+        if (!op_is_managed_slot(pass->set, pod_name))
+            continue;
+        const char *mismatch = op_seed_mismatch(pass, &status->members[i], pod_name, &seeds->reason);
+        if (mismatch)
+            return mismatch;
+        const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+        const char *vm_name = owned ? cc_pod_annotation(owned->pod, CC_KEY_VM_NAME) : "";
+        seeds->items[seeds->count++] =
+            (struct op_seed){&status->members[i], pod_name, cc_text_or(vm_name, op_pass_vm_name(pass, pod_name))};
+    }
+    if (seeds->count > 0)
+        return NULL;
+    seeds->reason = "NoMatchingVM";
+    return "the spec has none of its pods; add that sub-agent or toolbox again";
+}
+
+static const char *find_obstacle(struct op_pass *pass, bool has_begun, struct op_seeds *seeds) {
+    const struct cc_cocoonsnapshot *snapshot = seeds->snapshot;
+    if (!op_pass_registry(pass)) {
+        seeds->reason = OP_REASON_REGISTRY_REQUIRED;
+        return "it needs a registry, and OCI_REGISTRY is \"none\"";
+    }
+    if (!snapshot || (!has_begun && cc_object_is_deleting(&snapshot->base.meta))) {
+        seeds->reason = "SnapshotNotFound";
+        return op_snapshots_are_on(pass) ? "it does not exist in the set's namespace; those of others cannot be used"
+                                         : "the operator was started without that CRD, or may not read it";
+    }
+    if (!cc_cocoonsnapshot_is_ready(snapshot)) {
+        seeds->reason = cc_cocoonsnapshot_is_finished(snapshot) ? "SnapshotFailed" : "SnapshotNotReady";
+        return cc_cocoonsnapshot_is_finished(snapshot) ? "it has failed; name another" : "it is not ready to use yet";
+    }
+    return match(pass, seeds);
+}
+
+void op_seeds_find(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret) {
+    *ret = (struct op_seeds){.snapshot = op_snapshots_get(pass, snapshot_name)};
+    const char *obstacle = find_obstacle(pass, has_begun, ret);
+    if (obstacle)
+        ret->message = cc_arena_printf(&pass->arena, "CocoonSnapshot %s cannot be used: %s", snapshot_name, obstacle);
+}
+
+const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const char *request_id) {
+    return cc_arena_printf(&pass->arena, "%s/%s", snapshot->base.meta.uid, request_id);
+}
+
+static void take_over(struct op_pass *pass, struct cc_manifest *manifest, const struct op_seed *seed) {
+    static const char *const keys[] = {CC_ANNOTATION_OWNER_CLUSTER, CC_ANNOTATION_OWNER_NAMESPACE,
+                                       CC_ANNOTATION_OWNER_SET, CC_ANNOTATION_OWNER_ROLE, CC_ANNOTATION_SHARED_WITH};
+    struct cc_snapshot_owner owner = op_pass_owner(pass);
+    owner.role = cc_role_name(
+        cc_role_from_slot(cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), seed->vm_name)));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++)
+        cc_strmap_remove(&manifest->annotations, keys[i]);
+    cc_snapshot_owner_apply(&owner, &manifest->annotations, &manifest->arena);
+}
+
+/* Without it the first hibernate of a fork would upload the whole guest. */
+CC_YIELDS static void give_base(struct op_pass *pass, const char *vm_name, const struct op_stored *copy) {
+    struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
+    struct cc_err failure = {0};
+    if (!cc_text_equal(op_stored_annotation(copy, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
+        return;
+    int rc = cc_base_tag_read(op_pass_registry(pass), vm_name, CC_TAG_BASE, &base, &failure);
+    if (rc == 0 && base.kind == CC_BASE_TAG_ABSENT)
+        rc = cc_base_tag_write(op_pass_registry(pass), vm_name, CC_TAG_BASE, copy->digest, &failure);
+    if (rc != 0)
+        cc_log_warn("base not written, the next hibernate uploads more", CC_KV("vm", vm_name),
+                    CC_KV("error", failure.msg));
+}
+
+void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed) {
+    pass->fence.source = cc_arena_strdup(&pass->arena, seed->member->vm_name);
+}
+
+int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
+                  const char *mark, struct cc_err *err) {
+    const char *source = seed->member->vm_name, *tag = snapshot->status.tag;
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_owner user = {.namespace = op_pass_namespace(pass)};
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    op_seed_allow_source(pass, seed);
+    /* Within one repository no blob is copied. */
+    int rc =
+        cc_text_equal(source, seed->vm_name) ? 0 : op_pass_begin_transfer(pass, &pass->controller->copies, &slot, err);
+    if (rc == 0)
+        rc = op_stored_read(op_pass_registry(pass), source, tag, &stored, err);
+    if (rc != 0)
+        return rc;
+    if (!stored.manifest)
+        return cc_snapshot_unusable(
+            err, cc_err_set(err, CC_INVALID, "snapshot %s:%s is gone from the registry", source, tag));
+    const char *refusal = op_stored_refusal(&stored, &user, &pass->arena);
+    if (refusal)
+        return cc_snapshot_unusable(err, cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", source, tag, refusal));
+    op_pass_record(pass, seed->vm_name, OP_VM_ON_DISCARD_CANCELLED);
+    op_pass_record(pass, seed->vm_name, OP_VM_ON_POD_GONE);
+    rc = op_pass_store(pass, err);
+    if (rc == 0)
+        rc = op_pass_confirm_set(pass, err);
+    if (rc != 0)
+        return rc;
+    take_over(pass, stored.manifest, seed);
+    rc = op_stored_copy(op_pass_registry(pass), source, &stored, seed->vm_name, CC_TAG_HIBERNATE,
+                        (struct cc_pair){CC_ANNOTATION_COPIED_FROM, mark}, err);
+    if (rc == 0)
+        give_base(pass, seed->vm_name, &stored);
+    if (rc == 0)
+        rc = op_record_get(&pass->memories, seed->pod_name).id.epoch.pod > 0
+                 ? op_memory_has_tag(pass, seed->pod_name, seed->vm_name, &(bool){0}, err)
+                 : 0;
+    return rc;
+}

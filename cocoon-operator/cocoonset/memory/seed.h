@@ -1,0 +1,39 @@
+/* Starting a guest from a CocoonSnapshot: the snapshot is copied to the VM's :hibernate tag, and the guest resumes as
+ * any hibernated one does. Nodes need to know nothing of it. */
+#ifndef OP_COCOONSET_MEMORY_SEED_H
+#define OP_COCOONSET_MEMORY_SEED_H
+
+#include "api/cocoonsnapshot.h"
+#include "cocoonset/pass/pass.h"
+
+/* Strings are borrowed from the snapshot, or valid until the reconcile ends. */
+struct op_seed {
+    const struct cc_snapshot_member *member;
+    const char *pod_name, *vm_name; /* of the set's guest that it becomes */
+};
+struct op_seeds {
+    const struct cc_cocoonsnapshot *snapshot; /* a reference, or NULL */
+    struct op_seed *items;
+    size_t count;
+    const char *reason, *message; /* why the set cannot use the snapshot; NULL = it can */
+};
+void op_seeds_done(struct op_seeds *seeds);
+
+/* Matches the snapshot's VMs with the set's slots, by slot number or toolbox name. The only VM of another set's
+ * snapshot becomes the main, unless it is a toolbox that this set has too. VMs without a slot are left out. has_begun:
+ * a snapshot that is being deleted still counts. */
+void op_seeds_find(struct op_pass *pass, const char *snapshot_name, bool has_begun, struct op_seeds *ret);
+/* Why that guest cannot become the pod's, in the arena; NULL = it can. *ret_reason may be NULL. */
+const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_member *member, const char *pod_name,
+                             const char **ret_reason);
+/* The value of CC_ANNOTATION_COPIED_FROM for that snapshot and request. */
+const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const char *request_id);
+/* Lets op_pass_registry read the member's repository, until the next call. Its name was checked before it entered the
+ * snapshot's status, which users cannot write. */
+void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed);
+/* Records the VM, then overwrites its tag. The caller has made sure that the guest does not run, and that what the tag
+ * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
+CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                        const struct op_seed *seed, const char *mark, struct cc_err *err);
+
+#endif

@@ -1,0 +1,68 @@
+#include "cocoonset/memory/undo.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/pass/snapshots.h"
+#include "meta/keys.h"
+
+static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
+    op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
+                  "the discarded guest of pod %s is kept for %d seconds as CocoonSnapshot %s", pod_name,
+                  (int)pass->controller->options.discard_retention_s, name);
+}
+
+int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *stored,
+                 const char **ret_note, struct cc_err *err) {
+    struct cc_snapshot_member member = op_snapshots_member_of_tag(pass, pod_name, stored->id.digest);
+    struct op_snapshot_plan plan = {.kind = CC_KIND_DISCARDED,
+                                    .members = &member,
+                                    .count = 1,
+                                    .ttl_s = pass->controller->options.discard_retention_s};
+
+    *ret_note = "";
+    if (!op_snapshots_are_on(pass) || plan.ttl_s == 0 || !stored->is_present)
+        return 0;
+    member.vm_name = vm_name;
+    plan.name = op_snapshots_name_of_copies(pass, pod_name, &plan);
+    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
+    if (!kept || !cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta)) {
+        *ret_note = NULL;
+        op_pass_wait_for(pass, "KeepingSnapshot", "pod %s waits until CocoonSnapshot %s has its discarded guest",
+                         pod_name, plan.name);
+    } else if (op_snapshot_has_copy(kept, stored->id.digest)) {
+        *ret_note = cc_arena_printf(&pass->arena, "; it is kept as CocoonSnapshot %s", plan.name);
+        announce(pass, pod_name, plan.name);
+    } else {
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
+                      "the discarded guest of pod %s cannot be kept: %s", pod_name, cc_cocoonsnapshot_message(kept));
+    }
+    return kept ? 0 : op_snapshots_create(pass, &plan, err);
+}
+
+bool op_undo_is_pending(const struct op_pass *pass, const char *pod_name) {
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
+        if (op_snapshot_is_kind(copy, CC_KIND_DISCARDED) && !cc_cocoonsnapshot_is_finished(copy) &&
+            cc_text_equal(copy->planned[0].pod_name, pod_name))
+            return true;
+    }
+    return false;
+}
+
+int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_err *err) {
+    const struct cc_object_meta *meta = &checkpoint->base.meta;
+    int64_t retention_s = pass->controller->options.discard_retention_s;
+    if (retention_s == 0)
+        return op_snapshots_delete(pass, checkpoint, err);
+    int64_t age_s = cc_now_wall().ns / CC_NS_PER_S - checkpoint->status.finished.ns / CC_NS_PER_S;
+    int64_t ttl_s = retention_s + (age_s > 0 ? age_s : 0);
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s, s:{s:s}}, s:{s:i}}", "metadata", "resourceVersion", meta->resource_version, "labels",
+                  CC_KEY_SNAPSHOT_KIND, CC_KIND_DISCARDED, "spec", "ttlSecondsAfterFinished",
+                  ttl_s < INT32_MAX ? (int)ttl_s : INT32_MAX);
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+    if (rc == 0)
+        announce(pass, checkpoint->planned[0].pod_name, meta->name);
+    return rc;
+}

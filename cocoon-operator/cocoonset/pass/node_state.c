@@ -1,0 +1,26 @@
+#include "cocoonset/pass/node_state.h"
+
+#include "api/node.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "pods/live.h"
+
+int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret, struct cc_err *err) {
+    const struct cc_object *object;
+    *ret = (struct op_node_state){.host = "", .epoch = ""};
+    int rc = op_read_live(pass->controller->options.kube,
+                          &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &object, err);
+    if (!object)
+        return rc;
+    const struct cc_node *node = cc_node_of(object);
+    const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    long long since_s = ready ? ready->last_transition.ns / CC_NS_PER_S : 0;
+    *ret = (struct op_node_state){.exists = true,
+                                  .is_ready = ready && cc_text_equal(ready->status, "True"),
+                                  .is_out_of_service = node->is_out_of_service,
+                                  .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),
+                                  .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
+                                  .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};
+    cc_object_unref(object);
+    return 0;
+}

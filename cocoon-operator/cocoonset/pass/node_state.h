@@ -1,0 +1,21 @@
+/* What checkpoints and failovers need to know of a Node. */
+#ifndef OP_COCOONSET_PASS_NODE_STATE_H
+#define OP_COCOONSET_PASS_NODE_STATE_H
+
+#include "cocoonset/pass/pass.h"
+
+/* Strings are valid until the reconcile ends; "" = none. */
+struct op_node_state {
+    bool exists, is_ready, is_out_of_service;
+    bool updates_leftover_tag; /* when it saves a guest for its pod's deletion; 0.1.0 and the Go node do not */
+    const char *host;
+    /* Changes when the Node is registered again or its readiness changes. It is compared for equality only, so a clock
+     * that is set back hides neither. */
+    const char *epoch;
+};
+
+/* Reads it from the API server. A Node that does not exist is no error. */
+CC_YIELDS CC_MUST_USE int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret,
+                                       struct cc_err *err);
+
+#endif

@@ -1,0 +1,59 @@
+/* What the controller remembers of a set between reconciles, in memory only. It makes reports more exact, keeps them
+ * from repeating, and saves requests; an operator that has lost it takes the slow way. A set has an entry only once
+ * there is something to remember, and loses it when it is deleted. No function yields. */
+#ifndef OP_COCOONSET_PASS_NOTES_H
+#define OP_COCOONSET_PASS_NOTES_H
+
+#include "api/cocoonset.h"
+#include "kube/watch_cache.h"
+
+struct op_departed_pod {
+    const struct cc_pod *pod; /* its last version; a reference */
+    bool is_read;             /* a reconcile has taken its loss and its state */
+};
+
+/* A pod that this process has found alive at the server, by asking it to hibernate or by deleting it. */
+struct op_witness {
+    char *name, *uid;   /* NULL = there is none */
+    char *version;      /* the newest that was known then; NULL = it was deleted */
+    int64_t generation; /* of the set */
+};
+
+struct op_set_notes {
+    struct op_witness witness;
+    /* Managed pods that are gone, the latest of each name. */
+    struct op_departed_pod *departed;
+    size_t departed_count;
+    /* status.guests and status.stateLosses as last sent, while an older CRD prunes them; a reference, or NULL. */
+    const struct cc_cocoonset *pruned;
+    struct cc_mono failure_shown;    /* when the status last got another error message */
+    struct cc_mono resume_requested; /* since when a hibernated pod waits for its node; 0 = none does */
+    bool knows_checkpoints;          /* the cache has once agreed with the server about them */
+};
+
+/* All zero is an empty one. */
+struct op_notes {
+    struct op_notes_entry *entries;
+    const struct cc_cache *sets, *pods;
+};
+/* Follows deletions in both caches. Before cc_cache_start; they must be freed before op_notes_done. */
+void op_notes_watch(struct op_notes *notes, struct cc_cache *sets, struct cc_cache *pods);
+void op_notes_done(struct op_notes *notes);
+
+/* Both results are valid until the next yield. NULL: nothing is remembered. */
+struct op_set_notes *op_notes_find(const struct op_notes *notes, const struct cc_cocoonset *set);
+/* Finds or adds. NULL: the set has been deleted. */
+struct op_set_notes *op_notes_put(struct op_notes *notes, const struct cc_cocoonset *set);
+/* Releases departed[index]; the last one takes its place. */
+void op_notes_forget_departed(struct op_set_notes *set_notes, size_t index);
+
+/* After a successful request for that pod. */
+void op_notes_set_witness(struct op_notes *notes, const struct cc_cocoonset *set, const struct cc_pod *pod,
+                          bool is_deleted);
+/* For a change that the witness cannot vouch for, such as a pod that is created. */
+void op_notes_forget_witness(struct op_notes *notes, const struct cc_cocoonset *set);
+/* True when the watch has since shown a later version of the witness, or its removal. A watch delivers changes in
+ * order, so the cache then has every pod that a LIST at the time of that request would have returned. Forgets it. */
+bool op_notes_take_witness(struct op_notes *notes, const struct cc_cocoonset *set);
+
+#endif

@@ -1,0 +1,142 @@
+#include "cocoonset/pass/pod_writes.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/pass/status_writes.h"
+#include "kube/patch.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "pods/live.h"
+
+/* The next reconcile must not go back to an older version: it would repeat the write, or list a guest that has resumed
+ * as hibernated. */
+static void replace_pod(struct op_pass *pass, struct op_owned_pod *owned, const struct cc_object *take_newer) {
+    op_pass_retire(pass, &owned->pod->base);
+    owned->pod = cc_pod_of(take_newer);
+    cc_cache_observe(pass->controller->options.pods, take_newer);
+}
+
+int op_pass_patch_pod(struct op_pass *pass, struct op_owned_pod *owned, const json_t *patch, const char *what,
+                      struct cc_err *err) {
+    const struct cc_object_meta *meta = &owned->pod->base.meta;
+    struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
+    json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *newer = NULL;
+    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
+    if (rc == 0)
+        rc = cc_pod_resource.decode(answer, &newer, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "write %s of pod %s/%s", what, meta->namespace, meta->name);
+    replace_pod(pass, owned, newer);
+    return 0;
+}
+
+/* With these two requests the node may push. A deletion of the tag from the guest's last resume holds the VM's lock,
+ * and would delete the guest if it arrived after that push. */
+int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, struct cc_pair annotation,
+                         bool only_unchanged, struct cc_err *err) {
+    static const char *const parts_of_request[] = {CC_KEY_DEFER_BOOT, CC_KEY_HIBERNATE_IF_IDLE};
+    const struct cc_object_meta *meta = &owned->pod->base.meta;
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(meta->uid);
+    bool hibernates = cc_text_equal(annotation.key, CC_KEY_HIBERNATE) && annotation.value;
+    bool evicts = cc_text_equal(annotation.key, CC_KEY_EVICTION_RECORDED);
+
+    if (!evicts && cc_generation_of(&meta->annotations, CC_KEY_GENERATION) != pass->generation)
+        cc_patch_annotation(patch, CC_KEY_GENERATION,
+                            cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(parts_of_request); i++)
+        if (cc_text_equal(annotation.key, CC_KEY_HIBERNATE) && cc_strmap_has(&meta->annotations, parts_of_request[i]))
+            cc_patch_annotation(patch, parts_of_request[i], NULL);
+    cc_patch_annotation(patch, annotation.key, annotation.value);
+    if (evicts || (hibernates && cc_cocoonset_is_idle_suspended(pass->set)))
+        cc_patch_annotation(patch, evicts ? CC_KEY_KEEP_SNAPSHOT : CC_KEY_HIBERNATE_IF_IDLE, "true");
+    if (only_unchanged)
+        cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", meta->resource_version);
+    struct cc_mutex *lock =
+        op_vm_lock_of(pass->controller->options.vm_locks, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME));
+    int rc = hibernates || evicts ? cc_mutex_lock(lock, err) : 0;
+    if (rc != 0)
+        return rc;
+    rc = op_pass_patch_pod(pass, owned, patch, cc_arena_printf(&pass->arena, "annotation %s", annotation.key), err);
+    if (rc == 0 && hibernates)
+        op_notes_set_witness(&pass->controller->notes, pass->set, owned->pod, false);
+    if (hibernates || evicts)
+        cc_mutex_unlock(lock);
+    return rc;
+}
+
+int op_pass_read_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_present, struct cc_err *err) {
+    const struct cc_object_meta *meta = &owned->pod->base.meta;
+    const struct cc_pod *live;
+    int rc = op_pass_find_pod(pass, meta->name, false, &live, err);
+    *ret_present = live && cc_text_equal(live->base.meta.uid, meta->uid);
+    if (*ret_present)
+        replace_pod(pass, owned, cc_object_ref(&live->base));
+    return rc == 0 ? 0 : cc_err_wrap(err, "read pod %s/%s", meta->namespace, meta->name);
+}
+
+/* A guest that the status shows running when its pod is gone is reported as lost. */
+CC_YIELDS static int store_hibernated(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    if (!pass->guests.items || !op_pod_reports_hibernated(pod))
+        return 0;
+    for (size_t i = 0; i < history->guest_count; i++)
+        if (!history->guests[i].hibernated && op_guest_is_in(&history->guests[i], pod))
+            return op_pass_write_history(pass, history->losses, history->loss_count, err);
+    return 0;
+}
+
+CC_YIELDS static int send_delete(struct op_pass *pass, const struct cc_object_meta *meta, int grace_s,
+                                 bool only_unchanged, struct cc_err *err) {
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_pod_resource, meta->name);
+    struct cc_kube_delete_options options = {meta->uid, grace_s, only_unchanged ? meta->resource_version : NULL};
+    return cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
+}
+
+int op_pass_delete_pod(struct op_pass *pass, const struct cc_pod *pod, bool only_unchanged, struct cc_err *err) {
+    const struct cc_object_meta *meta = &pod->base.meta;
+    int rc = store_hibernated(pass, pod, err);
+    if (rc != 0)
+        return rc;
+    rc = send_delete(pass, meta, -1, only_unchanged, err);
+    bool is_changed = only_unchanged && rc == CC_CONFLICT && !err->uid_mismatch;
+    if (rc != 0 && (is_changed || !cc_kube_is_superseded(err)))
+        return cc_err_wrap(err, "delete pod %s/%s", meta->namespace, meta->name);
+    if (rc == 0 && cc_object_is_deleting(&pass->set->base.meta))
+        op_notes_set_witness(&pass->controller->notes, pass->set, pod, true);
+    pass->written.has_deleted_pod = true;
+    cc_log_info("pod deleted", CC_KV("pod", meta->name));
+    return 0;
+}
+
+int op_pass_delete_pod_by_force(struct op_pass *pass, const struct cc_pod *pod, bool only_unchanged,
+                                struct cc_err *err) {
+    int rc = send_delete(pass, &pod->base.meta, 0, only_unchanged, err);
+    pass->written.has_deleted_pod |= rc == 0;
+    return rc;
+}
+
+int op_list_live_pods(struct op_pass *pass, struct op_pods *ret, struct cc_strlist *ret_ownerless_vms,
+                      struct cc_err *err) {
+    struct op_cocoonset *controller = pass->controller;
+    struct cc_object_list listed cc_cleanup(cc_object_list_done) = {0};
+    struct cc_kube_selection selection = {
+        .resource = &cc_pod_resource,
+        .namespace = op_pass_namespace(pass),
+        .label_selector = cc_arena_printf(&pass->arena, CC_KEY_SET_NAME "=%s", op_pass_set_name(pass))};
+    int rc = 0;
+
+    /* A LIST by label reads every pod of the namespace. A name that is no label value is on none, and is refused. */
+    if (op_notes_take_witness(&controller->notes, pass->set))
+        cc_cache_by_index(controller->options.pods, controller->pods_by_set,
+                          cc_object_key(&pass->set->base.meta, &pass->arena), &listed);
+    else if (cc_name_is_label_value(op_pass_set_name(pass)))
+        rc = op_list_live(controller->options.kube, &selection, &listed, err);
+    op_classify(pass->set, listed.items, listed.count, true, &pass->arena, ret);
+    for (size_t i = 0; i < listed.count && ret_ownerless_vms; i++) {
+        const char *vm_name = cc_pod_annotation(cc_pod_of(listed.items[i]), CC_KEY_VM_NAME);
+        if (!cc_object_controller(&listed.items[i]->meta) && *vm_name)
+            cc_strlist_add(ret_ownerless_vms, &pass->arena, vm_name);
+    }
+    return rc;
+}

@@ -1,0 +1,167 @@
+#include "cocoonset/pass/snapshots.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "kube/work_queue.h"
+#include "meta/keys.h"
+#include "pods/live.h"
+#include "store/copies.h"
+
+#define HASH_DIGITS 10
+
+static const char *set_of(const struct cc_cocoonsnapshot *snapshot) {
+    const char *source = cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind) ? snapshot->source_name : "";
+    return cc_text_or(snapshot->status.set_name,
+                      cc_text_or(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SET_NAME), source));
+}
+
+CC_NO_YIELD static const char *index_by_set(const struct cc_object *object, struct cc_arena *arena) {
+    const char *set = set_of(cc_cocoonsnapshot_of(object));
+    return *set ? cc_arena_printf(arena, "%s/%s", object->meta.namespace, set) : NULL;
+}
+
+CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, const struct cc_object *after,
+                                    bool initial) {
+    struct op_cocoonset *controller = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_object *object = after ? after : before;
+    struct cc_object_list sets;
+    if (initial ||
+        (before && after && before->meta.deletion.ns == after->meta.deletion.ns &&
+         cc_strmap_equal(&before->meta.labels, &after->meta.labels) &&
+         cc_text_equal(cc_cocoonsnapshot_of(before)->status.phase, cc_cocoonsnapshot_of(after)->status.phase)))
+        return;
+    const char *source = index_by_set(object, &arena);
+    if (source)
+        cc_work_queue_add(controller->queue, source, false);
+    cc_cache_by_index(controller->options.sets, controller->sets_by_snapshot, cc_object_key(&object->meta, &arena),
+                      &sets);
+    for (size_t i = 0; i < sets.count; i++)
+        cc_work_queue_add(controller->queue, cc_object_key(&sets.items[i]->meta, &arena), false);
+    cc_object_list_done(&sets);
+}
+
+void op_snapshots_watch(struct op_cocoonset *controller) {
+    if (!controller->options.snapshots)
+        return;
+    controller->snapshots_by_set = cc_cache_add_index(controller->options.snapshots, index_by_set);
+    controller->sets_by_snapshot = cc_cache_add_index(controller->options.sets, op_index_by_awaited_snapshot);
+    cc_cache_add_handler(controller->options.snapshots, on_snapshot, controller);
+}
+
+bool op_snapshots_are_on(const struct op_pass *pass) {
+    return pass->controller->options.snapshots && op_pass_registry(pass);
+}
+
+void op_snapshots_list(struct op_pass *pass) {
+    const struct op_cocoonset *controller = pass->controller;
+    cc_object_list_done(&pass->snapshots);
+    if (op_snapshots_are_on(pass) && cc_cache_count(controller->options.snapshots) > 0)
+        cc_cache_by_index(controller->options.snapshots, controller->snapshots_by_set,
+                          cc_object_key(&pass->set->base.meta, &pass->arena), &pass->snapshots);
+}
+
+int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
+    struct cc_kube_selection selection = {
+        .resource = &cc_cocoonsnapshot_resource,
+        .namespace = op_pass_namespace(pass),
+        .label_selector = cc_arena_printf(
+            &pass->arena, CC_KEY_SET_NAME "=%s," CC_KEY_SNAPSHOT_KIND "=" CC_KIND_CHECKPOINT, op_pass_set_name(pass))};
+    cc_object_list_done(&pass->snapshots);
+    int rc = op_list_live(pass->controller->options.kube, &selection, &pass->snapshots, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "list the checkpoints");
+}
+
+int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struct cc_err *err) {
+    struct cc_object_list found cc_cleanup(cc_object_list_done) = {0};
+    struct cc_kube_selection selection = {.resource = &cc_cocoonsnapshot_resource,
+                                          .namespace = op_pass_namespace(pass),
+                                          .field_selector = cc_arena_printf(&pass->arena, "metadata.name=%s", name)};
+    int rc = op_list_live(pass->controller->options.kube, &selection, &found, err);
+    *ret = found.count > 0;
+    return rc;
+}
+
+const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name) {
+    const struct cc_cache *cache = pass->controller->options.snapshots;
+    return cache ? cc_cocoonsnapshot_of(cc_cache_get(cache, op_pass_namespace(pass), name)) : NULL;
+}
+
+void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot) {
+    if (*snapshot)
+        cc_object_unref(&(*snapshot)->base);
+    *snapshot = NULL;
+}
+
+bool op_snapshot_is_kind(const struct cc_cocoonsnapshot *snapshot, const char *kind) {
+    return cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), kind) &&
+           snapshot->planned_count > 0;
+}
+
+int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan, struct cc_err *err) {
+    const struct cc_kube_resource *resource = &cc_cocoonsnapshot_resource;
+    json_t *members cc_cleanup(cc_json_decref_p) = cc_snapshot_members_encode(plan->members, plan->count);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(members);
+    bool is_of_set = cc_text_equal(plan->kind, CC_KIND_REPLACED);
+    json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
+        "{s:s, s:s, s:{s:s, s:{s:s, s:s}, s:{s:s, s:s*, s:s*, s:s*}, s:[s]}, s:{s:{s:s, s:s}}}", "apiVersion",
+        resource->api_version, "kind", resource->kind, "metadata", "name", plan->name, "labels", CC_KEY_SET_NAME,
+        op_pass_set_name(pass), CC_KEY_SNAPSHOT_KIND, plan->kind, "annotations", CC_KEY_SNAPSHOT_MEMBERS, text,
+        CC_KEY_SUPERSEDES, plan->supersedes, CC_KEY_CHECKPOINT_GUEST, plan->guest, CC_KEY_NODE_EPOCH, plan->node_epoch,
+        "finalizers", CC_FINALIZER_SNAPSHOT, "spec", "source", "kind", is_of_set ? "CocoonSet" : "Pod", "name",
+        is_of_set ? op_pass_set_name(pass) : plan->members[0].pod_name);
+    struct cc_kube_ref ref = {resource, op_pass_namespace(pass), plan->name, NULL};
+    if (plan->ttl_s > 0)
+        cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", plan->ttl_s);
+    int rc = plan->is_dry_run ? cc_kube_create_dry_run(pass->controller->options.kube, &ref, object, err)
+                              : cc_kube_create(pass->controller->options.kube, &ref, object, NULL, err);
+    return rc == CC_EXISTS ? 0 : rc;
+}
+
+int op_snapshots_delete(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
+    const struct cc_object_meta *meta = &snapshot->base.meta;
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
+    int rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
+    if (rc == CC_CONFLICT)
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    return rc == CC_NOT_FOUND || rc == CC_CONFLICT ? 0 : rc;
+}
+
+struct cc_snapshot_member op_snapshots_member_of_tag(struct op_pass *pass, const char *pod_name, const char *digest) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    struct cc_snapshot_member member =
+        owned ? op_member_of_pod(owned->pod) : op_member_of_slot(pass->set, pod_name, op_pass_vm_name(pass, pod_name));
+    member.source_digest = cc_arena_strdup(&pass->arena, digest);
+    return member;
+}
+
+bool op_snapshot_has_copy(const struct cc_cocoonsnapshot *snapshot, const char *digest) {
+    if (!snapshot || !cc_cocoonsnapshot_is_ready(snapshot) || cc_object_is_deleting(&snapshot->base.meta))
+        return false;
+    for (size_t i = 0; i < snapshot->status.member_count; i++)
+        if (cc_text_equal(snapshot->status.members[i].source_digest, digest))
+            return true;
+    return false;
+}
+
+const char *op_snapshots_name_of_copies(struct op_pass *pass, const char *prefix, const struct op_snapshot_plan *plan) {
+    char digest[CC_DIGEST_BYTES] = "";
+    for (size_t i = 0; i < plan->count; i++) {
+        char *text cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", digest, plan->members[i].source_digest);
+        cc_digest_of(text, strlen(text), digest);
+    }
+    return cc_arena_printf(&pass->arena, "%s-%s-%.*s", prefix, plan->kind, HASH_DIGITS, digest + strlen("sha256:"));
+}
+
+int op_checkpoint_position(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_position *ret,
+                           struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    int rc = op_stored_read(op_pass_registry(pass), checkpoint->status.members[0].vm_name, checkpoint->status.tag,
+                            &stored, err);
+    *ret = stored.manifest ? cc_position_of_manifest(&stored.manifest->annotations) : (struct cc_position){0};
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+}

@@ -1,0 +1,50 @@
+/* The CocoonSnapshots of a set, as its reconcile reads and creates them. Their own controller does the rest. */
+#ifndef OP_COCOONSET_PASS_SNAPSHOTS_H
+#define OP_COCOONSET_PASS_SNAPSHOTS_H
+
+#include "api/cocoonsnapshot.h"
+#include "cocoonset/pass/pass.h"
+#include "meta/position.h"
+
+/* Adds the indexes and the watch handler, before the caches start. */
+void op_snapshots_watch(struct op_cocoonset *controller);
+/* The cluster has the CRD and a registry. */
+bool op_snapshots_are_on(const struct op_pass *pass);
+/* Fills pass->snapshots from the cache with those that were taken of the set or of its pods. */
+void op_snapshots_list(struct op_pass *pass);
+/* Replaces pass->snapshots with the set's checkpoints as the API server has them now. */
+CC_YIELDS CC_MUST_USE int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err);
+/* Asks the API server. */
+CC_YIELDS CC_MUST_USE int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struct cc_err *err);
+/* A reference from the cache; NULL when absent. */
+const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name);
+void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot);
+bool op_snapshot_is_kind(const struct cc_cocoonsnapshot *snapshot, const char *kind);
+
+struct op_snapshot_plan {
+    const char *name, *kind;
+    const struct cc_snapshot_member *members;
+    size_t count;
+    int32_t ttl_s; /* 0 = none */
+    /* Of a checkpoint: CC_KEY_SUPERSEDES, CC_KEY_CHECKPOINT_GUEST and CC_KEY_NODE_EPOCH. NULL = none. */
+    const char *supersedes, *guest, *node_epoch;
+    bool is_dry_run;
+};
+/* One of that name that exists already is no error. */
+CC_YIELDS CC_MUST_USE int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan,
+                                              struct cc_err *err);
+/* Only the version that was read. One that has changed or gone is no error. */
+CC_YIELDS CC_MUST_USE int op_snapshots_delete(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                              struct cc_err *err);
+
+/* A member that copies the :hibernate manifest with that digest. Strings are valid until the reconcile ends. */
+struct cc_snapshot_member op_snapshots_member_of_tag(struct op_pass *pass, const char *pod_name, const char *digest);
+/* The snapshot is ready, and has a copy of that manifest. */
+bool op_snapshot_has_copy(const struct cc_cocoonsnapshot *snapshot, const char *digest);
+/* "<prefix>-<kind>-<hash of the members' digests>", in the arena. */
+const char *op_snapshots_name_of_copies(struct op_pass *pass, const char *prefix, const struct op_snapshot_plan *plan);
+/* Of a ready snapshot of one VM; unknown if the registry has lost it. */
+CC_YIELDS CC_MUST_USE int op_checkpoint_position(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
+                                                 struct cc_position *ret, struct cc_err *err);
+
+#endif

@@ -1,0 +1,167 @@
+#include "cocoonset/pass/status_writes.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/pass/set_writes.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "plan/environment.h"
+#include "plan/status.h"
+#include "pods/failures.h"
+
+#define HISTORY_MEMBERS ((unsigned)OP_STATUS_GUESTS | (unsigned)OP_STATUS_LOSSES)
+
+/* An API server whose CRD is older than this program drops members that it does not know. Say so once and do not send
+ * the same status again and again (F28). */
+static void note_dropped_members(struct op_pass *pass, const struct cc_cocoonset_status *sent) {
+    struct op_cocoonset *controller = pass->controller;
+    unsigned answered = op_status_members(&pass->set->status);
+    unsigned dropped = op_status_members(sent) & ~answered;
+    unsigned news = dropped & ~controller->dropped_status_members;
+    controller->dropped_status_members = (controller->dropped_status_members | dropped) & ~answered;
+    if (news != 0)
+        cc_log_warn("the API server drops fields of the CocoonSet status: its CustomResourceDefinition "
+                    "cocoonsets.cocoonset.cocoonstack.io is older than this operator",
+                    CC_KV("members", op_status_member_names(news, &pass->arena)));
+}
+
+const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    if (!notes || !notes->pruned)
+        return &pass->set->status;
+    op_pass_retire(pass, cc_object_ref(&notes->pruned->base));
+    return &notes->pruned->status;
+}
+
+/* Without this copy every reconcile against an older CRD would find the same loss again, and report it. */
+static void remember_pruned_history(struct op_pass *pass, const struct cc_cocoonset_status *sent) {
+    unsigned dropped = op_status_members(sent) & ~op_status_members(&pass->set->status) & HISTORY_MEMBERS;
+    struct op_notes *all = &pass->controller->notes;
+    struct op_set_notes *notes = dropped ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
+    if (!notes)
+        return;
+    if (notes->pruned)
+        op_pass_retire(pass, &notes->pruned->base);
+    notes->pruned = NULL;
+    if (!dropped)
+        return;
+    struct cc_cocoonset_status history = {.guests = sent->guests,
+                                          .guest_count = sent->guest_count,
+                                          .losses = sent->losses,
+                                          .loss_count = sent->loss_count};
+    json_t *json cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:o}", "metadata", "name", op_pass_set_name(pass),
+                                                          "status", cc_cocoonset_status_encode(&history));
+    struct cc_object *copy = NULL;
+    if (cc_cocoonset_resource.decode(json, &copy, NULL) == 0)
+        notes->pruned = cc_cocoonset_of(copy);
+}
+
+static void add_guests(struct op_pass *pass, struct cc_cocoonset_status *status) {
+    op_guests_refresh(&pass->guests, pass->set, &pass->pods, &pass->arena);
+    status->guests = pass->guests.items;
+    status->guest_count = pass->guests.count;
+}
+
+/* A write whose response brings a new spec has taken effect all the same. */
+CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, const struct cc_cocoonset_status *wanted,
+                                 struct cc_err *err) {
+    const struct cc_cocoonset *before = pass->set;
+    int rc = op_pass_patch_set(pass, "status", patch, err);
+    pass->written.has_status_failed = pass->set == before;
+    if (!pass->written.has_status_failed) {
+        /* A field that the patch did not carry may be absent because the previous leader has just removed it. */
+        struct cc_cocoonset_status sent = *wanted;
+        if (!cc_json_path(patch, "status", "guests", NULL))
+            sent.guest_count = 0;
+        if (!cc_json_path(patch, "status", "stateLosses", NULL))
+            sent.loss_count = 0;
+        note_dropped_members(pass, &sent);
+        remember_pruned_history(pass, &sent);
+    }
+    return rc == 0 ? 0 : cc_err_wrap(err, "write status");
+}
+
+int op_pass_write_history(struct op_pass *pass, struct cc_loss_status *losses, size_t count, struct cc_err *err) {
+    struct cc_cocoonset_status wanted = pass->set->status;
+    add_guests(pass, &wanted);
+    wanted.losses = losses;
+    wanted.loss_count = count;
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(&pass->set->status, &wanted);
+    if (!patch)
+        return 0;
+    cc_json_set_new(patch, "metadata", json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
+    int rc = send_status(pass, patch, &wanted, err);
+    return pass->written.has_status_failed ? rc : 0;
+}
+
+static bool has_new_guest(const struct cc_cocoonset_status *stored, const struct cc_cocoonset_status *wanted) {
+    const struct op_guests known = {stored->guests, stored->guest_count, 0};
+    for (size_t i = 0; i < wanted->guest_count; i++)
+        if (known.count == 0 || !op_guests_find(&known, wanted->guests[i].pod_name))
+            return true;
+    return false;
+}
+
+int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err *err) {
+    const struct cc_cocoonset_status *present = &pass->set->status;
+    struct cc_cocoonset_status wanted;
+    /* The spec was edited under this pass: what it found out belongs to the old one. The edit brings the next pass. */
+    if (op_pass_is_overtaken(pass))
+        return 0;
+    op_status_compute(pass->set, &pass->pods, phase, cc_now_wall(), &pass->arena, &wanted);
+    pass->written.phase = wanted.phase;
+    if (pass->failure)
+        op_status_explain(&wanted, OP_EVENT_RECONCILE_FAILED, pass->failure, true, &pass->arena);
+    else if (pass->refusal)
+        op_status_explain(&wanted, OP_REASON_REGISTRY_REQUIRED, pass->refusal, false, &pass->arena);
+    else if (pass->wait_reason)
+        op_status_explain(&wanted, pass->wait_reason, pass->wait_message, true, &pass->arena);
+    if (op_status_equal_but(present, &wanted, pass->controller->dropped_status_members))
+        return 0;
+    /* The guests cost no write of their own: a VM that comes or goes changes the list of agents or toolboxes too. */
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    wanted.guests = history->guests;
+    wanted.guest_count = history->guest_count;
+    wanted.losses = history->losses;
+    wanted.loss_count = history->loss_count;
+    if (pass->guests.items)
+        add_guests(pass, &wanted);
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(present, &wanted);
+    if (!patch)
+        return 0;
+    /* A status that this cache lacks may list an earlier guest of that pod, whose loss would go unreported. */
+    if (has_new_guest(history, &wanted))
+        cc_json_set_new(patch, "metadata",
+                        json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
+    const char *before = present->phase;
+    const char *undelivered = op_environment_warning(present, &wanted);
+    int rc = send_status(pass, patch, &wanted, err);
+    if (rc == 0 && undelivered)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_ENVIRONMENT_NOT_DELIVERED, "%s", undelivered);
+    if (rc == 0 && !cc_text_equal(before, wanted.phase))
+        cc_log_info("phase changed", CC_KV("from", before), CC_KV("to", wanted.phase));
+    return rc;
+}
+
+int op_pass_write_fields(struct op_pass *pass, json_t *take_fields, struct cc_err *err) {
+    const struct cc_cocoonset *before = pass->set;
+    json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:o}", "metadata", "resourceVersion",
+                                                           before->base.meta.resource_version, "status", take_fields);
+    int rc = op_pass_patch_set(pass, "status", patch, err);
+    if (rc == 0 || pass->set != before)
+        return 0;
+    if (rc == CC_CONFLICT)
+        pass->written.refused_version = before->base.meta.resource_version;
+    return cc_err_wrap(err, "write status");
+}
+
+const char *op_standing_phase(const struct op_pass *pass) {
+    const struct cc_pod *main = pass->pods.main ? pass->pods.main->pod : NULL;
+    bool in_transition = op_pass_phase_is(pass, OP_PHASE_SUSPENDED) || op_pass_phase_is(pass, OP_PHASE_SUSPENDING) ||
+                         op_pass_phase_is(pass, OP_PHASE_WAKING) || op_pass_phase_is(pass, OP_PHASE_MIGRATING);
+    if (in_transition && (!pass->is_past_wake || (main && cc_pod_is_hibernating(main))))
+        return pass->set->status.phase;
+    if (main && cc_pod_is_terminal(main))
+        return OP_PHASE_FAILED;
+    return main && cc_pod_is_ready(main) ? NULL : OP_PHASE_PENDING;
+}

@@ -1,0 +1,302 @@
+#include "cocoonset/requests/deletion.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/act/pod_sync.h"
+#include "cocoonset/memory/checkpoints.h"
+#include "cocoonset/memory/garbage.h"
+#include "cocoonset/memory/keep_latest.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/memory/ownership.h"
+#include "cocoonset/pass/node_state.h"
+#include "cocoonset/pass/pod_writes.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/requests/orphan_marker.h"
+#include "kube/patch.h"
+#include "meta/reclaim_index.h"
+#include "meta/vm_spec.h"
+#include "obs/log.h"
+#include "oci/reference.h"
+#include "pods/live.h"
+#include "store/copies.h"
+#include "store/tags.h"
+
+#define OP_POD_GRACE_S 1  /* of the pods that we create (contract/02 16.1) */
+#define DELETE_ATTEMPTS 5 /* on a pod that is written to meanwhile */
+#define REFUSALS_WITHOUT_PAUSE 8
+#define OP_FINALIZER_ORPHAN "orphan" /* of the API server, for --cascade=orphan */
+
+static void add_name(struct cc_strlist *names, struct cc_arena *arena, const char *name) {
+    if (!cc_text_is_empty(name))
+        cc_strlist_add(names, arena, name);
+}
+
+void op_deletion_names(const struct cc_cocoonset *set, const struct cc_reclaim_record *record,
+                       const struct op_pods *pods, struct cc_arena *arena, struct cc_strlist *ret) {
+    struct cc_strlist names = {0};
+    cc_delete_names_parse(cc_strmap_text(&set->base.meta.annotations, CC_KEY_DELETE_VM_NAMES), arena, &names);
+    for (size_t i = 0; i < set->status.agent_count; i++)
+        add_name(&names, arena, set->status.agents[i].vm_name);
+    for (size_t i = 0; i < set->status.toolbox_count; i++)
+        add_name(&names, arena, set->status.toolboxes[i].vm_name);
+    /* A guest outlives its pod here, and the node may have written its tag while it deleted that pod. */
+    for (size_t i = 0; i < set->status.guest_count; i++)
+        if (!op_pods_find(pods, set->status.guests[i].pod_name))
+            add_name(&names, arena,
+                     cc_reclaim_vm_name(record, set->base.meta.namespace, set->status.guests[i].pod_name, arena));
+    for (size_t i = 0; i < record->vms.count; i++)
+        add_name(&names, arena, record->vms.items[i]);
+    for (size_t i = 0; i < pods->count; i++)
+        add_name(&names, arena, cc_pod_annotation(pods->items[i].pod, CC_KEY_VM_NAME));
+    /* A released main has neither pod nor status, and whoever replaced the whole object took the rest away. */
+    add_name(&names, arena, cc_agent_vm_name(set->base.meta.namespace, set->base.meta.name, 0, arena));
+    cc_strlist_sort(&names);
+    *ret = (struct cc_strlist){.items = names.items, .capacity = names.capacity};
+    for (size_t i = 0; i < names.count; i++)
+        if (ret->count == 0 || !cc_text_equal(ret->items[ret->count - 1], names.items[i]))
+            ret->items[ret->count++] = names.items[i];
+}
+
+/* Every pod that goes causes a pass: asking all the others again each time would cost the square of their number. */
+static bool is_on_its_way(const struct cc_object_meta *meta) {
+    return cc_object_is_deleting(meta) && meta->deletion_grace_s >= 0 && meta->deletion_grace_s <= OP_POD_GRACE_S;
+}
+
+/* Of the version that the cache shows, and of a later one only when it is still the set's: the garbage collector of
+ * `--cascade=orphan` may be through, its finalizer gone from the set, and the cache of the pods behind. */
+CC_YIELDS static int delete_owned(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
+    bool present = true;
+    int rc = cc_object_is_deleting(&owned->pod->base.meta) ? 0 : op_sync_settings(pass, owned, err);
+    /* The response to that patch is a later version too. */
+    if (rc != 0 || !op_pod_is_owned(pass->set, owned->pod))
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    rc = op_pass_delete_pod(pass, owned->pod, true, err);
+    for (int attempt = 0; rc == CC_CONFLICT && attempt < DELETE_ATTEMPTS; attempt++) {
+        rc = op_pass_read_pod(pass, owned, &present, err);
+        if (rc != 0 || !present || !op_pod_is_owned(pass->set, owned->pod))
+            return rc;
+        rc = op_pass_delete_pod(pass, owned->pod, true, err);
+    }
+    return rc;
+}
+
+/* The node is about to save this running VM as `:latest`; a tag left from its last wake must not replace that later. A
+ * registry that refuses deletions for good does not keep the VM running. The status of a pod that is terminating
+ * already may be old: its node may be down and its VM gone, and then the tag is all that `:latest` can get. */
+CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME);
+    struct cc_err failure = {0};
+    bool gone = false;
+    if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || cc_object_is_deleting(&pod->base.meta) ||
+        !op_reclaim_has(&pass->record, vm_name) || !cc_should_keep_latest(pass->set, vm_name))
+        return 0;
+    /* The host may have died unnoticed, so the tag stays if its node will bring it up to date. */
+    struct op_node_state node;
+    int rc = op_node_read(pass, pod->node_name, &node, &failure);
+    if (rc == 0 && node.updates_leftover_tag)
+        return 0;
+    if (rc != CC_CANCELED && !cc_code_is_transient(rc))
+        rc = op_collect_resumed(pass, pod, &gone, &failure);
+    if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {
+        if (err)
+            *err = failure;
+        return rc;
+    }
+    if (rc != 0)
+        cc_log_warn("tag of a running VM not dropped", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
+    /* The stash has the name. Left in the record, it would be probed again on every reconcile. */
+    return gone && op_pass_record(pass, vm_name, OP_VM_ON_TAG_GONE) ? op_pass_store(pass, err) : 0;
+}
+
+CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
+    ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
+    for (size_t i = 0; i < pass->pods.count; i++) {
+        int rc = reclaim_if_running(pass, pass->pods.items[i].pod, err);
+        /* A longer grace period, as a user may have asked for, is cut to the pod's own by our DELETE. */
+        if (rc == 0 && !is_on_its_way(&pass->pods.items[i].pod->base.meta))
+            rc = delete_owned(pass, &pass->pods.items[i], err);
+        if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
+bool op_is_being_orphaned(const struct cc_object_meta *meta) {
+    return cc_object_is_deleting(meta) && cc_strlist_has(&meta->finalizers, OP_FINALIZER_ORPHAN);
+}
+
+/* The garbage collector finished while no operator was watching. The status lists only pods that the set owned, so one
+ * of them without an owner shows what kind of deletion this is. */
+static bool was_orphaned(const struct cc_cocoonset *set, const struct cc_strlist *ownerless_vms) {
+    for (size_t i = 0; i < set->status.agent_count; i++)
+        if (cc_strlist_has(ownerless_vms, cc_text_or(set->status.agents[i].vm_name, "")))
+            return true;
+    for (size_t i = 0; i < set->status.toolbox_count; i++)
+        if (cc_strlist_has(ownerless_vms, cc_text_or(set->status.toolboxes[i].vm_name, "")))
+            return true;
+    return false;
+}
+
+/* The names come from annotations that anybody may write who may edit the set, and the registry is everybody's. */
+static bool is_ours(const struct op_pass *pass, const struct cc_strlist *others, const char *vm_name) {
+    return op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name) && !cc_strlist_has(others, vm_name);
+}
+
+/* A hibernated VM has no guest for its node to save at the pod's deletion, so its snapshot becomes `:latest` first. A
+ * crash in between leaves both tags on one manifest, and the next reconcile continues from there. If `:latest` is
+ * another owner's, the snapshot stays under its present tag. */
+CC_YIELDS static int drop_snapshot(struct op_pass *pass, struct op_collection *of, bool keeps_latest,
+                                   struct cc_err *err) {
+    enum op_tag_state hibernate = OP_TAG_OWN, latest = OP_TAG_ABSENT;
+    int rc = keeps_latest ? op_tag_probe(of->registry, &of->user, of->vm_name, CC_TAG_HIBERNATE, &hibernate, err) : 0;
+    if (rc == 0 && hibernate == OP_TAG_OWN && keeps_latest)
+        rc = op_tag_probe(of->registry, &of->user, of->vm_name, CC_TAG_LATEST, &latest, err);
+    bool drops_tag = hibernate == OP_TAG_OWN && latest != OP_TAG_FOREIGN;
+    if (rc == 0 && drops_tag && keeps_latest)
+        rc = op_keep_as_latest(pass, of->vm_name, err);
+    if (rc == 0)
+        rc = drops_tag ? op_collect_guest(of, err) : op_collect_pins(of, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:hibernate", of->vm_name);
+}
+
+/* A base holds a guest's memory too. */
+CC_YIELDS static int drop_bases(struct op_pass *pass, const char *vm_name, bool keeps_latest, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    int rc = op_collect_base(&of, CC_TAG_BASE, err);
+    if (rc == 0 && cc_agent_slot_of_any_form(op_pass_namespace(pass), op_pass_set_name(pass), vm_name) == 0)
+        rc = op_collect_base(&of, CC_TAG_FORK_BASE, err);
+    if (rc == 0 && !keeps_latest)
+        rc = op_collect_base(&of, CC_TAG_BASE_OF CC_TAG_LATEST, err);
+    op_garbage_report(pass, &of);
+    return rc;
+}
+
+/* So that the recorded snapshot is the one that becomes `:latest`. */
+CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
+    struct cc_strlist slots = {0};
+    int rc = 0;
+    if (op_memory_is_on(pass))
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && rc == 0; i++) {
+        struct op_memory memory = op_record_get(&pass->memories, slots.items[i]);
+        const char *vm_name = *memory.id.digest ? op_pass_vm_name(pass, slots.items[i]) : NULL;
+        if (vm_name && cc_sorted_names_have(names, vm_name) && cc_should_keep_latest(pass->set, vm_name) &&
+            op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
+            rc = op_memory_has_tag(pass, slots.items[i], vm_name, &(bool){0}, err);
+    }
+    return rc;
+}
+
+/* A tag that cannot be dropped keeps the finalizer and the stash; dropping `:latest` is best effort. */
+CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
+    struct cc_strlist others;
+    size_t refusals = 0;
+    op_names_of_others(pass, names, &others);
+    for (size_t i = 0; registry && i < names->count; i++) {
+        const char *vm_name = names->items[i];
+        if (!is_ours(pass, &others, vm_name)) {
+            cc_log_warn("snapshots kept: the VM of that name is not this set's", CC_KV("vm", vm_name));
+            /* Such a name is compared with every toolbox and guest, and causes no request that would yield. */
+            int paused = ++refusals % REFUSALS_WITHOUT_PAUSE == 0 ? cc_sleep_ms(1, err) : 0;
+            if (paused != 0)
+                return paused;
+            continue;
+        }
+        bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
+        struct op_collection of = op_garbage_of(pass, vm_name);
+        int rc = drop_snapshot(pass, &of, keeps_latest, err);
+        if (rc == 0)
+            rc = drop_bases(pass, vm_name, keeps_latest, err);
+        if (rc == 0 && keeps_latest)
+            rc = op_retention_record(&pass->controller->options.retention, pass->controller->options.kube, registry,
+                                     pass->set, vm_name, err);
+        if (rc == 0 && !keeps_latest && op_collect_own_tag(&of, CC_TAG_LATEST, err) != 0) {
+            cc_log_warn("latest tag not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
+            rc = err->code == CC_CANCELED ? CC_CANCELED : 0;
+        }
+        op_garbage_report(pass, &of);
+        if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
+/* A slot that is waiting for its next pod may have no name in the set, and still the base of its last guest. */
+CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struct cc_strlist *names,
+                                               const struct cc_strlist *ownerless_vms, struct cc_err *err) {
+    struct cc_strlist slots = {0}, empty = {0}, others;
+    int rc = 0;
+    if (op_pass_registry(pass) && pass->set->has_spec)
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count; i++) {
+        const char *vm_name = op_pass_vm_name(pass, slots.items[i]);
+        if (!cc_sorted_names_have(names, vm_name) && !cc_strlist_has(ownerless_vms, vm_name))
+            cc_strlist_add(&empty, &pass->arena, vm_name);
+    }
+    op_names_of_others(pass, &empty, &others);
+    for (size_t i = 0; i < empty.count && rc == 0; i++)
+        if (is_ours(pass, &others, empty.items[i]))
+            rc = drop_bases(pass, empty.items[i], true, err);
+    return rc;
+}
+
+CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_remove_finalizer(&pass->set->base.meta, CC_FINALIZER_SET);
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonset_resource, op_pass_set_name(pass));
+    int rc = patch ? cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err) : 0;
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return cc_err_wrap(err, "remove the finalizer");
+    cc_log_info("cocoonset deleted");
+    return 0;
+}
+
+int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
+    if (!cc_strlist_has(&pass->set->base.meta.finalizers, CC_FINALIZER_SET))
+        return 0; /* our part is done; others may still hold the object */
+    if (op_is_being_orphaned(&pass->set->base.meta) ||
+        json_object_get(pass->controller->orphaned_sets, pass->set->base.meta.uid))
+        return remove_finalizer(pass, err);
+    struct cc_strlist names, ownerless_vms = {0};
+    struct op_pods pods cc_cleanup(op_pods_done) = {0};
+    const struct cc_cocoonset *live;
+    bool is_marker_orphaned = false;
+
+    op_pass_list_pods(pass, true);
+    op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
+    /* Before the first pod goes: what the pods know about their VMs goes with them. */
+    int rc = op_memory_observe(pass, err);
+    if (rc == 0)
+        rc = op_pass_stash(pass, &names, err);
+    if (rc != 0 || pass->pods.count > 0)
+        return rc != 0 ? rc : delete_pods(pass, ret, err);
+    /* Another set may have the name by now, and a node may still be pushing to the very tag. */
+    rc = op_pass_read_set(pass, &live, err);
+    if (!live || !cc_text_equal(live->base.meta.uid, pass->set->base.meta.uid) ||
+        !cc_object_is_deleting(&live->base.meta))
+        return rc;
+    op_pass_replace_set(pass, live);
+    rc = op_list_live_pods(pass, &pods, &ownerless_vms, err);
+    if (rc == 0 && pods.count == 0)
+        rc = op_orphan_marker_is_orphaned(pass, &is_marker_orphaned, err);
+    if (rc != 0)
+        return rc;
+    if (op_is_being_orphaned(&live->base.meta) || is_marker_orphaned ||
+        (pods.count == 0 && was_orphaned(live, &ownerless_vms)))
+        return remove_finalizer(pass, err);
+    if (pods.count > 0) {
+        ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
+        return 0;
+    }
+    op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
+    for (size_t i = 0; i < ownerless_vms.count; i++)
+        cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
+    rc = repair_tags(pass, &names, err);
+    if (rc == 0)
+        rc = drop_tags(pass, &names, err);
+    if (rc == 0)
+        rc = drop_bases_of_empty_slots(pass, &names, &ownerless_vms, err);
+    if (rc == 0)
+        rc = op_delete_checkpoints(pass, err);
+    return rc != 0 ? rc : remove_finalizer(pass, err);
+}

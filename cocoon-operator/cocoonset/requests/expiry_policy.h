@@ -1,0 +1,16 @@
+/* Whether an expiry may delete its set. 0.2.0 ignored some valid times, and an upgrade must not delete the sets that
+ * have outlived them. So the policy for such a time is decided when it is first seen, and stored in status.expiry. */
+#ifndef OP_COCOONSET_REQUESTS_EXPIRY_POLICY_H
+#define OP_COCOONSET_REQUESTS_EXPIRY_POLICY_H
+
+#include "cocoonset/pass/pass.h"
+
+#define OP_EVENT_DELETION_WITHHELD "DeletionWithheld"
+
+/* Call it before the reconcile writes observedGeneration. Warns while Suspend replaces Delete. Errors are those of the
+ * status write; other times cost no request. */
+CC_YIELDS CC_MUST_USE int op_expiry_decide(struct op_pass *pass, struct cc_err *err);
+/* False: the expiry suspends the set. */
+bool op_expiry_deletes(const struct cc_cocoonset *set);
+
+#endif

@@ -1,0 +1,425 @@
+#include "cocoonset/requests/restore.h"
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/memory/seed.h"
+#include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/snapshots.h"
+#include "cocoonset/pass/status_writes.h"
+#include "meta/pod_metadata.h"
+#include "meta/vm_spec.h"
+#include "oci/reference.h"
+#include "oci/snapshot.h"
+#include "plan/status.h"
+#include "store/tags.h"
+
+#define MESSAGE_BYTES_MAX 1024
+#define REASON_CANCELLED "Cancelled"
+
+/* --- the status --------------------------------------------------------------------------------------------------- */
+
+struct progress {
+    const char *field;
+    struct cc_restore_status status; /* as stored, but for the request, which is the one at hand */
+    bool is_stored;                  /* for that request */
+};
+
+static bool is_in(const struct progress *progress, const char *phase) {
+    return progress->is_stored && cc_text_equal(progress->status.phase, phase);
+}
+
+static bool is_over(const struct progress *progress) {
+    return is_in(progress, CC_RESTORE_COMPLETED) || is_in(progress, CC_RESTORE_SKIPPED) ||
+           is_in(progress, CC_RESTORE_FAILED);
+}
+
+static const char *key_of(struct op_pass *pass, struct cc_restore_request request) {
+    return cc_arena_printf(&pass->arena, "%s/%s", request.snapshot_name, request.request_id);
+}
+
+/* A phase of which the tags may be half written is finished, whatever the spec says by now. A request that was
+ * cancelled can be made again. */
+static struct progress progress_of(struct op_pass *pass, const char *field, const struct cc_restore_status *stored,
+                                   struct cc_restore_request request) {
+    struct progress progress = {field, *stored, true};
+    if (!cc_text_equal(stored->phase, CC_RESTORE_REPLACING) &&
+        (cc_text_equal(stored->reason, REASON_CANCELLED) ||
+         !cc_text_equal(key_of(pass, stored->request), key_of(pass, request))))
+        progress = (struct progress){field, {.request = request, .done = stored->done}, false};
+    return progress;
+}
+
+CC_YIELDS static int advance(struct op_pass *pass, struct progress *progress, const char *phase, const char *reason,
+                             const char *whole, struct cc_err *err) {
+    struct cc_restore_status *status = &progress->status;
+    char *message cc_cleanup(cc_free_p) = cc_utf8_publishable(whole, MESSAGE_BYTES_MAX);
+    if (is_in(progress, phase) && cc_text_equal(status->message, message))
+        return 0;
+    status->phase = phase;
+    status->reason = reason;
+    status->message = cc_arena_strdup(&pass->arena, message);
+    progress->is_stored = true;
+    int rc = op_pass_write_fields(pass, json_pack("{s:o}", progress->field, cc_restore_status_encode(status)), err);
+    if (rc == 0 && is_in(progress, CC_RESTORE_COMPLETED))
+        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_RESTORED, "%s", message);
+    if (rc == 0 && is_in(progress, CC_RESTORE_SKIPPED))
+        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_RESTORE_SKIPPED, "%s", message);
+    if (rc == 0 && (is_in(progress, CC_RESTORE_PENDING) || is_in(progress, CC_RESTORE_FAILED)))
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_RESTORE_REFUSED, "%s", message);
+    return rc;
+}
+
+/* The request is gone from the spec before it has changed anything. */
+CC_YIELDS static int cancel(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    const char *message = cc_arena_printf(
+        &pass->arena,
+        "the rollback to CocoonSnapshot %s was cancelled by an edit of spec.restore; no guest was replaced",
+        progress->status.request.snapshot_name);
+    int rc = advance(pass, progress, CC_RESTORE_SKIPPED, REASON_CANCELLED, message, err);
+    if (rc == 0)
+        op_pass_recheck_after(pass, 0); /* for a request that has taken its place */
+    return rc;
+}
+
+/* --- spec.fromSnapshot -------------------------------------------------------------------------------------------- */
+
+/* Of a set that was orphaned and created again, or restored from a backup. */
+CC_YIELDS static int has_guests(struct op_pass *pass, bool *ret, struct cc_err *err) {
+    const char *main = op_pass_vm_name(pass, cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena));
+    struct cc_snapshot_owner owner = op_pass_owner(pass);
+    enum op_tag_state state = OP_TAG_ABSENT;
+    *ret = pass->pods.count > 0 || pass->guests.count > 0;
+    int rc = *ret || !op_pass_registry(pass)
+                 ? 0
+                 : op_tag_probe(op_pass_registry(pass), &owner, main, CC_TAG_HIBERNATE, &state, err);
+    *ret = *ret || state == OP_TAG_OWN;
+    return rc;
+}
+
+CC_YIELDS static int seed_if_new(struct op_pass *pass, const struct op_seeds *seeds, const struct op_seed *seed,
+                                 struct cc_err *err) {
+    struct op_source_facts facts = {.offer = {OP_OFFER_FORK, .mark = op_seed_mark(pass, seeds->snapshot, "")}};
+    const struct cc_pod *pod;
+    struct op_choice choice;
+    int rc = op_pass_find_pod(pass, seed->pod_name, false, &pod, err);
+    if (pod)
+        return cc_err_set(err, CC_UNAVAILABLE, "pod %s exists and is not the set's; delete it to continue",
+                          seed->pod_name);
+    if (rc == 0)
+        rc = op_memory_look_up(pass, seed->pod_name, seed->vm_name, facts, &choice, err);
+    return rc != 0 || choice.source != OP_SOURCE_OFFER
+               ? rc
+               : op_seed_write(pass, seeds->snapshot, seed, facts.offer.mark, err);
+}
+
+CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    const char *name = progress->status.request.snapshot_name;
+    struct op_seeds seeds cc_cleanup(op_seeds_done) = {0};
+    bool has_begun = is_in(progress, CC_RESTORE_REPLACING), is_old = false;
+    int rc = has_begun ? 0 : has_guests(pass, &is_old, err);
+    if (rc != 0)
+        return rc;
+    if (is_old)
+        return advance(pass, progress, CC_RESTORE_SKIPPED, "GuestsExist",
+                       "spec.fromSnapshot applies to a new set, and this one has guests; use spec.restore", err);
+    op_seeds_find(pass, name, has_begun, &seeds);
+    if (seeds.message)
+        return advance(pass, progress, has_begun ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason, seeds.message,
+                       err);
+    rc = advance(pass, progress, CC_RESTORE_REPLACING, "Copying", "the snapshot is being copied", err);
+    for (size_t i = 0; i < seeds.count && rc == 0; i++) {
+        rc = seed_if_new(pass, &seeds, &seeds.items[i], err);
+        if (cc_snapshot_is_unusable(rc, err))
+            return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged", err->msg, err);
+    }
+    return rc != 0 ? rc
+                   : advance(pass, progress, CC_RESTORE_COMPLETED, "Restored",
+                             cc_arena_printf(&pass->arena, "the set starts from CocoonSnapshot %s", name), err);
+}
+
+int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
+    const struct cc_restore_status *stored = &pass->set->origin_status;
+    struct cc_restore_request request = {cc_text_or(pass->set->from_snapshot, ""), ""};
+    *ret_ends = false;
+    if ((!*request.snapshot_name && cc_text_is_empty(stored->phase)) ||
+        cc_text_equal(stored->phase, CC_RESTORE_COMPLETED) || cc_text_equal(stored->phase, CC_RESTORE_SKIPPED))
+        return 0;
+    struct progress progress = progress_of(pass, "fromSnapshot", stored, request);
+    if (!*progress.status.request.snapshot_name)
+        return op_pass_write_fields(pass, json_pack("{s:n}", progress.field), err);
+    int rc = is_over(&progress) ? 0 : start_from(pass, &progress, err);
+    *ret_ends = !is_in(&progress, CC_RESTORE_COMPLETED) && !is_in(&progress, CC_RESTORE_SKIPPED);
+    if (rc != 0 || !*ret_ends)
+        return rc;
+    op_pass_wait_for(pass, progress.status.reason, "%s", progress.status.message);
+    return op_pass_write_status(pass, OP_PHASE_PENDING, err);
+}
+
+/* --- spec.restore ------------------------------------------------------------------------------------------------- */
+
+static bool is_at_rest(const struct op_pass *pass, const struct cc_pod *pod) {
+    struct op_view view = op_pass_view(pass);
+    if (!pod)
+        return true;
+    if (cc_object_is_deleting(&pod->base.meta))
+        return false;
+    return cc_pod_is_failed(pod) ||
+           (cc_pod_is_hibernating(pod) && op_pod_save_state(pod, pass->generation) == OP_SAVE_REPORTED) ||
+           (cc_pod_defers_boot(pod) && op_vm_was_never_created(&view, pod));
+}
+
+CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds *seeds, bool *ret, struct cc_err *err) {
+    int rc = 0;
+    *ret = true;
+    for (size_t i = 0; i < seeds->count && *ret; i++) {
+        const struct op_owned_pod *cached = op_pods_find(&pass->pods, seeds->items[i].pod_name);
+        *ret = is_at_rest(pass, cached ? cached->pod : NULL);
+    }
+    for (size_t i = 0; i < seeds->count && *ret; i++) {
+        const struct cc_pod *live = NULL;
+        rc = op_pass_find_pod(pass, seeds->items[i].pod_name, false, &live, err);
+        *ret = rc == 0 && is_at_rest(pass, live);
+    }
+    return rc;
+}
+
+/* A snapshot that was requested before the rollback must not get the state after it. */
+static bool is_being_captured(const struct op_pass *pass, const char *pod_name) {
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
+        if (cc_cocoonsnapshot_is_finished(snapshot) || cc_object_is_deleting(&snapshot->base.meta))
+            continue;
+        if (cc_text_is_empty(snapshot->status.phase))
+            return true;
+        for (size_t k = 0; k < snapshot->status.member_count; k++)
+            if (cc_text_equal(snapshot->status.members[k].pod_name, pod_name) &&
+                !cc_text_equal(snapshot->status.members[k].state, CC_SNAPSHOT_READY))
+                return true;
+    }
+    return false;
+}
+
+/* What is left to do, by the tags as they are now. */
+struct work {
+    bool *is_replaced; /* for each seed */
+    struct cc_snapshot_member *old;
+    size_t old_count;
+    bool is_being_captured;
+};
+
+CC_YIELDS static int read_tags(struct op_pass *pass, const struct op_seeds *seeds, const char *mark, struct work *ret,
+                               struct cc_err *err) {
+    struct op_source_facts facts = {.offer = {OP_OFFER_ROLLBACK, .mark = mark}};
+    *ret = (struct work){.is_replaced = CC_ARENA_ARRAY(&pass->arena, bool, seeds->count),
+                         .old = CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, seeds->count)};
+    for (size_t i = 0; i < seeds->count; i++) {
+        const struct op_seed *seed = &seeds->items[i];
+        const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
+        struct op_choice choice;
+        int rc = op_memory_choose(pass, seed->pod_name, seed->vm_name, facts, &choice, err);
+        if (rc != 0)
+            return rc;
+        if (choice.source == OP_SOURCE_BLOCKED)
+            return cc_err_set(err, CC_INVALID, "snapshot %s:hibernate %s", seed->vm_name, choice.stored->refusal);
+        /* The node would give its local copy up for the new tag, and that copy may be all there is. */
+        if (!choice.stored->is_present && owned && op_pod_save_state(owned->pod, 0) == OP_SAVE_REPORTED)
+            return cc_err_set(err, CC_UNAVAILABLE,
+                              "the hibernated guest of pod %s is not in the registry, so it cannot be kept; to give it "
+                              "up, annotate the pod with " CC_KEY_DISCARD_SNAPSHOT "=true",
+                              seed->pod_name);
+        ret->is_replaced[i] = choice.source == OP_SOURCE_OFFER_COPIED;
+        if (!choice.stored->is_present || ret->is_replaced[i])
+            continue;
+        ret->old[ret->old_count++] = op_snapshots_member_of_tag(pass, seed->pod_name, choice.stored->id.digest);
+        ret->is_being_captured |= is_being_captured(pass, seed->pod_name);
+    }
+    return 0;
+}
+
+static bool has_copies(struct op_pass *pass, const char *name, const struct work *work) {
+    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, cc_text_or(name, ""));
+    for (size_t i = 0; i < work->old_count; i++)
+        if (!op_snapshot_has_copy(kept, work->old[i].source_digest))
+            return false;
+    return true;
+}
+
+/* A quota or a policy that refuses the snapshot ends the rollback, so that the guests run. */
+CC_YIELDS static int create_replaced(struct op_pass *pass, struct progress *progress,
+                                     const struct op_snapshot_plan *plan, struct cc_err *err) {
+    int rc = op_snapshots_create(pass, plan, err);
+    if (rc == 0 || (err->status != 403 && rc != CC_INVALID) || is_in(progress, CC_RESTORE_REPLACING))
+        return rc;
+    const char *message = cc_arena_printf(&pass->arena,
+                                          "the present state cannot be kept, so nothing was replaced; correct the "
+                                          "cause and change spec.restore.requestID: %s",
+                                          err->msg);
+    /* A full quota also refuses a second create of the snapshot that has filled it. */
+    bool exists = false;
+    rc = plan->is_dry_run ? 0 : op_snapshots_exists(pass, plan->name, &exists, err);
+    return rc != 0 || exists ? rc : advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept", message, err);
+}
+
+/* *ret_is_kept: status->replaced names a snapshot that has every tag which is still to be overwritten. */
+CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, const struct work *work,
+                              bool *ret_is_kept, struct cc_err *err) {
+    *ret_is_kept = has_copies(pass, progress->status.replaced, work);
+    if (*ret_is_kept)
+        return 0;
+    struct op_snapshot_plan plan = {.kind = CC_KIND_REPLACED, .members = work->old, .count = work->old_count};
+    plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
+    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
+    if (!kept)
+        return create_replaced(pass, progress, &plan, err);
+    if (!cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta))
+        return 0;
+    *ret_is_kept = has_copies(pass, plan.name, work);
+    if (!*ret_is_kept)
+        return advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept",
+                       cc_arena_printf(&pass->arena, "the present state could not be kept as CocoonSnapshot %s: %s",
+                                       plan.name, cc_cocoonsnapshot_message(kept)),
+                       err);
+    progress->status.replaced = plan.name;
+    return 0;
+}
+
+static const char *describe_kept(struct op_pass *pass, const struct progress *progress, const char *message) {
+    return cc_text_is_empty(progress->status.replaced)
+               ? message
+               : cc_arena_printf(&pass->arena, "%s; the state from before is CocoonSnapshot %s", message,
+                                 progress->status.replaced);
+}
+
+static void remember(struct op_pass *pass, struct cc_restore_status *status) {
+    struct cc_strlist done = {0};
+    cc_strlist_copy(&done, &pass->arena, &status->done);
+    cc_strlist_add_unique(&done, &pass->arena, key_of(pass, status->request));
+    status->done = done;
+}
+
+CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
+                             struct cc_err *err) {
+    const char *mark = op_seed_mark(pass, seeds->snapshot, progress->status.request.request_id);
+    struct work work;
+    bool may_go_on = false;
+    int rc = are_hibernated(pass, seeds, &may_go_on, err);
+    if (rc == 0 && may_go_on)
+        rc = read_tags(pass, seeds, mark, &work, err);
+    if (rc == 0 && may_go_on)
+        rc = keep_old(pass, progress, &work, &may_go_on, err);
+    if (rc != 0 || !may_go_on || work.is_being_captured)
+        return rc;
+    rc = advance(pass, progress, CC_RESTORE_REPLACING, "Replacing",
+                 describe_kept(pass, progress, "the guests are being replaced"), err);
+    for (size_t i = 0; i < seeds->count && rc == 0; i++) {
+        rc = work.is_replaced[i] ? 0 : op_seed_write(pass, seeds->snapshot, &seeds->items[i], mark, err);
+        if (cc_snapshot_is_unusable(rc, err))
+            return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged",
+                           describe_kept(pass, progress, err->msg), err);
+    }
+    if (rc == 0)
+        rc = op_pass_store(pass, err);
+    if (rc != 0)
+        return rc;
+    remember(pass, &progress->status);
+    const char *message =
+        cc_arena_printf(&pass->arena, "the set was rolled back to CocoonSnapshot %s", seeds->snapshot->base.meta.name);
+    return advance(pass, progress, CC_RESTORE_COMPLETED, "Restored", describe_kept(pass, progress, message), err);
+}
+
+/* Before any guest is touched. */
+CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, struct cc_err *err) {
+    for (size_t i = 0; i < pass->pods.count && !seeds->message; i++) {
+        const struct cc_pod *pod = pass->pods.items[i].pod;
+        if (!cc_pod_is_managed(pod) || cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)))
+            continue;
+        seeds->reason = "Unsupported";
+        seeds->message = cc_arena_printf(&pass->arena, "a rollback hibernates the set, and pod %s is a macOS guest",
+                                         pod->base.meta.name);
+    }
+    for (size_t i = 0; i < seeds->count && !seeds->message; i++) {
+        const char *vm_name = seeds->items[i].member->vm_name, *tag = seeds->snapshot->status.tag;
+        op_seed_allow_source(pass, &seeds->items[i]);
+        int rc = cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, tag, err);
+        if (rc != 0 && rc != CC_NOT_FOUND && !cc_snapshot_is_unusable(rc, err))
+            return rc;
+        if (rc == 0)
+            continue;
+        seeds->reason = "SnapshotDamaged";
+        seeds->message = cc_arena_printf(&pass->arena, "snapshot %s:%s cannot be used: %s", vm_name, tag, err->msg);
+    }
+    return 0;
+}
+
+CC_YIELDS static int begin(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
+                           struct cc_err *err) {
+    struct op_snapshot_plan trial = {
+        .kind = CC_KIND_REPLACED, .members = seeds->items[0].member, .count = 1, .is_dry_run = true};
+    trial.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &trial);
+    int rc = pass->guests.count > 0 ? create_replaced(pass, progress, &trial, err) : 0;
+    if (rc != 0 || is_over(progress))
+        return rc;
+    return advance(pass, progress, CC_RESTORE_HIBERNATING, "Hibernating",
+                   "the set is hibernated, so that its present state can be kept", err);
+}
+
+CC_YIELDS static int roll_back(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    struct op_seeds seeds cc_cleanup(op_seeds_done) = {0};
+    bool has_begun = is_in(progress, CC_RESTORE_REPLACING);
+    bool is_held = has_begun || is_in(progress, CC_RESTORE_HIBERNATING);
+    op_seeds_find(pass, progress->status.request.snapshot_name, has_begun, &seeds);
+    int rc = is_held ? 0 : check_stored(pass, &seeds, err);
+    if (rc != 0)
+        return rc;
+    if (seeds.message)
+        return advance(pass, progress, has_begun ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason,
+                       describe_kept(pass, progress, seeds.message), err);
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    if (!is_held)
+        return begin(pass, progress, &seeds, err);
+    return replace(pass, progress, &seeds, err);
+}
+
+static bool has_no_status(const struct cc_cocoonset *set) {
+    return cc_text_is_empty(set->status.phase) && cc_text_is_empty(set->restore_status.phase);
+}
+
+/* A request that a set is created with was carried out by the set that this one is a backup of. */
+static const char *why_skipped(struct op_pass *pass, const struct progress *progress) {
+    if (cc_strlist_has(&progress->status.done, key_of(pass, progress->status.request)))
+        return "this request was carried out before; to repeat it, change spec.restore.requestID";
+    return pass->generation == 1 || has_no_status(pass->set)
+               ? "the set was created with this request, which applies to an existing set only"
+               : NULL;
+}
+
+int op_step_restore(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
+    const struct cc_restore_status *stored = &pass->set->restore_status;
+    *ret_ends = false;
+    if (cc_text_is_empty(pass->set->restore.snapshot_name) && cc_text_is_empty(stored->phase))
+        return 0;
+    struct progress progress = progress_of(pass, "restore", stored, pass->set->restore);
+    const char *skipped = progress.is_stored ? NULL : why_skipped(pass, &progress);
+    int rc = 0;
+    bool is_cancelled = !progress.is_stored && (cc_text_equal(stored->phase, CC_RESTORE_PENDING) ||
+                                                cc_text_equal(stored->phase, CC_RESTORE_HIBERNATING));
+    if (is_cancelled) {
+        progress.status = *stored;
+        rc = cancel(pass, &progress, err);
+    } else if (!*progress.status.request.snapshot_name) {
+        return 0;
+    } else if (skipped) {
+        remember(pass, &progress.status);
+        rc = advance(pass, &progress, CC_RESTORE_SKIPPED, "NothingToDo", skipped, err);
+    } else if (!is_over(&progress)) {
+        rc = roll_back(pass, &progress, err);
+    }
+    *ret_ends = op_pass_is_overtaken(pass);
+    return rc == 0 ? 0 : cc_err_wrap(err, "roll back to CocoonSnapshot %s", progress.status.request.snapshot_name);
+}
+
+int op_skip_inherited_restore(struct op_pass *pass, struct cc_err *err) {
+    bool ends = false;
+    return has_no_status(pass->set) ? op_step_restore(pass, &ends, err) : 0;
+}

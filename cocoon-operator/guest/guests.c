@@ -1,0 +1,195 @@
+#include "guest/guests.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/text.h"
+#include "guest/reclaim.h"
+#include "guest/state.h"
+#include "meta/vm_spec.h"
+
+bool op_is_managed_slot(const struct cc_cocoonset *set, const char *pod_name) {
+    size_t prefix = strlen(set->base.meta.name);
+    int32_t slot;
+    if (strncmp(pod_name, set->base.meta.name, prefix) != 0 || pod_name[prefix] != '-')
+        return false;
+    const char *suffix = pod_name + prefix + 1;
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        if (cc_text_equal(set->toolboxes[i].name, suffix))
+            return !cc_toolbox_is_static(&set->toolboxes[i]);
+    return cc_parse_int32(suffix, 0, INT32_MAX, &slot) && (slot == 0 || slot <= set->agent.replicas);
+}
+
+const struct cc_loss_status *op_loss_find(const struct cc_loss_status *losses, size_t count, const char *pod_name) {
+    for (size_t i = count; i-- > 0;)
+        if (cc_text_equal(losses[i].pod_name, pod_name))
+            return &losses[i];
+    return NULL;
+}
+
+static int compare_names(const void *left, const void *right) {
+    return strcmp(((const struct cc_guest_status *)left)->pod_name, ((const struct cc_guest_status *)right)->pod_name);
+}
+
+static void sort(struct op_guests *guests) {
+    qsort(guests->items, guests->count, sizeof *guests->items, compare_names);
+}
+
+struct cc_guest_status *op_guests_find(const struct op_guests *guests, const char *pod_name) {
+    struct cc_guest_status key = {.pod_name = pod_name};
+    return bsearch(&key, guests->items, guests->count, sizeof key, compare_names);
+}
+
+void op_guests_put_hibernated(struct op_guests *guests, const char *pod_name, const struct cc_pod *pod,
+                              struct cc_arena *arena) {
+    struct cc_guest_status *guest = op_guests_find(guests, pod_name);
+    if (!guest && guests->count >= guests->capacity) {
+        guests->capacity = 2 * guests->count + 1;
+        guests->items = memcpy(CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->capacity), guests->items,
+                               guests->count * sizeof *guest);
+    }
+    if (!guest) {
+        for (guest = &guests->items[guests->count++]; guest > guests->items && strcmp(guest[-1].pod_name, pod_name) > 0;
+             guest--)
+            *guest = guest[-1];
+        *guest = (struct cc_guest_status){.pod_name = cc_arena_strdup(arena, pod_name), .vm_id = ""};
+    }
+    guest->pod_uid = pod ? cc_arena_strdup(arena, pod->base.meta.uid) : "";
+    guest->node_name = pod ? cc_arena_strdup(arena, pod->node_name) : "";
+    guest->hibernated = true;
+}
+
+void op_guests_remove(struct op_guests *guests, const char *pod_name) {
+    struct cc_guest_status *guest = op_guests_find(guests, pod_name);
+    if (!guest)
+        return;
+    guests->count--;
+    memmove(guest, guest + 1, (guests->count - (size_t)(guest - guests->items)) * sizeof *guest);
+}
+
+const char *op_guest_id(const struct cc_guest_status *guest) {
+    return guest ? cc_text_or(guest->first_pod_uid, guest->pod_uid) : NULL;
+}
+
+bool op_guest_is_in(const struct cc_guest_status *guest, const struct cc_pod *pod) {
+    if (!cc_text_is_empty(guest->pod_uid))
+        return cc_text_equal(guest->pod_uid, pod->base.meta.uid);
+    return !cc_text_is_empty(guest->vm_id) && cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
+}
+
+/* --- from the status of an older operator ------------------------------------------------------------------------- */
+
+struct inference {
+    const struct cc_cocoonset *set;
+    const struct cc_cocoonset_status *stored;
+    const struct op_pods *pods;
+    struct op_guests *guests;
+};
+
+static void infer(const struct inference *from, const char *pod_name, const char *vm_id, const char *node_name) {
+    struct op_guests *guests = from->guests;
+    if (op_pods_find(from->pods, pod_name) || !op_is_managed_slot(from->set, pod_name) ||
+        op_loss_find(from->stored->losses, from->stored->loss_count, pod_name))
+        return;
+    for (size_t i = 0; i < guests->count; i++)
+        if (cc_text_equal(guests->items[i].pod_name, pod_name))
+            return;
+    guests->items[guests->count++] = (struct cc_guest_status){.pod_name = pod_name,
+                                                              .pod_uid = "",
+                                                              .vm_id = vm_id,
+                                                              .node_name = node_name,
+                                                              .hibernated = cc_text_is_empty(vm_id)};
+}
+
+static void infer_running(const struct inference *from) {
+    const struct cc_cocoonset_status *status = &from->set->status;
+    for (size_t i = 0; i < status->agent_count; i++)
+        if (!cc_text_is_empty(status->agents[i].vm_id))
+            infer(from, status->agents[i].pod_name, status->agents[i].vm_id, "");
+    for (size_t i = 0; i < status->toolbox_count; i++)
+        if (!cc_text_is_empty(status->toolboxes[i].vm_id))
+            infer(from, status->toolboxes[i].pod_name, status->toolboxes[i].vm_id, "");
+}
+
+/* A set whose pods were released without a node to note may never have had a VM. */
+static void infer_suspended(const struct inference *from, const struct cc_reclaim_record *record,
+                            struct cc_arena *arena) {
+    const struct cc_cocoonset *set = from->set;
+    const struct cc_object_meta *meta = &set->base.meta;
+    const char *node = cc_strmap_text(&meta->annotations, CC_KEY_HIBERNATED_ON_NODE);
+    /* An operator that writes the selector lists guests too: a pod that it listed without one never had a VM. */
+    bool had_no_vm = !cc_text_is_empty(set->status.selector) && cc_text_is_empty(node);
+    if (!cc_text_equal(set->status.phase, "Suspended") || had_no_vm ||
+        (cc_text_is_empty(node) && cc_text_equal(set->hibernate_policy, "release")))
+        return;
+    for (size_t i = 0; i < record->vms.count; i++) {
+        int32_t slot = cc_agent_slot_of_any_form(meta->namespace, meta->name, record->vms.items[i]);
+        if (slot >= 0 && op_reclaim_is_suspended(record, record->vms.items[i]))
+            infer(from, cc_agent_pod_name(meta->name, slot, arena), "", node);
+    }
+    for (size_t i = 0; i < set->toolbox_count; i++) {
+        const char *pod_name = cc_toolbox_pod_name(meta->name, set->toolboxes[i].name, arena);
+        if (op_reclaim_is_suspended(record, cc_reclaim_vm_name(record, meta->namespace, pod_name, arena)))
+            infer(from, pod_name, "", "");
+    }
+}
+
+void op_guests_load(const struct cc_cocoonset *set, const struct cc_cocoonset_status *stored,
+                    const struct op_pods *pods, const struct cc_reclaim_record *record, struct cc_arena *arena,
+                    struct op_guests *ret) {
+    size_t capacity = stored->guest_count;
+    if (capacity == 0)
+        capacity = set->status.agent_count + set->status.toolbox_count + record->vms.count + set->toolbox_count;
+    *ret = (struct op_guests){.items = CC_ARENA_ARRAY(arena, struct cc_guest_status, capacity + 1)};
+    for (size_t i = 0; i < stored->guest_count; i++)
+        ret->items[ret->count++] = stored->guests[i];
+    if (ret->count == 0) {
+        struct inference from = {.set = set, .stored = stored, .pods = pods, .guests = ret};
+        infer_running(&from);
+        infer_suspended(&from, record, arena);
+    }
+    sort(ret);
+}
+
+/* --- from the pods ------------------------------------------------------------------------------------------------ */
+
+/* The node clears the VM id once the snapshot is durable, and reports `hibernated` after that. */
+static void update(struct cc_guest_status *guest, const struct cc_pod *pod) {
+    const char *vm_id = cc_pod_annotation(pod, CC_KEY_VM_ID);
+    guest->pod_uid = pod->base.meta.uid;
+    if (cc_text_is_empty(vm_id)) {
+        guest->hibernated |= op_pod_reports_hibernated(pod) || cc_pod_is_hibernating(pod);
+        return;
+    }
+    guest->vm_id = vm_id;
+    guest->node_name = pod->node_name;
+    guest->hibernated = op_pod_reports_hibernated(pod);
+}
+
+void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
+                       struct cc_arena *arena) {
+    struct op_guests next = {.items = CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->count + pods->count + 1)};
+    /* A slot that left the spec may return before its pod has been deleted. */
+    for (size_t i = 0; i < guests->count; i++)
+        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name) ||
+            op_pods_find(pods, guests->items[i].pod_name))
+            next.items[next.count++] = guests->items[i];
+    struct op_guests known = next;
+    for (size_t i = 0; i < pods->count; i++) {
+        const struct cc_pod *pod = pods->items[i].pod;
+        if (!cc_pod_is_managed(pod) || !op_is_managed_slot(set, pod->base.meta.name))
+            continue;
+        struct cc_guest_status *guest = op_guests_find(&known, pod->base.meta.name);
+        if (!guest && (op_pod_reports_hibernated(pod) || op_pod_has_vm(pod))) {
+            guest = &next.items[next.count++];
+            *guest = (struct cc_guest_status){.pod_name = pod->base.meta.name,
+                                              .pod_uid = pod->base.meta.uid,
+                                              .vm_id = "",
+                                              .node_name = pod->node_name};
+        }
+        if (guest && op_guest_is_in(guest, pod))
+            update(guest, pod);
+    }
+    sort(&next);
+    *guests = next;
+}

@@ -373,7 +373,7 @@ int op_converge(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc
     for (size_t i = 0; i < pass->pods.count; i++)
         advance(&run, &run.machines[i]);
     if (run.view.is_main_ready && create_sub_agents(&run, err) != 0 && run.failures < FAILURES_MAX)
-        fail(&run, "sub-agents", err);
+        fail(&run, NULL, err);
     if (run.view.is_main_ready && create_toolboxes(&run, err) != 0 && run.failures < FAILURES_MAX)
         fail(&run, "toolboxes", err);
     if (run.failures < FAILURES_MAX && (remove_surplus(&run, err) != 0 || op_pass_store(pass, err) != 0))

@@ -33,6 +33,11 @@ static const char *read_number(const char *text, int32_t *ret) {
     return digits > 0 ? text + digits : NULL;
 }
 
+static const char *read_epoch(const char *text, struct cc_epoch *ret) {
+    const char *rest = read_number(text, &ret->pod);
+    return rest && *rest == '.' ? read_number(rest + 1, &ret->save) : NULL;
+}
+
 /* It becomes a part of a URL. */
 static bool is_digest(const char *text) {
     size_t prefix = strlen(DIGEST_PREFIX);
@@ -42,8 +47,7 @@ static bool is_digest(const char *text) {
 
 struct cc_memory_id cc_memory_id_parse(const char *text) {
     struct cc_memory_id id = {0};
-    const char *rest = read_number(cc_text_or(text, ""), &id.epoch.pod);
-    rest = rest && *rest == '.' ? read_number(rest + 1, &id.epoch.save) : NULL;
+    const char *rest = read_epoch(cc_text_or(text, ""), &id.epoch);
     if (!rest || (*rest && (*rest != ' ' || !is_digest(rest + 1))))
         return (struct cc_memory_id){0};
     if (*rest)
@@ -62,9 +66,27 @@ struct cc_epoch cc_epoch_of_manifest(const struct cc_strmap *annotations) {
     return cc_memory_id_parse(cc_strmap_get(annotations, CC_ANNOTATION_EPOCH)).epoch;
 }
 
+/* 0.2.0 carries the annotation into its own copies, which have another copied-from. */
+void cc_memory_id_of_manifest(const struct cc_strmap *annotations, struct cc_memory_id *id) {
+    const char *copied_from = cc_strmap_text(annotations, ANNOTATION_COPIED_FROM);
+    struct cc_epoch replaced = {0};
+    const char *rest = read_epoch(cc_strmap_text(annotations, CC_ANNOTATION_REPLACES), &replaced);
+    bool is_valid = *copied_from && rest && *rest == ' ' && cc_text_equal(rest + 1, copied_from);
+    id->epoch = cc_epoch_of_manifest(annotations);
+    id->outdated_at = is_valid ? (struct cc_epoch){replaced.pod, replaced.save + 1} : (struct cc_epoch){0};
+}
+
+void cc_epoch_mark_copy(struct cc_epoch replaced, const char *copied_from, struct cc_strmap *annotations,
+                        struct cc_arena *arena) {
+    const char *epoch = cc_memory_id_encode(&(struct cc_memory_id){.epoch = replaced}, arena);
+    cc_strmap_set(annotations, arena, CC_ANNOTATION_REPLACES, cc_arena_printf(arena, "%s %s", epoch, copied_from));
+}
+
 /* A rollback is recorded under the epoch of the snapshot that it replaces, so an equal epoch is outdated too. */
 bool cc_tag_is_outdated(const struct cc_memory_id *tag, const struct cc_memory_id *recorded) {
-    return tag->epoch.pod > 0 && cc_epoch_compare(tag->epoch, recorded->epoch) <= 0 &&
+    bool is_copy = tag->outdated_at.save > 0;
+    return (is_copy || tag->epoch.pod > 0) &&
+           cc_epoch_compare(is_copy ? tag->outdated_at : tag->epoch, recorded->epoch) <= 0 &&
            !cc_text_equal(tag->digest, recorded->digest);
 }
 

@@ -20,5 +20,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fuzz_require(position.stage == again.stage && cc_epoch_compare(position.epoch, again.epoch) == 0);
     fuzz_require(position.pod_created_unix_s == again.pod_created_unix_s &&
                  strcmp(position.pod_uid, again.pod_uid) == 0);
+    struct cc_memory_id id = {0};
+
+    cc_strmap_set(&annotations, &arena, CC_ANNOTATION_REPLACES, text);
+    cc_memory_id_of_manifest(&annotations, &id);
+    fuzz_require(id.outdated_at.save == 0); /* it is no copy */
     return 0;
 }

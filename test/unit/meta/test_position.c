@@ -54,12 +54,34 @@ START_TEST(position__of_a_rollback_is_unknown) {
 }
 END_TEST
 
+static bool is_copy_outdated(struct cc_epoch replaced, const char *copied_from, struct cc_epoch recorded) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strmap annotations = {0};
+    struct cc_memory_id copy = {.digest = "copy"};
+
+    cc_epoch_mark_copy(replaced, "uid/1", &annotations, &arena);
+    cc_strmap_set(&annotations, &arena, CC_ANNOTATION_COPIED_FROM, copied_from);
+    cc_memory_id_of_manifest(&annotations, &copy);
+    return cc_tag_is_outdated(&copy, &(struct cc_memory_id){.epoch = recorded, .digest = "other"});
+}
+
+START_TEST(copy__is_outdated_by_a_later_epoch_only) {
+    ck_assert(!is_copy_outdated((struct cc_epoch){7, 2}, "uid/1", (struct cc_epoch){7, 2}));
+    ck_assert(is_copy_outdated((struct cc_epoch){7, 2}, "uid/1", (struct cc_epoch){7, 3}));
+    ck_assert(!is_copy_outdated((struct cc_epoch){0}, "uid/1", (struct cc_epoch){0}));
+    ck_assert(is_copy_outdated((struct cc_epoch){0}, "uid/1", (struct cc_epoch){1, 1}));
+    /* 0.2.0 has copied it again. */
+    ck_assert(!is_copy_outdated((struct cc_epoch){7, 2}, "uid/2", (struct cc_epoch){8, 1}));
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("meta position");
     TCase *tests = tcase_create("all");
 
     tcase_add_loop_test(tests, position__orders_both_ways, 0, sizeof rows / sizeof *rows);
     tcase_add_test(tests, position__of_a_rollback_is_unknown);
+    tcase_add_test(tests, copy__is_outdated_by_a_later_epoch_only);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

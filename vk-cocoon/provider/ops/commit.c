@@ -85,7 +85,7 @@ CC_YIELDS static int read_manifest(struct vk_op *op, const char *reference, stru
         return cc_err_wrap(err, "pull hibernation snapshot %s", op->spec.vm_name);
     cc_snapshot_owner_parse(&annotations, &owner);
     cc_snapshot_owner_of_pod(vk_entry_newest(op->entry, op->pod), &user);
-    ret->id.epoch = cc_epoch_of_manifest(&annotations);
+    cc_memory_id_of_manifest(&annotations, &ret->id);
     ret->refusal = cc_snapshot_owner_refusal(&owner, &user, &op->arena);
     return 0;
 }

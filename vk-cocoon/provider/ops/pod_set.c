@@ -69,7 +69,11 @@ int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
     size_t i;
     int rc = read_set(op, &set, err);
 
-    *ret = rc == CC_NOT_FOUND;
+    const struct cc_owner_reference *owner = cc_object_controller(&op->pod->base.meta);
+
+    /* A set that was restored from a backup has the name, and never lists this pod. */
+    *ret = rc == CC_NOT_FOUND ||
+           (rc == 0 && owner && !cc_text_equal(cc_json_text(cc_json_member(set, "metadata"), "uid"), owner->uid));
     json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
         *ret = *ret || cc_text_equal(cc_json_text(guest, "podName"), op->entry->name);
     }

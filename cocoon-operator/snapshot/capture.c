@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "guest/record.h"
 #include "meta/vm_spec.h"
+#include "oci/late_write.h"
 #include "oci/reference.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
@@ -183,6 +184,8 @@ CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_er
             op_stored_copy(registry, vm_name, &stored, vm_name, tag, (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
     if (rc == 0)
         return stored.manifest ? complete(step, &stored, err) : 0;
+    if (stored.manifest && cc_write_may_arrive_late(err))
+        reconcile->copy_in_flight = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
     if (!cc_snapshot_is_unusable(rc, err) && !(err->status == 403 && is_older_than(reconcile, REFUSAL_PATIENCE_S)))
         return rc;
     op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,

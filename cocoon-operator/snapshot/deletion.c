@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
+#include "oci/late_write.h"
 #include "store/collect.h"
 
 static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
@@ -44,6 +45,8 @@ int op_snapshot_delete(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
     if (!cc_strlist_has(&reconcile->snapshot->base.meta.finalizers, CC_FINALIZER_SNAPSHOT))
         return 0;
+    if (cc_mono_is_before(cc_now_mono(), reconcile->copy_in_flight))
+        reconcile->requeue_after_ms = CC_LATE_WRITE_MS;
     int rc = op_snapshot_withdraw(reconcile, err);
     if (rc == 0)
         rc = op_snapshot_write(reconcile, err);

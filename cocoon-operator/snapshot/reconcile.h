@@ -17,6 +17,7 @@ struct op_snapshot_reconcile {
     struct cc_cocoonsnapshot_status status;   /* with this reconcile's changes; its members may be changed */
     json_t *set_spec;                         /* for status.setSpec in the next write; NULL = leave it */
     int64_t requeue_after_ms;
+    struct cc_mono copy_in_flight; /* until when a copy that has timed out may still write the tag; 0 = none */
 };
 
 /* take_snapshot: a reference. */

@@ -9,6 +9,7 @@
 #include "kube/patch.h"
 #include "meta/snapshot_owner.h"
 #include "obs/log.h"
+#include "oci/late_write.h"
 #include "oci/reference.h"
 #include "provider/host/vms.h"
 #include "provider/ops/environment.h"
@@ -177,8 +178,13 @@ static int confirm_request(void *ctx, struct cc_err *err) {
 
 /* An interrupted write of the manifest could still arrive after the operator has deleted the tag. */
 static int before_manifest(void *ctx, struct cc_err *err) {
-    vk_interrupts_allow(((struct vk_op *)ctx)->entry, VK_INTERRUPT_NEVER);
-    return confirm_request(ctx, err);
+    struct vk_op *op = ctx;
+
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
+    int rc = confirm_request(op, err);
+
+    op->may_be_published |= rc == 0;
+    return rc;
 }
 
 static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
@@ -348,6 +354,9 @@ static void run(struct vk_op *op, const char *tag) {
         vk_inbox_post(next, VK_ON_CAPTURE);
     int64_t delay_ms = is_cut_short ? TURN_RECHECK_MS : conclude(op, tag, &failure);
 
+    /* That manifest would replace the one of the next attempt, whose digest the CocoonSnapshot records. */
+    if (failure.code != 0 && op->may_be_published && cc_write_may_arrive_late(&failure) && delay_ms < CC_LATE_WRITE_MS)
+        delay_ms = CC_LATE_WRITE_MS;
     cc_json_set_int(state->next_tries, tag, cc_mono_add_ms(cc_now_mono(), delay_ms).ns);
 }
 

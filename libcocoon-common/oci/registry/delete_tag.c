@@ -224,17 +224,23 @@ static CC_YIELDS int free_untagged(const struct deletion *deletion, struct cc_er
     return rc == 0 && present ? cc_err_set(err, CC_UNSUPPORTED, "the manifest still exists after the DELETE") : rc;
 }
 
+/* A retry is better than a write to the tag, which would remove the next push if it arrived late. A 500, or a list that
+ * lacks the tag, may be all that this registry ever responds. */
+static bool is_worth_a_retry(const struct cc_err *failure) {
+    return cc_code_is_transient(failure->code) && (failure->code != CC_UNAVAILABLE || failure->status >= 502);
+}
+
 /* The digest goes first: one request removes the tag and frees the storage, and it cannot hit a newer push. */
 static CC_YIELDS int delete_present(struct deletion *deletion, struct cc_err *err) {
     struct cc_err by_digest = {0}, failure = {0};
     int rc = cc_manifest_is_used(deletion->registry, deletion->repository, deletion->digest, deletion->tag,
                                  &deletion->is_shared, &deletion->unknown_use);
     deletion->unknown_use.code = rc;
-    if (rc == CC_CANCELED)
+    if (is_worth_a_retry(&deletion->unknown_use))
         return pass_on(rc, &deletion->unknown_use, err);
     if (rc == 0 && !deletion->is_shared) {
         rc = by_digest.code = delete_verified(deletion, deletion->digest, deletion->digest, &by_digest);
-        if (rc == 0 || rc == CC_CANCELED)
+        if (rc == 0 || is_worth_a_retry(&by_digest))
             return pass_on(rc, &by_digest, err);
     }
     rc = remove_tag_alone(deletion, &by_digest, err);
@@ -245,15 +251,6 @@ static CC_YIELDS int delete_present(struct deletion *deletion, struct cc_err *er
         return pass_on(rc, &failure, err);
     deletion->not_freed = failure;
     return 0;
-}
-
-/* A replica that lags may not show a tag that was just pushed, so an absent tag is deleted too. */
-static CC_YIELDS int delete_absent(struct deletion *deletion, struct cc_err *err) {
-    struct cc_err failure = {0};
-    int rc = send_delete(deletion, deletion->tag, &failure);
-    if (rc && rc != CC_UNSUPPORTED)
-        return pass_on(rc, &failure, err);
-    return digest_of_tag(deletion, deletion->digest, err);
 }
 
 static void report_kept_storage(const struct deletion *deletion, struct cc_tag_deletion *ret) {
@@ -272,8 +269,9 @@ int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const c
     struct deletion deletion = {.registry = registry, .repository = repository, .tag = tag};
     *ret = (struct cc_tag_deletion){0};
     int rc = digest_of_tag(&deletion, deletion.digest, err);
+    /* A replica that lags may not show a tag that was just pushed. */
     if (rc == 0 && !*deletion.digest)
-        rc = delete_absent(&deletion, err);
+        rc = digest_of_tag(&deletion, deletion.digest, err);
     if (rc == 0 && *deletion.digest)
         rc = delete_present(&deletion, err);
     if (rc)

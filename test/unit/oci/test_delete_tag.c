@@ -323,11 +323,21 @@ FIBER_TEST(delete_tag__an_incomplete_view_deletes_no_manifest) {
         else
             unlisted = "hibernate";
         int rc = cc_registry_delete_tag_reporting(&port, REPO, "hibernate", &result, NULL);
-        ck_assert_int_eq(rc, kind == DELETES_BOTH ? 0 : CC_UNAVAILABLE);
+        ck_assert_int_eq(rc, kind == DELETES_BOTH && unlisted ? 0 : CC_UNAVAILABLE);
         ck_assert(result.storage_kept == (rc == 0));
         ck_assert(has("hibernate") == (rc != 0));
         ck_assert(is_stored(digest) && has("latest"));
     }
+}
+
+FIBER_TEST(delete_tag__sends_no_needless_write_to_the_tag) {
+    ck_assert_int_eq(delete_tag("hibernate", NULL), 0);
+    put("hibernate", "A");
+    cc_memory_registry_fail(memory, CC_REGISTRY_DELETE_MANIFEST, 1, 1, CC_UNAVAILABLE, 504, NULL, false);
+    ck_assert_int_eq(delete_tag("hibernate", NULL), CC_UNAVAILABLE);
+    ck_assert_int_eq(delete_tag("hibernate", NULL), 0);
+    ck_assert(!has("hibernate"));
+    ck_assert_ptr_null(strstr(cc_memory_registry_trace(memory), "DELETE " REPO ":hibernate"));
 }
 
 FIBER_TEST(delete_tag__keeps_what_an_unlisted_latest_or_an_index_needs) {
@@ -472,6 +482,7 @@ int main(void) {
     tcase_add_test(tests, delete_tag__a_tag_written_meanwhile_keeps_its_manifest);
     tcase_add_test(tests, delete_tag__every_single_fault_is_safe);
     tcase_add_test(tests, delete_tag__contract_vectors);
+    tcase_add_test(tests, delete_tag__sends_no_needless_write_to_the_tag);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

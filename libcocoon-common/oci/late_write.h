@@ -6,9 +6,6 @@
 
 #define CC_LATE_WRITE_MS 60000 /* after its failure; common gateways have dropped a request by then */
 
-static inline bool cc_write_may_arrive_late(const struct cc_err *failure) {
-    return failure->code == CC_TIMEOUT || failure->code == CC_OUTCOME_UNKNOWN || failure->status == 502 ||
-           failure->status == 504;
-}
+bool cc_write_may_arrive_late(const struct cc_err *failure);
 
 #endif

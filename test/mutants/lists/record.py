@@ -6,7 +6,7 @@ MUTANTS = [
         "name": "record-tag-always-wins",
         "scenario": "late-write-released",
         "why": "a late write of the tag displaces newer memory",
-        "edits": [("libcocoon-common/meta/epoch.c", "return tag->epoch.pod > 0 &&", "return tag->epoch.pod < 0 &&")],
+        "edits": [("libcocoon-common/meta/epoch.c", "|| tag->epoch.pod > 0) &&", "|| tag->epoch.pod < 0) &&")],
     },
     {
         "name": "record-ignored-by-node",

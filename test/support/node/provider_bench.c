@@ -487,9 +487,12 @@ void provider_bench_own(struct provider_bench *bench, const char *name) {
         fake_kube_put_text(bench->server, "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
                                           "'metadata':{'name':'demo','namespace':'ns'},'spec':{},"
                                           "'status':{'guests':[{'podName':'demo-0'},{'podName':'demo-1'}]}}");
-    ck_assert(fake_kube_touch(bench->server, "pods", "ns", name,
-                              "{'metadata':{'ownerReferences':[{'apiVersion':'cocoonset.cocoonstack.io/v1',"
-                              "'kind':'CocoonSet','name':'demo','uid':'s','controller':true}]}}"));
+    char *owner cc_cleanup(cc_free_p) =
+        cc_xasprintf("{'metadata':{'ownerReferences':[{'apiVersion':'cocoonset.cocoonstack.io/v1',"
+                     "'kind':'CocoonSet','name':'demo','uid':'%s','controller':true}]}}",
+                     fake_kube_text(bench->server, "cocoonsets", "ns", "demo", "metadata/uid"));
+
+    ck_assert(fake_kube_touch(bench->server, "pods", "ns", name, owner));
 }
 
 void provider_bench_evict(struct provider_bench *bench, const char *name) {

@@ -819,6 +819,7 @@ BENCH_TEST(hibernate__withdrawn_after_a_failure_is_ready_again, withdrawn)
  * and the guest would be restored from it one day (seed 2026122541416). */
 static void withdrawn_unheard(struct provider_bench *bench) {
     make(bench, RUN_POD);
+    provider_bench_publish(bench, N, "hibernate", 5, NULL, NULL, false);
     /* Nobody knows whether the tag is still there: nothing may rely on it. */
     provider_bench_break_registry(bench, CC_REGISTRY_DELETE_MANIFEST, 1);
     provider_bench_annotate(bench, "demo-0", SLEEP);

@@ -337,7 +337,7 @@ FIBER_TEST(delete_tag__sends_no_needless_write_to_the_tag) {
     ck_assert_int_eq(delete_tag("hibernate", NULL), CC_UNAVAILABLE);
     ck_assert_int_eq(delete_tag("hibernate", NULL), 0);
     ck_assert(!has("hibernate"));
-    ck_assert_ptr_null(strstr(cc_memory_registry_trace(memory), "DELETE " REPO ":hibernate"));
+    ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_DELETE_MANIFEST), 2);
 }
 
 FIBER_TEST(delete_tag__keeps_what_an_unlisted_latest_or_an_index_needs) {

@@ -69,7 +69,7 @@ static struct op_choice in_registry(const struct op_source_facts *facts) {
 static bool is_checkpoint_newer(const struct op_source_facts *facts, const struct op_tag *tag) {
     /* The tag was deleted when the VM of that checkpoint ran, and a late write has brought it back. */
     bool is_late_write = facts->offer.is_of_lost_vm && !facts->is_expected && !*facts->recorded.digest &&
-                         tag->id.epoch.pod > 0 && cc_epoch_compare(tag->id.epoch, facts->recorded.epoch) <= 0;
+                         cc_tag_is_outdated(&tag->id, &facts->recorded);
     return is_late_write || cc_text_equal(tag->id.digest, facts->offer.supersedes) ||
            cc_position_compare(&tag->position, &facts->offer.position) == CC_ORDER_OLDER;
 }

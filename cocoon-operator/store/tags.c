@@ -17,7 +17,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->has_owner = !cc_text_is_empty(owner.set);
     ret->is_incremental = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3);
-    ret->id.epoch = cc_epoch_of_manifest(&annotations);
+    cc_memory_id_of_manifest(&annotations, &ret->id);
     ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);
     ret->position = cc_position_of_manifest(&annotations);

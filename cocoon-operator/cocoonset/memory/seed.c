@@ -162,6 +162,10 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
         rc = op_pass_confirm_set(pass, err);
     if (rc != 0)
         return rc;
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
+    struct cc_epoch replaced = op_record_get(&pass->memories, seed->pod_name).id.epoch;
+    cc_epoch_mark_copy(owned ? cc_epoch_max(replaced, cc_pod_epoch(owned->pod)) : replaced, mark,
+                       &stored.manifest->annotations, &stored.manifest->arena);
     take_over(pass, stored.manifest, seed);
     rc = op_stored_copy(op_pass_registry(pass), source, &stored, seed->vm_name, CC_TAG_HIBERNATE,
                         (struct cc_pair){CC_ANNOTATION_COPIED_FROM, mark}, err);

@@ -168,6 +168,22 @@ int vk_snapshots_push_counted(struct vk_snapshots *snapshots, const struct vk_pu
     return rc;
 }
 
+/* A garbage collection may have taken a blob before the manifest named it, and a registry's cache hides that. */
+static int check_blobs(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
+                       struct cc_err *err) {
+    for (int64_t pause_ms = READ_BACK_FIRST_PAUSE_MS;; pause_ms *= 2) {
+        int rc = cc_snapshot_check_blobs(&snapshots->registry, options->repository, options->tag, err);
+
+        if (rc != CC_NOT_FOUND)
+            return rc;
+        if (pause_ms > READ_BACK_LONGEST_PAUSE_MS)
+            return cc_err_set(err, CC_PROTOCOL, "the tag is gone since it was read back");
+        rc = cc_sleep_ms(pause_ms, err); /* another replica has responded */
+        if (rc != 0)
+            return rc;
+    }
+}
+
 int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
     struct vk_push_target source = *target;
     const char *vm_name = target->vm_name, *tag = target->tag;
@@ -187,6 +203,8 @@ int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_ta
     if (!snapshots->has_registry)
         return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
     int rc = vk_push_verified(snapshots, &options, push_whole, &source, &result, err);
+    if (rc == 0)
+        rc = check_blobs(snapshots, &options, err);
     if (rc != 0)
         return rc;
     if (target->ret_digest)

@@ -289,6 +289,24 @@ START_TEST(push__sends_all_when_the_registry_forgot_too_much) {
 }
 END_TEST
 
+static void loses_a_blob(void *arg) {
+    struct cc_err err;
+    int times = 1;
+
+    (void)arg;
+    start(77);
+    cc_memory_registry_manner(memory)->accept_dangling = true;
+    cc_memory_registry_set_hook(memory, forget_config, &times);
+    ck_assert_int_eq(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err), CC_PROTOCOL);
+    ck_assert_msg(vk_snapshots_push(snapshots, NAME, "hibernate", "r:1", NULL, &err) == 0, "%s", err.msg);
+    vk_snapshots_free(snapshots);
+}
+
+START_TEST(push__fails_when_an_accepted_manifest_lacks_a_blob) {
+    cc_test_run_virtual(loses_a_blob, NULL);
+}
+END_TEST
+
 /* A read-back that says nothing is no proof, and no reason to send all again. */
 static void cannot_read_back(void *arg) {
     struct cc_err err;
@@ -832,6 +850,7 @@ int main(void) {
     tcase_add_test(cases, push__is_read_back_and_repeated_once);
     tcase_add_test(cases, push__sends_all_when_the_registry_forgot_too_much);
     tcase_add_test(cases, push__unreadable_registry_is_a_failure);
+    tcase_add_test(cases, push__fails_when_an_accepted_manifest_lacks_a_blob);
     tcase_add_test(cases, push__one_at_a_time);
     tcase_add_test(cases, push__as_many_at_once_as_is_asked_for);
     tcase_add_test(cases, push__cancelled_in_the_middle);

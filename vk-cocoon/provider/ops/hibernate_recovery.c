@@ -52,7 +52,7 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
     *ret = !local                                           ? DURABLE_TAG_ONLY
            : cc_text_equal(local->id, identity.snapshot_id) ? DURABLE_BOTH
                                                             : DURABLE_DIFFERENT;
-    if (*ret != DURABLE_BOTH || !identity.is_incremental)
+    if (*ret != DURABLE_BOTH)
         return 0;
     /* The push that wrote the tag may have ended before it had checked the blobs. */
     rc = cc_snapshot_check_blobs(registry, op->spec.vm_name, CC_TAG_HIBERNATE, err);

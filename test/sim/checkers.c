@@ -412,9 +412,6 @@ static void look_at_pod_patch(struct sim_daemon *daemon, const char *pod, const 
         sim_trace(daemon->world, daemon->name, "  annotations of %s: %s", pod, text);
     }
     note_writers(daemon, annotations);
-    if (vm && cc_json_text(annotations, CC_KEY_KEEP_SNAPSHOT) && !is_pod_deleting(daemon->world, vm))
-        snprintf(vm->kept_uid, sizeof vm->kept_uid, "%s",
-                 cc_text_or(cc_json_text(cc_json_member(sim_pod(daemon->world, pod), "metadata"), "uid"), ""));
     const json_t *set = vm ? sim_set(daemon->world, vm->set) : NULL;
     /* A new leader whose caches lag may still see a suspend that is over, with its record, or take the record away
      * under the one before it, and that one under the new one; a migration needs none. */
@@ -627,6 +624,18 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
         look_at_phase(daemon, path, body);
         look_at_hint(daemon, path, body);
     }
+}
+
+void sim_note_kube_write(struct sim_world *world, const char *path, const json_t *body) {
+    char pod[128];
+
+    if (!cc_json_text(cc_json_path(body, "metadata", "annotations", NULL), CC_KEY_KEEP_SNAPSHOT))
+        return;
+    struct sim_vm *vm = sim_ledger_of_pod(world, pod_in(path, pod, sizeof pod));
+
+    if (vm && !is_pod_deleting(world, vm))
+        snprintf(vm->kept_uid, sizeof vm->kept_uid, "%s",
+                 cc_text_or(cc_json_text(cc_json_member(body, "metadata"), "uid"), ""));
 }
 
 uint64_t sim_rest_writes(const struct sim_world *world) {

@@ -1,6 +1,24 @@
 #include "clock.h"
 
+#include "aio/fiber.h"
 #include "base/time.h"
+
+/* The log context is what a fiber inherits. */
+static const char host_key[] = "host";
+
+void sim_clock_use(const size_t *host) {
+    cc_fiber_context_set(host_key, host ? (char[]){(char)('0' + *host), '\0'} : NULL);
+}
+
+static int64_t skew_ns(const struct sim_clock *clock) {
+    size_t count = 0;
+    const struct cc_fiber_context *context = cc_fiber_context(&count);
+
+    for (size_t i = 0; i < count; i++)
+        if (context[i].key == host_key)
+            return clock->skew_ns[context[i].value[0] - '0'];
+    return 0;
+}
 
 static struct cc_mono now_mono(void *ctx) {
     const struct sim_clock *clock = ctx;
@@ -9,7 +27,7 @@ static struct cc_mono now_mono(void *ctx) {
 
 static struct cc_wall now_wall(void *ctx) {
     const struct sim_clock *clock = ctx;
-    return (struct cc_wall){SIM_WALL_START_NS + clock->elapsed_ns + clock->wall_offset_ns};
+    return (struct cc_wall){SIM_WALL_START_NS + clock->elapsed_ns + clock->wall_offset_ns + skew_ns(clock)};
 }
 
 static uint64_t draw(void *ctx) {

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "late_requests.h"
 #include "meta/keys.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
@@ -233,6 +234,7 @@ void sim_cluster_run(void *arg) {
         sim_guests_tick(world);
         sim_packs_tick(world);
         sim_late_writes_tick(world);
+        sim_late_requests_tick(world);
         sim_named_check(world);
         if (tick % (NODE_MONITOR_MS / TICK_MS) == 0)
             sim_nodes_judge(world);

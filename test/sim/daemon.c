@@ -23,6 +23,10 @@ void sim_daemon_init(struct sim_world *world, struct sim_daemon *daemon, enum si
     }
 }
 
+void sim_daemon_use_clock(const struct sim_daemon *daemon) {
+    sim_clock_use(daemon->kind == SIM_NODE ? &daemon->index : NULL);
+}
+
 void sim_daemon_kill(struct sim_daemon *daemon, const char *why) {
     if (daemon->is_dead || !daemon->is_running)
         return;
@@ -94,6 +98,7 @@ static int64_t pause_ms(struct sim_daemon *daemon) {
 CC_YIELDS static void supervise(void *arg) {
     struct sim_daemon *daemon = arg;
 
+    sim_daemon_use_clock(daemon);
     while (!daemon->world->is_over) {
         live_once(daemon);
         if (!daemon->world->is_over)

@@ -14,6 +14,20 @@ static bool is_of_registry(int fault) {
     return fault >= SIM_REGISTRY_REFUSED && fault <= SIM_REGISTRY_FORGETS;
 }
 
+/* For the whole run, so the system also has to converge with it. */
+static void skew_clocks(struct sim_world *world) {
+    static const int64_t limits_s[] = {3, 90, 600};
+    int64_t limit_s = limits_s[sim_random_below(&world->faults_random, CC_ARRAY_LENGTH(limits_s))];
+
+    for (size_t i = 0; i < world->node_count; i++) {
+        int64_t seconds = sim_random_between(&world->faults_random, -limit_s, limit_s);
+
+        world->clock.skew_ns[i] = seconds * CC_NS_PER_S;
+        world->result->tally.faults[SIM_CLOCK_SKEW][seconds != 0]++;
+        sim_trace(world, "disaster", "the clock of node-%zu is off by %+lld s", i, (long long)seconds);
+    }
+}
+
 /* A third of all faults is off in each run, the others are weak, middling or strong. */
 void sim_faults_draw(struct sim_world *world) {
     for (int i = 0; i < SIM_FAULT_COUNT; i++) {
@@ -28,6 +42,8 @@ void sim_faults_draw(struct sim_world *world) {
     }
     world->rates[SIM_NODE_DELETED] = world->has_force;
     world->faults_on = true;
+    if (world->rates[SIM_CLOCK_SKEW] > 0)
+        skew_clocks(world);
 }
 
 static void count(struct sim_world *world, enum sim_fault fault) {

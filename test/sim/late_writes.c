@@ -1,4 +1,4 @@
-/* A gateway answers a node's write of :hibernate with a timeout, and delivers it after a later save. */
+/* A gateway answers a write of :hibernate with a timeout, and delivers it after a later save. */
 #include <stdio.h>
 #include <string.h>
 
@@ -15,7 +15,15 @@ static const char *uid_of(const json_t *set) {
     return cc_text_or(cc_json_text(cc_json_member(set, "metadata"), "uid"), "");
 }
 
-/* Not drawn where garbage is collected: a displaced manifest has no tag, and would not survive that. */
+void sim_late_write_keep(struct sim_world *world, const char *vm_name, const char *manifest) {
+    struct sim_vm *vm = sim_ledger_vm(world, vm_name);
+
+    if (!vm || vm->late.manifest)
+        return;
+    vm->late.manifest = cc_xstrdup(manifest);
+    snprintf(vm->late.set_uid, sizeof vm->late.set_uid, "%s", uid_of(sim_set(world, vm->set)));
+}
+
 bool sim_late_write_hold(struct sim_daemon *daemon, const char *vm_name, const char *manifest) {
     struct sim_world *world = daemon->world;
     struct sim_vm *vm = sim_ledger_vm(world, vm_name);
@@ -24,10 +32,9 @@ bool sim_late_write_hold(struct sim_daemon *daemon, const char *vm_name, const c
         return false;
     if (world->late_writes > 0)
         world->late_writes--;
-    else if (world->writes_v3 || !sim_fault_hits(world, SIM_REGISTRY_LATE, true))
+    else if (!sim_fault_hits(world, SIM_REGISTRY_LATE, true))
         return false;
-    vm->late.manifest = cc_xstrdup(manifest);
-    snprintf(vm->late.set_uid, sizeof vm->late.set_uid, "%s", uid_of(sim_set(world, vm->set)));
+    sim_late_write_keep(world, vm_name, manifest);
     sim_trace(world, "registry", "the write of %s:hibernate is held back", vm_name);
     return true;
 }

@@ -114,6 +114,10 @@ static uint64_t number_after(const char *text, const char *prefix) {
     return value;
 }
 
+static bool has_blob(const struct sim_world *world, const char *repository, const json_t *descriptor) {
+    return cc_memory_registry_blob(world->store, repository, cc_text_or(cc_json_text(descriptor, "digest"), ""), NULL);
+}
+
 static uint64_t read_manifest(struct sim_world *world, const char *repository, const char *digest) {
     json_t *manifest cc_cleanup(cc_json_decref_p) = NULL;
     size_t bytes = 0;
@@ -126,6 +130,11 @@ static uint64_t read_manifest(struct sim_world *world, const char *repository, c
         return number_after(page, "memory=");
     if (!text || cc_json_parse(text, bytes, MANIFEST_BYTES_MAX, &manifest, NULL) != 0)
         return 0;
+    if (!has_blob(world, repository, cc_json_member(manifest, "config")))
+        return 0;
+    json_array_foreach (cc_json_member(manifest, "layers"), index, layer)
+        if (!has_blob(world, repository, layer))
+            return 0;
     json_array_foreach (cc_json_member(manifest, "layers"), index, layer) {
         const char *title = cc_json_text(cc_json_member(layer, "annotations"), "org.opencontainers.image.title");
         if (!cc_text_equal(title, "memory-ranges") && !cc_text_equal(title, "mem")) /* firecracker's name */
@@ -142,16 +151,30 @@ void sim_ledger_forget_tags(struct sim_world *world) {
         vm->tag_seen = 0;
 }
 
-/* A manifest never changes under its digest. */
+/* A manifest never changes under its digest, but a blob that it lacks may be uploaded again. */
 static uint64_t manifest_value(struct sim_world *world, const char *repository, const char *digest) {
     for (size_t i = world->value_count; i-- > 0;)
         if (strcmp(world->values[i].digest, digest) == 0)
             return world->values[i].value;
+    uint64_t memory = read_manifest(world, repository, digest);
+
+    if (memory == 0)
+        return 0;
     world->values = cc_xrealloc(world->values, (world->value_count + 1) * sizeof *world->values);
     struct sim_value *value = &world->values[world->value_count++];
     snprintf(value->digest, sizeof value->digest, "%s", digest);
-    value->value = read_manifest(world, repository, digest);
+    value->value = memory;
     return value->value;
+}
+
+/* Of that manifest or of its pin; NULL = both are gone. */
+static const char *displaced_digest(const struct sim_world *world, const struct sim_vm *vm) {
+    char pin[32];
+
+    if (cc_memory_registry_manifest(world->store, vm->name, vm->late.displaced, NULL))
+        return vm->late.displaced;
+    snprintf(pin, sizeof pin, CC_TAG_HIBERNATE "-%.16s", vm->late.displaced + strlen("sha256:"));
+    return cc_memory_registry_tag(world->store, vm->name, pin);
 }
 
 /* Asked for after every call, and seldom another than before. */
@@ -161,11 +184,10 @@ static uint64_t tag_value(struct sim_world *world, struct sim_vm *vm) {
     if (vm->tag_seen != changes) {
         const char *digest = cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE);
         /* A late write takes no memory out of the registry: the guest must still resume from what it displaced. */
-        if (digest && cc_text_equal(digest, vm->late.digest) &&
-            cc_memory_registry_manifest(world->store, vm->name, vm->late.displaced, NULL))
-            digest = vm->late.displaced;
+        if (digest && cc_text_equal(digest, vm->late.digest))
+            digest = cc_text_or(displaced_digest(world, vm), digest);
         vm->tag_value = digest ? manifest_value(world, vm->name, digest) : 0;
-        vm->tag_seen = changes;
+        vm->tag_seen = digest && vm->tag_value == 0 ? 0 : changes;
     }
     return vm->tag_value;
 }

@@ -270,9 +270,10 @@ void sim_named_run(void *arg) {
     cc_fiber_join(losses);
 }
 
-/* Checkpoints stay on, but too seldom to disturb the rest. */
+/* Checkpoints stay on, but too seldom to disturb the rest. Not under a quota: a guest keeps its :hibernate tag until it
+ * has a checkpoint. */
 void sim_named_settle(struct sim_world *world) {
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
         if (cc_text_ends_with(vm->pod, "-0") && cc_json_path(sim_set(world, vm->set), "spec", "checkpoints", NULL))
-            sim_user_checkpoints(world, vm->set, QUIET_INTERVAL_S, 1);
+            sim_user_checkpoints(world, vm->set, world->quotas[SIM_QUOTA_SNAPSHOTS].is_set ? 0 : QUIET_INTERVAL_S, 1);
 }

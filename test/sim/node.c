@@ -193,6 +193,8 @@ CC_YIELDS static void run_session(void *arg) {
     const struct session *session = arg;
     struct sim_daemon *daemon = session->core->daemon;
     struct vk_entry *entry = NULL;
+
+    sim_daemon_use_clock(daemon);
     int rc = vk_provider_begin_session(session->core->provider, SIM_NAMESPACE, session->vm->pod, &entry, NULL);
     const struct vk_vm *vm = vk_provider_vm(session->core->provider, SIM_NAMESPACE, session->vm->pod);
 

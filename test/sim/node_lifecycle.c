@@ -7,13 +7,15 @@
 #define LEASE_LIMIT_S 40
 #define TAINT_UNREACHABLE "node.kubernetes.io/unreachable"
 
-static bool is_lease_fresh(const struct sim_world *world, const char *node) {
-    const char *text = fake_kube_text(world->api, "leases", "kube-node-lease", node, "spec/renewTime");
+/* The real controller times a renewal by its own clock. */
+static bool is_lease_fresh(const struct sim_world *world, size_t host) {
+    const char *text =
+        fake_kube_text(world->api, "leases", "kube-node-lease", world->nodes[host].name, "spec/renewTime");
     struct cc_wall renewed;
 
     if (!text || !cc_rfc3339_parse(text, &renewed))
         return false;
-    int64_t age_ns = cc_loop_now_wall(world->loop).ns - renewed.ns;
+    int64_t age_ns = cc_loop_now_wall(world->loop).ns - renewed.ns + world->clock.skew_ns[host];
     return age_ns < LEASE_LIMIT_S * CC_NS_PER_S;
 }
 
@@ -42,11 +44,12 @@ static void set_taint(json_t *node, bool on) {
 }
 
 /* True: its pods have to be looked at. */
-static bool judge_node(struct sim_world *world, const char *name) {
+static bool judge_node(struct sim_world *world, size_t host) {
+    const char *name = world->nodes[host].name;
     const json_t *node = fake_kube_get(world->api, "nodes", "", name);
     if (!node)
         return true;
-    bool fresh = is_lease_fresh(world, name);
+    bool fresh = is_lease_fresh(world, host);
 
     /* An agent that is back puts its condition right first. */
     if (fresh ? !is_tainted(node) || !is_ready(node) : is_tainted(node) && !is_ready(node))
@@ -89,7 +92,7 @@ void sim_nodes_judge(struct sim_world *world) {
     bool concerns_pods = false;
 
     for (size_t i = 0; i < world->node_count; i++)
-        concerns_pods |= judge_node(world, world->nodes[i].name);
+        concerns_pods |= judge_node(world, i);
     if (concerns_pods)
         sim_for_each_pod(world, judge_pod);
 }

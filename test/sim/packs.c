@@ -100,9 +100,12 @@ void sim_check_new_pod(struct sim_daemon *daemon, const json_t *pod) {
                       vm_name);
 }
 
+bool sim_is_base_tag(const struct sim_world *world, const char *vm_name, const char *tag) {
+    return has_type(world, vm_name, tag, CC_TYPE_BASE_V3);
+}
+
 bool sim_has_base(const struct sim_world *world, const char *vm_name) {
-    return has_type(world, vm_name, CC_TAG_BASE, CC_TYPE_BASE_V3) ||
-           has_type(world, vm_name, CC_TAG_FORK_BASE, CC_TYPE_BASE_V3);
+    return sim_is_base_tag(world, vm_name, CC_TAG_BASE) || sim_is_base_tag(world, vm_name, CC_TAG_FORK_BASE);
 }
 
 /* --- what befalls them -------------------------------------------------------------------------------------------- */
@@ -146,14 +149,14 @@ void sim_packs_tick(struct sim_world *world) {
     struct sim_random *draw = &world->packs_random;
     int64_t(*tally)[2] = world->result->tally.actions;
 
-    if (!world->writes_v3 || !world->faults_on || sim_random_below(draw, MEAN_TICKS_BETWEEN_EVENTS) != 0)
+    if (!world->collects_garbage || !world->faults_on || sim_random_below(draw, MEAN_TICKS_BETWEEN_EVENTS) != 0)
         return;
     tally[SIM_COLLECT_GARBAGE][0]++;
     if (world->registry_is_down)
         return;
     sim_registry_collect(world);
     tally[SIM_COLLECT_GARBAGE][1]++;
-    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
+    for (const struct sim_vm *vm = world->vms; vm && world->writes_v3; vm = vm->next) {
         if (sim_random_below(draw, 4) != 0 || may_be_pushing(world, vm->set))
             continue;
         tally[SIM_DAMAGE_BASE][0]++;

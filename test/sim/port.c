@@ -92,6 +92,7 @@ void sim_port_decide(struct sim_daemon *daemon, enum sim_port port, bool writes,
 
     *ret = (struct sim_passage){
         .daemon = daemon, .port = port, .writes = writes, .way = SIM_WAY_DONE, .fault = SIM_FAULT_COUNT};
+    sim_daemon_use_clock(daemon); /* a fiber that a timer has started inherits none */
     world->result->calls++;
     world->calls++;
     if (world->options->scenario && world->calls > STORY_CALLS_MAX)

@@ -5,7 +5,8 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
-#include "sim.h"
+#include "late_requests.h"
+#include "quotas.h"
 
 #define BODY_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define HELD_POLL_MS 50
@@ -80,7 +81,8 @@ static int refuse(const struct sim_passage *passage, struct cc_kube_answer *ret,
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
 
-static void look_at_write(struct sim_daemon *daemon, const struct cc_kube_exchange *exchange) {
+/* is_late: the server does not get it now. */
+static void look_at_write(struct sim_daemon *daemon, const struct cc_kube_exchange *exchange, bool is_late) {
     json_t *body cc_cleanup(cc_json_decref_p) = NULL;
     bool matters = strstr(exchange->path, "/pods") || strstr(exchange->path, "/cocoonsets");
     if (exchange->body && matters) {
@@ -90,9 +92,12 @@ static void look_at_write(struct sim_daemon *daemon, const struct cc_kube_exchan
                       "the server refuses it");
         if (strcmp(exchange->method, "POST") == 0)
             sim_admit_pod(daemon->world, body);
-        fake_kube_lend_body(daemon->world->api, body);
+        if (!is_late)
+            fake_kube_lend_body(daemon->world->api, body);
     }
     sim_check_kube_write(daemon, exchange->method, exchange->path, body);
+    if (!is_late)
+        sim_note_kube_write(daemon->world, exchange->path, body);
 }
 
 /* The request is done; what was wished for its answer happens now. */
@@ -133,9 +138,21 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
         return rc;
     if (passage.way == SIM_WAY_REFUSED || (writes && daemon->is_read_only))
         return refuse(&passage, ret, err);
+    if (sim_quota_refuses(daemon->world, exchange->method, exchange->path)) {
+        answer_status(daemon, 403, "Forbidden", 0, ret);
+        return 0;
+    }
+    bool is_late = writes && passage.way == SIM_WAY_DONE && sim_late_kube_hold(daemon, exchange);
+
     if (writes)
-        look_at_write(daemon, exchange);
+        look_at_write(daemon, exchange, is_late);
+    if (is_late) {
+        answer_status(daemon, 504, "Timeout", 0, ret);
+        return 0;
+    }
+    sim_clock_use(NULL);
     rc = server.ops->open(server.ctx, exchange, &answer, err);
+    sim_daemon_use_clock(daemon);
     if (rc != 0)
         return daemon->is_dead ? sim_port_canceled(err) : rc;
     if (writes && answer.status >= 400)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/strmap.h"
+#include "late_requests.h"
 #include "oci/reference.h"
 #include "sim.h"
 
@@ -121,8 +122,41 @@ static int enter_write(struct sim_daemon *daemon, const char *verb, const char *
         rc = cc_sleep_ms(daemon->slow_write_ms, err);
     else if (rc == 0 && world->slow_write_max_ms > 0)
         rc = cc_sleep_ms(sim_random_between(&world->latency_random, 0, world->slow_write_max_ms), err);
+    if (rc == 0)
+        sim_late_registry_overtake(world, repository, reference);
     if (rc == 0 && strcmp(reference, CC_TAG_LATEST) != 0 && !strstr(reference, CC_TAG_BASE))
         sim_ledger_note_tag_write(daemon, repository, sent_ms);
+    return rc;
+}
+
+static int time_out(struct sim_call *call, struct cc_err *err) {
+    return leave(call, cc_err_set(err, CC_OUTCOME_UNKNOWN, "registry: 504 gateway timeout"), err);
+}
+
+static bool loses_blobs(struct sim_world *world) {
+    if (world->blob_losses == 0)
+        return world->collects_garbage && sim_fault_hits(world, SIM_REGISTRY_LOSES_BLOBS, true);
+    world->blob_losses--;
+    return true;
+}
+
+int sim_registry_store(struct sim_daemon *daemon, const char *repository, const char *reference, const char *media_type,
+                       const char *text, size_t bytes, struct cc_err *err) {
+    struct sim_world *world = daemon->world;
+    struct cc_registry server = cc_memory_registry_port(world->store);
+    struct cc_memory_registry_manner *manner = cc_memory_registry_manner(world->store), usual = *manner;
+
+    /* A collection takes the blobs that no manifest names yet, and the registry's cache still lists them. */
+    if (loses_blobs(world)) {
+        sim_registry_collect(world);
+        manner->accept_dangling = true;
+    }
+    sim_named_before_put(daemon, repository, reference, text);
+    int rc = server.ops->put_manifest(server.ctx, repository, reference, media_type, text, bytes, err);
+
+    manner->accept_dangling = usual.accept_dangling;
+    if (rc == 0)
+        sim_named_after_put(daemon, repository, reference, text);
     return rc;
 }
 
@@ -143,11 +177,10 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
     else if (strcmp(reference, CC_TAG_HIBERNATE) == 0 && forgets(daemon->world))
         return leave(&call, 0, err);
     else if (strcmp(reference, CC_TAG_HIBERNATE) == 0 && sim_late_write_hold(daemon, repository, bytes))
-        return leave(&call, cc_err_set(err, CC_OUTCOME_UNKNOWN, "registry: 504 gateway timeout"), err);
-    sim_named_before_put(daemon, repository, reference, bytes);
-    rc = call.server.ops->put_manifest(call.server.ctx, repository, reference, media_type, bytes, count, err);
-    if (rc == 0)
-        sim_named_after_put(daemon, repository, reference, bytes);
+        return time_out(&call, err);
+    if (sim_late_registry_hold(daemon, repository, reference, bytes))
+        return time_out(&call, err);
+    rc = sim_registry_store(daemon, repository, reference, media_type, bytes, count, err);
     return leave(&call, rc, err);
 }
 
@@ -161,6 +194,8 @@ static int delete_manifest(void *ctx, const char *repository, const char *refere
     if (rc != 0)
         return rc;
     sim_check_tag_delete(daemon, repository, reference, held);
+    if (sim_late_registry_hold(daemon, repository, reference, NULL))
+        return time_out(&call, err);
     rc = call.server.ops->delete_manifest(call.server.ctx, repository, reference, err);
     return leave(&call, rc, err);
 }

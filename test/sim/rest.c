@@ -10,6 +10,7 @@
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 #include "support/node/fake_host_internal.h"
+#include "tag_clones.h"
 
 #define POLL_MS 5000
 #define QUIET_MS 45000
@@ -335,7 +336,11 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         if (!seen && !set_rests(&look, vm->set))
             return buffer;
     }
-    if (!sim_named_rest(world, buffer, bytes))
+    if (world->late_requests) {
+        not_yet(&look, "a request is still on its way");
+        return buffer;
+    }
+    if (!sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }

@@ -164,6 +164,8 @@ CC_YIELDS void story_baseline_stuck(struct sim_world *world);
 CC_YIELDS void story_remove_half_done_twice(struct sim_world *world);
 
 /* scenarios_clones.c */
+CC_YIELDS void story_clone_of_snapshot(struct sim_world *world);
+CC_YIELDS void story_clone_of_latest(struct sim_world *world);
 CC_YIELDS void story_clone_family(struct sim_world *world, int replicas, bool has_toolbox); /* and settles */
 CC_YIELDS void story_clone(struct sim_world *world);
 
@@ -173,12 +175,41 @@ CC_YIELDS void story_static_nics(struct sim_world *world);
 CC_YIELDS void story_network_late(struct sim_world *world);
 
 /* scenarios_record.c */
+CC_YIELDS void story_latest_blobs_lost(struct sim_world *world);
+CC_YIELDS void story_latest_ahead(struct sim_world *world);
+CC_YIELDS void story_late_write_collected(struct sim_world *world);
+CC_YIELDS void story_clocks_differ(struct sim_world *world);
+CC_YIELDS void story_blobs_lost(struct sim_world *world);
 CC_YIELDS void story_tag_delete_refused(struct sim_world *world);
 CC_YIELDS void story_copy_unverified(struct sim_world *world);
 CC_YIELDS void story_late_write_released(struct sim_world *world);
 CC_YIELDS void story_late_write_retained(struct sim_world *world);
 CC_YIELDS void story_late_write_deleted(struct sim_world *world);
 CC_YIELDS void story_stranded(struct sim_world *world);
+
+/* scenarios_backups.c */
+CC_YIELDS void story_backup_deleted(struct sim_world *world);
+CC_YIELDS void story_backup_evicted(struct sim_world *world);
+CC_YIELDS void story_backup_displaced(struct sim_world *world);
+CC_YIELDS void story_backup_edited(struct sim_world *world);
+CC_YIELDS void story_backup_after_rollback(struct sim_world *world);
+CC_YIELDS void story_backup_gone(struct sim_world *world);
+CC_YIELDS void story_backup_latest(struct sim_world *world);
+CC_YIELDS void story_backup_older(struct sim_world *world);
+
+/* scenarios_quotas.c */
+CC_YIELDS void story_quota_at_discard(struct sim_world *world);
+CC_YIELDS void story_quota_of_checkpoints(struct sim_world *world);
+CC_YIELDS void story_quota_at_rollback(struct sim_world *world);
+CC_YIELDS void story_quota_of_pods(struct sim_world *world);
+
+/* scenarios_late.c */
+CC_YIELDS void story_late_hibernate(struct sim_world *world);
+CC_YIELDS void story_late_copy(struct sim_world *world);
+CC_YIELDS void story_late_capture(struct sim_world *world);
+CC_YIELDS void story_late_seed(struct sim_world *world);
+CC_YIELDS void story_late_delete(struct sim_world *world);
+CC_YIELDS void story_late_create(struct sim_world *world);
 
 /* scenarios_forced.c */
 CC_YIELDS void story_late_push(struct sim_world *world);

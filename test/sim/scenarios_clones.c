@@ -2,7 +2,13 @@
 #include <stdio.h>
 
 #include "base/alloc.h"
+#include "base/json.h"
+#include "oci/reference.h"
 #include "scenarios.h"
+#include "support/node/fake_host_internal.h"
+#include "tag_clones.h"
+
+#define CLONE_STEP_MS 20000
 
 void story_clone_family(struct sim_world *world, int replicas, bool has_toolbox) {
     sim_bases_put(world);
@@ -31,6 +37,43 @@ void story_clone(struct sim_world *world) {
         cc_xasprintf("{'spec':{'agent':{'image':'%s'},'toolboxes':%s}}", sim_other_image(STORY_BASE_IMAGE), boxes);
     sim_ledger_permit_set(world, "a", "its image was edited");
     sim_user_patch_set(world, "a", patch);
+    story_settle(world);
+    story_delete_set(world);
+}
+
+CC_YIELDS static void clone_tag(struct sim_world *world, const char *tag) {
+    if (sim_clone_tag(world, sim_ledger_of_pod(world, "a-0"), tag, CLONE_STEP_MS) == 0 &&
+        world->options->crash_call == 0)
+        sim_violation(world, "f", "the clone of :%s has not started", tag);
+    story_settle(world);
+}
+
+/* The host of a hibernated guest pulls that guest's older :latest for another set. */
+void story_clone_of_latest(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "always"});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    sim_user_delete_pod(world, vm->pod);
+    story_settle(world);
+    story_suspend(world, true);
+    story_settle(world);
+    for (struct fake_snapshot *copy = world->hosts[0]->snapshots; copy; copy = world->hosts[0]->snapshots)
+        fake_snapshot_drop(world->hosts[0], copy);
+    clone_tag(world, CC_TAG_LATEST);
+    story_suspend(world, false);
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_clone_of_snapshot(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_settle(world);
+    char *tag cc_cleanup(cc_free_p) =
+        cc_xstrdup(cc_json_text(cc_json_member(sim_snapshot(world, "s"), "status"), "tag"));
+
+    clone_tag(world, tag);
+    sim_user_delete_snapshot(world, "s");
     story_settle(world);
     story_delete_set(world);
 }

@@ -6,6 +6,7 @@
 #include "scenarios.h"
 
 #define WORK_MS 20000
+#define SKEW_S 600
 #define AWAY_MS 300000
 
 CC_YIELDS static void suspend(struct sim_world *world, bool on) {
@@ -103,4 +104,51 @@ void story_tag_delete_refused(struct sim_world *world) {
     sim_daemon_kill(&world->operators[0], "before the registry deletes again");
     cc_memory_registry_heal(world->store);
     resume_and_end(world, story_memory(world, "a-0"));
+}
+
+void story_blobs_lost(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true});
+    world->blob_losses = 1;
+    suspend(world, true);
+    remove_local_copies(world);
+    resume_and_end(world, story_memory(world, "a-0"));
+}
+
+/* By the clocks, the copy that the guest has left on its first host is newer than its later snapshot. */
+void story_clocks_differ(struct sim_world *world) {
+    world->clock.skew_ns[0] = SKEW_S * CC_NS_PER_S;
+    world->clock.skew_ns[1] = -SKEW_S * CC_NS_PER_S;
+    story_create(world, &(struct sim_set_spec){.node = "node-0", .policy = "always"});
+    for (int move = 0; move < 2; move++) {
+        story_pin_away_from(world, story_node_of(world, "a-0"));
+        story_settle(world);
+    }
+    story_delete_set(world);
+}
+
+void story_late_write_collected(struct sim_world *world) {
+    uint64_t memory = displace(world, &(struct sim_set_spec){.releases = true});
+
+    sim_registry_collect(world);
+    remove_local_copies(world);
+    resume_and_end(world, memory);
+}
+
+/* The host whose clock is ahead wrote :latest, and the other one the later :hibernate. */
+void story_latest_ahead(struct sim_world *world) {
+    world->clock.skew_ns[0] = SKEW_S * CC_NS_PER_S;
+    story_create(world, &(struct sim_set_spec){.node = "node-0", .policy = "always"});
+    sim_user_delete_pod(world, "a-0");
+    story_settle(world);
+    story_pin_away_from(world, "node-0");
+    story_settle(world);
+    suspend(world, true);
+    story_delete_set(world);
+}
+
+void story_latest_blobs_lost(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    suspend(world, true);
+    world->blob_losses = 1;
+    story_delete_set(world);
 }

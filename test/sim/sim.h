@@ -27,7 +27,7 @@
 #include "support/node/fake_macos.h"
 #include "tally.h"
 
-#define SIM_NODES_MAX 4
+#define SIM_NODES_MAX SIM_CLOCK_HOSTS
 #define SIM_OPERATORS_MAX 2
 #define SIM_DAEMONS_MAX (SIM_NODES_MAX + SIM_OPERATORS_MAX)
 #define SIM_NAMESPACE "ns"
@@ -138,6 +138,7 @@ struct sim_daemon {
 };
 
 void sim_daemon_init(struct sim_world *world, struct sim_daemon *daemon, enum sim_daemon_kind kind, size_t index);
+void sim_daemon_use_clock(const struct sim_daemon *daemon); /* sim_clock_use, with that of its host */
 void sim_daemon_start(struct sim_daemon *daemon);
 /* At once, from anywhere: what it does from now on has no effect. It starts again after a pause. */
 void sim_daemon_kill(struct sim_daemon *daemon, const char *why);
@@ -178,6 +179,9 @@ int sim_port_canceled(struct cc_err *err);
 
 void sim_kube_port(struct sim_daemon *daemon);
 void sim_registry_port(struct sim_daemon *daemon);
+/* A PUT of a manifest takes effect. */
+CC_YIELDS int sim_registry_store(struct sim_daemon *daemon, const char *repository, const char *reference,
+                                 const char *media_type, const char *text, size_t bytes, struct cc_err *err);
 void sim_host_port(struct sim_daemon *daemon);
 struct vk_peer_port sim_peer_port(struct sim_daemon *daemon); /* peers.c */
 void sim_macos_port(struct sim_daemon *daemon);               /* macos.c */
@@ -299,6 +303,7 @@ void sim_losses_check(struct sim_world *world); /* at rest */
 void sim_violation(struct sim_world *world, const char *invariant, const char *format, ...) CC_PRINTF(3, 4);
 /* Called around the calls of daemons. */
 void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const char *path, const json_t *body);
+void sim_note_kube_write(struct sim_world *world, const char *path, const json_t *body); /* it reaches the server */
 const char *sim_wanted_image(const json_t *set, const struct sim_vm *vm);
 bool sim_is_apart_from_main(const struct sim_world *world, const struct sim_vm *vm); /* their pods, by node */
 bool sim_is_recorded(const json_t *set, const struct sim_vm *vm);                    /* in the set's reclaim record */
@@ -346,6 +351,19 @@ void sim_guests_build(struct sim_world *world); /* once the hosts are there */
 void sim_guests_tick(struct sim_world *world);
 void sim_guests_check(struct sim_world *world); /* after pods have changed */
 
+enum sim_quota_kind { SIM_QUOTA_PODS, SIM_QUOTA_SNAPSHOTS, SIM_QUOTA_COUNT };
+struct sim_quota { /* quotas.c */
+    bool is_set;
+    size_t hard;
+};
+
+/* Scenario: the next such request takes effect late (late_requests.c). */
+struct sim_late_order {
+    enum sim_fault fault;
+    const char *method; /* NULL = none */
+    const char *text;   /* in its body, or for the registry in its reference */
+};
+
 struct sim_world {
     const struct sim_options *options;
     struct sim_result *result;
@@ -357,6 +375,7 @@ struct sim_world {
     struct fake_kube *api;
     struct cc_memory_registry *store;
     bool has_registry, destroys_orphans, has_clones, writes_v3;
+    bool collects_garbage;     /* the registry does, at any moment */
     bool has_no_undo;          /* the operators keep no discarded snapshots */
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */
     json_t *named;             /* named.c: what each CocoonSnapshot holds and has to hold; NULL = nothing yet */
@@ -384,6 +403,11 @@ struct sim_world {
     int64_t two_leaders_until_ms; /* what a deposed leader wrote may not have reached its successor yet */
     /* Scenario: so many of the next removes and creations of VMs stop half-way, pushed tags are forgotten. */
     unsigned half_removes, half_creates, forgotten_tags, late_writes;
+    unsigned blob_losses; /* scenario: of the next manifests */
+    struct sim_late_order late_order;
+    struct sim_late_request *late_requests;
+    struct sim_quota quotas[SIM_QUOTA_COUNT];
+    unsigned tag_clones; /* sets of tag_clones.c so far */
 
     bool user_errs; /* a user's next request is refused by the API server */
     bool is_over;   /* daemons end and do not start again */
@@ -445,6 +469,8 @@ struct sim_set_spec {
 bool sim_user_create_set(struct sim_world *world, const char *name, const struct sim_set_spec *spec);
 bool sim_user_patch_set(struct sim_world *world, const char *name, const char *single_quoted_patch);
 bool sim_user_delete_set(struct sim_world *world, const char *name);
+/* After a change of its spec: the guests of slots that it does not have are given up. */
+void sim_forfeit_unwanted(struct sim_world *world, const char *name, const char *why);
 bool sim_user_delete_pod(struct sim_world *world, const char *name);
 /* What the owner of a pod gives up by deleting it as it is now. */
 void sim_permit_deletion(struct sim_world *world, struct sim_vm *vm, const json_t *pod);
@@ -483,12 +509,15 @@ void sim_host_power_off(struct sim_world *world, size_t node);
 bool sim_packs_read(const struct sim_world *world, const char *repository, const char *digest, char *ret, size_t bytes);
 void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);
 void sim_check_new_pod(struct sim_daemon *daemon, const json_t *pod);
+bool sim_is_base_tag(const struct sim_world *world, const char *vm_name, const char *tag);
 bool sim_has_base(const struct sim_world *world, const char *vm_name);
 void sim_registry_collect(struct sim_world *world);
 /* Changes a byte of one layer of the VM's :base. False when there is none, or a snapshot may share it. */
 bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choice);
 /* True: the write is held back, and its sender gets a timeout. */
 bool sim_late_write_hold(struct sim_daemon *daemon, const char *vm_name, const char *manifest);
+/* For a write that has timed out before. One for each guest is kept; further ones never arrive. */
+void sim_late_write_keep(struct sim_world *world, const char *vm_name, const char *manifest);
 /* It arrives now if the guest is hibernated on a snapshot that its set records. */
 void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm);
 void sim_late_writes_tick(struct sim_world *world);

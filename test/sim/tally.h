@@ -17,6 +17,7 @@
     X(KUBE_HANG, "API: hangs, request not done", 2000, BOTH)                                                           \
     X(KUBE_HANG_AFTER, "API: request done, hangs", 2000, BOTH)                                                         \
     X(KUBE_CUT_BODY, "API: body of the answer cut", 4000, BOTH)                                                        \
+    X(KUBE_LATE, "API: a write times out, and takes effect later", 10000, WRITES)                                      \
     X(WATCH_CUT, "API: watch cut", 20000, READS)                                                                       \
     X(WATCH_LAG, "API: watch event late", 60000, READS)                                                                \
     X(REGISTRY_REFUSED, "registry: unreachable", 15000, BOTH)                                                          \
@@ -25,7 +26,10 @@
     X(REGISTRY_LOST_AFTER, "registry: request done, answer lost", 15000, WRITES)                                       \
     X(REGISTRY_HANG, "registry: hangs", 5000, BOTH)                                                                    \
     X(REGISTRY_CUT_PUSH, "registry: push cut half-way", 20000, WRITES)                                                 \
-    X(REGISTRY_LATE, "registry: a tag write times out, and arrives later", 100000, WRITES)                             \
+    X(REGISTRY_LATE, "registry: :hibernate is written after a later save", 100000, WRITES)                             \
+    X(REGISTRY_LATE_PUT, "registry: a PUT times out, and takes effect later", 60000, WRITES)                           \
+    X(REGISTRY_LATE_DELETE, "registry: a DELETE times out, takes effect later", 100000, WRITES)                        \
+    X(REGISTRY_LOSES_BLOBS, "registry: loses blobs, and accepts their manifest", 60000, WRITES)                        \
     X(REGISTRY_FORGETS, "registry: accepts a tag and forgets it", 40000, WRITES)                                       \
     X(CLI_FAILS, "CLI: fails", 15000, BOTH)                                                                            \
     X(CLI_LIES, "CLI: done, reports failure", 15000, WRITES)                                                           \
@@ -51,6 +55,9 @@
     X(HOST_REBOOT, "host: reboot", 0, WORLD)                                                                           \
     X(HOST_SHUTDOWN, "host: orderly shutdown", 0, WORLD)                                                               \
     X(HOST_LOST, "host: lost for good", 0, WORLD)                                                                      \
+    X(POD_QUOTA, "quota: a pod is refused", 0, WORLD)                                                                  \
+    X(SNAPSHOT_QUOTA, "quota: a CocoonSnapshot is refused", 0, WORLD)                                                  \
+    X(CLOCK_SKEW, "clock: that of a node is ahead or behind", 0, WORLD)                                                \
     X(CLOCK_JUMP, "clock: wall time jumps", 0, WORLD)
 
 #define SIM_ACTIONS(X)                                                                                                 \
@@ -92,6 +99,9 @@
     X(ROLL_BACK, "request or withdraw a rollback")                                                                     \
     X(FORK, "create a set from a snapshot")                                                                            \
     X(EDIT_CHECKPOINTS, "edit the checkpoints of a set")                                                               \
+    X(CLONE_TAG, "start a clone of any tag of a guest")                                                                \
+    X(RESTORE_LOST_SET, "replace a suspended set with its backup")                                                     \
+    X(RESTORE_DELETED_SET, "restore a deleted set from its backup")                                                    \
     X(EDIT_IDLE, "edit when a set is idle")                                                                            \
     X(SESSION, "open a session with a guest")                                                                          \
     X(CONNECT, "connect to a set")                                                                                     \

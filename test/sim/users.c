@@ -7,7 +7,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
-#include "sim.h"
+#include "quotas.h"
 
 #define SETS_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets"
 #define PODS_PATH "/api/v1/namespaces/" SIM_NAMESPACE "/pods"
@@ -92,7 +92,8 @@ bool sim_user_send(struct sim_world *world, const char *method, const char *path
     json_t *spoilt cc_cleanup(cc_json_decref_p) = world->user_errs ? spoil(method, body) : NULL;
     const json_t *sent = spoilt ? spoilt : body;
     char *text cc_cleanup(cc_free_p) = sent && sim_is_tracing(world) ? cc_json_dump(sent) : NULL;
-    int status = fake_kube_request(world->api, method, path, type, sent, NULL);
+    int status =
+        sim_quota_refuses(world, method, path) ? 403 : fake_kube_request(world->api, method, path, type, sent, NULL);
 
     world->user_errs = false;
     sim_trace(world, "user", "%s %s %s -> %d", method, path, text ? text : "", status);
@@ -101,10 +102,11 @@ bool sim_user_send(struct sim_world *world, const char *method, const char *path
 
 /* What the CRD's defaults fill in is written out. */
 static char *vm_text(const char *image, const char *os, const struct sim_guests *guests) {
-    bool is_firecracker = guests->on_firecracker && !sim_is_base(image) && cc_text_equal(os, "linux");
+    bool is_clone = sim_is_base(image) || cc_text_starts_with(image, "vk-" SIM_NAMESPACE "-");
+    bool is_firecracker = guests->on_firecracker && !is_clone && cc_text_equal(os, "linux");
 
-    return cc_xasprintf("'image':'%s','mode':'%s','os':'%s','backend':'%s'%s", image,
-                        sim_is_base(image) ? "clone" : "run", os, is_firecracker ? "firecracker" : "cloud-hypervisor",
+    return cc_xasprintf("'image':'%s','mode':'%s','os':'%s','backend':'%s'%s", image, is_clone ? "clone" : "run", os,
+                        is_firecracker ? "firecracker" : "cloud-hypervisor",
                         guests->has_probe_port ? ",'probePort':2222" : "");
 }
 
@@ -118,8 +120,7 @@ char *sim_toolboxes_text(bool managed, bool is_static, const char *image) {
                                   : "");
 }
 
-/* Nothing of the VMs of slots that the spec does not have is owed to anybody. */
-static void forfeit_unwanted(struct sim_world *world, const char *name, const char *why) {
+void sim_forfeit_unwanted(struct sim_world *world, const char *name, const char *why) {
     const json_t *set = sim_set(world, name);
     bool gone = !set || sim_is_deleting(set);
     int64_t replicas = cc_json_int(cc_json_path(set, "spec", "agent", NULL), "replicas", 0);
@@ -153,7 +154,7 @@ bool sim_user_create_set(struct sim_world *world, const char *name, const struct
     bool done = sim_user_send(world, "POST", SETS_PATH, NULL, set);
 
     if (done)
-        forfeit_unwanted(world, name, "its slot is not in the spec");
+        sim_forfeit_unwanted(world, name, "its slot is not in the spec");
     return done;
 }
 
@@ -164,7 +165,7 @@ bool sim_user_patch_set(struct sim_world *world, const char *name, const char *s
     snprintf(path, sizeof path, SETS_PATH "/%s", name);
     bool done = sim_user_send(world, "PATCH", path, "application/merge-patch+json", patch);
     if (done)
-        forfeit_unwanted(world, name, "its slot left the spec");
+        sim_forfeit_unwanted(world, name, "its slot left the spec");
     return done;
 }
 
@@ -174,7 +175,7 @@ bool sim_user_delete_set(struct sim_world *world, const char *name) {
     snprintf(path, sizeof path, SETS_PATH "/%s", name);
     bool done = sim_user_send(world, "DELETE", path, NULL, NULL);
     if (done)
-        forfeit_unwanted(world, name, "its set was deleted");
+        sim_forfeit_unwanted(world, name, "its set was deleted");
     return done;
 }
 

@@ -347,7 +347,7 @@ static void act(struct sim_world *world, const struct habits *habits, const char
     if (!sim_set(world, name)) {
         done = create_set(world, habits, name, &action);
     } else if (sim_is_deleting(sim_set(world, name))) {
-        return;
+        done = false;
     } else {
         done = do_something(world, habits, name, &action);
     }

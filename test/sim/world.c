@@ -8,8 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "backups.h"
 #include "base/alloc.h"
+#include "quotas.h"
 #include "sim.h"
+#include "tag_clones.h"
 
 #ifdef CC_ASAN
 #define CHECKS_ALLOCATIONS true
@@ -50,6 +53,8 @@ static void draw_manners(struct sim_world *world) {
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
+    world->collects_garbage =
+        world->writes_v3 || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
     world->has_named = world->has_registry && sim_random_below(&world->named_random, 3) == 0;
     world->has_idle = sim_random_below(&world->idle_random, 3) == 0;
     manner->refuse_tag_delete = sim_random_below(draw, 2) == 0;
@@ -160,6 +165,9 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *singles = cc_fiber_start(world->loop, "users of single pods", sim_singles_run, world);
     struct cc_fiber *named = cc_fiber_start(world->loop, "users of snapshots", sim_named_run, world);
     struct cc_fiber *idle = cc_fiber_start(world->loop, "users of idle sets", sim_idle_run, world);
+    struct cc_fiber *backups = cc_fiber_start(world->loop, "backups", sim_backups_run, world);
+    struct cc_fiber *clones = cc_fiber_start(world->loop, "clones of tags", sim_tag_clones_run, world);
+    struct cc_fiber *quotas = cc_fiber_start(world->loop, "quotas", sim_quotas_run, world);
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -172,6 +180,9 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&disasters);
     cc_fiber_join_p(&named);
     cc_fiber_join_p(&idle);
+    cc_fiber_join_p(&backups);
+    cc_fiber_join_p(&clones);
+    cc_fiber_join_p(&quotas);
     sim_users_settle(world);
     sim_named_settle(world);
     sim_macos_settle(world);

@@ -1,0 +1,56 @@
+/* Stories of namespaces whose quota is used up. */
+#include "quotas.h"
+#include "scenarios.h"
+
+#define WAIT_MS 120000
+#define INTERVAL_S 30
+
+void story_quota_of_pods(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true});
+    story_suspend(world, true);
+    story_settle(world);
+    sim_quota_set(world, SIM_QUOTA_PODS, 0);
+    story_suspend(world, false);
+    sim_sleep(world, WAIT_MS);
+    sim_quota_remove(world, SIM_QUOTA_PODS);
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_quota_at_rollback(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_settle(world);
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
+    sim_user_restore(world, "a", "s");
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_quota_of_checkpoints(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 2);
+    sim_user_checkpoints(world, "a", INTERVAL_S, 3);
+    sim_sleep(world, WAIT_MS);
+    uint64_t memory = vm->value;
+
+    sim_user_checkpoints(world, "a", INTERVAL_S, 1);
+    for (int64_t ms = 0; ms < STORY_SETTLE_MS && vm->lineage.checkpoint < memory; ms += 1000)
+        sim_sleep(world, 1000);
+    if (vm->lineage.checkpoint < memory)
+        sim_violation(world, "j", "no checkpoint is taken, although `keep` fits the quota now");
+    story_delete_set(world);
+}
+
+void story_quota_at_discard(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    story_settle(world);
+    story_delete_set(world);
+}

@@ -1,7 +1,7 @@
 #include "base/text.h"
 #include "hibernation/steps.h"
 #include "meta/keys.h"
-#include "oci/reference.h"
+#include "store/tags.h"
 #include "store/vm_names.h"
 
 CC_YIELDS static int finish(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
@@ -33,7 +33,7 @@ CC_YIELDS static int probe_tag(struct op_hibernation_pass *pass, const char *vm_
                                struct cc_err *err) {
     if (!op_vm_name_is_custom(vm_name) && !op_hibernation_owns_vm(pass, pass->pod->base.meta.name, pass->pod, vm_name))
         return op_refuse_vm_name(op_hibernation_namespace(pass), vm_name, err);
-    return cc_registry_has_tag(op_hibernation_registry(pass), vm_name, CC_TAG_HIBERNATE, ret_present, err);
+    return op_has_snapshot(op_hibernation_registry(pass), vm_name, ret_present, err);
 }
 
 int op_hibernation_hibernate(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {

@@ -124,7 +124,7 @@ static struct cc_snapshot_owner user_of(struct step *step) {
     return user;
 }
 
-/* Replaces *reference if a late write has moved the tag off the snapshot that the set or the pod records. */
+/* Sets *reference to the digest of the hibernated guest, if it has a snapshot. A late write may have moved its tag. */
 CC_YIELDS static int find_recorded(struct step *step, const char **reference, struct cc_err *err) {
     struct op_snapshot_reconcile *reconcile = step->reconcile;
     const struct cc_object *set =
@@ -141,11 +141,9 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
     cc_object_unref(set);
     if (step->pod && cc_epoch_compare(cc_pod_memory(step->pod).epoch, facts.recorded.epoch) > 0)
         facts.recorded = cc_pod_memory(step->pod);
-    if (!*facts.recorded.digest)
-        return 0;
     int rc = op_look_up_source(reconcile->options->registry, &user, step->member->vm_name, &facts, &reconcile->arena,
                                &found, err);
-    if (rc == 0 && found.source == OP_SOURCE_RECORDED)
+    if (rc == 0 && facts.tag->is_present)
         *reference = found.stored->id.digest;
     return rc;
 }
@@ -153,12 +151,13 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
 /* Leaves the member as it is when there is nothing to copy. Damage and a lasting refusal are final: a discard may be
  * waiting.
  */
-CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_err *err) {
+CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
     struct op_snapshot_reconcile *reconcile = step->reconcile;
     const struct cc_registry *registry = reconcile->options->registry;
     const char *vm_name = step->member->vm_name, *tag = reconcile->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = user_of(step);
+    const char *reference = step->member->source_digest;
     int rc = op_snapshot_write(reconcile, err);
     if (rc != 0)
         return rc;
@@ -168,14 +167,13 @@ CC_YIELDS static int copy(struct step *step, const char *reference, struct cc_er
                              err->msg);
         return 0;
     }
-    if (cc_text_equal(reference, CC_TAG_HIBERNATE))
+    if (!*reference)
         rc = find_recorded(step, &reference, err);
-    if (rc == 0)
+    if (rc == 0 && *reference)
         rc = op_stored_read(registry, vm_name, reference, &stored, err);
     const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);
     if (refusal)
-        rc = cc_snapshot_unusable(err,
-                                  cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", vm_name, CC_TAG_HIBERNATE, refusal));
+        rc = cc_snapshot_unusable(err, cc_err_set(err, CC_INVALID, "snapshot of %s %s", vm_name, refusal));
     /* The copy drops the mark that says that the position is of another guest, or from before a rollback. */
     if (*op_stored_annotation(&stored, CC_ANNOTATION_COPIED_FROM))
         cc_strmap_remove(&stored.manifest->annotations, CC_ANNOTATION_POSITION);
@@ -260,7 +258,7 @@ CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
     if (rc == 0 && is_requested(member))
         rc = look_at_tag(step, err);
     if (rc == 0 && !is_settled(step) && !is_of_one_vm && is_at_rest(step))
-        rc = copy(step, CC_TAG_HIBERNATE, err);
+        rc = copy(step, err);
     if (rc != 0 || is_settled(step))
         return rc;
     if (is_of_one_vm ? !is_same_pod(step) || !cc_text_equal(vm_id_of(step), member->vm_id)
@@ -278,7 +276,7 @@ CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
 CC_YIELDS static int capture_manifest(struct step *step, struct cc_err *err) {
     int rc = look_at_tag(step, err);
     if (rc == 0 && !is_settled(step))
-        rc = copy(step, step->member->source_digest, err);
+        rc = copy(step, err);
     if (rc != 0 || is_settled(step))
         return rc;
     if (step->reconcile->first->planned_count > 0)

@@ -3,6 +3,7 @@ and the cost of a set in a small and in a large namespace.
 
 BENCH_COST_PARTS=operator,node,scale selects; BENCH_COST_SIZES=20,200,2000 are the numbers of sets of `scale`, which compares
 the last two; BENCH_COST_ROUNDS=3 of each build give a median; BENCH_PROFILE=folder records this build with perf."""
+import collections
 import concurrent.futures
 import contextlib
 import hashlib
@@ -150,7 +151,7 @@ class Nodes:
         pods = [bare_pod(f"{node.number}-{number}", node) for number in range(NODE_PODS)]
         pods = [with_hashed_name(pod) if is_hashed else pod for pod in pods]
         time.sleep(TAIL_S)
-        sent = sum(requests_by_verb(node.metrics_port).values())
+        sent = collections.Counter(requests_by_verb(node.metrics_port))
         with profiled(node.vk, folder, "node" if is_hashed else "node-unhashed"):
             cpu = cpu_ms(node.vk.pid)
             for pod in pods:
@@ -158,7 +159,9 @@ class Nodes:
             wait("the pods are Ready", 120, lambda: self.ready >= {pod["metadata"]["name"] for pod in pods})
             time.sleep(TAIL_S)
             figures["cpu"] = (cpu_ms(node.vk.pid) - cpu) / NODE_PODS
-        figures["requests"] = (sum(requests_by_verb(node.metrics_port).values()) - sent) / NODE_PODS
+        sent = collections.Counter(requests_by_verb(node.metrics_port)) - sent
+        print(f"requests of {folder.name} for {NODE_PODS} pods: {dict(sent)}", flush=True)
+        figures["requests"] = sent.total() / NODE_PODS
         figures["memory"] = memory(node.vk.pid, "VmHWM")
         node.vk.stop()
         node.stop_guests()

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
 
 #define FIXED_WORDS_MAX 12 /* of the command, beside those for NICs */
@@ -66,6 +67,13 @@ static size_t put_arguments(const struct vk_setup_request *request, struct cc_ar
     return count;
 }
 
+/* cc_arena_printf would measure the whole script first, which glibc does byte by byte. */
+static const char *keep(struct cc_arena *arena, char *take_text) {
+    char *text cc_cleanup(cc_free_p) = take_text;
+
+    return cc_arena_strdup(arena, text);
+}
+
 static void setup_command(const struct vk_setup_request *request, struct cc_arena *arena,
                           struct vk_setup_command *ret) {
     static const char *const head[] = {"sh", "-c", LOADER, "cocoon-setup"};
@@ -80,16 +88,15 @@ static void setup_command(const struct vk_setup_request *request, struct cc_aren
     /* The hint is published and used later, so it has neither the time nor the random numbers. */
     argv[argc++] = cc_arena_printf(arena, "time=%" PRId64 ".%09" PRId64, request->now.ns / CC_NS_PER_S,
                                    request->now.ns % CC_NS_PER_S);
-    *ret =
-        (struct vk_setup_command){.argv = argv,
-                                  .argc = argc,
-                                  .input = cc_arena_printf(arena,
-                                                           "seed=%016" PRIx64 "%016" PRIx64 "%016" PRIx64 "%016" PRIx64
-                                                           " new_id=%016" PRIx64 "%016" PRIx64 "\n%s",
-                                                           random[0], random[1], random[2], random[3], random[4],
-                                                           random[5], vk_linux_setup_script),
-                                  .hint = cc_arena_printf(arena, "%s <<'END'\n%sEND\n", by_hand, vk_linux_setup_script),
-                                  .reports_parts = true};
+    *ret = (struct vk_setup_command){
+        .argv = argv,
+        .argc = argc,
+        .input = keep(arena, cc_xasprintf("seed=%016" PRIx64 "%016" PRIx64 "%016" PRIx64 "%016" PRIx64
+                                          " new_id=%016" PRIx64 "%016" PRIx64 "\n%s",
+                                          random[0], random[1], random[2], random[3], random[4], random[5],
+                                          vk_linux_setup_script)),
+        .hint = keep(arena, cc_xasprintf("%s <<'END'\n%sEND\n", by_hand, vk_linux_setup_script)),
+        .reports_parts = true};
 }
 
 static const char *const no_op[] = {"true"};

@@ -19,6 +19,7 @@
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
 #include "provider/publish/pull_events.h"
+#include "provider/publish/refresh.h"
 #include "provider/state/guest_facts.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
@@ -420,6 +421,9 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
         warn_of_other_size(op, work->vm);
     else
         vk_guest_set_needs_identity(entry, work->path != VK_PATH_RUN);
+    /* An agent that responds at once saves the write of a status that is Running and not Ready. */
+    if (work->path == VK_PATH_RUN)
+        vk_refresh_defer_status(entry);
     vk_entry_bind(entry, work->vm, setup_of_new(op, work));
     vk_vm_unref(cc_take(work->vm));
     vk_endpoint_show(entry);

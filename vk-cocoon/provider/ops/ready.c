@@ -102,11 +102,7 @@ void vk_ready_begin(struct vk_op *op, enum vk_step first, bool is_wake) {
         cc_ignore(vk_op_set_up(op, NULL), "it has no error");
     else
         vk_inbox_post(entry, VK_ON_STEP);
-    /* An agent that responds at once saves the write of a status that is Running and not Ready. */
-    if (entry->state.step == VK_STEP_AGENT)
-        vk_refresh_soon(entry);
-    else
-        vk_refresh(entry);
+    vk_refresh(entry);
 }
 
 void vk_ready_begin_if_needed(struct vk_op *op, enum vk_step first, bool needs_lease) {

@@ -12,10 +12,17 @@
 #include "provider/state/tasks.h"
 #include "provider/state/transition.h"
 
-#define SOON_MS 1000
+#define STATUS_DEFERRAL_MS 1000
 
 /* Bits of published.refresh. */
 enum { RUNNING = 1, STATUS = 2, PENDING_ANNOTATIONS = 4 };
+
+static int write_status_if_due(struct vk_entry *entry, const void *unused, struct cc_err *err) {
+    bool is_deferred = entry->state.phase == VK_PHASE_CREATING &&
+                       cc_mono_is_before(cc_now_mono(), entry->published.status_deferred_until);
+
+    return is_deferred ? 0 : vk_status_write(entry, unused, err);
+}
 
 static void refresh_once(struct vk_entry *entry) {
     struct vk_published *published = &entry->published;
@@ -30,7 +37,7 @@ static void refresh_once(struct vk_entry *entry) {
     vk_endpoint_sync(entry);
     /* The drift pass repeats a failed write, so only the first failure is logged. */
     published->status_failed =
-        vk_publish(entry, published->status_failed ? NULL : "status", 1, vk_status_write, NULL) != 0;
+        vk_publish(entry, published->status_failed ? NULL : "status", 1, write_status_if_due, NULL) != 0;
 }
 
 static void run(void *argument) {
@@ -55,11 +62,12 @@ void vk_refresh(struct vk_entry *entry) {
 }
 
 static void refresh_after_pause(void *entry) {
-    if (cc_sleep_ms(SOON_MS, NULL) == 0)
+    if (cc_sleep_ms(STATUS_DEFERRAL_MS, NULL) == 0)
         vk_refresh(entry);
 }
 
-void vk_refresh_soon(struct vk_entry *entry) {
+void vk_refresh_defer_status(struct vk_entry *entry) {
+    entry->published.status_deferred_until = cc_mono_add_ms(cc_now_mono(), STATUS_DEFERRAL_MS);
     vk_task_start(entry->provider, "delayed pod refresh", refresh_after_pause, vk_entry_pin(entry), vk_entry_unpin);
 }
 

@@ -11,8 +11,8 @@
 
 /* Writes endpoint and status in the background, where they differ. */
 void vk_refresh(struct vk_entry *entry);
-/* The same within a second, for a status that the next write may replace before then. */
-void vk_refresh_soon(struct vk_entry *entry);
+/* While the pod stays `creating`, no refresh writes its status for a second; then one does. */
+void vk_refresh_defer_status(struct vk_entry *entry);
 /* For the worker: sets the phase, writes it, and starts a refresh. */
 CC_YIELDS enum vk_write vk_phase_publish(struct vk_entry *entry, enum vk_phase phase, const char *message);
 CC_YIELDS enum vk_write vk_phase_publish_for(struct vk_entry *entry, enum vk_phase phase, enum cc_pod_reason reason,

@@ -86,7 +86,7 @@ struct vk_published {
     unsigned refresh; /* publish/refresh.c */
     bool status_failed;
     bool may_be_overwritten; /* by a write that has failed, or by one of the last process (publish/overwritten.h) */
-    struct cc_mono last_recheck;
+    struct cc_mono last_recheck, status_deferred_until;
 };
 
 enum vk_pause {

@@ -1,5 +1,5 @@
 """Mutants of idle suspend and expiry."""
-from edits import OP, VK
+from edits import OP, PLAN, VK
 
 ACTIVITY = VK + "monitor/activity.c"
 
@@ -52,10 +52,8 @@ MUTANTS = [
         "name": "stale-report-completes-an-expiry",
         "scenario": "idle-stale-report",
         "why": "without a new generation, the report of the last hibernate passes for that of the next",
-        "edits": [(OP + "requests/suspend.c", "    if (pass->set->suspend || cc_pod_is_hibernating(owned->pod))\n"
-                   "        return op_pass_hibernate_pod(pass, owned, true, err);",
-                   "    if (pass->set || cc_pod_is_hibernating(owned->pod))\n"
-                   "        return op_pass_hibernate_pod(pass, owned, true, err);")],
+        "edits": [(PLAN + "decide.c", "if (view->set->suspend || cc_pod_is_hibernating(pod))",
+                   "if (view->set || cc_pod_is_hibernating(pod))")],
     },
     {
         "name": "idle-misses-the-reclaim",

@@ -51,7 +51,7 @@ MUTANTS = [
         "name": "base-outlives-its-set",
         "scenario": "v3-delta",
         "why": "the memory of a deleted guest stays in the registry",
-        "edits": [(OP + "bases.c", "int rc = drop(pass, vm_name, CC_TAG_BASE, err);", "int rc = 0;")],
+        "edits": [(OP + "requests/deletion.c", "int rc = op_collect_base(&of, CC_TAG_BASE, err);", "int rc = 0;")],
     },
     {
         "name": "latest-stays-v3",
@@ -70,6 +70,6 @@ MUTANTS = [
         "name": "v3-guest-for-any-node",
         "scenario": "v3-drain",
         "why": "a guest is given to a node that cannot read its snapshot",
-        "edits": [(OP + "act/create.c", "    if (blueprint->needs_v3)\n", "    if (blueprint->needs_v3 && !pass)\n")],
+        "edits": [(OP + "act/create.c", "job->snapshot && job->snapshot->is_incremental;", "false;")],
     },
 ]

@@ -1,5 +1,5 @@
 """Mutants of evictions, shutdowns, edits and orphaned sets."""
-from edits import OP, VK
+from edits import OP, PLAN, VK
 
 MUTANTS = [
     {
@@ -48,25 +48,20 @@ MUTANTS = [
         "name": "evicted-node-not-recorded",
         "scenario": "drain-local",
         "why": "without a registry an evicted guest boots fresh on another node",
-        "edits": [(OP + "evictions.c",
-                   "if (rc == 0 && !op_pass_registry(pass) && owned->kind",
-                   "if (rc != 0 && !op_pass_registry(pass) && owned->kind")],
+        "edits": [(OP + "pass/set_writes.c", "needs_node = change == OP_VM_ON_POD_GONE &&", "needs_node = !err &&")],
     },
     {
         "name": "evicted-toolbox-not-pinned",
         "scenario": "drain-local",
         "why": "without a registry an evicted toolbox boots fresh on another node",
-        "edits": [(OP + "act/create.c",
-                   "    cc_pod_place(blueprint->pod, guest->node_name, NULL);\n",
-                   "")],
+        "edits": [(OP + "act/create.c", "cc_pod_place(job->pod, guest->node_name, NULL);", "(void)guest;")],
     },
     {
         "name": "evicted-sub-agent-bound",
         "scenario": "drain",
         "why": "an evicted sub-agent returns to the cordoned node",
-        "edits": [(OP + "act/create.c",
-                   "if (bound && blueprint->was_evicted)",
-                   "if (bound && !blueprint)")],
+        "edits": [(OP + "act/create.c", "(*job->snapshot->evicted_pod || (needs_v3 && !reads_v3))",
+                   "needs_v3 && !reads_v3")],
     },
     {
         "name": "unseen-eviction-is-a-loss",
@@ -88,9 +83,8 @@ MUTANTS = [
         "name": "carried-before-hibernated",
         "scenario": "carried",
         "why": "an edit deletes the pod of a running guest",
-        "edits": [(OP + "carry_over.c",
-                   "    if (has_no_guest(owned->pod))\n        return replace_empty(pass, owned, ret, err);",
-                   "    if (pass->set)\n        return has_no_guest(owned->pod) ? replace_empty(pass, owned, ret, err)\n                                        : op_rebuild_triage(pass, owned, false, ret, err);")],
+        "edits": [(PLAN + "decide.c", "if (drift == CC_DRIFT_POD && has_no_guest(pod))",
+                   "if (drift == CC_DRIFT_POD)")],
     },
     {
         "name": "admission-is-drift",
@@ -123,7 +117,7 @@ MUTANTS = [
         "name": "edit-fights-a-hibernation",
         "scenario": "held-vm-gone",
         "why": "two controllers remove and restore the request to hibernate without end",
-        "edits": [(OP + "carry_over.c", "op_is_cr_hibernated(pass, owned->pod->base.meta.name) ? 0",
-                   'op_is_cr_hibernated(pass, "") ? 0')],
+        "edits": [(PLAN + "decide.c", "has_vanished && cc_pod_is_hibernating(pod) && !guest->hold.hibernates",
+                   "has_vanished && cc_pod_is_hibernating(pod)")],
     },
 ]

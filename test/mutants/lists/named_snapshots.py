@@ -1,5 +1,5 @@
 """Mutants of CocoonSnapshots: rollback, checkpoints, failover and the undo for discards."""
-from edits import OP, VK
+from edits import GUEST, OP, PLAN, VK
 
 SNAPSHOT = "cocoon-operator/snapshot/"
 
@@ -69,7 +69,7 @@ MUTANTS = [
         "name": "discard-does-not-wait-for-its-copy",
         "scenario": "undo",
         "why": "the tag is dropped before the CocoonSnapshot has it",
-        "edits": [(OP + "act/create.c", "    if (rc == 0 && is_kept)\n", "    is_kept = !exists;\n    if (rc == 0 && is_kept)\n")],
+        "edits": [(OP + "memory/undo.c", "        *ret_note = NULL;\n", "")],
     },
     {
         "name": "pending-checkpoint-is-passed-over",
@@ -82,8 +82,7 @@ MUTANTS = [
         "name": "pod-is-created-before-the-failover",
         "scenario": "v3-failover",
         "why": "the replacement boots fresh while the checkpoint is being chosen",
-        "edits": [(OP + "act/create.c", "if (cc_strlist_has(&pass->postponed_pods, blueprint->pod_name)) {",
-                   "if (cc_strlist_has(&pass->postponed_pods, \"\")) {")],
+        "edits": [(OP + "act/create.c", "(&pass->postponed_pods, item->pod_name)", "(&pass->postponed_pods, \"\")")],
     },
     {
         "name": "failover-on-silence",
@@ -95,13 +94,13 @@ MUTANTS = [
         "name": "checkpoint-replaces-a-hibernate",
         "scenario": "hibernate-wins",
         "why": "a guest resumes from a checkpoint although it has hibernated since",
-        "edits": [(OP + "memory/failover.c", "        if (tag->manifest &&", "        if (tag->manifest && !*vm_name &&")],
+        "edits": [(GUEST + "source.c", "return is_late_write ||", "return tag->is_present || is_late_write ||")],
     },
     {
         "name": "tag-goes-before-the-first-checkpoint",
         "scenario": "hibernate-wins",
         "why": "a guest that is lost right after its resume has no checkpoint",
-        "edits": [(OP + "pass/pass.c", "if (cc_strlist_has(&pass->unsaved_tags, vm_name)) {", "if (cc_strlist_has(&pass->unsaved_tags, \"\")) {")],
+        "edits": [(OP + "act/converge.c", "op_lacks_first_checkpoint(pass, pod) || ", "")],
     },
     {
         "name": "newest-checkpoint-is-pruned",
@@ -180,7 +179,7 @@ MUTANTS = [
         "name": "saved-guest-is-discarded",
         "scenario": "discard-late",
         "why": "the next pod of a guest that is saved on its node boots fresh elsewhere",
-        "edits": [(OP + "evictions.c", "    if (is_saved && is_movable &&", "    if (is_saved && !is_movable &&")],
+        "edits": [(PLAN + "decide.c", " && !(is_saved && is_to_record))", ")")],
     },
     {
         "name": "capture-is-left-on-the-host",

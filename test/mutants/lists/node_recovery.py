@@ -1,5 +1,5 @@
 """Mutants of the node's create, wake, startup and handling of VM exits."""
-from edits import OP, VK
+from edits import GUEST, VK
 
 MUTANTS = [
     {
@@ -215,9 +215,7 @@ MUTANTS = [
         "edits": [(VK + "host/evidence.c",
                    "        return VK_VERDICT_IMAGE_CONFLICT;",
                    "        return is_marked ? VK_VERDICT_RESTORE_MARKED : VK_VERDICT_RESTORE_FOUND;"),
-                  (OP + "act/create.c",
-                   "    return !cc_text_is_empty(recorded_image) && !cc_text_equal(recorded_image, pod_image);",
-                   "    return !pod_image && !cc_text_equal(recorded_image, pod_image);")],
+                  (GUEST + "source.c", "return !cc_text_is_empty(recorded_image) &&", "return !pod_image &&")],
     },
     {
         "name": "sleeper-taken-for-an-exit",

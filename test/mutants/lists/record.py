@@ -1,5 +1,5 @@
 """The record of a guest's snapshot, and the epoch rule."""
-from edits import OP, VK
+from edits import OP, STORE, VK
 
 MUTANTS = [
     {
@@ -18,12 +18,32 @@ MUTANTS = [
         "name": "record-tag-not-repaired",
         "scenario": "late-write-deleted",
         "why": "a deleted set leaves older memory as :latest",
-        "edits": [(OP + "memory/memory.c", "found.source == OP_SOURCE_RECORDED ? repair(", "found.source == OP_SOURCE_GONE ? repair(")],
+        "edits": [(OP + "memory/memory.c", "ret->found == OP_SOURCE_RECORDED) {",
+                   "ret->found == OP_SOURCE_READ_TAG) {")],
     },
     {
         "name": "record-stranded-deleted-unchecked",
         "scenario": "stranded",
         "why": "a pod is deleted by force although its node may have just begun to resume it",
-        "edits": [(OP + "act/stranded.c", ".resource_version = meta->resource_version", ".resource_version = NULL")],
+        "edits": [(OP + "pass/pod_writes.c", "&pod->base.meta, 0, only_unchanged, err)",
+                   "&pod->base.meta, 0, only_unchanged && !err, err)")],
+    },
+    {
+        "name": "pin-not-written",
+        "scenario": "late-write-released",
+        "why": "a late write and a garbage collection remove the only copy of the newest memory",
+        "edits": [(OP + "memory/memory.c", "#define PINNED_GUESTS_MAX 500", "#define PINNED_GUESTS_MAX 0")],
+    },
+    {
+        "name": "pins-not-collected",
+        "scenario": "sleep",
+        "why": "every hibernate leaves a guest's memory in the registry for good",
+        "edits": [(STORE + "pins.c", "strlen(tag) == strlen(PREFIX) + DIGITS;", "strlen(tag) == DIGITS;")],
+    },
+    {
+        "name": "live-pod-not-asked",
+        "scenario": "recovered-unseen",
+        "why": "an action that needs the API server's version of the pod is decided on the cache's",
+        "edits": [(OP + "act/converge.c", "&& !it->is_read_live) {", "&& it->is_read_live) {")],
     },
 ]

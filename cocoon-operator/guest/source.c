@@ -28,15 +28,17 @@ static struct op_choice with_tag(const struct op_source_facts *facts) {
 
     if (!*facts->recorded.digest || is_recorded(facts, tag) || (!is_outdated && !is_unordered))
         return found(OP_SOURCE_TAG, tag);
-    /* A later set of the same name has counted from 1 again, so its guest may be the newer one. */
-    if (facts->is_restored)
-        return found(is_outdated ? OP_SOURCE_OLDER_TAG : OP_SOURCE_TAG, tag);
+    if (facts->is_restored && !is_outdated)
+        return found(OP_SOURCE_TAG, tag);
     if (!facts->pin)
         return found(OP_SOURCE_READ_PIN, tag);
     if (!is_outdated)
         return (struct op_choice){OP_SOURCE_TAG, OP_SOURCE_TAG, tag, is_own(facts->pin) ? facts->pin : NULL};
     if (is_own(facts->pin))
         return found(OP_SOURCE_RECORDED, facts->pin);
+    /* Pins go with their set. A later set of the same name has counted from 1 again, and may have the newer guest. */
+    if (facts->is_restored)
+        return found(OP_SOURCE_OLDER_TAG, tag);
     if (!facts->manifest)
         return found(OP_SOURCE_READ_MANIFEST, tag);
     return is_own(facts->manifest) ? found(OP_SOURCE_RECORDED, facts->manifest) : found(OP_SOURCE_OLDER_TAG, tag);

@@ -77,7 +77,7 @@ CC_YIELDS static int list_tags(const struct op_collection *of, struct cc_arena *
     return rc;
 }
 
-CC_YIELDS static int delete_pins(struct op_collection *of, const struct cc_strlist *tags, struct cc_err *err) {
+int op_collect_listed_pins(struct op_collection *of, const struct cc_strlist *tags, struct cc_err *err) {
     for (size_t i = 0; i < tags->count && !of->is_needed; i++) {
         struct op_pin pin;
         if (!op_is_pin_tag(tags->items[i]))
@@ -91,11 +91,21 @@ CC_YIELDS static int delete_pins(struct op_collection *of, const struct cc_strli
     return 0;
 }
 
+int op_list_pins(const struct op_collection *of, struct cc_arena *arena, struct cc_strlist *ret, struct cc_err *err) {
+    struct cc_strlist tags;
+    int rc = list_tags(of, arena, &tags, err);
+    *ret = (struct cc_strlist){0};
+    for (size_t i = 0; rc == 0 && i < tags.count; i++)
+        if (op_is_pin_tag(tags.items[i]))
+            cc_strlist_add(ret, arena, tags.items[i]);
+    return rc;
+}
+
 int op_collect_pins(struct op_collection *of, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist tags;
     int rc = list_tags(of, &arena, &tags, err);
-    return rc != 0 ? rc : delete_pins(of, &tags, err);
+    return rc != 0 ? rc : op_collect_listed_pins(of, &tags, err);
 }
 
 /* The only pin of a repository that otherwise has just :hibernate and bases, so that no tag shares its manifest or the
@@ -140,6 +150,6 @@ int op_collect_guest(struct op_collection *of, struct cc_err *err) {
         is_tag_gone = !cc_strlist_has(&tags, CC_TAG_HIBERNATE);
     }
     if (rc == 0)
-        rc = delete_pins(of, &tags, err);
+        rc = op_collect_listed_pins(of, &tags, err);
     return rc != 0 || is_tag_gone ? rc : op_collect_own_tag(of, CC_TAG_HIBERNATE, err);
 }

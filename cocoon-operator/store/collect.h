@@ -21,6 +21,11 @@ struct op_collection {
 /* :hibernate and every pin. */
 CC_YIELDS CC_MUST_USE int op_collect_guest(struct op_collection *of, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int op_collect_pins(struct op_collection *of, struct cc_err *err);
+/* The same in two steps. The list is in the arena, and has the pins of any owner. */
+CC_YIELDS CC_MUST_USE int op_list_pins(const struct op_collection *of, struct cc_arena *arena, struct cc_strlist *ret,
+                                       struct cc_err *err);
+CC_YIELDS CC_MUST_USE int op_collect_listed_pins(struct op_collection *of, const struct cc_strlist *tags,
+                                                 struct cc_err *err);
 CC_YIELDS CC_MUST_USE int op_collect_own_tag(struct op_collection *of, const char *tag, struct cc_err *err);
 /* Only if the tag is the base of incremental snapshots. */
 CC_YIELDS CC_MUST_USE int op_collect_base(struct op_collection *of, const char *tag, struct cc_err *err);

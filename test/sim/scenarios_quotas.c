@@ -44,13 +44,28 @@ void story_quota_of_checkpoints(struct sim_world *world) {
     story_delete_set(world);
 }
 
+static bool is_in_registry(struct sim_world *world, const char *vm_name, uint64_t memory) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+
+    cc_memory_registry_tags(world->store, vm_name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        if (sim_ledger_value_at(world, vm_name, tags.items[i]) == memory)
+            return true;
+    return false;
+}
+
 void story_quota_at_discard(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
     story_suspend(world, true);
     story_settle(world);
+    uint64_t memory = story_memory(world, "a-0");
+
     sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
     sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
     sim_ledger_permit_set(world, "a", "its image was edited");
     story_settle(world);
+    if (!is_in_registry(world, sim_ledger_of_pod(world, "a-0")->name, memory))
+        sim_violation(world, "a", "a full quota has cost the discarded guest");
     story_delete_set(world);
 }

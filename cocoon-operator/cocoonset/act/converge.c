@@ -98,7 +98,8 @@ static struct op_decision decide(struct run *run, struct op_guest *guest) {
     run->view.last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE);
     guest->rebuilds = cc_rebuild_find(&pass->rebuilds, guest->pod_name);
     if (pod && run->decide == op_decide && !pass->was_suspended) {
-        guest->keeps_snapshot = op_lacks_first_checkpoint(pass, pod) || op_undo_is_pending(pass, guest->pod_name);
+        guest->keeps_snapshot =
+            op_lacks_first_checkpoint(pass, pod) || op_undo_is_pending(&pass->snapshots, guest->pod_name);
         if (cc_pod_is_hibernating(pod) ||
             (guest->owned == pass->pods.main &&
              (op_is_off_target(pass->set, pod) || op_pass_phase_is(pass, OP_PHASE_MIGRATING))))

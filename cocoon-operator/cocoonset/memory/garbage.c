@@ -3,10 +3,12 @@
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/snapshots.h"
 #include "kube/work_queue.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "pods/live.h"
+#include "store/pins.h"
 
 struct op_collection op_garbage_of(struct op_pass *pass, const char *vm_name) {
     return (struct op_collection){.registry = op_pass_registry(pass),
@@ -40,6 +42,26 @@ int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret
     op_garbage_report(pass, &of);
     *ret_is_gone = rc == 0 && !of.is_needed;
     return rc == 0 ? 0 : cc_err_wrap(err, "drop the snapshot of %s", of.vm_name);
+}
+
+int op_collect_earlier_pins(struct op_pass *pass, const char *pod_name, const char *vm_name, const char *digest,
+                            struct cc_err *err) {
+    struct cc_object_list copies cc_cleanup(cc_object_list_done) = {0};
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    struct cc_strlist pins;
+    int rc = op_list_pins(&of, &pass->arena, &pins, err);
+    cc_strlist_remove(&pins, op_pin_tag(digest, &pass->arena));
+    if (pins.count == 0)
+        return rc;
+    rc = op_pass_confirm_set(pass, err);
+    if (rc == 0 && op_snapshots_are_on(pass))
+        rc = op_snapshots_list_live(pass, CC_KIND_DISCARDED, &copies, err);
+    if (rc == 0 && op_undo_is_pending(&copies, pod_name))
+        return cc_err_set(err, CC_UNAVAILABLE, "a CocoonSnapshot is still copying an earlier pin");
+    if (rc == 0)
+        rc = op_collect_listed_pins(&of, &pins, err);
+    op_garbage_report(pass, &of);
+    return rc;
 }
 
 /* The decision is in the set, and a pod that the cache lacks may be hibernated on that very tag, so both are read live.

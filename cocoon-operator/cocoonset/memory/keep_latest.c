@@ -102,17 +102,29 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
     cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->digest);
     rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
-    return rc != 0 ? rc : op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
+    if (rc == 0)
+        rc = op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
+    return rc != 0 ? rc : cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, result.digest, err);
 }
 
 CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                                     const struct tagged *latest, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
     struct cc_wall deleted = pass->set->base.meta.deletion;
-    if (cc_text_equal(hibernate->digest, latest->digest) || is_superseded(hibernate, latest, deleted) ||
-        cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM)))
+    if (cc_text_equal(hibernate->digest, latest->digest))
         return 0;
-    int rc = may_be_newer(latest, deleted) ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err) : 0;
+    bool seems_newer = is_superseded(hibernate, latest, deleted);
+    /* A node that records positions also brings a leftover tag up to date, so its clock alone keeps no tag out. */
+    bool is_in_doubt = seems_newer && latest->position.stage != CC_STAGE_NONE &&
+                       cc_position_compare(&latest->position, &hibernate->position) == CC_ORDER_UNKNOWN;
+    if ((seems_newer && !is_in_doubt) ||
+        cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM))) {
+        int checked = cc_snapshot_check_blobs(registry, vm_name, latest->digest, err);
+        if (!cc_snapshot_is_unusable(checked, err) && (checked != CC_PROTOCOL || seems_newer))
+            return checked;
+    }
+    int rc =
+        is_in_doubt || may_be_newer(latest, deleted) ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err) : 0;
     if (rc != 0)
         return rc;
     return cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3)

@@ -1,6 +1,7 @@
 #include "cocoonset/memory/memory.h"
 
 #include "base/text.h"
+#include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
@@ -117,11 +118,18 @@ void op_memory_annotate(struct op_pass *pass, const struct cc_pod *pod, json_t *
 
 /* Beyond this many guests the record may have no space to say that one is pinned. */
 #define PINNED_GUESTS_MAX 500
+#define PIN_REFUSED_RETRY_MS 600000
 
 static bool needs_pin(const struct op_pass *pass, const char *pod_name) {
     struct op_memory memory = op_record_get(&pass->memories, pod_name);
     return *memory.id.digest && memory.stage == OP_MEMORY_SAVED && !pass->controller->cannot_pin &&
            pass->set->agent.replicas < PINNED_GUESTS_MAX && !cc_object_is_deleting(&pass->set->base.meta);
+}
+
+static bool is_first_save(const struct op_owned_pod *owned, const struct cc_memory_id *id) {
+    return owned && cc_epoch_compare(id->epoch, (struct cc_epoch){1, 1}) == 0 &&
+           !*cc_pod_annotation(owned->pod, CC_KEY_RESUME_FROM) &&
+           cc_text_equal(cc_pod_memory(owned->pod).digest, id->digest);
 }
 
 /* A pin is optional, so its failure stops nothing. False: the registry has failed. The lock keeps it from following the
@@ -135,14 +143,15 @@ CC_YIELDS static bool pin(struct op_pass *pass, const char *pod_name, const char
     if (cc_mutex_lock(lock, NULL) != 0)
         return false;
     int rc = op_pin(op_pass_registry(pass), &user, vm_name, id.digest, &failure);
+    if (rc == 0 && !is_first_save(op_pods_find(&pass->pods, pod_name), &id))
+        rc = op_collect_earlier_pins(pass, pod_name, vm_name, id.digest, &failure);
     cc_mutex_unlock(lock);
     if (rc == 0)
         op_record_set_stage(&pass->memories, pod_name, OP_MEMORY_PINNED);
     if (rc == 0 || rc == CC_NOT_FOUND)
         return true;
     cc_log_warn("snapshot not pinned", CC_KV("vm", vm_name), CC_KV("error", failure.msg));
-    if (cc_code_is_transient(rc))
-        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    op_pass_recheck_after(pass, cc_code_is_transient(rc) ? OP_REQUEUE_WAIT_MS : PIN_REFUSED_RETRY_MS);
     return false;
 }
 
@@ -210,8 +219,7 @@ CC_YIELDS static int keep_displaced(struct op_pass *pass, const char *pod_name, 
     op_pass_event(
         pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
         "%s:hibernate no longer names the snapshot that the set recorded, which may be the newer one and is %s%s",
-        vm_name, rc != 0 || (note && !*note) ? "not kept. " : "kept as a discarded CocoonSnapshot",
-        rc != 0 ? err->msg : "");
+        vm_name, rc != 0 || (note && !*note) ? "not kept. " : "kept as a discarded snapshot", rc != 0 ? err->msg : "");
     return 0;
 }
 

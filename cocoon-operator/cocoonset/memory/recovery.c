@@ -1,6 +1,9 @@
 #include "cocoonset/memory/recovery.h"
 
+#include <string.h>
+
 #include "base/text.h"
+#include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/set_writes.h"
@@ -82,6 +85,36 @@ CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const ch
     return 0;
 }
 
+/* A copy is recorded under the epoch that it has replaced. */
+static struct cc_memory_id as_recorded(struct cc_memory_id id) {
+    if (id.outdated_at.save > 0)
+        id.epoch = (struct cc_epoch){id.outdated_at.pod, id.outdated_at.save - 1};
+    return id;
+}
+
+/* A set that was lost, and not deleted, has left its pins. They tell what it has recorded since the backup. */
+CC_YIELDS static int record_pins(struct op_pass *pass, const char *pod_name, const char *vm_name, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    struct cc_memory_id newest = {0};
+    struct cc_strlist pins;
+    int rc = op_list_pins(&of, &pass->arena, &pins, err);
+    for (size_t i = 0; i < pins.count && rc == 0; i++) {
+        struct op_pin pin;
+        struct op_tag tag;
+        rc = op_pin_read(of.registry, &of.user, vm_name, pins.items[i], &pin, err);
+        if (rc == 0)
+            rc = op_tag_read(of.registry, &of.user, vm_name, pin.digest, &pass->arena, &tag, err);
+        if (rc == 0 && cc_epoch_compare(as_recorded(tag.id).epoch, newest.epoch) > 0) {
+            newest = as_recorded(tag.id);
+            memcpy(newest.digest, pin.pinned, sizeof newest.digest);
+        }
+        rc = rc == CC_NOT_FOUND ? 0 : rc;
+    }
+    if (rc == 0 && *newest.digest)
+        op_record_put(&pass->memories, pod_name, (struct op_memory){.id = newest});
+    return rc;
+}
+
 /* The loss is stored first: once the tag is back, nothing shows where it came from. */
 CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
     const char *vm_name = op_pass_vm_name(pass, pod_name);
@@ -94,6 +127,13 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
         return 0;
     }
     int rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err);
+    /* A tag that the backup records may have been restored with it, on purpose. */
+    if (rc == 0 && (found.source == OP_SOURCE_TAG || found.source == OP_SOURCE_OLDER_TAG) &&
+        !cc_text_equal(found.stored->id.digest, memory.id.digest)) {
+        rc = record_pins(pass, pod_name, vm_name, err);
+        if (rc == 0)
+            rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err);
+    }
     if (rc == 0)
         rc = report(pass, pod_name, vm_name, &found, err);
     if (rc == 0 && (found.source == OP_SOURCE_LATEST || found.source == OP_SOURCE_OTHER_LATEST)) {
@@ -102,9 +142,10 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
             rc = op_point_tag_at(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, found.stored->id.digest,
                                  found.stored->id.digest, err);
     }
-    if (rc == 0)
+    if (rc == 0 && found.source != OP_SOURCE_RECORDED)
         op_record_put(&pass->memories, pod_name,
-                      found.stored->refusal ? (struct op_memory){0} : (struct op_memory){.id = found.stored->id});
+                      found.stored->refusal ? (struct op_memory){0}
+                                            : (struct op_memory){.id = as_recorded(found.stored->id)});
     return rc == 0 ? 0 : cc_err_wrap(err, "find the snapshot of restored pod %s", pod_name);
 }
 

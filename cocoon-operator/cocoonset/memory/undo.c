@@ -1,14 +1,41 @@
 #include "cocoonset/memory/undo.h"
 
+#include <string.h>
+
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
+#include "store/copies.h"
 
 static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
     op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
                   "the discarded guest of pod %s is kept for %d seconds as CocoonSnapshot %s", pod_name,
                   (int)pass->controller->options.discard_retention_s, name);
+}
+
+/* A quota or a policy has refused the CocoonSnapshot with *err. That may neither stop the new pod nor cost the guest.
+ */
+CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapshot_plan *plan, const char **ret_note,
+                                    struct cc_err *err) {
+    const struct cc_snapshot_member *member = plan->members;
+    const char *tag = plan->name + strlen(member->pod_name) + 1, *cause = cc_arena_strdup(&pass->arena, err->msg);
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    bool exists = false;
+
+    /* A full quota also refuses a second create of the snapshot that has filled it. */
+    int rc = op_snapshots_exists(pass, plan->name, &exists, err);
+    if (rc == 0 && !exists)
+        rc = op_stored_read(op_pass_registry(pass), member->vm_name, member->source_digest, &stored, err);
+    if (rc == 0 && stored.manifest)
+        rc = op_stored_copy(op_pass_registry(pass), member->vm_name, &stored, member->vm_name, tag,
+                            (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+    if (rc != 0 || !stored.manifest)
+        return rc;
+    *ret_note = cc_arena_printf(&pass->arena, "; it is kept as %s:%s until you delete that tag", member->vm_name, tag);
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
+                  "the discarded guest of pod %s gets no CocoonSnapshot%s: %s", member->pod_name, *ret_note, cause);
+    return 0;
 }
 
 int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *stored,
@@ -27,6 +54,11 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
     if (!kept || !cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta)) {
         *ret_note = NULL;
+        int rc = kept ? 0 : op_snapshots_create(pass, &plan, err);
+        if (rc != 0 && err->status == 403)
+            rc = keep_under_tag(pass, &plan, ret_note, err);
+        if (rc != 0 || *ret_note)
+            return rc;
         op_pass_wait_for(pass, "KeepingSnapshot", "pod %s waits until CocoonSnapshot %s has its discarded guest",
                          pod_name, plan.name);
     } else if (op_snapshot_has_copy(kept, stored->id.digest)) {
@@ -36,12 +68,12 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
                       "the discarded guest of pod %s cannot be kept: %s", pod_name, cc_cocoonsnapshot_message(kept));
     }
-    return kept ? 0 : op_snapshots_create(pass, &plan, err);
+    return 0;
 }
 
-bool op_undo_is_pending(const struct op_pass *pass, const char *pod_name) {
-    for (size_t i = 0; i < pass->snapshots.count; i++) {
-        const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
+bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name) {
+    for (size_t i = 0; i < snapshots->count; i++) {
+        const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(snapshots->items[i]);
         if (op_snapshot_is_kind(copy, CC_KIND_DISCARDED) && !cc_cocoonsnapshot_is_finished(copy) &&
             cc_text_equal(copy->planned[0].pod_name, pod_name))
             return true;

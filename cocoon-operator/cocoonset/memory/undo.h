@@ -9,12 +9,13 @@
 #define OP_EVENT_SNAPSHOT_KEPT "SnapshotKept"
 #define OP_EVENT_SNAPSHOT_NOT_KEPT "SnapshotNotKept"
 
-/* Has a CocoonSnapshot copy that manifest. *ret_note: NULL while that is pending, and a reconcile follows its end; else
- * "; it is kept as CocoonSnapshot NAME" for the message of a loss, or "" if it cannot be kept or the undo is off. */
+/* Has a CocoonSnapshot copy that manifest, or a tag if the object is refused. *ret_note: NULL while that is pending,
+ * and a reconcile follows its end; else
+ * "; it is kept as ..." for the message of a loss, or "" if it cannot be kept or the undo is off. */
 CC_YIELDS CC_MUST_USE int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                        const struct op_tag *stored, const char **ret_note, struct cc_err *err);
 /* Such a copy is pending. */
-bool op_undo_is_pending(const struct op_pass *pass, const char *pod_name);
+bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name);
 /* Turns a ready checkpoint of a guest that will not resume into a discarded snapshot, or deletes it if the undo is off.
  */
 CC_YIELDS CC_MUST_USE int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,

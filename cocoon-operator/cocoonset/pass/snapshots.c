@@ -64,14 +64,18 @@ void op_snapshots_list(struct op_pass *pass) {
                           cc_object_key(&pass->set->base.meta, &pass->arena), &pass->snapshots);
 }
 
-int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
+int op_snapshots_list_live(struct op_pass *pass, const char *kind, struct cc_object_list *ret, struct cc_err *err) {
     struct cc_kube_selection selection = {
         .resource = &cc_cocoonsnapshot_resource,
         .namespace = op_pass_namespace(pass),
-        .label_selector = cc_arena_printf(
-            &pass->arena, CC_KEY_SET_NAME "=%s," CC_KEY_SNAPSHOT_KIND "=" CC_KIND_CHECKPOINT, op_pass_set_name(pass))};
+        .label_selector = cc_arena_printf(&pass->arena, CC_KEY_SET_NAME "=%s," CC_KEY_SNAPSHOT_KIND "=%s",
+                                          op_pass_set_name(pass), kind)};
+    return op_list_live(pass->controller->options.kube, &selection, ret, err);
+}
+
+int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
     cc_object_list_done(&pass->snapshots);
-    int rc = op_list_live(pass->controller->options.kube, &selection, &pass->snapshots, err);
+    int rc = op_snapshots_list_live(pass, CC_KIND_CHECKPOINT, &pass->snapshots, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "list the checkpoints");
 }
 

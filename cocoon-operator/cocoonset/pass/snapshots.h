@@ -12,6 +12,9 @@ void op_snapshots_watch(struct op_cocoonset *controller);
 bool op_snapshots_are_on(const struct op_pass *pass);
 /* Fills pass->snapshots from the cache with those that were taken of the set or of its pods. */
 void op_snapshots_list(struct op_pass *pass);
+/* Those of that kind, from the API server. The caller releases the list. */
+CC_YIELDS CC_MUST_USE int op_snapshots_list_live(struct op_pass *pass, const char *kind, struct cc_object_list *ret,
+                                                 struct cc_err *err);
 /* Replaces pass->snapshots with the set's checkpoints as the API server has them now. */
 CC_YIELDS CC_MUST_USE int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err);
 /* Asks the API server. */

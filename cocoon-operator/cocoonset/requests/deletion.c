@@ -241,6 +241,18 @@ CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struc
     return rc;
 }
 
+/* The set has replaced one of the same name. That one's pods would pass for other owners of the snapshots. */
+static bool has_pod_of_earlier_set(struct op_pass *pass) {
+    struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
+    cc_cache_by_index(pass->controller->options.pods, pass->controller->pods_by_set,
+                      cc_object_key(&pass->set->base.meta, &pass->arena), &pods);
+    for (size_t i = 0; i < pods.count; i++)
+        if (cc_text_equal(cc_owner_set(&pods.items[i]->meta), op_pass_set_name(pass)) &&
+            op_reclaim_has(&pass->record, cc_pod_annotation(cc_pod_of(pods.items[i]), CC_KEY_VM_NAME)))
+            return true;
+    return false;
+}
+
 CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_remove_finalizer(&pass->set->base.meta, CC_FINALIZER_SET);
     struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonset_resource, op_pass_set_name(pass));
@@ -284,7 +296,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     if (op_is_being_orphaned(&live->base.meta) || is_marker_orphaned ||
         (pods.count == 0 && was_orphaned(live, &ownerless_vms)))
         return remove_finalizer(pass, err);
-    if (pods.count > 0) {
+    if (pods.count > 0 || has_pod_of_earlier_set(pass)) {
         ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
         return 0;
     }

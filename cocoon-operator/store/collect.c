@@ -73,14 +73,14 @@ CC_YIELDS static int list_tags(const struct op_collection *of, struct cc_arena *
     *ret = (struct cc_strlist){0};
     rc = op_tag_read(of->registry, &of->user, of->vm_name, CC_TAG_HIBERNATE, arena, &tag, err);
     if (rc == 0 && tag.is_present)
-        cc_strlist_add(ret, arena, op_pin_tag(tag.id.digest, arena));
+        cc_strlist_add(ret, arena, cc_pin_tag(tag.id.digest, arena));
     return rc;
 }
 
 int op_collect_listed_pins(struct op_collection *of, const struct cc_strlist *tags, struct cc_err *err) {
     for (size_t i = 0; i < tags->count && !of->is_needed; i++) {
         struct op_pin pin;
-        if (!op_is_pin_tag(tags->items[i]))
+        if (!cc_is_pin_tag(tags->items[i]))
             continue;
         int rc = op_pin_read(of->registry, &of->user, of->vm_name, tags->items[i], &pin, err);
         if (rc == 0)
@@ -96,7 +96,7 @@ int op_list_pins(const struct op_collection *of, struct cc_arena *arena, struct 
     int rc = list_tags(of, arena, &tags, err);
     *ret = (struct cc_strlist){0};
     for (size_t i = 0; rc == 0 && i < tags.count; i++)
-        if (op_is_pin_tag(tags.items[i]))
+        if (cc_is_pin_tag(tags.items[i]))
             cc_strlist_add(ret, arena, tags.items[i]);
     return rc;
 }
@@ -115,7 +115,7 @@ CC_YIELDS static const char *find_sole_pin(const struct op_collection *of, const
     for (size_t i = 0; i < tags->count; i++) {
         const char *tag = tags->items[i];
         struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
-        if (!pin && op_is_pin_tag(tag))
+        if (!pin && cc_is_pin_tag(tag))
             pin = tag;
         else if (!cc_text_equal(tag, CC_TAG_HIBERNATE) &&
                  (cc_base_tag_read(of->registry, of->vm_name, tag, &base, &(struct cc_err){0}) != 0 ||

@@ -7,17 +7,6 @@
 #include "oci/reference.h"
 #include "oci/snapshot.h"
 
-#define PREFIX CC_TAG_HIBERNATE "-"
-#define DIGITS 16
-
-const char *op_pin_tag(const char *digest, struct cc_arena *arena) {
-    return *digest ? cc_arena_printf(arena, PREFIX "%.*s", DIGITS, digest + strlen("sha256:")) : NULL;
-}
-
-bool op_is_pin_tag(const char *tag) {
-    return cc_text_starts_with(tag, PREFIX) && strlen(tag) == strlen(PREFIX) + DIGITS;
-}
-
 CC_YIELDS static int read_own(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
                               const char *vm_name, const char *reference, struct cc_manifest_bytes *ret,
                               struct cc_err *err) {
@@ -41,7 +30,7 @@ int op_pin(const struct cc_registry *registry, const struct cc_snapshot_owner *u
     if (rc != 0)
         return rc;
     const char *pin = cc_arena_printf(&arena, "%.*s\n", (int)manifest.body.len, manifest.body.data);
-    return registry->ops->put_manifest(registry->ctx, vm_name, op_pin_tag(digest, &arena),
+    return registry->ops->put_manifest(registry->ctx, vm_name, cc_pin_tag(digest, &arena),
                                        cc_text_or(manifest.media_type, CC_TYPE_OCI_MANIFEST), pin, strlen(pin), err);
 }
 
@@ -54,7 +43,7 @@ int op_pin_read(const struct cc_registry *registry, const struct cc_snapshot_own
         return rc;
     cc_digest_of(manifest.body.data, manifest.body.len, ret->digest);
     cc_digest_of(manifest.body.data, manifest.body.len - 1, ret->pinned);
-    return cc_text_equal(tag, op_pin_tag(ret->pinned, &arena)) ? 0 : cc_err_set(err, CC_NOT_FOUND, "%s is no pin", tag);
+    return cc_text_equal(tag, cc_pin_tag(ret->pinned, &arena)) ? 0 : cc_err_set(err, CC_NOT_FOUND, "%s is no pin", tag);
 }
 
 int op_read_back(const struct cc_registry *registry, const char *vm_name, const char *tag, const char *digest,

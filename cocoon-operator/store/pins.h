@@ -4,12 +4,9 @@
 #ifndef OP_STORE_PINS_H
 #define OP_STORE_PINS_H
 
+#include "meta/epoch.h"
 #include "meta/snapshot_owner.h"
 #include "oci/registry.h"
-
-/* "hibernate-<16 digits of the digest>", in the arena; NULL for "". */
-const char *op_pin_tag(const char *digest, struct cc_arena *arena);
-bool op_is_pin_tag(const char *tag);
 
 /* NOT_FOUND: the registry lacks that manifest, or it is another owner's. */
 CC_YIELDS CC_MUST_USE int op_pin(const struct cc_registry *registry, const struct cc_snapshot_owner *user,

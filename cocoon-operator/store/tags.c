@@ -63,7 +63,7 @@ int op_look_up_source(const struct cc_registry *registry, const struct cc_snapsh
         const char *reference;
     } reads[] = {
         [OP_SOURCE_READ_TAG] = {&facts->tag, CC_TAG_HIBERNATE},
-        [OP_SOURCE_READ_PIN] = {&facts->pin, op_pin_tag(facts->recorded.digest, arena)},
+        [OP_SOURCE_READ_PIN] = {&facts->pin, cc_pin_tag(facts->recorded.digest, arena)},
         [OP_SOURCE_READ_MANIFEST] = {&facts->manifest, facts->recorded.digest},
         [OP_SOURCE_READ_LATEST] = {&facts->latest, CC_TAG_LATEST},
     };

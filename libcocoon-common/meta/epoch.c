@@ -6,6 +6,8 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 
+#define PIN_PREFIX "hibernate-"
+#define PIN_DIGITS 16
 #define DIGEST_PREFIX "sha256:"
 /* As in oci/manifest.h, which this layer does not include. */
 #define ANNOTATION_COPIED_FROM "cocoonstack.snapshot.copied-from"
@@ -88,6 +90,14 @@ bool cc_tag_is_outdated(const struct cc_memory_id *tag, const struct cc_memory_i
     return (is_copy || tag->epoch.pod > 0) &&
            cc_epoch_compare(is_copy ? tag->outdated_at : tag->epoch, recorded->epoch) <= 0 &&
            !cc_text_equal(tag->digest, recorded->digest);
+}
+
+const char *cc_pin_tag(const char *digest, struct cc_arena *arena) {
+    return *digest ? cc_arena_printf(arena, PIN_PREFIX "%.*s", PIN_DIGITS, digest + strlen(DIGEST_PREFIX)) : NULL;
+}
+
+bool cc_is_pin_tag(const char *tag) {
+    return cc_text_starts_with(tag, PIN_PREFIX) && strlen(tag) == strlen(PIN_PREFIX) + PIN_DIGITS;
 }
 
 int32_t cc_pod_number(const struct cc_pod *pod) {

@@ -41,6 +41,10 @@ void cc_epoch_mark_copy(struct cc_epoch replaced, const char *copied_from, struc
  * release that does not update the record may have written it. */
 bool cc_tag_is_outdated(const struct cc_memory_id *tag, const struct cc_memory_id *recorded);
 
+/* The tag under which the operator keeps a copy of a recorded manifest. In the arena; NULL for "". */
+const char *cc_pin_tag(const char *digest, struct cc_arena *arena);
+bool cc_is_pin_tag(const char *tag);
+
 int32_t cc_pod_number(const struct cc_pod *pod); /* 0 = the operator gave it none */
 /* The node's last save in that pod, or what the operator has named since. */
 struct cc_memory_id cc_pod_memory(const struct cc_pod *pod);

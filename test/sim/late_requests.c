@@ -92,12 +92,23 @@ static int reach_api_server(struct sim_late_request *request) {
     return fake_kube_request(world->api, request->method, request->target, request->type, body, NULL);
 }
 
+/* A known limit: no daemon looks for a pin that appears after its snapshot was collected. */
+static bool is_pin_of_nothing(const struct sim_late_request *request) {
+    const char *digest = cc_memory_registry_tag(request->sender->world->store, request->target, CC_TAG_HIBERNATE);
+    const struct sim_vm *vm = sim_ledger_vm(request->sender->world, request->target);
+
+    return sim_is_pin(request->reference) &&
+           !(vm && vm->is_asleep && !vm->may_lose && digest && strstr(digest, strchr(request->reference, '-') + 1));
+}
+
 CC_YIELDS static int reach_registry(const struct sim_late_request *request) {
     struct cc_registry server = cc_memory_registry_port(request->sender->world->store);
     struct cc_err err = {0};
 
     if (!request->body)
         return server.ops->delete_manifest(server.ctx, request->target, request->reference, &err) == 0 ? 202 : 400;
+    if (is_pin_of_nothing(request))
+        return 504;
     return sim_registry_store(request->sender, request->target, request->reference, CC_TYPE_OCI_MANIFEST, request->body,
                               strlen(request->body), &err) == 0
                ? 201

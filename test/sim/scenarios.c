@@ -269,6 +269,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"latest-ahead", "a set is deleted whose older :latest has a later time", 2, story_latest_ahead},
     {"v3-latest-blobs-lost", "the registry loses blobs of the :latest of a deleted set", 1, story_latest_blobs_lost},
     {"late-hibernate", "a request to hibernate reaches the pod after the resume", 1, story_late_hibernate},
+    {"v3-late-write-collected", "garbage is collected after a late write, before a resume in place", 1,
+     story_late_write_collected},
     {"stranded", "a set is resumed while the node of its hibernated pods is down", 2, story_stranded},
     {"stray", "a main comes back to a node where a forced deletion has left its earlier life", 2, story_stray},
     {"stray-evicted", "a hibernated main is evicted from such a node", 2, story_stray_evicted},

@@ -50,7 +50,7 @@ int op_collect_earlier_pins(struct op_pass *pass, const char *pod_name, const ch
     struct op_collection of = op_garbage_of(pass, vm_name);
     struct cc_strlist pins;
     int rc = op_list_pins(&of, &pass->arena, &pins, err);
-    cc_strlist_remove(&pins, op_pin_tag(digest, &pass->arena));
+    cc_strlist_remove(&pins, cc_pin_tag(digest, &pass->arena));
     if (pins.count == 0)
         return rc;
     rc = op_pass_confirm_set(pass, err);

@@ -12,7 +12,7 @@ MUTANTS = [
         "name": "record-ignored-by-node",
         "scenario": "late-write-retained",
         "why": "a guest resumes in place from whatever the tag names",
-        "edits": [(VK + "ops/commit.c", "cc_arena_strdup(&op->arena, committed.digest)", "CC_TAG_HIBERNATE")],
+        "edits": [(VK + "ops/commit.c", "cc_arena_strdup(&op->arena, found.id.digest)", "CC_TAG_HIBERNATE")],
     },
     {
         "name": "record-tag-not-repaired",

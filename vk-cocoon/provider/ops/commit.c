@@ -107,6 +107,9 @@ int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *er
     if (!cc_tag_is_outdated(&tag.id, &committed))
         return 0;
     rc = read_manifest(op, committed.digest, &found, err);
+    /* A garbage collection has removed it, since it had no tag. */
+    if (rc == 0 && !found.is_present)
+        rc = read_manifest(op, cc_pin_tag(committed.digest, &op->arena), &found, err);
     struct cc_memory_id saved = cc_memory_id_parse(cc_pod_annotation(tracked_pod(op), CC_KEY_SNAPSHOT));
 
     ret->was_saved_here = cc_text_equal(saved.digest, committed.digest);
@@ -117,6 +120,6 @@ int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *er
         return cc_err_set(err, CC_DENIED, "snapshot %s@%s %s", op->spec.vm_name, committed.digest, found.refusal);
     cc_log_warn("the tag names an older snapshot, the guest resumes from the committed one",
                 CC_KV("vm", op->spec.vm_name), CC_KV("tag", tag.id.digest), CC_KV("committed", committed.digest));
-    ret->reference = cc_arena_strdup(&op->arena, committed.digest);
+    ret->reference = cc_arena_strdup(&op->arena, found.id.digest);
     return 0;
 }

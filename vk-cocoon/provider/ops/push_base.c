@@ -122,7 +122,7 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
     tag = cc_text_or(tag, CC_TAG_LATEST);
     const char *base_tag = cc_arena_printf(&op->arena, CC_TAG_BASE_OF "%s", tag);
 
-    if (cc_text_equal(tag, CC_TAG_HIBERNATE) || !cc_tag_is_valid(base_tag))
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE) || cc_is_pin_tag(tag) || !cc_tag_is_valid(base_tag))
         return NULL;
     vk_base_read(snapshots_of(op), repository, tag, &template);
     if (!may_share(op, &template))

@@ -327,6 +327,10 @@ static int check_staging(const struct vk_options *options, struct cc_err *err) {
     return cc_err_set(err, CC_INVALID, "VK_STAGING_DIR %s must not be, or contain, COCOON_ROOT_DIR %s", staging, root);
 }
 
+static const char *variable_of(const void *environment, const char *name) {
+    return vk_environment_text(environment, name);
+}
+
 int vk_options_read_rest(const struct vk_environment *environment, struct vk_options *options, struct cc_err *err) {
     struct reader reader = {environment, options};
     int rc = read_rate(&reader, "COCOON_K8S_QPS", 50, &options->k8s_qps, err);
@@ -346,6 +350,8 @@ int vk_options_read_rest(const struct vk_environment *environment, struct vk_opt
         rc = read_registry(&reader, err);
     if (!rc)
         rc = read_transfers(&reader, err);
+    if (!rc)
+        rc = vk_guest_network_options_read(variable_of, environment, &options->arena, &options->guest_network, err);
     if (!rc) {
         read_paths(&reader);
         rc = check_staging(options, err);

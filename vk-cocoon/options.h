@@ -14,6 +14,7 @@
 #include "base/arena.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "network/guest_options.h"
 #include "oci/reference.h"
 #include "provider/provider.h"
 
@@ -62,6 +63,7 @@ struct vk_options {
     bool checks_snapshot_owner;                                      /* VK_SNAPSHOT_OWNER_CHECK */
     const char *default_network;
     struct vk_grants grants;
+    struct vk_guest_network_options guest_network;
     enum vk_orphan_policy orphan_policy;
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */
     const char *registry; /* as written; "" when registry-less */

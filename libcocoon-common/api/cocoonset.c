@@ -26,6 +26,7 @@ static const struct cc_api_field SET_FIELDS[] = {
     {"snapshotCompatibilityClass", CC_API_TEXT, offsetof(struct cc_cocoonset, snapshot_class)},
     {"nodeName", CC_API_TEXT, offsetof(struct cc_cocoonset, node_name)},
     {"fromSnapshot", CC_API_TEXT, offsetof(struct cc_cocoonset, from_snapshot)},
+    {"egress", CC_API_JSON, offsetof(struct cc_cocoonset, egress)},
 };
 /* contract/01 2.2 */
 static const struct cc_api_field AGENT_FIELDS[] = {
@@ -50,6 +51,7 @@ static const struct cc_api_field VM_FIELDS[] = {
     {"lockRootPassword", CC_API_BOOL, offsetof(struct cc_vm_options, lock_root_password)},
     {"storage", CC_API_QUANTITY, offsetof(struct cc_vm_options, storage)},
     {"resources", CC_API_RESOURCES, offsetof(struct cc_vm_options, resources)},
+    {"ports", CC_API_JSON, offsetof(struct cc_vm_options, ports)},
 };
 /* contract/01 2.4 */
 static const struct cc_api_field TOOLBOX_FIELDS[] = {

@@ -21,6 +21,7 @@ struct cc_vm_options { /* 2.3, inlined in the agent and in each toolbox */
     int32_t probe_port;        /* 0 = unset */
     const char *storage;       /* quantity text as written (numbers as text); "" = null */
     struct cc_resources resources;
+    const char *ports; /* JSON with sorted keys, for cc_pod_ports_parse; "" = absent */
 };
 struct cc_agent_spec {
     int32_t replicas;
@@ -160,6 +161,7 @@ struct cc_cocoonset {
     struct cc_strlist unreadable;        /* a message for each value of the spec that cannot be read */
     struct cc_activity_status activity;
     struct cc_service service;
+    const char *egress;      /* spec.egress as JSON with sorted keys; "" = absent */
     size_t annotation_bytes; /* of all keys and values, also those that are not decoded */
 };
 static inline const struct cc_cocoonset *cc_cocoonset_of(const struct cc_object *object) {

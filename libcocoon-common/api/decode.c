@@ -278,6 +278,12 @@ static int check_objects(const json_t *value, const char *path, const char *key,
     return 0;
 }
 
+static const char *sorted_json(const json_t *value, struct cc_arena *arena) {
+    char *text cc_cleanup(cc_free_p) = cc_json_dump_sorted(value);
+
+    return cc_arena_strdup(arena, text);
+}
+
 static int read_field(const json_t *value, const char *path, const struct cc_api_field *field, struct cc_arena *arena,
                       void *target, struct cc_err *err) {
     int rc;
@@ -315,6 +321,9 @@ static int read_field(const json_t *value, const char *path, const struct cc_api
         if (rc == 0)
             *(const char **)target = cc_api_env(value, arena);
         return rc;
+    case CC_API_JSON:
+        *(const char **)target = sorted_json(value, arena);
+        return 0;
     }
     return 0;
 }
@@ -324,6 +333,7 @@ static void set_absent(const struct cc_api_field *field, void *target) {
     switch (field->type) {
     case CC_API_TEXT:
     case CC_API_QUANTITY:
+    case CC_API_JSON:
         *(const char **)target = "";
         return;
     case CC_API_ENV_FROM:

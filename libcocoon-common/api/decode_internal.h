@@ -37,6 +37,7 @@ enum cc_api_type {
     CC_API_RESOURCES, /* struct cc_resources */
     CC_API_ENV_FROM,  /* const char *, see cc_api_env_from */
     CC_API_ENV,       /* const char *, see cc_api_env */
+    CC_API_JSON,      /* const char *: any value as JSON with sorted keys, "" when absent; its user validates it */
 };
 struct cc_api_field {
     const char *key;

@@ -250,6 +250,7 @@ int cc_pod_decode(const json_t *json, struct cc_object **ret, struct cc_err *err
     rc = cc_lean_meta_decode(json, cc_pod_add_read_annotations, arena, &pod->base.meta, err);
     if (rc == 0) {
         decode_spec(cc_json_member(json, "spec"), arena, pod);
+        pod->ports = cc_pod_ports_decode(json, arena);
         decode_status(cc_json_member(json, "status"), arena, pod);
         /* Maps and lists grew in steps; what is cached by the thousand is a copy without the slack. */
         *ret = &cc_pod_clone(pod)->base;

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "api/pod_ports.h"
 #include "kube/object.h"
 
 #define CC_POD_CONTAINERS_MAX 64
@@ -68,6 +69,7 @@ struct cc_pod {
     size_t toleration_count;
     struct cc_container *containers;
     size_t container_count;
+    struct cc_pod_ports ports;
     struct cc_strmap ephemeral_images; /* of the ephemeral containers, by name; the first CC_POD_CONTAINERS_MAX */
     /* values of every `kubernetes.io/hostname In [...]` expression of the required node affinity; one list per
      * expression */

@@ -8,6 +8,7 @@
 #include "meta/built_from.h"
 #include "meta/keys.h"
 #include "meta/pod_metadata.h"
+#include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 
 #define AGENT_CONTAINER "agent"
@@ -237,6 +238,7 @@ static void add_metadata_of_set(const struct cc_cocoonset *set, const struct cc_
     json_t *metadata = json_object_get(pod, "metadata");
     struct cc_built_from built;
 
+    cc_pod_network_build(set, toolbox, pod);
     if (cc_built_from_spec(set, toolbox, arena, &built, NULL) != 0)
         return;
     cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_BUILT_FROM, cc_built_from_encode(&built, arena));

@@ -257,6 +257,46 @@ spec:
                     enum:
                     - Suspend
                     - Delete
+              egress:
+                description: >-
+                  Limits the DNS names that the guests resolve, and the public addresses that they reach, to a list.
+                  Private addresses are left to NetworkPolicies. An edit applies to running guests.
+                type: object
+                properties:
+                  domains:
+                    description: >-
+                      The allowed names. If it is empty or absent, none is allowed.
+                    type: array
+                    maxItems: 128
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - name
+                    items:
+                      type: object
+                      required:
+                      - name
+                      properties:
+                        name:
+                          description: >-
+                            A lower-case DNS name without a final dot. With an asterisk as its first label, it matches
+                            subdomains at any depth and not the domain itself.
+                          type: string
+                          maxLength: 253
+                          pattern: '^(\*\.)?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$'
+                        ports:
+                          description: >-
+                            The allowed TCP and UDP ports. The default is 443.
+                          type: array
+                          minItems: 1
+                          maxItems: 16
+                          default:
+                          - 443
+                          x-kubernetes-list-type: atomic
+                          items:
+                            type: integer
+                            format: int32
+                            minimum: 1
+                            maximum: 65535
               service:
                 description: >-
                   Gives the set a Service of the same name that leads to its main agent.
@@ -538,6 +578,42 @@ spec:
                       Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
                       that has succeeded. SSH keys and kubectl exec keep working.
                     type: boolean
+                  ports:
+                    description: >-
+                      Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing.
+                    type: array
+                    maxItems: 32
+                    x-kubernetes-list-type: map
+                    x-kubernetes-list-map-keys:
+                    - name
+                    items:
+                      type: object
+                      required:
+                      - name
+                      - containerPort
+                      properties:
+                        name:
+                          description: >-
+                            Lower-case letters, digits and single hyphens, with at least one letter.
+                          type: string
+                          maxLength: 15
+                          pattern: '^([0-9]+-?)*[a-z](-?[a-z0-9])*$'
+                        containerPort:
+                          description: >-
+                            Port of the guest.
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          maximum: 65535
+                        protocol:
+                          description: >-
+                            Protocol of the port.
+                          type: string
+                          default: TCP
+                          enum:
+                          - TCP
+                          - UDP
+                          - SCTP
                   probePort:
                     description: >-
                       TCP port that must accept a connection for the pod to be Ready. If 0 or absent, the probe is an
@@ -704,6 +780,42 @@ spec:
                         Lock the root password of a Linux guest after each boot and fork. The pod is not Ready until
                         that has succeeded. SSH keys and kubectl exec keep working.
                       type: boolean
+                    ports:
+                      description: >-
+                        Names for ports of the guest, which a NetworkPolicy can refer to. They open or close nothing.
+                      type: array
+                      maxItems: 32
+                      x-kubernetes-list-type: map
+                      x-kubernetes-list-map-keys:
+                      - name
+                      items:
+                        type: object
+                        required:
+                        - name
+                        - containerPort
+                        properties:
+                          name:
+                            description: >-
+                              Lower-case letters, digits and single hyphens, with at least one letter.
+                            type: string
+                            maxLength: 15
+                            pattern: '^([0-9]+-?)*[a-z](-?[a-z0-9])*$'
+                          containerPort:
+                            description: >-
+                              Port of the guest.
+                            type: integer
+                            format: int32
+                            minimum: 1
+                            maximum: 65535
+                          protocol:
+                            description: >-
+                              Protocol of the port.
+                            type: string
+                            default: TCP
+                            enum:
+                            - TCP
+                            - UDP
+                            - SCTP
                     probePort:
                       description: >-
                         TCP port that must accept a connection for the pod to be Ready. If 0 or absent, the probe is

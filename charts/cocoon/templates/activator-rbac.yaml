@@ -20,6 +20,13 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
+# Applies a guest's policies to each client, whose address the guest's node does not see.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

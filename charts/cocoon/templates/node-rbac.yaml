@@ -53,12 +53,20 @@ rules:
   verbs: [patch]
 # get: the last local snapshot of a hibernated pod is removed only if its set is being deleted (decision 52).
 # list: a local snapshot whose tag is gone stays while a set records its VM as hibernated.
+# watch: the activator's port for each Service, which the rules of its clients must cover.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets]
-  verbs: [get, list]
+  verbs: [get, list, watch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
+# The guests' policies, and the labels that their namespace selectors match.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list, watch]
 # Authenticates and authorizes clients of the kubelet API.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]

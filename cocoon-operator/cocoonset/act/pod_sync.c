@@ -8,6 +8,7 @@
 #include "meta/built_from.h"
 #include "meta/idle.h"
 #include "meta/pod_metadata.h"
+#include "meta/pod_network.h"
 
 #define ANNOTATIONS "annotations"
 
@@ -72,8 +73,10 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
     const struct cc_toolbox_spec *toolbox;
     json_t *metadata = json_object();
     add_settings(pass, owned, metadata);
-    if (op_is_in_spec(pass->set, owned, &toolbox))
+    if (op_is_in_spec(pass->set, owned, &toolbox)) {
         add_record(pass, owned, toolbox, metadata);
+        cc_pod_network_metadata(pass->set, toolbox, meta, metadata);
+    }
     if (pass->set->has_spec && cc_pod_is_managed(pod)) {
         cc_pod_metadata_disruption(pass->set, cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)), meta, metadata);
         op_owner_metadata(pass, meta, metadata);

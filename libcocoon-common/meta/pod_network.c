@@ -1,0 +1,51 @@
+#include "meta/pod_network.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/guest_network.h"
+#include "meta/pod_metadata.h"
+#include "meta/vm_spec.h"
+
+static const char *ports_of(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox) {
+    return toolbox ? toolbox->vm.ports : set->agent.vm.ports;
+}
+
+/* A static toolbox is a machine elsewhere, whose traffic passes no node. */
+static const char *egress_of(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox) {
+    return toolbox && cc_toolbox_is_static(toolbox) ? "" : set->egress;
+}
+
+void cc_pod_network_metadata(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
+                             const struct cc_object_meta *present, json_t *metadata) {
+    /* Without the annotation, the ports that the container was created with would apply again. */
+    const char *no_ports = present && cc_strmap_has(&present->annotations, CC_KEY_PORTS) ? "[]" : "";
+
+    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_PORTS, cc_text_or(ports_of(set, toolbox), no_ports));
+    cc_pod_metadata_put(metadata, present, "annotations", CC_KEY_EGRESS, egress_of(set, toolbox));
+}
+
+/* For Services and the cluster's network plugin, which do not read the annotation. */
+static void add_container_ports(const char *list, json_t *container) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_pod_ports ports = cc_pod_ports_parse(list, &arena);
+
+    if (ports.count == 0)
+        return;
+    json_t *items = json_array();
+
+    for (size_t i = 0; i < ports.count; i++)
+        cc_json_append_new(items, json_pack("{s:s, s:i, s:s}", "name", ports.items[i].name, "containerPort",
+                                            (int)ports.items[i].port, "protocol", ports.items[i].protocol));
+    cc_json_set_new(container, "ports", items);
+}
+
+void cc_pod_network_build(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox, json_t *pod) {
+    cc_pod_network_metadata(set, toolbox, NULL, json_object_get(pod, "metadata"));
+    add_container_ports(ports_of(set, toolbox), json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0));
+    if (!cc_text_is_empty(egress_of(set, toolbox)))
+        cc_pod_require_firewall(pod);
+}
+
+void cc_pod_require_firewall(json_t *pod) {
+    cc_json_set_text(cc_json_path(pod, "spec", "nodeSelector", NULL), CC_KEY_GUEST_FIREWALL, "true");
+}

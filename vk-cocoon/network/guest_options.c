@@ -1,0 +1,152 @@
+#include "network/guest_options.h"
+
+#include <arpa/inet.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "meta/guest_network.h"
+
+#define DNS_PORT 53
+
+struct reader {
+    vk_variable_fn variable;
+    const void *ctx;
+    struct cc_arena *arena;
+};
+
+struct list_form {
+    const char *syntax;
+    bool takes_prefix, takes_port;
+    uint16_t default_port;
+};
+static const struct list_form RANGES = {"ADDRESS[/PREFIX]", true, false, 0};
+static const struct list_form RANGES_WITH_PORTS = {"ADDRESS[/PREFIX][:PORT]", true, true, 0};
+static const struct list_form SERVERS = {"ADDRESS[:PORT]", false, true, DNS_PORT};
+
+static char *text_of(const struct reader *reader, const char *name, const char *fallback) {
+    return cc_arena_strdup(reader->arena, cc_text_or(reader->variable(reader->ctx, name), fallback));
+}
+
+/* Cuts "<separator>NUMBER" off the text, if it is there. */
+static bool cut_number(char *text, char separator, int64_t min, int64_t max, int64_t *number) {
+    char *at = strchr(text, separator);
+
+    if (!at)
+        return true;
+    *at = '\0';
+    return cc_parse_int64(at + 1, min, max, number);
+}
+
+static bool parse_destination(const char *entry, const struct list_form *form, struct vk_destination *ret) {
+    char *text cc_cleanup(cc_free_p) = cc_text_trim(entry);
+    int64_t port = form->default_port, prefix = 32;
+    struct in_addr address;
+
+    if ((form->takes_port && !cut_number(text, ':', 1, UINT16_MAX, &port)) ||
+        (form->takes_prefix && !cut_number(text, '/', 0, 32, &prefix)) || inet_pton(AF_INET, text, &address) != 1)
+        return false;
+    uint32_t host_bits = (uint32_t)((UINT64_C(1) << (32 - prefix)) - 1), first = ntohl(address.s_addr) & ~host_bits;
+
+    *ret = (struct vk_destination){first, first | host_bits, (uint16_t)port};
+    return true;
+}
+
+static int read_list(const struct reader *reader, const char *name, const char *fallback, const struct list_form *form,
+                     struct vk_destinations *ret, struct cc_err *err) {
+    char *rest = text_of(reader, name, fallback);
+
+    if (!*rest || cc_text_equal(rest, "none"))
+        return CC_OK;
+    ret->items = CC_ARENA_ARRAY(reader->arena, struct vk_destination, VK_GUEST_DESTINATIONS_MAX);
+    while (rest) {
+        const char *entry = strsep(&rest, ",");
+
+        if (ret->count == VK_GUEST_DESTINATIONS_MAX)
+            return cc_err_set(err, CC_INVALID, "%s: must have at most %d entries", name, VK_GUEST_DESTINATIONS_MAX);
+        if (!parse_destination(entry, form, &ret->items[ret->count++]))
+            return cc_err_set(err, CC_INVALID, "%s: entry \"%s\" must be %s with an IPv4 address", name, entry,
+                              form->syntax);
+    }
+    return CC_OK;
+}
+
+static int read_lists(const struct reader *reader, struct vk_guest_network_options *options, struct cc_err *err) {
+    const struct {
+        const char *name, *fallback;
+        const struct list_form *form;
+        struct vk_destinations *ret;
+    } lists[] = {
+        {"VK_GUEST_CIDRS", "", &RANGES, &options->guest_ranges},
+        {"VK_GUEST_METADATA_CIDRS", "169.254.0.0/16", &RANGES, &options->metadata},
+        {"VK_GUEST_ALLOW", "", &RANGES_WITH_PORTS, &options->allowed},
+        {"VK_GUEST_DNS_UPSTREAMS", "", &SERVERS, &options->dns_upstreams},
+        {"VK_GUEST_CLUSTER_DNS", "", &SERVERS, &options->cluster_dns},
+    };
+    int rc = CC_OK;
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(lists) && !rc; i++)
+        rc = read_list(reader, lists[i].name, lists[i].fallback, lists[i].form, lists[i].ret, err);
+    return rc;
+}
+
+/* Unlike the agent's other booleans, a malformed one is an error: the default would leave the network open. */
+static int read_switch(const struct reader *reader, const char *name, bool *ret, struct cc_err *err) {
+    const char *value = text_of(reader, name, "false");
+
+    if (!cc_parse_bool(value, ret))
+        return cc_err_set(err, CC_INVALID, "%s=\"%s\": must be true or false", name, value);
+    return CC_OK;
+}
+
+static int read_mode(const struct reader *reader, enum vk_guest_network_mode *ret, struct cc_err *err) {
+    const char *value = text_of(reader, "VK_GUEST_NETWORK", CC_GUEST_NETWORK_AUDIT);
+
+    if (cc_text_equal_fold(value, CC_GUEST_NETWORK_AUDIT))
+        *ret = VK_GUEST_NETWORK_AUDIT;
+    else if (cc_text_equal_fold(value, CC_GUEST_NETWORK_ENFORCE))
+        *ret = VK_GUEST_NETWORK_ENFORCE;
+    else if (cc_text_equal_fold(value, CC_GUEST_NETWORK_OFF))
+        *ret = VK_GUEST_NETWORK_OFF;
+    else
+        return cc_err_set(err, CC_INVALID, "VK_GUEST_NETWORK=\"%s\": must be Audit, Enforce or Off", value);
+    return CC_OK;
+}
+
+static int read_name(const struct reader *reader, const char *name, const char *fallback, const char **ret,
+                     struct cc_err *err) {
+    *ret = text_of(reader, name, fallback);
+    if (**ret && !cc_name_is_dns1123_subdomain(*ret))
+        return cc_err_set(err, CC_INVALID, "%s=\"%s\": must be a lower-case DNS name", name, *ret);
+    return CC_OK;
+}
+
+static int read_dns_port(const struct reader *reader, uint16_t *ret, struct cc_err *err) {
+    const char *value = text_of(reader, "VK_GUEST_DNS_PORT", "12553");
+    int64_t port = 0;
+
+    if (!cc_parse_int64(value, 1, UINT16_MAX, &port))
+        return cc_err_set(err, CC_INVALID, "VK_GUEST_DNS_PORT=\"%s\": must be a port from 1 to 65535", value);
+    *ret = (uint16_t)port;
+    return CC_OK;
+}
+
+int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, struct cc_arena *arena,
+                                  struct vk_guest_network_options *ret, struct cc_err *err) {
+    struct reader reader = {variable, ctx, arena};
+
+    *ret = (struct vk_guest_network_options){.nft_binary = text_of(&reader, "VK_NFT_BIN", "/usr/sbin/nft")};
+    int rc = read_mode(&reader, &ret->mode, err);
+
+    if (!rc)
+        rc = read_switch(&reader, "VK_GUEST_ISOLATE_NAMESPACES", &ret->isolates_namespaces, err);
+    if (!rc)
+        rc = read_switch(&reader, "VK_GUEST_PROTECT_HOST", &ret->protects_host, err);
+    if (!rc)
+        rc = read_name(&reader, "VK_GUEST_CLUSTER_DOMAIN", "cluster.local", &ret->cluster_domain, err);
+    if (!rc)
+        rc = read_name(&reader, "VK_ACTIVATOR_NAMESPACE", "", &ret->activator_namespace, err);
+    if (!rc)
+        rc = read_dns_port(&reader, &ret->dns_port, err);
+    return rc ? rc : read_lists(&reader, ret, err);
+}

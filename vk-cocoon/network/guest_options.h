@@ -1,0 +1,53 @@
+/* The administrator's settings for the guests' network. Addresses are IPv4, in host byte order. */
+#ifndef VK_NETWORK_GUEST_OPTIONS_H
+#define VK_NETWORK_GUEST_OPTIONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/arena.h"
+#include "base/attributes.h"
+#include "base/error.h"
+
+#define VK_GUEST_DESTINATIONS_MAX 64 /* in one variable */
+
+enum vk_guest_network_mode { VK_GUEST_NETWORK_OFF, VK_GUEST_NETWORK_AUDIT, VK_GUEST_NETWORK_ENFORCE };
+
+/* ADDRESS[/PREFIX][:PORT] */
+struct vk_destination {
+    uint32_t first, last; /* inclusive */
+    uint16_t port;        /* TCP and UDP; 0 = all traffic */
+};
+struct vk_destinations {
+    struct vk_destination *items;
+    size_t count;
+};
+
+struct vk_guest_network_options {
+    enum vk_guest_network_mode mode; /* VK_GUEST_NETWORK; Audit by default */
+    /* The baseline, which no policy relaxes. */
+    bool isolates_namespaces; /* VK_GUEST_ISOLATE_NAMESPACES */
+    bool protects_host;       /* VK_GUEST_PROTECT_HOST */
+    /* VK_GUEST_CIDRS: where the guests of all hosts have their addresses; may be empty. No ports. */
+    struct vk_destinations guest_ranges;
+    /* VK_GUEST_METADATA_CIDRS; 169.254.0.0/16 by default, and empty for "none". No ports. */
+    struct vk_destinations metadata;
+    /* VK_GUEST_ALLOW: exceptions to `metadata` and `protects_host`; never to the agents' ports or to a policy. */
+    struct vk_destinations allowed;
+    /* DNS servers are single addresses, and their port is 53 unless given. */
+    struct vk_destinations dns_upstreams; /* VK_GUEST_DNS_UPSTREAMS; empty = those of the host */
+    struct vk_destinations cluster_dns;   /* VK_GUEST_CLUSTER_DNS; empty = guests do not resolve Services */
+    uint16_t dns_port;                    /* VK_GUEST_DNS_PORT: where the forwarder listens */
+    const char *cluster_domain;           /* VK_GUEST_CLUSTER_DOMAIN */
+    const char *activator_namespace;      /* VK_ACTIVATOR_NAMESPACE; "" = there is no activator */
+    const char *nft_binary;               /* VK_NFT_BIN */
+};
+
+/* Returns a variable's value, "" if it is not set. */
+typedef const char *(*vk_variable_fn)(const void *ctx, const char *name);
+/* Strings and lists live in the arena. INVALID names the variable and what it accepts. */
+CC_MUST_USE int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, struct cc_arena *arena,
+                                              struct vk_guest_network_options *ret, struct cc_err *err);
+
+#endif

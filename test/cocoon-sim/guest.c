@@ -27,6 +27,7 @@
 #include "base/text.h"
 
 #define TICK_MS 20
+#define SEND_MS 2
 
 void guest_dir(char path[PATH_BYTES], const json_t *vm) {
     const char *hypervisor = cc_json_text(vm, "hypervisor");
@@ -153,10 +154,12 @@ void guest_make_files(const json_t *vm, uint64_t counter) {
     make_dirs(directory);
     if (guest_is_idle_wanted())
         return;
-    if (qemu_is_wanted(vm))
+    if (qemu_is_wanted(vm)) {
         qemu_forget_memory(vm);
-    else
+    } else {
         make_memory(directory, counter);
+        guest_sender_boot(vm);
+    }
     guest_write_devices(vm);
     console_make_nets(vm);
     static const char state[] = "{\"snapshots\":{}}";
@@ -211,10 +214,13 @@ int guest_main(const char *directory) {
     if (memory == MAP_FAILED)
         die("map %s: %s", path, strerror(errno));
     signal(SIGPIPE, SIG_IGN);
+    guest_sender_send(memory);
     console_start(directory, memory);
     struct pollfd sockets[] = {{.fd = listen_on(22), .events = POLLIN}, {.fd = listen_on(8080), .events = POLLIN}};
     for (int64_t next = now_ms() + TICK_MS;;) {
         int64_t left = next - now_ms();
+        if (guest_sender_send(memory) && left > SEND_MS)
+            left = SEND_MS;
         if (left <= 0) {
             memory[0]++;
             next = now_ms() + TICK_MS;

@@ -2,10 +2,12 @@
  */
 #include "sim.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
 #include <net/if.h>
+#include <net/route.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -104,9 +106,36 @@ json_t *nics_new(int count, const char *vm_id, const char *network) {
     return nics;
 }
 
+/* The gateway is the first address of the guest's own subnet, which after a move may be another host's. A system call
+ * instead of `ip`, because the benchmarks time a guest's start. */
+static bool add_default_route(pid_t pid, const char *ip) {
+    struct sockaddr_in any = {.sin_family = AF_INET}, gateway = any;
+    struct rtentry route = {.rt_flags = RTF_UP | RTF_GATEWAY};
+    char path[PATH_BYTES];
+    if (inet_pton(AF_INET, ip, &gateway.sin_addr) != 1)
+        return false;
+    gateway.sin_addr.s_addr = htonl((ntohl(gateway.sin_addr.s_addr) & 0xFFFFFF00) | 1);
+    memcpy(&route.rt_dst, &any, sizeof any);
+    memcpy(&route.rt_genmask, &any, sizeof any);
+    memcpy(&route.rt_gateway, &gateway, sizeof gateway);
+    path_of(path, "/proc/%d/ns/net", (int)(pid ? pid : getpid()));
+    int own = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), guest = open(path, O_RDONLY | O_CLOEXEC);
+    if (own < 0 || guest < 0 || setns(guest, CLONE_NEWNET))
+        die("enter %s: %s", path, strerror(errno));
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || setns(own, CLONE_NEWNET))
+        die("socket in %s: %s", path, strerror(errno));
+    bool is_added = ioctl(fd, SIOCADDRT, &route) == 0 || errno == EEXIST;
+    close(fd);
+    close(guest);
+    close(own);
+    return is_added;
+}
+
 bool network_set_address(pid_t pid, const char *ip) {
     char *address cc_cleanup(cc_free_p) = cc_xasprintf("%s/24", ip);
-    return IP(pid, "-4", "addr", "flush", "dev", "eth0") == 0 && IP(pid, "addr", "add", address, "dev", "eth0") == 0;
+    return IP(pid, "-4", "addr", "flush", "dev", "eth0") == 0 && IP(pid, "addr", "add", address, "dev", "eth0") == 0 &&
+           add_default_route(pid, ip);
 }
 
 void network_forget_neighbour(const char *ip) {
@@ -133,7 +162,8 @@ void network_attach(const json_t *vm, pid_t pid) {
     if (IP(0, "link", "add", host_end, "type", "veth", "peer", "name", tap, "address", mac, "netns", namespace_pid) ||
         IP(pid, "link", "property", "add", "dev", tap, "altname", "eth0") ||
         IP(0, "link", "set", host_end, "master", bridge(), "up") ||
-        (ip && IP(pid, "addr", "add", address, "dev", "eth0")) || IP(pid, "link", "set", "eth0", "up"))
+        (ip && IP(pid, "addr", "add", address, "dev", "eth0")) || IP(pid, "link", "set", "eth0", "up") ||
+        (ip && !add_default_route(pid, ip)))
         die("network of %s could not be made (needs CAP_NET_ADMIN)", cc_json_text(vm, "id"));
     network_forget_neighbour(own);
 }

@@ -145,6 +145,14 @@ int guest_address_set_up(const json_t *vm, const char *script);
 /* The same for the arguments of vk-cocoon's setup.sh. */
 int guest_address_configure(const json_t *vm, int count, char **words);
 
+/* --- guest_sender.c ----------------------------------------------------------------------------------------------- */
+/* The guest command `send ADDRESS:PORT` or `send off`; returns its exit status. */
+int guest_sender_set(const json_t *vm, const char *destination);
+/* A guest that boots takes its destination from the file <root>/sim/send, if there is one. */
+void guest_sender_boot(const json_t *vm);
+/* In the guest process: sends one datagram. False when it has no destination. */
+bool guest_sender_send(const volatile uint64_t *memory);
+
 /* --- guest_env.c -------------------------------------------------------------------------------------------------- */
 #define NOT_AN_ENV_COMMAND (-1)
 /* Runs a command that writes, removes or reads the guest's file of variables, and returns its exit status. For any

@@ -37,6 +37,8 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
         return printf("%016llx\n", (unsigned long long)guest_memory_word(vm, 1)), 0;
     if (strcmp(command, "true") == 0 || strcmp(command, "powershell") == 0 || strcmp(command, "cmd") == 0)
         return 0;
+    if (strcmp(command, "send") == 0 && count == 2)
+        return guest_sender_set(vm, words[1]);
     if (strcmp(command, "false") == 0)
         return 1;
     if (strcmp(command, "echo") == 0) {

@@ -32,6 +32,7 @@ static const struct flag flags[] = {
     {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_NAMESPACE, FIELD(activator_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_DURATION, FIELD(discard_retention)},
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_DURATION, FIELD(endpoints_delay)},
+    {"require-guest-firewall", "REQUIRE_GUEST_FIREWALL", FLAG_BOOL, FIELD(requires_firewall)},
     {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
     {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
     {"retention-namespace", "RETENTION_NAMESPACE", FLAG_NAMESPACE, FIELD(retention_namespace)},
@@ -56,6 +57,7 @@ const char *op_options_usage(void) {
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
+           "  --require-guest-firewall[=BOOL]      new pods need a node with nftables (REQUIRE_GUEST_FIREWALL)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
            "  --retention-namespace NAME           of the ConfigMaps that record those tags (RETENTION_NAMESPACE)\n"

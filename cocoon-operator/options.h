@@ -16,6 +16,7 @@ struct op_options {
     const char *metrics_address; /* "" = off */
     const char *health_address;  /* "" = off */
     bool leader_elect;
+    bool requires_firewall;
     const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */
     int64_t hibernation_concurrency;

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "meta/vm_spec.h"
+#include "plan/network.h"
 #include "plan/status.h"
 #include "plan/waiting.h"
 
@@ -47,7 +48,7 @@ bool op_pod_update_is_relevant(const struct cc_pod *before, const struct cc_pod 
     if (!cc_text_equal(before->base.meta.uid, after->base.meta.uid))
         return true;
     return deletion_began(&before->base.meta, &after->base.meta) || !cc_text_equal(before->phase, after->phase) ||
-           cc_pod_is_ready(before) != cc_pod_is_ready(after) ||
+           cc_pod_is_ready(before) != cc_pod_is_ready(after) || op_network_report_changed(before, after) ||
            !cc_text_equal(cc_pod_unschedulable(before), cc_pod_unschedulable(after)) ||
            !cc_text_equal(op_pod_failure(before), op_pod_failure(after)) ||
            !cc_strmap_equal(&before->base.meta.labels, &after->base.meta.labels) ||

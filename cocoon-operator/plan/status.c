@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
+#include "plan/network.h"
 #include "plan/waiting.h"
 
 const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_main) {
@@ -227,6 +228,7 @@ void op_status_compute(const struct cc_cocoonset *set, const struct op_pods *pod
     status.phase = phase ? phase : op_derived_phase(&status, pods->main != NULL);
     put_conditions(&(struct writer){set, &status, now, arena}, pods);
     op_environment_put_condition(set, pods, now, arena, &status);
+    op_network_put_condition(set, pods, now, arena, &status);
     *ret = status;
 }
 

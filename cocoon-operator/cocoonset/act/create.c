@@ -10,6 +10,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
 #include "meta/pod_factory.h"
+#include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "plan/status.h"
@@ -74,6 +75,8 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_json_set_new(spec, "nodeSelector", json_object());
     if (needs_v3)
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_V3, "true");
+    if (pass->controller->options.requires_firewall)
+        cc_pod_require_firewall(job->pod);
 }
 
 /* A node restores an unmarked main or toolbox if it finds a snapshot, but boots it fresh should the registry deny the

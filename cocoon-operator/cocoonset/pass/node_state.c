@@ -2,6 +2,7 @@
 
 #include "api/node.h"
 #include "base/text.h"
+#include "meta/guest_network.h"
 #include "meta/keys.h"
 #include "pods/live.h"
 
@@ -18,6 +19,7 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
     *ret = (struct op_node_state){.exists = true,
                                   .is_ready = ready && cc_text_equal(ready->status, "True"),
                                   .is_out_of_service = node->is_out_of_service,
+                                  .has_firewall = cc_strmap_has(&object->meta.labels, CC_KEY_GUEST_FIREWALL),
                                   .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),
                                   .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
                                   .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};

@@ -1,4 +1,4 @@
-/* What checkpoints and failovers need to know of a Node. */
+/* What a reconcile needs to know of a Node. */
 #ifndef OP_COCOONSET_PASS_NODE_STATE_H
 #define OP_COCOONSET_PASS_NODE_STATE_H
 
@@ -6,7 +6,7 @@
 
 /* Strings are valid until the reconcile ends; "" = none. */
 struct op_node_state {
-    bool exists, is_ready, is_out_of_service;
+    bool exists, is_ready, is_out_of_service, has_firewall;
     bool updates_leftover_tag; /* when it saves a guest for its pod's deletion; 0.1.0 and the Go node do not */
     const char *host;
     /* Changes when the Node is registered again or its readiness changes. It is compared for equality only, so a clock

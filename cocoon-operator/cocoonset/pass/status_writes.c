@@ -2,10 +2,12 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/pass/network_warning.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "plan/environment.h"
+#include "plan/network.h"
 #include "plan/status.h"
 #include "pods/failures.h"
 
@@ -135,7 +137,10 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
                         json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
     const char *before = present->phase;
     const char *undelivered = op_environment_warning(present, &wanted);
+    const struct cc_condition *network = op_network_changed_condition(present, &wanted);
     int rc = send_status(pass, patch, &wanted, err);
+    if (rc == 0 && network)
+        op_warn_of_network(pass, network);
     if (rc == 0 && undelivered)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_ENVIRONMENT_NOT_DELIVERED, "%s", undelivered);
     if (rc == 0 && !cc_text_equal(before, wanted.phase))

@@ -1,0 +1,169 @@
+/* Goal: spec.egress and ports reach the pods, and NetworkPolicyEnforced is True only if every running guest's is. */
+#include "plan/network.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/guest_network.h"
+#include "meta/keys.h"
+#include "meta/pod_factory.h"
+#include "meta/pod_network.h"
+#include "plan/predicates.h"
+#include "support/api_objects.h"
+
+#define PLAIN "{'agent':{'image':'i','replicas':1}}"
+#define LIST "{'agent':{'image':'i','replicas':1},'egress':{'domains':[{'name':'a.example'}]}}"
+#define EMPTY_LIST "{'agent':{'image':'i','replicas':1},'egress':{}}"
+#define PORTS "{'agent':{'image':'i','ports':[{'name':'dns','containerPort':53,'protocol':'UDP'}]}}"
+
+struct guest {
+    const char *state;  /* NULL = there is no pod */
+    const char *reason; /* of the pod's condition; NULL = it has none */
+};
+static const struct row {
+    const char *spec, *pod_spec;
+    struct guest guests[2];
+    const char *status, *reason, *message; /* status NULL = the set has no condition */
+} ROWS[] = {
+    {PLAIN, PLAIN, {{"ready", NULL}, {"creating", NULL}}, NULL, NULL, NULL},
+    {PLAIN, PLAIN, {{"hibernated", "Audit"}}, NULL, NULL, NULL},
+    {PLAIN, PLAIN, {{"ready", NULL}, {"ready", "Enforced"}}, "True", "Enforced", "in force"},
+    {PLAIN, PLAIN, {{"ready", "Enforced"}, {"ready", "Audit"}}, "False", "Audit", "pod demo-1: why"},
+    {PLAIN, PLAIN, {{"ready", "Enforced"}, {"creating", "Pending"}}, "Unknown", "Pending", "pod demo-1"},
+    {PLAIN, PLAIN, {{"creating", "NotEnforced"}, {"ready", "Pending"}}, "False", "NotEnforced", "pod demo-0"},
+    {LIST, LIST, {{NULL, NULL}}, "Unknown", "NotRunning", ""},
+    {LIST, LIST, {{"creating", NULL}}, "Unknown", "Pending", "not running"},
+    {LIST, LIST, {{"ready", "Enforced"}, {"hibernated", NULL}}, "True", "Enforced", ""},
+    {EMPTY_LIST, EMPTY_LIST, {{"ready", "Enforced"}, {"ready", NULL}}, "Unknown", "NotReported", "pod demo-1"},
+    {EMPTY_LIST, LIST, {{"ready", "Enforced"}}, "Unknown", "Pending", "current spec.egress"},
+};
+
+static const struct cc_pod *pod_of(const char *spec, int32_t slot, struct guest guest) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 1, spec);
+    struct cc_pod_build_options options = {.main_vm_name = "m"};
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    ck_assert_int_eq(cc_build_agent_pod(set, slot, &options, &json, NULL), 0);
+    json_t *annotations = api_at(json, "metadata", "annotations", NULL);
+    json_t *status = json_pack("{s:[{s:{s:{}}}]}", "containerStatuses", "state", "running");
+
+    cc_json_set_text(annotations, CC_KEY_LIFECYCLE_STATE, guest.state);
+    if (cc_text_equal(guest.state, "ready"))
+        cc_json_set_text(annotations, CC_KEY_VM_ID, "VM");
+    if (cc_text_equal(guest.state, "hibernated"))
+        cc_json_set_text(annotations, CC_KEY_HIBERNATE, "true");
+    if (guest.reason)
+        cc_json_set_new(status, "conditions",
+                        json_pack("[{s:s, s:s, s:s, s:s}]", "type", CC_POD_CONDITION_NETWORK_POLICY, "status",
+                                  cc_text_equal(guest.reason, "Enforced") ? "True" : "False", "reason", guest.reason,
+                                  "message", "why"));
+    cc_json_set_new(json, "status", status);
+    api_set_free(set);
+    return api_pod_of(json);
+}
+
+START_TEST(network__condition) {
+    const struct row *row = &ROWS[_i];
+    const struct cc_cocoonset *set = api_set("ns", "demo", 2, row->spec);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_cocoonset_status before = {0}, status = {0};
+    struct op_owned_pod items[2] = {0};
+    struct op_pods pods = {.items = items};
+
+    for (int32_t slot = 0; slot < 2 && row->guests[slot].state; slot++)
+        items[pods.count++].pod = pod_of(row->pod_spec, slot, row->guests[slot]);
+    op_network_put_condition(set, &pods, (struct cc_wall){1}, &arena, &status);
+    const struct cc_condition *condition = op_network_changed_condition(&before, &status);
+
+    ck_assert_pstr_eq(condition ? condition->status : NULL, row->status);
+    ck_assert_pstr_eq(condition ? condition->reason : NULL, row->reason);
+    ck_assert(!condition || cc_text_contains(condition->message, row->message));
+    ck_assert_ptr_null(op_network_changed_condition(&status, &status));
+    for (size_t i = 0; i < pods.count; i++)
+        cc_pod_unref(items[i].pod);
+    api_set_free(set);
+}
+END_TEST
+
+START_TEST(network__a_new_report_causes_a_reconcile) {
+    const struct cc_pod *before = pod_of(PLAIN, 0, (struct guest){"ready", _i ? "Enforced" : NULL});
+    const struct cc_pod *after = pod_of(PLAIN, 0, (struct guest){"ready", "Audit"});
+
+    ck_assert(op_pod_update_is_relevant(before, after));
+    ck_assert(!op_pod_update_is_relevant(after, after));
+    cc_pod_unref(before);
+    cc_pod_unref(after);
+}
+END_TEST
+
+START_TEST(network__a_static_toolbox_is_not_called_restricted) {
+    const struct cc_cocoonset *set =
+        api_set("ns", "demo", 1, "{'egress':{},'toolboxes':[{'name':'t','mode':'static','staticIP':'192.0.2.1'}]}");
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_cocoonset_status status = {0};
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    ck_assert_int_eq(cc_build_toolbox_pod(set, &set->toolboxes[0], false, &json, NULL), 0);
+    struct op_owned_pod owned = {.pod = api_pod_of(json)};
+
+    ck_assert(!cc_strmap_has(&owned.pod->node_selector, CC_KEY_GUEST_FIREWALL));
+    op_network_put_condition(set, &(struct op_pods){.items = &owned, .count = 1}, (struct cc_wall){1}, &arena, &status);
+    ck_assert_str_eq(status.conditions[0].reason, "StaticToolbox");
+    cc_pod_unref(owned.pod);
+    api_set_free(set);
+}
+END_TEST
+
+START_TEST(network__removed_ports_do_not_return_from_the_container) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 1, PORTS), *edited = api_set("ns", "demo", 2, PLAIN);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+
+    ck_assert_int_eq(cc_build_agent_pod(set, 0, NULL, &json, NULL), 0);
+    const struct cc_pod *pod = api_pod_of(json);
+
+    ck_assert_uint_eq(pod->ports.count, 1);
+    ck_assert_str_eq(pod->ports.items[0].protocol, "UDP");
+    cc_pod_network_metadata(edited, NULL, &pod->base.meta, api_at(json, "metadata", NULL));
+    ck_assert_uint_eq(cc_pod_ports_decode(json, &arena).count, 0);
+    json_object_del(api_at(json, "metadata", "annotations", NULL), CC_KEY_PORTS);
+    ck_assert_uint_eq(cc_pod_ports_decode(json, &arena).count, 1);
+    cc_pod_unref(pod);
+    api_set_free(set);
+    api_set_free(edited);
+}
+END_TEST
+
+static const char *const BAD_PORTS[] = {"[",
+                                        "{}",
+                                        "[1]",
+                                        "[{\"containerPort\":80}]",
+                                        "[{\"name\":\"a\",\"containerPort\":65616}]",
+                                        "[{\"name\":\"a\",\"containerPort\":80,\"protocol\":6}]"};
+
+START_TEST(network__a_malformed_port_has_no_name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    ck_assert_uint_eq(cc_pod_ports_parse(BAD_PORTS[_i], &arena).count, 0);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("network");
+    TCase *tcase = tcase_create("network");
+
+    tcase_add_loop_test(tcase, network__condition, 0, CC_ARRAY_LENGTH(ROWS));
+    tcase_add_loop_test(tcase, network__a_new_report_causes_a_reconcile, 0, 2);
+    tcase_add_test(tcase, network__a_static_toolbox_is_not_called_restricted);
+    tcase_add_test(tcase, network__removed_ports_do_not_return_from_the_container);
+    tcase_add_loop_test(tcase, network__a_malformed_port_has_no_name, 0, CC_ARRAY_LENGTH(BAD_PORTS));
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

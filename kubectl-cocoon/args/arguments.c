@@ -8,8 +8,8 @@
 #define DIGITS "0123456789"
 
 const char *kc_check_name(enum kc_check check) {
-    static const char *const names[KC_CHECK_COUNT] = {"crds",    "operator", "nodes",     "cli",
-                                                      "kubelet", "registry", "back-to-go"};
+    static const char *const names[KC_CHECK_COUNT] = {"crds",    "operator", "nodes",   "cli",
+                                                      "kubelet", "registry", "network", "back-to-go"};
 
     return names[check];
 }
@@ -142,8 +142,8 @@ static int add_skips(struct kc_arguments *arguments, const char *value, struct c
         while (check < KC_CHECK_COUNT && !is_word(at, length, kc_check_name(check)))
             check++;
         if (check > KC_CHECK_REGISTRY)
-            return cc_err_set(err, CC_INVALID, "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry",
-                              value);
+            return cc_err_set(err, CC_INVALID,
+                              "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry,network", value);
         arguments->skip[check] = true;
         at += length + (at[length] == ',');
     }

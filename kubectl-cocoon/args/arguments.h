@@ -38,6 +38,7 @@ enum kc_check {
     KC_CHECK_CLI,
     KC_CHECK_KUBELET,
     KC_CHECK_REGISTRY,
+    KC_CHECK_NETWORK,    /* not without KC_CHECK_NODES */
     KC_CHECK_BACK_TO_GO, /* only with --back-to-go */
 };
 #define KC_CHECK_COUNT (KC_CHECK_BACK_TO_GO + 1)

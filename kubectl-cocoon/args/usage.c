@@ -36,7 +36,7 @@ const char *kc_usage(void) {
            "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h (default: never)\n"
            "      --node NODE          fork: pin the main agent of each new set to this node\n"
            "      --registry BASE      snapshots, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
-           "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry\n"
+           "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
            "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
            "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"
            "\n"

@@ -14,6 +14,7 @@ CC_YIELDS void kc_doctor_check_operator(struct kc_doctor *doctor);
 /* The checks nodes, cli and kubelet, except those that are skipped. */
 CC_YIELDS void kc_doctor_check_nodes(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
+CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);
 /* One failure for each CocoonSet, of any namespace, whose guests the Go operator may not find. */
 CC_YIELDS void kc_doctor_check_back_to_go(struct kc_doctor *doctor);
 

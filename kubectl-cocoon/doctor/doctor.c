@@ -31,6 +31,8 @@ CC_YIELDS static void check_cluster_once(struct kc_doctor *doctor) {
         kc_doctor_check_operator(doctor);
     if (!skip[KC_CHECK_NODES] || !skip[KC_CHECK_CLI] || !skip[KC_CHECK_KUBELET])
         kc_doctor_check_nodes(doctor);
+    if (!skip[KC_CHECK_NODES] && !skip[KC_CHECK_NETWORK])
+        kc_doctor_check_network(doctor);
     if (doctor->app->arguments.back_to_go)
         kc_doctor_check_back_to_go(doctor);
 }

@@ -23,7 +23,7 @@ from scenario import describe_failure, expect
 CHART = REPO / "charts/cocoon"
 SYSTEM = "cocoon-system"
 SET = "cocoonset.cocoonset.cocoonstack.io/demo"
-CHECKS = ("crds", "operator", "nodes", "cli", "kubelet", "registry")
+CHECKS = ("crds", "operator", "nodes", "cli", "kubelet", "registry", "network")
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 BINDINGS = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
 KUBELET_BINDING = {"metadata": {"name": "kubelet-client"}, "subjects": [{"kind": "User", "name": "kubelet-client"}],

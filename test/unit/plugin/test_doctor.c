@@ -245,6 +245,33 @@ START_TEST(doctor__wait_repeats_the_checks_until_they_pass) {
 }
 END_TEST
 
+/* --- network ------------------------------------------------------------------------------------------------------ */
+
+static void check_network(void *arg) {
+    (void)arg;
+    kc_doctor_check_network(&the.doctor);
+}
+
+#define FIREWALL(status, reason)                                                                                       \
+    "{'status':{'conditions':[{'type':'GuestFirewallReady','status':'" status "','reason':'" reason                    \
+    "','message':'why'}]}}"
+static const struct {
+    const char *patch, *status, *message, *remedy;
+} firewalls[] = {
+    {"{}", "warning", "Node n1 cannot isolate its guests", "upgrade"},
+    {FIREWALL("True", "Enforce"), "ok", "1 of 1 virtual Nodes: NetworkPolicies are enforced", NULL},
+    {FIREWALL("True", "Audit"), "ok", "only audited until node.guestNetwork.mode", NULL},
+    {FIREWALL("False", "Off"), "warning", "its guests: why", "to Audit or Enforce"},
+    {FIREWALL("False", "Other"), "warning", "its guests: why", "package nftables"},
+};
+
+START_TEST(doctor__names_what_enforcement_needs) {
+    put_node_and_check_only(KC_CHECK_NETWORK);
+    ck_assert(fake_kube_touch(the.kube, "nodes", "", "n1", firewalls[_i].patch));
+    expect(check_network, firewalls[_i].status, firewalls[_i].message, firewalls[_i].remedy);
+}
+END_TEST
+
 /* --- back to Go --------------------------------------------------------------------------------------------------- */
 
 static void check_back_to_go(void *arg) {
@@ -300,6 +327,7 @@ int main(void) {
     tcase_add_loop_test(tests, doctor__wait_repeats_the_checks_until_they_pass, 0, 2);
     tcase_add_loop_test(tests, doctor__names_the_sets_that_the_go_operator_would_boot_fresh, 0,
                         CC_ARRAY_LENGTH(ways_back));
+    tcase_add_loop_test(tests, doctor__names_what_enforcement_needs, 0, CC_ARRAY_LENGTH(firewalls));
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

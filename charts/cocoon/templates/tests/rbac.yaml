@@ -27,6 +27,10 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list]
+# To name the sets whose network rules are not in force.
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonsets]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -1,0 +1,120 @@
+/* The check `network` of `kubectl cocoon doctor`. It only warns, since a cluster may do without isolation. */
+#include "doctor/checks.h"
+
+#include "api/cocoonset.h"
+#include "api/node.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/guest_network.h"
+#include "meta/keys.h"
+
+#define SETS_SHOWN_MAX 20
+#define MODE "node.guestNetwork.mode (VK_GUEST_NETWORK)"
+
+struct survey {
+    const char *type;
+    json_t *conditions; /* by the object's key, since a list may start again; null if the object has none */
+};
+
+static int add_object(void *ctx, const json_t *object, struct cc_err *err CC_UNUSED) {
+    struct survey *survey = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const json_t *metadata = cc_json_member(object, "metadata");
+    const json_t *conditions = cc_json_path(object, "status", "conditions", NULL), *found = NULL;
+    const char *name = cc_text_or(cc_json_text(metadata, "name"), ""), *namespace = cc_json_text(metadata, "namespace");
+
+    for (size_t i = 0; i < json_array_size(conditions); i++)
+        if (cc_text_equal(cc_json_text(json_array_get(conditions, i), "type"), survey->type))
+            found = json_array_get(conditions, i);
+    cc_json_set_new(survey->conditions, namespace ? cc_arena_printf(&arena, "%s/%s", namespace, name) : name,
+                    found ? json_deep_copy(found) : json_null());
+    return 0;
+}
+
+/* A new reference to survey.conditions. */
+CC_YIELDS static json_t *list_conditions(struct kc_doctor *doctor, struct cc_kube_selection selection,
+                                         const char *type) {
+    struct survey survey = {type, json_object()};
+    struct cc_err why = {0};
+
+    if (cc_kube_list(&doctor->app->kube, &selection, add_object, NULL, &survey, NULL, &why) != 0)
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_SKIPPED, NULL, "not checked: %s", why.msg);
+    return survey.conditions;
+}
+
+static bool has(const json_t *condition, const char *field, const char *value) {
+    return cc_text_equal(cc_json_text(condition, field), value);
+}
+
+static void report_node(struct kc_doctor *doctor, const char *name, const json_t *condition) {
+    const char *remedy =
+        "Enforce and spec.egress need the nft program (package nftables), the kernel modules nf_tables, "
+        "nf_conntrack and br_netfilter, and the ClusterRole vk-cocoon of this release";
+
+    if (json_is_null(condition))
+        remedy = "upgrade its vk-cocoon to 0.3.0 or later";
+    else if (has(condition, "reason", CC_GUEST_NETWORK_OFF))
+        remedy = "set " MODE " to Audit or Enforce";
+    kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, remedy, "Node %s cannot isolate its guests: %s", name,
+                  cc_text_or(cc_json_text(condition, "message"), "it reports no firewall"));
+}
+
+static void check_nodes(struct kc_doctor *doctor, json_t *nodes) {
+    size_t enforcing = 0, auditing = 0;
+    const char *name;
+    json_t *condition;
+
+    json_object_foreach (nodes, name, condition) {
+        if (!has(condition, "status", "True"))
+            report_node(doctor, name, condition);
+        else if (has(condition, "reason", CC_GUEST_NETWORK_ENFORCE))
+            enforcing++;
+        else
+            auditing++;
+    }
+    if (enforcing > 0)
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_OK, NULL, "%zu of %zu virtual Nodes: NetworkPolicies are enforced",
+                      enforcing, json_object_size(nodes));
+    if (auditing > 0)
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, enforcing > 0 ? KC_WARNING : KC_OK,
+                      enforcing > 0 ? "use the same mode on all hosts" : NULL,
+                      "%zu of %zu virtual Nodes: NetworkPolicies are only audited until " MODE " is Enforce", auditing,
+                      json_object_size(nodes));
+}
+
+static void check_sets(struct kc_doctor *doctor, json_t *sets) {
+    size_t count = 0;
+    const char *key;
+    json_t *condition;
+
+    json_object_foreach (sets, key, condition) {
+        if ((!has(condition, "status", "False") && !has(condition, "reason", "NotReported")) ||
+            ++count > SETS_SHOWN_MAX)
+            continue;
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING,
+                      has(condition, "reason", CC_GUEST_NETWORK_AUDIT)
+                          ? "allow the traffic that the set needs, including DNS, and then set " MODE " to Enforce"
+                          : "read the events of that pod and the condition " CC_NODE_CONDITION_GUEST_FIREWALL
+                            " of its Node",
+                      "the rules of CocoonSet %s are not in force: %s", key,
+                      cc_text_or(cc_json_text(condition, "message"), "no cause is given"));
+    }
+    if (count > SETS_SHOWN_MAX)
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, "read their condition " CC_SET_CONDITION_NETWORK_POLICY,
+                      "the rules of %zu more CocoonSets are not in force", count - SETS_SHOWN_MAX);
+}
+
+void kc_doctor_check_network(struct kc_doctor *doctor) {
+    json_t *nodes cc_cleanup(cc_json_decref_p) = list_conditions(
+        doctor, (struct cc_kube_selection){.resource = &cc_node_resource, .label_selector = CC_KEY_NODE_ROLE},
+        CC_NODE_CONDITION_GUEST_FIREWALL);
+
+    if (json_object_size(nodes) == 0)
+        return;
+    check_nodes(doctor, nodes);
+    json_t *sets cc_cleanup(cc_json_decref_p) =
+        list_conditions(doctor, (struct cc_kube_selection){.resource = &cc_cocoonset_resource, .namespace = ""},
+                        CC_SET_CONDITION_NETWORK_POLICY);
+
+    check_sets(doctor, sets);
+}

@@ -139,6 +139,20 @@ node:
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
   # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
   defaultNetwork: auto
+  # docs/guest-network.md. The operator and the activator follow these too, so also set them for agents under systemd.
+  guestNetwork:
+    # Enforce: NetworkPolicies and the baseline apply. Audit: what they would deny is only counted. "Off": no rules at all.
+    mode: Audit
+    # The baseline, which no NetworkPolicy relaxes.
+    isolateNamespaces: false  # guests do not reach those of other namespaces; needs cidrs
+    protectHost: false        # guests do not reach the VM hosts, except for DHCP and DNS
+    cidrs: []                 # the guests' subnets on all hosts; no ordinary pod may have an address in them
+    metadataCIDRs: [169.254.0.0/16]  # closed to guests, in Audit too
+    allow: []                 # exceptions to metadataCIDRs and protectHost: ADDRESS[/PREFIX][:PORT]
+    clusterDNS: ""            # the address of the cluster's DNS Service; guests then resolve Services
+    clusterDomain: cluster.local
+    dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: its own
+    dnsPort: 12553            # on the host: where the agent receives the guests' queries
   # Paths of the host. rootDirectory must be the same on all of them.
   cocoonBinary: /usr/local/bin/cocoon
   rootDirectory: /var/lib/cocoon

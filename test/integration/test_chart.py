@@ -53,7 +53,7 @@ UNUSED = {
 NOT_KEYS = {"virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
-            "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/"}
+            "vm.cocoonstack.io/NetworkPolicyEnforced", "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/"}
 
 
 def helm(*words, check=True, env=None):
@@ -137,6 +137,8 @@ class Suite:
                                ("node.orphanPolicy=kill", "'alert', 'keep', 'destroy'"), ("node.kubeletPort=70000", "/node/kubeletPort"),
                                ("node.nameSuffix=", "/node"), ("node.pool=a b", "/node/pool"), ("node.rootDirectory=x", "/node/rootDirectory"),
                                ("admission.policies=maybe", "/admission/policies"), ("operator.replica=2", "additional properties 'replica'"),
+                               ("node.guestNetwork.isolateNamespaces=true", "/node/guestNetwork/cidrs"),
+                               ("node.guestNetwork.allow={10.0.0.256}", "/node/guestNetwork/allow"),
                                ("operator.image.digest=sha256:1", "/operator/image/digest")):
             error = self.rejected(setting, *ok, "--set", setting)
             if words not in error:
@@ -157,6 +159,22 @@ class Suite:
         expect("with the values of an earlier release", present(*(f"node.{name}=null" for name in names)), defaults)
         expect("changed", present("clusterId=a", *(f"node.{name}=false" for name in names)),
                ["VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID"])
+
+    def test_the_guest_network_values_reach_all_three_programs(self):
+        def rendered(*settings):
+            text = helm("template", "c", CHART, "--set=registry.url=none,activator.enabled=true",
+                        *(f"--set-json=node.guestNetwork{setting}" for setting in settings)).stdout
+            return (dict(re.findall(r'name: (\w*GUEST_\w+), value: "(.*)"', text)),
+                    re.findall(r"- (--(?:enforce|isolate|guest)\S+)", text))
+        expect("with the values of an earlier release", rendered("=null"), ({"VK_GUEST_NETWORK": "Audit"}, []))
+        expect("an unquoted Off", rendered(".mode=false")[0]["VK_GUEST_NETWORK"], "Off")
+        baseline = (".isolateNamespaces=true", ".protectHost=true", '.cidrs=["10.1.0.0/16","10.2.0.0/16"]')
+        expect("the activator's flags in Audit", rendered(*baseline)[1], [])
+        expect("Enforce", rendered('.mode="Enforce"', *baseline, ".metadataCIDRs=[]", '.clusterDNS="10.96.0.10"'), (
+            {"REQUIRE_GUEST_FIREWALL": "true", "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_ISOLATE_NAMESPACES": "true",
+             "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_CIDRS": "10.1.0.0/16,10.2.0.0/16", "VK_GUEST_METADATA_CIDRS": "none",
+             "VK_GUEST_CLUSTER_DNS": "10.96.0.10", "VK_GUEST_CLUSTER_DOMAIN": "cluster.local", "VK_GUEST_DNS_PORT": "12553"},
+            ["--enforce-network-policy", "--isolate-namespaces", "--guest-cidrs=10.1.0.0/16,10.2.0.0/16"]))
 
     def test_the_table_of_writers_is_complete(self):
         expect("the chart's copy of the table is current", (CHART / "files/writers.txt").read_text() == TABLE.read_text(), True)
@@ -453,7 +471,7 @@ TESTS = [name for name in vars(Suite) if name.startswith("test_")]
 OFFLINE = ("test_the_threat_model_names_existing_tests",
            "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
            "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
-           "test_values_turn_the_handling_of_hosts_off",
+           "test_values_turn_the_handling_of_hosts_off", "test_the_guest_network_values_reach_all_three_programs",
            "test_alerts_and_dashboard_use_what_the_daemons_export", "test_wrong_values_fail_with_the_schemas_words")
 
 

@@ -333,6 +333,29 @@ def service_ports(s):
     s.refused(ports({'port': 80, 'name': 'Web'}), 'should match')
 
 
+@case()
+def egress_domains(s):
+    def domains(*items):
+        return {'egress': {'domains': list(items)}, **with_agent()}
+    made = s.created(domains({'name': '*.example.org'}, {'name': '1.example.com', 'ports': [80]}))
+    assert [domain['ports'] for domain in made['spec']['egress']['domains']] == [[443], [80]]
+    assert s.created({'egress': {}, **with_agent()})['spec']['egress'] == {}
+    for name in ('*', 'a.*.example', '*a.example', 'A.example', 'a.example.', 'https://a.example', '192.0.2.1', 'a' * 64 + '.example'):
+        s.refused(domains({'name': name}), 'should match')
+    s.refused(domains({'name': 'a.example', 'ports': []}), 'at least 1 items')
+    s.refused(domains(*({'name': f'n{number}.example'} for number in range(129))), 'at most 128 items')
+
+
+@case()
+def port_names_are_those_that_a_pod_accepts(s):
+    for name in ('http', '9p', '1-a-2', '80', '8-0', 'a--b', '-a', 'a-', 'Web', 'a' * 16):
+        ports = [{'name': name, 'containerPort': 80}]
+        pod = {'metadata': {'name': 'p'}, 'spec': {'containers': [{'name': 'c', 'image': 'x', 'ports': ports}]}}
+        wanted = s.api.call('POST', f'/api/v1/namespaces/{s.name}/pods?dryRun=All', pod)[0]
+        for spec in (with_agent(ports=ports), with_toolbox(name='t', image='x', ports=ports)):
+            assert s.create(spec)[0] == wanted, name
+
+
 def with_metadata(**fields):
     return {'podMetadata': fields, **with_agent()}
 

@@ -281,9 +281,10 @@ class Test:
                                                   input="\n---\n".join(texts)).rstrip(",").join("[]"))
         sets = [o for o in objects if o["kind"] == "CocoonSet"]
         hibernations = [o for o in objects if o["kind"] == "CocoonHibernation"]
+        policies = [o for o in objects if o["kind"] == "NetworkPolicy"]
         expect("manifests", len(sets) + len(hibernations), len(texts))
         self.prepare_for(sets)
-        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": sets})
+        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": policies + sets})
         for found in sets:
             self.await_phase(found["metadata"]["name"], "Running")
         networks = {vm["config"]["network"] for node in self.cluster.nodes for vm in node.vms().values()}

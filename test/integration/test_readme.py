@@ -30,6 +30,7 @@ ELSEWHERE = {
     "helm test cocoon -n cocoon-system": ("test/e2e/e2e.py", '"test", "cocoon", "-n", "cocoon-system"'),
 }
 PROGRAMS = {"cocoon-operator": ["usr/bin/cocoon-operator", "usr/local/bin/kubectl-cocoon"], "vk-cocoon": ["usr/bin/vk-cocoon"]}
+TOOLS = {"vk-cocoon": ["usr/sbin/nft"]}
 PASSED, FAILED = [], []
 
 
@@ -231,7 +232,7 @@ def images():
                 return
             for name, image in zip(PROGRAMS, named, strict=True):
                 pull(image, folder / name)
-                check(f"{name} image: its programs start", programs_start(folder / name, PROGRAMS[name]))
+                check(f"{name} image: its programs start", programs_start(folder / name, PROGRAMS[name] + TOOLS.get(name, [])))
                 check(f"{name} image: licences and package records", records_are_complete(folder / name))
                 check(f"{name} image: the Dockerfile agrees", dockerfile_agrees(name, folder / name, folder / f"{name}.filled"))
         finally:

@@ -2,4 +2,6 @@
 registry:
   url: registry.example/acme/snapshots
   dockerConfigJson: '{"auths":{"registry.example":{"username":"cocoon","password":"change-me"}}}'
-node: {enabled: false}
+node:
+  enabled: false
+  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}

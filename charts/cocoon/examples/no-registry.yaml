@@ -7,3 +7,5 @@ operator:
   - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
 crds: {upgrade: false}
 admission: {policies: "off"}
+node:
+  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}

@@ -10,6 +10,7 @@ operator:
 activator:
   enabled: true
 node:
+  guestNetwork: {mode: Enforce, isolateNamespaces: true, protectHost: true, cidrs: [10.90.0.0/16]}
   pool: gpu
   snapshotCpuClass: n2-cascade-lake-v1
   extraEnv:

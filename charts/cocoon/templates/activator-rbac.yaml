@@ -20,6 +20,7 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
+{{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
 # Applies a guest's policies to each client, whose address the guest's node does not see.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
@@ -27,6 +28,7 @@ rules:
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

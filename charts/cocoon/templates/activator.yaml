@@ -61,6 +61,15 @@ spec:
         {{- with $o.namespaceCacheMiB }}
         - --namespace-cache-mib={{ . | int }}
         {{- end }}
+        {{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
+        - --enforce-network-policy
+        {{- if .Values.node.guestNetwork.isolateNamespaces }}
+        - --isolate-namespaces
+        {{- end }}
+        {{- with .Values.node.guestNetwork.cidrs }}
+        - --guest-cidrs={{ join "," . }}
+        {{- end }}
+        {{- end }}
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}

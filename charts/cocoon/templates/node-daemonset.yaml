@@ -104,6 +104,7 @@ spec:
         {{- with $n.defaultNetwork }}
         - {name: VK_DEFAULT_NETWORK, value: {{ . | quote }}}
         {{- end }}
+        {{- include "cocoon.guestNetwork.env" . | nindent 8 }}
         - {name: VK_COCOON_BIN, value: {{ $n.cocoonBinary | quote }}}
         - {name: COCOON_ROOT_DIR, value: {{ $n.rootDirectory | quote }}}
         - {name: COCOON_RUN_DIR, value: "{{ $n.rootDirectory }}/run"}

@@ -68,6 +68,9 @@ spec:
         {{- if include "cocoon.activator.enabled" . }}
         - {name: ACTIVATOR_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- end }}
+        {{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
+        - {name: REQUIRE_GUEST_FIREWALL, value: "true"}
+        {{- end }}
         {{- with $o.discardRetention }}
         - {name: DISCARD_RETENTION, value: {{ . | quote }}}
         {{- end }}

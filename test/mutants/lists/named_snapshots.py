@@ -173,7 +173,7 @@ MUTANTS = [
         "name": "stray-replaces-latest",
         "scenario": "late-latest",
         "why": "the guest of a pod that was deleted by force replaces its successor's :latest",
-        "edits": [(VK + "ops/delete.c", "is_old ? CC_TAG_PREVIOUS : CC_TAG_LATEST", "CC_TAG_LATEST")],
+        "edits": [(VK + "ops/push_latest.c", "is_old ? SUPERSEDED : WRITING", "WRITING")],
     },
     {
         "name": "saved-guest-is-discarded",

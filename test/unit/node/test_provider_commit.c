@@ -173,6 +173,32 @@ static void predecessor_with_a_fast_clock_does_not(struct provider_bench *bench)
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 22);
 }
 
+static void successor_that_is_being_saved_keeps_latest(struct provider_bench *bench) {
+    make(bench);
+    fake_host_set_vm_memory(bench->host, N, 22);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n2", NULL, RUN_POD "," CC_KEY_VM_ID "=NEXT");
+    provider_bench_evict(bench, "demo-0");
+    ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
+    cc_pod_unref(pod);
+    ck_assert_ptr_null(cc_memory_registry_tag(bench->store, N, "latest"));
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 22);
+}
+
+static void next_save_waits_for_a_write_that_timed_out(struct provider_bench *bench) {
+    make(bench);
+    cc_memory_registry_fail(bench->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_UNAVAILABLE, 504, NULL, false);
+    ck_assert_int_ne(provider_bench_delete(bench, "demo-0", NULL), 0);
+    provider_bench_sleep(55000);
+    ck_assert_int_ne(provider_bench_delete(bench, "demo-0", NULL), 0);
+    fake_host_set_vm_memory(bench->host, N, 22);
+    provider_bench_sleep(6000);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 22);
+}
+
 static void capture(struct provider_bench *bench, const char *tag) {
     char *change cc_cleanup(cc_free_p) =
         cc_xasprintf(CC_KEY_CAPTURE_PREFIX "%s=%s", tag, provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID));
@@ -229,6 +255,8 @@ static void (*const cases[])(struct provider_bench *bench) = {
     import_of_a_deleted_tag_is_not_the_guest,
     successor_with_a_slow_clock_keeps_latest,
     predecessor_with_a_fast_clock_does_not,
+    successor_that_is_being_saved_keeps_latest,
+    next_save_waits_for_a_write_that_timed_out,
     every_push_has_its_position,
     late_patches_are_repaired,
 };

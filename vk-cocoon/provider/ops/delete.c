@@ -13,6 +13,7 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_latest.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -66,18 +67,6 @@ static int find_vm(struct vk_op *op, const struct vk_vm **ret, struct cc_err *er
 
 /* --- the save ----------------------------------------------------------------------------------------------------- */
 
-static int push_latest(struct vk_op *op, const char *tag, struct cc_err *err) {
-    struct vk_provider *provider = op->provider;
-    struct cc_mono start = cc_now_mono();
-    int rc = vk_tag_push_in_slot(op, tag, NULL, err);
-
-    vk_count1(provider->metrics.snapshot_push, rc == 0 ? "ok" : "failed");
-    if (rc != 0)
-        return cc_err_wrap(err, "push snapshot of vm %s before delete", op->spec.vm_name);
-    vk_observe_since(provider->metrics.push_seconds, start, op->entry->namespace);
-    return 0;
-}
-
 /* The tag of a pod that was deleted by force is not ours any more; then it is left as it is. */
 static int push_hibernate_tag(struct vk_op *op, struct cc_err *err) {
     int rc = vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
@@ -97,20 +86,10 @@ static int update_leftover_tag(struct vk_op *op, struct cc_err *err) {
     return tag.is_present && !tag.refusal ? push_hibernate_tag(op, err) : 0;
 }
 
-/* The pod was deleted by force while this node was cut off, and its successor has been saved meanwhile. */
-static int is_superseded(struct vk_op *op, const struct vk_tag *latest, const struct vk_tag *hibernate, bool *ret,
-                         struct cc_err *err) {
-    int rc = latest->is_of_later_pod || hibernate->is_of_later_pod ? vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err) : 0;
-
-    *ret = rc == CC_CONFLICT;
-    return *ret ? 0 : rc;
-}
-
-/* *ret_tag: where the policy's snapshot goes; NULL = nowhere. A `:latest` of another owner stays, and does not block
+/* *ret_latest: the policy's snapshot is pushed. A `:latest` of another owner stays, and does not block
  * the delete. The guest is then saved only for a leftover tag. */
-static int find_targets(struct vk_op *op, const char **ret_tag, bool *ret_any, struct cc_err *err) {
+static int find_targets(struct vk_op *op, bool *ret_latest, bool *ret_any, struct cc_err *err) {
     struct vk_tag latest, leftover = {0};
-    bool is_old = false;
     int rc = vk_tag_look_up(op, CC_TAG_LATEST, &latest, err);
 
     if (rc == 0)
@@ -120,13 +99,8 @@ static int find_targets(struct vk_op *op, const char **ret_tag, bool *ret_any, s
     if (latest.refusal)
         vk_event_warn(op->provider, op->pod, "SnapshotSkipped", "the guest is not saved as :latest: %s",
                       latest.refusal);
-    else if (is_superseded(op, &latest, &leftover, &is_old, err) != 0)
-        return err->code;
-    if (is_old)
-        cc_log_warn("a later pod has saved its guest, this one is saved as :" CC_TAG_PREVIOUS,
-                    CC_KV("vm", op->spec.vm_name));
-    *ret_tag = latest.refusal ? NULL : is_old ? CC_TAG_PREVIOUS : CC_TAG_LATEST;
-    *ret_any = *ret_tag || (leftover.is_present && !leftover.refusal);
+    *ret_latest = !latest.refusal;
+    *ret_any = *ret_latest || (leftover.is_present && !leftover.refusal);
     return 0;
 }
 
@@ -134,21 +108,22 @@ static int find_targets(struct vk_op *op, const char **ret_tag, bool *ret_any, s
  * an earlier attempt has stopped it. */
 static int save_and_push(struct vk_op *op, bool is_saved, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
-    bool may_be_stopped = is_saved, pushes = false;
-    const char *tag = NULL;
+    bool may_be_stopped = is_saved, pushes = false, pushes_latest = false;
     struct cc_err why = {0};
-    int rc = vk_push_slot_wait(entry, err);
+    int rc = vk_latest_check_due(op, err);
 
+    if (rc == 0)
+        rc = vk_push_slot_wait(entry, err);
     if (!is_saved || entry->state.vm != VK_VM_REMOVING)
         vk_entry_set_vm_state(entry, is_saved ? VK_VM_SAVED : VK_VM_UP);
     if (rc == 0)
-        rc = find_targets(op, &tag, &pushes, err);
+        rc = find_targets(op, &pushes_latest, &pushes, err);
     if (rc == 0 && pushes && !is_saved) {
         rc = vk_save_take(op, err) == 0 ? 0 : cc_err_wrap(err, "snapshot vm %s before delete", op->spec.vm_name);
         may_be_stopped = entry->state.vm != VK_VM_UP;
     }
-    if (rc == 0 && tag)
-        rc = push_latest(op, tag, err);
+    if (rc == 0 && pushes_latest)
+        rc = vk_latest_push(op, err);
     if (rc == 0 && pushes)
         rc = update_leftover_tag(op, err);
     vk_push_slot_release(entry);

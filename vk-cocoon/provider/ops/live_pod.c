@@ -5,16 +5,36 @@
 #include "provider/publish/patch.h"
 #include "provider/state/binding.h"
 
-int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
+static int read_by_name(struct vk_op *op, struct cc_object **ret, struct cc_err *err) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
     struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
     json_t *response cc_cleanup(cc_json_decref_p) = NULL;
-    struct cc_object *live = NULL;
     CC_DEADLINE_MS(VK_API_CALL_MS);
     int rc = cc_kube_get(op->provider->options.kube, &ref, &response, err);
 
-    if (rc == 0)
-        rc = cc_pod_decode(response, &live, err);
+    return rc != 0 ? rc : cc_pod_decode(response, ret, err);
+}
+
+bool vk_successor_is_being_saved(struct vk_op *op) {
+    struct cc_object *live = NULL;
+
+    if (read_by_name(op, &live, &(struct cc_err){0}) != 0)
+        return false;
+    const struct cc_pod *pod = cc_pod_of(live);
+    bool is_saved =
+        !cc_text_equal(live->meta.uid, op->pod->base.meta.uid) && cc_object_is_deleting(&live->meta) &&
+        vk_pod_has_id(pod) &&
+        cc_should_snapshot(cc_pod_annotation(pod, CC_KEY_SNAPSHOT_POLICY), cc_role_of_pod(pod, op->spec.vm_name));
+
+    cc_object_unref(live);
+    return is_saved;
+}
+
+int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
+    const struct cc_object_meta *meta = &op->pod->base.meta;
+    struct cc_object *live = NULL;
+    int rc = read_by_name(op, &live, err);
+
     if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "confirm that pod %s is still there", op->entry->key);
     bool is_same = rc == 0 && cc_text_equal(live->meta.uid, meta->uid);

@@ -1,0 +1,23 @@
+"""Writes of manifests that arrive after their timeout."""
+from edits import VK
+
+MUTANTS = [
+    {
+        "name": "late-rollback-wins",
+        "scenario": "late-seed",
+        "why": "a rollback's late write displaces a later hibernate",
+        "edits": [("libcocoon-common/meta/epoch.c", "tag->outdated_at.save > 0", "tag->outdated_at.save < 0")],
+    },
+    {
+        "name": "capture-is-retried-at-once",
+        "scenario": "late-capture",
+        "why": "a late write replaces the manifest of a ready CocoonSnapshot",
+        "edits": [(VK + "ops/capture.c", "op->may_be_published |= rc == 0;", "")],
+    },
+    {
+        "name": "deletion-ignores-a-late-copy",
+        "scenario": "late-copy",
+        "why": "a late write brings the tag of a deleted CocoonSnapshot back",
+        "edits": [("cocoon-operator/snapshot/deletion.c", "requeue_after_ms = CC_LATE_WRITE_MS", "requeue_after_ms = 0")],
+    },
+]

@@ -1,0 +1,17 @@
+/* The verdict on one TCP connection to a guest, for a proxy that hides the client from the guest's node. Pure. */
+#ifndef CC_POLICY_CONNECTION_H
+#define CC_POLICY_CONNECTION_H
+
+#include "policy/inventory.h"
+
+struct cc_connection_checks {
+    bool enforces_policies, isolates_namespaces;
+    const struct cc_addresses *guest_ranges; /* where only guests have addresses; may be NULL */
+};
+
+/* Applies the baseline, the guest's ingress rules and, if the client is a pod, its egress rules. The inventory has all
+ * policies, pods and Namespaces. guest->address is not 0. DENIED says which of them denies. */
+CC_MUST_USE int cc_connection_check(const struct cc_inventory *inventory, const struct cc_connection_checks *checks,
+                                    uint32_t client, const struct cc_peer *guest, uint16_t port, struct cc_err *err);
+
+#endif

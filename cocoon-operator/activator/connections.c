@@ -10,15 +10,19 @@
 
 #define FDS_PER_CONNECTION 2
 #define UNWIND_MS 5000
+#define RECHECK_DELAY_MS 50 /* a burst of changes shares one check */
 
-enum result { RELAYED, REFUSED, OVER_LIMIT, TIMED_OUT, SHUT_DOWN, RESULT_COUNT };
-static const char *const result_names[RESULT_COUNT] = {"relayed", "refused", "over_limit", "timeout", "shutdown"};
+enum result { RELAYED, REFUSED, OVER_LIMIT, TIMED_OUT, SHUT_DOWN, DENIED, RESULT_COUNT };
+static const char *const result_names[RESULT_COUNT] = {"relayed", "refused",  "over_limit",
+                                                       "timeout", "shutdown", "denied"};
 
 struct connection {
     struct op_connections *all;
     struct op_target *target;
     int fd;
     int32_t port;
+    struct op_client client;
+    bool needs_recheck, is_denied;
     struct cc_mono accepted;
     struct cc_fiber *fiber;
     struct op_link guest;
@@ -30,6 +34,9 @@ struct connection {
 struct op_connections {
     struct cc_loop *loop;
     const struct op_activator_options *options;
+    struct op_access *access;
+    struct cc_timer recheck;
+    bool is_recheck_due;
     struct connection *list;
     size_t count;
     struct cc_event is_empty;
@@ -37,14 +44,53 @@ struct op_connections {
     size_t held_count;
 };
 
+/* A relayed connection keeps its port when the Service's targetPort changes. */
+static int check_access(struct connection *connection, struct cc_err *err) {
+    int32_t port =
+        connection->guest.main ? connection->guest.port : op_target_port(connection->target, connection->port);
+    int rc = port != 0
+                 ? op_access_check(connection->all->access, connection->client, connection->target->set, port, err)
+                 : 0;
+
+    connection->needs_recheck = false;
+    connection->is_denied |= rc != 0;
+    return rc;
+}
+
+static void recheck(struct cc_timer *timer) {
+    struct op_connections *all = cc_container_of(timer, struct op_connections, recheck);
+
+    all->is_recheck_due = false;
+    for (struct connection *connection = all->list; connection; connection = connection->next)
+        if (connection->needs_recheck && connection->target->set && check_access(connection, NULL) != 0)
+            cc_fiber_cancel(connection->fiber);
+}
+
+CC_NO_YIELD static void on_access_change(void *ctx, const struct op_access_change *change) {
+    struct op_connections *all = ctx;
+
+    for (struct connection *connection = all->list; connection; connection = connection->next) {
+        const struct cc_cocoonset *set = connection->target->set;
+        if (connection->needs_recheck || !set || !op_access_is_affected(all->access, change, connection->client, set))
+            continue;
+        connection->needs_recheck = true;
+        if (!all->is_recheck_due)
+            cc_timer_start(all->loop, &all->recheck, cc_mono_add_ms(cc_loop_now_mono(all->loop), RECHECK_DELAY_MS));
+        all->is_recheck_due = true;
+    }
+}
+
 struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_activator_options *options,
-                                          struct cc_metrics *metrics) {
+                                          struct op_access *access, struct cc_metrics *metrics) {
     static const char *const no_labels[] = {NULL}, *const by_result[] = {"result", NULL};
     static const double bounds[] = {0.01, 0.025, 0.05, 0.1, 0.15, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120};
     struct op_connections *all = CC_NEW(struct op_connections);
 
     all->loop = loop;
     all->options = options;
+    all->access = access;
+    all->recheck.fire = recheck;
+    op_access_subscribe(access, on_access_change, all);
     cc_event_set(&all->is_empty);
     all->held = cc_metrics_gauge(metrics, "cocoon_operator_activator_held_connections",
                                  "Connections that wait for a guest.", no_labels);
@@ -76,7 +122,16 @@ CC_YIELDS static int hold(struct connection *connection, struct cc_err *err) {
     cc_metric_set(all->held, (double)++all->held_count, NULL);
     int rc = op_target_connect(connection->target, connection->port, &connection->guest, err);
     cc_metric_set(all->held, (double)--all->held_count, NULL);
-    count_result(all, rc == 0 ? RELAYED : rc == CC_TIMEOUT ? TIMED_OUT : rc == CC_CANCELED ? SHUT_DOWN : REFUSED);
+    /* Only now is the guest's address certain. */
+    if (rc == 0 && check_access(connection, err) != 0) {
+        op_target_unlink(connection->target, &connection->guest);
+        op_socket_reset(connection->guest.fd);
+        rc = CC_DENIED;
+    }
+    if (connection->is_denied)
+        count_result(all, DENIED);
+    else
+        count_result(all, rc == 0 ? RELAYED : rc == CC_TIMEOUT ? TIMED_OUT : rc == CC_CANCELED ? SHUT_DOWN : REFUSED);
     if (rc == CC_TIMEOUT)
         cc_log_warn("connection reset after --hold-timeout", CC_KV("error", err->msg));
     return rc;
@@ -134,9 +189,9 @@ CC_YIELDS static void serve(void *arg) {
         cc_event_set(&all->is_empty);
 }
 
-static bool start(struct op_connections *all, int fd, struct op_target *target, int32_t port) {
+static bool start(struct op_connections *all, int fd, struct op_client client, struct op_target *target, int32_t port) {
     struct connection *connection = CC_NEW(struct connection);
-    *connection = (struct connection){.all = all, .fd = fd, .port = port, .accepted = cc_now_mono()};
+    *connection = (struct connection){.all = all, .fd = fd, .port = port, .client = client, .accepted = cc_now_mono()};
     connection->fiber = cc_fiber_start(all->loop, "connection", serve, connection);
     if (!connection->fiber) {
         free(connection);
@@ -153,9 +208,20 @@ static bool start(struct op_connections *all, int fd, struct op_target *target, 
 
 void op_connections_add(struct op_connections *all, int take_fd, struct op_target *target, int32_t port,
                         size_t spare_fds) {
+    struct op_client client = {op_socket_peer_address(take_fd), op_socket_local_address(take_fd)};
+    struct cc_err err = {0};
+
+    /* First, so that a denied client neither wakes the set nor counts towards its limit. */
+    if (target && op_access_check(all->access, client, target->set, op_target_port(target, port), &err) != 0) {
+        cc_log_debug("connection denied", CC_KV("namespace", target->set->base.meta.namespace),
+                     CC_KV("name", target->set->base.meta.name), CC_KV("error", err.msg));
+        count_result(all, DENIED);
+        op_socket_reset(take_fd);
+        return;
+    }
     bool has_room = target && target->connections < (size_t)all->options->max_connections_per_set &&
                     all->count < (size_t)all->options->max_connections && all->count < spare_fds / FDS_PER_CONNECTION;
-    if (has_room && start(all, take_fd, target, port))
+    if (has_room && start(all, take_fd, client, target, port))
         return;
     count_result(all, target ? OVER_LIMIT : REFUSED);
     op_socket_reset(take_fd);
@@ -174,5 +240,7 @@ void op_connections_free(struct op_connections *all) {
         CC_SHIELD_MS(UNWIND_MS);
         cc_ignore(op_connections_drain(all, NULL), "the loop checks the count");
     }
+    op_access_subscribe(all->access, NULL, NULL);
+    cc_timer_stop(all->loop, &all->recheck);
     free(all);
 }

@@ -2,15 +2,17 @@
 #ifndef OP_ACTIVATOR_CONNECTIONS_H
 #define OP_ACTIVATOR_CONNECTIONS_H
 
+#include "activator/access.h"
 #include "activator/options.h"
 #include "activator/target.h"
 
 struct op_connections;
-/* options is borrowed. Declares its metrics. */
+/* options and access are borrowed. Declares its metrics. */
 struct op_connections *op_connections_new(struct cc_loop *loop, const struct op_activator_options *options,
-                                          struct cc_metrics *metrics);
+                                          struct op_access *access, struct cc_metrics *metrics);
 /* Takes the socket, which came for that port of the set's Service, and holds and relays it. It is reset at once when
- * target is NULL, or beyond a limit; spare_fds is how many descriptors all connections may use. Does not yield. */
+ * target is NULL, when access is denied (also later), or beyond a limit; spare_fds is how many descriptors all
+ * connections may use. Does not yield. */
 void op_connections_add(struct op_connections *connections, int take_fd, struct op_target *target, int32_t port,
                         size_t spare_fds);
 /* Waits until there is none. 0, TIMEOUT or CANCELED. */

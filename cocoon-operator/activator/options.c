@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
 #include "base/time.h"
 #include "kube/watch_cache.h"
@@ -12,7 +13,7 @@
 
 static const struct flag {
     const char *name;
-    enum { TEXT, NUMBER, DURATION } kind;
+    enum { TEXT, NUMBER, DURATION, SWITCH, RANGES } kind;
     size_t offset;
     int64_t min, max;
 } flags[] = {
@@ -27,6 +28,9 @@ static const struct flag {
     {"--hold-timeout", DURATION, FIELD(hold_timeout_s), 1, HOUR_S},
     {"--shutdown-delay", DURATION, FIELD(shutdown_delay_s), 0, HOUR_S},
     {"--drain-timeout", DURATION, FIELD(drain_timeout_s), 0, HOUR_S},
+    {"--enforce-network-policy", SWITCH, FIELD(enforces_policies), 0, 0},
+    {"--isolate-namespaces", SWITCH, FIELD(isolates_namespaces), 0, 0},
+    {"--guest-cidrs", RANGES, FIELD(guest_ranges), 0, 0},
 };
 
 const char *op_activator_usage(void) {
@@ -39,6 +43,9 @@ const char *op_activator_usage(void) {
            "  --hold-timeout DURATION              for how long a connection waits for the guest (default 2m)\n"
            "  --shutdown-delay DURATION            accepts connections so long after SIGTERM (default 5s)\n"
            "  --drain-timeout DURATION             then waits so long for the open ones (default 2m)\n"
+           "  --enforce-network-policy             resets connections that NetworkPolicies deny\n"
+           "  --isolate-namespaces                 resets connections from guests of other namespaces\n"
+           "  --guest-cidrs CIDR,...               where only guests have addresses, for --isolate-namespaces\n"
            "  --metrics-bind-address ADDRESS       metrics endpoint, 0 = off (default :8080)\n"
            "  --health-probe-bind-address ADDRESS  /healthz and /readyz, 0 = off (default :8081)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
@@ -53,6 +60,23 @@ static const struct flag *find_flag(const char *name, size_t length) {
     return NULL;
 }
 
+static int set_ranges(struct op_activator_options *options, const char *list, struct cc_err *err) {
+    options->guest_range_count = 0;
+    while (*list) {
+        int length = (int)strcspn(list, ",");
+        char *cidr cc_cleanup(cc_free_p) =
+            cc_xasprintf("%.*s%s", length, list, memchr(list, '/', (size_t)length) ? "" : "/32");
+
+        if (options->guest_range_count == OP_GUEST_RANGES_MAX ||
+            cc_cidr_parse(cidr, &options->guest_ranges[options->guest_range_count++]) != CC_CIDR_IPV4)
+            return cc_err_set(err, CC_INVALID,
+                              "--guest-cidrs has \"%.*s\": must be up to %d IPv4 ranges such as 10.90.0.0/16", length,
+                              list, OP_GUEST_RANGES_MAX);
+        list += length + (list[length] == ',');
+    }
+    return 0;
+}
+
 static int set_flag(struct op_activator_options *options, const struct flag *flag, const char *value,
                     struct cc_err *err) {
     void *member = (char *)options + flag->offset;
@@ -61,6 +85,13 @@ static int set_flag(struct op_activator_options *options, const struct flag *fla
     if (flag->kind == TEXT) {
         *(const char **)member = value;
         return 0;
+    }
+    if (flag->kind == RANGES)
+        return set_ranges(options, value, err);
+    if (flag->kind == SWITCH) {
+        if (cc_parse_bool(value, member))
+            return 0;
+        return cc_err_set(err, CC_INVALID, "%s is \"%s\": must be true or false", flag->name, value);
     }
     bool is_duration = flag->kind == DURATION;
     bool is_parsed = is_duration ? cc_duration_parse(value, &number) : cc_parse_int64(value, 0, INT64_MAX, &number);
@@ -93,9 +124,10 @@ int op_activator_options_parse(int argc, char *const *argv, struct op_activator_
             return 0;
         if (!flag)
             return cc_err_set(err, CC_INVALID, "unknown flag \"%s\"", argument);
-        if (!argument[length] && i + 1 == argc)
+        const char *value = argument[length] ? argument + length + 1 : flag->kind == SWITCH ? "true" : NULL;
+        if (!value && i + 1 == argc)
             return cc_err_set(err, CC_INVALID, "%s needs a value", flag->name);
-        int rc = set_flag(ret, flag, argument[length] ? argument + length + 1 : argv[++i], err);
+        int rc = set_flag(ret, flag, value ? value : argv[++i], err);
         if (rc != 0)
             return rc;
     }

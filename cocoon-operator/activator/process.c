@@ -28,6 +28,7 @@ struct process {
     struct op_cluster_view view;
     struct cc_metrics *metrics;
     struct cc_http_server *health_server, *metrics_server;
+    struct op_access *access;
     struct op_connections *connections;
     struct op_listeners *listeners;
     struct cc_fiber *signals, *accepting;
@@ -44,6 +45,7 @@ static bool is_ready(void *ctx, const char **ret_reason) {
     *ret_reason = process->stop.set                           ? "stopping"
                   : !cc_cache_is_current(process->view.sets)  ? "the CocoonSet cache is not synced"
                   : !cc_cache_is_current(process->view.mains) ? "the Pod cache is not synced"
+                  : !op_access_is_current(process->access)    ? "the caches for network policies are not synced"
                                                               : NULL;
     return !*ret_reason;
 }
@@ -87,7 +89,8 @@ static int set_up(struct process *process, struct cc_err *err) {
     process->metrics = cc_metrics_new();
     cc_metrics_add_process(process->metrics);
     cc_metrics_add_build(process->metrics, "cocoon_operator_build_info", cc_version(), cc_revision());
-    process->connections = op_connections_new(process->loop, &process->options, process->metrics);
+    process->access = op_access_new(process->loop, &process->view, &process->options);
+    process->connections = op_connections_new(process->loop, &process->options, process->access, process->metrics);
     process->health_server = cc_http_server_new(process->loop, NULL);
     cc_health_add_routes(process->health_server, &(struct cc_health_options){.ready = is_ready, .ctx = process});
     process->metrics_server = cc_http_server_new(process->loop, NULL);
@@ -110,6 +113,8 @@ CC_YIELDS static void accept_connections(void *arg) {
     int rc = cc_cache_wait_synced(process->view.sets, &err);
     if (rc == 0)
         rc = cc_cache_wait_synced(process->view.mains, &err);
+    if (rc == 0)
+        rc = op_access_wait_synced(process->access, &err);
     if (rc == 0) {
         cc_alloc_give_back();
         cc_log_info("accepting connections", CC_KV("version", cc_version()));
@@ -144,6 +149,7 @@ CC_YIELDS static void tear_down(struct process *process) {
     op_connections_free(process->connections);
     cc_cache_free(process->view.mains);
     cc_cache_free(process->view.sets);
+    op_access_free(process->access);
     op_listeners_free(process->listeners);
     cc_kube_http_transport_free(process->transport);
     cc_kube_config_free(process->config);

@@ -83,6 +83,18 @@ bool op_socket_is_unanswered(int fd, int64_t ms) {
            (info.tcpi_retransmits > 0 || info.tcpi_probes > 1) && info.tcpi_last_ack_recv >= ms;
 }
 
+uint32_t op_socket_peer_address(int fd) {
+    struct sockaddr_in address = {0};
+    socklen_t bytes = sizeof address;
+    return getpeername(fd, (struct sockaddr *)&address, &bytes) == 0 ? ntohl(address.sin_addr.s_addr) : 0;
+}
+
+uint32_t op_socket_local_address(int fd) {
+    struct sockaddr_in address = {0};
+    socklen_t bytes = sizeof address;
+    return getsockname(fd, (struct sockaddr *)&address, &bytes) == 0 ? ntohl(address.sin_addr.s_addr) : 0;
+}
+
 void op_socket_reset(int fd) {
     struct linger none = {.l_onoff = 1, .l_linger = 0};
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);

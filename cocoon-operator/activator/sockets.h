@@ -16,6 +16,9 @@ CC_YIELDS CC_MUST_USE int op_socket_connect(const char *address, int32_t port, i
 /* The kernel is retransmitting to the peer, which has acknowledged nothing for so long. False for a peer that only
  * reads slowly. */
 bool op_socket_is_unanswered(int fd, int64_t ms);
+/* In host byte order; 0 when the socket is no longer connected. */
+uint32_t op_socket_peer_address(int fd);
+uint32_t op_socket_local_address(int fd);
 /* Closes it so that the peer sees an error, not an empty response. */
 void op_socket_reset(int fd);
 

@@ -173,13 +173,14 @@ CC_YIELDS static int connect_confirmed(struct op_target *target, const struct cc
         op_socket_reset(fd);
         return rc;
     }
-    *ret = (struct op_link){.fd = fd, .main = cc_pod_ref(main), .fiber = cc_fiber_current()};
+    *ret = (struct op_link){.fd = fd, .port = port, .main = cc_pod_ref(main), .fiber = cc_fiber_current()};
     DL_APPEND(target->links, ret);
     cancel_dead_links(target); /* the watch may have overtaken the read */
     return 0;
 }
 
-static int32_t target_port_of(const struct cc_cocoonset *set, int32_t port) {
+int32_t op_target_port(const struct op_target *target, int32_t port) {
+    const struct cc_cocoonset *set = target->set;
     for (size_t i = 0; set && i < set->service.port_count; i++)
         if (set->service.ports[i].port == port)
             return set->service.ports[i].target_port;
@@ -196,7 +197,7 @@ int op_target_connect(struct op_target *target, int32_t port, struct op_link *re
     int rc = 0;
 
     while (rc == 0) {
-        int32_t target_port = target_port_of(target->set, port);
+        int32_t target_port = op_target_port(target, port);
         if (target_port == 0)
             return cc_err_set(err, CC_DENIED, "the CocoonSet or its port %d is gone", (int)port);
         const struct cc_pod *main cc_cleanup(pod_unref_p) = op_cached_main(target->view->mains, target->set);

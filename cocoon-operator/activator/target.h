@@ -16,6 +16,7 @@ struct op_cluster_view {
 /* An open connection to the guest. */
 struct op_link {
     int fd;
+    int32_t port;              /* the guest's */
     const struct cc_pod *main; /* when the connection was made; a reference */
     struct cc_fiber *fiber;
     struct op_link *prev, *next;
@@ -41,6 +42,9 @@ struct op_target *op_target_ref(struct op_target *target);
 void op_target_unref(struct op_target *target);
 /* Takes a reference of its own to set (may be NULL), and lets the held connections look again. Does not yield. */
 void op_target_update(struct op_target *target, const struct cc_cocoonset *set);
+
+/* The guest's port behind that port of the Service; 0 = none. */
+int32_t op_target_port(const struct op_target *target, int32_t port);
 
 /* Waits until the main agent is up, waking an idle set, and connects to what the Service's port leads to. ret->fd is
  * proven to be this set's guest by a read from the API server after the connect. Other failures are retried until the

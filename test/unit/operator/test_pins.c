@@ -1,0 +1,305 @@
+/* A snapshot from its pin to its collection: docs/contract/11-snapshot-record.md. */
+#include "cocoonset/pass/pass.h"
+#include "meta/snapshot_owner.h"
+#include "oci/snapshot.h"
+#include "op_harness.h"
+#include "store/pins.h"
+
+#define RETAIN "'agent':{'image':'" IMG "'}"
+#define RELEASE RETAIN ",'hibernatePolicy':'release'"
+
+static struct op_test t;
+static struct cc_arena arena;
+
+static void start(void) {
+    t.has_snapshots = true;
+    op_start_operator(&t);
+    t.controller->options.cluster_id = "here";
+    t.controller->options.discard_retention_s = 3600;
+}
+
+static void restart(void) {
+    op_stop_operator(&t);
+    start();
+}
+
+static const char *digest_of(const char *tag) {
+    const char *digest = cc_memory_registry_tag(t.store, VM_M, tag);
+    return digest ? cc_arena_strdup(&arena, digest) : NULL;
+}
+
+static const char *pin_of(const char *digest) {
+    return digest_of(op_pin_tag(digest, &arena));
+}
+
+static const char *push(const char *tag, const char *epoch, const char *set) {
+    cc_memory_registry_put_tag(t.store, VM_M, tag,
+                               cc_arena_printf(&arena, "{\"annotations\":{\"%s\":\"%s\",\"%s\":\"%s\"}}",
+                                               CC_ANNOTATION_EPOCH, epoch, CC_ANNOTATION_OWNER_SET, set));
+    return digest_of(tag);
+}
+
+static const char *loss(const char *field) {
+    const json_t *losses =
+        cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "stateLosses", NULL);
+    return cc_json_text(json_array_get(losses, 0), field);
+}
+
+/* Returns the digest of the main's snapshot. The next reconcile resumes the set. */
+static const char *hibernate(const char *spec) {
+    op_put_set(&t, 1, cc_arena_printf(&arena, "{'suspend':true,%s}", spec), "{'phase':'Suspending'}");
+    const char *digest = push("hibernate", "1.2", "demo");
+    op_put_agent(&t, 0, P_SLEEPS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_EPOCH, "1");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SNAPSHOT, cc_arena_printf(&arena, "1.2 %s", digest));
+    op_passes(&t, 3);
+    if (strstr(spec, "release"))
+        fake_kube_drop(t.api, "pods", "ns", "demo-0");
+    op_passes(&t, 3);
+    ck_assert_str_eq(op_phase(&t), "Suspended");
+    op_edit_spec(&t, 2, cc_arena_printf(&arena, "{%s}", spec));
+    return digest;
+}
+
+static void resume(void) {
+    op_passes(&t, 3);
+    op_set_state(&t, "demo-0", P_RUNS, 2);
+    op_passes(&t, 4);
+}
+
+/* Does the work of the CocoonSnapshot controller for the copy of that manifest. */
+static const char *finish_copy(const char *digest) {
+    char hash[CC_DIGEST_BYTES];
+    cc_digest_of(digest, strlen(digest), hash);
+    const char *name = cc_arena_printf(&arena, "demo-0-discarded-%.10s", hash + strlen("sha256:"));
+    json_t *copy = op_copy(&t, "cocoonsnapshots", name);
+    const char *members = op_annotation(&t, "cocoonsnapshots", name, CC_KEY_SNAPSHOT_MEMBERS);
+    ck_assert(strstr(members, digest));
+    ck_assert(cc_memory_registry_manifest(t.store, VM_M, digest, NULL));
+    cc_json_set_new(copy, "status",
+                    json_pack("{s:s, s:o}", "phase", CC_SNAPSHOT_READY, "members", json_loads(members, 0, NULL)));
+    op_put(&t, copy);
+    return name;
+}
+
+static void a_snapshot_is_pinned_until_its_guest_runs(void) {
+    const char *digest = hibernate(RELEASE);
+    ck_assert(pin_of(digest) && !cc_text_equal(pin_of(digest), digest));
+    ck_assert(strstr(op_set_annotation(&t, CC_KEY_SNAPSHOTS), cc_arena_printf(&arena, "pinned 1.2 %s", digest)));
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0") && pin_of(digest));
+    resume();
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+    ck_assert(!cc_memory_registry_manifest(t.store, VM_M, digest, NULL));
+    ck_assert(!op_has_event(&t, "Warning"));
+}
+
+static void a_refused_pin_stops_nothing(void) {
+    cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_DENIED, 403, NULL, false);
+    ck_assert(!pin_of(hibernate(RELEASE)));
+    resume();
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_str_eq(op_phase(&t), "Running");
+}
+
+static void a_collected_manifest_returns_from_its_pin(void) {
+    const char *digest = hibernate(RELEASE);
+    push("hibernate", "1.1", "demo");
+    cc_memory_registry_collect(t.store);
+    ck_assert(!cc_memory_registry_manifest(t.store, VM_M, digest, NULL));
+    op_passes(&t, 3);
+    ck_assert_pstr_eq(digest_of("hibernate"), digest);
+    ck_assert(strstr(op_annotation(&t, "pods", "demo-0", CC_KEY_RESUME_FROM), digest));
+    ck_assert_pstr_eq(loss("cause"), NULL);
+}
+
+static void a_deleted_tag_is_kept_across_crashes(void) {
+    const char *digest = hibernate(RELEASE);
+    ck_assert_int_eq(t.registry.ops->delete_manifest(t.registry.ctx, VM_M, digest, &t.err), 0);
+    op_passes(&t, 3);
+    restart();
+    op_passes(&t, 3);
+    ck_assert(pin_of(digest) && !op_has_pod(&t, "demo-0"));
+    const char *name = finish_copy(pin_of(digest));
+    cc_memory_registry_fail(t.store, CC_REGISTRY_DELETE_MANIFEST, 1, -1, CC_CANCELED, 0, NULL, false);
+    ck_assert_int_eq(op_pass(&t), CC_CANCELED);
+    ck_assert(pin_of(digest) && !op_has_pod(&t, "demo-0"));
+    cc_memory_registry_heal(t.store);
+    restart();
+    op_passes(&t, 3);
+    ck_assert(!pin_of(digest) && op_has_pod(&t, "demo-0") && !op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_pstr_eq(loss("cause"), "SnapshotGone");
+    ck_assert_msg(strstr(loss("message"), name) && strstr(loss("message"), "node node-a"), "%s", loss("message"));
+}
+
+static void expect_own_tag_to_stay(const char *digest) {
+    cc_memory_registry_manner(t.store)->refuse_tag_delete = true;
+    cc_memory_registry_put_tag(t.store, VM_M, "mine",
+                               cc_arena_strdup(&arena, cc_memory_registry_manifest(t.store, VM_M, digest, NULL)));
+    resume();
+    ck_assert_pstr_eq(digest_of("mine"), digest);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
+}
+
+static void a_users_tag_on_the_snapshot_stays(void) {
+    expect_own_tag_to_stay(hibernate(RETAIN));
+}
+
+static void a_users_tag_on_the_pin_stays(void) {
+    expect_own_tag_to_stay(pin_of(hibernate(RETAIN)));
+}
+
+static void the_pin_of_another_owner_stays(void) {
+    const char *foreign = push("hibernate", "1.1", "other");
+    ck_assert_int_eq(op_pin(&t.registry,
+                            &(struct cc_snapshot_owner){.cluster = "here", .namespace = "ns", .set = "other"}, VM_M,
+                            foreign, &t.err),
+                     0);
+    /* As the only pin it is the one that a deletion by digest would take. */
+    cc_memory_registry_drop_tag(t.store, VM_M, op_pin_tag(hibernate(RETAIN), &arena));
+    resume();
+    ck_assert(pin_of(foreign) && cc_memory_registry_manifest(t.store, VM_M, foreign, NULL));
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
+}
+
+static void a_tag_without_an_epoch_wins_and_the_pin_is_kept(void) {
+    const char *pin = pin_of(hibernate(RELEASE)), *written = push("hibernate", "", "demo");
+    resume();
+    ck_assert(strstr(op_annotation(&t, "pods", "demo-0", CC_KEY_RESUME_FROM), written));
+    ck_assert(op_has_event(&t, "Warning SnapshotTagOutdated"));
+    ck_assert_str_eq(op_phase(&t), "Running");
+    finish_copy(pin);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+}
+
+static void expect_repeated_resume(void) {
+    op_drop_pod(&t, "demo-0");
+    start();
+    op_passes(&t, 3);
+    op_passes(&t, 3);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_int_eq(op_count_events(&t, "Warning ResumeRepeated"), 1);
+    ck_assert_pstr_eq(loss("cause"), NULL);
+}
+
+static void a_pod_that_no_operator_saw_is_reported(void) {
+    hibernate(RELEASE);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_stop_operator(&t);
+    expect_repeated_resume();
+}
+
+static void a_wake_that_the_set_did_not_see_is_reported(void) {
+    hibernate(RETAIN);
+    op_put_hibernation(&t, "demo-0", "Hibernate", "Hibernated");
+    op_passes(&t, 3);
+    op_stop_operator(&t);
+    op_put_hibernation(&t, "demo-0", "Wake", "Waking");
+    expect_repeated_resume();
+}
+
+static void a_refused_create_is_no_resume(void) {
+    hibernate(RELEASE);
+    op_exhaust_quota(&t);
+    ck_assert_int_eq(op_pass(&t), CC_DENIED);
+    fake_kube_heal(t.api);
+    resume();
+    ck_assert(!op_has_event(&t, "ResumeRepeated"));
+}
+
+/* The main is released, sub-agent 1 has lost its pod, and the others are hibernated in theirs. */
+static void expect_sub_agents_to_resume(int replicas, const char *rest) {
+    hibernate(RELEASE);
+    op_edit_spec(&t, 2, cc_arena_printf(&arena, "{'agent':{'image':'" IMG "','replicas':%d}%s}", replicas, rest));
+    for (int slot = 1; slot <= replicas; slot++) {
+        op_put_tag(&t, cc_agent_vm_name("ns", "demo", slot, &arena), "hibernate", IMG);
+        if (slot > 1)
+            op_put_agent(&t, slot, P_SLEEPS);
+    }
+    op_passes(&t, 3);
+    for (int slot = 2; slot <= replicas; slot++) {
+        const char *name = cc_agent_pod_name("demo", slot, &arena);
+        ck_assert(!op_is_flagged(&t, name, CC_KEY_HIBERNATE));
+        op_set_state(&t, name, P_RUNS, 2);
+    }
+    resume();
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_RESTORE));
+    ck_assert(digest_of("hibernate"));
+}
+
+static void a_refused_checkpoint_holds_up_no_sub_agent(void) {
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                    .method = "POST",
+                                                    .path = "/cocoonsnapshots",
+                                                    .count = -1,
+                                                    .status = 403,
+                                                    .reason = "Forbidden",
+                                                    .message = "exceeded quota"});
+    expect_sub_agents_to_resume(2, ",'checkpoints':{'interval':'10s','keep':1}");
+    ck_assert(op_has_event(&t, "Warning CheckpointFailed"));
+}
+
+static void a_refused_delete_holds_up_no_sub_agent(void) {
+    op_refuse_deletes(&t);
+    expect_sub_agents_to_resume(2, "");
+    ck_assert_int_eq(op_pass(&t), CC_DENIED);
+}
+
+static void many_refused_deletes_hold_up_no_sub_agent(void) {
+    op_refuse_deletes(&t);
+    expect_sub_agents_to_resume(12, "");
+    ck_assert_int_eq(op_pass(&t), CC_DENIED);
+}
+
+static void expect_requests(const char *spec, int count) {
+    hibernate(spec);
+    cc_memory_registry_forget_calls(t.store);
+    resume();
+    op_passes(&t, 3);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+    ck_assert_msg(cc_memory_registry_calls(t.store, CC_REGISTRY_OP_COUNT) == count, "%s",
+                  cc_memory_registry_trace(t.store));
+}
+
+static void a_resume_takes_five_requests(void) {
+    expect_requests(RETAIN, 5);
+}
+
+static void a_new_pod_takes_one_more(void) {
+    expect_requests(RELEASE, 6);
+}
+
+static void (*const cases[])(void) = {
+    a_snapshot_is_pinned_until_its_guest_runs,
+    a_refused_pin_stops_nothing,
+    a_collected_manifest_returns_from_its_pin,
+    a_deleted_tag_is_kept_across_crashes,
+    a_users_tag_on_the_snapshot_stays,
+    a_users_tag_on_the_pin_stays,
+    the_pin_of_another_owner_stays,
+    a_tag_without_an_epoch_wins_and_the_pin_is_kept,
+    a_pod_that_no_operator_saw_is_reported,
+    a_wake_that_the_set_did_not_see_is_reported,
+    a_refused_create_is_no_resume,
+    a_refused_checkpoint_holds_up_no_sub_agent,
+    a_refused_delete_holds_up_no_sub_agent,
+    many_refused_deletes_hold_up_no_sub_agent,
+    a_resume_takes_five_requests,
+    a_new_pod_takes_one_more,
+};
+
+static void run_case(void *arg) {
+    op_test_begin(&t, true);
+    restart();
+    cases[*(int *)arg]();
+    op_test_end(&t);
+    cc_arena_done(&arena);
+}
+
+START_TEST(pins__cases) {
+    cc_test_run_virtual(run_case, &_i);
+}
+END_TEST
+
+OP_LOOP_MAIN("operator pins", pins__cases, cases)

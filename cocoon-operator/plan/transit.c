@@ -101,5 +101,8 @@ bool op_decide_transit(const struct op_view *view, const struct op_guest *main, 
                                     .record = main->keeps_snapshot ? OP_VM_ON_SNAPSHOT : OP_VM_NO_CHANGE,
                                     .wait_ms = OP_REQUEUE_WRITE_MS,
                                     .notice = *view->last_node ? OP_NOTICE_WOKEN : OP_NOTICE_NONE};
+    /* Left in the record, it would be collected a second time. */
+    if (ret->action == OP_DO_COLLECT && cc_pod_is_woken_at(pod, view->record->generation))
+        ret->record = OP_VM_ON_TAG_GONE;
     return wake == OP_WAKE_RESTORING || wake == OP_WAKE_LIVE;
 }

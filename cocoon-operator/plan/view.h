@@ -33,7 +33,7 @@ struct op_guest {
     const char *pod_name, *vm_name;
     struct op_owned_pod *owned; /* its pod is NULL when absent */
     bool is_misplaced;          /* its slot is unknown, invalid or another pod's: it is only hibernated and resumed */
-    bool keeps_snapshot;        /* a CocoonSnapshot is still to copy it */
+    bool keeps_snapshot;        /* a CocoonSnapshot is still to copy it, or its deletion is put off */
     enum { OP_UNREAD, OP_ABSENT, OP_PRESENT } tag;
     struct op_hold hold;
     const struct cc_rebuild_entry *rebuilds; /* NULL = none */

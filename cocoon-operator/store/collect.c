@@ -22,6 +22,7 @@ CC_YIELDS static int delete_tag(struct op_collection *of, const char *tag, struc
         rc = cc_registry_delete_tag_reporting(of->registry, of->vm_name, tag, &deletion, err);
     if (deletion.storage_kept)
         of->deletion = deletion;
+    of->deletion.is_unsupported |= deletion.is_unsupported;
     return rc;
 }
 

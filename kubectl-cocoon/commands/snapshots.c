@@ -15,6 +15,7 @@
 #include "cluster/cluster.h"
 #include "cluster/registry.h"
 #include "commands/snapshot_table.h"
+#include "meta/epoch.h"
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
@@ -119,7 +120,8 @@ CC_YIELDS static int look_at_vm(struct table *table, const struct cc_registry *r
     int rc = registry->ops->list_tags(registry->ctx, vm, &table->app->arena, &tags, err);
 
     for (size_t i = 0; rc == 0 && i < tags.count; i++)
-        rc = look_at_tag(table, registry, pod, vm, tags.items[i], err);
+        if (!cc_is_pin_tag(tags.items[i]))
+            rc = look_at_tag(table, registry, pod, vm, tags.items[i], err);
     return rc;
 }
 

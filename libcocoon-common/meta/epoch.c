@@ -97,7 +97,8 @@ const char *cc_pin_tag(const char *digest, struct cc_arena *arena) {
 }
 
 bool cc_is_pin_tag(const char *tag) {
-    return cc_text_starts_with(tag, PIN_PREFIX) && strlen(tag) == strlen(PIN_PREFIX) + PIN_DIGITS;
+    return cc_text_starts_with(tag, PIN_PREFIX) && strlen(tag) == strlen(PIN_PREFIX) + PIN_DIGITS &&
+           strspn(tag + strlen(PIN_PREFIX), "0123456789abcdef") == PIN_DIGITS;
 }
 
 int32_t cc_pod_number(const struct cc_pod *pod) {

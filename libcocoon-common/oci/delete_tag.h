@@ -10,7 +10,7 @@ struct cc_tag_deletion {
     /* The tag reads as absent, but its manifest was not deleted and no other tag is known to need it. */
     bool storage_kept;
     char message[CC_ERR_MESSAGE_BYTES]; /* then the tag, the cause and the remedy, for a Warning event; else "" */
-    bool is_unsupported;                /* the cause is that this registry deletes no manifests */
+    bool is_unsupported;                /* this registry deletes no manifests, or no tags */
 };
 
 /* As cc_registry_delete_tag. *ret is always set. Both functions log a warning when storage is kept. */

@@ -100,6 +100,8 @@ static struct op_decision decide(struct run *run, struct op_guest *guest) {
     if (pod && run->decide == op_decide && !pass->was_suspended) {
         guest->keeps_snapshot =
             op_lacks_first_checkpoint(pass, pod) || op_undo_is_pending(&pass->snapshots, guest->pod_name);
+        /* Clean-ups that keep failing must not end the reconcile before it has created the missing pods. */
+        guest->keeps_snapshot |= run->failures >= FAILURES_MAX / 2;
         if (cc_pod_is_hibernating(pod) ||
             (guest->owned == pass->pods.main &&
              (op_is_off_target(pass->set, pod) || op_pass_phase_is(pass, OP_PHASE_MIGRATING))))

@@ -18,10 +18,9 @@ struct op_collection op_garbage_of(struct op_pass *pass, const char *vm_name) {
 }
 
 void op_garbage_report(struct op_pass *pass, const struct op_collection *done) {
-    if (!done->deletion.storage_kept)
-        return;
     pass->controller->cannot_pin |= done->deletion.is_unsupported;
-    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STORAGE_NOT_FREED, "%s", done->deletion.message);
+    if (done->deletion.storage_kept)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STORAGE_NOT_FREED, "%s", done->deletion.message);
 }
 
 int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret_is_gone, struct cc_err *err) {
@@ -91,7 +90,6 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
                        "its snapshot was deleted on request: by annotation %s, or by an earlier scale-down%s",
                        CC_KEY_DISCARD_SNAPSHOT, note);
     else
-        op_loss_record(pass, pod_name, of.vm_name, CC_LOSS_SNAPSHOT_GONE,
-                       "snapshot %s:hibernate is gone from the registry; the new pod boots fresh%s", of.vm_name, note);
+        op_loss_record_tag_gone(pass, pod_name, of.vm_name, note);
     return 0;
 }

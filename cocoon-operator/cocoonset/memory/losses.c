@@ -239,17 +239,25 @@ bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status
     return loss && !guest->hibernated && cc_state_loss_is_vm_gone(loss->cause, loss->message, guest->vm_id);
 }
 
+static const char *last_node_of(struct op_pass *pass, const struct cc_guest_status *guest) {
+    return !guest || cc_text_is_empty(guest->node_name) ? "the node that ran it last"
+                                                        : cc_arena_printf(&pass->arena, "node %s", guest->node_name);
+}
+
+void op_loss_record_tag_gone(struct op_pass *pass, const char *pod_name, const char *vm_name, const char *note) {
+    op_loss_record(
+        pass, pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
+        "snapshot %s:hibernate is gone from the registry; the new pod boots fresh%s. A local copy may be left on %s",
+        vm_name, note, last_node_of(pass, op_guests_find(&pass->guests, pod_name)));
+}
+
 static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
-    const char *node = cc_text_is_empty(guest->node_name) ? "the node that ran it last"
-                                                          : cc_arena_printf(&pass->arena, "node %s", guest->node_name);
+    const char *node = last_node_of(pass, guest);
     if (!guest->hibernated)
         op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_POD_REPLACED,
                        "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh", node);
     else if (op_pass_registry(pass))
-        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
-                       "snapshot %s:hibernate is gone from the registry; the new pod boots fresh. A local copy may be "
-                       "left on %s",
-                       vm_name, node);
+        op_loss_record_tag_gone(pass, guest->pod_name, vm_name, "");
     else
         op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_SNAPSHOT_GONE,
                        "its pod was replaced and cannot use the local snapshot; the new pod boots fresh. A copy may be "

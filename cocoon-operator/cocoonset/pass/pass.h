@@ -51,7 +51,7 @@ struct op_cocoonset {
     struct op_slots copies, conversions;
     struct op_notes notes;
     struct op_progress progress;
-    bool cannot_pin; /* the registry deletes no manifests, so pins would pile up */
+    bool cannot_pin; /* the registry deletes no tags or no manifests, so pins would pile up */
     /* Its keys: UIDs of sets that the watch has shown with the finalizer of `--cascade=orphan`. The garbage collector
      * may remove that finalizer before a reconcile reads the set. This memory only ever prevents a deletion. */
     json_t *orphaned_sets;

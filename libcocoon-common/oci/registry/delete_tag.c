@@ -16,6 +16,7 @@ struct deletion {
     const char *repository, *tag;
     char digest[CC_DIGEST_BYTES]; /* what the tag named at the start */
     bool is_shared;               /* another tag needs that manifest */
+    bool has_tombstone;           /* the registry deletes the tag neither by name nor with its manifest */
     struct cc_err unknown_use;    /* why is_shared is not known; code 0 when it is */
     struct cc_err not_freed;      /* why the manifest stays although the tag is gone; code 0 when it does not */
 };
@@ -185,8 +186,7 @@ static CC_YIELDS int delete_through_tombstone(const struct deletion *deletion, s
 /* --- the procedure ------------------------------------------------------------------------------------------------ */
 
 /* For a tag that DELETE by digest did not remove. by_digest: why not; code 0 when it was not tried. */
-static CC_YIELDS int remove_tag_alone(const struct deletion *deletion, const struct cc_err *by_digest,
-                                      struct cc_err *err) {
+static CC_YIELDS int remove_tag_alone(struct deletion *deletion, const struct cc_err *by_digest, struct cc_err *err) {
     struct cc_err failure = {0};
     bool remains = false;
     int rc = tag_names(deletion, deletion->digest, &remains, err);
@@ -199,6 +199,7 @@ static CC_YIELDS int remove_tag_alone(const struct deletion *deletion, const str
         return pass_on(deletion->unknown_use.code, &deletion->unknown_use, err);
     if (by_digest->code && by_digest->code != CC_UNSUPPORTED)
         return pass_on(by_digest->code, by_digest, err);
+    deletion->has_tombstone = !deletion->is_shared;
     rc = deletion->is_shared ? delete_through_tombstone(deletion, err)
                              : leave_tombstone(deletion, deletion->digest, err);
     if (rc == 0)
@@ -260,7 +261,6 @@ static void report_kept_storage(const struct deletion *deletion, struct cc_tag_d
     cc_err_wrap(&warning, "%s:%s is deleted, but its storage was not freed; remove untagged manifests in the registry",
                 deletion->repository, deletion->tag);
     ret->storage_kept = true;
-    ret->is_unsupported = warning.code == CC_UNSUPPORTED;
     snprintf(ret->message, sizeof ret->message, "%s", warning.msg);
 }
 
@@ -278,6 +278,7 @@ int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const c
         cc_err_wrap(err, "delete tag %s:%s", repository, tag);
     else if (deletion.not_freed.code)
         report_kept_storage(&deletion, ret);
+    ret->is_unsupported = rc == 0 && (deletion.has_tombstone || deletion.not_freed.code == CC_UNSUPPORTED);
     return rc;
 }
 

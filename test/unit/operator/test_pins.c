@@ -29,7 +29,7 @@ static const char *digest_of(const char *tag) {
 }
 
 static const char *pin_of(const char *digest) {
-    return digest_of(op_pin_tag(digest, &arena));
+    return digest_of(cc_pin_tag(digest, &arena));
 }
 
 static const char *push(const char *tag, const char *epoch, const char *set) {
@@ -142,6 +142,7 @@ static void expect_own_tag_to_stay(const char *digest) {
 }
 
 static void a_users_tag_on_the_snapshot_stays(void) {
+    ck_assert(!cc_is_pin_tag("hibernate-before-upgrade-2"));
     expect_own_tag_to_stay(hibernate(RETAIN));
 }
 
@@ -156,7 +157,7 @@ static void the_pin_of_another_owner_stays(void) {
                             foreign, &t.err),
                      0);
     /* As the only pin it is the one that a deletion by digest would take. */
-    cc_memory_registry_drop_tag(t.store, VM_M, op_pin_tag(hibernate(RETAIN), &arena));
+    cc_memory_registry_drop_tag(t.store, VM_M, cc_pin_tag(hibernate(RETAIN), &arena));
     resume();
     ck_assert(pin_of(foreign) && cc_memory_registry_manifest(t.store, VM_M, foreign, NULL));
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
@@ -252,6 +253,31 @@ static void many_refused_deletes_hold_up_no_sub_agent(void) {
     ck_assert_int_eq(op_pass(&t), CC_DENIED);
 }
 
+/* As Docker Hub, which deletes a manifest only once it has no tag. */
+CC_YIELDS static int keep_tagged(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository,
+                                 const char *reference, struct cc_err *err) {
+    struct cc_strlist tags = {0};
+    cc_memory_registry_tags(t.store, repository, &arena, &tags);
+    for (size_t i = 0; i < tags.count && op == CC_REGISTRY_DELETE_MANIFEST; i++)
+        if (cc_text_equal(reference, tags.items[i]) || cc_text_equal(reference, digest_of(tags.items[i])))
+            return cc_err_set(err, CC_UNSUPPORTED, "the manifest has a tag");
+    return 0;
+}
+
+static void tombstones_of_pins_do_not_pile_up(void) {
+    cc_memory_registry_set_hook(t.store, keep_tagged, NULL);
+    hibernate(RETAIN);
+    resume();
+    op_edit_spec(&t, 3, "{'suspend':true," RETAIN "}");
+    op_passes(&t, 3);
+    const char *digest = push("hibernate", "1.3", "demo");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SNAPSHOT, cc_arena_printf(&arena, "1.3 %s", digest));
+    op_set_state(&t, "demo-0", P_SLEEPS, 3);
+    op_passes(&t, 3);
+    ck_assert_str_eq(op_phase(&t), "Suspended");
+    ck_assert(!pin_of(digest));
+}
+
 static void expect_requests(const char *spec, int count) {
     hibernate(spec);
     cc_memory_registry_forget_calls(t.store);
@@ -285,12 +311,14 @@ static void (*const cases[])(void) = {
     a_refused_checkpoint_holds_up_no_sub_agent,
     a_refused_delete_holds_up_no_sub_agent,
     many_refused_deletes_hold_up_no_sub_agent,
+    tombstones_of_pins_do_not_pile_up,
     a_resume_takes_five_requests,
     a_new_pod_takes_one_more,
 };
 
 static void run_case(void *arg) {
     op_test_begin(&t, true);
+    fake_kube_add_resource(t.api, "apps/v1", "ControllerRevision", "controllerrevisions", true);
     restart();
     cases[*(int *)arg]();
     op_test_end(&t);

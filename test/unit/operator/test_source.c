@@ -47,6 +47,7 @@ static const struct {
     /* A set from a backup. */
     {{RESTORED, .tag = &newer}, OP_SOURCE_TAG, &newer, NULL},
     {{RESTORED, .tag = &older, .pin = &absent, .manifest = &same}, OP_SOURCE_OLDER_TAG, &older, NULL},
+    {{RESTORED, .tag = &older, .pin = &pin}, OP_SOURCE_RECORDED, &pin, NULL},
     {{RESTORED, .tag = &absent}, OP_SOURCE_READ_LATEST, &absent, NULL},
     {{RESTORED, .tag = &absent, .latest = &same}, OP_SOURCE_LATEST, &same, NULL},
     {{RESTORED, .tag = &absent, .latest = &converted}, OP_SOURCE_LATEST, &converted, NULL},

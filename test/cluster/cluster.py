@@ -118,6 +118,11 @@ def signal_all(pids, number):
             os.kill(pid, number)
 
 
+def pin_of(digest):
+    """The tag under which the operator pins that snapshot."""
+    return "hibernate-" + digest.removeprefix("sha256:")[:16]
+
+
 class Daemon:
     """A program under test or a server: started in the background, log in a file, ended by pid."""
 

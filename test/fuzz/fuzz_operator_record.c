@@ -20,12 +20,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct op_memory memory = op_record_get(&record, "demo-0");
     fuzz_require(strspn(memory.id.digest, "sh:0123456789abcdef") == strlen(memory.id.digest));
     fuzz_require(memory.id.epoch.pod >= 0 && memory.id.epoch.pod <= CC_EPOCH_MAX);
+    fuzz_require(memory.stage <= OP_MEMORY_RESUMING && (*memory.id.digest || memory.stage == OP_MEMORY_SAVED));
+    fuzz_require(!*memory.id.digest || cc_is_pin_tag(cc_pin_tag(memory.id.digest, &arena)));
     record.uid = "uid";
     const char *written = op_record_encode(&record, &pods, BYTES_MAX, &arena);
     if (written) {
         op_record_parse(written, "demo", &arena, &again);
         fuzz_require(strlen(written) <= BYTES_MAX);
         fuzz_require(strcmp(op_record_encode(&again, &pods, BYTES_MAX, &arena), written) == 0);
+        fuzz_require(op_record_get(&again, "demo-0").stage == memory.stage);
+    }
+    for (enum op_memory_stage stage = OP_MEMORY_SAVED; stage <= OP_MEMORY_RESUMING; stage++) {
+        op_record_set_stage(&record, "demo-0", stage);
+        struct op_memory staged = op_record_get(&record, "demo-0");
+        fuzz_require(strcmp(staged.id.digest, memory.id.digest) == 0);
+        fuzz_require(staged.stage == (*memory.id.digest ? stage : OP_MEMORY_SAVED));
     }
     return 0;
 }

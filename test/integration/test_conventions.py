@@ -17,7 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "test/cluster"))
 sys.dont_write_bytecode = True
 from api import ApiCluster  # noqa: E402
-from cluster import IMAGE, Mismatch, enter_namespace, wait  # noqa: E402
+from cluster import IMAGE, Mismatch, enter_namespace, pin_of, wait  # noqa: E402
 
 PATIENCE = 90
 BOOTS = {"image": IMAGE, "mode": "run"}
@@ -80,7 +80,8 @@ def kubectl_waits_for_suspended(cluster):
     cluster.patch("cocoonset", "waited", {"spec": {"suspend": True}})
     kubectl_wait(cluster, "waited", "Suspended")
     vm_name = cluster.cocoonset("waited")["status"]["agents"][0]["vmName"]
-    assert vm_name not in cluster.nodes[0].vms() and cluster.tags()[vm_name] == ["hibernate"]
+    assert vm_name not in cluster.nodes[0].vms()
+    assert cluster.tags()[vm_name] == ["hibernate", pin_of(cluster.manifest(vm_name, "hibernate")[1])]
     assert conditions(cluster, "waited")["Ready"]["status"] == "False"
 
 

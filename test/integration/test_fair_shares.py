@@ -8,7 +8,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, VM, Case, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
-from cluster import enter_namespace, wait  # noqa: E402
+from cluster import enter_namespace, pin_of, wait  # noqa: E402
 from imitated_registries import MANIFEST, Front  # noqa: E402
 from tenants import SYSTEM, TenantCluster, User, render  # noqa: E402
 from test_named_snapshots import await_snapshot  # noqa: E402
@@ -160,7 +160,7 @@ def foreign_names(case):
         wait("the set has a pod", PATIENCE, other.pods)
         user.api.must("DELETE", f"{other.sets}/names")
         other.await_deleted("names")
-    expect("tags and digest", (case.cluster.tags()[vm], case.snapshot_digest()), (["hibernate"], digest))
+    expect("tags and digest", (case.cluster.tags()[vm], case.snapshot_digest()), (["hibernate", pin_of(digest)], digest))
     case.edit(suspend=False)
     case.await_running()
     case.expect_kept(guests)

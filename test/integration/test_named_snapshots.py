@@ -9,7 +9,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
-from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
+from cluster import IMAGE, TOOLBOX_IMAGE, enter_namespace, pin_of, wait  # noqa: E402
 
 STEP = 1_000_000  # more than a guest counts in five hours
 V1, V2, V3 = {}, {"SNAPSHOT_ZSTD_LEVEL": "1"}, {"SNAPSHOT_FORMAT": "v3"}
@@ -323,6 +323,28 @@ def undo_image_edit(case):
     expect("the guest from before the edit", (case.boot_ids(), steps(case)), (guests, {"demo-0": 1}))
 
 
+def undo_deleted_tag(case):
+    case.add_node()
+    guests = case.start(cocoonset(hibernatePolicy="release"))
+    work(case)
+    case.suspend()
+    vm, digest = case.vm_name(), case.snapshot_digest()
+    request = urllib.request.Request(f"{case.cluster.registry_url}/v2/cocoon/{vm}/manifests/{digest}", method="DELETE")
+    urllib.request.urlopen(request, timeout=PATIENCE).close()
+    expect("tags", tags(case), {vm: [pin_of(digest)]})
+    case.watch.ignore(vm)
+    case.edit(suspend=False)
+    case.await_running()
+    expect("the guest is new", (case.boot_ids() != guests, steps(case)), (True, {"demo-0": 0}))
+    [(name, kept)] = snapshots(case, "discarded").items()
+    expect_in("message of the loss", name, case.await_loss("demo-0", "SnapshotGone")["message"])
+    expect("tags", tags(case), {vm: [kept["status"]["tag"]]})
+    case.edit(restore={"snapshotName": name})
+    await_restore(case, name)
+    case.await_running()
+    expect("the guest from before the deletion", (case.boot_ids(), steps(case)), (guests, {"demo-0": 1}))
+
+
 def damaged_discard_is_not_kept(case):
     case.add_node()
     case.start(cocoonset(hibernatePolicy="release"))
@@ -550,6 +572,6 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                         hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
-                        damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
+                        undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
                         checkpoints_with_a_full_quota],
                        alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd]))

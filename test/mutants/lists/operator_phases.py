@@ -86,8 +86,7 @@ MUTANTS = [
         "why": "a pin that goes to and fro has woken the main that the cache shows asleep",
         "scenario": "wake-amid-move",
         "edits": [(PLAN + "transit.c", "        ret->guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED;\n", ""),
-                  (OP + "act/actions.c", "owned->pod == judged && !only_unchanged ?",
-                   "owned->pod == judged && view->is_saved ?")],
+                  (OP + "act/actions.c", "if (rc == 0 && op_decide(", "if (rc == 0 && view->is_saved && op_decide(")],
     },
     {
         "name": "released-by-the-cache",

@@ -30,7 +30,7 @@ MUTANTS = [
     },
     {
         "name": "pin-not-written",
-        "scenario": "late-write-released",
+        "scenario": "late-write-collected",
         "why": "a late write and a garbage collection remove the only copy of the newest memory",
         "edits": [(OP + "memory/memory.c", "#define PINNED_GUESTS_MAX 500", "#define PINNED_GUESTS_MAX 0")],
     },
@@ -38,7 +38,7 @@ MUTANTS = [
         "name": "pins-not-collected",
         "scenario": "sleep",
         "why": "every hibernate leaves a guest's memory in the registry for good",
-        "edits": [(STORE + "pins.c", "strlen(tag) == strlen(PREFIX) + DIGITS;", "strlen(tag) == DIGITS;")],
+        "edits": [(STORE + "collect.c", "if (cc_text_is_empty(of->user.cluster))", "if (of->registry)")],
     },
     {
         "name": "live-pod-not-asked",

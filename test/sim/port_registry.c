@@ -148,6 +148,10 @@ int sim_registry_store(struct sim_daemon *daemon, const char *repository, const 
 
     /* A collection takes the blobs that no manifest names yet, and the registry's cache still lists them. */
     if (loses_blobs(world)) {
+        struct sim_vm *vm = sim_ledger_vm(world, repository);
+
+        if (vm && daemon->kind == SIM_NODE && strcmp(reference, CC_TAG_HIBERNATE) == 0)
+            cc_digest_of(text, bytes, vm->damaged);
         sim_registry_collect(world);
         manner->accept_dangling = true;
     }

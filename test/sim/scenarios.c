@@ -378,7 +378,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},
     {"from-snapshot", "a hibernated guest is captured, outlives its set, and starts another", 1,
      story_fork_from_snapshot},
-    {"v3-from-snapshot", "the same with packs", 1, story_fork_from_snapshot},
+    {"v3-from-snapshot", "the same with packs, which the registry loses once", 1, story_fork_from_snapshot},
     {"snapshot-backup", "a snapshot is lost with its cluster, and restored from a backup", 1,
      story_snapshot_from_backup},
     {"withdrawn", "a snapshot is deleted while its manifest is being written", 1, story_snapshot_withdrawn},

@@ -79,6 +79,7 @@ void story_fork_from_snapshot(struct sim_world *world) {
     story_settle(world);
     take_snapshot(world, "CocoonSet", "a");
     story_delete_set(world);
+    world->blob_losses = world->writes_v3;
     sim_ledger_add_set(world, "b");
     sim_user_create_set(world, "b",
                         &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'fromSnapshot':'s',"});

@@ -242,6 +242,7 @@ struct sim_vm {
     bool has_late_tag;                /* that was on its way then: nobody has recorded it, and it stays */
     char ids[SIM_NODES_MAX][32];      /* of its VM on each host, "" = none */
     char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
+    char damaged[CC_DIGEST_BYTES];    /* a node's last :hibernate manifest whose blobs the registry has lost */
     struct sim_late_write late;
     struct sim_loss loss;
     struct sim_lineage lineage;
@@ -483,7 +484,8 @@ bool sim_user_delete_node(struct sim_world *world, const char *name);
 void sim_user_remove_strays(struct sim_world *world);
 void sim_singles_remove_strays(struct sim_world *world);
 bool sim_asks_to_remove_stray(const json_t *pod);
-/* Where no registry is and a pod has come back on another node than its snapshot, the user gives the snapshot up. */
+/* Where no registry is and a pod has come back on another node than its snapshot, the user gives the snapshot up. So
+ * too with the damaged snapshot of a guest that is lost. */
 void sim_user_discard_stranded(struct sim_world *world);
 bool sim_user_create_pod(struct sim_world *world, const char *single_quoted);
 bool sim_user_hibernate(struct sim_world *world, const char *pod, const char *desire); /* by CocoonHibernation */

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "oci/reference.h"
 #include "quotas.h"
 
 #define SETS_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets"
@@ -276,6 +277,13 @@ void sim_user_remove_strays(struct sim_world *world) {
     }
 }
 
+/* The registry lost blobs of a push, and the guest was lost before its node could push again. */
+static bool has_only_a_damaged_snapshot(struct sim_world *world, const struct sim_vm *vm) {
+    return vm->may_lose && sim_ledger_tag_value(world, vm->name) == 0 && *vm->damaged &&
+           !sim_ledger_is_live(world, vm->name) &&
+           cc_text_equal(vm->damaged, cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE));
+}
+
 void sim_user_discard_stranded(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *pod = sim_pod(world, vm->pod);
@@ -284,7 +292,12 @@ void sim_user_discard_stranded(struct sim_world *world) {
 
         if (!vm->is_sub_agent && !vm->may_lose)
             continue;
-        if (!strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE), "no puller configured") ||
+        bool is_damaged = has_only_a_damaged_snapshot(world, vm);
+
+        if (is_damaged && !pod && sim_is_deleting(sim_set(world, vm->set)))
+            sim_user_patch_set(world, vm->set, "{'spec':{'snapshotPolicy':'never'}}");
+        if (!strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE),
+                    is_damaged ? "is missing in the registry" : "no puller configured") ||
             *sim_annotation(pod, CC_KEY_DISCARD_SNAPSHOT))
             continue;
         patch = sim_json("{'metadata':{'annotations':{'" CC_KEY_DISCARD_SNAPSHOT "':'true'}}}");

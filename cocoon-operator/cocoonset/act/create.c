@@ -125,6 +125,10 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
         rc = op_collect_discarded(pass, pod_name, facts.image, &choice, &job->is_prepared, err);
     else if (choice.stored->is_present)
         job->snapshot = choice.stored;
+    else if (op_memory_is_on(pass) && op_reclaim_has(&pass->record, job->vm_name)) /* its node has deleted the tag */
+        rc = op_collect_earlier_pins(pass, pod_name, job->vm_name, op_record_get(&pass->memories, pod_name).id.digest,
+                                     err);
+    job->is_prepared &= rc == 0;
     /* Should the tag turn up again, it is not this new guest that may have it deleted. */
     if (job->is_prepared && !job->snapshot) {
         op_pass_record(pass, job->vm_name, OP_VM_ON_TAG_GONE);

@@ -1,5 +1,6 @@
 #include "cocoonset/memory/garbage.h"
 
+#include "base/text.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
@@ -49,7 +50,7 @@ int op_collect_earlier_pins(struct op_pass *pass, const char *pod_name, const ch
     struct op_collection of = op_garbage_of(pass, vm_name);
     struct cc_strlist pins;
     int rc = op_list_pins(&of, &pass->arena, &pins, err);
-    cc_strlist_remove(&pins, cc_pin_tag(digest, &pass->arena));
+    cc_strlist_remove(&pins, cc_text_or(cc_pin_tag(digest, &pass->arena), ""));
     if (pins.count == 0)
         return rc;
     rc = op_pass_confirm_set(pass, err);
@@ -76,7 +77,8 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
     if (rc == 0 && !pod)
         rc = op_undo_keep(pass, pod_name, of.vm_name, choice->stored, &note, err);
     if (rc == 0 && note)
-        rc = choice->found == OP_SOURCE_TAG_DELETED ? op_collect_pins(&of, err) : op_collect_guest(&of, err);
+        rc = choice->found == OP_SOURCE_TAG_DELETED || !choice->stored->is_present ? op_collect_pins(&of, err)
+                                                                                   : op_collect_guest(&of, err);
     op_garbage_report(pass, &of);
     *ret_is_gone = rc == 0 && note;
     if (!*ret_is_gone)

@@ -177,3 +177,17 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
                  : 0;
     return rc;
 }
+
+int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
+                   const char *mark, bool is_copied, struct cc_err *err) {
+    int rc = is_copied ? 0 : op_seed_write(pass, snapshot, seed, mark, err);
+    if (rc != 0 || cc_text_equal(seed->member->vm_name, seed->vm_name))
+        return rc;
+    rc = cc_snapshot_check_blobs(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, err);
+    if (rc != CC_PROTOCOL)
+        return rc;
+    rc = op_seed_write(pass, snapshot, seed, mark, err);
+    return rc != 0 ? rc
+                   : cc_err_set(err, CC_UNAVAILABLE, "the registry lost a blob of %s:hibernate, so it was copied again",
+                                seed->vm_name);
+}

@@ -35,5 +35,10 @@ void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed);
  * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                         const struct op_seed *seed, const char *mark, struct cc_err *err);
+/* The same unless the tag has the copy already. One from another repository is checked, and written again if the
+ * registry has collected a blob before the manifest named it. */
+CC_YIELDS CC_MUST_USE int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                         const struct op_seed *seed, const char *mark, bool is_copied,
+                                         struct cc_err *err);
 
 #endif

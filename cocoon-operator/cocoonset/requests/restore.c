@@ -108,9 +108,9 @@ CC_YIELDS static int seed_if_new(struct op_pass *pass, const struct op_seeds *se
                           seed->pod_name);
     if (rc == 0)
         rc = op_memory_look_up(pass, seed->pod_name, seed->vm_name, facts, &choice, err);
-    return rc != 0 || choice.source != OP_SOURCE_OFFER
+    return rc != 0 || (choice.source != OP_SOURCE_OFFER && choice.source != OP_SOURCE_OFFER_COPIED)
                ? rc
-               : op_seed_write(pass, seeds->snapshot, seed, facts.offer.mark, err);
+               : op_seed_ensure(pass, seeds->snapshot, seed, facts.offer.mark, choice.source != OP_SOURCE_OFFER, err);
 }
 
 CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
@@ -313,7 +313,7 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
     rc = advance(pass, progress, CC_RESTORE_REPLACING, "Replacing",
                  describe_kept(pass, progress, "the guests are being replaced"), err);
     for (size_t i = 0; i < seeds->count && rc == 0; i++) {
-        rc = work.is_replaced[i] ? 0 : op_seed_write(pass, seeds->snapshot, &seeds->items[i], mark, err);
+        rc = op_seed_ensure(pass, seeds->snapshot, &seeds->items[i], mark, work.is_replaced[i], err);
         if (cc_snapshot_is_unusable(rc, err))
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged",
                            describe_kept(pass, progress, err->msg), err);

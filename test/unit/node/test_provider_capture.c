@@ -329,6 +329,8 @@ static void restart_ends_a_pause(struct provider_bench *bench) {
     fake_host_log_clear(bench->host);
     ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
     provider_bench_drive(bench, 5000);
+    ck_assert_str_eq(fake_host_log(bench->host), "vm start " N "\n");
+    provider_bench_drive(bench, 60000);
     ck_assert_msg(cc_text_starts_with(fake_host_log(bench->host), "vm start " N "\nsnapshot save " LOCAL), "%s",
                   fake_host_log(bench->host));
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm start"), 1);

@@ -65,6 +65,8 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
 
     if (entry->vm && event == VK_ON_ADOPT)
         entry->capture.pause = VK_PAUSE_UNKNOWN;
+    if (has_request && event == VK_ON_ADOPT)
+        entry->capture.not_before = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
     if (has_request)
         vk_inbox_post(entry, VK_ON_CAPTURE);
     else
@@ -370,6 +372,10 @@ int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
     }
     if (state->pause == VK_PAUSE_UNKNOWN)
         cc_ignore(end_pause(op, &(struct cc_err){0}), "the next capture tries again");
+    if (cc_mono_is_before(cc_now_mono(), state->not_before)) {
+        vk_timer_set(op->entry, VK_ON_CAPTURE, cc_mono_diff_ms(state->not_before, cc_now_mono()) + 1);
+        return 0;
+    }
     state->is_checkpoint = is_checkpoint(tag);
     if (state->waiting_since.ns == 0)
         state->waiting_since = cc_now_mono();

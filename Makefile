@@ -182,6 +182,11 @@ $(BUILD)/peer-bench: $(call objects,test/bench/peer_transfer.c) $(NODE_LIB) $(LI
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
+$(BUILD)/obj/test/network-policy/%.o: EXTRA_CFLAGS = -Itest
+$(BUILD)/policy-verdicts: $(call objects,test/network-policy/verdicts.c test/support/policy_objects.c) $(LIB)
+	$(say) LINK $@
+	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
 CHECK_LIBS := $(shell pkg-config --libs check 2>/dev/null)
 
 # The whole system in one process, on virtual time. The allocator and jansson are the larger part of a run, so the release
@@ -293,6 +298,12 @@ faults: deps ## every state machine with one request in five broken, on real ser
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) python3 test/integration/test_faults.py --all
 .PHONY: faults
+
+policy-conformance: deps ## NetworkPolicy verdicts and real packets against cyclonus; needs CYCLONUS_CASES (docs/testing.md)
+	@$(MAKE) --no-print-directory -j$(shell nproc) all $(BUILD)/policy-verdicts VARIANT=$(VARIANT)
+	@hack/kube build > /dev/null
+	@VARIANT=$(VARIANT) test/network-policy/conformance.py $(ONLY)
+.PHONY: policy-conformance
 
 # --- tests -------------------------------------------------------------------------------------------------------------
 .PHONY: quick

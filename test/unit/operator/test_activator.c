@@ -135,6 +135,8 @@ static char *const bad_flags[][2] = {{"--hold-timeout=0s", "--hold-timeout is \"
                                      {"--buffer-bytes=1Mi", "--buffer-bytes is \"1Mi\""},
                                      {"--bind-address=::", "must be an IPv4 address"},
                                      {"--drain-timeout", "needs a value"},
+                                     {"--guest-cidrs=10.0.0.0/8,fd00::/8", "--guest-cidrs has \"fd00::/8\""},
+                                     {"--isolate-namespaces=yes", "must be true or false"},
                                      {"--max", "unknown flag"}};
 
 START_TEST(options__a_bad_flag_is_explained) {

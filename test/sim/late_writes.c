@@ -46,6 +46,9 @@ void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm) {
     if (!vm->late.manifest || !vm->is_asleep || !tagged || !cc_text_equal(uid_of(set), vm->late.set_uid) ||
         !strstr(sim_annotation(set, CC_KEY_SNAPSHOTS), tagged))
         return;
+    /* A known limit: until it is pinned, a displaced manifest does not survive a garbage collection. */
+    if (world->collects_garbage && !sim_pin_digest(world, vm, tagged))
+        return;
     char *manifest cc_cleanup(cc_free_p) = cc_take(vm->late.manifest);
 
     snprintf(vm->late.displaced, sizeof vm->late.displaced, "%s", tagged);

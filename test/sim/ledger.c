@@ -169,12 +169,9 @@ static uint64_t manifest_value(struct sim_world *world, const char *repository, 
 
 /* Of that manifest or of its pin; NULL = both are gone. */
 static const char *displaced_digest(const struct sim_world *world, const struct sim_vm *vm) {
-    char pin[32];
-
     if (cc_memory_registry_manifest(world->store, vm->name, vm->late.displaced, NULL))
         return vm->late.displaced;
-    snprintf(pin, sizeof pin, CC_TAG_HIBERNATE "-%.16s", vm->late.displaced + strlen("sha256:"));
-    return cc_memory_registry_tag(world->store, vm->name, pin);
+    return sim_pin_digest(world, vm, vm->late.displaced);
 }
 
 /* Asked for after every call, and seldom another than before. */

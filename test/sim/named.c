@@ -21,6 +21,10 @@ static const char *text_at(const json_t *object, const char *part, const char *k
     return cc_text_or(cc_json_text(cc_json_member(object, part), key), "");
 }
 
+bool sim_is_snapshot_tag(const char *tag) {
+    return cc_text_starts_with(tag, CC_TAG_SNAPSHOT_PREFIX) || cc_text_starts_with(tag, CC_TAG_CHECKPOINT_PREFIX);
+}
+
 static bool is_usable(const json_t *snapshot) {
     return cc_json_bool(cc_json_member(snapshot, "status"), "readyToUse") && !sim_is_deleting(snapshot);
 }

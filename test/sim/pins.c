@@ -1,10 +1,20 @@
 /* The tags that keep a recorded manifest from the garbage collection after a late write has moved :hibernate. */
+#include <stdio.h>
+#include <string.h>
+
 #include "base/text.h"
 #include "oci/reference.h"
 #include "sim.h"
 
 bool sim_is_pin(const char *tag) {
     return cc_text_starts_with(tag, CC_TAG_HIBERNATE "-");
+}
+
+const char *sim_pin_digest(const struct sim_world *world, const struct sim_vm *vm, const char *digest) {
+    char pin[32];
+
+    snprintf(pin, sizeof pin, CC_TAG_HIBERNATE "-%.16s", digest + strlen("sha256:"));
+    return cc_memory_registry_tag(world->store, vm->name, pin);
 }
 
 struct sim_pins sim_pins_of(struct sim_world *world, const struct sim_vm *vm) {

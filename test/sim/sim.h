@@ -290,6 +290,7 @@ struct sim_pins {
     size_t count;   /* without tombstones */
     bool has_guest; /* one has its present memory */
 };
+const char *sim_pin_digest(const struct sim_world *world, const struct sim_vm *vm, const char *digest); /* or NULL */
 bool sim_is_pin(const char *tag);
 struct sim_pins sim_pins_of(struct sim_world *world, const struct sim_vm *vm);
 /* losses.c. memory: 0 = it booted, or was cloned from its image. */
@@ -543,6 +544,7 @@ void sim_host_replace(struct sim_world *world, size_t node);
 void sim_user_taint_out_of_service(struct sim_world *world, const char *node, bool on);
 /* named.c: invariant (j). */
 void sim_named_expect(struct sim_world *world, const char *name, const char *source_set); /* it was just created */
+bool sim_is_snapshot_tag(const char *tag); /* of a CocoonSnapshot; it never moves */
 void sim_named_check(struct sim_world *world);
 void sim_named_before_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);
 void sim_named_after_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text);

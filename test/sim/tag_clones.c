@@ -15,11 +15,6 @@ static uint64_t memory_of(const struct sim_world *world, const char *set, struct
     return sim_memory_on_hosts(world, cc_vm_name(SIM_NAMESPACE, cc_agent_pod_name(set, 0, arena), arena));
 }
 
-/* The tags of CocoonSnapshots never move. */
-static bool is_fixed(const char *tag) {
-    return cc_text_starts_with(tag, CC_TAG_SNAPSHOT_PREFIX) || cc_text_starts_with(tag, CC_TAG_CHECKPOINT_PREFIX);
-}
-
 uint64_t sim_clone_tag(struct sim_world *world, const struct sim_vm *source, const char *tag, int64_t step_ms) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *name = cc_arena_printf(&arena, NAME_FORMAT, world->tag_clones++);
@@ -32,7 +27,7 @@ uint64_t sim_clone_tag(struct sim_world *world, const struct sim_vm *source, con
     sim_sleep(world, step_ms);
     uint64_t memory = memory_of(world, name, &arena);
 
-    if (memory > 0 && tagged > 0 && is_fixed(tag) && memory != tagged &&
+    if (memory > 0 && tagged > 0 && sim_is_snapshot_tag(tag) && memory != tagged &&
         memory != sim_ledger_value_at(world, source->name, tag))
         sim_violation(world, "j", "the clone of %s has memory %llu, and that tag %llu", spec.image,
                       (unsigned long long)memory, (unsigned long long)tagged);

@@ -119,7 +119,10 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
                        cc_position_compare(&latest->position, &hibernate->position) == CC_ORDER_UNKNOWN;
     if ((seems_newer && !is_in_doubt) ||
         cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM))) {
-        int checked = cc_snapshot_check_blobs(registry, vm_name, latest->digest, err);
+        /* Its push may have failed at this check. Older nodes make none. */
+        int checked = seems_newer && latest->position.stage == CC_STAGE_NONE
+                          ? 0
+                          : cc_snapshot_check_blobs(registry, vm_name, latest->digest, err);
         if (!cc_snapshot_is_unusable(checked, err) && (checked != CC_PROTOCOL || seems_newer))
             return checked;
     }

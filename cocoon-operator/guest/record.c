@@ -83,6 +83,10 @@ const char *op_record_encode(const struct op_record *record, const struct cc_str
     return json_object_size(entries) > 0 ? cc_arena_strdup(arena, text) : NULL;
 }
 
+bool op_pod_is_behind(const struct cc_pod *pod, struct cc_epoch epoch) {
+    return cc_pod_number(pod) > 0 && cc_epoch_compare(cc_pod_epoch(pod), epoch) < 0;
+}
+
 /* A save that has an epoch and no digest yet is still to come. */
 static struct cc_epoch epoch_before_vm(const struct cc_pod *pod) {
     struct cc_memory_id last = cc_pod_memory(pod);

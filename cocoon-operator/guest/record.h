@@ -39,6 +39,9 @@ struct op_memory op_record_get(const struct op_record *record, const char *pod_n
 void op_record_put(struct op_record *record, const char *pod_name, struct op_memory memory);
 void op_record_set_stage(struct op_record *record, const char *pod_name, enum op_memory_stage stage);
 
+/* The pod is numbered, and this version of it shows a lower epoch. */
+bool op_pod_is_behind(const struct cc_pod *pod, struct cc_epoch epoch);
+
 enum op_pod_activity {
     OP_POD_AT_REST, /* it has no VM, and is not about to get one */
     OP_POD_MAY_RUN,

@@ -5,7 +5,6 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
@@ -83,11 +82,21 @@ static void announce(struct op_pass *pass, const struct cc_loss_status *loss) {
                   loss->pod_name, loss->cause, loss->message);
 }
 
+/* True for a pod that has gone without a VM after this reconcile observed it. The next one must still see its last
+ * version, or it would report the resume as lost. */
+static bool is_needed_by_record(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
+    struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
+    bool has_successor = listed && !cc_text_equal(listed->pod->base.meta.uid, pod->base.meta.uid);
+    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor && !op_pod_has_vm(pod) &&
+           !op_pod_is_behind(pod, memory.id.epoch);
+}
+
 /* A pod that is gone matters until what it showed is stored. */
 static void forget_departed(struct op_pass *pass) {
     struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     for (size_t i = notes ? notes->departed_count : 0; i-- > 0;)
-        if (notes->departed[i].is_read && !op_memory_needs_departed(pass, notes->departed[i].pod))
+        if (notes->departed[i].is_read && !is_needed_by_record(pass, notes->departed[i].pod))
             op_notes_forget_departed(notes, i);
 }
 

@@ -25,20 +25,16 @@ static enum op_pod_activity activity_of(const struct cc_pod *pod, const struct o
     return is_listed && op_pod_is_awake(pod) ? OP_POD_RUNS : OP_POD_MAY_RUN;
 }
 
-static bool is_behind(const struct cc_pod *pod, struct cc_epoch epoch) {
-    return cc_pod_number(pod) > 0 && cc_epoch_compare(cc_pod_epoch(pod), epoch) < 0;
-}
-
 CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, const struct op_guests *stored,
                                  struct cc_err *err) {
     const char *pod_name = owned->pod->base.meta.name;
     struct op_memory memory = op_record_get(&pass->memories, pod_name);
     bool is_present = true;
-    int rc = is_behind(owned->pod, memory.id.epoch) ? op_pass_read_pod(pass, owned, &is_present, err) : 0;
+    int rc = op_pod_is_behind(owned->pod, memory.id.epoch) ? op_pass_read_pod(pass, owned, &is_present, err) : 0;
     if (rc != 0 || !is_present)
         return rc;
     /* A user has applied a record from another history. It would outrank the next saves of this pod. */
-    if (is_behind(owned->pod, memory.id.epoch))
+    if (op_pod_is_behind(owned->pod, memory.id.epoch))
         memory = (struct op_memory){0};
     memory = op_memory_after(memory, owned->pod, activity_of(owned->pod, stored));
     op_record_put(&pass->memories, pod_name, memory);
@@ -50,18 +46,10 @@ static bool observe_departed(struct op_pass *pass) {
     for (size_t i = 0; notes && i < notes->departed_count; i++) {
         const struct cc_pod *pod = notes->departed[i].pod;
         struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
-        if (!op_pod_has_vm(pod) && !is_behind(pod, memory.id.epoch))
+        if (!op_pod_has_vm(pod) && !op_pod_is_behind(pod, memory.id.epoch))
             op_record_put(&pass->memories, pod->base.meta.name, op_memory_after(memory, pod, OP_POD_AT_REST));
     }
     return notes && notes->departed_count > 0;
-}
-
-bool op_memory_needs_departed(struct op_pass *pass, const struct cc_pod *pod) {
-    const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
-    struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
-    bool has_successor = listed && !cc_text_equal(listed->pod->base.meta.uid, pod->base.meta.uid);
-    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor && !op_pod_has_vm(pod) &&
-           !is_behind(pod, memory.id.epoch);
 }
 
 int op_memory_observe(struct op_pass *pass, struct cc_err *err) {
@@ -196,7 +184,7 @@ static void note_tag(struct op_pass *pass, const char *pod_name, struct cc_memor
     struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id;
     const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
     if (cc_text_equal(tagged.digest, recorded.digest) || cc_tag_is_outdated(&tagged, &recorded) ||
-        (owned && is_behind(owned->pod, tagged.epoch)))
+        (owned && op_pod_is_behind(owned->pod, tagged.epoch)))
         return;
     tagged.epoch = cc_epoch_max(tagged.epoch, recorded.epoch);
     op_record_put(&pass->memories, pod_name, (struct op_memory){.id = tagged});

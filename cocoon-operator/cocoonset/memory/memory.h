@@ -8,9 +8,6 @@
 
 /* Records what the pods show, also those that have just gone. So it runs before op_losses_observe. */
 CC_YIELDS CC_MUST_USE int op_memory_observe(struct op_pass *pass, struct cc_err *err);
-/* True for a pod that has gone without a VM after this reconcile observed it. The next one must still see its last
- * version, or it would report the resume as lost. */
-bool op_memory_needs_departed(struct op_pass *pass, const struct cc_pod *pod);
 
 /* Pins the snapshots that nodes have committed. A failure is logged and retried. */
 CC_YIELDS void op_memory_pin(struct op_pass *pass);

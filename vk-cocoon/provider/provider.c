@@ -300,7 +300,7 @@ void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_po
         cc_mono_diff_ms(now, entry->published.last_recheck) < STATUS_RECHECK_PAUSE_MS)
         return;
     entry->published.last_recheck = now;
-    vk_refresh(entry);
+    vk_repair_drift(entry);
 }
 
 /* --- sessions ----------------------------------------------------------------------------------------------------- */

@@ -6,7 +6,7 @@
 #include "provider/state/entry.h"
 
 /* Marks the annotations that differ in the newest version of the pod as not written, and returns whether there are any.
- * A watch that lags causes a needless write, so this is for the drift pass only. */
+ * A watch that lags causes a needless write, so callers limit their rate. */
 bool vk_mark_overwritten(struct vk_entry *entry);
 
 #endif

@@ -115,14 +115,17 @@ void vk_flush_loop(void *argument) {
     }
 }
 
+void vk_repair_drift(struct vk_entry *entry) {
+    if (vk_mark_overwritten(entry))
+        request(entry, PENDING_ANNOTATIONS);
+    vk_refresh(entry);
+}
+
 void vk_drift_loop(void *argument) {
     struct vk_provider *provider = argument;
 
     for (int64_t delay_ms = VK_DRIFT_FIRST_MS; cc_sleep_ms(delay_ms, NULL) == 0; delay_ms = VK_DRIFT_PASS_MS) {
-        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
-            if (vk_mark_overwritten(entry))
-                request(entry, PENDING_ANNOTATIONS);
-            vk_refresh(entry);
-        }
+        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+            vk_repair_drift(entry);
     }
 }

@@ -11,6 +11,8 @@
 
 /* Writes endpoint and status in the background, where they differ. */
 void vk_refresh(struct vk_entry *entry);
+/* The same, and the annotations of publish/overwritten.h. */
+void vk_repair_drift(struct vk_entry *entry);
 /* While the pod stays `creating`, no refresh writes its status for a second; then one does. */
 void vk_refresh_defer_status(struct vk_entry *entry);
 /* For the worker: sets the phase, writes it, and starts a refresh. */

@@ -306,7 +306,8 @@ void story_wake_amid_move(struct sim_world *world) {
     story_await_state(world, "a-0", CC_STATE_HIBERNATING);
     leader->slow_registry_ms = SLOW_REGISTRY_MS;
     story_await_state(world, "a-0", CC_STATE_HIBERNATED);
-    sim_sleep(world, SLOW_REGISTRY_MS + 500); /* the pass that saw it fall asleep is over, the next one asks */
+    /* One reconcile ends, and the next has written the pin and asks for the tag. */
+    sim_sleep(world, 2 * SLOW_REGISTRY_MS + 500);
     sim_user_hibernate(world, "a-0", "Wake");
     sim_sleep(world, 2 * SLOW_REGISTRY_MS);
     leader->slow_registry_ms = 0;

@@ -14,7 +14,7 @@ MUTANTS = [
     },
     {
         "name": "names-not-stashed",
-        "scenario": "deleted-asleep",
+        "scenario": "evicted-unlisted",
         "why": "the tags of slots that left are never found again",
         "edits": [(OP + "pass/set_writes.c", "text ? CC_KEY_DELETE_VM_NAMES : NULL", "NULL"),
                   (OP + "requests/deletion.c", "    for (size_t i = 0; i < record->vms.count; i++)\n        add_name(&names, arena, record->vms.items[i]);\n",

@@ -3,7 +3,7 @@
 #include "op_harness.h"
 
 #define TAG(pod, save, name, mark)                                                                                     \
-    .is_present = true, .id = {.epoch = {pod, save}, .digest = name}, .copied_from = mark, .image = IMG
+    .is_present = true, .id = {.epoch = {pod, save}, .digest = {name}}, .copied_from = (mark), .image = IMG
 #define RECORD .recorded = {.epoch = {7, 2}, .digest = "same"}
 #define PINNED RECORD, .is_pinned = true
 #define RESTORED RECORD, .is_restored = true, .is_expected = true

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/reference.h"
 
 #define SETS_PATH "/apis/cocoonset.cocoonstack.io/v1/namespaces/" SIM_NAMESPACE "/cocoonsets"
 #define ROUND_MEAN_MS 10000
@@ -42,11 +43,24 @@ static bool differs(const json_t *one, const json_t *other, const char *field) {
                        cc_json_path(other, "spec", "agent", field, NULL));
 }
 
+/* No set knows of the snapshots of a slot that the backup lacks, so they are its user's to delete (docs/backup.md). */
+static void delete_tags(struct sim_world *world, const struct sim_vm *vm) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+
+    cc_memory_registry_tags(world->store, vm->name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        if (cc_text_starts_with(tags.items[i], CC_TAG_HIBERNATE) || cc_text_equal(tags.items[i], CC_TAG_BASE))
+            cc_memory_registry_drop_tag(world->store, vm->name, tags.items[i]);
+}
+
 /* lost: the set that the backup replaces, NULL = none. The older spec costs what the same edit would. */
 static void expect(struct sim_world *world, struct sim_vm *vm, const json_t *backup, const json_t *lost) {
     uint64_t saved = (uint64_t)cc_json_int(cc_json_member(backup, "memory"), vm->pod, 0);
 
     vm->lineage.checkpoint = 0; /* they go with their owner */
+    if (lost && vm->is_forfeit && !sim_is_recorded(sim_set(world, vm->set), vm))
+        delete_tags(world, vm);
     if (lost && differs(lost, sim_set(world, vm->set), "image"))
         sim_ledger_permit(world, vm, "the backup has another image");
     if (lost && differs(lost, sim_set(world, vm->set), "resources"))

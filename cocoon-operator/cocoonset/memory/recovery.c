@@ -120,13 +120,15 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
     const char *vm_name = op_pass_vm_name(pass, pod_name);
     struct op_memory memory = op_record_get(&pass->memories, pod_name);
     enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
-    struct op_choice found;
-    if (op_pods_find(&pass->pods, pod_name) || state == OP_VM_DISCARD ||
-        (state == OP_VM_UNRECORDED && !*memory.id.digest)) {
+    struct op_choice found = {0};
+    bool is_known = state != OP_VM_UNRECORDED || *memory.id.digest;
+    bool is_sought = !op_pods_find(&pass->pods, pod_name) && state != OP_VM_DISCARD;
+    int rc = is_sought ? op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err) : 0;
+    /* A guest that the backup does not know may have been hibernated since. */
+    if (rc == 0 && (!is_sought || (!is_known && (found.source != OP_SOURCE_TAG || !found.stored->has_owner)))) {
         op_record_put(&pass->memories, pod_name, (struct op_memory){.id.epoch.pod = memory.id.epoch.pod});
         return 0;
     }
-    int rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err);
     /* A tag that the backup records may have been restored with it, on purpose. */
     if (rc == 0 && (found.source == OP_SOURCE_TAG || found.source == OP_SOURCE_OLDER_TAG) &&
         !cc_text_equal(found.stored->id.digest, memory.id.digest)) {

@@ -1,5 +1,5 @@
 """Late requests, clones of tags, backups, quotas, skewed clocks and lost blobs."""
-from edits import VK
+from edits import OP, VK
 
 MUTANTS = [
     {
@@ -15,5 +15,29 @@ MUTANTS = [
         "why": "a pull of a guest's :latest passes for its newer local copy",
         "edits": [(VK + "ops/clone_source.c", "    vk_text_replace(&op->entry->pulled_source, source->local);\n",
                    "    source->local = source->repository;\n")],
+    },
+    {
+        "name": "restored-set-ignores-its-pin",
+        "scenario": "backup-displaced",
+        "why": "a set from a backup resumes from a late write",
+        "edits": [("cocoon-operator/guest/source.c", "if (facts->is_restored && !is_outdated)", "if (facts->is_restored)")],
+    },
+    {
+        "name": "quota-stops-a-discard",
+        "scenario": "quota-discard",
+        "why": "a full quota of snapshots keeps a set down",
+        "edits": [(OP + "memory/undo.c", "err->status == 403", "err->status == 402")],
+    },
+    {
+        "name": "latest-ordered-by-clocks",
+        "scenario": "latest-ahead",
+        "why": "an older :latest from a host that is ahead outlasts the guest's last snapshot",
+        "edits": [(OP + "memory/keep_latest.c", "    if (ret->parsed)\n", "    if (ret->parsed && !ret->is_present)\n")],
+    },
+    {
+        "name": "late-copy-never-outdated",
+        "scenario": "late-seed",
+        "why": "a rollback's write that timed out replaces a later hibernate",
+        "edits": [("libcocoon-common/meta/epoch.c", "is_copy = tag->outdated_at.save > 0;", "is_copy = false;")],
     },
 ]

@@ -83,7 +83,7 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
     struct cc_snapshot_facts facts;
     int rc = cc_snapshot_examine(step->reconcile->options->registry, member->vm_name, stored->manifest, &facts, err);
     if (rc == 0 && is_requested(member))
-        rc = op_snapshot_request(step->reconcile, member, false, err);
+        rc = op_snapshot_request(step->reconcile, member, NULL, err);
     if (rc != 0)
         return rc;
     member->state = CC_SNAPSHOT_READY;
@@ -217,7 +217,8 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
                              "waiting for node %s to capture pod %s%s", step->pod->node_name, member->pod_name,
                              is_older_than(reconcile, PATIENCE_S) ? "; vk-cocoon 0.1.0 and the Go one never do" : "");
     int rc = op_snapshot_write(reconcile, err);
-    return rc != 0 || is_there ? rc : op_snapshot_request(reconcile, member, true, err);
+    return rc != 0 || is_there ? rc
+                               : op_snapshot_request(reconcile, member, step->pod->base.meta.resource_version, err);
 }
 
 static void give_up(struct step *step) {

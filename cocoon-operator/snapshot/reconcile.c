@@ -94,11 +94,14 @@ int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patc
 }
 
 int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
-                        bool is_wanted, struct cc_err *err) {
+                        const char *pod_version, struct cc_err *err) {
+    bool is_wanted = pod_version != NULL;
     struct cc_kube_ref ref = {&cc_pod_resource, op_snapshot_namespace(reconcile), member->pod_name, NULL};
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(member->pod_uid);
     cc_patch_annotation(patch, cc_arena_printf(&reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", reconcile->status.tag),
                         is_wanted ? member->vm_id : NULL);
+    if (is_wanted)
+        cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", pod_version);
     int rc = cc_kube_patch_cached(reconcile->options->kube, reconcile->options->pods, &ref, patch, NULL, err);
     if (rc == 0 || rc == CC_NOT_FOUND || err->uid_mismatch)
         return 0;
@@ -108,15 +111,17 @@ int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc
 int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
     bool has_request = false;
-    for (size_t i = 0; i < status->member_count && !cc_wall_is_set(status->withdrawn); i++) {
+    /* A deletion repeats it, for a request that has arrived late. */
+    bool is_due = !cc_wall_is_set(status->withdrawn) || cc_object_is_deleting(&reconcile->snapshot->base.meta);
+    for (size_t i = 0; i < status->member_count && is_due; i++) {
         if (!cc_text_equal(status->members[i].state, CC_MEMBER_REQUESTED))
             continue;
-        int rc = op_snapshot_request(reconcile, &status->members[i], false, err);
+        int rc = op_snapshot_request(reconcile, &status->members[i], NULL, err);
         if (rc != 0)
             return rc;
         has_request = true;
     }
-    if (has_request)
+    if (has_request && !cc_wall_is_set(status->withdrawn))
         status->withdrawn = cc_now_wall();
     return 0;
 }

@@ -38,9 +38,10 @@ CC_YIELDS CC_MUST_USE int op_snapshot_write(struct op_snapshot_reconcile *reconc
 /* A merge patch of the object itself; NULL sends nothing. */
 CC_YIELDS CC_MUST_USE int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patch,
                                             struct cc_err *err);
-/* Adds or removes the request on the member's pod. A pod that is gone or replaced is no error. */
+/* Adds or removes the request on the member's pod. A pod that is gone or replaced is no error. A request holds only for
+ * pod_version, so that it cannot arrive after its withdrawal; NULL withdraws it. */
 CC_YIELDS CC_MUST_USE int op_snapshot_request(struct op_snapshot_reconcile *reconcile,
-                                              const struct cc_snapshot_member *member, bool is_wanted,
+                                              const struct cc_snapshot_member *member, const char *pod_version,
                                               struct cc_err *err);
 /* Removes every request that is open, and notes when, in memory. */
 CC_YIELDS CC_MUST_USE int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err);

@@ -20,6 +20,8 @@ void sim_late_write_keep(struct sim_world *world, const char *vm_name, const cha
 
     if (!vm || vm->late.manifest)
         return;
+    snprintf(vm->late.before, sizeof vm->late.before, "%s",
+             cc_text_or(cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE), ""));
     vm->late.manifest = cc_xstrdup(manifest);
     snprintf(vm->late.set_uid, sizeof vm->late.set_uid, "%s", uid_of(sim_set(world, vm->set)));
 }
@@ -45,6 +47,9 @@ void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm) {
 
     if (!vm->late.manifest || !vm->is_asleep || !tagged || !cc_text_equal(uid_of(set), vm->late.set_uid) ||
         !strstr(sim_annotation(set, CC_KEY_SNAPSHOTS), tagged))
+        return;
+    /* It has not been overtaken yet. */
+    if (cc_text_equal(tagged, vm->late.before))
         return;
     /* A known limit: until it is pinned, a displaced manifest does not survive a garbage collection. */
     if (world->collects_garbage && !sim_pin_digest(world, vm, tagged))

@@ -219,6 +219,7 @@ struct sim_use { /* idle.c */
 struct sim_late_write {
     char *manifest; /* while it is on its way */
     char set_uid[40];
+    char before[CC_DIGEST_BYTES];                             /* what the tag named when it was sent */
     char digest[CC_DIGEST_BYTES], displaced[CC_DIGEST_BYTES]; /* once it has arrived */
 };
 

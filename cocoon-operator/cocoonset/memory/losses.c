@@ -88,7 +88,7 @@ static bool is_needed_by_record(struct op_pass *pass, const struct cc_pod *pod) 
     const struct op_owned_pod *listed = op_pods_find(&pass->pods, pod->base.meta.name);
     struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
     bool has_successor = listed && !cc_text_equal(listed->pod->base.meta.uid, pod->base.meta.uid);
-    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor && !op_pod_has_vm(pod) &&
+    return op_memory_is_on(pass) && memory.stage >= OP_MEMORY_CREATING && !has_successor && !op_pod_may_have_run(pod) &&
            !op_pod_is_behind(pod, memory.id.epoch);
 }
 
@@ -163,7 +163,7 @@ static bool read_report(struct op_pass *pass, const struct cc_pod *pod, struct c
 
 /* Its node had confirmed a snapshot, by its state or by clearing the VM id. */
 static bool left_hibernated(const struct cc_pod *pod) {
-    return op_pod_reports_hibernated(pod) || (!op_pod_has_vm(pod) && cc_pod_is_hibernating(pod));
+    return op_pod_reports_hibernated(pod) || (!op_pod_may_have_run(pod) && cc_pod_is_hibernating(pod));
 }
 
 /* The end of this very VM is recorded already: its pod went during the reconcile that found it missing. */
@@ -194,7 +194,7 @@ static bool read_departed(struct op_pass *pass) {
         /* After a relist the last version that the cache had may be older than what the status was made from. */
         bool is_outdated =
             cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
-        bool has_vm = op_pod_has_vm(pod);
+        bool has_vm = op_pod_may_have_run(pod);
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
             (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
             guest->hibernated = left_hibernated(pod);

@@ -18,7 +18,7 @@
 /* --- pods --------------------------------------------------------------------------------------------------------- */
 
 static enum op_pod_activity activity_of(const struct cc_pod *pod, const struct op_guests *stored) {
-    if (!op_pod_has_vm(pod))
+    if (!op_pod_may_have_run(pod))
         return cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernating(pod) ? OP_POD_AT_REST : OP_POD_MAY_RUN;
     const struct cc_guest_status *guest = stored->count > 0 ? op_guests_find(stored, pod->base.meta.name) : NULL;
     bool is_listed = guest && !guest->hibernated && cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
@@ -46,7 +46,7 @@ static bool observe_departed(struct op_pass *pass) {
     for (size_t i = 0; notes && i < notes->departed_count; i++) {
         const struct cc_pod *pod = notes->departed[i].pod;
         struct op_memory memory = op_record_get(&pass->memories, pod->base.meta.name);
-        if (!op_pod_has_vm(pod) && !op_pod_is_behind(pod, memory.id.epoch))
+        if (!op_pod_may_have_run(pod) && !op_pod_is_behind(pod, memory.id.epoch))
             op_record_put(&pass->memories, pod->base.meta.name, op_memory_after(memory, pod, OP_POD_AT_REST));
     }
     return notes && notes->departed_count > 0;

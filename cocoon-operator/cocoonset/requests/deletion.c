@@ -269,13 +269,18 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     if (op_is_being_orphaned(&pass->set->base.meta) ||
         json_object_get(pass->controller->orphaned_sets, pass->set->base.meta.uid))
         return remove_finalizer(pass, err);
-    struct cc_strlist names, ownerless_vms = {0};
+    struct cc_strlist names, slots = {0}, ownerless_vms = {0};
     struct op_pods pods cc_cleanup(op_pods_done) = {0};
     const struct cc_cocoonset *live;
     bool is_marker_orphaned = false;
 
     op_pass_list_pods(pass, true);
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
+    /* A backup does not know the guests that were hibernated after it. */
+    if (op_memory_is_on(pass) && op_memory_is_restored(pass))
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && slots.count <= OP_RECORD_ENTRIES_MAX; i++)
+        add_name(&names, &pass->arena, op_pass_vm_name(pass, slots.items[i]));
     /* Before the first pod goes: what the pods know about their VMs goes with them. */
     int rc = op_memory_observe(pass, err);
     if (rc == 0)

@@ -75,12 +75,13 @@ const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
         return NULL;
     const struct cc_object *object =
         cc_cache_get(pass->controller->options.sets, op_hibernation_namespace(pass), owner->name);
-    if (!object)
-        return NULL;
+    const struct cc_condition *ready = op_ready_condition(pass->hibernation);
     const char *name = NULL;
-    if (cc_text_equal(object->meta.uid, owner->uid) && !cc_object_is_deleting(&object->meta) &&
-        cc_cocoonset_is_suspended(cc_cocoonset_of(object)))
-        name = cc_arena_strdup(&pass->arena, object->meta.name);
+    /* The pod of a set that was lost is about to be deleted, and a guest that resumed in it would go with it. */
+    if (object && cc_text_equal(object->meta.uid, owner->uid)
+            ? !cc_object_is_deleting(&object->meta) && cc_cocoonset_is_suspended(cc_cocoonset_of(object))
+            : ready && cc_text_equal(ready->reason, OP_REASON_PENDING) && cc_pod_is_hibernating(pass->pod))
+        name = cc_arena_strdup(&pass->arena, owner->name);
     cc_object_unref(object);
     return name;
 }

@@ -29,8 +29,9 @@ json_t *sim_backup_take(struct sim_world *world, const char *set) {
     json_object_del(object, "status");
     json_object_del(json_object_get(object, "spec"), "lifecycle"); /* its time may pass */
     cc_json_set_new(object, "metadata",
-                    json_pack("{s:s, s:s, s:O*}", "name", set, "namespace", SIM_NAMESPACE, "annotations",
-                              cc_json_path(object, "metadata", "annotations", NULL)));
+                    json_pack("{s:s, s:s, s:O*, s:O*}", "name", set, "namespace", SIM_NAMESPACE, "annotations",
+                              cc_json_path(object, "metadata", "annotations", NULL), "finalizers",
+                              cc_json_path(object, "metadata", "finalizers", NULL)));
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
         if (cc_text_equal(vm->set, set) && vm->is_asleep && !vm->may_lose)
             cc_json_set_int(memory, vm->pod, (int64_t)vm->value);

@@ -94,6 +94,10 @@ static int reach_api_server(struct sim_late_request *request) {
     return fake_kube_request(world->api, request->method, request->target, request->type, body, NULL);
 }
 
+static bool is_tombstone(const struct sim_late_request *request) {
+    return strstr(request->body, "vnd.cocoonstack.tombstone");
+}
+
 /* A known limit: no daemon looks for a pin that appears after its snapshot was collected. */
 static bool is_pin_of_nothing(const struct sim_late_request *request) {
     const char *digest = cc_memory_registry_tag(request->sender->world->store, request->target, CC_TAG_HIBERNATE);
@@ -123,6 +127,10 @@ CC_YIELDS static int reach_registry(const struct sim_late_request *request) {
 
     if (!request->body)
         return server.ops->delete_manifest(server.ctx, request->target, request->reference, &err) == 0 ? 202 : 400;
+    /* It would read as absent, and only stay behind. */
+    if (is_tombstone(request) &&
+        !cc_memory_registry_tag(request->sender->world->store, request->target, request->reference))
+        return 504;
     if (is_pin_of_nothing(request) || is_forgotten_snapshot(request))
         return 504;
     return sim_registry_store(request->sender, request->target, request->reference, CC_TYPE_OCI_MANIFEST, request->body,
@@ -156,7 +164,7 @@ void sim_late_registry_overtake(struct sim_world *world, const char *repository,
         struct sim_late_request *request = *at;
 
         if (!cc_text_equal(request->target, repository) || !cc_text_equal(request->reference, reference) ||
-            !request->body || strstr(request->body, "vnd.cocoonstack.tombstone"))
+            !request->body || is_tombstone(request))
             continue;
         sim_late_write_keep(world, repository, request->body);
         *at = request->next;

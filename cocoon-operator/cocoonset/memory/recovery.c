@@ -201,6 +201,9 @@ int op_step_recovery(struct op_pass *pass, struct cc_err *err) {
         rc = op_losses_store(pass, err);
     if (rc != 0 || !is_restored)
         return rc;
+    /* No pod of this set may ever reach the generation of the earlier one. */
+    if (pass->record.generation > pass->generation)
+        op_pass_record_resume(pass, false);
     pass->memories.uid = pass->set->base.meta.uid;
     pass->memories.is_changed = true;
     rc = op_memory_observe(pass, err);

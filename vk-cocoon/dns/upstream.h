@@ -1,0 +1,24 @@
+/* Queries to recursive DNS servers. */
+#ifndef VK_DNS_UPSTREAM_H
+#define VK_DNS_UPSTREAM_H
+
+#include "dns/message.h"
+#include "network/guest_options.h"
+
+#define VK_DNS_ATTEMPT_MS 2000
+#define VK_DNS_ATTEMPTS 2
+
+struct vk_dns_upstream {
+    struct vk_destinations servers;
+    size_t preferred; /* moves to the next server after a failure */
+};
+
+/* The IPv4 servers of /etc/resolv.conf, in the arena. */
+struct vk_destinations vk_dns_system_servers(struct cc_arena *arena);
+
+/* Asks over UDP, and over TCP if the response is truncated. On success its code is NOERROR or NXDOMAIN, and it lives in
+ * the arena. Otherwise the error of the last attempt, which names the server. */
+CC_YIELDS CC_MUST_USE int vk_dns_upstream_ask(struct vk_dns_upstream *upstream, const char *name, uint16_t type,
+                                              struct cc_arena *arena, struct vk_dns_response *ret, struct cc_err *err);
+
+#endif

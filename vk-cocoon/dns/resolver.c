@@ -1,0 +1,142 @@
+#include "dns/resolver.h"
+
+#include "dns/route.h"
+
+struct lookup {
+    struct vk_dns_resolver *resolver;
+    uint32_t source;
+    uint64_t serial;
+    const struct vk_dns_query *query;
+    struct cc_arena *arena;
+    struct vk_dns_response response;
+};
+
+/* NULL when the guest has left, or its list has changed, since the query arrived. */
+static struct vk_dns_client *client_of(const struct lookup *lookup) {
+    struct vk_dns_client *client = vk_dns_clients_find(&lookup->resolver->clients, lookup->source);
+
+    return client && client->guest.serial == lookup->serial ? client : NULL;
+}
+
+/* NOT_FOUND when none of the names exists. */
+CC_YIELDS static int search_cluster(struct lookup *lookup, const struct cc_strlist *names, struct cc_err *err) {
+    for (size_t i = 0; i < names->count; i++) {
+        int rc = vk_dns_upstream_ask(&lookup->resolver->cluster, names->items[i], lookup->query->type, lookup->arena,
+                                     &lookup->response, err);
+        if (rc != 0)
+            return rc;
+        if (lookup->response.code == ns_r_noerror) {
+            vk_dns_response_flatten(&lookup->response, lookup->query, VK_DNS_TTL_S);
+            return 0;
+        }
+    }
+    return CC_NOT_FOUND;
+}
+
+/* Whoever controls a listed name must not be able to point it into the cluster. */
+static void keep_public(const struct vk_firewall *firewall, struct vk_dns_response *response) {
+    size_t kept = 0;
+
+    for (size_t i = 0; i < response->count && kept < VK_DNS_ADDRESSES_MAX; i++)
+        if (vk_firewall_is_public(firewall, vk_dns_record_address(&response->records[i])))
+            response->records[kept++] = response->records[i];
+    response->count = kept;
+}
+
+static size_t ports_of(const struct cc_egress *list, const char *name, uint16_t *ret) {
+    size_t count = 0;
+
+    for (const struct cc_egress_domain *domain = list->domains; domain < list->domains + list->count; domain++) {
+        if (!cc_egress_domain_matches(domain, name))
+            continue;
+        for (size_t i = 0; i < domain->port_count; i++) {
+            size_t at = 0;
+            while (at < count && ret[at] != domain->ports[i])
+                at++;
+            if (at == count)
+                ret[count++] = domain->ports[i];
+        }
+    }
+    return count;
+}
+
+CC_YIELDS static int open_addresses(struct lookup *lookup, struct cc_err *err) {
+    struct vk_firewall *firewall = lookup->resolver->clients.firewall;
+    struct vk_dns_response *response = &lookup->response;
+    const struct vk_dns_client *client = client_of(lookup);
+    uint16_t ports[CC_EGRESS_DOMAINS_MAX * CC_EGRESS_PORTS_MAX];
+
+    if (!client)
+        return cc_err_set(err, CC_CONFLICT, "the domain list has changed");
+    keep_public(firewall, response);
+    if (response->count == 0)
+        return cc_err_set(err, CC_DENIED, "it has no public address, and spec.egress.domains opens no others");
+    size_t port_count = ports_of(client->list, lookup->query->name, ports), count = 0;
+    if (response->count * port_count > VK_RESOLVED_MAX)
+        return cc_err_set(err, CC_LIMIT, "it has more than %d pairs of address and port", VK_RESOLVED_MAX);
+    struct vk_resolved *items = CC_ARENA_ARRAY(lookup->arena, struct vk_resolved, response->count * port_count);
+    for (size_t i = 0; i < response->count; i++)
+        for (size_t j = 0; j < port_count; j++)
+            items[count++] = (struct vk_resolved){vk_dns_record_address(&response->records[i]), ports[j]};
+    return vk_firewall_allow_resolved(firewall, lookup->source, lookup->serial, items, count, err);
+}
+
+CC_YIELDS static int act(struct lookup *lookup, enum vk_dns_action action, struct cc_err *err) {
+    const struct vk_dns_query *query = lookup->query;
+
+    switch (action) {
+    case VK_DNS_DENY_UNLISTED:
+        return cc_err_set(err, CC_DENIED, "it is not in spec.egress.domains");
+    case VK_DNS_DENY_BY_POLICY:
+        return cc_err_set(err, CC_DENIED, "the pod's NetworkPolicies do not allow this egress");
+    case VK_DNS_NO_SUCH_NAME:
+    case VK_DNS_NO_RECORDS:
+        lookup->response = (struct vk_dns_response){.code = action == VK_DNS_NO_RECORDS ? ns_r_noerror : ns_r_nxdomain};
+        return 0;
+    case VK_DNS_FORWARD:
+    case VK_DNS_FORWARD_AND_OPEN:
+        break;
+    }
+    int rc =
+        vk_dns_upstream_ask(&lookup->resolver->public, query->name, query->type, lookup->arena, &lookup->response, err);
+    if (rc != 0 || action == VK_DNS_FORWARD)
+        return rc;
+    /* A caching resolver in the guest would ask for the target of a CNAME, which is not listed. */
+    vk_dns_response_flatten(&lookup->response, query, VK_DNS_TTL_S);
+    return query->type == ns_t_a && lookup->response.count > 0 ? open_addresses(lookup, err) : 0;
+}
+
+static void report(const struct lookup *lookup, int rc, const struct cc_err *err) {
+    const struct vk_dns_clients *clients = &lookup->resolver->clients;
+    struct vk_dns_client *client = client_of(lookup);
+    const char *name = lookup->query->name;
+
+    if (!client || rc == CC_CANCELED)
+        return;
+    if (rc == CC_DENIED)
+        vk_dns_client_warn(clients, client, "EgressDenied", "denied the name \"%.253s\": %s", name, err->msg);
+    else
+        vk_dns_client_warn(clients, client, "DNSLookupFailed", "cannot resolve \"%.253s\": %s", name, err->msg);
+}
+
+struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const struct vk_dns_client *client,
+                                      const struct vk_dns_query *query, struct cc_arena *arena) {
+    struct lookup lookup = {resolver, client->source, client->guest.serial, query, arena, {0}};
+    struct vk_dns_rights rights = {
+        .list = client->list,
+        .policies_allow = client->list ? client->guest.may_reach_public : client->guest.may_use_dns,
+        .namespace = client->guest.pod->base.meta.namespace,
+        .cluster_domain = resolver->cluster_domain,
+    };
+    struct vk_dns_route route = vk_dns_route_of(&rights, query, arena);
+    struct cc_err err = {0};
+    int rc = search_cluster(&lookup, &route.cluster_names, &err);
+
+    /* Public names still resolve while the cluster's DNS is down. */
+    if (rc == CC_NOT_FOUND || (rc != 0 && route.otherwise == VK_DNS_FORWARD))
+        rc = act(&lookup, route.otherwise, &err);
+    if (rc == 0)
+        return lookup.response;
+    report(&lookup, rc, &err);
+    return (struct vk_dns_response){.code = rc == CC_DENIED ? ns_r_refused : ns_r_servfail};
+}

@@ -1,0 +1,23 @@
+/* Resolves one query for one guest, and has the firewall open what its domain list allows. */
+#ifndef VK_DNS_RESOLVER_H
+#define VK_DNS_RESOLVER_H
+
+#include "dns/clients.h"
+#include "dns/upstream.h"
+
+/* Short, because a resume or a changed list closes the addresses that a guest has cached for a wildcard. */
+#define VK_DNS_TTL_S 10
+#define VK_DNS_ADDRESSES_MAX 32 /* opened by one response; the guest is not told the others */
+
+struct vk_dns_resolver {
+    struct vk_dns_clients clients;
+    struct vk_dns_upstream public, cluster;
+    const char *cluster_domain; /* NULL = guests do not resolve Services */
+};
+
+/* client: found since the last yield. When this returns, the guest can connect to the addresses of a listed name. A
+ * denial gives REFUSED and a failure SERVFAIL, each with a Warning. The response lives in the arena. */
+CC_YIELDS struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const struct vk_dns_client *client,
+                                                const struct vk_dns_query *query, struct cc_arena *arena);
+
+#endif

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "base/version.h"
 #include "cli_check.h"
+#include "guest_network.h"
 #include "host_shutdown.h"
 #include "http/server.h"
 #include "http/url.h"
@@ -56,6 +57,7 @@ struct app {
     struct vk_cli_check cli_check;
     struct vk_macos_cli *macos;
     struct vk_host_network *network;
+    struct vk_guest_network guest_network;
     struct vk_peers *peers;
     struct vk_snapshots *snapshots;
     struct cc_event_recorder *provider_events, *pod_events;
@@ -314,16 +316,46 @@ static int open_host(struct app *app, struct cc_err *err) {
     return rc ? rc : open_snapshots(app, err);
 }
 
+static const char *host_path(struct app *app, const char *path) {
+    char *found cc_cleanup(cc_free_p) = app->options.host_namespaces ? vk_host_path(&app->namespaces, path) : NULL;
+    return cc_arena_strdup(&app->arena, cc_text_or(found, path));
+}
+
+static void open_guest_network(struct app *app) {
+    const struct vk_options *options = &app->options;
+    const char *cni_directory = vk_environment_text(&app->arguments->environment, "COCOON_CNI_CONF_DIR");
+    struct vk_firewall_options firewall = {
+        .settings = &options->guest_network,
+        .kube = &app->kube,
+        .runtime = vk_cocoon_cli_port(app->cli),
+        .macos = vk_macos_cli_port(app->macos),
+        .network = vk_host_network_port(app->network),
+        .events = app->provider_events,
+        .metrics = app->metrics,
+        .node_ip = options->node_ip,
+        .leases_path = options->leases_path,
+        .default_network = options->default_network,
+        .run_directory = host_path(app, "/run"),
+        .cni_directory = host_path(app, cc_text_or(cni_directory, "/etc/cni/net.d")),
+        .kubelet_port = (uint16_t)options->kubelet_port,
+        .metrics_port = (uint16_t)cc_http_server_port(app->server),
+        .peer_port = (uint16_t)options->peer_port,
+    };
+    vk_guest_network_open(&app->guest_network, app->loop, vk_peers_nodes(app->peers), firewall);
+}
+
 static void open_provider(struct app *app, bool is_list_whole) {
     const struct vk_options *options = &app->options;
     app->provider_events = cc_event_recorder_new(app->loop, &app->kube, "vk-cocoon", options->node_name);
     char *component cc_cleanup(cc_free_p) = cc_xasprintf("%s/pod-controller", options->node_name);
     app->pod_events = cc_event_recorder_new(app->loop, &app->kube, component, "");
+    open_guest_network(app);
     struct vk_provider_options provider = {
         .kube = &app->kube,
         .runtime = vk_cocoon_cli_port(app->cli),
         .network = vk_host_network_port(app->network),
         .macos = vk_macos_cli_port(app->macos),
+        .isolation = vk_firewall_port(app->guest_network.firewall),
         .console = vk_console_socket_port(),
         .usage = {vk_figures_read_usage, &app->figures_options},
         .traffic = &vk_tap_traffic,
@@ -372,7 +404,8 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .peer_key = vk_peers_key(app->peers),
                      .version = cc_version(),
                      .kubelet_port = options->kubelet_port,
-                     .runtime = &app->cli_check.status},
+                     .runtime = &app->cli_check.status,
+                     .firewall = &app->guest_network.condition},
         .capacity = *capacity,
         .storage = read_storage,
         .held_bytes = held_bytes,
@@ -509,6 +542,7 @@ static void stop_parts(struct app *app) {
     vk_pod_controller_free(app->pods);
     vk_provider_free(app->provider);
     vk_node_controller_free(app->node);
+    vk_guest_network_close(&app->guest_network);
     vk_snapshots_free(app->snapshots);
     vk_peers_free(app->peers);
     cc_event_recorder_free(app->pod_events);

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
+#include "meta/guest_network.h"
 #include "meta/keys.h"
 
 #define KEY_TYPE "type"
@@ -15,7 +16,7 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-#define CONDITIONS_MAX 7
+#define CONDITIONS_MAX 8
 
 struct condition {
     const char *type, *status, *reason, *message;
@@ -44,6 +45,8 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, CC_KEY_SNAPSHOT_V3, "true");
     cc_json_set_text(labels, CC_KEY_NODE_ROLE, "");
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
+    if (identity->firewall && cc_text_equal(identity->firewall->status, "True"))
+        cc_json_set_text(labels, CC_KEY_GUEST_FIREWALL, "true");
     return labels;
 }
 
@@ -91,7 +94,9 @@ static struct condition ready_condition(const struct vk_node_runtime *runtime) {
     return (struct condition){"Ready", "True", "KubeletReady", "vk-cocoon is ready"};
 }
 
-static struct conditions wanted_conditions(const struct vk_node_runtime *runtime) {
+static struct conditions wanted_conditions(const struct vk_node_identity *identity) {
+    const struct vk_node_runtime *runtime = identity->runtime;
+    const struct vk_node_condition *firewall = identity->firewall;
     struct conditions wanted = {.items = {ready_condition(runtime)}, .count = 1};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fixed_conditions); i++)
         wanted.items[wanted.count++] = fixed_conditions[i];
@@ -101,6 +106,9 @@ static struct conditions wanted_conditions(const struct vk_node_runtime *runtime
     if (runtime && runtime->features.status)
         wanted.items[wanted.count++] = (struct condition){"CLIFeaturesAvailable", runtime->features.status,
                                                           runtime->features.reason, runtime->features.message};
+    if (firewall && firewall->status)
+        wanted.items[wanted.count++] =
+            (struct condition){CC_NODE_CONDITION_GUEST_FIREWALL, firewall->status, firewall->reason, firewall->message};
     return wanted;
 }
 
@@ -112,7 +120,7 @@ static bool condition_agrees(const json_t *have, const struct condition *wanted)
 
 /* have: the server's conditions, NULL when there is no Node yet. */
 static json_t *build_conditions(const struct vk_node_identity *identity, const json_t *have, struct cc_wall now) {
-    const struct conditions all = wanted_conditions(identity->runtime);
+    const struct conditions all = wanted_conditions(identity);
     char buffer[CC_RFC3339_BYTES];
     const char *text = cc_rfc3339_seconds(now, buffer);
     json_t *array = json_array();
@@ -225,6 +233,8 @@ static json_t *difference_of_labels(const struct vk_node_identity *identity, con
             cc_json_set_text(patch, key, json_string_value(value));
     if (!*identity->cpu_class && cc_json_member(have, CC_KEY_SNAPSHOT_CPU_CLASS))
         cc_json_set_text(patch, CC_KEY_SNAPSHOT_CPU_CLASS, NULL);
+    if (!cc_json_member(wanted, CC_KEY_GUEST_FIREWALL) && cc_json_member(have, CC_KEY_GUEST_FIREWALL))
+        cc_json_set_text(patch, CC_KEY_GUEST_FIREWALL, NULL);
     if (json_object_size(patch))
         return patch;
     json_decref(patch);
@@ -265,7 +275,7 @@ static bool addresses_agree(const struct vk_node_identity *identity, const json_
 }
 
 static bool conditions_agree(const struct vk_node_identity *identity, const json_t *have) {
-    const struct conditions wanted = wanted_conditions(identity->runtime);
+    const struct conditions wanted = wanted_conditions(identity);
     for (size_t i = 0; i < wanted.count; i++)
         if (!condition_agrees(find_by_type(have, wanted.items[i].type), &wanted.items[i]))
             return false;

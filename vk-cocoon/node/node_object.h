@@ -38,6 +38,8 @@ struct vk_node_identity {
     const char *version;     /* nodeInfo.kubeletVersion */
     int kubelet_port;
     const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */
+    /* Condition GuestFirewallReady, and a label while it is True. Borrowed likewise; NULL or no status = neither. */
+    const struct vk_node_condition *firewall;
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

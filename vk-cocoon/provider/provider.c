@@ -55,6 +55,8 @@ void vk_provider_free(struct vk_provider *provider) {
         return;
     if (provider->options.snapshots)
         vk_snapshots_on_transfer(provider->options.snapshots, NULL, NULL);
+    if (provider->options.isolation.ops)
+        provider->options.isolation.ops->stop(provider->options.isolation.ctx);
     vk_tasks_stop(provider);
     cc_flights_free(provider->flights);
     for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)

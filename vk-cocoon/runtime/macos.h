@@ -53,5 +53,7 @@ struct vk_macos {
 /* Pure: one record of `vm inspect`. PROTOCOL for anything that is not an object with a name. */
 CC_MUST_USE int vk_macos_record_parse(const char *bytes, size_t count, struct cc_arena *arena,
                                       struct vk_macos_record *ret, struct cc_err *err);
+/* The record as a VM of runtime/runtime.h; a new reference. */
+const struct vk_vm *vk_macos_vm(const struct vk_macos *macos, const struct vk_macos_record *record);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "runtime/runtime.h"
 
 #define VNC_DISPLAY_MAX 65535
 
@@ -35,4 +36,22 @@ int vk_macos_record_parse(const char *bytes, size_t count, struct cc_arena *aren
         .vnc_display = display >= 0 && display <= VNC_DISPLAY_MAX ? (int)display : VK_MACOS_VNC_OFF,
     };
     return 0;
+}
+
+const struct vk_vm *vk_macos_vm(const struct vk_macos *macos, const struct vk_macos_record *record) {
+    struct vk_vm *vm = vk_vm_new();
+    struct cc_arena *arena = &vm->arena;
+
+    vm->id = cc_arena_printf(arena, "qemu-%s", record->name);
+    vm->name = cc_arena_strdup(arena, record->name);
+    vm->hypervisor = "qemu";
+    vm->state = macos->ops->is_alive(macos->ctx, record->pid) ? "running" : "stopped";
+    vm->image = cc_arena_strdup(arena, record->image);
+    vm->disk = cc_arena_strdup(arena, record->disk);
+    vm->pid = record->pid;
+    vm->mac = cc_arena_strdup(arena, record->mac);
+    vm->nics = CC_ARENA_ARRAY(arena, struct vk_nic, 1);
+    vm->nics[0] = (struct vk_nic){.tap = cc_arena_strdup(arena, record->tap), .mac = vm->mac, .ip = "", .gateway = ""};
+    vm->nic_count = *vm->mac || *record->tap ? 1 : 0;
+    return vm;
 }

@@ -16,7 +16,30 @@
 
 struct vk_peer_nodes {
     struct cc_cache *cache;
+    CC_NO_YIELD void (*on_addresses)(void *ctx);
+    void *ctx;
 };
+
+CC_NO_YIELD static void notice(void *ctx, const struct cc_object *old_object, const struct cc_object *new_object,
+                               bool initial) {
+    const struct vk_peer_nodes *nodes = ctx;
+    const struct cc_node *before = cc_node_of(old_object), *after = cc_node_of(new_object);
+    bool is_same = !initial && before && after && before->address_count == after->address_count;
+
+    for (size_t i = 0; is_same && i < after->address_count; i++)
+        is_same = cc_text_equal(before->addresses[i].address, after->addresses[i].address);
+    if (!is_same && nodes->on_addresses)
+        nodes->on_addresses(nodes->ctx);
+}
+
+void vk_peer_nodes_on_addresses(struct vk_peer_nodes *nodes, CC_NO_YIELD void (*fn)(void *ctx), void *ctx) {
+    nodes->on_addresses = fn;
+    nodes->ctx = ctx;
+}
+
+const struct cc_cache *vk_peer_nodes_cache(const struct vk_peer_nodes *nodes) {
+    return nodes->cache;
+}
 
 struct vk_peer_nodes *vk_peer_nodes_new(struct cc_loop *loop, const struct cc_kube *kube) {
     struct vk_peer_nodes *nodes = CC_NEW(struct vk_peer_nodes);
@@ -26,6 +49,7 @@ struct vk_peer_nodes *vk_peer_nodes_new(struct cc_loop *loop, const struct cc_ku
     };
 
     nodes->cache = cc_cache_new(loop, &options);
+    cc_cache_add_handler(nodes->cache, notice, nodes);
     cc_cache_start(nodes->cache);
     return nodes;
 }

@@ -12,7 +12,10 @@
 
 struct vk_peer_nodes;
 struct vk_peer_nodes *vk_peer_nodes_new(struct cc_loop *loop, const struct cc_kube *kube);
-CC_YIELDS void vk_peer_nodes_free(struct vk_peer_nodes *nodes); /* NULL is fine */
+CC_YIELDS void vk_peer_nodes_free(struct vk_peer_nodes *nodes);                /* NULL is fine */
+const struct cc_cache *vk_peer_nodes_cache(const struct vk_peer_nodes *nodes); /* borrowed */
+/* fn is called when a Node comes, goes or changes an address. NULL ends that. */
+void vk_peer_nodes_on_addresses(struct vk_peer_nodes *nodes, CC_NO_YIELD void (*fn)(void *ctx), void *ctx);
 
 /* Whether a Node with the cocoon role label has that InternalIP; has it and publishes no key; publishes that key. All
  * are false until the first list. */

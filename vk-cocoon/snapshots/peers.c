@@ -74,6 +74,10 @@ const char *vk_peers_key(const struct vk_peers *peers) {
     return cc_tls_pinned_fingerprint(peers->tls);
 }
 
+struct vk_peer_nodes *vk_peers_nodes(const struct vk_peers *peers) {
+    return peers->nodes;
+}
+
 int vk_peers_listen(struct vk_peers *peers, const char *address, struct cc_err *err) {
     return vk_peer_server_listen(peers->server, address, err);
 }

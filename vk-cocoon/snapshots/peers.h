@@ -36,6 +36,7 @@ CC_MUST_USE int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options
                              struct cc_err *err);
 /* The fingerprint that this node must publish on its Node; borrowed. */
 const char *vk_peers_key(const struct vk_peers *peers);
+struct vk_peer_nodes *vk_peers_nodes(const struct vk_peers *peers); /* borrowed */
 CC_MUST_USE int vk_peers_listen(struct vk_peers *peers, const char *address, struct cc_err *err);
 struct vk_peer_port vk_peers_port(struct vk_peers *peers);
 CC_YIELDS void vk_peers_free(struct vk_peers *peers); /* NULL is fine */

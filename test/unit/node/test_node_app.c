@@ -31,6 +31,7 @@ static const char *lookup(void *ctx, const char *name) {
         {"KUBECONFIG", world->kubeconfig},
         {"OCI_REGISTRY", "none"},
         {"VK_NODE_NAME", "host1"},
+        {"VK_GUEST_NETWORK", "Off"},
         {"VK_NODE_IP", "127.0.0.1"},
         {"COCOON_ROOT_DIR", world->root},
         {"VK_STAGING_DIR", world->staging},

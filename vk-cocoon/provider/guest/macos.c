@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "provider/guest/vnc.h"
+#include "provider/host/launch.h"
 #include "provider/host/vms.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/pull_events.h"
@@ -20,25 +21,6 @@
 #define MEMORY_MIB_DEFAULT 8192
 #define MIB (INT64_C(1) << 20)
 
-static const struct vk_vm *vm_of(const struct vk_provider *provider, const struct vk_macos_record *record) {
-    const struct vk_macos *macos = &provider->options.macos;
-    struct vk_vm *vm = vk_vm_new();
-    struct cc_arena *arena = &vm->arena;
-
-    vm->id = cc_arena_printf(arena, "qemu-%s", record->name);
-    vm->name = cc_arena_strdup(arena, record->name);
-    vm->hypervisor = "qemu";
-    vm->state = macos->ops->is_alive(macos->ctx, record->pid) ? "running" : "stopped";
-    vm->image = cc_arena_strdup(arena, record->image);
-    vm->disk = cc_arena_strdup(arena, record->disk);
-    vm->pid = record->pid;
-    vm->mac = cc_arena_strdup(arena, record->mac);
-    vm->nics = CC_ARENA_ARRAY(arena, struct vk_nic, 1);
-    vm->nics[0] = (struct vk_nic){.tap = cc_arena_strdup(arena, record->tap), .mac = vm->mac, .ip = "", .gateway = ""};
-    vm->nic_count = *vm->mac || *record->tap ? 1 : 0;
-    return vm;
-}
-
 static int read_record(struct vk_provider *provider, const char *name, struct cc_arena *arena,
                        struct vk_macos_record *ret, struct cc_err *err) {
     const struct vk_macos *macos = &provider->options.macos;
@@ -53,6 +35,8 @@ static int read_record(struct vk_provider *provider, const char *name, struct cc
 struct launch {
     struct vk_provider *provider;
     struct cc_arena arena;
+    const struct cc_pod *pod; /* references; vm may be NULL */
+    const struct vk_vm *vm;
     bool is_first; /* vm run */
     struct vk_macos_run_options options;
 };
@@ -60,6 +44,8 @@ struct launch {
 static void launch_free(void *argument) {
     struct launch *launch = argument;
 
+    cc_pod_unref(launch->pod);
+    vk_vm_unref(launch->vm);
     cc_arena_done(&launch->arena);
     free(launch);
 }
@@ -67,15 +53,21 @@ static void launch_free(void *argument) {
 static int launch_run(void *argument, struct cc_err *err) {
     struct launch *launch = argument;
     const struct vk_macos *macos = &launch->provider->options.macos;
+    int rc = vk_launch_begin(launch->provider, launch->pod, launch->vm, err);
 
-    return launch->is_first ? macos->ops->run(macos->ctx, &launch->options, err)
-                            : macos->ops->start(macos->ctx, launch->options.name, launch->options.vnc_display, err);
+    if (rc != 0)
+        return rc;
+    rc = launch->is_first ? macos->ops->run(macos->ctx, &launch->options, err)
+                          : macos->ops->start(macos->ctx, launch->options.name, launch->options.vnc_display, err);
+    vk_launch_end(launch->provider, launch->pod, NULL);
+    return rc;
 }
 
 static struct launch *launch_new(struct vk_provider *provider, const struct vk_entry *entry, const char *vm_name) {
     struct launch *launch = CC_NEW(struct launch);
 
     launch->provider = provider;
+    launch->pod = cc_pod_ref(entry->pod);
     launch->options.name = cc_arena_strdup(&launch->arena, vm_name);
     launch->options.image = launch->options.storage = "";
     launch->options.vnc_display = entry->vnc_port != 0 && provider->options.macos.has_vnc
@@ -98,9 +90,13 @@ static int launch_and_inspect(struct vk_provider *provider, struct launch *launc
     return rc == CC_NOT_FOUND ? cc_err_wrap(err, "inspect macOS guest %s after its %s", name, verb) : rc;
 }
 
+/* Replaces the record of the stopped guest. */
 static int start_again(struct vk_provider *provider, struct vk_entry *entry, const char *vm_name,
-                       struct cc_arena *arena, struct vk_macos_record *ret, struct cc_err *err) {
-    return launch_and_inspect(provider, launch_new(provider, entry, vm_name), arena, ret, err);
+                       struct cc_arena *arena, struct vk_macos_record *record, struct cc_err *err) {
+    struct launch *launch = launch_new(provider, entry, vm_name);
+
+    launch->vm = vk_macos_vm(&provider->options.macos, record);
+    return launch_and_inspect(provider, launch, arena, record, err);
 }
 
 /* --- first boot --------------------------------------------------------------------------------------------------- */
@@ -217,7 +213,7 @@ static int start(struct vk_entry *entry, const struct vk_vm **ret, bool *ret_ado
         return rc;
     if (*ret_adopted || record.vnc_display >= 0)
         entry->vnc_port = vk_vnc_port_of(record.vnc_display);
-    *ret = vm_of(provider, &record);
+    *ret = vk_macos_vm(&provider->options.macos, &record);
     /* An image is booted, whatever the pod says of mode and backend. */
     if (!*ret_adopted)
         cc_metric_observe(provider->metrics.vm_boot_seconds,
@@ -242,7 +238,7 @@ static const struct vk_vm *find(struct vk_provider *provider, const struct cc_po
     if (rc != 0 || !cc_text_equal(record.name, vm_name) || !macos->ops->is_alive(macos->ctx, record.pid))
         return NULL;
     *ret_vnc_port = vk_vnc_port_of(record.vnc_display);
-    return vm_of(provider, &record);
+    return vk_macos_vm(&provider->options.macos, &record);
 }
 
 static const char *unmet(const struct vk_entry *entry) {
@@ -274,7 +270,7 @@ static void repair(struct vk_entry *entry) {
         cc_log_warn("macOS guest could not be repaired", CC_KV("pod", entry->key), CC_KV("error", err.msg));
     if (rc != 0)
         return;
-    const struct vk_vm *vm = vm_of(provider, &record); /* pid, MAC, TAP and disk may be new */
+    const struct vk_vm *vm = vk_macos_vm(&provider->options.macos, &record); /* pid, MAC, TAP and disk may be new */
 
     if (record.vnc_display >= 0)
         entry->vnc_port = vk_vnc_port_of(record.vnc_display);
@@ -295,7 +291,7 @@ static int remove_guest(struct vk_entry *entry, const struct cc_pod *pod, struct
     if (!macos->ops || cc_text_is_empty(name))
         return 0;
     if (!vm && macos->ops->inspect(macos->ctx, name, &arena, &record, NULL) == 0)
-        vm = vm_of(entry->provider, &record);
+        vm = vk_macos_vm(&entry->provider->options.macos, &record);
     int rc = macos->ops->remove(macos->ctx, name, err);
     bool is_gone = rc == 0 || rc == CC_NOT_FOUND;
 

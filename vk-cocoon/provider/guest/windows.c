@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "provider/guest/static_address.h"
+#include "provider/host/launch.h"
 #include "provider/publish/endpoint.h"
 #include "provider/state/transition.h"
 
@@ -94,7 +95,7 @@ static void restore_nic(struct vk_entry *entry) {
     struct cc_err err = {0};
     CC_SHIELD_MS(VK_NIC_ROLLBACK_MS);
 
-    if (runtime->ops->resize_nics(runtime->ctx, entry->vm->id, 1, &err) != 0) {
+    if (vk_launch_add_nic(entry, &err) != 0) {
         cc_log_error("nic could not be given back", CC_KV("vm", entry->vm->id), CC_KV("error", err.msg));
         return;
     }

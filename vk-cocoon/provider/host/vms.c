@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "network/mac.h"
 #include "obs/log.h"
+#include "provider/host/launch.h"
 
 #define LEASE_RELEASE_MS 5000 /* for one MAC */
 #define STARTED_FIELD " started="
@@ -93,15 +94,15 @@ int vk_vm_runs(struct vk_provider *provider, const char *vm_id, bool *ret, struc
     return rc;
 }
 
-int vk_guest_start(struct vk_provider *provider, const char *vm_name, const char *vm_id, struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
+int vk_guest_start(struct vk_entry *entry, const char *vm_name, const char *vm_id, struct cc_err *err) {
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
-    int rc = vk_guest_inspect(provider, vm_name, vm_id, &guest, err);
+    int rc = vk_guest_inspect(entry->provider, vm_name, vm_id, &guest, err);
 
     if (rc != 0 || guest.is_running)
         return rc;
-    return vk_guest_is_saved(&guest) ? runtime->ops->restore(runtime->ctx, vm_id, vm_name, err)
-                                     : runtime->ops->start(runtime->ctx, vm_id, err);
+    if (!guest.vm)
+        return cc_err_set(err, CC_NOT_FOUND, "vm %s no longer exists", vm_name);
+    return vk_launch_stopped(entry, guest.vm, vk_guest_is_saved(&guest) ? vm_name : NULL, err);
 }
 
 int vk_remove_and_verify(struct vk_provider *provider, const char *vm_id, struct cc_err *err) {

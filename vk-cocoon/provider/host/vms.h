@@ -48,7 +48,7 @@ CC_YIELDS CC_MUST_USE int vk_guest_inspect(struct vk_provider *provider, const c
 /* One `vm inspect`. 0, NOT_FOUND, or unknown; *ret is false unless it returns 0. */
 CC_YIELDS CC_MUST_USE int vk_vm_runs(struct vk_provider *provider, const char *vm_id, bool *ret, struct cc_err *err);
 /* For a stopped VM that no pod tracks: `vm restore` when its snapshot is the guest, else `vm start`. */
-CC_YIELDS CC_MUST_USE int vk_guest_start(struct vk_provider *provider, const char *vm_name, const char *vm_id,
+CC_YIELDS CC_MUST_USE int vk_guest_start(struct vk_entry *entry, const char *vm_name, const char *vm_id,
                                          struct cc_err *err);
 
 /* `vm rm`, then an inspect: a remove that reports success and did nothing would leave a guest running that nobody

@@ -88,7 +88,10 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
     /* Copies: the worker may replace the pod and the VM while the probe waits. */
     char *port cc_cleanup(cc_free_p) = cc_xstrdup(vk_entry_annotation(entry, CC_KEY_PROBE_PORT));
     char *ip cc_cleanup(cc_free_p) = cc_xstrdup(vk_address_of(entry));
+    const struct vk_isolation *isolation = vk_entry_isolation(entry);
 
+    if (isolation && !unmet && *ip)
+        isolation->ops->await_address(isolation->ctx, entry->vm->name, ip);
     ret->is_unmet = unmet != NULL;
     ret->has_no_address = !unmet && !*ip;
     if (unmet || !*ip)

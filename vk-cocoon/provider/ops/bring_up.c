@@ -7,6 +7,7 @@
 #include "meta/keys.h"
 #include "obs/log.h"
 #include "provider/guest/guest.h"
+#include "provider/host/launch.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/vms.h"
@@ -34,10 +35,10 @@
 
 /* One that went down meanwhile is started, as an adoption does; its name is taken, so that no second try could make
  * another. Not for a restore: it may be what a remove left over, and the snapshot is the guest. */
-static int start_suspect(struct vk_provider *provider, const char *name, const char *id, const struct vk_vm **ret,
+static int start_suspect(struct vk_entry *entry, const char *name, const char *id, const struct vk_vm **ret,
                          struct cc_err *err) {
-    const struct vk_runtime *runtime = &provider->options.runtime;
-    int rc = vk_guest_start(provider, name, id, err);
+    const struct vk_runtime *runtime = &entry->provider->options.runtime;
+    int rc = vk_guest_start(entry, name, id, err);
 
     if (rc == 0)
         rc = runtime->ops->inspect(runtime->ctx, name, ret, err);
@@ -94,7 +95,7 @@ static int look_for_suspect(struct vk_op *op, struct vk_bring_up *work, struct c
         take_leftover(op, work, vm);
         return 0;
     }
-    rc = start_suspect(op->provider, name, vm->id, &work->vm, err);
+    rc = start_suspect(op->entry, name, vm->id, &work->vm, err);
     vk_vm_unref(vm);
     return rc;
 }
@@ -128,7 +129,10 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
     int rc;
 
     vk_cpu_policy_of(op->pod, &options.cpu);
+    if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
+        return err->code;
     rc = runtime->ops->clone(runtime->ctx, &options, &work->vm, err);
+    vk_launch_end(op->provider, op->pod, rc == 0 ? work->vm : NULL);
     if (rc == 0)
         return 0;
     suspect(op->provider, spec->vm_name, began);
@@ -326,8 +330,13 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
     options.memory = vk_memory_flag_of(op->pod, &op->arena);
     options.storage = vk_size_flag(spec->storage, &op->arena);
     vk_cpu_policy_of(op->pod, &options.cpu);
+    if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
+        return err->code;
     began = cc_now_wall();
-    if (runtime->ops->run(runtime->ctx, &options, &work->vm, err) == 0)
+    int rc = runtime->ops->run(runtime->ctx, &options, &work->vm, err);
+
+    vk_launch_end(op->provider, op->pod, rc == 0 ? work->vm : NULL);
+    if (rc == 0)
         return 0;
     suspect(op->provider, spec->vm_name, began);
     return cc_err_wrap(err, "run vm %s", spec->vm_name);
@@ -408,6 +417,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     struct cc_mono start = cc_now_mono();
 
     work->source_image = work->label = "";
+    vk_launch_expect(entry);
     int rc = make_vm(op, work, err);
 
     vk_vm_unref(cc_take(work->leftover));

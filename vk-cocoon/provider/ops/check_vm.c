@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/launch.h"
 #include "provider/host/vms.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/ready.h"
@@ -150,14 +151,14 @@ static void note_failed_start(struct vk_op *op, const struct cc_err *err) {
     entry->check.next_start = entry->inbox.due[VK_ON_RECHECK];
 }
 
-static void start(struct vk_op *op) {
+static void start(struct vk_op *op, const struct vk_vm *stopped) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     struct cc_mono began = cc_now_mono();
     struct cc_err err = {0};
 
     cc_log_warn("vm stopped, starting it", CC_KV("pod", op->entry->key), CC_KV("vm", op->vm_id));
-    if (runtime->ops->start(runtime->ctx, op->vm_id, &err) != 0) {
+    if (vk_launch_stopped(op->entry, stopped, NULL, &err) != 0) {
         /* A start that failed may have found the VM running, or gone. */
         if (is_down(op, &guest))
             note_failed_start(op, &err);
@@ -179,7 +180,7 @@ static void restart(struct vk_op *op, const struct vk_vm *stopped) {
     if (is_stopping(op) || vk_inbox_has_delete(entry))
         return;
     if (!cc_mono_is_before(cc_now_mono(), entry->check.next_start)) {
-        start(op);
+        start(op, stopped);
         return;
     }
     if (entry->check.trouble == VK_TROUBLE_NONE) {

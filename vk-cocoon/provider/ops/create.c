@@ -270,7 +270,7 @@ static int current_record(struct vk_op *op, const struct vk_vm *known, const str
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created", name);
     }
     vk_vm_unref(cc_take(*ret));
-    rc = vk_guest_start(op->provider, name, known->id, err);
+    rc = vk_guest_start(op->entry, name, known->id, err);
     if (rc == 0)
         rc = runtime->ops->inspect(runtime->ctx, known->id, ret, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "start vm %s before adoption", name);

@@ -5,6 +5,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "provider/guest/guest.h"
+#include "provider/host/launch.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/vms.h"
 #include "provider/ops/hibernate.h"
@@ -167,7 +168,8 @@ static int find_missing_step(struct vk_op *op, enum from *ret, struct cc_err *er
     if (!guest.is_running)
         vk_loss_report_stop(op->entry, guest.vm);
     /* Of a running VM, `vm start` ends a pause that a save has left which was killed with the last process. */
-    if ((!guest.is_running || op->event == VK_ON_RESTART) && runtime->ops->start(runtime->ctx, op->vm_id, err) != 0)
+    if (guest.is_running ? op->event == VK_ON_RESTART && runtime->ops->start(runtime->ctx, op->vm_id, err) != 0
+                         : vk_launch_stopped(op->entry, guest.vm, NULL, err) != 0)
         return cc_err_wrap(err, "start vm %s", op->spec.vm_name);
     vk_entry_set_vm_state(op->entry, VK_VM_UP);
     return 0;

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/launch.h"
 #include "provider/host/vms.h"
 #include "provider/ops/environment.h"
 #include "provider/publish/events.h"
@@ -80,7 +81,6 @@ int vk_save_take(struct vk_op *op, struct cc_err *err) {
 /* The VM is inspected right before the restore, which would set a running guest back, and after it, because a restore
  * that reports an error may have worked. */
 static int roll_back(struct vk_op *op, struct cc_err *err) {
-    const struct vk_runtime *runtime = &op->provider->options.runtime;
     const char *name = op->spec.vm_name;
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     struct cc_err refusal = {0};
@@ -91,7 +91,7 @@ static int roll_back(struct vk_op *op, struct cc_err *err) {
     if (rc == 0 && vk_guest_is_saved(&guest)) {
         cc_log_info("resuming a stopped vm from its snapshot", CC_KV("vm", name));
         op->entry->stopped_at_save = false;
-        cc_ignore(runtime->ops->restore(runtime->ctx, op->vm_id, name, &refusal), "the inspect decides");
+        cc_ignore(vk_launch_stopped(op->entry, guest.vm, name, &refusal), "the inspect decides");
         vk_guest_done(&guest);
         rc = vk_guest_inspect(op->provider, name, op->vm_id, &guest, err);
     }

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/launch.h"
 #include "provider/ops/bring_up.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/ready.h"
@@ -17,6 +18,8 @@ int vk_wake_unreported(const struct vk_entry *entry, struct cc_err *err) {
 static int wake(struct vk_op *op, struct cc_err *err) {
     struct vk_bring_up work = {.is_restore = true};
     struct vk_entry *entry = op->entry;
+
+    vk_launch_expect(entry);
     enum vk_write written = vk_phase_publish(entry, VK_PHASE_CREATING, "");
 
     /* The guest belongs to the next pod of that name then, and must not run beside it. */

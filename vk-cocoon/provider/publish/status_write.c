@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/host/address.h"
+#include "provider/publish/enforcement.h"
 #include "provider/publish/patch.h"
 #include "provider/publish/status.h"
 
@@ -21,6 +22,15 @@ static void build(struct vk_entry *entry, struct vk_status *ret) {
     entry->published.times = ret->times;
 }
 
+static struct vk_enforcement enforcement_of(const struct vk_entry *entry) {
+    const struct vk_isolation *isolation = vk_entry_isolation(entry);
+    const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
+
+    if (isolation)
+        return isolation->ops->enforcement(isolation->ctx, vk_entry_annotation(entry, CC_KEY_VM_NAME), pod);
+    return (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
+}
+
 static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err) {
     const char *node_ip = entry->provider->options.node_ip;
     json_t *body cc_cleanup(cc_json_decref_p) = NULL;
@@ -31,9 +41,13 @@ static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err
     if (!entry->pod || vk_pod_is_over(entry->observed))
         return 0;
     build(entry, &status);
-    if (!is_forced && !vk_status_differs(&status, entry->observed, node_ip))
+    json_t *enforcement = vk_enforcement_patch(enforcement_of(entry), entry->observed, cc_now_wall());
+
+    if (!is_forced && !enforcement && !vk_status_differs(&status, entry->observed, node_ip))
         return 0;
     body = vk_status_patch(&status, entry->pod->base.meta.uid, entry->observed, node_ip);
+    if (enforcement)
+        cc_json_append_new(cc_json_path(body, "status", "conditions", NULL), enforcement);
     int rc = vk_patch_pod(entry, "status", body, &response, err);
 
     if (rc == 0 && response && cc_pod_decode(response, &newest, NULL) == 0)

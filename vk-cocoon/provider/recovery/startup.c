@@ -10,6 +10,7 @@
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
 #include "provider/monitor/probe.h"
+#include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
 #include "provider/state/pods.h"
 #include "provider/worker/worker.h"
@@ -193,6 +194,13 @@ static void resume(struct startup *startup, size_t index) {
         cc_ignore(vk_inbox_await_idle(entry, NULL), "the startup is cancelled");
 }
 
+static void refresh_pod(void *provider, const struct cc_pod *pod) {
+    struct vk_entry *entry = vk_entry_find(provider, pod->base.meta.namespace, pod->base.meta.name);
+
+    if (entry)
+        vk_refresh(entry);
+}
+
 static int recover_all(struct startup *startup, struct cc_err *err) {
     const struct vk_provider_options *options = &startup->provider->options;
     size_t count = startup->pods->count;
@@ -217,6 +225,9 @@ static int recover_all(struct startup *startup, struct cc_err *err) {
     }
     if (rc == 0)
         rc = in_parallel(startup, count, adopt_other_pod, err);
+    if (rc == 0 && options->isolation.ops)
+        options->isolation.ops->start(options->isolation.ctx, &(struct vk_vm_list){startup->vms, startup->vm_count},
+                                      refresh_pod, startup->provider);
     startup->starts_end = cc_mono_add_ms(cc_now_mono(), START_WAIT_MS);
     if (rc == 0)
         rc = in_parallel(startup, count, start_if_down, err);

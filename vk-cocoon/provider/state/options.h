@@ -4,6 +4,7 @@
 
 #include "kube/client.h"
 #include "kube/event_recorder.h"
+#include "network/isolation.h"
 #include "network/network.h"
 #include "network/traffic.h"
 #include "obs/metrics.h"
@@ -35,6 +36,7 @@ struct vk_provider_options {
     const struct cc_kube *kube; /* annotation and status patches, evictions */
     struct vk_runtime runtime;
     struct vk_network network;
+    struct vk_isolation isolation;
     struct vk_macos macos;     /* ops NULL: macOS guests are refused */
     struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
     struct vk_usage_port usage;

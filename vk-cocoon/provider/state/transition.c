@@ -158,6 +158,7 @@ void vk_entry_bind(struct vk_entry *entry, const struct vk_vm *vm, enum vk_setup
     CHANGE(entry, vm, VK_VM_UP);
     CHANGE(entry, setup, setup);
     vk_named_put(entry->provider, vm);
+    vk_entry_attach_rules(entry);
     count_vms(entry);
 }
 
@@ -169,11 +170,13 @@ void vk_entry_update_vm(struct vk_entry *entry, const struct vk_vm *vm) {
         return;
     entry->vm = vk_vm_ref(vm);
     vk_named_put(entry->provider, vm);
+    vk_entry_attach_rules(entry);
     vk_vm_unref(old);
 }
 
 void vk_entry_unbind(struct vk_entry *entry) {
     const struct vk_vm *vm = cc_take(entry->vm);
+    const struct vk_isolation *isolation = vk_entry_isolation(entry);
 
     if (!vm)
         return;
@@ -181,6 +184,8 @@ void vk_entry_unbind(struct vk_entry *entry) {
     entry->check = (struct vk_vm_check){0};
     entry->held_until = entry->inbox.due[VK_ON_RECHECK] = (struct cc_mono){0};
     vk_text_replace(&entry->lease_ip, NULL);
+    if (isolation)
+        isolation->ops->detach(isolation->ctx, vm->name);
     vk_named_drop(entry->provider, vm->name, vm->id);
     vk_vm_unref(vm);
     count_vms(entry);

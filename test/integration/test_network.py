@@ -1,0 +1,347 @@
+#!/usr/bin/env python3
+"""The guests' firewall, with real packets and nftables. Every machine is a namespace of the test (network_lab.py)."""
+import concurrent.futures
+import contextlib
+import json
+import pathlib
+import shutil
+import socket
+import struct
+import sys
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, VM, Case, cocoonset, expect_in, run_suite  # noqa: E402
+from cluster import enter_namespace, http_get, wait  # noqa: E402
+from lab_machine import BROADCAST, Machine, udp_packet  # noqa: E402
+from network_lab import INTERNET, METADATA, LabCluster  # noqa: E402
+from scenario import expect  # noqa: E402
+
+KUBELET, PEER = 10250, 12501
+FORGED_MAC = "02:00:00:00:99:99"
+
+
+def add_host(case, **environment):
+    return case.add_node(VK_KUBELET_PORT=str(KUBELET), **environment)
+
+
+def other_namespace(case):
+    """With one guest, on the same hosts."""
+    other = case.stack.enter_context(Case(case.cluster, case.namespace + "-other"))
+    case.stack.callback(case.api.must, "DELETE", other.sets)
+    other.pool, other.nodes = case.pool, case.nodes
+    other.start(cocoonset(nodeName=case.nodes[0].name))
+    return other
+
+
+def guests(case, *sets):
+    return [case.cluster.guest(case.namespace, name + "-0") for name in sets]
+
+
+def set_policy(case, selector=None, **rules):
+    case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "policy"},
+                "spec": {"podSelector": selector or {}, "policyTypes": [name.title() for name in rules], **rules}})
+
+
+def of_set(name):
+    return {"matchLabels": {"cocoonset.cocoonstack.io/name": name}}
+
+
+def condition(found, kind):
+    return next(((c["status"], c["reason"]) for c in found["status"]["conditions"] if c["type"] == kind), None)
+
+
+def await_enforcement(case, wanted, pod="demo-0"):
+    wait(f"{pod} reports {wanted}", PATIENCE,
+         lambda: condition(case.pod_history.latest[pod], VM + "NetworkPolicyEnforced") == wanted)
+
+
+def node_report(case, host):
+    node = case.api.must("GET", f"/api/v1/nodes/{host.name}")
+    return (*condition(node, "GuestFirewallReady"), node["metadata"]["labels"].get("cocoonstack.io/guest-firewall"))
+
+
+def denied(case, host, direction, action="drop", pod="demo-0"):
+    labels = [f'namespace="{case.namespace}"', f'pod="{pod}"', f'direction="{direction}"', f'action="{action}"']
+    return sum(float(line.split()[-1]) for line in http_get(f"http://127.0.0.1:{host.metrics_port}/metrics").splitlines()
+               if line.startswith("cocoon_vk_guest_denied_packets_total") and all(label in line for label in labels))
+
+
+def expect_paths(opened=(), closed=()):
+    """A path is (machine, address, port)."""
+    for source, *target in opened:
+        wait(f"{source.address} reaches {target}", PATIENCE, lambda source=source, target=target: source.reaches(*target))
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        reached = pool.map(lambda path: path[0].reaches(*path[1:]), closed)
+    expect("paths that should be closed", [(path[0].address, *path[1:]) for path, is_open in zip(closed, reached) if is_open], [])
+
+
+def expect_no_failed_update(*hosts):
+    for host in hosts:
+        expect("rejected transactions", [line for line in host.vk.log.read_text().splitlines() if "nft exited" in line], [])
+
+
+def listen(case, machine, port, protocol="TCP", address=""):
+    return case.stack.enter_context(machine.listen(port, protocol, address))
+
+
+def arrives(sender, receiver):
+    sender.send(b"data")
+    receiver.settimeout(0.3)
+    with contextlib.suppress(TimeoutError):
+        return receiver.recv(4) == b"data"
+    return False
+
+
+def program(case, name, script):
+    path = case.cluster.dir / f"{case.namespace}-{name}"
+    path.write_text(f"#!/bin/sh\n{script}\n")
+    path.chmod(0o755)
+    return str(path)
+
+
+def add_ipv6(machine, address, device="eth0"):
+    machine.ip(f"address add {address}/64 dev {device} nodad")
+
+
+def forgery(case):
+    """In Audit mode, and without a policy."""
+    host = add_host(case, VK_GUEST_NETWORK="Audit")
+    case.start(cocoonset(), cocoonset("victim"))
+    guest, victim = guests(case, "demo", "victim")
+    at_host, at_victim = listen(case, host.machine, 7000, "UDP"), listen(case, victim, 7000, "UDP")
+    for mac, address, listener in ((host.gateway_mac, host.gateway, at_host), (victim.mac, victim.address, at_victim)):
+        guest.send_udp(mac, (address, 7000), b"address", source=(f"{host.subnet}.200", 1))
+        guest.send_udp(mac, (address, 7000), b"mac", from_mac=FORGED_MAC)
+        guest.send_udp("01:80:c2:00:00:0e", (address, 7000), b"link-local", source=(f"{host.subnet}.200", 1), from_mac=FORGED_MAC)
+        guest.send_frame(mac, 0x8100, struct.pack("!HH", 0, 0x0800) + udp_packet((guest.address, 1), (address, 7000), b"vlan"))
+        guest.send_udp(mac, (address, 7000), b"honest")
+        wait("the honest datagram", PATIENCE, lambda listener=listener: (guest.address, b"honest") in listener.received)
+        expect(f"datagrams at {address}", listener.received, [(guest.address, b"honest")])
+
+    expect("the bridge has learned the forged MAC", FORGED_MAC in host.machine.run("bridge", "fdb", "show"), False)
+    guest.claim_address(victim.address)
+    expect_in("the host's ARP entry", victim.mac, host.machine.run("ip", "neigh", "show", victim.address))
+    server, client = listen(case, host.machine, 67, "UDP"), listen(case, victim, 68, "UDP")
+    guest.send_dhcp(victim.mac, is_offer=True)
+    guest.send_dhcp(victim.mac)
+    guest.send_dhcp(guest.mac)
+    wait("a DHCP request", PATIENCE, lambda: server.received)
+    expect("DHCP requests and offers", ([data[28:34].hex(":") for _, data in server.received], client.received), ([guest.mac], []))
+    wait("forged packets are counted", PATIENCE, lambda: denied(case, host, "egress") >= 9)
+    expect("the victim's count", denied(case, host, "egress", pod="victim-0"), 0)
+
+
+def audit_and_fixed_rules(case):
+    host = add_host(case, VK_GUEST_NETWORK="Audit", VK_GUEST_ALLOW=f"{METADATA}:443")
+    other = add_host(case, VK_GUEST_NETWORK="Audit", VK_NODE_POOL="empty")
+    case.start(cocoonset())
+    (guest,), pod = guests(case, "demo"), case.cluster.add_pod(case.namespace, "client")
+    expect("the Node", node_report(case, host), ("True", "Audit", "true"))
+    add_ipv6(guest, "fd77::2")
+    add_ipv6(host.machine, "fd77::1", host.bridge)
+    for machine in (guest, host.machine, other.machine):
+        listen(case, machine, 9080, address="::")
+    agents = [(address, port) for address in (host.address, host.gateway, other.address, other.gateway, "fd77::1") for port in (KUBELET, PEER)]
+    agents += [(host.gateway, host.metrics_port)]
+    usual = [(guest, host.gateway, 9080), (guest, other.gateway, 9080), (guest, "fd77::1", 9080), (guest, INTERNET, 80),
+             (guest, METADATA, 443), (pod, guest.address, 9080), (pod, host.address, KUBELET), (pod, METADATA, 80)]
+    expect_paths(usual, [(guest, *target) for target in [*agents, (METADATA, 80)]])
+
+    set_policy(case, ingress=[], egress=[])
+    await_enforcement(case, ("False", "Audit"))
+    expect_paths(usual)
+    expect("audited packets", [denied(case, host, direction, "audit") > 0 for direction in ("ingress", "egress")], [True, True])
+
+    for node in (host, other):
+        expect("exit status of vk-cocoon", node.vk.stop(), 0)
+        node.vk.env["VK_GUEST_NETWORK"] = "Off"
+        node.vk.start()
+    wait("the Node says Off", PATIENCE, lambda: node_report(case, host) == ("False", "Off", None))
+    expect("tables", host.machine.run("nft", "list", "tables"), "")
+    expect_paths([(guest, *target) for target in [*agents, (METADATA, 80)]])
+    await_enforcement(case, None)
+    expect_no_failed_update(host, other)
+
+
+def policies(case):
+    host, far_host = add_host(case), add_host(case)
+    case.start(cocoonset(nodeName=host.name), cocoonset("near", nodeName=host.name), cocoonset("far", nodeName=far_host.name))
+    guest, near, far, stranger = *guests(case, "demo", "near", "far"), *guests(other_namespace(case), "demo")
+    pod = case.cluster.add_pod(case.namespace, "client", {"role": "client"})
+    for machine, port in ((guest, 80), (guest, 81), (near, 80), (host.machine, 9080)):
+        listen(case, machine, port, address="::")
+    add_ipv6(guest, "fd77::2")
+    add_ipv6(stranger, "fd77::3")
+    inward = [(client, guest.address, 80) for client in (near, far, pod)]
+    others = [(stranger, guest.address, 80), (stranger, "fd77::2", 80), (near, guest.address, 81)]
+    expect_paths(inward + others)
+
+    set_policy(case, of_set("demo"), ingress=[])
+    await_enforcement(case, ("True", "Enforced"))
+    datagrams = listen(case, guest, 7000, "UDP")
+    stranger.send_udp(BROADCAST, ("255.255.255.255", 7000), b"broadcast")
+    expect_paths([(host.machine, guest.address, 80), (guest, near.address, 80)], inward + others)
+    expect("broadcasts, and drops", (datagrams.received, denied(case, host, "ingress") >= 5), ([], True))
+
+    set_policy(case, of_set("demo"), ingress=[{"from": [{"podSelector": {}}], "ports": [{"port": 70, "endPort": 80}]}],
+               egress=[{"to": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": [near.address + "/32"]}}]}])
+    outward = [(guest, INTERNET, 80), (guest, host.gateway, 9080)]
+    expect_paths(inward + outward, [*others, (guest, near.address, 80), (guest, METADATA, 80), (guest, far_host.address, PEER)])
+
+    with guest.entered():
+        server = socket.create_server(("", 70))
+    with server, pod.connect(guest.address, 70) as client, server.accept()[0] as accepted:
+        expect("an open connection", (arrives(client, accepted), arrives(accepted, client)), (True, True))
+        set_policy(case, of_set("demo"), ingress=[{"from": [{"podSelector": {"matchLabels": {"friend": "yes"}}}]}], egress=[])
+        wait("the new policy", PATIENCE, lambda: not guest.reaches(INTERNET, 80))
+        expect("that connection, now denied", (arrives(client, accepted), arrives(accepted, client)), (False, False))
+    case.kubectl("label", "pod", "near-0", "friend=yes")
+    expect_paths(inward[:1], inward[1:] + outward + [(guest, host.gateway, KUBELET)])
+
+    set_policy(case, of_set("demo"), ingress=[{"ports": [{"port": port} for port in range(80, 3000, 2)]}])
+    case.await_warning("NetworkPolicyInvalid")
+    expect_paths(outward, inward)
+    expect_no_failed_update(host, far_host)
+    host.machine.run("nft", "flush", "ruleset")
+    wait("the rules are installed again", PATIENCE, lambda: not pod.reaches(guest.address, 80))
+    case.kubectl("delete", "networkpolicy", "policy")
+    await_enforcement(case, None)
+    expect_paths(inward + others)
+
+
+def baseline(case):
+    settings = {"VK_GUEST_ISOLATE_NAMESPACES": "true", "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_CIDRS": "10.88.0.0/16",
+                "VK_GUEST_ALLOW": "10.77.0.0/16:9081"}
+    host, far_host = add_host(case, **settings), add_host(case, **settings)
+    case.start(cocoonset(nodeName=host.name), cocoonset("far", nodeName=far_host.name))
+    other = other_namespace(case)
+    guest, far, stranger = *guests(case, "demo", "far"), *guests(other, "demo")
+    pod = case.cluster.add_pod(other.namespace, "client")
+    for namespace in (case, other):
+        set_policy(namespace, ingress=[{}], egress=[{}])
+        await_enforcement(namespace, ("True", "Enforced"))
+    for machine in (guest, far, stranger, host.machine, far_host.machine):
+        listen(case, machine, 9080)
+    listen(case, host.machine, 9081)
+    expect_paths([(guest, far.address, 9080), (far, guest.address, 9080), (pod, guest.address, 9080), (guest, INTERNET, 80),
+                  (guest, host.address, 9081), (far, host.address, 9081), (pod, host.address, 9080)],
+                 [(stranger, guest.address, 9080), (stranger, far.address, 9080), (far, stranger.address, 9080),
+                  *((guest, address, 9080) for address in (host.address, host.gateway, far_host.address, far_host.gateway))])
+    expect_no_failed_update(host, far_host)
+
+
+def await_sending(host):
+    """Until every port of the host has received 20 more frames."""
+    def counts():
+        links = json.loads(host.machine.run("ip", "-s", "-j", "link", "show", "master", host.bridge))
+        return {link["ifindex"]: link["stats64"]["rx"]["packets"] for link in links if link}
+    before = wait("a port", PATIENCE, counts)
+    wait("frames from the guests", PATIENCE, lambda: all(count >= before.get(port, 0) + 20 for port, count in counts().items()))
+
+
+def no_gap(case):
+    hold, held = case.cluster.dir / "hold", case.cluster.dir / "held"
+    cli = program(case, "cocoon", f'''case "$*" in *--help*) ;; "vm run "* | "vm clone "*)
+        {case.cluster.build}/cocoon-sim "$@" || exit; : > {held}; while [ -e {hold} ]; do sleep 0.05; done; exit;; esac
+        exec {case.cluster.build}/cocoon-sim "$@"''')
+    host = add_host(case, VK_COCOON_BIN=cli)
+    target = listen(case, case.cluster.internet, 7001, "UDP", INTERNET)
+    case.stack.callback(hold.unlink, missing_ok=True)
+
+    def launch(request, on=host, meanwhile=lambda: None):
+        """The guest runs for a while before the agent has the CLI's response. It knows its gateway's MAC."""
+        held.unlink(missing_ok=True)
+        hold.touch()
+        request()
+        wait("the guest runs", PATIENCE, held.exists)
+        for vm in on.records("vms"):
+            Machine(vm["pid"], "").ip(f"neigh replace {on.gateway} lladdr {on.gateway_mac} dev eth0")
+        await_sending(on)
+        meanwhile()
+        hold.unlink()
+        case.await_running_on(on)
+        await_sending(on)
+        expect("denied datagrams that arrived", target.received, [])
+
+    def kill_agent():
+        host.vk.kill()
+        await_sending(host)
+        host.vk.start()
+
+    set_policy(case, egress=[{"ports": [{"port": 80}]}])
+    host.send_from_boot(f"{INTERNET}:7001")
+    launch(lambda: case.apply(cocoonset()))
+    before = case.boot_ids()
+    launch(lambda: case.edit(agent={"replicas": 1}))
+    case.edit(agent={"replicas": 0})
+    wait("the fork is removed", PATIENCE, lambda: len(host.records("vms")) == 1)
+    for meanwhile in (lambda: None, kill_agent):
+        case.suspend()
+        launch(lambda: case.edit(suspend=False), meanwhile=meanwhile)
+    with guests(case, "demo")[0].connect(INTERNET, 80) as connection:
+        kill_agent()
+        wait("the new agent's rules", PATIENCE, lambda: denied(case, host, "egress") > 0)
+        connection.send(b"still")
+        expect("an allowed connection after the restart", connection.recv(5), b"still")
+    other = add_host(case, VK_COCOON_BIN=cli)
+    launch(lambda: case.edit(nodeName=other.name), on=other)
+    case.expect_kept(before)
+    case.kubectl("delete", "networkpolicy", "policy")
+    wait("the same datagrams, once allowed", PATIENCE, lambda: target.received)
+    expect_no_failed_update(host, other)
+
+
+def reused_address(case):
+    host = add_host(case)
+    set_policy(case, of_set("second"), ingress=[])
+    server = case.stack.enter_context(case.cluster.internet.socket(socket.SOCK_DGRAM))
+    server.bind((INTERNET, 7002))
+    addresses = []
+    for name, is_open in (("first", True), ("second", False), ("third", True)):
+        case.start(cocoonset(name))
+        (guest,) = guests(case, name)
+        addresses.append(guest.address)
+        with guest.socket(socket.SOCK_DGRAM) as client:
+            client.bind(("", 7002))
+            client.connect((INTERNET, 7002))
+            server.connect((guest.address, 7002))
+            if name == "first":
+                host.machine.sysctl("netfilter/nf_conntrack_udp_timeout", 600)
+                wait("the first guest's request", PATIENCE, lambda client=client: arrives(client, server))
+            expect(f"the server's datagram reaches the {name} guest", arrives(server, client), is_open)
+        case.delete(name=name)
+        wait("the lease is released", PATIENCE, lambda: not host.leases())
+    expect("addresses", len(set(addresses)), 1)
+    wait("no rule names the address", PATIENCE, lambda: addresses[0] not in host.machine.run("nft", "list", "ruleset"))
+    expect_no_failed_update(host)
+
+
+def refusal(case):
+    broken = case.cluster.dir / "nft-is-broken"
+    host = add_host(case, VK_NFT_BIN=program(
+        case, "nft", f'[ -e {broken} ] && echo "Error: out of order" && exit 1\nexec {shutil.which("nft")} "$@"'))
+    set_policy(case, egress=[])
+    before = case.start(cocoonset(), cocoonset("running"))
+    case.suspend()
+    digest = case.snapshot_digest()
+    wait("the gate opens", PATIENCE, lambda: "drop" not in host.machine.run("nft", "list", "chain", "bridge", "cocoon", "gate_from"))
+    broken.touch()
+    case.edit(suspend=False)
+    wait("the pod says why", PATIENCE, lambda: any(
+        "not started" in message and "out of order" in message for message in case.warnings("NetworkPolicyNotEnforced")), 0.2)
+    await_enforcement(case, ("False", "NotEnforced"), "running-0")
+    expect("exit status of vk-cocoon", host.vk.stop(), 0)
+    host.vk.start()
+    wait("the Node says so", PATIENCE, lambda: node_report(case, host) == ("False", "NftablesUnavailable", None), 0.2)
+    expect("VMs and the snapshot", (list(host.vms()), case.snapshot_digest()), ([case.vm_name("running-0")], digest))
+    expect_paths([(*guests(other_namespace(case), "demo"), INTERNET, 80)], [(*guests(case, "running"), INTERNET, 80)])
+    broken.unlink()
+    case.await_running()
+    case.expect_kept(before)
+    await_enforcement(case, ("True", "Enforced"))
+    expect_paths(closed=[(*guests(case, "demo"), INTERNET, 80)])
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery], cluster_class=LabCluster))

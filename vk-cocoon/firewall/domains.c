@@ -1,0 +1,91 @@
+#include "firewall/domains.h"
+
+#include <stdio.h>
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "meta/egress.h"
+
+#define RENEWAL_MS 120000 /* an address with more time left is not worth a transaction */
+
+void vk_object_name(const char *prefix, const void *content, size_t count, char ret[VK_OBJECT_NAME_BYTES]) {
+    char hash[CC_SHA256_HEX_BYTES];
+
+    cc_sha256_hex_of(content, count, hash);
+    snprintf(ret, VK_OBJECT_NAME_BYTES, "%.14s_%.32s", prefix, hash);
+}
+
+static bool has_entry(const struct cc_egress *list, const char *name, uint16_t port) {
+    for (size_t i = 0; i < list->count; i++) {
+        if (!cc_text_equal(list->domains[i].name, name))
+            continue;
+        for (size_t k = 0; k < list->domains[i].port_count; k++) {
+            if (list->domains[i].ports[k] == port)
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool keeps_all_entries(const char *old_list, const char *new_list) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_egress before = {0}, after = {0};
+
+    cc_ignore(cc_egress_parse(old_list, &arena, &before, NULL), "an invalid entry allows nothing");
+    cc_ignore(cc_egress_parse(new_list, &arena, &after, NULL), "an invalid entry allows nothing");
+    for (size_t i = 0; i < before.count; i++) {
+        for (size_t k = 0; k < before.domains[i].port_count; k++) {
+            if (!has_entry(&after, before.domains[i].name, before.domains[i].ports[k]))
+                return false;
+        }
+    }
+    return true;
+}
+
+enum vk_domains_change vk_domains_set_list(struct vk_domains *domains, const char *vm_name, const char *list) {
+    if (!list == !domains->list && cc_text_equal(list, domains->list))
+        return VK_DOMAINS_SAME;
+    if (!list) {
+        vk_domains_done(domains);
+        return VK_DOMAINS_WIDER;
+    }
+    char *identity cc_cleanup(cc_free_p) = cc_xasprintf("%s %s", vm_name, list);
+    bool is_wider = domains->list && keeps_all_entries(domains->list, list);
+
+    free(domains->list);
+    domains->list = cc_xstrdup(list);
+    domains->count = is_wider ? domains->count : 0;
+    domains->version++;
+    vk_object_name("resolved", identity, strlen(identity), domains->set);
+    return is_wider ? VK_DOMAINS_WIDER : VK_DOMAINS_NARROWER;
+}
+
+bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struct cc_mono now, int64_t lifetime_ms) {
+    size_t slot = domains->count;
+
+    for (size_t i = 0; i < domains->count; i++) {
+        const struct vk_domain_address *known = &domains->addresses[i];
+        int64_t remaining_ms = cc_mono_diff_ms(known->expires, now);
+        bool is_same = known->target.address == target.address && known->target.port == target.port;
+
+        if (is_same && remaining_ms > RENEWAL_MS)
+            return true;
+        if (is_same || remaining_ms <= 0)
+            slot = i;
+        if (is_same)
+            break;
+    }
+    if (slot == VK_RESOLVED_MAX)
+        return false;
+    if (slot == domains->count)
+        domains->addresses = cc_xrealloc(domains->addresses, ++domains->count * sizeof *domains->addresses);
+    domains->addresses[slot] = (struct vk_domain_address){target, cc_mono_add_ms(now, lifetime_ms)};
+    domains->version++;
+    return true;
+}
+
+void vk_domains_done(struct vk_domains *domains) {
+    free(domains->list);
+    free(domains->addresses);
+    *domains = (struct vk_domains){.version = domains->version + 1};
+}

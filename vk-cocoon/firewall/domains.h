@@ -1,0 +1,37 @@
+/* A guest's domain list, and the addresses that its names have resolved to. Pure. */
+#ifndef VK_FIREWALL_DOMAINS_H
+#define VK_FIREWALL_DOMAINS_H
+
+#include "base/codec.h"
+#include "base/time.h"
+#include "firewall/resolved.h"
+
+#define VK_OBJECT_NAME_BYTES 48
+
+/* Zeroed storage has no list. */
+struct vk_domains {
+    char *list;                     /* the annotation; NULL = none */
+    char set[VK_OBJECT_NAME_BYTES]; /* depends on the VM's name and the list, so that the next process finds it */
+    struct vk_domain_address {
+        struct vk_resolved target;
+        struct cc_mono expires;
+    } * addresses;
+    size_t count;
+    uint64_t version; /* of the addresses */
+};
+
+enum vk_domains_change {
+    VK_DOMAINS_SAME,
+    VK_DOMAINS_WIDER,
+    VK_DOMAINS_NARROWER, /* the addresses were discarded, and open connections may no longer be allowed */
+};
+/* list: copied; NULL = none. */
+enum vk_domains_change vk_domains_set_list(struct vk_domains *domains, const char *vm_name, const char *list);
+/* False when VK_RESOLVED_MAX others have not expired. */
+bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struct cc_mono now, int64_t lifetime_ms);
+void vk_domains_done(struct vk_domains *domains);
+
+/* A name for nft that stands for the content. Users cannot make two of them collide. */
+void vk_object_name(const char *prefix, const void *content, size_t count, char ret[VK_OBJECT_NAME_BYTES]);
+
+#endif

@@ -1,0 +1,20 @@
+/* Follows the provider's guests, and keeps the gate closed for as long as one of them may get a new port.
+ * The functions with a ctx, which is the firewall, are those of network/isolation.h. */
+#ifndef VK_FIREWALL_LAUNCHES_H
+#define VK_FIREWALL_LAUNCHES_H
+
+#include "firewall/context.h"
+
+CC_NO_YIELD void vk_launches_attach(void *ctx, const struct cc_pod *pod, const struct vk_vm *vm);
+CC_NO_YIELD void vk_launches_detach(void *ctx, const char *name);
+CC_NO_YIELD void vk_launches_expect(void *ctx, const char *name, const struct cc_pod *pod);
+CC_YIELDS int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, const struct vk_vm *vm,
+                                struct cc_err *err);
+CC_YIELDS void vk_launches_end(void *ctx, const char *name, const struct vk_vm *vm);
+
+/* Adds VMs that no pod has. Items may be NULL. */
+void vk_launches_add_others(struct vk_firewall *firewall, const struct vk_vm_list *vms);
+/* Asks the host about every launch whose result is unknown, including those of the previous process. */
+CC_YIELDS void vk_launches_resolve(struct vk_firewall *firewall);
+
+#endif

@@ -1,0 +1,102 @@
+#include "firewall/nft.h"
+
+#include <errno.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "aio/process.h"
+#include "base/alloc.h"
+#include "base/file.h"
+#include "base/text.h"
+#include "obs/log.h"
+
+#define OUTPUT_BYTES 4096
+#define READ_ATTEMPTS 10
+
+/* From a file: if the agent were killed while writing to a pipe, nft would apply half of the script. */
+int vk_nft_apply(const char *program, const char *script, struct cc_err *err) {
+    int fd cc_cleanup(cc_fd_close_p) = memfd_create("nft", MFD_CLOEXEC);
+    char *self cc_cleanup(cc_free_p) = realpath("/proc/self", NULL);
+    size_t length = strlen(script);
+
+    if (fd < 0 || !self || write(fd, script, length) != (ssize_t)length)
+        return cc_err_errno(err, errno, "write the script for nft");
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("%s/fd/%d", self, fd);
+    struct cc_buf output cc_cleanup(cc_buf_done) = {0};
+    struct cc_exit result;
+    CC_DEADLINE_MS(VK_NFT_MS);
+
+    cc_buf_init(&output, OUTPUT_BYTES);
+    if (cc_process_run((const char *const[]){program, "-f", path, NULL}, NULL, 0, &output, NULL, &result, err) != 0)
+        return cc_err_wrap(err, "run nft");
+    if (result.status == 0)
+        return 0;
+    /* The error reaches pods' users. The rest of the output quotes rules, which may be another namespace's. */
+    const char *cause = cc_text_or(strstr(output.data, "Error: "), output.data);
+
+    cc_log_debug("nft failed", CC_KV("output", output.data));
+    return cc_err_set(err, CC_IO, "nft exited with status %d: %.*s", result.status, (int)strcspn(cause, "\n"), cause);
+}
+
+struct query {
+    enum vk_table table;
+    uint8_t type;
+    uint16_t table_attribute, name_attribute;
+    const char *name;
+};
+
+static int dump(int fd, struct query query, vk_netlink_fn fn, void *ctx, struct cc_err *err) {
+    struct nfgenmsg head = {.nfgen_family = query.table == VK_TABLE_BRIDGE ? NFPROTO_BRIDGE : NFPROTO_INET};
+    struct vk_netlink_request request;
+    int rc = CC_CONFLICT;
+
+    vk_netlink_init(&request, NFNL_SUBSYS_NFTABLES << 8 | query.type, NLM_F_DUMP, &head, sizeof head);
+    vk_netlink_put(&request, query.table_attribute, VK_TABLE_NAME, sizeof VK_TABLE_NAME);
+    vk_netlink_put(&request, query.name_attribute, query.name, strlen(query.name) + 1);
+    for (int i = 0; rc == CC_CONFLICT && i < READ_ATTEMPTS; i++)
+        rc = vk_netlink_call(fd, &request, fn, ctx, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "read %s of nftables table " VK_TABLE_NAME, query.name);
+}
+
+CC_NO_YIELD static void note_rule(void *has_rules, struct vk_bytes message) {
+    (void)message;
+    *(bool *)has_rules = true;
+}
+
+int vk_nft_has_rules(int fd, enum vk_table table, const char *chain, bool *ret, struct cc_err *err) {
+    *ret = false;
+    return dump(fd, (struct query){table, NFT_MSG_GETRULE, NFTA_RULE_TABLE, NFTA_RULE_CHAIN, chain}, note_rule, ret,
+                err);
+}
+
+struct reader {
+    vk_nft_element_fn fn;
+    void *ctx;
+};
+
+CC_NO_YIELD static void read_elements(void *ctx, struct vk_bytes message) {
+    const struct reader *reader = ctx;
+    struct vk_bytes rest =
+        vk_netlink_find(vk_netlink_attributes(message, sizeof(struct nfgenmsg)), NFTA_SET_ELEM_LIST_ELEMENTS);
+
+    for (struct vk_bytes item = vk_netlink_next(&rest, NFTA_LIST_ELEM); item.data;
+         item = vk_netlink_next(&rest, NFTA_LIST_ELEM)) {
+        struct vk_bytes counter = vk_netlink_find(vk_netlink_find(item, NFTA_SET_ELEM_EXPR), NFTA_EXPR_DATA);
+        struct vk_nft_element element = {
+            .key = vk_netlink_find(vk_netlink_find(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE),
+            .packets = vk_bytes_big_endian(vk_netlink_find(counter, NFTA_COUNTER_PACKETS)),
+            .remaining_ms = (int64_t)vk_bytes_big_endian(vk_netlink_find(item, NFTA_SET_ELEM_EXPIRATION)),
+        };
+
+        reader->fn(reader->ctx, &element);
+    }
+}
+
+int vk_nft_read_set(int fd, enum vk_table table, const char *set, vk_nft_element_fn fn, void *ctx, struct cc_err *err) {
+    return dump(fd, (struct query){table, NFT_MSG_GETSETELEM, NFTA_SET_ELEM_LIST_TABLE, NFTA_SET_ELEM_LIST_SET, set},
+                read_elements, &(struct reader){fn, ctx}, err);
+}

@@ -1,0 +1,44 @@
+/* Renders the model as nftables objects. Only numbers and generated names reach nft. Pure. */
+#ifndef VK_FIREWALL_RENDER_H
+#define VK_FIREWALL_RENDER_H
+
+#include "firewall/model.h"
+
+/* The next process reads these from the bridge table, and so may a later release: keep the names. */
+#define VK_CHAIN_GATE "gate_from" /* has rules while the gate is closed */
+#define VK_SET_ADMITTED "admitted"
+#define VK_SET_BOUND "bound"
+#define VK_SET_SEALED "sealed"
+#define VK_CHAIN_PREROUTING "prerouting" /* always has rules, in both tables */
+
+/* Their elements count packets: by port in the bridge table for VK_FORGED, otherwise by address. */
+extern const char *const vk_counter_sets[VK_COUNTERS];
+
+/* What vk_script_finish returns. Of the model it changes only each guest's `chains`. */
+char *vk_render(const struct vk_model *model, struct vk_script *script, struct cc_mono now);
+
+/* For the render_*.c files. Strings that they return live until vk_render ends. */
+struct vk_render {
+    const struct vk_model *model;
+    struct vk_script *script;
+    struct cc_mono now;
+    struct cc_arena arena;
+    struct cc_buf rules; /* of the chain that is being written */
+    struct vk_rendered_set *sets;
+    const char *agent_ports, *private;
+};
+#define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
+#define VK_TCP_OR_UDP "meta l4proto { tcp, udp }"
+/* Makes a chain of the rules that were written since the last one. */
+void vk_render_chain(struct vk_render *render, enum vk_table table, const char *name, const char *hook);
+const char *vk_render_range(struct vk_render *render, uint32_t first, uint32_t last);
+/* What follows `ip saddr` or `ip daddr` in the inet table. NULL is empty. */
+const char *vk_render_addresses(struct vk_render *render, const struct cc_addresses *addresses);
+/* Counts the packet, and drops it if is_enforced. */
+const char *vk_render_denial(struct vk_render *render, enum cc_direction direction, bool is_enforced);
+
+void vk_render_bridge(struct vk_render *render);
+void vk_render_hooks(struct vk_render *render);
+void vk_render_guests(struct vk_render *render);
+
+#endif

@@ -1,0 +1,129 @@
+/* The bridge table ties each guest's port to its MAC and address, so that the inet table can trust addresses. While
+ * the gate is closed, a port that is not admitted has only DHCP. */
+#include "firewall/render.h"
+
+#define DHCP_REQUEST "udp sport 68 udp dport 67"
+#define DHCP_DISCOVERY "ip saddr 0.0.0.0 ip daddr 255.255.255.255 " DHCP_REQUEST
+#define DHCP_REPLY "ether type ip udp sport 67 udp dport 68"
+
+static void chain(struct vk_render *render, const char *name, const char *hook) {
+    vk_render_chain(render, VK_TABLE_BRIDGE, name, hook);
+}
+
+static void element(struct vk_render *render, const char *set, const char *key) {
+    vk_script_element(render->script, VK_TABLE_BRIDGE, set, key, NULL, 0);
+}
+
+static void render_gate(struct vk_render *render) {
+    bool is_closed = render->model->is_gate_closed;
+
+    if (is_closed) {
+        VK_RULE(render, DHCP_DISCOVERY " limit rate 100/second burst 100 packets accept");
+        VK_RULE(render, "drop");
+    }
+    chain(render, VK_CHAIN_GATE, NULL);
+    if (is_closed) {
+        VK_RULE(render, DHCP_REPLY " accept");
+        VK_RULE(render, "drop");
+    }
+    chain(render, "gate_to", NULL);
+    for (const struct vk_port *port = render->model->ports; port; port = port->hh.next) {
+        if (port->is_admitted)
+            element(render, VK_SET_ADMITTED, cc_arena_printf(&render->arena, "%d", port->link.index));
+    }
+}
+
+/* The CLI records no IPv6 address, so these rules cannot depend on one. Fragments would hide their ports. */
+static void render_ipv6(struct vk_render *render) {
+    VK_RULE(render, "iif @" VK_SET_SEALED " drop");
+    VK_RULE(render, "exthdr frag exists goto forged");
+    VK_RULE(render, "icmpv6 type { nd-router-advert, nd-redirect } goto forged");
+    VK_RULE(render, "udp dport 546 goto forged");
+    VK_RULE(render, "%s goto forged", render->agent_ports);
+    if (render->model->settings->metadata.count > 0)
+        VK_RULE(render, "ip6 daddr { fd00:ec2::254, fd00:ec2::23, fd20:ce::254, fe80::a9fe:a9fe } goto forged");
+    VK_RULE(render, "accept");
+    chain(render, "from_ipv6", NULL);
+}
+
+static void render_hooks(struct vk_render *render) {
+    VK_RULE(render, "iif @%s", vk_counter_sets[VK_FORGED]);
+    VK_RULE(render, "drop");
+    chain(render, "forged", NULL);
+
+    VK_RULE(render, "iif vmap @ports");
+    VK_RULE(render, "iif != @" VK_SET_ADMITTED " goto " VK_CHAIN_GATE);
+    chain(render, VK_CHAIN_PREROUTING, "type filter hook prerouting priority -310");
+
+    /* The inet table has judged the packet by its destination, so that must be where it is delivered. */
+    VK_RULE(render, "oif . ip daddr @destinations accept");
+    VK_RULE(render, "ether type arp accept");
+    VK_RULE(render, DHCP_REPLY " accept");
+    VK_RULE(render, "drop");
+    chain(render, "unicast", NULL);
+
+    VK_RULE(render, "iif @" VK_SET_SEALED " oif @" VK_SET_BOUND " goto unicast");
+    chain(render, "forward", "type filter hook forward priority -310");
+
+    VK_RULE(render, "oif @" VK_SET_SEALED " goto unicast");
+    VK_RULE(render, "oif != @" VK_SET_ADMITTED " goto gate_to");
+    chain(render, "postrouting", "type filter hook postrouting priority -310");
+}
+
+static void write_source_rules(struct vk_render *render, const char *mac, const char *address) {
+    /* cocoon-net keys its leases on the chaddr field. */
+    const char *own_lease =
+        cc_arena_printf(&render->arena, "@th,288,48 0x%.2s%.2s%.2s%.2s%.2s%.2s limit rate 5/second burst 20 packets",
+                        mac, mac + 3, mac + 6, mac + 9, mac + 12, mac + 15);
+
+    VK_RULE(render, "ether saddr != %s goto forged", mac);
+    VK_RULE(render, "ether type ip6 goto from_ipv6");
+    VK_RULE(render, "ether type ip " DHCP_DISCOVERY " %s accept", own_lease);
+    if (address) {
+        VK_RULE(render, "ether type ip ip saddr %s " DHCP_REQUEST " %s accept", address, own_lease);
+        VK_RULE(render, "udp dport 67-68 goto forged");
+        VK_RULE(render, "ether type ip ip saddr %s accept", address);
+        VK_RULE(render, "ether type arp arp saddr ether %s arp saddr ip %s accept", mac, address);
+    }
+    VK_RULE(render, "ether type arp arp saddr ether %s arp saddr ip 0.0.0.0 accept", mac);
+    VK_RULE(render, "goto forged");
+}
+
+static void render_port(struct vk_render *render, const struct vk_firewall_guest *guest,
+                        const struct vk_binding *binding) {
+    const struct vk_port *port = vk_model_port(render->model, binding->port);
+    const char *index = cc_arena_printf(&render->arena, "%d", binding->port);
+    const char *name = cc_arena_printf(&render->arena, "port_%d", binding->port);
+    const char *address = binding->address ? vk_render_range(render, binding->address, binding->address) : NULL;
+
+    /* All guests share the forwarder's socket. */
+    if (guest->domains.list || render->model->settings->cluster_dns.count > 0)
+        VK_RULE(render, "udp dport 53 limit rate over 1000/second burst 100 packets goto forged");
+    write_source_rules(render, binding->mac, address);
+    chain(render, name, NULL);
+    vk_script_element(render->script, VK_TABLE_BRIDGE, "ports", index, name, 0);
+    element(render, VK_SET_BOUND, index);
+    element(render, vk_counter_sets[VK_FORGED], index);
+    if (vk_model_is_sealed(render->model, guest) || (!guest->pod && port && port->was_closed))
+        element(render, VK_SET_SEALED, index);
+    if (address)
+        element(render, "destinations", cc_arena_printf(&render->arena, "%s . %s", index, address));
+}
+
+void vk_render_bridge(struct vk_render *render) {
+    vk_script_map(render->script, VK_TABLE_BRIDGE, "ports", "iface_index");
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_ADMITTED, "iface_index", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_BOUND, "iface_index", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_SEALED, "iface_index", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, vk_counter_sets[VK_FORGED], "iface_index; counter", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, "destinations", "iface_index . ipv4_addr", 0);
+    render_gate(render);
+    render_ipv6(render);
+    render_hooks(render);
+    VK_EACH_GUEST (guest, render->model) {
+        VK_EACH_BINDING (binding, guest) {
+            if (binding->port != 0)
+                render_port(render, guest, binding);
+        }
+    }
+}

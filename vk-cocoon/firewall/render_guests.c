@@ -1,0 +1,181 @@
+/* Each guest's policies, baseline and domain list in the inet table. Chains of policies are named after their rules,
+ * so guests with equal rules share them. */
+#include <inttypes.h>
+
+#include "base/text.h"
+#include "firewall/render.h"
+
+#define ELEMENT_BYTES 64
+
+static const char *const request_maps[CC_DIRECTIONS] = {"ingress", "egress"};
+static const char *const reply_maps[CC_DIRECTIONS] = {"ingress_replies", "egress_replies"};
+static const char *const baseline_maps[CC_DIRECTIONS] = {"ingress_baseline", "egress_baseline"};
+static const char *const peer_fields[CC_DIRECTIONS] = {"ip saddr", "ip daddr"};
+
+static void write_matches(struct vk_render *render, const struct cc_rule_list *list, const char *peer, const char *port,
+                          const char *verdict) {
+    for (size_t i = 0; i < list->count; i++) {
+        const struct cc_rule *rule = &list->items[i];
+
+        if (rule->protocol != CC_IP_ANY)
+            cc_buf_printf(&render->rules, "meta l4proto %d ", (int)rule->protocol);
+        if (rule->first_port == rule->last_port)
+            cc_buf_printf(&render->rules, "th %s %u ", port, rule->first_port);
+        else if (rule->first_port > 0 || rule->last_port < UINT16_MAX)
+            cc_buf_printf(&render->rules, "th %s %u-%u ", port, rule->first_port, rule->last_port);
+        VK_RULE(render, "%s %s %s", peer, vk_render_addresses(render, rule->peers), verdict);
+    }
+}
+
+static void share_chain(struct vk_render *render, const char *prefix, char ret[VK_OBJECT_NAME_BYTES]) {
+    vk_object_name(prefix, render->rules.data, render->rules.len, ret);
+    vk_render_chain(render, VK_TABLE_INET, ret, NULL);
+}
+
+static void render_requests(struct vk_render *render, const struct cc_pod_rules *rules, enum cc_direction direction,
+                            bool is_enforced, char ret[VK_OBJECT_NAME_BYTES]) {
+    write_matches(render, &rules->directions[direction].allowed, peer_fields[direction], "dport", "accept");
+    VK_RULE(render, "%s", vk_render_denial(render, direction, is_enforced));
+    share_chain(render, "policy", ret);
+}
+
+static void render_policies(struct vk_render *render, struct vk_firewall_guest *guest) {
+    struct vk_policy_chains *chains = &guest->chains;
+    bool is_enforced = vk_model_enforces(render->model);
+
+    if (vk_script_keep_group(render->script, &chains->group))
+        return;
+    *chains = (struct vk_policy_chains){.group = chains->group};
+    for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
+        if (!guest->rules.directions[direction].is_isolated)
+            continue;
+        render_requests(render, &guest->rules, direction, is_enforced, chains->requests[direction]);
+        if (!is_enforced)
+            continue;
+        write_matches(render, &guest->rules.directions[direction].allowed, peer_fields[!direction], "sport", "accept");
+        VK_RULE(render, "drop");
+        share_chain(render, "replies", chains->replies[direction]);
+    }
+    if (guest->domains.list)
+        render_requests(render, &guest->rules, CC_EGRESS, true, chains->private);
+    vk_script_end_group(render->script);
+}
+
+static void render_resolved(struct vk_render *render, const struct vk_domains *domains) {
+    struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
+
+    if (!vk_script_set(render->script, VK_TABLE_INET, domains->set, "ipv4_addr . inet_service; flags timeout",
+                       domains->version))
+        return;
+    cc_buf_init(&elements, (size_t)VK_RESOLVED_MAX * ELEMENT_BYTES);
+    for (size_t i = 0; i < domains->count; i++) {
+        struct vk_resolved target = domains->addresses[i].target;
+        int64_t seconds = cc_mono_diff_ms(domains->addresses[i].expires, render->now) / 1000;
+
+        if (seconds > 0)
+            cc_buf_printf(&elements, "%s . %u timeout %" PRId64 "s,",
+                          vk_render_range(render, target.address, target.address), target.port, seconds);
+    }
+    vk_script_fill(render->script, VK_TABLE_INET, domains->set, elements.data);
+}
+
+/* A public address needs the list and, if the guest is isolated, a policy. Any other needs a policy. */
+static const char *render_domains(struct vk_render *render, const struct vk_firewall_guest *guest) {
+    const char *name = cc_arena_printf(&render->arena, "domains_%" PRIu64, guest->id);
+    const char *policy = guest->chains.requests[CC_EGRESS];
+    const char *allow = *policy ? cc_arena_printf(&render->arena, "goto %s", policy) : "accept";
+    const char *deny = vk_render_denial(render, CC_EGRESS, true);
+
+    render_resolved(render, &guest->domains);
+    VK_RULE(render, "tcp dport 53 %s", deny);
+    VK_RULE(render, "udp dport 53 %s", deny);
+    VK_RULE(render, "ip daddr %s goto %s", render->private, guest->chains.private);
+    VK_RULE(render, "ct state established %s", allow);
+    VK_RULE(render, "fib daddr type local goto %s", guest->chains.private);
+    VK_RULE(render, "ip daddr . tcp dport @%s %s", guest->domains.set, allow);
+    VK_RULE(render, "ip daddr . udp dport @%s %s", guest->domains.set, allow);
+    VK_RULE(render, "%s", deny);
+    vk_render_chain(render, VK_TABLE_INET, name, NULL);
+    return name;
+}
+
+struct baseline {
+    UT_hash_handle hh;
+    char chains[CC_DIRECTIONS][VK_OBJECT_NAME_BYTES];
+};
+
+/* Named after the namespace, so that a new guest changes two chains and not the elements of all its neighbours. */
+static const struct baseline *render_baseline(struct vk_render *render, struct baseline **all,
+                                              const struct vk_firewall_guest *guest) {
+    const char *namespace = guest->pod->base.meta.namespace;
+    struct baseline *baseline = NULL;
+
+    HASH_FIND_STR(*all, namespace, baseline);
+    if (baseline)
+        return baseline;
+    baseline = CC_ARENA_NEW(&render->arena, struct baseline);
+    HASH_ADD_KEYPTR(hh, *all, namespace, strlen(namespace), baseline);
+    const char *guests = vk_render_addresses(render, render->model->all_guests);
+    const char *own = vk_render_addresses(render, guest->rules.same_namespace);
+
+    for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
+        const char *deny = vk_render_denial(render, direction, vk_model_enforces(render->model));
+
+        VK_RULE(render, "%s %s %s != %s %s", peer_fields[direction], guests, peer_fields[direction], own, deny);
+        if (direction == CC_EGRESS)
+            write_matches(render, &guest->rules.closed_egress, peer_fields[direction], "dport", deny);
+        vk_object_name(request_maps[direction], namespace, strlen(namespace), baseline->chains[direction]);
+        vk_render_chain(render, VK_TABLE_INET, baseline->chains[direction], NULL);
+    }
+    return baseline;
+}
+
+static void map_to(struct vk_render *render, const char *map, const char *address, const char *chain) {
+    if (*chain)
+        vk_script_element(render->script, VK_TABLE_INET, map, address, chain, 0);
+}
+
+static void render_address(struct vk_render *render, const struct vk_firewall_guest *guest, const char *address,
+                           const char *egress, const struct baseline *baseline) {
+    int counters = vk_model_enforces(render->model) ? VK_AUDITED_INGRESS : VK_FORGED;
+
+    vk_script_element(render->script, VK_TABLE_INET, "guests", address, NULL, 0);
+    if (guest->domains.list)
+        vk_script_element(render->script, VK_TABLE_INET, "listed", address, NULL, 0);
+    for (int i = 0; i < counters; i++)
+        vk_script_element(render->script, VK_TABLE_INET, vk_counter_sets[i], address, NULL, guest->id);
+    for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
+        map_to(render, request_maps[direction], address,
+               direction == CC_EGRESS ? egress : guest->chains.requests[direction]);
+        map_to(render, reply_maps[direction], address, guest->chains.replies[direction]);
+        map_to(render, baseline_maps[direction], address, baseline ? baseline->chains[direction] : "");
+    }
+}
+
+void vk_render_guests(struct vk_render *render) {
+    struct baseline *baselines = NULL;
+
+    vk_script_set(render->script, VK_TABLE_INET, "guests", "ipv4_addr", 0);
+    vk_script_set(render->script, VK_TABLE_INET, "listed", "ipv4_addr", 0);
+    for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
+        vk_script_map(render->script, VK_TABLE_INET, request_maps[direction], "ipv4_addr");
+        vk_script_map(render->script, VK_TABLE_INET, reply_maps[direction], "ipv4_addr");
+        vk_script_map(render->script, VK_TABLE_INET, baseline_maps[direction], "ipv4_addr");
+    }
+    /* Also of a guest without an address: whether its chains load decides whether it starts. */
+    VK_EACH_GUEST (guest, render->model) {
+        bool has_baseline =
+            render->model->settings->isolates_namespaces && guest->pod && guest->policy >= CC_POLICY_PARTIAL;
+        const struct baseline *baseline = has_baseline ? render_baseline(render, &baselines, guest) : NULL;
+
+        render_policies(render, guest);
+        const char *egress = guest->domains.list ? render_domains(render, guest) : guest->chains.requests[CC_EGRESS];
+
+        VK_EACH_BINDING (binding, guest) {
+            if (binding->address != 0)
+                render_address(render, guest, vk_render_range(render, binding->address, binding->address), egress,
+                               baseline);
+        }
+    }
+    HASH_CLEAR(hh, baselines);
+}

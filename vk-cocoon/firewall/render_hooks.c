@@ -1,0 +1,126 @@
+/* The base chains of the inet table, and what holds for every guest. They run after kube-proxy's DNAT. Established
+ * connections get no shortcut, so a change applies to them in the same transaction. */
+#include "firewall/render.h"
+
+#define ICMP_ERRORS "meta l4proto icmp ct state related accept"
+
+static void chain(struct vk_render *render, const char *name, const char *hook) {
+    vk_render_chain(render, VK_TABLE_INET, name, hook);
+}
+
+static void render_counters(struct vk_render *render) {
+    for (int i = 0; i < VK_FORGED; i++) {
+        vk_script_set(render->script, VK_TABLE_INET, vk_counter_sets[i], "ipv4_addr; counter", 0);
+        VK_RULE(render, "ip %s @%s", i % CC_DIRECTIONS == CC_EGRESS ? "saddr" : "daddr", vk_counter_sets[i]);
+        if (i < VK_AUDITED_INGRESS)
+            VK_RULE(render, "drop");
+        chain(render, vk_counter_sets[i], NULL);
+    }
+}
+
+static void render_exceptions(struct vk_render *render, const char *name, bool is_enforced) {
+    const struct vk_destinations *allowed = &render->model->settings->allowed;
+
+    VK_RULE(render, VK_TCP_OR_UDP " th dport 53 return");
+    for (size_t i = 0; i < allowed->count; i++) {
+        const char *range = vk_render_range(render, allowed->items[i].first, allowed->items[i].last);
+
+        if (allowed->items[i].port != 0)
+            VK_RULE(render, "ip daddr %s " VK_TCP_OR_UDP " th dport %u return", range, allowed->items[i].port);
+        else
+            VK_RULE(render, "ip daddr %s return", range);
+    }
+    VK_RULE(render, "%s", vk_render_denial(render, CC_EGRESS, is_enforced));
+    chain(render, name, NULL);
+}
+
+/* Checked before DNAT, which a metadata proxy uses, and after it, since users choose a Service's endpoints. */
+static void render_metadata(struct vk_render *render) {
+    const struct vk_destinations *metadata = &render->model->settings->metadata;
+
+    render_exceptions(render, "closed_metadata", true);
+    VK_RULE(render, "ct direction reply return");
+    for (size_t i = 0; i < metadata->count; i++)
+        VK_RULE(render, "ip daddr %s goto closed_metadata",
+                vk_render_range(render, metadata->items[i].first, metadata->items[i].last));
+    chain(render, "metadata", NULL);
+    VK_RULE(render, "ip saddr @guests goto metadata");
+    chain(render, "before_dnat", "type filter hook prerouting priority -120");
+}
+
+static void render_dns(struct vk_render *render) {
+    uint16_t port = render->model->dns_port;
+
+    if (port != 0)
+        VK_RULE(render, "ip saddr @listed " VK_TCP_OR_UDP " th dport 53 redirect to :%u", port);
+    if (port != 0 && render->model->settings->cluster_dns.count > 0)
+        VK_RULE(render, "ip saddr @guests ip daddr != %s " VK_TCP_OR_UDP " th dport 53 redirect to :%u",
+                render->private, port);
+    chain(render, "dns", "type nat hook prerouting priority -110");
+}
+
+static void render_input(struct vk_render *render, const char *hosts) {
+    const struct vk_model *model = render->model;
+
+    VK_RULE(render, "udp sport 68 udp dport 67 accept");
+    VK_RULE(render, "%s %s", render->agent_ports, vk_render_denial(render, CC_EGRESS, true));
+    VK_RULE(render, "jump metadata");
+    if (model->settings->protects_host)
+        VK_RULE(render, "jump closed_host");
+    VK_RULE(render, "ip saddr vmap @egress");
+    chain(render, "to_this_host", NULL);
+
+    VK_RULE(render, "iif lo accept");
+    VK_RULE(render, "ct direction reply accept");
+    VK_RULE(render, ICMP_ERRORS);
+    if (model->dns_port != 0) {
+        VK_RULE(render, VK_TCP_OR_UDP " th dport %u ip saddr @guests ct status dnat accept", model->dns_port);
+        VK_RULE(render, VK_TCP_OR_UDP " th dport %u drop", model->dns_port);
+    }
+    VK_RULE(render, "ip saddr @guests goto to_this_host");
+    /* Other hosts keep their guests from the Node's address, but do not know those of its bridges. */
+    VK_RULE(render, "%s ip daddr %s ip daddr != %s fib daddr . iif type != local drop", render->agent_ports,
+            vk_render_addresses(render, model->gateways), hosts);
+    chain(render, "input", "type filter hook input priority -10");
+}
+
+static void render_forward(struct vk_render *render, const char *hosts) {
+    VK_RULE(render, "ip daddr 255.255.255.255 udp sport 68 udp dport 67 accept");
+    VK_RULE(render, "ip daddr %s %s %s", hosts, render->agent_ports, vk_render_denial(render, CC_EGRESS, true));
+    VK_RULE(render, "jump metadata");
+    if (render->model->settings->protects_host)
+        VK_RULE(render, "ip daddr %s jump closed_host", hosts);
+    VK_RULE(render, "ip saddr vmap @egress_baseline");
+    VK_RULE(render, "ip saddr vmap @egress");
+    chain(render, "to_others", NULL);
+
+    /* Two base chains, because a packet between two guests needs the verdicts of both. */
+    VK_RULE(render, ICMP_ERRORS);
+    VK_RULE(render, "ct direction reply ip daddr vmap @egress_replies");
+    VK_RULE(render, "ct direction reply accept");
+    VK_RULE(render, "ip saddr @guests goto to_others");
+    chain(render, "forward_egress", "type filter hook forward priority -10");
+
+    VK_RULE(render, ICMP_ERRORS);
+    VK_RULE(render, "ct direction reply ip saddr vmap @ingress_replies");
+    VK_RULE(render, "ct direction reply accept");
+    /* A server whose name has left the list must not revive the deleted connection from its side. */
+    VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s tcp flags & syn == 0 drop", render->private);
+    VK_RULE(render, "ip daddr vmap @ingress_baseline");
+    VK_RULE(render, "ip daddr vmap @ingress");
+    chain(render, "forward_ingress", "type filter hook forward priority -9");
+}
+
+void vk_render_hooks(struct vk_render *render) {
+    const char *hosts = vk_render_addresses(render, render->model->hosts);
+
+    /* A bridge hands frames for these link-local MACs to the host without any of its hooks. IP never uses them. */
+    VK_RULE(render, "meta pkttype multicast ether daddr 01:80:c2:00:00:00-01:80:c2:00:00:0f drop");
+    chain(render, VK_CHAIN_PREROUTING, "type filter hook prerouting priority -450");
+    render_counters(render);
+    render_metadata(render);
+    render_dns(render);
+    render_exceptions(render, "closed_host", vk_model_enforces(render->model));
+    render_input(render, hosts);
+    render_forward(render, hosts);
+}

@@ -1,0 +1,47 @@
+#include "guest_network.h"
+
+#include "dns/forwarder.h"
+
+CC_NO_YIELD static void set_condition(void *ctx, bool is_ready, const char *reason, const char *message) {
+    struct vk_guest_network *network = ctx;
+
+    network->condition = (struct vk_node_condition){is_ready ? "True" : "False", reason, message};
+}
+
+CC_NO_YIELD static void resolve_names(void *ctx, uint32_t source) {
+    const struct vk_guest_network *network = ctx;
+
+    vk_dns_refresh(network->dns, source);
+}
+
+CC_NO_YIELD static void notice_nodes(void *firewall) {
+    vk_firewall_notice_nodes(firewall);
+}
+
+void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loop, struct vk_peer_nodes *nodes,
+                           struct vk_firewall_options firewall) {
+    firewall.nodes = vk_peer_nodes_cache(nodes);
+    firewall.on_status = set_condition;
+    firewall.on_names = resolve_names;
+    firewall.ctx = network;
+    network->firewall = vk_firewall_new(loop, &firewall);
+    if (firewall.settings->mode == VK_GUEST_NETWORK_OFF)
+        return;
+    struct vk_dns_options dns = {.loop = loop,
+                                 .firewall = network->firewall,
+                                 .events = firewall.events,
+                                 .network = firewall.settings,
+                                 .port = firewall.settings->dns_port};
+    struct cc_err err = {0};
+
+    vk_firewall_set_dns(network->firewall, vk_dns_start(&dns, &network->dns, &err) == 0 ? NULL : &err);
+    network->nodes = nodes;
+    vk_peer_nodes_on_addresses(nodes, notice_nodes, network->firewall);
+}
+
+void vk_guest_network_close(struct vk_guest_network *network) {
+    if (network->nodes)
+        vk_peer_nodes_on_addresses(cc_take(network->nodes), NULL, NULL);
+    vk_dns_free(cc_take(network->dns));
+    vk_firewall_free(cc_take(network->firewall));
+}

@@ -1,0 +1,23 @@
+/* Puts the guests' firewall and their DNS forwarder together. */
+#ifndef VK_GUEST_NETWORK_H
+#define VK_GUEST_NETWORK_H
+
+#include "firewall/firewall.h"
+#include "node/node_object.h"
+#include "snapshots/peer_nodes.h"
+
+/* Zeroed storage is closed. It must not move while it is open. */
+struct vk_guest_network {
+    struct vk_firewall *firewall;
+    struct vk_dns *dns;
+    struct vk_peer_nodes *nodes;
+    struct vk_node_condition condition; /* for the Node; its strings last until the close */
+};
+
+/* firewall: all options but the nodes and the callbacks. */
+void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loop, struct vk_peer_nodes *nodes,
+                           struct vk_firewall_options firewall);
+/* After the provider and the node controller, before the nodes. */
+CC_YIELDS void vk_guest_network_close(struct vk_guest_network *network);
+
+#endif

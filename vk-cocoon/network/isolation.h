@@ -1,0 +1,52 @@
+/* The port through which the provider keeps guests' network rules ahead of their packets. Real adapter:
+ * firewall/firewall.h. A guest is identified by its VM's name. Pods and VM records are borrowed. */
+#ifndef VK_NETWORK_ISOLATION_H
+#define VK_NETWORK_ISOLATION_H
+
+#include "api/pod.h"
+#include "runtime/runtime.h"
+
+enum vk_enforcement_state {
+    VK_ENFORCEMENT_UNKNOWN, /* the pod's condition stays as it is */
+    VK_ENFORCEMENT_NOT_NEEDED,
+    VK_ENFORCEMENT_ON,
+    VK_ENFORCEMENT_AUDIT,
+    VK_ENFORCEMENT_PENDING,
+    VK_ENFORCEMENT_FAILED,
+};
+struct vk_enforcement {
+    enum vk_enforcement_state state;
+    const char *message; /* borrowed until the next yield; may be NULL */
+};
+typedef CC_NO_YIELD void (*vk_enforcement_fn)(void *ctx, const struct cc_pod *pod);
+
+struct vk_isolation_ops {
+    /* Once, when the VMs of all pods are attached. `others` are the host's remaining VMs; items may be NULL.
+     * on_change is called when a pod's enforcement changes, until `stop`. */
+    CC_YIELDS void (*start)(void *ctx, const struct vk_vm_list *others, vk_enforcement_fn on_change, void *change_ctx);
+    CC_NO_YIELD void (*stop)(void *ctx);
+
+    /* The pod has this VM; call it again when either changes. */
+    CC_NO_YIELD void (*attach)(void *ctx, const struct cc_pod *pod, const struct vk_vm *vm);
+    /* A VM that still exists keeps its rules. */
+    CC_NO_YIELD void (*detach)(void *ctx, const char *name);
+
+    /* A hint that `begin` follows soon, so that its work overlaps the caller's. */
+    CC_NO_YIELD void (*expect)(void *ctx, const char *name, const struct cc_pod *pod);
+    /* Before a call that lets the guest run or gives it a NIC. vm: its record, or NULL. After an error the call must
+     * not be made. UNAVAILABLE: its rules cannot be enforced. CONFLICT: another pod has the VM. */
+    CC_YIELDS int (*begin)(void *ctx, const char *name, const struct cc_pod *pod, const struct vk_vm *vm,
+                           struct cc_err *err);
+    /* After that call, whatever its result. vm: the record that it returned, or NULL. */
+    CC_YIELDS void (*end)(void *ctx, const char *name, const struct vk_vm *vm);
+    /* Waits for rules that are about to let the guest use this address. A dropped ARP request costs a second. */
+    CC_YIELDS void (*await_address)(void *ctx, const char *name, const char *ip);
+
+    CC_NO_YIELD struct vk_enforcement (*enforcement)(void *ctx, const char *name, const struct cc_pod *pod);
+};
+struct vk_isolation {
+    const struct vk_isolation_ops *ops; /* NULL = guests have no rules */
+    void *ctx;
+};
+
+#endif

@@ -84,9 +84,10 @@ class Machine:
         self.pid, self.address = pid, address
 
     @classmethod
-    def create(cls, address):
-        """An empty namespace that lasts until this program ends."""
-        holder = subprocess.Popen(["unshare", "-n", "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    def create(cls, address, is_new=True):
+        """An empty namespace, or the caller's, held by a process until this program ends."""
+        holder = subprocess.Popen([*(["unshare", "-n"] if is_new else []), "sh", "-c", "echo; exec cat"],
+                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         atexit.register(holder.communicate)
         if not holder.stdout.readline():
             raise Mismatch(f"cannot create a network namespace for {address}")

@@ -5,6 +5,7 @@
     203.0.113.0/24    the internet, with its DNS server at RESOLVER
     METADATA          a stand-in for a cloud's metadata service, on the internet's machine
 """
+import functools
 import itertools
 import os
 import socket
@@ -17,9 +18,15 @@ from lab_machine import RESOLVER, Machine
 ROUTER, INTERNET, METADATA = "10.77.255.254", "203.0.113.1", "198.51.100.254"
 
 
+@functools.cache
+def get_router():
+    """Not by this program's pid, whose namespace changes whenever the main thread enters a machine."""
+    return Machine.create(ROUTER, is_new=False)
+
+
 def add_machine(address, *ranges):
     """A new machine, to which the router also sends the ranges."""
-    router, machine = Machine(os.getpid(), ROUTER), Machine.create(address)
+    router, machine = get_router(), Machine.create(address)
     link = "lab" + socket.inet_aton(address).hex()
     router.sysctl("ipv4/ip_forward", 1)
     router.ip(f"link add {link} type veth peer name eth0 netns {machine.pid}", f"address add {ROUTER} peer {address} dev {link}",
@@ -66,7 +73,7 @@ class Host(Node):
             self.cluster.forward_port(listener.fileno(), port)
 
     def start(self):
-        router = Machine(os.getpid(), ROUTER)
+        router = get_router()
         self.machine.sysctl("ipv4/ip_forward", 1)
         if os.path.exists("/proc/sys/net/bridge"):  # the agent must not depend on it
             self.machine.sysctl("bridge/bridge-nf-call-iptables", 0)

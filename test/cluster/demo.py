@@ -13,6 +13,7 @@ import time
 from activators import SYSTEM
 from cluster import Cluster, Mismatch, enter_namespace
 from demo_idle import wake_on_connection
+from demo_sandbox import lock_down_sandbox
 from demo_secret import read_secret
 from real_guests import RealGuests, assets, kubelet_access
 from scenario import Scenario, describe_failure
@@ -108,6 +109,7 @@ def main():
         cluster.start_daemons()
         patience = int(os.environ.get("DEMO_PATIENCE", "180" if real else "60"))
         scenario = (RealGuests if real else Scenario)(cluster, say, patience)
+        lock_down_sandbox(cluster, say, patience)
         if real:
             read_secret(cluster, say, patience)
             wake_on_connection(cluster, say, patience)

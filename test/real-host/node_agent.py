@@ -4,7 +4,7 @@ import re
 import subprocess
 
 from cluster import REPO, http_get, wait
-from vm_host import GUEST_GATEWAY, PATIENCE, Host
+from vm_host import CLUSTER_ADDRESS, GUEST_GATEWAY, PATIENCE, Host
 from host_disk import ADDRESS
 from scenario import expect
 
@@ -34,6 +34,7 @@ class NodeAgent:
             "OCI_REGISTRY": self.registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
             "SNAPSHOT_FORMAT": "v3" if snapshot_format == "v3" else "auto",
             "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
+            "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_DNS_UPSTREAMS": CLUSTER_ADDRESS,
             "VK_NODE_CPU": "16", "VK_NODE_STORAGE": "1Ti",  # the guests share a processor, and their disks are sparse
         }
         self.host.write("/etc/cocoon/vk-cocoon.env", "".join(f"{k}={v}\n" for k, v in settings.items()).encode())

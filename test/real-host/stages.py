@@ -11,6 +11,7 @@ import guest_state
 import manual
 from activators import endpoints_of
 from cluster import REPO, Mismatch, wait
+from guest_egress import egress
 from node_agent import NODE
 from scenario import expect
 from session import MAIN, SET, Session, say
@@ -246,4 +247,4 @@ def compare(s: Session) -> None:
 
 
 STAGES = {stage.__name__: stage
-          for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, kill, delete, compare)}
+          for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, egress, kill, delete, compare)}

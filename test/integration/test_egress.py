@@ -1,0 +1,205 @@
+#!/usr/bin/env python3
+"""Egress by name and cluster DNS, with real packets and nftables. All servers are the test's own (network_lab.py)."""
+import contextlib
+import pathlib
+import struct
+import sys
+import time
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+import lab_dns as dns  # noqa: E402
+from cases import PATIENCE, VM, cocoonset, run_suite  # noqa: E402
+from cluster import enter_namespace, wait  # noqa: E402
+from lab_machine import RESOLVER  # noqa: E402
+from network_lab import METADATA, LabCluster, add_machine  # noqa: E402
+from scenario import expect  # noqa: E402
+
+API, DOCS, OTHER = "203.0.113.10", "203.0.113.11", "203.0.113.12"
+ZONE = {"api.example.com": "edge.example.net", "edge.example.net": [API], "a.docs.example.org": [DOCS],
+        "example.org": [OTHER], "other.example.com": [OTHER],
+        "many.example.org": [f"203.0.113.{number}" for number in range(100, 160)],
+        "six.example.org": {dns.AAAA: bytes(16), dns.TXT: b"\x02hi"}}
+LISTED = [{"name": "api.example.com"}, {"name": "*.example.org", "ports": [80]}]
+
+
+def add_host(case, port, **environment):
+    """(host, its upstream DNS server)"""
+    upstream = dns.DnsServer(RESOLVER, ZONE, port, case.cluster.internet.socket)
+    return case.add_node(**{"VK_GUEST_DNS_UPSTREAMS": f"{RESOLVER}:{port}", **environment}), upstream
+
+
+def await_message(case, reason, part):
+    wait(f"a Warning {reason} with {part}", PATIENCE, lambda: any(part in message for message in case.warnings(reason)), 0.2)
+
+
+def await_code(guest, name, code):
+    wait(f"response code {code} for {name}", PATIENCE, lambda: guest.resolve(name, timeout=1).code == code)
+
+
+def echoes(connection):
+    with contextlib.suppress(OSError):
+        connection.sendall(b"ping")
+        return connection.recv(16) == b"ping"
+    return False
+
+
+def allow_egress(case, *rules):
+    case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "egress"},
+                "spec": {"podSelector": {}, "policyTypes": ["Egress"], "egress": list(rules)}})
+
+
+def listed_names_only(case):
+    """In Audit mode, which enforces the list too."""
+    host, upstream = add_host(case, 5301, VK_GUEST_NETWORK="Audit")
+    case.start(cocoonset(egress={"domains": LISTED}), cocoonset("closed", egress={}), cocoonset("open"))
+    guest, closed, unrestricted = (case.cluster.guest(case.namespace, name) for name in ("demo-0", "closed-0", "open-0"))
+    pod = case.cluster.add_pod(case.namespace, "inside")
+    pod.listen(80)
+    expect("an address before its name is resolved", guest.reaches(DOCS, 80), False)
+    expect("listed names", [guest.fetch("API.example.com"), guest.fetch("a.docs.example.org", 80)], ["hello"] * 2)
+    expect("a CNAME, over TCP", guest.resolve("api.example.com", protocol="TCP").records, [("api.example.com", dns.A, 10, API)])
+    for target in ((API, 80), (DOCS, 443), (OTHER, 443), (pod.address, 80)):
+        expect(f"{target} with and without the list", (guest.reaches(*target), unrestricted.reaches(*target, timeout=5)), (False, True))
+    expect("a neighbour's name and address", (closed.resolve("api.example.com").code, closed.reaches(API, 443)), (dns.REFUSED, False))
+
+    expect("a large response over UDP is truncated", guest.resolve("many.example.org").is_truncated, True)
+    many = guest.resolve("many.example.org", protocol="TCP").addresses
+    expect("addresses over TCP, all open", [guest.reaches(address, 80, timeout=0.9) for address in many], [True] * 32)
+    expect("AAAA", guest.resolve("six.example.org", dns.AAAA), dns.Response(dns.NOERROR, False, []))
+    expect("TXT", guest.resolve("six.example.org", dns.TXT).records[0][3], b"\x02hi")
+    expect("a listed name that does not exist", guest.resolve("none.example.org").code, dns.NXDOMAIN)
+
+    upstream.zone["rebind.example.org"] = inward = [pod.address, host.address, METADATA]
+    expect("a name that points inward", guest.resolve("rebind.example.org").code, dns.REFUSED)
+    upstream.zone["rebind.example.org"] = [*inward, DOCS]
+    expect("a name that points both ways", guest.resolve("rebind.example.org").addresses, [DOCS])
+    expect("its other addresses", [guest.reaches(address, 80) for address in (pod.address, METADATA)], [False, False])
+    await_message(case, "EgressDenied", '"rebind.example.org": it has no public address')
+
+
+def dns_is_no_way_out(case):
+    host, upstream = add_host(case, 5302)
+    own_server = dns.DnsServer(API, ZONE, new_socket=case.cluster.internet.socket)
+    case.start(cocoonset(egress={"domains": [{"name": "api.example.com", "ports": [53, 443]}]}),
+               cocoonset("neighbour", egress={"domains": LISTED}))
+    guest, neighbour = (case.cluster.guest(case.namespace, name) for name in ("demo-0", "neighbour-0"))
+    option = b"\0" + struct.pack("!HHIHHH", 41, 4096, 0, 10, 65001, 6) + b"secret"
+    expect("a query with an option", guest.ask(dns.query("aPi.ExAmple.com", additional=option)).addresses, [API])
+    for server in (RESOLVER, API, host.gateway, neighbour.address):
+        for protocol in ("UDP", "TCP"):
+            expect(f"{server} over {protocol}", guest.resolve("secret.api.example.com", server=server, protocol=protocol).code, dns.REFUSED)
+    await_message(case, "EgressDenied", '"secret.api.example.com": it is not in spec.egress.domains')
+    expect("the forwarder's port from outside", case.cluster.internet.reaches(host.address, 12553), False)
+
+    begun = time.monotonic()
+    for number in range(40):
+        expect("another denied name", guest.resolve(f"n{number}.example.net").code, dns.REFUSED)
+    with contextlib.ExitStack() as held, guest.connect(API, 53, "UDP") as raw:
+        for message in (b"", b"secret", dns.query("api.example.com") + b"secret", bytes(5) + b"\1" + bytes(6) + b"\xc0\x0c\0\1\0\1"):
+            raw.send(message)
+        last = [held.enter_context(guest.connect(RESOLVER, 53)) for _ in range(65)][-1]
+        expect("a connection over the limit is closed", last.recv(1), b"")
+        expect("the neighbour meanwhile", neighbour.fetch("api.example.com"), "hello")
+    neighbour.resolve("last.example.net")
+    await_message(case, "EgressDenied", "last.example.net")
+    reported = host.vk.log.read_text().count("denied the name") - 1
+    expect(f"{reported} reported names are within the limit", 9 <= reported <= 10 + (time.monotonic() - begun) / 60, True)
+    expect("queries at the guest's own server", own_server.messages, [])
+    expect("queries upstream, but for the ID", {message[2:] for message in upstream.messages}, {dns.query("api.example.com")[2:]})
+
+
+def changes_and_restarts(case):
+    host, _ = add_host(case, 5303)
+    guests = case.start(cocoonset())
+    guest = case.cluster.guest(case.namespace)
+    with guest.connect(OTHER, 443) as earlier, guest.connect(RESOLVER, 53, "UDP") as flow:
+        flow.send(dns.query("before.example.net"))
+        expect("a query without a list", dns.Response.decode(flow.recv(512)).code, dns.NXDOMAIN)
+        case.edit(egress={"domains": LISTED[:1]})
+        await_code(guest, "other.example.com", dns.REFUSED)
+        earlier.settimeout(1)
+        wait("a connection from before the list is cut", PATIENCE, lambda: not echoes(earlier))
+        flow.send(dns.query("after.example.net"))
+        expect("a query from the same socket", dns.Response.decode(flow.recv(512)).code, dns.REFUSED)
+    wait("an address that the guest had cached", PATIENCE, lambda: guest.reaches(API, 443))
+    with guest.connect(API, 443, timeout=15) as kept:
+        case.edit(egress={"domains": LISTED})
+        await_code(guest, "a.docs.example.org", dns.NOERROR)
+        expect("a connection after another name was added", echoes(kept), True)
+
+    expect("both names", [guest.fetch("api.example.com"), guest.fetch("a.docs.example.org", 80)], ["hello"] * 2)
+    host.vk.kill()
+    expect("without the agent", [guest.reaches(*to) for to in ((DOCS, 80), (OTHER, 443), (RESOLVER, 53))], [True, False, False])
+    host.vk.start()
+    await_code(guest, "api.example.com", dns.NOERROR)
+    expect("a resolved address after the restart", guest.reaches(DOCS, 80), True)
+
+    with guest.connect(DOCS, 80, timeout=1) as removed:
+        case.edit(egress={"domains": LISTED[:1]})
+        await_code(guest, "a.docs.example.org", dns.REFUSED)
+        wait("a removed name is closed", PATIENCE, lambda: not guest.reaches(DOCS, 80) and not echoes(removed))
+    case.suspend()
+    case.edit(suspend=False)
+    case.await_running()
+    guest = case.cluster.guest(case.namespace)
+    expect("a denied address after a resume", guest.reaches(OTHER, 443), False)
+    wait("a cached address after a resume", PATIENCE, lambda: guest.reaches(API, 443))
+    case.edit(egress=None)
+    wait("without the list", PATIENCE, lambda: guest.reaches(OTHER, 443))
+    case.expect_kept(guests)
+
+
+def cluster_names(case):
+    web = case.cluster.add_pod(case.namespace, "web", {"app": "web"})
+    web.listen(80)
+    names = ["web", f"web.{case.namespace}", f"web.{case.namespace}.svc", f"web.{case.namespace}.svc.cluster.local"]
+    server = dns.DnsServer("10.96.0.10", {names[-1]: [web.address]}, new_socket=add_machine("10.96.0.10").socket)
+    host, upstream = add_host(case, 5304, VK_GUEST_CLUSTER_DNS=server.address)
+    # As kube-proxy does for a Service.
+    server.zone["db.other.svc.cluster.local"] = ["10.96.0.20"]
+    host.machine.run("nft", "-f", "-", input="table ip proxy { chain services { type nat hook prerouting priority dstnat; "
+                                             f"ip daddr 10.96.0.20 dnat to {web.address}; }}; }}\n")
+    case.start(cocoonset(egress={"domains": LISTED}), cocoonset("open"))
+    listed, plain = (case.cluster.guest(case.namespace, name) for name in ("demo-0", "open-0"))
+    for guest in (listed, plain):
+        expect("names of a Service", [guest.resolve(name).addresses for name in names], [[web.address]] * 4)
+        expect("a Service that does not exist", guest.resolve("none.other.svc.cluster.local").code, dns.NXDOMAIN)
+        expect("a public name", guest.fetch("api.example.com"), "hello")
+    expect("a Service without a policy", (plain.fetch("db.other", 80), listed.reaches("10.96.0.20", 80)), ("hello", False))
+
+    to_web = {"to": [{"podSelector": {"matchLabels": {"app": "web"}}}]}
+    allow_egress(case, to_web)
+    for guest in (listed, plain):
+        await_code(guest, "api.example.com", dns.REFUSED)
+        wait("the Service that the policy allows", PATIENCE, lambda guest=guest: guest.fetch("db.other", 80))
+        wait("a listed name that it does not", PATIENCE, lambda guest=guest: not guest.reaches(API, 443))
+        guest.resolve("secret.example.org")
+        guest.resolve("1.113.0.203.in-addr.arpa", dns.PTR)
+    await_message(case, "EgressDenied", "NetworkPolicies")
+    expect("names that left the cluster", set(upstream.names), {"api.example.com"})
+    expect("names that the cluster's DNS would forward", [name for name in server.names if not name.endswith(".cluster.local")], [])
+
+    allow_egress(case, to_web, {"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]})
+    wait("a name that both allow", PATIENCE, lambda: listed.fetch("api.example.com"))
+    wait("any name without a list", PATIENCE, lambda: plain.fetch("other.example.com"))
+    expect("a policy does not widen the list", listed.reaches(OTHER, 443), False)
+
+
+def failures(case):
+    _, upstream = add_host(case, 5305, VK_GUEST_DNS_UPSTREAMS=f"{RESOLVER}:5399,{RESOLVER}:5305")
+    case.start(cocoonset(egress={"domains": LISTED}))
+    guest = case.cluster.guest(case.namespace)
+    expect("with the first server down", guest.fetch("api.example.com"), "hello")
+    upstream.zone["broken.example.org"] = {dns.A: b"short"}
+    expect("a malformed response", guest.resolve("broken.example.org").code, dns.SERVFAIL)
+    await_message(case, "DNSLookupFailed", f'"broken.example.org": DNS server {RESOLVER}')
+    with case.cluster.operator.held():  # it would restore the annotation
+        case.api.merge(f"{case.core}/pods/demo-0", {"metadata": {"annotations": {VM + "egress": '{"domains":[{"name":"*"}]}'}}})
+        await_message(case, "EgressInvalid", "egress.domains[0]")
+        expect("an invalid list", (guest.resolve("api.example.com").code, guest.reaches(OTHER, 443)), (dns.REFUSED, False))
+    await_code(guest, "api.example.com", dns.NOERROR)
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([listed_names_only, dns_is_no_way_out, changes_and_restarts, cluster_names], [failures], cluster_class=LabCluster))

@@ -179,6 +179,9 @@ def cluster_names(case):
     expect("names that left the cluster", set(upstream.names), {"api.example.com"})
     expect("names that the cluster's DNS would forward", [name for name in server.names if not name.endswith(".cluster.local")], [])
 
+    case.cluster.add_pod(case.namespace, "dns", {"app": "dns"})
+    allow_egress(case, {"to": [{"podSelector": {"matchLabels": {"app": "dns"}}}], "ports": [{"protocol": "UDP", "port": 53}]})
+    await_code(plain, "other.example.com", dns.NOERROR)
     allow_egress(case, to_web, {"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]})
     wait("a name that both allow", PATIENCE, lambda: listed.fetch("api.example.com"))
     wait("any name without a list", PATIENCE, lambda: plain.fetch("other.example.com"))

@@ -48,7 +48,7 @@ void vk_dns_client_warn(const struct vk_dns_clients *clients, struct vk_dns_clie
 
 /* The address has another guest, or its guest has another list. */
 static void reset(const struct vk_dns_clients *clients, struct vk_dns_client *client) {
-    const char *annotation = cc_strmap_get(&client->guest.pod->base.meta.annotations, CC_KEY_EGRESS);
+    const char *annotation = client->guest.domains;
     struct cc_err err;
 
     cc_arena_done(&client->arena);

@@ -16,6 +16,14 @@ static bool has_public_peer(const struct vk_model *model, const struct cc_addres
     return has_any;
 }
 
+/* A rule that opens all ports of some pod must not open DNS, which can carry data anywhere. */
+static bool allows_dns(const struct vk_model *model, const struct cc_rule *rule) {
+    if ((rule->protocol != CC_IP_ANY && rule->protocol != CC_IP_UDP) || rule->first_port > DNS_PORT ||
+        rule->last_port < DNS_PORT)
+        return false;
+    return rule->first_port == rule->last_port || has_public_peer(model, rule->peers);
+}
+
 bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source, struct vk_firewall_client *ret) {
     const struct vk_firewall_guest *guest = vk_model_guest_at(&firewall->model, source);
 
@@ -24,13 +32,12 @@ bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source
     const struct cc_direction_rules *egress = &guest->rules.directions[CC_EGRESS];
     bool is_open = !vk_model_enforces(&firewall->model) || (!egress->is_isolated && guest->policy >= CC_POLICY_PARTIAL);
 
-    *ret = (struct vk_firewall_client){guest->pod, guest->serial, is_open, is_open};
+    *ret = (struct vk_firewall_client){guest->pod, guest->domains.list, guest->serial, is_open, is_open};
     for (size_t i = 0; i < egress->allowed.count; i++) {
         const struct cc_rule *rule = &egress->allowed.items[i];
 
         ret->may_reach_public = ret->may_reach_public || has_public_peer(&firewall->model, rule->peers);
-        ret->may_use_dns |= (rule->protocol == CC_IP_ANY || rule->protocol == CC_IP_UDP) &&
-                            rule->first_port <= DNS_PORT && DNS_PORT <= rule->last_port;
+        ret->may_use_dns = ret->may_use_dns || allows_dns(&firewall->model, rule);
     }
     return true;
 }

@@ -17,9 +17,10 @@ struct vk_firewall;
 
 struct vk_firewall_client {
     const struct cc_pod *pod; /* borrowed until the next yield */
+    const char *domains;      /* likewise: the list that the rules are made for; NULL = none */
     uint64_t serial;          /* changes with the guest's pod and with its domain list */
     bool may_reach_public;    /* false: enforced policies allow it no public address */
-    bool may_use_dns;         /* false: enforced policies allow it UDP port 53 nowhere */
+    bool may_use_dns;         /* false: enforced policies neither name UDP port 53 nor allow it to a public address */
 };
 /* False when no guest is bound to that source address. */
 bool vk_firewall_find_client(const struct vk_firewall *firewall, uint32_t source, struct vk_firewall_client *ret);

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import lab_dns
 from cases import cocoonset, is_ready
 from cluster import Cluster, wait
-from network_lab import Guest, add_host, add_internet
+from network_lab import Guest, Host, add_host, add_internet
 from scenario import expect
 
 NAME = "sandbox"
@@ -15,16 +15,11 @@ ALLOWED, DENIED = "api.example.com", "paste.example.net"
 ZONE = {ALLOWED: ["203.0.113.10"], DENIED: ["203.0.113.66"]}
 
 
-def lock_down_sandbox(cluster: Cluster, say: Callable[[str], None], patience: int) -> None:
-    """Adds a host and a set of its own, and removes both again."""
+def show(cluster: Cluster, host: Host, server: lab_dns.DnsServer, say: Callable[[str], None], patience: int) -> None:
     def denials() -> list[str]:
         return [event["message"] for event in cluster.get("events", "--field-selector=reason=EgressDenied")["items"]]
 
     say(f"applying CocoonSet {NAME} with only {ALLOWED} in spec.egress.domains, on a simulated host in Enforce mode")
-    _, server = add_internet()
-    server.zone.update(ZONE)
-    host = add_host(cluster, HOST_NUMBER, VK_NODE_POOL=NAME, VK_NODE_NAME="sandbox-host", COCOON_SIM_GUEST="process",
-                    VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_PROTECT_HOST="true", VK_GUEST_CIDRS="10.88.0.0/16")
     cluster.apply(cocoonset(NAME, nodePool=NAME, egress={"domains": [{"name": ALLOWED}]}))
     wait(f"{POD} is ready", patience, lambda: is_ready(cluster.get("pod", POD)), 0.2)
     guest = Guest(cluster, cluster.get("pod", POD))
@@ -41,6 +36,21 @@ def lock_down_sandbox(cluster: Cluster, say: Callable[[str], None], patience: in
 
     cluster.kubectl("delete", "cocoonset", NAME, f"--timeout={patience}s")
     wait(f"the VM and pod of {NAME} are gone", patience, lambda: not host.vms() and POD not in cluster.pods())
+
+
+def lock_down_sandbox(cluster: Cluster, say: Callable[[str], None], patience: int) -> None:
+    """Adds a host and a set of its own, and removes both again."""
+    _, server = add_internet()
+    server.zone.update(ZONE)
+    host = add_host(cluster, HOST_NUMBER, VK_NODE_POOL=NAME, VK_NODE_NAME="sandbox-host", COCOON_SIM_GUEST="process",
+                    VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_PROTECT_HOST="true", VK_GUEST_CIDRS="10.88.0.0/16")
+    support = wait("the host reports whether it can enforce rules", patience, lambda: [
+        c for c in cluster.get("node", host.name)["status"]["conditions"]
+        if c["type"] == "GuestFirewallReady" and (c["status"] == "True" or c["reason"].endswith("Unavailable"))], 0.2)[0]
+    if support["status"] == "True":
+        show(cluster, host, server, say, patience)
+    else:
+        say(f"skipping the locked-down sandbox, which this machine cannot run: {support['message']}")
     expect(f"exit status of {host.vk.name}", host.vk.stop(), 0)
     host.net.kill()
     cluster.nodes.remove(host)

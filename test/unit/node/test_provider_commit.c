@@ -147,6 +147,28 @@ static void import_of_a_deleted_tag_is_not_the_guest(struct provider_bench *benc
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 22);
 }
 
+static void undescribed_save_is_not_taken_for_an_import(struct provider_bench *bench) {
+    static const char *const tags[] = {"latest", "hibernate"};
+
+    make(bench);
+    request(bench, true);
+    for (size_t i = 0; i <= CC_ARRAY_LENGTH(tags); i++) {
+        provider_bench_drop_local(bench, N);
+        provider_bench_sleep(5000);
+        fake_host_add_snapshot(bench->host,
+                               &(struct fake_snapshot_spec){
+                                   .name = N, .memory = 11 + i, .created_unix_s = cc_now_wall().ns / CC_NS_PER_S});
+        if (i < CC_ARRAY_LENGTH(tags))
+            ck_assert_int_eq(vk_snapshots_push(bench->snapshots, N, tags[i], "", NULL, NULL), 0);
+    }
+    request(bench, false);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 13);
+    cc_memory_registry_drop_tag(bench->store, N, "latest");
+    provider_bench_sleep(300000);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 13);
+}
+
 /* :latest has memory 11, from another node with that clock. A pod with memory 22 is then deleted by force. */
 static void force_delete_beside(struct provider_bench *bench, const char *position, const char *pushed) {
     save_as_latest(bench, 11);
@@ -252,6 +274,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     local_copy_stands_in,
     local_copy_outranks_another_nodes_late_write,
     import_is_not_the_guest,
+    undescribed_save_is_not_taken_for_an_import,
     import_of_a_deleted_tag_is_not_the_guest,
     successor_with_a_slow_clock_keeps_latest,
     predecessor_with_a_fast_clock_does_not,

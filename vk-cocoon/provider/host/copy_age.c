@@ -50,8 +50,16 @@ int vk_copy_is_ahead(struct vk_provider *provider, const char *vm_name, const st
         return 0;
     int rc = is_import_of_latest(registry, vm_name, copy, &is_import, err);
 
-    if (rc == 0 && !is_import && !is_ahead_by_epoch)
+    /* Go and 0.1.0 nodes describe no save, so one of theirs looks like an import of any other. */
+    bool is_uncertain = is_import && cc_text_is_empty(copy->description) && !is_ahead_by_epoch;
+
+    if (rc == 0 && (is_uncertain || (!is_import && !is_ahead_by_epoch)))
         rc = is_of_earlier_run(registry, vm_name, committed->reference, copy, &is_import, err);
+    if (rc == 0 && is_uncertain && !is_import)
+        return cc_err_set(err, CC_UNAVAILABLE,
+                          "it is either newer than the registry's, or a copy of :latest; to resume from the registry, "
+                          "run `cocoon snapshot rm %s` on this host, and to resume from it, delete %s:latest",
+                          vm_name, vm_name);
     *ret = rc == 0 && !is_import;
     return rc;
 }

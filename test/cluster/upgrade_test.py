@@ -1,6 +1,7 @@
 """make upgrade-test: sets that an earlier release left running, suspended and released come through an upgrade with no pod
 recreated and no guest lost. A guest moves between a node of each release, and a drain afterwards keeps them all.
 One set is half way through a suspend. With 0.2.0, a rollback and a second upgrade follow.
+A default-deny NetworkPolicy, which the earlier releases ignore, is in place throughout, and the guests stay reachable.
 
 It runs once for each release. FROM_RELEASE=VERSION chooses one."""
 import contextlib
@@ -9,8 +10,10 @@ import pathlib
 import subprocess
 import sys
 
-from cases import PATIENCE, SET, all_roles, cocoonset, expect, run_suite
+from cases import PATIENCE, SET, all_roles, cocoonset, expect, expect_in, is_ready, run_suite
 from cluster import REPO, enter_namespace, wait
+from network_lab import INTERNET, LabCluster
+from network_status import DEFAULT_DENY, await_enforcement, doctor_report
 
 DAEMONS = ("cocoon-operator", "vk-cocoon")
 NO_HISTORY = 77  # exit status of hack/previous-release
@@ -26,7 +29,8 @@ def install_previous_release(cluster):
     previous = pathlib.Path(os.environ["PREVIOUS_RELEASE"])
     cluster.crds, cluster.build = previous / "crds", cluster.dir / "bin"
     cluster.build.mkdir()
-    install(cluster, "cocoon-sim", BUILD)
+    for program in ("cocoon-sim", "kubectl-cocoon"):
+        install(cluster, program, BUILD)
     for program in DAEMONS:
         install(cluster, program, previous)
 
@@ -51,6 +55,32 @@ def upgrade_node(node, folder=BUILD):
     expect("exit status of the previous vk-cocoon", node.vk.stop(), 0)
     node.vk.argv[0] = str(folder / "vk-cocoon")
     expect_program(node.vk.start(), folder)
+
+
+def expect_reachable(case):
+    """From and to another machine, since a guest's own host is always admitted."""
+    guests = [case.cluster.guest(case.namespace, name) for name, pod in case.pods().items() if is_ready(pod)]
+    expect("connections to and from the guests succeed",
+           {(case.cluster.internet.reaches(guest.address, 8080, timeout=5), guest.reaches(INTERNET, 443, timeout=5)) for guest in guests},
+           {(True, True)})
+
+
+def remove_rules(node):
+    """The step of docs/upgrade.md before a rollback."""
+    node.vk.env["VK_GUEST_NETWORK"] = "Off"
+    upgrade_node(node)
+    wait("the tables are removed", PATIENCE, lambda: not node.machine.run("nft", "list", "tables"))
+    node.vk.env["VK_GUEST_NETWORK"] = ""
+
+
+def expect_warning_of_older_node(case, name, node):
+    case.edit(name, egress={})
+    await_enforcement(case, ("Unknown", "NotReported"), name)
+    wait("a Warning", PATIENCE,
+         lambda: any(f"{node.name} ignores spec.egress" in text for text in case.warnings("NetworkPolicyNotEnforced")))
+    expect_in("doctor", "upgrade its vk-cocoon", doctor_report(case.cluster))
+    case.edit(name, egress=None)
+    await_enforcement(case, None, name)
 
 
 def move_between_releases(case, name, new, old):
@@ -90,16 +120,20 @@ def roll_back_and_upgrade(case, guests):
             case.suspend(name)
         record = case.cocoonset("released")["metadata"]["annotations"][SET + "snapshots"]
         expect("the record has the last snapshot", case.snapshot_digest("released-0") in record, folder != BUILD)
+        for node in case.nodes if folder != BUILD else ():
+            remove_rules(node)
         switch_to(case, folder)
         for name in ("suspended", "released"):
             case.edit(name, suspend=False)
             case.await_running(name)
         case.expect_kept(guests)
+        expect_reachable(case)
     print(f"after a rollback and a second upgrade: the same {len(guests)} guests", flush=True)
 
 
 def upgrade(case):
-    cluster, source = case.cluster, case.add_node()
+    cluster, source = case.cluster, case.add_node(VK_GUEST_NETWORK="")
+    case.apply(DEFAULT_DENY)
     guests = case.start(all_roles("running"), all_roles("suspended"), cocoonset("released", hibernatePolicy="release"),
                         cocoonset("halfway"))
     for name in ("suspended", "released"):
@@ -120,6 +154,7 @@ def upgrade(case):
         expect("processes of the guests", source.guest_pids(), pids)
         expect("snapshots", {pod: case.snapshot_digest(pod) for pod in guests}, snapshots)
         case.expect_kept({pod: boot_id for pod, boot_id in guests.items() if pod.startswith("running-")})
+        expect_reachable(case)
 
     # In the order of docs/upgrade.md: CRDs, operator, nodes.
     subprocess.run([BUILD / "cocoon-operator", "apply-crds", REPO / "charts/cocoon/crds"], env=cluster.env, check=True,
@@ -135,7 +170,11 @@ def upgrade(case):
     expect("guests that the suspend has stopped", len(set(pids) - set(source.guest_pids())), 1)
     pids, snapshots["halfway-0"] = source.guest_pids(), case.snapshot_digest("halfway-0")
     expect_untouched()
+    expect_warning_of_older_node(case, "running", source)
     upgrade_node(source)
+    await_enforcement(case, ("False", "Audit"), "running")
+    for part in (f"CocoonSet {case.namespace}/running are not in force", "set node.guestNetwork.mode (VK_GUEST_NETWORK) to Enforce"):
+        expect_in("doctor", part, doctor_report(cluster))
     expect_untouched()
 
     for name in ("suspended", "released", "halfway"):
@@ -144,9 +183,10 @@ def upgrade(case):
     case.expect_kept(guests)
     expect("pods", {pod: uid for pod, uid in case.uids().items() if pod != "released-0"}, uids)
     expect("processes of the guests that have ended", set(pids) - set(source.guest_pids()), set())
+    expect_reachable(case)
     print(f"after the upgrade and a resume: the same {len(uids)} pods, the same {len(guests)} guests", flush=True)
 
-    target = case.add_node()
+    target = case.add_node(VK_GUEST_NETWORK="")
     move_between_releases(case, "released", source, target)
     case.expect_kept(guests)
     print(f"after a move to a node of {os.environ['FROM_RELEASE']} and back: the same guest", flush=True)
@@ -156,6 +196,7 @@ def upgrade(case):
     for name in ("running", "suspended", "released", "halfway"):
         case.await_running_on(target, name)
     case.expect_kept(guests)
+    expect_reachable(case)
     print(f"after a drain: the same {len(guests)} guests on {target.name}", flush=True)
     if os.environ["FROM_RELEASE"] != "0.1.0":
         roll_back_and_upgrade(case, guests)
@@ -183,4 +224,4 @@ if __name__ == "__main__":
             sys.exit("the previous release could not be built")
         os.environ["PREVIOUS_RELEASE"] = built.stdout.strip()
     enter_namespace()
-    sys.exit(run_suite([], alone=[upgrade], prepare=install_previous_release))
+    sys.exit(run_suite([], alone=[upgrade], prepare=install_previous_release, cluster_class=LabCluster))

@@ -49,7 +49,7 @@ static bool has(const json_t *condition, const char *field, const char *value) {
 static void report_node(struct kc_doctor *doctor, const char *name, const json_t *condition) {
     const char *remedy =
         "Enforce and spec.egress need the nft program (package nftables), the kernel modules nf_tables, "
-        "nf_conntrack and br_netfilter, and the ClusterRole vk-cocoon of this release";
+        "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release";
 
     if (json_is_null(condition))
         remedy = "upgrade its vk-cocoon to 0.3.0 or later";
@@ -57,6 +57,17 @@ static void report_node(struct kc_doctor *doctor, const char *name, const json_t
         remedy = "set " MODE " to Audit or Enforce";
     kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, remedy, "Node %s cannot isolate its guests: %s", name,
                   cc_text_or(cc_json_text(condition, "message"), "it reports no firewall"));
+}
+
+static bool are_all_off(json_t *nodes) {
+    const char *name;
+    json_t *condition;
+
+    json_object_foreach (nodes, name, condition) {
+        if (!has(condition, "reason", CC_GUEST_NETWORK_OFF))
+            return false;
+    }
+    return true;
 }
 
 static void check_nodes(struct kc_doctor *doctor, json_t *nodes) {
@@ -111,7 +122,10 @@ void kc_doctor_check_network(struct kc_doctor *doctor) {
 
     if (json_object_size(nodes) == 0)
         return;
-    check_nodes(doctor, nodes);
+    if (are_all_off(nodes))
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_SKIPPED, NULL, "guests are not isolated: " MODE " is Off");
+    else
+        check_nodes(doctor, nodes);
     json_t *sets cc_cleanup(cc_json_decref_p) =
         list_conditions(doctor, (struct cc_kube_selection){.resource = &cc_cocoonset_resource, .namespace = ""},
                         CC_SET_CONDITION_NETWORK_POLICY);

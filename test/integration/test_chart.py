@@ -87,7 +87,9 @@ class ChartCluster(Cluster):
             wait(f"node {node.name} Ready", 30, lambda node=node: self.node_is_ready(node.name))
 
     def new_node(self, number):
-        return Node(self, number)
+        node = Node(self, number)
+        node.vk.env.update(VK_GUEST_NETWORK="Audit", VK_ACTIVATOR_NAMESPACE="cocoon-system", VK_GUEST_DNS_UPSTREAMS="127.0.0.1")
+        return node
 
     def kubeconfig_of(self, namespace, account):
         token = self.kubectl("create", "token", account, "-n", namespace, "--duration=2h").strip()
@@ -317,6 +319,15 @@ class Suite:
                                     "envFrom": [{"secretRef": {"name": "keys"}}, {"configMapRef": {"name": "settings"}}]}}})
         c.kubectl("wait", "cocoonset/reader", "--for=condition=EnvironmentDelivered", "--timeout=60s")
         c.kubectl("delete", "cocoonset", "reader", "--timeout=60s")
+
+    def test_policies_with_the_charts_rights(self):
+        c = self.cluster
+        c.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "audited"},
+                 "spec": {"podSelector": {}, "egress": [{"to": [{"namespaceSelector": {"matchLabels": {"team": "a"}}}]}]}})
+        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "audited"},
+                 "spec": {"snapshotPolicy": "never", "agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}}})
+        c.kubectl("wait", "cocoonset/audited", "--for=condition=NetworkPolicyEnforced=False", "--timeout=60s")
+        c.kubectl("delete", "cocoonset,networkpolicy", "audited", "--timeout=60s")
 
     # --- the plugin, as somebody with the role `edit` --------------------------------------------------------------------
     def plugin(self, *words, check=True, complete=False, admin=False):

@@ -276,15 +276,15 @@ class Test:
         """Applied as they stand, on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""
         texts = [block for block in re.findall(r"```yaml\n(.*?)```", (REPO / "README.md").read_text(), re.S) if "kind: " in block]
         expect("the README has a manifest", bool(texts), True)
-        texts += [path.read_text() for path in sorted((REPO / "examples").glob("*.yaml"))]
+        texts += [path.read_text() for path in sorted((REPO / "examples").glob("*.yaml"))
+                  if path.name != "locked-down.yaml"]  # test_network_status.py runs it, on a host with a firewall
         objects = json.loads(self.cluster.kubectl("create", "--dry-run=client", "-o", "jsonpath={@},", "-f", "-",
                                                   input="\n---\n".join(texts)).rstrip(",").join("[]"))
         sets = [o for o in objects if o["kind"] == "CocoonSet"]
         hibernations = [o for o in objects if o["kind"] == "CocoonHibernation"]
-        policies = [o for o in objects if o["kind"] == "NetworkPolicy"]
         expect("manifests", len(sets) + len(hibernations), len(texts))
         self.prepare_for(sets)
-        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": policies + sets})
+        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": sets})
         for found in sets:
             self.await_phase(found["metadata"]["name"], "Running")
         networks = {vm["config"]["network"] for node in self.cluster.nodes for vm in node.vms().values()}

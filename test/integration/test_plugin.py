@@ -18,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster
 from cluster import IMAGE, REPO, Daemon, Mismatch, enter_namespace, free_ports, http_get, wait
 from kubelet_suite import Certificates
+from network_lab import add_host  # noqa: E402
 from scenario import describe_failure, expect
 
 CHART = REPO / "charts/cocoon"
@@ -87,8 +88,9 @@ class Suite:
                             [*AS_IF_IN_A_POD, c.build / "cocoon-operator", f"--metrics-bind-address=127.0.0.1:{c.metrics_port}",
                              f"--health-probe-bind-address=127.0.0.1:{c.health_port}"],
                             dict(c.env, OCI_REGISTRY=c.oci_registry), c.dir / "cocoon-operator.log").start()
-        c.add_node()
-        self.spare = c.add_node()
+        add_host(c)
+        self.spare = add_host(c)
+        c.kubectl("wait", "nodes", "--all", "--for=condition=GuestFirewallReady", "--timeout=2m")
 
     def run_hook(self, *words, code=0):
         """The command of the pod cocoon-doctor, with its account and its registry."""

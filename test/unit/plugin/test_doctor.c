@@ -261,7 +261,7 @@ static const struct {
     {"{}", "warning", "Node n1 cannot isolate its guests", "upgrade"},
     {FIREWALL("True", "Enforce"), "ok", "1 of 1 virtual Nodes: NetworkPolicies are enforced", NULL},
     {FIREWALL("True", "Audit"), "ok", "only audited until node.guestNetwork.mode", NULL},
-    {FIREWALL("False", "Off"), "warning", "its guests: why", "to Audit or Enforce"},
+    {FIREWALL("False", "Off"), "skipped", "guests are not isolated", NULL},
     {FIREWALL("False", "Other"), "warning", "its guests: why", "package nftables"},
 };
 

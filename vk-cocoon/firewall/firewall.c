@@ -64,7 +64,7 @@ static void run_timers(void *ctx) {
         bool is_check_due = ms % VK_FIREWALL_CHECK_MS == 0;
 
         if (is_check_due)
-            vk_update_verify(firewall);
+            cc_ignore(vk_update_verify(firewall, NULL), "the loop checks for cancellation");
         if (is_check_due || firewall->model.is_gate_closed ||
             (firewall->table_problem.reason && !cc_mono_is_before(cc_now_mono(), firewall->retry_at)))
             vk_firewall_touch(firewall);
@@ -134,12 +134,20 @@ CC_NO_YIELD static void stop(void *ctx) {
     firewall->on_change = NULL;
 }
 
+CC_NO_YIELD static bool is_address_pending(void *ctx, const char *name, const char *ip) {
+    const struct vk_firewall *firewall = ctx;
+    const struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
+
+    return guest && *ip && !firewall->table_problem.reason &&
+           (!guest->bindings || guest->bindings->installed != cc_address_parse(ip));
+}
+
 CC_YIELDS static void await_address(void *ctx, const char *name, const char *ip) {
     struct vk_firewall *firewall = ctx;
     const struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
     uint32_t address = cc_address_parse(ip);
 
-    if (!guest || firewall->table_problem.reason || (guest->bindings && guest->bindings->installed == address))
+    if (!is_address_pending(firewall, name, ip))
         return;
     /* An update that is already under way has usually seen the address. */
     if (!guest->bindings || guest->bindings->address != address)
@@ -170,6 +178,7 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .expect = vk_launches_expect,
         .begin = vk_launches_begin,
         .end = vk_launches_end,
+        .is_address_pending = is_address_pending,
         .await_address = await_address,
         .enforcement = enforcement,
     };

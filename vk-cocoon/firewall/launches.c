@@ -76,7 +76,7 @@ void vk_launches_expect(void *ctx, const char *name, const struct cc_pod *pod) {
     struct vk_firewall *firewall = ctx;
     struct vk_firewall_guest *guest = firewall->source ? claim(firewall, name, pod) : NULL;
 
-    if (guest)
+    if (guest && (guest->has_new_pod || !firewall->model.is_gate_closed))
         linger(firewall, guest);
 }
 
@@ -113,21 +113,26 @@ int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, con
     if (vm)
         vk_model_set_vm(guest, vm);
     if (before == VK_LAUNCH_NONE) {
+        if (vk_ports_have_changed(firewall))
+            vk_firewall_touch(firewall);
         cc_ignore(vk_ports_list(firewall, NULL), "the update reports it");
         guest->launch_began = ++firewall->model.clock;
     }
     guest->launch = VK_LAUNCH_RUNNING; /* which also keeps the guest from being freed */
     guest->launch_id = ++firewall->model.clock;
     guest->is_macos = cc_text_equal_fold(os, "macos");
-    vk_update_verify(firewall);
-    linger(firewall, guest);
-    int rc = vk_update_flush(firewall, err);
+    /* This also waits for an update that may be opening the gate. Any later one sees the launch. */
+    int rc = vk_update_verify(firewall, err);
 
+    if (!firewall->model.is_gate_closed || guest->has_new_pod || guest->has_new_vm || firewall->table_problem.reason)
+        vk_firewall_touch(firewall);
+    if (rc == 0)
+        rc = vk_update_flush(firewall, err);
     if (rc == 0)
         rc = check_enforceable(firewall, guest, err);
     if (rc != 0) {
         guest->launch = before;
-        vk_firewall_touch(firewall);
+        linger(firewall, guest);
     }
     return rc;
 }

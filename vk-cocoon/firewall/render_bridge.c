@@ -77,6 +77,8 @@ static void write_source_rules(struct vk_render *render, const char *mac, const 
                         mac, mac + 3, mac + 6, mac + 9, mac + 12, mac + 15);
 
     VK_RULE(render, "ether saddr != %s goto forged", mac);
+    if (address) /* the bulk of the traffic, which the rules below would accept too */
+        VK_RULE(render, "ether type ip ip saddr %s ip protocol tcp accept", address);
     VK_RULE(render, "ether type ip6 goto from_ipv6");
     VK_RULE(render, "ether type ip " DHCP_DISCOVERY " %s accept", own_lease);
     if (address) {

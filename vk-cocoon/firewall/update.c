@@ -220,9 +220,11 @@ static int count_tables(const struct vk_firewall *firewall) {
     return has_bridge + has_inet;
 }
 
-void vk_update_verify(struct vk_firewall *firewall) {
-    if (cc_mutex_lock(&firewall->updating, NULL) != 0)
-        return;
+int vk_update_verify(struct vk_firewall *firewall, struct cc_err *err) {
+    int rc = cc_mutex_lock(&firewall->updating, err);
+
+    if (rc != 0)
+        return rc;
     int count = firewall->table_problem.reason ? -1 : count_tables(firewall);
 
     if (count == 0 || count == 1) {
@@ -231,6 +233,7 @@ void vk_update_verify(struct vk_firewall *firewall) {
         vk_firewall_touch(firewall);
     }
     cc_mutex_unlock(&firewall->updating);
+    return 0;
 }
 
 void vk_update_remove_tables(struct vk_firewall *firewall) {

@@ -39,7 +39,9 @@ struct vk_isolation_ops {
                            struct cc_err *err);
     /* After that call, whatever its result. vm: the record that it returned, or NULL. */
     CC_YIELDS void (*end)(void *ctx, const char *name, const struct vk_vm *vm);
-    /* Waits for rules that are about to let the guest use this address. A dropped ARP request costs a second. */
+    /* Whether rules that let the guest use this address have yet to be installed. */
+    CC_NO_YIELD bool (*is_address_pending)(void *ctx, const char *name, const char *ip);
+    /* Waits for them, if so. A dropped ARP request costs a second. */
     CC_YIELDS void (*await_address)(void *ctx, const char *name, const char *ip);
 
     CC_NO_YIELD struct vk_enforcement (*enforcement)(void *ctx, const char *name, const struct cc_pod *pod);

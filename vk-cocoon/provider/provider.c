@@ -18,6 +18,7 @@
 #include "provider/state/busy.h"
 #include "provider/state/inbox.h"
 #include "provider/state/names.h"
+#include "provider/state/network_rules.h"
 #include "provider/state/pods.h"
 #include "provider/state/tasks.h"
 #include "provider/worker/worker.h"
@@ -269,8 +270,10 @@ static struct vk_entry *find_tracked(const struct vk_provider *provider, const s
 void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod) {
     struct vk_entry *entry = find_tracked(provider, pod);
 
-    if (entry)
+    if (entry) {
         vk_entry_observe(entry, pod);
+        vk_entry_attach_rules(entry);
+    }
     if (entry && vk_entry_is_hibernate_cancelled(entry))
         vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
     if (entry && cc_object_is_deleting(&pod->base.meta))

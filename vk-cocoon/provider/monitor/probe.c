@@ -8,6 +8,7 @@
 #include "provider/host/address.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
+#include "provider/state/network_rules.h"
 #include "provider/state/tasks.h"
 #include "provider/host/address_owner.h"
 
@@ -90,7 +91,7 @@ static bool probe_once(struct vk_entry *entry, struct outcome *ret) {
     char *ip cc_cleanup(cc_free_p) = cc_xstrdup(vk_address_of(entry));
     const struct vk_isolation *isolation = vk_entry_isolation(entry);
 
-    if (isolation && !unmet && *ip)
+    if (isolation && !unmet)
         isolation->ops->await_address(isolation->ctx, entry->vm->name, ip);
     ret->is_unmet = unmet != NULL;
     ret->has_no_address = !unmet && !*ip;
@@ -185,17 +186,27 @@ static void run(void *argument) {
     }
 }
 
+static bool awaits_rules(struct vk_entry *entry) {
+    const struct vk_isolation *isolation = vk_entry_isolation(entry);
+
+    return isolation && entry->vm &&
+           isolation->ops->is_address_pending(isolation->ctx, entry->vm->name, vk_address_of(entry));
+}
+
 void vk_probe_start(struct vk_entry *entry) {
     struct vk_probe *probe = &entry->probe;
     unsigned serial = probe->serial + 1;
-    struct outcome outcome;
+    struct outcome outcome = {0};
 
     if (!entry->pod || cc_object_is_deleting(&entry->pod->base.meta))
         return;
     *probe = (struct vk_probe){.active = true, .serial = serial};
-    if (!probe_once(entry, &outcome) || probe->serial != serial)
-        return;
-    cc_ignore(judge(probe, &outcome), "the first result is not a flip");
+    /* Otherwise the prober makes the first probe, and the worker sets the guest up while the rules are installed. */
+    if (!awaits_rules(entry)) {
+        if (!probe_once(entry, &outcome) || probe->serial != serial)
+            return;
+        cc_ignore(judge(probe, &outcome), "the first result is not a flip");
+    }
     struct prober *prober = CC_NEW(struct prober);
 
     *prober = (struct prober){vk_entry_pin(entry), serial, cc_mono_add_ms(cc_now_mono(), SILENT_CHECK_MS)};

@@ -5,7 +5,8 @@
 
 #include "provider/state/entry.h"
 
-/* Probes once, then goes on in a fiber until the pod has no VM, or until the next call. */
+/* Probes once, then goes on in a fiber until the pod has no VM, or until the next call. While the guest's network rules
+ * are being installed, the fiber makes the first probe too. */
 CC_YIELDS void vk_probe_start(struct vk_entry *entry);
 /* Ends the wait for the next probe, and starts its backoff again. Does not yield. */
 void vk_probe_now(struct vk_entry *entry);

@@ -6,6 +6,7 @@
 #include "provider/publish/enforcement.h"
 #include "provider/publish/patch.h"
 #include "provider/publish/status.h"
+#include "provider/state/network_rules.h"
 
 static void build(struct vk_entry *entry, struct vk_status *ret) {
     vk_status_remember_restarts(&entry->published.times, vk_entry_newest(entry, entry->pod));

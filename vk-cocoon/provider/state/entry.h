@@ -191,10 +191,6 @@ enum vk_goal vk_entry_goal(const struct vk_entry *entry);
 bool vk_entry_is_hibernate_cancelled(const struct vk_entry *entry);
 /* Ignores a pod that is not the tracked one. */
 void vk_entry_observe(struct vk_entry *entry, const struct cc_pod *pod);
-/* NULL when the node installs no rules for this guest, as for an unmanaged one. */
-const struct vk_isolation *vk_entry_isolation(const struct vk_entry *entry);
-/* After a change of the pod or of its VM. */
-void vk_entry_attach_rules(const struct vk_entry *entry);
 /* Frees *text and stores a copy of value, which may be NULL or point into *text. */
 void vk_text_replace(char **text, const char *value);
 

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "provider/state/names.h"
+#include "provider/state/network_rules.h"
 
 static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_IP,

@@ -72,7 +72,7 @@ def expect_paths(opened=(), closed=()):
         wait(f"{source.address} reaches {target}", PATIENCE, lambda source=source, target=target: source.reaches(*target))
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         reached = pool.map(lambda path: path[0].reaches(*path[1:]), closed)
-    expect("paths that should be closed", [(path[0].address, *path[1:]) for path, is_open in zip(closed, reached) if is_open], [])
+    expect("paths that should be closed", [(path[0].address, *path[1:]) for path, is_open in zip(closed, reached, strict=True) if is_open], [])
 
 
 def expect_no_failed_update(*hosts):
@@ -239,14 +239,20 @@ def await_sending(host):
     wait("frames from the guests", PATIENCE, lambda: all(count >= before.get(port, 0) + 20 for port, count in counts().items()))
 
 
-def no_gap(case):
-    hold, held = case.cluster.dir / "hold", case.cluster.dir / "held"
-    cli = program(case, "cocoon", f'''case "$*" in *--help*) ;; "vm run "* | "vm clone "*)
+def holding_cli(case):
+    """Once a guest runs, this CLI creates the file `held` and does not end while the file `hold` exists."""
+    hold, held = case.cluster.dir / f"{case.namespace}-hold", case.cluster.dir / f"{case.namespace}-held"
+    cli = program(case, "cocoon", f'''case "$*" in *--help*) ;; "vm run "* | "vm clone "* | "vm restore "* | "vm start "*)
         {case.cluster.build}/cocoon-sim "$@" || exit; : > {held}; while [ -e {hold} ]; do sleep 0.05; done; exit;; esac
         exec {case.cluster.build}/cocoon-sim "$@"''')
+    case.stack.callback(hold.unlink, missing_ok=True)
+    return cli, hold, held
+
+
+def no_gap(case):
+    cli, hold, held = holding_cli(case)
     host = add_host(case, VK_COCOON_BIN=cli)
     target = listen(case, case.cluster.internet, 7001, "UDP", INTERNET)
-    case.stack.callback(hold.unlink, missing_ok=True)
 
     def launch(request, on=host, meanwhile=lambda: None):
         """The guest runs for a while before the agent has the CLI's response. It knows its gateway's MAC."""
@@ -275,6 +281,15 @@ def no_gap(case):
     launch(lambda: case.edit(agent={"replicas": 1}))
     case.edit(agent={"replicas": 0})
     wait("the fork is removed", PATIENCE, lambda: len(host.records("vms")) == 1)
+
+    def cancel_suspend():
+        """The VM is restored in place."""
+        host.faults("snapshot.export * fail")
+        case.edit(suspend=True)
+        wait("the VM stops", PATIENCE, lambda: host.calls("snapshot.export"))
+        case.edit(suspend=False)
+    launch(cancel_suspend)
+    host.faults("")
     for meanwhile in (lambda: None, kill_agent):
         case.suspend()
         launch(lambda: case.edit(suspend=False), meanwhile=meanwhile)
@@ -289,6 +304,50 @@ def no_gap(case):
     case.kubectl("delete", "networkpolicy", "policy")
     wait("the same datagrams, once allowed", PATIENCE, lambda: target.received)
     expect_no_failed_update(host, other)
+
+
+def gate_and_other_ports(case):
+    cli, hold, held = holding_cli(case)
+    host = add_host(case, VK_COCOON_BIN=cli, VK_GUEST_NETWORK="Audit")
+    older, container, unknown = (Machine.create(f"{host.subnet}.{number}") for number in (201, 202, 203))
+
+    def plug(machine):
+        host.machine.ip(f"link add p{machine.pid} type veth peer name eth0 netns {machine.pid}",
+                        f"link set p{machine.pid} master {host.bridge} up")
+        machine.ip(f"address add {machine.address}/24 dev eth0", "link set eth0 up")
+        return machine, host.gateway, 9080
+
+    # In a /run of the agent's own, the namespace has a name like those that containerd gives.
+    expect("exit status of vk-cocoon", host.vk.stop(), 0)
+    host.vk.argv = ["unshare", "-m", "sh", "-ec", "mount -t tmpfs none /run; mkdir /run/netns; "
+                    f'ln -s /proc/{container.pid}/ns/net /run/netns/cni-1-2-3-4-5; exec "$0"', *host.vk.argv]
+    host.vk.start()
+    listen(case, host.machine, 9080)
+    path_of_older = plug(older)
+    hold.touch()
+    case.apply(cocoonset())
+    wait("the guest runs", PATIENCE, held.exists)
+    path_of_unknown = plug(unknown)
+    expect_paths([path_of_older, plug(container)], [path_of_unknown])
+    hold.unlink()
+    expect_paths([path_of_unknown])
+
+
+def unsupported_hosts(case):
+    """Without nft, and with a network that is no bridge."""
+    bare = add_host(case, VK_NFT_BIN="/no/such/nft", VK_GUEST_NETWORK="Audit")
+    set_policy(case, egress=[])
+    case.start(cocoonset())
+    expect("the Node", node_report(case, bare), ("False", "NftablesUnavailable", None))
+    expect_paths([(*guests(case, "demo"), INTERNET, 80)])
+    await_enforcement(case, ("False", "Audit"))
+
+    (bare.dir / "10-routed.conflist").write_text(json.dumps({"name": "routed", "plugins": [{"type": "ptp"}]}))
+    routed = add_host(case, COCOON_CNI_CONF_DIR=str(bare.dir))
+    case.apply(cocoonset("routed", nodeName=routed.name))
+    wait("the pod says why", PATIENCE,
+         lambda: any("CNI plugin ptp" in message for message in case.warnings("NetworkPolicyNotEnforced")), 0.2)
+    expect("VMs", routed.vms(), {})
 
 
 def reused_address(case):
@@ -344,4 +403,5 @@ def refusal(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery], cluster_class=LabCluster))
+    sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery,
+                        gate_and_other_ports, unsupported_hosts], cluster_class=LabCluster))

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "isolation.h"
 #include "kube/event_recorder.h"
 #include "node/node_controller.h"
 #include "obs/metrics.h"
@@ -120,6 +121,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .kube = &daemon->kube,
         .runtime = daemon->runtime,
         .network = daemon->network,
+        .isolation = sim_isolation_port(daemon),
         .macos = daemon->macos,
         .snapshots = core->snapshots,
         .usage = {sim_idle_read_usage, daemon},

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "sim.h"
+#include "isolation.h"
 #include "support/node/fake_host_internal.h"
 
 #define HANG_MIN_MS 20000
@@ -279,10 +280,12 @@ static int vm_remove(void *ctx, const char *id, struct cc_err *err) {
 static int vm_start(void *ctx, const char *id, struct cc_err *err) {
     int rc = await_save(ctx, id, err);
 
+    sim_check_start(daemon_of(ctx), id);
     return after_call(daemon_of(ctx), rc != 0 ? rc : host_ops(ctx)->start(ctx, id, err), err);
 }
 
 static int vm_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc_err *err) {
+    sim_check_launch(daemon_of(ctx), vm_id);
     return after_call(daemon_of(ctx), host_ops(ctx)->restore(ctx, vm_id, snapshot, err), err);
 }
 
@@ -290,6 +293,7 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
     const struct vk_vm *vm = NULL;
     if (!daemon_of(ctx)->is_dead && options->snapshot)
         sim_check_fork(daemon_of(ctx), options->name, options->snapshot);
+    sim_check_launch(daemon_of(ctx), options->name);
     int rc = after_call(daemon_of(ctx), host_ops(ctx)->clone(ctx, options, &vm, err), err);
 
     if (rc == 0)
@@ -301,6 +305,7 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
 
 static int vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err) {
     const struct vk_vm *vm = NULL;
+    sim_check_launch(daemon_of(ctx), options->name);
     int rc = after_call(daemon_of(ctx), host_ops(ctx)->run(ctx, options, &vm, err), err);
 
     if (rc == 0)

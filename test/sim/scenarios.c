@@ -352,6 +352,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"firecracker", "a booted main forks, and both hibernate and wake, on firecracker", 1, story_firecracker},
     {"static-nics", "a cloned family with static addresses hibernates and wakes", 1, story_static_nics},
     {"network-late", "after a wake the lease comes too late, then the guest agent does", 1, story_network_late},
+    {"firewall-broken", "no rules can be installed during a wake, then during a restart", 1, story_firewall_broken},
     {"drain", "a main and its sub-agent resume on the other node", 2, story_drain},
     {"drain-twice", "a guest is evicted while the registry still deletes the tag of its last resume", 2,
      story_drain_twice},

@@ -172,6 +172,7 @@ CC_YIELDS void story_clone(struct sim_world *world);
 /* scenarios_network.c */
 CC_YIELDS void story_firecracker(struct sim_world *world);
 CC_YIELDS void story_static_nics(struct sim_world *world);
+CC_YIELDS void story_firewall_broken(struct sim_world *world);
 CC_YIELDS void story_network_late(struct sim_world *world);
 
 /* scenarios_record.c */

@@ -86,6 +86,17 @@ CC_YIELDS static void moved_without_its_last_work(struct sim_world *world) {
     sim_named_check_pod_delete(&world->operators[0], MAIN_VM, options);
 }
 
+static void booted_without_rules(struct sim_world *world) {
+    const struct vk_runtime *runtime = &world->nodes[0].runtime;
+    struct vk_run_options options = {
+        .name = "vm", .image = STORY_IMAGE, .network = "", .backend = "", .os = "", .memory = "", .storage = ""};
+    const struct vk_vm *vm = NULL;
+
+    story_create(world, &(struct sim_set_spec){.replicas = 0});
+    cc_ignore(runtime->ops->run(runtime->ctx, &options, &vm, NULL), "the call is the violation");
+    vk_vm_unref(vm);
+}
+
 static void spec_is_written(struct sim_world *world) {
     json_t *patch cc_cleanup(cc_json_decref_p) = sim_json("{'spec':{'suspend':true}}");
 
@@ -504,6 +515,7 @@ static const struct {
     {"j", {"the tag of a ready snapshot goes", "is ready with memory 0", 2, ready_snapshot_is_gone}},
     {"j", {"a guest is moved whose last work only its host has", "by force", 2, moved_without_its_last_work}},
     {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},
+    {"l", {"a VM is booted without the firewall", "without its network rules", 2, booted_without_rules}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

@@ -118,6 +118,9 @@ struct sim_daemon {
     int64_t slow_registry_ms; /* scenario: its looks at the registry take so long */
     int64_t slow_write_ms;    /* scenario: what it writes there takes effect after so long */
     int64_t restart_ms;       /* pause before the next start; 0 = drawn */
+    bool has_broken_firewall; /* scenario: no network rules can be installed */
+    bool has_slow_firewall;   /* scenario: a first probe comes before the rules */
+    unsigned launches;        /* of guests, that the firewall has allowed and that have not ended */
     unsigned starts;
     unsigned losses; /* of its host */
     json_t *forced;  /* its keys: the pods that were deleted by force on this node; NULL = none */

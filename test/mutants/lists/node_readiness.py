@@ -3,6 +3,13 @@ from edits import NO_LOOK_AT_THE_SILENT, VK
 
 MUTANTS = [
     {
+        "name": "launch-without-network-rules",
+        "scenario": "firewall-broken",
+        "why": "an isolated guest runs unfiltered",
+        "edits": [(VK + "host/launch.c", "    if (rc != CC_UNAVAILABLE)\n        return rc;",
+                   "    if (rc != CC_CONFLICT)\n        return 0;")],
+    },
+    {
         "name": "missed-exits-not-looked-for",
         "scenario": "exit-missed",
         "why": "a VM that stopped while no stream was open stays down for ever",

@@ -1,0 +1,65 @@
+#include "isolation.h"
+
+#include "base/text.h"
+
+#define UNUSED __attribute__((unused))
+
+void sim_check_launch(struct sim_daemon *daemon, const char *vm) {
+    if (!daemon->is_dead && daemon->launches == 0)
+        sim_violation(daemon->world, "l", "%s lets vm %s run without its network rules", daemon->name, vm);
+}
+
+/* Only in the story: elsewhere a paused VM may stop just before the call. It has kept its port and its rules then. */
+void sim_check_start(struct sim_daemon *daemon, const char *vm) {
+    if (daemon->has_broken_firewall &&
+        cc_text_equal(fake_host_vm_state(daemon->world->hosts[daemon->index], vm), "stopped"))
+        sim_check_launch(daemon, vm);
+}
+
+static int begin(void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod, UNUSED const struct vk_vm *vm,
+                 struct cc_err *err) {
+    struct sim_daemon *daemon = ctx;
+
+    if (daemon->has_broken_firewall)
+        return cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1");
+    daemon->launches++;
+    return 0;
+}
+
+static void end(void *ctx, UNUSED const char *name, UNUSED const struct vk_vm *vm) {
+    struct sim_daemon *daemon = ctx;
+
+    daemon->launches--;
+}
+
+static void start(void *ctx, UNUSED const struct vk_vm_list *others, UNUSED vk_enforcement_fn on_change,
+                  UNUSED void *change_ctx) {
+    struct sim_daemon *daemon = ctx;
+
+    if (daemon->launches != 0)
+        sim_violation(daemon->world, "l", "%s has a launch that never ended, or that precedes its rules", daemon->name);
+}
+
+static bool is_address_pending(void *ctx, UNUSED const char *name, UNUSED const char *ip) {
+    const struct sim_daemon *daemon = ctx;
+
+    return daemon->has_slow_firewall;
+}
+
+static struct vk_enforcement enforcement(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {
+    return (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
+}
+
+/* No packets are simulated, so these have nothing to do. */
+static void stop(UNUSED void *ctx) {}
+static void attach(UNUSED void *ctx, UNUSED const struct cc_pod *pod, UNUSED const struct vk_vm *vm) {}
+static void detach(UNUSED void *ctx, UNUSED const char *name) {}
+static void expect(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {}
+static void await_address(UNUSED void *ctx, UNUSED const char *name, UNUSED const char *ip) {}
+
+struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
+    static const struct vk_isolation_ops ops = {
+        start, stop, attach, detach, expect, begin, end, is_address_pending, await_address, enforcement};
+
+    return (struct vk_isolation){&ops, daemon};
+}

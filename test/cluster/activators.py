@@ -10,6 +10,7 @@ from cluster import REPO, Daemon, Mismatch, free_ports, http_get, wait
 
 SYSTEM = "cocoon-system"
 TEMPLATES = ("operator-rbac", "activator-rbac", "activator", "admission-activator")
+POLICY_FLAGS = ("--enforce-network-policy", "--isolate-namespaces", "--guest-cidrs")
 METRIC = "cocoon_operator_activator_"
 
 
@@ -78,6 +79,7 @@ class Activator(Daemon):
 
 class ActivatorCluster(SharedCluster):
     """The operator and the activators have the rights of the chart."""
+    chart_values = ()
 
     def __init__(self, directory):
         super().__init__(directory)
@@ -96,6 +98,7 @@ class ActivatorCluster(SharedCluster):
         helm = subprocess.run([REPO / "hack/kube", "helm"], check=True, capture_output=True, text=True).stdout.strip()
         text = subprocess.run([helm, "template", "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--set",
                                "registry.url=none,activator.enabled=true,admission.policies=on",
+                               *(f"--set={value}" for value in self.chart_values),
                                *(f"--show-only=templates/{name}.yaml" for name in TEMPLATES)],
                               check=True, capture_output=True, text=True).stdout
         self.api.must("POST", "/api/v1/namespaces", {
@@ -113,7 +116,8 @@ class ActivatorCluster(SharedCluster):
             self.env = usual
         pods = wait("the activator's pods", PATIENCE, lambda: len(found := self.pods(SYSTEM)) == 2 and found)
         for number, name in enumerate(pods, 1):
-            activator = Activator(self, f"10.99.0.{number}", self.activator_kubeconfig)
+            flags = [flag for flag in pods[name]["spec"]["containers"][0]["args"] if flag.startswith(POLICY_FLAGS)]
+            activator = Activator(self, f"10.99.0.{number}", self.activator_kubeconfig, *flags)
             self.activators.append(activator)
             activator.start().pod = name
             activator.report(self.api, is_ready=True)

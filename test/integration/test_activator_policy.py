@@ -1,0 +1,97 @@
+#!/usr/bin/env python3
+"""Wake on a connection under enforced NetworkPolicies and the baseline, with the chart's flags and rights for the
+activator. Words on the command line choose cases. Prints `N passed, M failed`."""
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from activators import SYSTEM, ActivatorCluster, read_boot_id  # noqa: E402
+from cases import PATIENCE, Case, cocoonset, run_suite  # noqa: E402
+from cluster import enter_namespace, wait  # noqa: E402
+from network_lab import LabCluster, add_machine  # noqa: E402
+from scenario import expect  # noqa: E402
+from test_activator import IDLE, expect_reset, holding_port, served, stay_awake, wake_requests  # noqa: E402
+
+GUESTS = "10.88.0.0/16"
+TRUSTED, WEB = {"trusted": "yes"}, {"app": "web"}
+
+
+class EnforcingCluster(LabCluster, ActivatorCluster):
+    chart_values = ("node.guestNetwork.mode=Enforce", "node.guestNetwork.isolateNamespaces=true", f"node.guestNetwork.cidrs={{{GUESTS}}}")
+
+    def add_node(self, **environment):
+        host = super().add_node(VK_ACTIVATOR_NAMESPACE=SYSTEM, VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_CIDRS=GUESTS, **environment)
+        # The activator runs on the router, and must connect from its pod's address.
+        subprocess.run(["ip", "route", "replace", f"{host.subnet}.0/24", "via", host.address, "src", self.activators[0].address], check=True)
+        return host
+
+
+def policy(name, labels, **rules):
+    return {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name},
+            "spec": {"podSelector": {"matchLabels": labels}, "policyTypes": [direction.title() for direction in rules], **rules}}
+
+
+def expect_denied(what, client, activator, port):
+    before = activator.count("denied")
+    try:
+        expect_reset(what, client.connect(activator.address, port, timeout=PATIENCE))
+    except ConnectionResetError:
+        pass  # the reset came before connect() returned
+    expect(f"denials counted for {what}", activator.count("denied"), before + 1)
+
+
+def boot_id_through(client, activator, port):
+    connection = client.connect(activator.address, port, timeout=PATIENCE)
+    connection.sendall(b"GET /state HTTP/1.0\r\n\r\n")
+    return read_boot_id(connection)
+
+
+def only_allowed_clients_wake(case):
+    cluster, activator = case.cluster, case.cluster.activators[0]
+    case.add_node()
+    other = case.stack.enter_context(Case(cluster, "other"))
+    other.apply(cocoonset(nodePool=case.pool, podMetadata={"labels": TRUSTED}))
+    trusted = cluster.add_pod(other.namespace, "trusted", TRUSTED)
+    denied = {"a pod that no ingress rule selects": cluster.add_pod(case.namespace, "stranger"),
+              "a pod without egress": cluster.add_pod(case.namespace, "confined", {**TRUSTED, "app": "confined"}),
+              "a guest whose pod is not known": add_machine("10.88.200.1"),
+              "the internet": cluster.internet}
+    peers = [{"namespaceSelector": {}, "podSelector": {"matchLabels": TRUSTED}}, {"ipBlock": {"cidr": GUESTS}}]
+    case.apply(policy("web", WEB, ingress=[{"from": peers, "ports": [{"port": "http"}, {"port": 7}]}]),
+               policy("confined", {"app": "confined"}, egress=[]),
+               policy("client", {"app": "client"}, egress=[{"to": [{"podSelector": {"matchLabels": WEB}}], "ports": [{"port": "http"}]}]))
+    guests = case.start(served(ports=[{"name": "http", "port": 80, "targetPort": 8080}, {"name": "echo", "port": 7}], idle=IDLE,
+                               hibernatePolicy="release", podMetadata={"labels": WEB},
+                               agent={"ports": [{"name": "http", "containerPort": 8080}]}),
+                        cocoonset("client", podMetadata={"labels": {"app": "client"}}))
+    other.await_running()
+    client, http = cluster.guest(case.namespace, "client-0"), holding_port(case)
+    echo = case.await_phase("Suspended")["status"]["service"]["ports"][1]["holdingPort"]
+    wait("the pod is released", PATIENCE, lambda: not case.pods("demo"))
+
+    for what, machine in denied.items():
+        expect_denied(what, machine, activator, http)
+    expect("a guest of another namespace connects", cluster.guest(other.namespace).reaches(activator.address, http), False)
+    expect("a guest connects to a port that its egress rule lacks", client.reaches(activator.address, echo), False)
+    expect("connections that came as far as the activator", activator.count("denied"), len(denied))
+    expect("wake requests by denied clients", wake_requests(case), set())
+
+    expect("the guest behind the activator", boot_id_through(client, activator, http), guests["demo-0"])
+    stay_awake(case)
+    case.await_running()
+    for what, machine in denied.items():
+        expect_denied(what, machine, activator, http)
+
+    with cluster.guest(case.namespace).listen(7), trusted.connect(activator.address, echo, timeout=PATIENCE) as connection:
+        connection.sendall(b"x")
+        expect("the echo", connection.recv(1), b"x")
+        case.apply(policy("web", WEB, ingress=[{"from": peers[1:]}]))
+        expect_reset("an open connection that the changed policy denies", connection)
+    expect("the guest for a client that is still allowed", boot_id_through(client, activator, http), guests["demo-0"])
+    case.expect_kept(guests)
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([only_allowed_clients_wake], cluster_class=EnforcingCluster))

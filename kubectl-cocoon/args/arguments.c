@@ -141,7 +141,7 @@ static int add_skips(struct kc_arguments *arguments, const char *value, struct c
         enum kc_check check = KC_CHECK_CRDS;
         while (check < KC_CHECK_COUNT && !is_word(at, length, kc_check_name(check)))
             check++;
-        if (check > KC_CHECK_REGISTRY)
+        if (check >= KC_CHECK_BACK_TO_GO)
             return cc_err_set(err, CC_INVALID,
                               "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry,network", value);
         arguments->skip[check] = true;

@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 import os
 import queue
+import signal
 import socket
 import statistics
 import sys
@@ -14,7 +15,7 @@ import bench
 from bench import idle, memory, row
 from bench_scale import SET_PATH, percentile
 from cases import SET, cocoonset, is_ready
-from cluster import REPO, Mismatch, enter_namespace, wait
+from cluster import REPO, Mismatch, enter_namespace, signal_all, wait
 from network_lab import INTERNET, LabCluster
 from played_nodes import PODS, follow
 
@@ -67,6 +68,8 @@ class Bench:
             self.api.must("POST", SET_PATH, cocoonset(f"guest-{number}"))
         wait("the guests", 600, lambda: sum(list(self.ready.values())) == GUESTS, 0.5)
         self.guest = self.cluster.guest("default", "guest-0-0")
+        # Their counters would keep the machine busy. The kernel still responds to their probes.
+        signal_all({vm["pid"] for vm in self.host.records("vms")} - {self.cluster.guest("default", "guest-1-0").pid}, signal.SIGSTOP)
 
     def change_ms(self, policy, port):
         """From before the write until the first datagram that it allows."""

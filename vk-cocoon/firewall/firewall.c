@@ -110,8 +110,6 @@ static void await_first_rules(struct vk_firewall *firewall) {
 }
 
 CC_YIELDS static void start(void *ctx, const struct vk_vm_list *others, vk_enforcement_fn on_change, void *change_ctx) {
-    static const cc_fiber_fn jobs[VK_FIREWALL_FIBERS] = {run_updates, run_timers, resolve_launches, watch_links,
-                                                         watch_leases};
     struct vk_firewall *firewall = ctx;
 
     if (!firewall->source) {
@@ -124,8 +122,11 @@ CC_YIELDS static void start(void *ctx, const struct vk_vm_list *others, vk_enfor
     await_first_rules(firewall);
     firewall->on_change = on_change;
     firewall->change_ctx = change_ctx;
-    for (size_t i = 0; i < VK_FIREWALL_FIBERS; i++)
-        firewall->fibers[i] = cc_fiber_start(firewall->loop, "firewall", jobs[i], firewall);
+    firewall->fibers[0] = cc_fiber_start(firewall->loop, "firewall updates", run_updates, firewall);
+    firewall->fibers[1] = cc_fiber_start(firewall->loop, "firewall timers", run_timers, firewall);
+    firewall->fibers[2] = cc_fiber_start(firewall->loop, "firewall launches", resolve_launches, firewall);
+    firewall->fibers[3] = cc_fiber_start(firewall->loop, "firewall links", watch_links, firewall);
+    firewall->fibers[4] = cc_fiber_start(firewall->loop, "firewall leases", watch_leases, firewall);
 }
 
 CC_NO_YIELD static void stop(void *ctx) {

@@ -176,6 +176,11 @@ static struct op_decision hibernate(const struct op_view *view, const struct op_
     /* It has a guest after all, and the suspend would wait for it for ever. */
     if (cc_pod_defers_boot(pod) && op_has_trace_of_guest(view, pod))
         return annotate(CC_KEY_DEFER_BOOT, NULL);
+    /* Its node refuses the snapshot of another image, and so would never report it hibernated. */
+    if (cc_pod_is_lifecycle_failed(pod) && cc_pod_reason(pod) == CC_POD_REASON_ERROR && !op_pod_has_vm(pod) &&
+        view->has_registry && !cc_wall_is_set(pod->start_time) &&
+        op_drift_of(view->set, guest->owned, NULL) == CC_DRIFT_VM)
+        return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     if (view->set->suspend || cc_pod_is_hibernating(pod))
         return (struct op_decision){.action = OP_DO_HIBERNATE};
     /* Without a new generation, only the order of the writes tells a node's report from that of the hibernate before.

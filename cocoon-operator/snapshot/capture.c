@@ -24,6 +24,7 @@ struct step {
     struct cc_snapshot_member *member;
     const struct cc_pod *pod; /* a reference; NULL = there is none */
     bool is_first;            /* no earlier member is incomplete */
+    bool is_outwaiting;       /* its tag is written, and may still be replaced */
 };
 
 static bool is_older_than(const struct op_snapshot_reconcile *reconcile, int64_t seconds) {
@@ -76,11 +77,34 @@ CC_YIELDS static int read_pod(struct step *step, struct cc_err *err) {
 
 /* --- the tag ------------------------------------------------------------------------------------------------------ */
 
+/* The error that the node is retrying; NULL = none. */
+static const char *node_error(const struct step *step) {
+    const char *result = cc_pod_annotation(step->pod, CC_KEY_CAPTURE_RESULT), *tag = step->reconcile->status.tag;
+    return cc_text_starts_with(result, tag) && result[strlen(tag)] == ' ' ? result + strlen(tag) + 1 : NULL;
+}
+
+/* A node's capture and the copy of a hibernated guest write the same tag, and the one that failed may still arrive. */
+static bool may_be_replaced(const struct step *step, const struct op_stored *stored) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    const struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    bool has_node_failed =
+        (step->pod && node_error(step)) ||
+        (status->condition_count > 0 && cc_text_equal(status->conditions[0].reason, REASON_CAPTURE_FAILED));
+    if (!is_requested(step->member))
+        return false;
+    if (has_node_failed && !*op_stored_annotation(stored, CC_ANNOTATION_FROM_NODE) && reconcile->copy_in_flight.ns == 0)
+        reconcile->copy_in_flight = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    return cc_mono_is_before(cc_now_mono(), reconcile->copy_in_flight);
+}
+
 /* The request goes first: one that outlived a Ready member would have the tag written again after its deletion. */
 CC_YIELDS static int complete(struct step *step, const struct op_stored *stored, struct cc_err *err) {
     struct cc_snapshot_member *member = step->member;
     struct cc_arena *arena = &step->reconcile->arena;
     struct cc_snapshot_facts facts;
+    step->is_outwaiting = may_be_replaced(step, stored);
+    if (step->is_outwaiting)
+        return 0;
     int rc = cc_snapshot_examine(step->reconcile->options->registry, member->vm_name, stored->manifest, &facts, err);
     if (rc == 0 && is_requested(member))
         rc = op_snapshot_request(step->reconcile, member, NULL, err);
@@ -193,12 +217,6 @@ CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
 
 /* --- the pod ------------------------------------------------------------------------------------------------------ */
 
-/* The error that the node is retrying; NULL = none. */
-static const char *node_error(const struct step *step) {
-    const char *result = cc_pod_annotation(step->pod, CC_KEY_CAPTURE_RESULT), *tag = step->reconcile->status.tag;
-    return cc_text_starts_with(result, tag) && result[strlen(tag)] == ' ' ? result + strlen(tag) + 1 : NULL;
-}
-
 /* The status says Requested before the pod does, so that a deletion finds every request. */
 CC_YIELDS static int request(struct step *step, struct cc_err *err) {
     struct op_snapshot_reconcile *reconcile = step->reconcile;
@@ -242,7 +260,7 @@ static bool is_still_wanted(struct step *step) {
 }
 
 static bool is_settled(const struct step *step) {
-    return cc_text_equal(step->member->state, CC_SNAPSHOT_READY) ||
+    return step->is_outwaiting || cc_text_equal(step->member->state, CC_SNAPSHOT_READY) ||
            cc_text_equal(step->reconcile->status.phase, CC_SNAPSHOT_FAILED);
 }
 

@@ -435,6 +435,9 @@ static void note_sleep(struct sim_world *world, struct sim_vm *vm) {
     if (!cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED) ||
         !cc_text_equal(sim_annotation(pod, CC_KEY_HIBERNATE), "true") || sim_is_deleting(pod))
         return;
+    /* After a permitted loss the guest is what it hibernates on, and no longer some older copy on a host. */
+    if (vm->may_lose && world->has_registry)
+        vm->value = tag_value(world, vm);
     vm->is_asleep = true;
     vm->may_lose = vm->may_lose_asleep;
     vm->may_drift = vm->may_drift && !is_pod_current(world, vm);

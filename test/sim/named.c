@@ -135,7 +135,10 @@ void sim_named_before_put(struct sim_daemon *daemon, const char *repository, con
     cc_digest_of(text, strlen(text), digest);
     uint64_t old = sim_ledger_tag_value(world, vm->name);
 
-    if (cc_text_equal(digest, cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE)))
+    const char *tagged = cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE);
+
+    /* It changes no memory: a repetition, or the repair after a late write. */
+    if (cc_text_equal(digest, cc_text_equal(tagged, vm->late.digest) ? vm->late.displaced : tagged))
         return;
     if (sim_ledger_is_live(world, vm->name) && !vm->may_lose)
         sim_violation(world, "j", "%s overwrites the tag of %s while it runs", daemon->name, vm->name);

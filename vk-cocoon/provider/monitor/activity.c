@@ -85,6 +85,10 @@ static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
 /* --- the annotation ----------------------------------------------------------------------------------------------- */
 
 static const char *published_of(const struct vk_entry *entry) {
+    /* A write that timed out has arrived after a later one. */
+    if (entry->published.may_be_overwritten && entry->activity.published && entry->observed &&
+        !cc_text_equal(entry->activity.published, cc_pod_annotation(entry->observed, CC_KEY_ACTIVITY)))
+        return UNKNOWN;
     return entry->activity.published ? entry->activity.published : vk_entry_annotation(entry, CC_KEY_ACTIVITY);
 }
 

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/strmap.h"
 #include "late_requests.h"
 #include "oci/reference.h"
@@ -165,7 +166,8 @@ int sim_registry_store(struct sim_daemon *daemon, const char *repository, const 
 }
 
 static int put_manifest(void *ctx, const char *repository, const char *reference, const char *media_type,
-                        const void *bytes, size_t count, struct cc_err *err) {
+                        const void *body, size_t count, struct cc_err *err) {
+    char *bytes cc_cleanup(cc_free_p) = cc_xasprintf("%.*s", (int)count, (const char *)body);
     struct sim_daemon *daemon = ctx;
     struct sim_call call;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);

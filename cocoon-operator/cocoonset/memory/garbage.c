@@ -76,6 +76,8 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
         rc = op_pass_find_pod(pass, pod_name, false, &pod, err);
     if (rc == 0 && !pod)
         rc = op_undo_keep(pass, pod_name, of.vm_name, choice->stored, &note, err);
+    if (op_undo_is_pending(&pass->snapshots, pod_name))
+        note = NULL; /* a displaced pin is still being copied */
     if (rc == 0 && note)
         rc = choice->found == OP_SOURCE_TAG_DELETED || !choice->stored->is_present ? op_collect_pins(&of, err)
                                                                                    : op_collect_guest(&of, err);

@@ -158,7 +158,8 @@ void op_memory_pin(struct op_pass *pass) {
                                 : op_record_get(&pass->memories, slots.items[i]).id.epoch.save > 0;
         if (is_certain && !pin(pass, slots.items[i], vm_name))
             return;
-        if (!is_certain && owned && op_pod_reports_hibernated(owned->pod) &&
+        bool is_at_rest = owned ? op_pod_reports_hibernated(owned->pod) : pass->was_suspended;
+        if (!is_certain && is_at_rest &&
             op_memory_has_tag(pass, slots.items[i], vm_name, &(bool){0}, &(struct cc_err){0}) != 0) {
             op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
             return;

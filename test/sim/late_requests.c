@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "quotas.h"
@@ -121,6 +122,16 @@ static bool is_forgotten_snapshot(const struct sim_late_request *request) {
            (sender->is_dead || sender->starts != request->starts || sender->world->operator_count > 1);
 }
 
+/* It would leave a tag beside a running guest, so it waits for the next hibernate as one that was overtaken does. */
+static bool is_of_cancelled_hibernate(const struct sim_late_request *request) {
+    struct sim_world *world = request->sender->world;
+    const struct sim_vm *vm = sim_ledger_vm(world, request->target);
+
+    return vm && request->sender->kind == SIM_NODE && cc_text_equal(request->reference, CC_TAG_HIBERNATE) &&
+           !is_tombstone(request) && !*sim_annotation(sim_pod(world, vm->pod), CC_KEY_HIBERNATE) &&
+           !sim_is_evicted(sim_pod(world, vm->pod));
+}
+
 CC_YIELDS static int reach_registry(const struct sim_late_request *request) {
     struct cc_registry server = cc_memory_registry_port(request->sender->world->store);
     struct cc_err err = {0};
@@ -131,6 +142,10 @@ CC_YIELDS static int reach_registry(const struct sim_late_request *request) {
     if (is_tombstone(request) &&
         !cc_memory_registry_tag(request->sender->world->store, request->target, request->reference))
         return 504;
+    if (is_of_cancelled_hibernate(request)) {
+        sim_late_write_keep(request->sender->world, request->target, request->body);
+        return 504;
+    }
     if (is_pin_of_nothing(request) || is_forgotten_snapshot(request))
         return 504;
     return sim_registry_store(request->sender, request->target, request->reference, CC_TYPE_OCI_MANIFEST, request->body,

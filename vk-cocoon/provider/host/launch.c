@@ -36,14 +36,23 @@ void vk_launch_end(struct vk_provider *provider, const struct cc_pod *pod, const
 }
 
 int vk_launch_stopped(struct vk_entry *entry, const struct vk_vm *vm, const char *snapshot, struct cc_err *err) {
-    const struct vk_runtime *runtime = &entry->provider->options.runtime;
-    int rc = vk_launch_begin(entry->provider, entry->pod, vm, err);
+    const struct cc_pod *pod = cc_pod_ref(entry->pod);
+    int rc = vk_launch_stopped_for(entry->provider, pod, vm, snapshot, err);
+
+    cc_pod_unref(pod);
+    return rc;
+}
+
+int vk_launch_stopped_for(struct vk_provider *provider, const struct cc_pod *pod, const struct vk_vm *vm,
+                          const char *snapshot, struct cc_err *err) {
+    const struct vk_runtime *runtime = &provider->options.runtime;
+    int rc = vk_launch_begin(provider, pod, vm, err);
 
     if (rc != 0)
         return rc;
     rc = snapshot ? runtime->ops->restore(runtime->ctx, vm->id, snapshot, err)
                   : runtime->ops->start(runtime->ctx, vm->id, err);
-    vk_launch_end(entry->provider, entry->pod, NULL);
+    vk_launch_end(provider, pod, NULL);
     return rc;
 }
 

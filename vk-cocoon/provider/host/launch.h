@@ -17,5 +17,8 @@ CC_YIELDS void vk_launch_end(struct vk_provider *provider, const struct cc_pod *
 CC_YIELDS CC_MUST_USE int vk_launch_stopped(struct vk_entry *entry, const struct vk_vm *vm, const char *snapshot,
                                             struct cc_err *err);
 CC_YIELDS CC_MUST_USE int vk_launch_add_nic(struct vk_entry *entry, struct cc_err *err);
+/* vk_launch_stopped for a pod that no entry tracks, such as one that is first seen terminating. */
+CC_YIELDS CC_MUST_USE int vk_launch_stopped_for(struct vk_provider *provider, const struct cc_pod *pod,
+                                                const struct vk_vm *vm, const char *snapshot, struct cc_err *err);
 
 #endif

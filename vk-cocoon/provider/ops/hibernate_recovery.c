@@ -8,6 +8,7 @@
 #include "provider/host/launch.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/vms.h"
+#include "provider/ops/commit.h"
 #include "provider/ops/hibernate.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
@@ -43,6 +44,14 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
     if (rc != 0 || !registry)
         return rc;
     rc = cc_snapshot_identify(registry, op->spec.vm_name, CC_TAG_HIBERNATE, &op->arena, &identity, err);
+    struct vk_committed committed = {.reference = CC_TAG_HIBERNATE};
+
+    /* A late write may name blobs that were collected meanwhile. */
+    if (rc == CC_PROTOCOL && !op->entry->vm && !vk_pod_has_id(op->pod)) {
+        rc = vk_commit_find(op, &committed, err);
+        if (rc == 0)
+            rc = cc_snapshot_identify(registry, op->spec.vm_name, committed.reference, &op->arena, &identity, err);
+    }
     if (rc == CC_NOT_FOUND && local && is_of_earlier_guest(op, local, *ret_save))
         *ret = DURABLE_NO;
     /* A tag that has lost its config is pushed again from the VM's own save, like one that names another snapshot. */
@@ -56,7 +65,7 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
     if (*ret != DURABLE_BOTH)
         return 0;
     /* The push that wrote the tag may have ended before it had checked the blobs. */
-    rc = cc_snapshot_check_blobs(registry, op->spec.vm_name, CC_TAG_HIBERNATE, err);
+    rc = cc_snapshot_check_blobs(registry, op->spec.vm_name, committed.reference, err);
     if (rc != 0 && rc != CC_PROTOCOL)
         return cc_err_wrap(err, "check hibernate tag of %s", op->spec.vm_name);
     *ret = rc == 0 ? DURABLE_BOTH : DURABLE_LOCAL_ONLY;
@@ -135,6 +144,8 @@ static int is_remove_missing(struct vk_op *op, const struct vk_guest *guest, boo
         return 0;
     int rc = find_durable(op, &durable, &save, err);
 
+    if (rc == CC_PROTOCOL && guest->save != VK_SAVE_NONE)
+        return 0; /* the tag has lost its config, and the save is pushed again */
     *ret = rc == 0 && (durable == DURABLE_BOTH || (durable == DURABLE_LOCAL_ONLY && !vk_registry(op->provider)));
     /* Or it is a clone of that snapshot that went down before its id was published. */
     if (*ret && guest->vm && guest->save == VK_SAVE_NONE)

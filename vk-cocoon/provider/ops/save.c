@@ -91,7 +91,7 @@ static int roll_back(struct vk_op *op, struct cc_err *err) {
     if (rc == 0 && vk_guest_is_saved(&guest)) {
         cc_log_info("resuming a stopped vm from its snapshot", CC_KV("vm", name));
         op->entry->stopped_at_save = false;
-        cc_ignore(vk_launch_stopped(op->entry, guest.vm, name, &refusal), "the inspect decides");
+        cc_ignore(vk_launch_stopped_for(op->provider, op->pod, guest.vm, name, &refusal), "the inspect decides");
         vk_guest_done(&guest);
         rc = vk_guest_inspect(op->provider, name, op->vm_id, &guest, err);
     }

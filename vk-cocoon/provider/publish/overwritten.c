@@ -20,7 +20,7 @@ bool vk_mark_overwritten(struct vk_entry *entry) {
         return false;
     if (differs(entry, CC_KEY_LIFECYCLE_STATE) || differs(entry, CC_KEY_LIFECYCLE_GENERATION) ||
         lacks(entry, CC_KEY_SNAPSHOT) || lacks(entry, CC_KEY_IDENTITY) || lacks(entry, CC_KEY_GUEST_AGENT))
-        published->serial = 0;
+        published->serial = published->ready_serial = 0;
     if (lacks(entry, CC_KEY_STATE_LOSS))
         published->pending_reports |= VK_REPORT_LOSS;
     if (differs(entry, CC_KEY_ENVIRONMENT))

@@ -182,7 +182,10 @@ CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *
         const char *vm_name = *memory.id.digest ? op_pass_vm_name(pass, slots.items[i]) : NULL;
         if (vm_name && cc_sorted_names_have(names, vm_name) && cc_should_keep_latest(pass->set, vm_name) &&
             op_is_vm_of_set(&pass->fence.tenant, pass->fence.set, vm_name))
-            rc = op_memory_has_tag(pass, slots.items[i], vm_name, &(bool){0}, err);
+            rc = op_memory_is_restored(pass)
+                     ? op_memory_choose(pass, slots.items[i], vm_name, (struct op_source_facts){0},
+                                        &(struct op_choice){0}, err)
+                     : op_memory_has_tag(pass, slots.items[i], vm_name, &(bool){0}, err);
     }
     return rc;
 }

@@ -188,7 +188,7 @@ class Suite:
 
     def test_doctor_with_a_closed_kubelet_port(self):
         self.spare.vk.stop()
-        endpoint = f"{self.spare.subnet}.1:{self.spare.kubelet_port}"
+        endpoint = f"{self.spare.address}:{self.spare.kubelet_port}"
         try:
             self.diagnosis("kubelet", "failed", f"Node cocoon-node-2: the API server cannot use {endpoint}", "that vk-cocoon runs")
             self.diagnosis("kubelet", "failed", f"Node cocoon-node-2: cannot use {endpoint}", "that vk-cocoon runs", "--direct-kubelet")

@@ -214,7 +214,8 @@ CC_YIELDS static void resume_all(struct run *run) {
         const struct op_guest *guest = &resumed[i]->guest;
         step(run, resumed[i]);
         if (op_guest_state_of(guest->owned->pod) == OP_GUEST_TERMINATING &&
-            (run->view.has_registry ? op_reclaim_has : op_reclaim_is_suspended)(&pass->record, guest->vm_name))
+            op_reclaim_has(&pass->record, guest->vm_name) &&
+            (run->view.has_registry || op_reclaim_is_suspended(&pass->record, guest->vm_name)))
             op_pass_record(pass, guest->vm_name, OP_VM_ON_POD_GONE);
     }
     op_pass_record_resume(pass, run->failures == 0);

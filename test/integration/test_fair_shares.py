@@ -144,6 +144,7 @@ def foreign_names(case):
     guests = case.start(cocoonset(hibernatePolicy="release"))
     case.suspend()
     vm = case.vm_name()
+    pin = pin_of(case.snapshot_digest())
     digest = remove_owner(case, vm, "hibernate")
     with Case(case.cluster, "foreign") as other:
         user = User(case.cluster, other.namespace)
@@ -160,7 +161,7 @@ def foreign_names(case):
         wait("the set has a pod", PATIENCE, other.pods)
         user.api.must("DELETE", f"{other.sets}/names")
         other.await_deleted("names")
-    expect("tags and digest", (case.cluster.tags()[vm], case.snapshot_digest()), (["hibernate", pin_of(digest)], digest))
+    expect("tags and digest", (case.cluster.tags()[vm], case.snapshot_digest()), (["hibernate", pin], digest))
     case.edit(suspend=False)
     case.await_running()
     case.expect_kept(guests)

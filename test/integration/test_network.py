@@ -350,6 +350,24 @@ def unsupported_hosts(case):
     expect("VMs", routed.vms(), {})
 
 
+def inherited_network(case):
+    """The snapshot names a network that has no bridge by now, where the guest could forge its address."""
+    directory = case.cluster.dir / "inherited-networks"
+    directory.mkdir()
+    host = add_host(case, COCOON_CNI_CONF_DIR=str(directory), VK_DEFAULT_NETWORK="static0")
+    set_policy(case, egress=[])
+    before = case.start(cocoonset())
+    case.suspend()
+    host.vk.stop()
+    (directory / "10-routed.conflist").write_text(json.dumps({"name": "static0", "plugins": [{"type": "ptp"}]}))
+    host.vk.env["VK_DEFAULT_NETWORK"] = "cocoon-dhcp"
+    host.vk.start()
+    case.edit(suspend=False)
+    case.await_running()
+    case.expect_kept(before)
+    expect("networks", [vm["config"]["network"] for vm in host.records("vms")], ["cocoon-dhcp"])
+
+
 def reused_address(case):
     host = add_host(case)
     set_policy(case, of_set("second"), ingress=[])
@@ -404,4 +422,4 @@ def refusal(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery,
-                        gate_and_other_ports, unsupported_hosts], cluster_class=LabCluster))
+                        gate_and_other_ports, unsupported_hosts, inherited_network], cluster_class=LabCluster))

@@ -26,6 +26,11 @@ static int begin(void *ctx, UNUSED const char *name, UNUSED const struct cc_pod 
     return 0;
 }
 
+/* Every simulated network is a bridge. */
+static const char *network_of_clone(void *ctx CC_UNUSED, const char *name CC_UNUSED, struct cc_arena *arena CC_UNUSED) {
+    return "";
+}
+
 static void end(void *ctx, UNUSED const char *name, UNUSED const struct vk_vm *vm) {
     struct sim_daemon *daemon = ctx;
 
@@ -59,7 +64,8 @@ static void await_address(UNUSED void *ctx, UNUSED const char *name, UNUSED cons
 
 struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
     static const struct vk_isolation_ops ops = {
-        start, stop, attach, detach, expect, begin, end, is_address_pending, await_address, enforcement};
+        start,         stop,       attach, detach, expect, begin, network_of_clone, end, is_address_pending,
+        await_address, enforcement};
 
     return (struct vk_isolation){&ops, daemon};
 }

@@ -19,6 +19,18 @@ static json_t *read_conflist(const char *path) {
     return conflist;
 }
 
+static const char *plugin_of(const json_t *conflist) {
+    return cc_json_text(json_array_get(cc_json_member(conflist, "plugins"), 0), "type");
+}
+
+/* flannel delegates to the bridge plugin. */
+static bool lacks_bridge(const json_t *conflist) {
+    const char *plugin = plugin_of(conflist);
+
+    return plugin && !cc_text_equal(plugin, "bridge") && !cc_text_equal(plugin, "flannel");
+}
+
+/* name: "" = any; NULL = any that lacks a bridge. */
 static json_t *find_conflist(const char *directory, const char *name) {
     char *pattern cc_cleanup(cc_free_p) = cc_xasprintf("%s/*.conflist", directory);
     json_t *found = NULL;
@@ -27,26 +39,34 @@ static json_t *find_conflist(const char *directory, const char *name) {
     glob(pattern, 0, NULL, &files);
     for (size_t i = 0; i < files.gl_pathc && !found; i++) {
         found = read_conflist(files.gl_pathv[i]);
-        if (*name && !cc_text_equal(cc_json_text(found, "name"), name))
+        if (name ? *name && !cc_text_equal(cc_json_text(found, "name"), name) : !lacks_bridge(found))
             cc_json_decref_p(&found);
     }
     globfree(&files);
     return found;
 }
 
-int vk_conflist_check(const char *directory, const char *network, struct cc_err *err) {
+static json_t *resolve(const char *directory, const char *network) {
     bool is_auto = cc_text_equal(network, "auto");
-    json_t *conflist cc_cleanup(cc_json_decref_p) = find_conflist(directory, is_auto ? VK_DHCP_NETWORK : network);
+    json_t *conflist = find_conflist(directory, is_auto ? VK_DHCP_NETWORK : network);
 
-    if (!conflist && is_auto)
-        conflist = find_conflist(directory, "");
-    const char *plugin = cc_json_text(json_array_get(cc_json_member(conflist, "plugins"), 0), "type");
+    return !conflist && is_auto ? find_conflist(directory, "") : conflist;
+}
 
-    /* flannel delegates to the bridge plugin. */
-    if (!plugin || cc_text_equal(plugin, "bridge") || cc_text_equal(plugin, "flannel"))
+int vk_conflist_check(const char *directory, const char *network, struct cc_err *err) {
+    json_t *conflist cc_cleanup(cc_json_decref_p) = resolve(directory, network);
+
+    if (!lacks_bridge(conflist))
         return 0;
     return cc_err_set(err, CC_UNSUPPORTED,
                       "network %s uses the CNI plugin %s; name a network of the plugin `bridge` in the set's `network` "
                       "or in node.defaultNetwork",
-                      cc_text_or(cc_json_text(conflist, "name"), ""), plugin);
+                      cc_text_or(cc_json_text(conflist, "name"), ""), plugin_of(conflist));
+}
+
+const char *vk_conflist_for_clone(const char *directory, const char *network, struct cc_arena *arena) {
+    json_t *unfiltered cc_cleanup(cc_json_decref_p) = find_conflist(directory, NULL);
+    json_t *conflist cc_cleanup(cc_json_decref_p) = unfiltered ? resolve(directory, network) : NULL;
+
+    return unfiltered ? cc_arena_strdup(arena, cc_text_or(cc_json_text(conflist, "name"), network)) : "";
 }

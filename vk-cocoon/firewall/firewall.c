@@ -63,8 +63,7 @@ static void run_timers(void *ctx) {
     for (int64_t ms = TICK_MS; cc_sleep_ms(TICK_MS, NULL) == 0; ms += TICK_MS) {
         bool is_check_due = ms % VK_FIREWALL_CHECK_MS == 0;
 
-        if (is_check_due)
-            cc_ignore(vk_update_verify(firewall, NULL), "the loop checks for cancellation");
+        cc_ignore(vk_update_verify(firewall, NULL), "the loop checks for cancellation");
         if (is_check_due || firewall->model.is_gate_closed ||
             (firewall->table_problem.reason && !cc_mono_is_before(cc_now_mono(), firewall->retry_at)))
             vk_firewall_touch(firewall);
@@ -178,6 +177,7 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .detach = vk_launches_detach,
         .expect = vk_launches_expect,
         .begin = vk_launches_begin,
+        .network_of_clone = vk_launches_network_of_clone,
         .end = vk_launches_end,
         .is_address_pending = is_address_pending,
         .await_address = await_address,

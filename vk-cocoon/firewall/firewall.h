@@ -15,7 +15,7 @@
 #include "obs/metrics.h"
 #include "runtime/macos.h"
 
-#define VK_FIREWALL_CHECK_MS 10000 /* how often the tables are checked */
+#define VK_FIREWALL_CHECK_MS 10000 /* how often the host is inspected; the tables are checked each second */
 
 /* Everything is borrowed until the firewall is freed. */
 struct vk_firewall_options {

@@ -137,6 +137,15 @@ int vk_launches_begin(void *ctx, const char *name, const struct cc_pod *pod, con
     return rc;
 }
 
+const char *vk_launches_network_of_clone(void *ctx, const char *name, struct cc_arena *arena) {
+    struct vk_firewall *firewall = ctx;
+    const struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
+
+    if (!guest || !vk_model_is_sealed(&firewall->model, guest))
+        return "";
+    return vk_conflist_for_clone(firewall->options.cni_directory, firewall->options.default_network, arena);
+}
+
 static void finish(struct vk_firewall *firewall, struct vk_firewall_guest *guest, const struct vk_vm *vm) {
     guest->launch = VK_LAUNCH_NONE;
     vk_model_set_vm(guest, vm);

@@ -16,5 +16,6 @@ CC_YIELDS void vk_launches_end(void *ctx, const char *name, const struct vk_vm *
 void vk_launches_add_others(struct vk_firewall *firewall, const struct vk_vm_list *vms);
 /* Asks the host about every launch whose result is unknown, including those of the previous process. */
 CC_YIELDS void vk_launches_resolve(struct vk_firewall *firewall);
+CC_NO_YIELD const char *vk_launches_network_of_clone(void *ctx, const char *name, struct cc_arena *arena);
 
 #endif

@@ -37,6 +37,8 @@ struct vk_isolation_ops {
      * not be made. UNAVAILABLE: its rules cannot be enforced. CONFLICT: another pod has the VM. */
     CC_YIELDS int (*begin)(void *ctx, const char *name, const struct cc_pod *pod, const struct vk_vm *vm,
                            struct cc_err *err);
+    /* After `begin`, for a clone whose pod names no network: the one to give it; "" = that of its snapshot. */
+    CC_NO_YIELD const char *(*network_of_clone)(void *ctx, const char *name, struct cc_arena *arena);
     /* After that call, whatever its result. vm: the record that it returned, or NULL. */
     CC_YIELDS void (*end)(void *ctx, const char *name, const struct vk_vm *vm);
     /* Whether rules that let the guest use this address have yet to be installed. */

@@ -116,6 +116,7 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
                     struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const struct cc_vm_spec *spec = &op->spec;
+    const struct vk_isolation *isolation = &op->provider->options.isolation;
     struct vk_clone_options options = {.name = spec->vm_name,
                                        .network = spec->network,
                                        .backend = spec->backend,
@@ -131,6 +132,8 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
     vk_cpu_policy_of(op->pod, &options.cpu);
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
         return err->code;
+    if (isolation->ops && cc_text_is_empty(options.network))
+        options.network = isolation->ops->network_of_clone(isolation->ctx, spec->vm_name, &op->arena);
     rc = runtime->ops->clone(runtime->ctx, &options, &work->vm, err);
     vk_launch_end(op->provider, op->pod, rc == 0 ? work->vm : NULL);
     if (rc == 0)

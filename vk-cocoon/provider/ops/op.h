@@ -22,6 +22,7 @@ struct vk_op {
     bool is_nic_dropped;
     bool owns_tag;               /* the :hibernate tag was found to be absent or the pod's own */
     bool may_be_published;       /* the manifest of the VM's last save may have reached the registry */
+    bool is_write_in_flight;     /* that write has timed out */
     struct cc_wall saved;        /* when this operation began to save the guest; not set if it has not */
     struct cc_memory_id memory;  /* of its push to :hibernate; ops/commit.h */
     struct cc_position position; /* of its capture */

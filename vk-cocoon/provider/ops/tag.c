@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/late_write.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "provider/monitor/push_queue.h"
@@ -77,7 +78,7 @@ bool vk_tag_may_end_eviction(struct vk_op *op) {
 
     if (!vk_registry(op->provider) || !op->may_be_published || !is_evicted(op))
         return false;
-    return vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, &err) != 0 || tag.is_of_eviction;
+    return op->is_write_in_flight || vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, &err) != 0 || tag.is_of_eviction;
 }
 
 int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_fence *fence, struct cc_err *err) {
@@ -139,6 +140,7 @@ int vk_tag_push(struct vk_op *op, struct cc_err *err) {
         rc = vk_tag_push_in_slot(op, CC_TAG_HIBERNATE, &fence, err);
     if (rc == 0)
         vk_commit_stage(op);
+    op->is_write_in_flight = rc != 0 && cc_write_may_arrive_late(err);
     vk_push_slot_release(op->entry);
     return rc;
 }

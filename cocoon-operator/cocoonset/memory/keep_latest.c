@@ -61,6 +61,8 @@ static bool is_superseded(const struct tagged *hibernate, const struct tagged *l
     enum cc_order order = cc_position_compare(&latest->position, &hibernate->position);
     if (order != CC_ORDER_UNKNOWN)
         return order == CC_ORDER_NEWER;
+    if (*annotation_of(latest, CC_ANNOTATION_COPIED_FROM))
+        return false; /* no node has saved it */
     return cc_wall_is_set(hibernate->pushed) && cc_wall_is_set(latest->pushed) &&
            latest->pushed.ns / 2 - hibernate->pushed.ns / 2 > margin_ns / 2 && /* halved against overflow */
            latest->pushed.ns >= deleted.ns - margin_ns;

@@ -86,6 +86,9 @@ int op_collect_listed_pins(struct op_collection *of, const struct cc_strlist *ta
         int rc = op_pin_read(of->registry, &of->user, of->vm_name, tags->items[i], &pin, err);
         if (rc == 0)
             rc = delete_tag(of, tags->items[i], err);
+        else if (pin.is_tombstone)
+            cc_ignore(of->registry->ops->delete_manifest(of->registry->ctx, of->vm_name, pin.digest, NULL),
+                      "it stays until the registry deletes manifests");
         if (rc != 0 && rc != CC_NOT_FOUND)
             return rc;
     }

@@ -62,9 +62,9 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
 /* A set that stops being suspended lets its waiting CRs go on (decision 72). */
 CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
     struct op_hibernation *controller = (struct op_hibernation *)ctx;
-    if (before && after && before->meta.generation == after->meta.generation)
-        return;
     const struct cc_object *set = after ? after : before;
+    if (!set || (before && after && before->meta.generation == after->meta.generation))
+        return;
     struct cc_object_list listed;
     cc_cache_by_index(controller->options.hibernations, controller->by_namespace, set->meta.namespace, &listed);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};

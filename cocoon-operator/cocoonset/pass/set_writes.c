@@ -72,7 +72,7 @@ int op_pass_read_set(struct op_pass *pass, const struct cc_cocoonset **ret, stru
 int op_pass_confirm_set(struct op_pass *pass, struct cc_err *err) {
     const struct cc_cocoonset *live;
     int rc = op_pass_read_set(pass, &live, err);
-    if (rc != 0 || (live == pass->set && pass->set->base.meta.generation == pass->generation &&
+    if (rc != 0 || (live && live == pass->set && live->base.meta.generation == pass->generation &&
                     cc_text_equal(op_pass_set_annotation(pass, CC_KEY_SNAPSHOTS), pass->written.memories) &&
                     cc_text_equal(op_pass_set_annotation(pass, CC_KEY_HIBERNATE_RECLAIM), pass->written.record)))
         return rc;

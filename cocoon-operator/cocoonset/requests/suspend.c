@@ -35,7 +35,7 @@ CC_YIELDS static int record_suspend(struct op_pass *pass, bool *ret_has_started,
         const struct cc_pod *pod = pass->pods.items[i].pod;
         is_changed |=
             cc_pod_is_managed(pod) && op_pass_record(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME), OP_VM_ON_SUSPEND);
-        asks |= !cc_pod_is_hibernating(pod) && (&pass->pods.items[i] != local_main || *pod->node_name);
+        asks |= !cc_pod_is_hibernating(pod) && (!local_main || local_main->pod != pod || *pod->node_name);
     }
     *ret_has_started = is_changed && asks && !op_pass_phase_is(pass, OP_PHASE_SUSPENDING);
     int rc = is_changed ? op_memory_check_space(pass, err) : asks ? op_pass_confirm_set(pass, err) : 0;

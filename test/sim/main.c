@@ -27,7 +27,7 @@ struct arguments {
     uint64_t seed, runs, first, call, failures_max, sample;
     int way;
     unsigned jobs;
-    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test;
+    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, has_no_late_requests;
     const char *scenario, *crash_points;
 };
 
@@ -40,6 +40,7 @@ static void usage(FILE *to) {
           "       sim --scenario NAME [--call N --way 1-6] [--trace]\n"
           "       sim --conformance                         the simulated API server against the one of $KUBECONFIG\n"
           "       sim --self-test                           every rule broken by hand, once\n"
+          "       --no-late-requests leaves the faults out that the daemons do not all survive; implies --brief\n"
           "       --max-failures N stops after N failures (default 10); --brief prints no progress and no table\n",
           to);
 }
@@ -106,7 +107,8 @@ static void ignore_line(void *ctx, const char *line) {
 static void seed_job(void *ctx, uint64_t number, struct sim_options *ret) {
     const struct campaign *campaign = ctx;
 
-    *ret = (struct sim_options){.seed = campaign->arguments->first + number};
+    *ret = (struct sim_options){.seed = campaign->arguments->first + number,
+                                .has_no_late_requests = campaign->arguments->has_no_late_requests};
     if (campaign->arguments->hashes)
         ret->line = ignore_line;
 }
@@ -185,7 +187,8 @@ static int run_many(const struct arguments *arguments) {
         if (campaign.failed_count > 0 && !arguments->is_brief)
             show_last_events(campaign.failed_seeds[0]);
         for (size_t i = 0; i < campaign.failed_count; i++)
-            printf("replay: sim --seed %" PRIu64 " --trace\n", campaign.failed_seeds[i]);
+            printf("replay: sim --seed %" PRIu64 " --trace%s\n", campaign.failed_seeds[i],
+                   arguments->has_no_late_requests ? " --no-late-requests" : "");
         printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
@@ -206,23 +209,15 @@ static uint64_t number(const char *text) {
 }
 
 static void parse(int argc, char **argv, struct arguments *ret) {
-    static const struct option options[] = {{"seed", 1, NULL, 's'},
-                                            {"runs", 1, NULL, 'n'},
-                                            {"first", 1, NULL, 'f'},
-                                            {"jobs", 1, NULL, 'j'},
-                                            {"trace", 0, NULL, 't'},
-                                            {"hashes", 0, NULL, 'x'},
-                                            {"crash-points", 1, NULL, 'c'},
-                                            {"scenario", 1, NULL, 'o'},
-                                            {"call", 1, NULL, 'k'},
-                                            {"way", 1, NULL, 'w'},
-                                            {"max-failures", 1, NULL, 'm'},
-                                            {"help", 0, NULL, 'h'},
-                                            {"brief", 0, NULL, 'b'},
-                                            {"conformance", 0, NULL, 'C'},
-                                            {"self-test", 0, NULL, 'S'},
-                                            {"sample", 1, NULL, 'p'},
-                                            {0}};
+    static const struct option options[] = {{"seed", 1, NULL, 's'},         {"runs", 1, NULL, 'n'},
+                                            {"first", 1, NULL, 'f'},        {"jobs", 1, NULL, 'j'},
+                                            {"trace", 0, NULL, 't'},        {"hashes", 0, NULL, 'x'},
+                                            {"crash-points", 1, NULL, 'c'}, {"scenario", 1, NULL, 'o'},
+                                            {"call", 1, NULL, 'k'},         {"way", 1, NULL, 'w'},
+                                            {"max-failures", 1, NULL, 'm'}, {"help", 0, NULL, 'h'},
+                                            {"brief", 0, NULL, 'b'},        {"no-late-requests", 0, NULL, 'L'},
+                                            {"conformance", 0, NULL, 'C'},  {"self-test", 0, NULL, 'S'},
+                                            {"sample", 1, NULL, 'p'},       {0}};
     struct timespec now;
     int option;
 
@@ -266,6 +261,9 @@ static void parse(int argc, char **argv, struct arguments *ret) {
             break;
         case 'm':
             ret->failures_max = number(optarg);
+            break;
+        case 'L':
+            ret->has_no_late_requests = ret->is_brief = true;
             break;
         case 'b':
             ret->is_brief = true;
@@ -339,7 +337,8 @@ int main(int argc, char **argv) {
     if (arguments.scenario)
         return run_scenario(&arguments);
     if (arguments.has_seed) {
-        struct sim_options options = {.seed = arguments.seed, .trace = arguments.trace};
+        struct sim_options options = {
+            .seed = arguments.seed, .trace = arguments.trace, .has_no_late_requests = arguments.has_no_late_requests};
         return run_one(&options);
     }
     return run_many(&arguments);

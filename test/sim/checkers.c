@@ -605,9 +605,12 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
     pod_in(path, pod, sizeof pod);
     sim_idle_check_set_write(daemon, method, path, body);
     const char *record = cc_json_text(cc_json_path(body, "metadata", "annotations", NULL), CC_KEY_HIBERNATE_RECLAIM);
+    const char *snapshots = cc_json_text(cc_json_path(body, "metadata", "annotations", NULL), CC_KEY_SNAPSHOTS);
 
     if (record)
         sim_trace(daemon->world, daemon->name, "  record: %s", record);
+    if (snapshots)
+        sim_trace(daemon->world, daemon->name, "  snapshots of cocoonsets%s: %s", strrchr(path, '/'), snapshots);
     if (*pod)
         look_at_uid(daemon, method, pod, body);
     if (*pod && strcmp(method, "PATCH") == 0) {

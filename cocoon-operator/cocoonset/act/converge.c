@@ -240,7 +240,7 @@ CC_YIELDS static void create_main(struct run *run) {
     if (op_create_pods(pass, &main, 1, &failure) != 0)
         fail(run, transit_of(main.phase), &failure);
     pass->is_past_wake = !main.phase;
-    run->has_created = main.outcome == OP_CREATED;
+    run->has_created = main.is_created;
     run->phase = run->has_created ? main.phase : NULL;
     wait_at_most(run, OP_REQUEUE_WAIT_MS);
 }
@@ -253,8 +253,8 @@ CC_YIELDS static void create_all(struct run *run, struct op_creation *items, siz
                            &failure) != 0)
             fail(run, items->toolbox ? "toolboxes" : "sub-agents", &failure);
     for (size_t i = 0; i < count; i++) {
-        run->has_created |= items[i].outcome == OP_CREATED;
-        wait_at_most(run, items[i].outcome == OP_CREATE_TAKEN ? OP_TAKEN_NAME_MS : 0);
+        run->has_created |= items[i].is_created;
+        wait_at_most(run, OP_MISSING_POD_MS);
     }
 }
 

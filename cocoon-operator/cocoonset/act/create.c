@@ -120,8 +120,8 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
         return cc_err_wrap(err, "read the snapshot of %s", job->vm_name);
     job->is_prepared = !op_report_foreign_tag(pass, pod_name, job->vm_name, choice.stored);
     if (!job->is_prepared)
-        job->item->outcome = OP_CREATE_TAKEN;
-    else if (choice.source >= OP_SOURCE_TAG_DELETED)
+        return 0;
+    if (choice.source >= OP_SOURCE_TAG_DELETED)
         rc = op_collect_discarded(pass, pod_name, facts.image, &choice, &job->is_prepared, err);
     else if (choice.stored->is_present)
         job->snapshot = choice.stored;
@@ -199,11 +199,9 @@ CC_YIELDS static int check_existing(const struct job *job, struct cc_err *err) {
 
     if (pod && job->item->toolbox && (!op_pod_is_owned(pass->set, pod) || op_classify_one(pod).kind != OP_POD_TOOLBOX))
         return op_name_collision(pod, err);
-    if (obstacle) {
-        job->item->outcome = OP_CREATE_TAKEN;
+    if (obstacle)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POD_NAME_TAKEN, "pod %s/%s exists and %s",
                       op_pass_namespace(pass), pod->base.meta.name, obstacle);
-    }
     return job->item->toolbox ? rc : 0;
 }
 
@@ -218,7 +216,7 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
     op_notes_forget_witness(&pass->controller->notes, pass->set);
     int rc = cc_kube_create(pass->controller->options.kube, &ref, job->pod, NULL, err);
     if (rc == 0) {
-        job->item->outcome = OP_CREATED;
+        job->item->is_created = true;
         cc_log_info("pod created", CC_KV("pod", ref.name),
                     CC_KV("restore", cc_json_text(annotations_of(job->pod), CC_KEY_RESTORE)));
     }

@@ -5,20 +5,16 @@
 #include "cocoonset/pass/pass.h"
 
 #define OP_CREATES_IN_FLIGHT 8
-#define OP_TAKEN_NAME_MS 30000 /* until the slot of a taken name is tried again */
-
-enum op_create_outcome {
-    OP_CREATE_LATER, /* usually the old pod is still terminating */
-    OP_CREATE_TAKEN, /* another's pod or snapshot has the name, and nothing may tell when it goes */
-    OP_CREATED,
-};
+/* Until a slot without a pod is tried again. No event need tell that its name is free: the pod may be another set's, or
+ * may have come and gone while the watch was down. */
+#define OP_MISSING_POD_MS 30000
 
 struct op_creation {
     const char *pod_name;
     int32_t slot;
     const struct cc_toolbox_spec *toolbox; /* NULL = an agent */
     const char *phase;                     /* as in op_decision; becomes NULL if there is no snapshot */
-    enum op_create_outcome outcome;
+    bool is_created;
 };
 /* Sub-agents need pass->pods.main. A guest that fails holds up no other; the first error is returned. */
 CC_YIELDS CC_MUST_USE int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count,

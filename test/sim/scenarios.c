@@ -254,6 +254,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"backup-rollback", "a backup has a rollback that was completed", 1, story_backup_after_rollback},
     {"backup-edited", "the image of a restored set is edited before it resumes", 1, story_backup_edited},
     {"quota-pods", "a released guest waits for the quota of pods", 1, story_quota_of_pods},
+    {"latest-of-earlier-set", "the clock goes back between two sets of one name", 1, story_latest_of_earlier_set},
+    {"late-recovery", "a restored set's write of the tag arrives after the next suspend", 1, story_late_recovery},
     {"quota-rollback", "a rollback cannot keep the present state", 1, story_quota_at_rollback},
     {"quota-checkpoints", "`keep` is lowered when checkpoints have filled the quota", 1, story_quota_of_checkpoints},
     {"quota-discard", "an image edit cannot keep the hibernated guest", 1, story_quota_at_discard},

@@ -198,6 +198,10 @@ CC_YIELDS void story_backup_gone(struct sim_world *world);
 CC_YIELDS void story_backup_latest(struct sim_world *world);
 CC_YIELDS void story_backup_older(struct sim_world *world);
 
+/* scenarios_lifecycle.c */
+CC_YIELDS void story_late_recovery(struct sim_world *world);
+CC_YIELDS void story_latest_of_earlier_set(struct sim_world *world);
+
 /* scenarios_quotas.c */
 CC_YIELDS void story_quota_at_discard(struct sim_world *world);
 CC_YIELDS void story_quota_of_checkpoints(struct sim_world *world);

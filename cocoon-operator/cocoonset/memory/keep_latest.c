@@ -1,5 +1,7 @@
 #include "cocoonset/memory/keep_latest.h"
 
+#include <string.h>
+
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/set_writes.h"
@@ -68,6 +70,25 @@ static bool is_superseded(const struct tagged *hibernate, const struct tagged *l
            latest->pushed.ns >= deleted.ns - margin_ns;
 }
 
+/* Pods are numbered from 1 again in a later set or slot, and the API server's clock may have gone back. So positions
+ * prove an order only within one pod, and otherwise the set's record has to agree. */
+static bool is_proven_older(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
+                            const struct tagged *latest) {
+    struct cc_memory_id id = {0}, recorded = {0};
+    struct cc_strlist slots;
+    if (cc_position_compare(&latest->position, &hibernate->position) == CC_ORDER_UNKNOWN)
+        return false;
+    if (cc_text_equal(latest->position.pod_uid, hibernate->position.pod_uid))
+        return true;
+    op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && !op_memory_is_restored(pass); i++)
+        if (cc_text_equal(op_pass_vm_name(pass, slots.items[i]), vm_name))
+            recorded = op_record_get(&pass->memories, slots.items[i]).id;
+    memcpy(id.digest, hibernate->digest, sizeof id.digest);
+    cc_memory_id_of_manifest(&hibernate->parsed->annotations, &id);
+    return cc_tag_is_outdated(&id, &recorded);
+}
+
 /* An older or Go node may have saved it for this deletion. Only our own nodes bring a leftover tag up to date. */
 static bool may_be_newer(const struct tagged *latest, struct cc_wall deleted) {
     return cc_wall_is_set(latest->pushed) && !*annotation_of(latest, CC_ANNOTATION_OWNER_CLUSTER) &&
@@ -117,8 +138,8 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
         return 0;
     bool seems_newer = is_superseded(hibernate, latest, deleted);
     /* A node that records positions also brings a leftover tag up to date, so its clock alone keeps no tag out. */
-    bool is_in_doubt = seems_newer && latest->position.stage != CC_STAGE_NONE &&
-                       cc_position_compare(&latest->position, &hibernate->position) == CC_ORDER_UNKNOWN;
+    bool is_in_doubt =
+        seems_newer && latest->position.stage != CC_STAGE_NONE && !is_proven_older(pass, vm_name, hibernate, latest);
     if ((seems_newer && !is_in_doubt) ||
         cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM))) {
         /* Its push may have failed at this check. Older nodes make none. */

@@ -115,6 +115,30 @@ CC_YIELDS static int record_pins(struct op_pass *pass, const char *pod_name, con
     return rc;
 }
 
+/* Writes :latest to :hibernate, and sets *id to that tag. The save of a deleted pod has no epoch and is given one, or
+ * a late arrival of this write would displace the guest's next snapshot. A damaged one is left for its node to report.
+ */
+CC_YIELDS static int tag_latest(struct op_pass *pass, const char *vm_name, const struct op_choice *found,
+                                struct cc_epoch recorded, struct cc_memory_id *id, struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_memory_id copy = {.epoch = cc_epoch_max(recorded, found->stored->position.epoch)};
+    int rc = op_pass_confirm_set(pass, err);
+
+    copy.epoch.save++;
+    if (rc == 0 && found->source == OP_SOURCE_OTHER_LATEST && id->epoch.pod == 0 &&
+        found->stored->position.epoch.pod > 0)
+        rc = op_stored_read(registry, vm_name, id->digest, &stored, err);
+    if (rc == 0 && stored.manifest)
+        rc = op_stored_copy(registry, vm_name, &stored, vm_name, CC_TAG_HIBERNATE,
+                            (struct cc_pair){CC_ANNOTATION_EPOCH, cc_memory_id_encode(&copy, &pass->arena)}, err);
+    if (rc == 0 ? !stored.manifest : cc_snapshot_is_unusable(rc, err))
+        return op_point_tag_at(registry, vm_name, CC_TAG_HIBERNATE, id->digest, id->digest, err);
+    memcpy(copy.digest, stored.digest, sizeof copy.digest);
+    *id = copy;
+    return rc;
+}
+
 /* The loss is stored first: once the tag is back, nothing shows where it came from. */
 CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
     const char *vm_name = op_pass_vm_name(pass, pod_name);
@@ -138,16 +162,12 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
     }
     if (rc == 0)
         rc = report(pass, pod_name, vm_name, &found, err);
-    if (rc == 0 && (found.source == OP_SOURCE_LATEST || found.source == OP_SOURCE_OTHER_LATEST)) {
-        rc = op_pass_confirm_set(pass, err);
-        if (rc == 0)
-            rc = op_point_tag_at(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, found.stored->id.digest,
-                                 found.stored->id.digest, err);
-    }
+    struct cc_memory_id id = rc == 0 ? as_recorded(found.stored->id) : memory.id;
+    if (rc == 0 && (found.source == OP_SOURCE_LATEST || found.source == OP_SOURCE_OTHER_LATEST))
+        rc = tag_latest(pass, vm_name, &found, memory.id.epoch, &id, err);
     if (rc == 0 && found.source != OP_SOURCE_RECORDED)
         op_record_put(&pass->memories, pod_name,
-                      found.stored->refusal ? (struct op_memory){0}
-                                            : (struct op_memory){.id = as_recorded(found.stored->id)});
+                      found.stored->refusal ? (struct op_memory){0} : (struct op_memory){.id = id});
     return rc == 0 ? 0 : cc_err_wrap(err, "find the snapshot of restored pod %s", pod_name);
 }
 

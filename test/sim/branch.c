@@ -114,9 +114,11 @@ static void branch(struct trunk *trunk, uint64_t call, enum sim_way way) {
     trunk->options.is_branch = true;
 }
 
-static void before_call(void *ctx, uint64_t call) {
+static void before_call(void *ctx, uint64_t call, const char *daemon, const char *what) {
     struct trunk *trunk = ctx;
 
+    (void)daemon;
+    (void)what;
     if (trunk->self || call > trunk->branches->calls)
         return;
     trunk->last_call = call;

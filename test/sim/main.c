@@ -26,6 +26,7 @@
 struct arguments {
     uint64_t seed, runs, first, call, failures_max, sample;
     int way;
+    bool lists_calls;
     unsigned jobs;
     bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, has_no_late_requests;
     const char *scenario, *crash_points;
@@ -38,6 +39,7 @@ static void usage(FILE *to) {
           "       sim --crash-points all|NAME [--jobs N]    every call of the scenarios, failed in every way\n"
           "       sim --crash-points all --sample N [--first S] only N of them a scenario, drawn by S\n"
           "       sim --scenario NAME [--call N --way 1-6] [--trace]\n"
+          "       sim --scenario NAME --list-calls          the number, daemon and request of each call\n"
           "       sim --conformance                         the simulated API server against the one of $KUBECONFIG\n"
           "       sim --self-test                           every rule broken by hand, once\n"
           "       --no-late-requests leaves the faults out that the daemons do not all survive; implies --brief\n"
@@ -209,15 +211,25 @@ static uint64_t number(const char *text) {
 }
 
 static void parse(int argc, char **argv, struct arguments *ret) {
-    static const struct option options[] = {{"seed", 1, NULL, 's'},         {"runs", 1, NULL, 'n'},
-                                            {"first", 1, NULL, 'f'},        {"jobs", 1, NULL, 'j'},
-                                            {"trace", 0, NULL, 't'},        {"hashes", 0, NULL, 'x'},
-                                            {"crash-points", 1, NULL, 'c'}, {"scenario", 1, NULL, 'o'},
-                                            {"call", 1, NULL, 'k'},         {"way", 1, NULL, 'w'},
-                                            {"max-failures", 1, NULL, 'm'}, {"help", 0, NULL, 'h'},
-                                            {"brief", 0, NULL, 'b'},        {"no-late-requests", 0, NULL, 'L'},
-                                            {"conformance", 0, NULL, 'C'},  {"self-test", 0, NULL, 'S'},
-                                            {"sample", 1, NULL, 'p'},       {0}};
+    static const struct option options[] = {{"seed", 1, NULL, 's'},
+                                            {"runs", 1, NULL, 'n'},
+                                            {"first", 1, NULL, 'f'},
+                                            {"jobs", 1, NULL, 'j'},
+                                            {"trace", 0, NULL, 't'},
+                                            {"hashes", 0, NULL, 'x'},
+                                            {"crash-points", 1, NULL, 'c'},
+                                            {"scenario", 1, NULL, 'o'},
+                                            {"call", 1, NULL, 'k'},
+                                            {"way", 1, NULL, 'w'},
+                                            {"max-failures", 1, NULL, 'm'},
+                                            {"help", 0, NULL, 'h'},
+                                            {"brief", 0, NULL, 'b'},
+                                            {"no-late-requests", 0, NULL, 'L'},
+                                            {"conformance", 0, NULL, 'C'},
+                                            {"self-test", 0, NULL, 'S'},
+                                            {"sample", 1, NULL, 'p'},
+                                            {"list-calls", 0, NULL, 'l'},
+                                            {0}};
     struct timespec now;
     int option;
 
@@ -256,6 +268,9 @@ static void parse(int argc, char **argv, struct arguments *ret) {
         case 'k':
             ret->call = number(optarg);
             break;
+        case 'l':
+            ret->lists_calls = true;
+            break;
         case 'w':
             ret->way = (int)number(optarg);
             break;
@@ -291,6 +306,11 @@ static void parse(int argc, char **argv, struct arguments *ret) {
     }
 }
 
+static void print_call(void *ctx, uint64_t call, const char *daemon, const char *what) {
+    (void)ctx;
+    printf("call %" PRIu64 " %s %s\n", call, daemon, what);
+}
+
 static int run_scenario(const struct arguments *arguments) {
     struct sim_options options = {
         .seed = 1, .trace = arguments->trace, .crash_call = arguments->call, .crash_way = arguments->way};
@@ -303,6 +323,11 @@ static int run_scenario(const struct arguments *arguments) {
         for (size_t i = 0; i < sim_scenario_count; i++)
             fprintf(stderr, "  %-16s %s\n", sim_scenarios[i].name, sim_scenarios[i].goal);
         return 2;
+    }
+    if (arguments->lists_calls) {
+        options.before_call = print_call;
+        /* Some scenarios take other steps when no call is to fail, and the numbers are for --call. */
+        options.crash_call = arguments->call > 0 ? arguments->call : UINT64_MAX;
     }
     return run_one(&options);
 }

@@ -98,7 +98,7 @@ void sim_port_decide(struct sim_daemon *daemon, enum sim_port port, bool writes,
     if (world->options->scenario && world->calls > STORY_CALLS_MAX)
         sim_violation(world, "f", "%d calls in a story: the daemons work against each other", STORY_CALLS_MAX);
     if (world->options->before_call)
-        world->options->before_call(world->options->hook_ctx, world->calls);
+        world->options->before_call(world->options->hook_ctx, world->calls, daemon->name, what);
     if (world->options->scenario) {
         if (world->calls == world->options->crash_call)
             ret->way = world->options->crash_way;

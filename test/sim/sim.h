@@ -67,8 +67,8 @@ struct sim_options {
     enum sim_way crash_way;
     void (*line)(void *ctx, const char *line); /* each line of the timeline; NULL = none */
     void *line_ctx;
-    /* branch.c; NULL = none. before_call runs before crash_call is compared with that call. */
-    void (*before_call)(void *ctx, uint64_t call);
+    /* NULL = none. before_call runs before crash_call is compared with that call. */
+    void (*before_call)(void *ctx, uint64_t call, const char *daemon, const char *what);
     void (*before_end)(void *ctx);
     void *hook_ctx;
     bool is_branch; /* a forked process: the world's directories are not its own, and it exits after the run */

@@ -58,6 +58,7 @@ MUTANTS = [
     {
         "name": "idle-misses-the-reclaim",
         "scenario": "idle-slow-reclaim",
+        "fault": ("PATCH .*/pods/a-0/status", "done, answer lost"),
         "why": "a woken set that was reported idle before its tag was deleted is never suspended again",
         "edits": [("cocoon-operator/plan/predicates.c", "after->idle.suspend_after_s > 0 &&", "after->idle.suspend_after_s < 0 &&")],
     },

@@ -11,6 +11,7 @@ MUTANTS = [
     {
         "name": "unlisted-guest-leaves",
         "scenario": "evicted-unlisted",
+        "fault": ("operator-0 PATCH .*/pods/a-0", "done, answer lost"),
         "why": "the tag of an evicted guest outlives its set",
         "edits": [(VK + "ops/eviction.c", "return is_known ? 0 : hold(", "return op ? 0 : hold(")],
     },

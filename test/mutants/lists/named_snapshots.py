@@ -35,6 +35,7 @@ MUTANTS = [
     {
         "name": "fork-does-not-wait",
         "scenario": "from-snapshot",
+        "fault": ("operator-0 registry GET .*:snapshot-", "refused"),
         "why": "a set whose copy has failed once boots fresh",
         "edits": [(OP + "requests/restore.c", "        rc = seed_if_new(pass, &seeds, &seeds.items[i], err);\n",
                    "        rc = seed_if_new(pass, &seeds, &seeds.items[i], err);\n"
@@ -56,6 +57,7 @@ MUTANTS = [
     {
         "name": "ready-before-its-members-are-recorded",
         "scenario": "snapshot-backup",
+        "fault": ("PATCH .*/cocoonsnapshots/s$", "hangs"),
         "why": "a backup of a ready snapshot does not lead to its tags",
         "edits": [(SNAPSHOT + "capture.c", "    if (rc == 0 && is_complete)\n", "    if (is_complete)\n        rc = 0;\n    if (is_complete)\n")],
     },
@@ -74,13 +76,14 @@ MUTANTS = [
     {
         "name": "pending-checkpoint-is-passed-over",
         "scenario": "v3-failover",
+        "fault": ("registry PUT .*:checkpoint-", "killed after"),
         "why": "a checkpoint is durable, but nobody has noticed yet, and the guest resumes from the one before",
         "edits": [(OP + "memory/failover.c", "!cc_text_equal(cc_cocoonsnapshot_of(object)->status.phase, CC_SNAPSHOT_FAILED))",
                    "cc_cocoonsnapshot_is_ready(cc_cocoonsnapshot_of(object)))")],
     },
     {
         "name": "pod-is-created-before-the-failover",
-        "scenario": "v3-failover",
+        "scenario": "silent-node",
         "why": "the replacement boots fresh while the checkpoint is being chosen",
         "edits": [(OP + "act/create.c", "(&pass->postponed_pods, item->pod_name)", "(&pass->postponed_pods, \"\")")],
     },
@@ -99,6 +102,7 @@ MUTANTS = [
     {
         "name": "tag-goes-before-the-first-checkpoint",
         "scenario": "hibernate-wins",
+        "fault": ("operator-0 GET .*/nodes/", "refused"),
         "why": "a guest that is lost right after its resume has no checkpoint",
         "edits": [(OP + "act/converge.c", "op_lacks_first_checkpoint(pass, pod) || ", "")],
     },

@@ -53,6 +53,7 @@ MUTANTS = [
     {
         "name": "asleep-without-a-look",
         "scenario": "change",
+        "fault": ("vm clone", "done, answer lost"),
         "why": "a VM that a failed wake left is forgotten, and its old tag called its state",
         "edits": [(VK + "ops/hibernate_recovery.c",
                    "} else if (!vk_entry_of_vm(op->provider, vm->id, NULL)) {",
@@ -164,6 +165,7 @@ MUTANTS = [
     {
         "name": "deleted-over-a-failed-remove",
         "scenario": "sleep",
+        "fault": ("vm rm", "refused"),
         "why": "the pod goes, and its VM stays without an owner",
         "edits": [(VK + "ops/delete.c", "vm->id, err) != 0) {", "vm->id, err) == CC_CANCELED) {")],
     },
@@ -178,6 +180,7 @@ MUTANTS = [
     {
         "name": "set-unknown-is-going",
         "scenario": "local-deleted",
+        "fault": ("node-0 GET .*/cocoonsets/a", "refused"),
         "why": "without a registry the guest goes with its pod when its set cannot be asked for",
         "edits": [(VK + "ops/pod_set.c", "if (rc == CC_NOT_FOUND)", "if (rc != 0)")],
     },

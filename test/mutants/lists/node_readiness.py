@@ -90,12 +90,13 @@ MUTANTS = [
     {
         "name": "setup-forgotten-at-a-restart",
         "scenario": "static-nics",
+        "fault": ("vm clone", "killed after"),
         "why": "a clone whose agent restarted is reported ready at an address that it does not have",
         "edits": [(VK + "ops/recover.c", "vk_setup_of_found(op->pod, vm)", "VK_SETUP_NONE")],
     },
     {
         "name": "agent-not-awaited",
-        "scenario": "static-nics",
+        "scenario": "sleep",
         "why": "a pod is ready before exec works in its guest",
         "edits": [(VK + "ops/ready_agent.c", "op->type->agent_check.argc == 0 ||", "op->type ||")],
     },

@@ -37,6 +37,7 @@ MUTANTS = [
     {
         "name": "creating-record-adopted",
         "scenario": "sleep",
+        "fault": ("vm run", "stopped half-way"),
         "why": "a half-made VM is taken for the guest",
         "edits": [(VK + "recovery/startup.c", "!cc_text_equal(record->state, \"creating\")", "record")],
     },
@@ -52,6 +53,7 @@ MUTANTS = [
     {
         "name": "shell-started-at-startup",
         "scenario": "old-cli-taken-back",
+        "fault": ("vm rm", "stopped half-way"),
         "why": "a VM whose remove stopped half-way is booted anew",
         "edits": [(VK + "ops/recover.c", "        vk_entry_set_vm_state(entry, VK_VM_SAVED);\n", "")],
     },
@@ -101,6 +103,7 @@ MUTANTS = [
     {
         "name": "cut-off-create-not-resumed",
         "scenario": "sleep",
+        "fault": ("node-. PATCH .*/pods/a-0$", "killed after"),
         "why": "a VM that came up while its daemon died is never called ready",
         "edits": [(VK + "state/machine.c",
                    "return VK_ACTION_RESUME_SETUP;",
@@ -126,6 +129,7 @@ MUTANTS = [
     {
         "name": "nic-not-made-sure",
         "scenario": "windows",
+        "fault": ("vm hibernate", "stopped half-way"),
         "why": "a guest whose daemon died while it had no NIC is called ready without one",
         "edits": [(VK + "ops/ready_steps.c", "return !op->type->ensure_nic ||", "return op->type ||")],
     },
@@ -143,7 +147,7 @@ MUTANTS = [
     },
     {
         "name": "unverified-copy-removed",
-        "scenario": "reclaimed",
+        "scenario": "late-write-retained",
         "why": "a registry that cannot be asked costs the copy on the host",
         "edits": [(VK + "host/wake_source.c",
                    "    vk_count1(provider->metrics.snapshot_verify, \"error\");\n"
@@ -182,12 +186,14 @@ MUTANTS = [
     {
         "name": "stray-adopted-by-an-ended-pod",
         "scenario": "stray-evicted",
+        "fault": ("node-. DELETE .*/pods/a-0", "killed before"),
         "why": "after a restart the VM of an earlier life is hibernated over the guest's tag",
         "edits": [(VK + "state/pods.c", "(!vk_pod_has_run(pod) || vk_pod_is_over(pod))", "!vk_pod_has_run(pod)")],
     },
     {
         "name": "baseline-left",
         "scenario": "baseline-stuck",
+        "fault": ("node-0 GET .*/nodes/", "killed after"),
         "why": "new sub-agents get the memory of a dead main when its baseline cannot be removed",
         # It is removed with its pod, and again before the next VM boots.
         "edits": [(VK + "host/local_snapshots.c",
@@ -260,6 +266,7 @@ MUTANTS = [
     {
         "name": "failure-outlives-its-wish",
         "scenario": "taken-back-away",
+        "fault": ("node-0 GET .*/leases/", "killed after"),
         "why": "a guest that runs stays failed since its daemon was away when the wish went",
         "edits": [(VK + "state/machine.c",
                    "    /* A `ready` beside",
@@ -316,6 +323,7 @@ MUTANTS = [
     {
         "name": "reclaimed-on-an-unknown-tag",
         "scenario": "reclaimed",
+        "fault": ("node-0 GET .*/nodes/", "killed before"),
         "why": "a registry that cannot be asked costs the copy that is left",
         "edits": [
             # The list of pods and sets would keep it as well.
@@ -327,7 +335,7 @@ MUTANTS = [
     },
     {
         "name": "reclaimed-without-a-tag",
-        "scenario": "reclaimed",
+        "scenario": "tag-forgotten",
         "why": "a registry that has forgotten a tag costs the copy that is left",
         "edits": [
             # The list of pods and sets would keep it as well.
@@ -337,7 +345,7 @@ MUTANTS = [
     },
     {
         "name": "used-copy-reclaimed",
-        "scenario": "reclaimed",
+        "scenario": "away",
         "why": "a sleeper loses its copy after a day without a tag",
         "edits": [
             (VK + "recovery/snapshot_gc.c",

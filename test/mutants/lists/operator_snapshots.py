@@ -12,6 +12,7 @@ MUTANTS = [
     {
         "name": "reclaim-without-a-live-vm",
         "scenario": "sleep",
+        "fault": ("snapshot inspect", "refused"),
         "why": "'ready' alone is taken for a VM that lives",
         "edits": [("libcocoon-common/meta/predicates.c",
              "return !cc_pod_is_hibernating(pod) && cc_pod_vm_is_live(pod) && cc_text_equal(lifecycle.state, CC_STATE_READY) &&",
@@ -51,6 +52,7 @@ MUTANTS = [
     {
         "name": "finalizer-removed-on-a-probe-error",
         "scenario": "deleted-set",
+        "fault": ("operator-0 registry GET .*-0-.*:hibernate$", "hangs"),
         "why": "the set goes, its tags stay",
         "edits": [(OP + "requests/deletion.c", "    rc = drop_tags(pass, &names, err);\n    if (rc == 0)\n",
                    "    rc = drop_tags(pass, &names, err);\n    if (rc != CC_CANCELED)\n")],
@@ -106,6 +108,7 @@ MUTANTS = [
     {
         "name": "latest-failure-ignored",
         "scenario": "kept-latest",
+        "fault": ("operator-0 registry GET .*-0-.*:hibernate$", "hangs"),
         "why": ":hibernate goes although :latest could not be written",
         "edits": [(OP + "requests/deletion.c", "    if (rc == 0)\n        rc = drops_tag ?",
                    "    if (rc != CC_CANCELED)\n        rc = drops_tag ?")],

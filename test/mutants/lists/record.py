@@ -43,6 +43,7 @@ MUTANTS = [
     {
         "name": "live-pod-not-asked",
         "scenario": "recovered-unseen",
+        "fault": ("operator-0 PATCH .*/cocoonsets/a$", "killed before"),
         "why": "an action that needs the API server's version of the pod is decided on the cache's",
         "edits": [(OP + "act/converge.c", "&& !it->is_read_live) {", "&& it->is_read_live) {")],
     },

@@ -47,6 +47,7 @@ struct cc_http_registry {
 /* A request; GET and HEAD follow up to 10 redirects. */
 struct cc_registry_fetch {
     const char *method, *url;
+    bool removes_tag; /* so it is not retried while it may still arrive: the caller has to know of that */
     const char *accept, *content_type, *range; /* NULL = none */
     const void *body;
     size_t body_bytes;

@@ -127,7 +127,7 @@ static bool is_unsupported(int status, const char *code) {
 static CC_YIELDS int delete_manifest(void *ctx, const char *repository, const char *reference, struct cc_err *err) {
     struct cc_registry_session session cc_cleanup(cc_registry_session_close) = {0};
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
-    struct cc_registry_fetch fetch = {.method = "DELETE"};
+    struct cc_registry_fetch fetch = {.method = "DELETE", .removes_tag = !strchr(reference, ':')};
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
     int rc = cc_registry_session_open((struct cc_http_registry *)ctx, repository, CC_REGISTRY_DELETE, &session, err);
     if (rc == 0)

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "oci/late_write.h"
 #include "oci/http_registry_internal.h"
 
 #define CLEAR_TEXT_AFTER_MS 300
@@ -282,6 +283,9 @@ int cc_registry_send_retrying(struct cc_registry_session *session, struct cc_reg
         struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
         int rc = cc_registry_send(session, fetch, NULL, &response, err);
         bool again = rc ? cc_registry_code_is_retried(rc) : cc_registry_status_is_retried(cc_http_status(response));
+        if (again && fetch->removes_tag)
+            again =
+                !cc_write_may_arrive_late(&(struct cc_err){.code = rc, .status = rc ? 0 : cc_http_status(response)});
         if (!again || attempt == CC_REGISTRY_ATTEMPTS) {
             if (rc == 0)
                 *ret = cc_take(response);

@@ -10,6 +10,7 @@
 #include "http/url.h"
 #include "oci/blob_probe.h"
 #include "oci/http_registry_internal.h"
+#include "oci/late_write.h"
 #include "oci/layer_limit.h"
 #include "oci/media_types.h"
 
@@ -388,8 +389,12 @@ int cc_registry_put_manifest(void *ctx, const char *repository, const char *refe
     const char *what = cc_arena_printf(&session.arena, "put manifest %s:%s", repository, reference);
     for (int attempt = 1;; attempt++) {
         bool temporary = false;
-        rc = put_manifest_once(&session, &fetch, what, &temporary, err);
-        if (rc == 0 || (!temporary && !cc_registry_code_is_retried(rc)) || attempt == CC_REGISTRY_ATTEMPTS)
+        struct cc_err failure = {0};
+        rc = failure.code = put_manifest_once(&session, &fetch, what, &temporary, &failure);
+        if (rc && err)
+            *err = failure;
+        /* After a retry that succeeds, the caller would not know that the first request may still move the tag. */
+        if (rc == 0 || !temporary || cc_write_may_arrive_late(&failure) || attempt == CC_REGISTRY_ATTEMPTS)
             return rc;
         rc = cc_registry_backoff(session.registry, attempt, err);
         if (rc)

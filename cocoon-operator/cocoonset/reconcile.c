@@ -8,6 +8,7 @@
 #include "cocoonset/conclude.h"
 #include "cocoonset/memory/checkpoints.h"
 #include "cocoonset/memory/failover.h"
+#include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/leaving.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
@@ -68,6 +69,8 @@ CC_YIELDS static int observe_guests(struct op_pass *pass, struct cc_err *err) {
         rc = op_losses_observe(pass, err);
     else if (rc == CC_DENIED || rc == CC_INVALID)
         cc_ignore(op_losses_observe(pass, &(struct cc_err){0}), "it only lets the status show the refusal");
+    if (rc == 0)
+        rc = op_late_writes_await(pass, err);
     if (rc == 0)
         rc = op_step_recovery(pass, err);
     if (rc == 0)
@@ -168,8 +171,10 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
         return 0;
     }
     op_pass_init(&pass, controller, cc_cocoonset_of(set));
+    op_late_writes_begin(&pass);
     rc = run(&pass, ret, &failure);
     rc = op_conclude(&pass, rc, ret, &failure);
+    op_late_writes_end(&pass);
     if (rc == CC_CONFLICT && op_pass_refresh_after_conflict(&pass)) {
         /* A delayed retry would wait for the end of a batch, and a held connection with it. */
         rc = 0;

@@ -109,3 +109,9 @@ struct op_memory op_memory_after(struct op_memory memory, const struct cc_pod *p
         memory.stage = OP_MEMORY_SAVED;
     return memory;
 }
+
+struct cc_memory_id op_as_recorded(struct cc_memory_id id) {
+    if (id.outdated_at.save > 0)
+        id.epoch = (struct cc_epoch){id.outdated_at.pod, id.outdated_at.save - 1};
+    return id;
+}

@@ -49,5 +49,7 @@ enum op_pod_activity {
 };
 /* The entry after that version of the guest's pod has been seen. Its epoch never falls. */
 struct op_memory op_memory_after(struct op_memory memory, const struct cc_pod *pod, enum op_pod_activity activity);
+/* Of a manifest. A copy is recorded under the epoch that it has replaced. */
+struct cc_memory_id op_as_recorded(struct cc_memory_id id);
 
 #endif

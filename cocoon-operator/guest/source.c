@@ -65,7 +65,11 @@ static struct op_choice in_registry(const struct op_source_facts *facts) {
         return from_backup(facts);
     if (!facts->pin)
         return found(*facts->recorded.digest ? OP_SOURCE_READ_PIN : OP_SOURCE_NONE, facts->tag);
-    return is_own(facts->pin) ? found(OP_SOURCE_TAG_DELETED, facts->pin) : found(OP_SOURCE_NONE, facts->tag);
+    if (is_own(facts->pin))
+        return found(facts->may_be_removed_late ? OP_SOURCE_RECORDED : OP_SOURCE_TAG_DELETED, facts->pin);
+    if (!facts->may_be_removed_late || !facts->manifest)
+        return found(facts->may_be_removed_late ? OP_SOURCE_READ_MANIFEST : OP_SOURCE_NONE, facts->tag);
+    return is_own(facts->manifest) ? found(OP_SOURCE_RECORDED, facts->manifest) : found(OP_SOURCE_NONE, facts->tag);
 }
 
 static bool is_checkpoint_newer(const struct op_source_facts *facts, const struct op_tag *tag) {

@@ -198,6 +198,10 @@ CC_YIELDS static int run_pass(struct op_hibernation_pass *pass, struct cc_reconc
     rc = find_vm(pass, &ends, ret, err);
     if (rc != 0 || ends)
         return rc;
+    if (op_hibernation_set_is_marked(pass)) {
+        ret->requeue_after_ms = OP_HIBERNATION_POLL_MS;
+        return 0;
+    }
     switch (op_hibernation_path(pass->hibernation->desire, pass->hibernation->phase)) {
     case OP_PATH_HIBERNATE:
         return op_hibernation_hibernate(pass, ret, err);

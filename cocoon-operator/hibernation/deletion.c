@@ -132,7 +132,8 @@ CC_YIELDS static int judge(struct op_hibernation_pass *pass, const char *vm_name
 CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
     struct cc_snapshot_owner user = {.cluster = pass->controller->options.cluster_id,
                                      .namespace = op_hibernation_namespace(pass)};
-    int rc = op_collect_guest(&(struct op_collection){op_hibernation_registry(pass), user, .vm_name = vm_name}, err);
+    int rc = op_hibernation_collect(
+        pass, &(struct op_collection){op_hibernation_registry(pass), user, .vm_name = vm_name}, err);
     if (rc != 0 && rc != CC_CANCELED)
         cc_log_error("snapshot not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
     return rc == CC_CANCELED ? rc : 0;

@@ -6,6 +6,7 @@
 #include "hibernation/decide.h"
 #include "hibernation/options.h"
 #include "pods/progress.h"
+#include "store/collect.h"
 
 #define OP_HIBERNATION_POLL_MS 5000
 #define OP_EVENT_RETRY_REQUESTED "RetryRequested"
@@ -46,6 +47,12 @@ bool op_hibernation_owns_vm(const struct op_hibernation_pass *pass, const char *
  * read before may be old. */
 CC_YIELDS CC_MUST_USE int op_hibernation_lock_vm(struct op_hibernation_pass *pass, const char *vm_name,
                                                  bool *ret_waited, struct cc_err *err);
+
+/* op_collect_guest under that lock. It keeps the lock while a request that has timed out could remove the next push. */
+CC_YIELDS CC_MUST_USE int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collection *of,
+                                                 struct cc_err *err);
+/* The pod's set waits for such a request of its own. */
+bool op_hibernation_set_is_marked(const struct op_hibernation_pass *pass);
 
 /* The pod that the CR names, into pass->pod (NULL: there is none): from the cache, or from the server, since the cache
  * dropped the pod when it came before its CR did (decision 80). */

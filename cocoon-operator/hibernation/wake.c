@@ -13,7 +13,7 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
         return 0;
     }
     cc_snapshot_owner_of_pod(pass->pod, &of.user);
-    int rc = op_collect_guest(&of, err);
+    int rc = op_hibernation_collect(pass, &of, err);
     if (rc == 0 && of.is_needed)
         cc_log_info("snapshot kept: the pod is not awake any more", CC_KV("vm", vm_name));
     return rc == 0 ? 0 : cc_err_wrap(err, "delete hibernation snapshot %s", vm_name);

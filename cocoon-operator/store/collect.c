@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
+#include "oci/tombstone.h"
 #include "pods/live.h"
 #include "store/pins.h"
 #include "store/tags.h"
@@ -22,15 +23,20 @@ CC_YIELDS static int delete_tag(struct op_collection *of, const char *tag, struc
         rc = cc_registry_delete_tag_reporting(of->registry, of->vm_name, tag, &deletion, err);
     if (deletion.storage_kept)
         of->deletion = deletion;
+    of->deletion.may_arrive_late = deletion.may_arrive_late && cc_text_equal(tag, CC_TAG_HIBERNATE);
     of->deletion.is_unsupported |= deletion.is_unsupported;
     return rc;
 }
 
+CC_YIELDS static int delete_if_own(struct op_collection *of, const char *tag, enum op_tag_state *ret,
+                                   struct cc_err *err) {
+    int rc = of->pod ? op_tag_probe_expected(of->registry, &of->user, of->vm_name, tag, ret, err)
+                     : op_tag_probe(of->registry, &of->user, of->vm_name, tag, ret, err);
+    return rc == 0 && *ret == OP_TAG_OWN ? delete_tag(of, tag, err) : rc;
+}
+
 int op_collect_own_tag(struct op_collection *of, const char *tag, struct cc_err *err) {
-    enum op_tag_state state = OP_TAG_ABSENT;
-    int rc = of->pod ? op_tag_probe_expected(of->registry, &of->user, of->vm_name, tag, &state, err)
-                     : op_tag_probe(of->registry, &of->user, of->vm_name, tag, &state, err);
-    return rc == 0 && state == OP_TAG_OWN ? delete_tag(of, tag, err) : rc;
+    return delete_if_own(of, tag, &(enum op_tag_state){0}, err);
 }
 
 int op_collect_base(struct op_collection *of, const char *tag, struct cc_err *err) {
@@ -61,6 +67,11 @@ int op_collect_template(const struct cc_registry *registry, const char *vm_name,
     return rc;
 }
 
+/* A 401 is about the login, and says nothing about the permission for that request. */
+static bool may_pass(int rc, const struct cc_err *err) {
+    return rc == CC_CANCELED || cc_code_is_transient(rc) || (rc == CC_DENIED && err->status == 401);
+}
+
 /* Nothing is pinned without a cluster id. Where tags cannot be listed, only the pin of :hibernate is found. */
 CC_YIELDS static int list_tags(const struct op_collection *of, struct cc_arena *arena, struct cc_strlist *ret,
                                struct cc_err *err) {
@@ -68,7 +79,7 @@ CC_YIELDS static int list_tags(const struct op_collection *of, struct cc_arena *
     if (cc_text_is_empty(of->user.cluster))
         return 0;
     int rc = of->registry->ops->list_tags(of->registry->ctx, of->vm_name, arena, ret, err);
-    if (rc == 0 || cc_code_is_transient(rc))
+    if (rc == 0 || may_pass(rc, err))
         return rc;
     struct op_tag tag;
     *ret = (struct cc_strlist){0};
@@ -76,6 +87,22 @@ CC_YIELDS static int list_tags(const struct op_collection *of, struct cc_arena *
     if (rc == 0 && tag.is_present)
         cc_strlist_add(ret, arena, cc_pin_tag(tag.id.digest, arena));
     return rc;
+}
+
+/* Its readers only try that. A permanent one goes if the registry has been allowed to delete since. */
+CC_YIELDS static int delete_tombstone(const struct op_collection *of, const char *tag, bool also_permanent,
+                                      struct cc_err *err) {
+    struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
+    const struct cc_buf *body = &manifest.body;
+    char digest[CC_DIGEST_BYTES];
+    int rc = of->registry->ops->get_manifest(of->registry->ctx, of->vm_name, tag, &manifest, err);
+    if (rc != 0 || !cc_bytes_are_tombstone(body->data, body->len))
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    bool is_permanent = cc_tombstone_is_permanent(body->data, body->len);
+    cc_digest_of(body->data, body->len, digest);
+    if (!is_permanent || also_permanent)
+        rc = of->registry->ops->delete_manifest(of->registry->ctx, of->vm_name, digest, err);
+    return !is_permanent && may_pass(rc, err) ? rc : 0;
 }
 
 int op_collect_listed_pins(struct op_collection *of, const struct cc_strlist *tags, struct cc_err *err) {
@@ -86,9 +113,8 @@ int op_collect_listed_pins(struct op_collection *of, const struct cc_strlist *ta
         int rc = op_pin_read(of->registry, &of->user, of->vm_name, tags->items[i], &pin, err);
         if (rc == 0)
             rc = delete_tag(of, tags->items[i], err);
-        else if (pin.is_tombstone)
-            cc_ignore(of->registry->ops->delete_manifest(of->registry->ctx, of->vm_name, pin.digest, NULL),
-                      "it stays until the registry deletes manifests");
+        else if (rc == CC_NOT_FOUND)
+            rc = delete_tombstone(of, tags->items[i], cc_strlist_has(tags, CC_TAG_HIBERNATE) && of->pod, err);
         if (rc != 0 && rc != CC_NOT_FOUND)
             return rc;
     }
@@ -109,7 +135,9 @@ int op_collect_pins(struct op_collection *of, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist tags;
     int rc = list_tags(of, &arena, &tags, err);
-    return rc != 0 ? rc : op_collect_listed_pins(of, &tags, err);
+    if (rc == 0)
+        rc = op_collect_listed_pins(of, &tags, err);
+    return rc == 0 && cc_strlist_has(&tags, CC_TAG_HIBERNATE) ? delete_tombstone(of, CC_TAG_HIBERNATE, false, err) : rc;
 }
 
 /* The only pin of a repository that otherwise has just :hibernate and bases, so that no tag shares its manifest or the
@@ -155,5 +183,9 @@ int op_collect_guest(struct op_collection *of, struct cc_err *err) {
     }
     if (rc == 0)
         rc = op_collect_listed_pins(of, &tags, err);
-    return rc != 0 || is_tag_gone ? rc : op_collect_own_tag(of, CC_TAG_HIBERNATE, err);
+    enum op_tag_state state = OP_TAG_FOREIGN;
+    if (rc == 0 && !is_tag_gone)
+        rc = delete_if_own(of, CC_TAG_HIBERNATE, &state, err);
+    bool has_tombstone = state == OP_TAG_ABSENT && cc_strlist_has(&tags, CC_TAG_HIBERNATE);
+    return rc == 0 && has_tombstone ? delete_tombstone(of, CC_TAG_HIBERNATE, false, err) : rc;
 }

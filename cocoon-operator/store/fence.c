@@ -1,6 +1,9 @@
 #include "store/fence.h"
 
 #include "base/text.h"
+#include "oci/late_write.h"
+#include "oci/reference.h"
+#include "oci/tombstone.h"
 
 static int check_write(const struct op_fence *fence, const char *repository, struct cc_err *err) {
     return op_is_vm_of_set(&fence->tenant, fence->set, repository)
@@ -28,19 +31,37 @@ CC_YIELDS static int get_manifest(void *ctx, const char *repository, const char 
     return rc != 0 ? rc : fence->registry->ops->get_manifest(fence->registry->ctx, repository, reference, ret, err);
 }
 
+static bool is_unordered(const char *reference, bool removes) {
+    return cc_text_equal(reference, CC_TAG_LATEST) || (removes && cc_text_equal(reference, CC_TAG_HIBERNATE));
+}
+
+/* bytes NULL: a DELETE. */
 CC_YIELDS static int put_manifest(void *ctx, const char *repository, const char *reference, const char *media_type,
                                   const void *bytes, size_t count, struct cc_err *err) {
-    const struct op_fence *fence = ctx;
-    int rc = check_write(fence, repository, err);
-    return rc != 0 ? rc
-                   : fence->registry->ops->put_manifest(fence->registry->ctx, repository, reference, media_type, bytes,
-                                                        count, err);
+    struct op_fence *fence = ctx;
+    struct op_write_guard *guard = &fence->guard;
+    const struct cc_registry *to = fence->registry;
+    struct cc_err failure = {0};
+    bool is_guarded =
+        is_unordered(reference, !bytes || (count <= CC_TOMBSTONE_BYTES_MAX && cc_bytes_are_tombstone(bytes, count)));
+    int rc = check_write(fence, repository, &failure);
+    if (rc == 0 && is_guarded && guard->before_unordered)
+        rc = guard->before_unordered(guard->ctx, &failure);
+    if (rc == 0) {
+        rc = failure.code =
+            bytes ? to->ops->put_manifest(to->ctx, repository, reference, media_type, bytes, count, &failure)
+                  : to->ops->delete_manifest(to->ctx, repository, reference, &failure);
+        bool is_late = rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(&failure));
+        guard->has_late_write |= is_late && (bytes || is_guarded);
+        guard->has_late_unordered |= is_late && is_guarded;
+    }
+    if (rc != 0 && err)
+        *err = failure;
+    return rc;
 }
 
 CC_YIELDS static int delete_manifest(void *ctx, const char *repository, const char *reference, struct cc_err *err) {
-    const struct op_fence *fence = ctx;
-    int rc = check_write(fence, repository, err);
-    return rc != 0 ? rc : fence->registry->ops->delete_manifest(fence->registry->ctx, repository, reference, err);
+    return put_manifest(ctx, repository, reference, NULL, NULL, 0, err);
 }
 
 CC_YIELDS static int list_tags(void *ctx, const char *repository, struct cc_arena *arena, struct cc_strlist *ret,

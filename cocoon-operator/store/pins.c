@@ -6,7 +6,6 @@
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "oci/snapshot.h"
-#include "oci/tombstone.h"
 
 CC_YIELDS static int read_own(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
                               const char *vm_name, const char *reference, struct cc_manifest_bytes *ret,
@@ -40,7 +39,7 @@ int op_pin_read(const struct cc_registry *registry, const struct cc_snapshot_own
     struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     int rc = read_own(registry, user, vm_name, tag, &manifest, err);
-    ret->is_tombstone = rc == 0 && cc_bytes_are_tombstone(manifest.body.data, manifest.body.len);
+
     if (rc != 0)
         return rc;
     cc_digest_of(manifest.body.data, manifest.body.len, ret->digest);

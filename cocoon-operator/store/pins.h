@@ -14,7 +14,6 @@ CC_YIELDS CC_MUST_USE int op_pin(const struct cc_registry *registry, const struc
 
 struct op_pin {
     char digest[CC_DIGEST_BYTES], pinned[CC_DIGEST_BYTES];
-    bool is_tombstone; /* with NOT_FOUND; `digest` is then the tombstone's */
 };
 /* NOT_FOUND: the tag is absent, is no pin, or is another owner's. */
 CC_YIELDS CC_MUST_USE int op_pin_read(const struct cc_registry *registry, const struct cc_snapshot_owner *user,

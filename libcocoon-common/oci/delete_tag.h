@@ -11,6 +11,7 @@ struct cc_tag_deletion {
     bool storage_kept;
     char message[CC_ERR_MESSAGE_BYTES]; /* then the tag, the cause and the remedy, for a Warning event; else "" */
     bool is_unsupported;                /* this registry deletes no manifests, or no tags */
+    bool may_arrive_late; /* it has failed, and may yet remove whatever the tag names within CC_LATE_WRITE_MS */
 };
 
 /* As cc_registry_delete_tag. *ret is always set. Both functions log a warning when storage is kept. */

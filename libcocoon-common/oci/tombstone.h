@@ -22,6 +22,7 @@ bool cc_bytes_are_tombstone(const char *bytes, size_t count);
 void cc_tombstone_make(struct cc_buf *into);
 /* The same, marked so that its readers do not try to delete it. */
 void cc_tombstone_make_permanent(struct cc_buf *into);
+bool cc_tombstone_is_permanent(const char *bytes, size_t count);
 /* Completes the deletion of a tombstone that was found: deletes its manifest, by digest. Failure is only logged at
  * debug: the tag reads as absent either way. Does nothing for a permanent tombstone. */
 CC_YIELDS void cc_tombstone_finish(const struct cc_registry *registry, const char *repository, const char *bytes,

@@ -106,6 +106,12 @@ CC_YIELDS void story_old_cli_half_twice(struct sim_world *world);
 CC_YIELDS void story_old_cli_taken_back(struct sim_world *world);
 CC_YIELDS void story_old_cli_rollback(struct sim_world *world);
 
+/* scenarios_unordered.c */
+CC_YIELDS void story_late_untag(struct sim_world *world);
+CC_YIELDS void story_late_tombstone(struct sim_world *world);
+CC_YIELDS void story_two_rollbacks(struct sim_world *world);
+CC_YIELDS void story_two_rollbacks_released(struct sim_world *world);
+
 /* scenarios_moves.c */
 CC_YIELDS void story_release(struct sim_world *world);
 CC_YIELDS void story_migrate(struct sim_world *world);

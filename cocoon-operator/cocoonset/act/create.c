@@ -137,15 +137,6 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     return rc;
 }
 
-/* Until the old pod is gone its guest may still fall asleep: whatever is read of its snapshot now may be over when the
- * name is free, and a pod that was made by it would be refused over that snapshot for good. */
-static bool is_old_pod_leaving(const struct op_pass *pass, const char *pod_name) {
-    const struct cc_object *cached = cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), pod_name);
-    bool is_leaving = cached && cc_object_is_deleting(&cached->meta);
-    cc_object_unref(cached);
-    return is_leaving;
-}
-
 CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     struct job *job = arg;
     struct op_pass *pass = job->pass;
@@ -153,7 +144,9 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     bool is_managed = !item->toolbox || !cc_toolbox_is_static(item->toolbox);
 
     job->failure.code = build(job, &job->failure);
-    if (job->failure.code != 0 || is_old_pod_leaving(pass, item->pod_name) ||
+    /* Until the old pod is gone its guest may still be hibernated, and a pod that was built without that snapshot
+     * would be refused over it for good. */
+    if (job->failure.code != 0 || op_pass_is_pod_terminating(pass, item->pod_name) ||
         cc_strlist_has(&pass->postponed_pods, item->pod_name))
         return 0;
     cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);

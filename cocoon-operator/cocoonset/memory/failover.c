@@ -154,7 +154,7 @@ CC_YIELDS static int resume(struct op_pass *pass, struct cc_guest_status *guest,
         if (rc != 0 ||
             (choice.source != OP_SOURCE_OFFER && (choice.source != OP_SOURCE_OFFER_COPIED || guest->hibernated)))
             return rc;
-        rc = choice.source == OP_SOURCE_OFFER ? op_seed_write(pass, checkpoint, &seed, offer.mark, err) : 0;
+        rc = choice.source == OP_SOURCE_OFFER ? op_seed_write(pass, checkpoint, &seed, &offer, err) : 0;
         if (!cc_snapshot_is_unusable(rc, err))
             return rc != 0 ? rc : report(pass, guest, vm_name, checkpoint, err);
         cc_log_warn("checkpoint cannot be used", CC_KV("name", checkpoint->base.meta.name), CC_KV("error", err->msg));

@@ -1,5 +1,7 @@
 #include "cocoonset/memory/memory.h"
 
+#include <string.h>
+
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/undo.h"
@@ -10,6 +12,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "plan/status.h"
 #include "pods/live.h"
 #include "store/copies.h"
 #include "store/pins.h"
@@ -143,28 +146,53 @@ CC_YIELDS static bool pin(struct op_pass *pass, const char *pod_name, const char
     return false;
 }
 
-/* An older node names no digest on its pod, so only the tag shows whether the recorded one is still its last. */
+/* Only the tag shows whether the recorded snapshot is the last one of an older node, which names no digest on its pod,
+ * or of a pod that has gone unseen. False: the registry has failed. */
+CC_YIELDS static bool record_and_pin(struct op_pass *pass, const char *pod_name) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
+    bool may_be_stale = !owned && pass->was_suspended && id.epoch.pod > 0 &&
+                        (!*id.digest || !op_pass_phase_is(pass, OP_PHASE_SUSPENDED));
+    if (!needs_pin(pass, pod_name) && !may_be_stale)
+        return true;
+    const char *vm_name = owned ? cc_pod_annotation(owned->pod, CC_KEY_VM_NAME) : op_pass_vm_name(pass, pod_name);
+    if (owned ? *cc_pod_annotation(owned->pod, CC_KEY_SNAPSHOT) : id.epoch.save > 0 && !pass->was_suspended)
+        return pin(pass, pod_name, vm_name);
+    bool is_at_rest = owned ? op_pod_reports_hibernated(owned->pod)
+                            : pass->was_suspended && !op_pass_is_pod_terminating(pass, pod_name);
+    if (!is_at_rest || op_memory_has_tag(pass, pod_name, vm_name, &(bool){0}, &(struct cc_err){0}) == 0)
+        return true;
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    return false;
+}
+
 void op_memory_pin(struct op_pass *pass) {
     struct cc_strlist slots = {0};
     if (op_memory_is_on(pass) && !op_memory_is_restored(pass) && json_object_size(pass->memories.entries) > 0)
         op_managed_slots(pass->set, &pass->arena, &slots);
-    for (size_t i = 0; i < slots.count; i++) {
-        if (!needs_pin(pass, slots.items[i]))
-            continue;
-        const struct op_owned_pod *owned = op_pods_find(&pass->pods, slots.items[i]);
-        const char *vm_name =
-            owned ? cc_pod_annotation(owned->pod, CC_KEY_VM_NAME) : op_pass_vm_name(pass, slots.items[i]);
-        bool is_certain = owned ? *cc_pod_annotation(owned->pod, CC_KEY_SNAPSHOT)
-                                : op_record_get(&pass->memories, slots.items[i]).id.epoch.save > 0;
-        if (is_certain && !pin(pass, slots.items[i], vm_name))
+    for (size_t i = 0; i < slots.count; i++)
+        if (!record_and_pin(pass, slots.items[i]))
             return;
-        bool is_at_rest = owned ? op_pod_reports_hibernated(owned->pod) : pass->was_suspended;
-        if (!is_certain && is_at_rest &&
-            op_memory_has_tag(pass, slots.items[i], vm_name, &(bool){0}, &(struct cc_err){0}) != 0) {
-            op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
-            return;
+}
+
+int op_memory_newest_pinned(struct op_pass *pass, const char *vm_name, struct cc_memory_id *ret, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    struct cc_strlist pins;
+    int rc = op_list_pins(&of, &pass->arena, &pins, err);
+    *ret = (struct cc_memory_id){0};
+    for (size_t i = 0; i < pins.count && rc == 0; i++) {
+        struct op_pin pin;
+        struct op_tag tag;
+        rc = op_pin_read(of.registry, &of.user, vm_name, pins.items[i], &pin, err);
+        if (rc == 0)
+            rc = op_tag_read(of.registry, &of.user, vm_name, pin.digest, &pass->arena, &tag, err);
+        if (rc == 0 && cc_epoch_compare(op_as_recorded(tag.id).epoch, ret->epoch) > 0) {
+            *ret = op_as_recorded(tag.id);
+            memcpy(ret->digest, pin.pinned, sizeof ret->digest);
         }
+        rc = rc == CC_NOT_FOUND ? 0 : rc;
     }
+    return rc;
 }
 
 int op_memory_look_up(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_source_facts facts,
@@ -180,26 +208,34 @@ int op_memory_look_up(struct op_pass *pass, const char *pod_name, const char *vm
     return op_look_up_source(op_pass_registry(pass), &user, vm_name, &facts, &pass->arena, ret, err);
 }
 
-/* An older node or a rollback wrote it, or a pod whose commit no operator has seen. */
-static void note_tag(struct op_pass *pass, const char *pod_name, struct cc_memory_id tagged) {
-    struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id;
-    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
-    if (cc_text_equal(tagged.digest, recorded.digest) || cc_tag_is_outdated(&tagged, &recorded) ||
-        (owned && op_pod_is_behind(owned->pod, tagged.epoch)))
-        return;
-    tagged.epoch = cc_epoch_max(tagged.epoch, recorded.epoch);
-    op_record_put(&pass->memories, pod_name, (struct op_memory){.id = tagged});
+/* An older node or a rollback wrote it, or a pod whose commit no operator has seen. The record is never ahead of the
+ * pod, so that gets the epoch of a rollback first. */
+CC_YIELDS static int note_tag(struct op_pass *pass, const char *pod_name, const struct cc_memory_id *tagged,
+                              struct cc_err *err) {
+    struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id, id = op_as_recorded(*tagged);
+    struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    int rc = 0;
+    if (cc_text_equal(tagged->digest, recorded.digest) || cc_tag_is_outdated(tagged, &recorded) ||
+        (owned && op_pod_is_behind(owned->pod, tagged->epoch)))
+        return 0;
+    id.epoch = cc_epoch_max(id.epoch, recorded.epoch);
+    if (owned && op_pod_is_behind(owned->pod, id.epoch))
+        rc = op_pass_annotate_pod(
+            pass, owned, (struct cc_pair){CC_KEY_RESUME_FROM, cc_memory_id_encode(&id, &pass->arena)}, true, err);
+    if (rc == 0)
+        op_record_put(&pass->memories, pod_name, (struct op_memory){.id = id});
+    return rc;
 }
 
-CC_YIELDS static int repair(struct op_pass *pass, const char *pod_name, const char *vm_name,
-                            const struct op_tag *stored, struct cc_err *err) {
-    struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
+CC_YIELDS static int repair(struct op_pass *pass, const char *vm_name, const char *from, const char *digest,
+                            struct cc_err *err) {
     int rc = op_pass_confirm_set(pass, err);
     if (rc == 0)
-        rc = op_point_tag_at(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, stored->id.digest, id.digest, err);
+        rc = op_point_tag_at(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, from, digest, err);
     if (rc == 0)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
-                      "%s:hibernate named an older snapshot, and was set back to %s", vm_name, id.digest);
+                      "%s:hibernate named an older snapshot%s, and was set back to %s", vm_name,
+                      *op_pass_set_annotation(pass, OP_KEY_PENDING_TAG_WRITE) ? " or none" : "", digest);
     return rc;
 }
 
@@ -220,8 +256,15 @@ CC_YIELDS static int keep_displaced(struct op_pass *pass, const char *pod_name, 
 int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_source_facts facts,
                      struct op_choice *ret, struct cc_err *err) {
     int rc = op_memory_look_up(pass, pod_name, vm_name, facts, ret, err);
-    if (rc == 0 && ret->found == OP_SOURCE_RECORDED) {
-        rc = repair(pass, pod_name, vm_name, ret->stored, err);
+    struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
+    /* The guest has run since, and is lost. The snapshot that it had resumed from may still be pinned. */
+    bool is_unrecorded =
+        rc == 0 && ret->found == OP_SOURCE_TAG && !*id.digest && cc_tag_is_outdated(&ret->stored->id, &id);
+    if (is_unrecorded)
+        rc = op_memory_newest_pinned(pass, vm_name, &id, err);
+    if (rc == 0 && (is_unrecorded ? cc_tag_is_outdated(&ret->stored->id, &id) : ret->found == OP_SOURCE_RECORDED)) {
+        rc = repair(pass, vm_name, is_unrecorded ? cc_pin_tag(id.digest, &pass->arena) : ret->stored->id.digest,
+                    id.digest, err);
         if (rc == 0)
             rc = op_memory_look_up(pass, pod_name, vm_name, facts, ret, err);
     }
@@ -230,10 +273,10 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
     if (rc != 0 || !op_memory_is_on(pass))
         return rc;
     if (ret->found == OP_SOURCE_TAG)
-        note_tag(pass, pod_name, ret->stored->id);
+        rc = note_tag(pass, pod_name, &ret->stored->id, err);
     /* A fork has had no node that could write late, and its CocoonSnapshot has its memory. */
     bool is_fork = *ret->stored->copied_from && op_record_get(&pass->memories, pod_name).id.epoch.pod == 0;
-    if (ret->source == OP_SOURCE_TAG && !is_fork && needs_pin(pass, pod_name))
+    if (rc == 0 && ret->source == OP_SOURCE_TAG && !is_fork && needs_pin(pass, pod_name))
         pin(pass, pod_name, vm_name);
     /* The node reports the loss, since only it knows whether it has a copy. */
     if (ret->found == OP_SOURCE_OLDER_TAG)
@@ -241,7 +284,7 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
                       "%s:hibernate names the older snapshot %s, and the registry has lost the recorded one; only the "
                       "node that hibernated pod %s may still have a copy",
                       vm_name, ret->stored->id.digest, pod_name);
-    return 0;
+    return rc;
 }
 
 int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret, struct cc_err *err) {

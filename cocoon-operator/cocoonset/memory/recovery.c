@@ -85,31 +85,10 @@ CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const ch
     return 0;
 }
 
-/* A copy is recorded under the epoch that it has replaced. */
-static struct cc_memory_id as_recorded(struct cc_memory_id id) {
-    if (id.outdated_at.save > 0)
-        id.epoch = (struct cc_epoch){id.outdated_at.pod, id.outdated_at.save - 1};
-    return id;
-}
-
 /* A set that was lost, and not deleted, has left its pins. They tell what it has recorded since the backup. */
 CC_YIELDS static int record_pins(struct op_pass *pass, const char *pod_name, const char *vm_name, struct cc_err *err) {
-    struct op_collection of = op_garbage_of(pass, vm_name);
-    struct cc_memory_id newest = {0};
-    struct cc_strlist pins;
-    int rc = op_list_pins(&of, &pass->arena, &pins, err);
-    for (size_t i = 0; i < pins.count && rc == 0; i++) {
-        struct op_pin pin;
-        struct op_tag tag;
-        rc = op_pin_read(of.registry, &of.user, vm_name, pins.items[i], &pin, err);
-        if (rc == 0)
-            rc = op_tag_read(of.registry, &of.user, vm_name, pin.digest, &pass->arena, &tag, err);
-        if (rc == 0 && cc_epoch_compare(as_recorded(tag.id).epoch, newest.epoch) > 0) {
-            newest = as_recorded(tag.id);
-            memcpy(newest.digest, pin.pinned, sizeof newest.digest);
-        }
-        rc = rc == CC_NOT_FOUND ? 0 : rc;
-    }
+    struct cc_memory_id newest;
+    int rc = op_memory_newest_pinned(pass, vm_name, &newest, err);
     if (rc == 0 && *newest.digest)
         op_record_put(&pass->memories, pod_name, (struct op_memory){.id = newest});
     return rc;
@@ -162,7 +141,7 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
     }
     if (rc == 0)
         rc = report(pass, pod_name, vm_name, &found, err);
-    struct cc_memory_id id = rc == 0 ? as_recorded(found.stored->id) : memory.id;
+    struct cc_memory_id id = rc == 0 ? op_as_recorded(found.stored->id) : memory.id;
     if (rc == 0 && (found.source == OP_SOURCE_LATEST || found.source == OP_SOURCE_OTHER_LATEST))
         rc = tag_latest(pass, vm_name, &found, memory.id.epoch, &id, err);
     if (rc == 0 && found.source != OP_SOURCE_RECORDED)

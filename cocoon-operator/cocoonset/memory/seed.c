@@ -135,8 +135,21 @@ void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed) {
     pass->fence.source = cc_arena_strdup(&pass->arena, seed->member->vm_name);
 }
 
+/* A rollback outranks every write that may still arrive: an earlier rollback's, and the saves of a pod that is gone,
+ * which may be the one after the last recorded. A checkpoint gives way to such a save, which is newer. */
+static struct cc_epoch replaced_epoch(struct op_pass *pass, const char *pod_name, const struct op_offer *offer) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    struct cc_epoch epoch = op_record_get(&pass->memories, pod_name).id.epoch;
+    if (owned)
+        epoch = cc_epoch_max(epoch, cc_pod_epoch(owned->pod));
+    if (offer->kind != OP_OFFER_ROLLBACK || !op_memory_is_on(pass))
+        return epoch;
+    return owned ? (struct cc_epoch){epoch.pod, epoch.save + 1}
+                 : (struct cc_epoch){(epoch.pod > 0 ? epoch.pod : 1) + 2, 1};
+}
+
 int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
-                  const char *mark, struct cc_err *err) {
+                  const struct op_offer *offer, struct cc_err *err) {
     const char *source = seed->member->vm_name, *tag = snapshot->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = {.namespace = op_pass_namespace(pass)};
@@ -162,31 +175,31 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
         rc = op_pass_confirm_set(pass, err);
     if (rc != 0)
         return rc;
-    const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
-    struct cc_epoch replaced = op_record_get(&pass->memories, seed->pod_name).id.epoch;
-    cc_epoch_mark_copy(owned ? cc_epoch_max(replaced, cc_pod_epoch(owned->pod)) : replaced, mark,
-                       &stored.manifest->annotations, &stored.manifest->arena);
+    struct cc_epoch replaced = replaced_epoch(pass, seed->pod_name, offer);
+    cc_epoch_mark_copy(replaced, offer->mark, &stored.manifest->annotations, &stored.manifest->arena);
     take_over(pass, stored.manifest, seed);
     rc = op_stored_copy(op_pass_registry(pass), source, &stored, seed->vm_name, CC_TAG_HIBERNATE,
-                        (struct cc_pair){CC_ANNOTATION_COPIED_FROM, mark}, err);
+                        (struct cc_pair){CC_ANNOTATION_COPIED_FROM, offer->mark}, err);
     if (rc == 0)
         give_base(pass, seed->vm_name, &stored);
-    if (rc == 0)
-        rc = op_record_get(&pass->memories, seed->pod_name).id.epoch.pod > 0
-                 ? op_memory_has_tag(pass, seed->pod_name, seed->vm_name, &(bool){0}, err)
-                 : 0;
+    if (rc != 0 || replaced.pod == 0)
+        return rc;
+    struct op_choice choice;
+    rc = op_memory_choose(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, &choice, err);
+    if (rc == 0 && choice.source != OP_SOURCE_OFFER_COPIED)
+        return cc_err_set(err, CC_UNAVAILABLE, "another write has moved %s:hibernate", seed->vm_name);
     return rc;
 }
 
 int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
-                   const char *mark, bool is_copied, struct cc_err *err) {
-    int rc = is_copied ? 0 : op_seed_write(pass, snapshot, seed, mark, err);
+                   const struct op_offer *offer, bool is_copied, struct cc_err *err) {
+    int rc = is_copied ? 0 : op_seed_write(pass, snapshot, seed, offer, err);
     if (rc != 0 || cc_text_equal(seed->member->vm_name, seed->vm_name))
         return rc;
     rc = cc_snapshot_check_blobs(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, err);
     if (rc != CC_PROTOCOL)
         return rc;
-    rc = op_seed_write(pass, snapshot, seed, mark, err);
+    rc = op_seed_write(pass, snapshot, seed, offer, err);
     return rc != 0 ? rc
                    : cc_err_set(err, CC_UNAVAILABLE, "the registry lost a blob of %s:hibernate, so it was copied again",
                                 seed->vm_name);

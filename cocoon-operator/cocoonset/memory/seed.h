@@ -5,6 +5,7 @@
 
 #include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
+#include "guest/source.h"
 
 /* Strings are borrowed from the snapshot, or valid until the reconcile ends. */
 struct op_seed {
@@ -34,11 +35,11 @@ void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed);
 /* Records the VM, then overwrites its tag. The caller has made sure that the guest does not run, and that what the tag
  * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
-                                        const struct op_seed *seed, const char *mark, struct cc_err *err);
+                                        const struct op_seed *seed, const struct op_offer *offer, struct cc_err *err);
 /* The same unless the tag has the copy already. One from another repository is checked, and written again if the
  * registry has collected a blob before the manifest named it. */
 CC_YIELDS CC_MUST_USE int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
-                                         const struct op_seed *seed, const char *mark, bool is_copied,
+                                         const struct op_seed *seed, const struct op_offer *offer, bool is_copied,
                                          struct cc_err *err);
 
 #endif

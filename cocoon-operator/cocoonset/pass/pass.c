@@ -211,3 +211,10 @@ bool op_memory_is_on(const struct op_pass *pass) {
 bool op_memory_is_restored(const struct op_pass *pass) {
     return pass->memories.uid && !cc_text_equal(pass->memories.uid, pass->set->base.meta.uid);
 }
+
+bool op_pass_is_pod_terminating(const struct op_pass *pass, const char *name) {
+    const struct cc_object *cached = cc_cache_get(pass->controller->options.pods, op_pass_namespace(pass), name);
+    bool is_terminating = cached && cc_object_is_deleting(&cached->meta);
+    cc_object_unref(cached);
+    return is_terminating;
+}

@@ -89,10 +89,10 @@ struct op_pass {
     const char *failure;
     bool is_past_wake; /* the main is known to be neither migrating nor waking */
 
-    /* What was written. Only set_writes.c, status_writes.c and pod_writes.c change it. */
+    /* What was written. Only the modules *_writes.c change it. */
     struct {
         const char *record, *memories; /* the annotations, as last read or written */
-        bool is_record_pending, has_store_failed, has_status_failed, has_deleted_pod;
+        bool is_record_pending, has_store_failed, has_status_failed, has_deleted_pod, has_marked_set;
         const char *phase;           /* of the last op_pass_write_status; NULL = there was none */
         const char *refused_version; /* of the set, when a write got a 409 for it */
     } written;
@@ -150,6 +150,7 @@ struct cc_kube_ref op_pass_ref(const struct op_pass *pass, const struct cc_kube_
  * from_cache is set and the cache has one. */
 CC_YIELDS CC_MUST_USE int op_pass_find_pod(struct op_pass *pass, const char *name, bool from_cache,
                                            const struct cc_pod **ret, struct cc_err *err);
+bool op_pass_is_pod_terminating(const struct op_pass *pass, const char *name); /* by the cache */
 /* A recorded digest is checked against the manifest's owner, and manifests have one only with a cluster id. Without
  * that or without a registry, nothing is recorded and the tags alone count. */
 bool op_memory_is_on(const struct op_pass *pass);

@@ -6,6 +6,7 @@
 #include "cocoonset/memory/checkpoints.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/keep_latest.h"
+#include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/node_state.h"
@@ -262,6 +263,7 @@ CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) 
     int rc = patch ? cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err) : 0;
     if (rc != 0 && rc != CC_NOT_FOUND)
         return cc_err_wrap(err, "remove the finalizer");
+    pass->written.has_marked_set = false; /* the mark goes with the set */
     cc_log_info("cocoonset deleted");
     return 0;
 }
@@ -288,6 +290,8 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     int rc = op_memory_observe(pass, err);
     if (rc == 0)
         rc = op_pass_stash(pass, &names, err);
+    if (rc == 0)
+        rc = op_late_writes_await(pass, err);
     if (rc != 0 || pass->pods.count > 0)
         return rc != 0 ? rc : delete_pods(pass, ret, err);
     /* Another set may have the name by now, and a node may still be pushing to the very tag. */
@@ -311,6 +315,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
     for (size_t i = 0; i < ownerless_vms.count; i++)
         cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
+    bool is_final = !op_late_writes_are_pending(pass);
     rc = repair_tags(pass, &names, err);
     if (rc == 0)
         rc = drop_tags(pass, &names, err);
@@ -318,5 +323,5 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
         rc = drop_bases_of_empty_slots(pass, &names, &ownerless_vms, err);
     if (rc == 0)
         rc = op_delete_checkpoints(pass, err);
-    return rc != 0 ? rc : remove_finalizer(pass, err);
+    return rc != 0 || !is_final || op_late_writes_are_pending(pass) ? rc : remove_finalizer(pass, err);
 }

@@ -110,7 +110,7 @@ CC_YIELDS static int seed_if_new(struct op_pass *pass, const struct op_seeds *se
         rc = op_memory_look_up(pass, seed->pod_name, seed->vm_name, facts, &choice, err);
     return rc != 0 || (choice.source != OP_SOURCE_OFFER && choice.source != OP_SOURCE_OFFER_COPIED)
                ? rc
-               : op_seed_ensure(pass, seeds->snapshot, seed, facts.offer.mark, choice.source != OP_SOURCE_OFFER, err);
+               : op_seed_ensure(pass, seeds->snapshot, seed, &facts.offer, choice.source != OP_SOURCE_OFFER, err);
 }
 
 CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
@@ -208,9 +208,9 @@ struct work {
     bool is_being_captured;
 };
 
-CC_YIELDS static int read_tags(struct op_pass *pass, const struct op_seeds *seeds, const char *mark, struct work *ret,
-                               struct cc_err *err) {
-    struct op_source_facts facts = {.offer = {OP_OFFER_ROLLBACK, .mark = mark}};
+CC_YIELDS static int read_tags(struct op_pass *pass, const struct op_seeds *seeds, const struct op_offer *offer,
+                               struct work *ret, struct cc_err *err) {
+    struct op_source_facts facts = {.offer = *offer};
     *ret = (struct work){.is_replaced = CC_ARENA_ARRAY(&pass->arena, bool, seeds->count),
                          .old = CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, seeds->count)};
     for (size_t i = 0; i < seeds->count; i++) {
@@ -300,12 +300,13 @@ static void remember(struct op_pass *pass, struct cc_restore_status *status) {
 
 CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
                              struct cc_err *err) {
-    const char *mark = op_seed_mark(pass, seeds->snapshot, progress->status.request.request_id);
+    struct op_offer offer = {OP_OFFER_ROLLBACK,
+                             .mark = op_seed_mark(pass, seeds->snapshot, progress->status.request.request_id)};
     struct work work;
     bool may_go_on = false;
     int rc = are_hibernated(pass, seeds, &may_go_on, err);
     if (rc == 0 && may_go_on)
-        rc = read_tags(pass, seeds, mark, &work, err);
+        rc = read_tags(pass, seeds, &offer, &work, err);
     if (rc == 0 && may_go_on)
         rc = keep_old(pass, progress, &work, &may_go_on, err);
     if (rc != 0 || !may_go_on || work.is_being_captured)
@@ -313,7 +314,7 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
     rc = advance(pass, progress, CC_RESTORE_REPLACING, "Replacing",
                  describe_kept(pass, progress, "the guests are being replaced"), err);
     for (size_t i = 0; i < seeds->count && rc == 0; i++) {
-        rc = op_seed_ensure(pass, seeds->snapshot, &seeds->items[i], mark, work.is_replaced[i], err);
+        rc = op_seed_ensure(pass, seeds->snapshot, &seeds->items[i], &offer, work.is_replaced[i], err);
         if (cc_snapshot_is_unusable(rc, err))
             return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged",
                            describe_kept(pass, progress, err->msg), err);

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/late_write.h"
 #include "oci/manifest_use.h"
 #include "oci/media_types.h"
 #include "oci/tombstone.h"
@@ -17,6 +18,7 @@ struct deletion {
     char digest[CC_DIGEST_BYTES]; /* what the tag named at the start */
     bool is_shared;               /* another tag needs that manifest */
     bool has_tombstone;           /* the registry deletes the tag neither by name nor with its manifest */
+    bool is_by_name;              /* it has come to requests that do not name the manifest */
     struct cc_err unknown_use;    /* why is_shared is not known; code 0 when it is */
     struct cc_err not_freed;      /* why the manifest stays although the tag is gone; code 0 when it does not */
 };
@@ -192,6 +194,7 @@ static CC_YIELDS int remove_tag_alone(struct deletion *deletion, const struct cc
     int rc = tag_names(deletion, deletion->digest, &remains, err);
     if (!remains)
         return rc;
+    deletion->is_by_name = true;
     rc = delete_verified(deletion, deletion->tag, deletion->digest, &failure);
     if (rc != CC_UNSUPPORTED)
         return pass_on(rc, &failure, err);
@@ -278,6 +281,7 @@ int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const c
         cc_err_wrap(err, "delete tag %s:%s", repository, tag);
     else if (deletion.not_freed.code)
         report_kept_storage(&deletion, ret);
+    ret->may_arrive_late = rc != 0 && deletion.is_by_name && (!err || cc_write_may_arrive_late(err));
     ret->is_unsupported = rc == 0 && (deletion.has_tombstone || deletion.not_freed.code == CC_UNSUPPORTED);
     return rc;
 }

@@ -39,7 +39,7 @@ void cc_tombstone_make_permanent(struct cc_buf *into) {
     make(into, ",\"" ANNOTATION_PERMANENT "\":\"true\"");
 }
 
-static bool is_permanent(const char *bytes, size_t count) {
+bool cc_tombstone_is_permanent(const char *bytes, size_t count) {
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     return cc_manifest_parse(bytes, count, &manifest, NULL) == 0 &&
            cc_text_equal(cc_strmap_text(&manifest->annotations, ANNOTATION_PERMANENT), "true");
@@ -48,7 +48,7 @@ static bool is_permanent(const char *bytes, size_t count) {
 void cc_tombstone_finish(const struct cc_registry *registry, const char *repository, const char *bytes, size_t count) {
     char digest[CC_DIGEST_BYTES];
     struct cc_err err = {0};
-    if (is_permanent(bytes, count))
+    if (cc_tombstone_is_permanent(bytes, count))
         return;
     cc_digest_of(bytes, count, digest);
     if (registry->ops->delete_manifest(registry->ctx, repository, digest, &err) != 0)

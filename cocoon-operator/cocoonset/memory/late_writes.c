@@ -1,0 +1,99 @@
+#include "cocoonset/memory/late_writes.h"
+
+#include "base/json.h"
+#include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/set_writes.h"
+#include "kube/patch.h"
+#include "oci/late_write.h"
+#include "store/copies.h"
+
+static bool is_marked(const struct op_pass *pass) {
+    return *op_pass_set_annotation(pass, OP_KEY_PENDING_TAG_WRITE);
+}
+
+/* With a precondition, or it would remove the mark of a later write if it arrived late itself. */
+CC_YIELDS static int write_mark(struct op_pass *pass, const char *value, struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(pass->set->base.meta.uid);
+    cc_patch_annotation(patch, OP_KEY_PENDING_TAG_WRITE, value);
+    if (!value)
+        cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", pass->set->base.meta.resource_version);
+    return op_pass_patch_set(pass, NULL, patch, err);
+}
+
+CC_YIELDS static int mark(void *ctx, struct cc_err *err) {
+    struct op_pass *pass = ctx;
+    if (is_marked(pass) && (!pass->written.has_marked_set || pass->fence.guard.has_late_unordered))
+        return cc_err_set(err, CC_UNAVAILABLE, "an earlier write to a tag may still reach the registry");
+    pass->written.has_marked_set = true;
+    return is_marked(pass) ? 0 : write_mark(pass, "true", err);
+}
+
+void op_late_writes_begin(struct op_pass *pass) {
+    if (op_memory_is_on(pass))
+        pass->fence.guard = (struct op_write_guard){mark, .ctx = pass};
+}
+
+void op_late_writes_end(struct op_pass *pass) {
+    const struct op_write_guard *guard = &pass->fence.guard;
+    const struct cc_cocoonset *live = NULL;
+    struct op_set_notes *notes = guard->has_late_write ? op_notes_put(&pass->controller->notes, pass->set) : NULL;
+    struct cc_err unused;
+
+    if (notes)
+        notes->write_timed_out = cc_now_mono();
+    if (!pass->written.has_marked_set || guard->has_late_unordered || !is_marked(pass) ||
+        write_mark(pass, NULL, &unused) != CC_CONFLICT || op_pass_read_set(pass, &live, &unused) != 0 || !live)
+        return;
+    op_pass_replace_set(pass, live);
+    cc_ignore(write_mark(pass, NULL, &unused), "a mark that stays only delays the set");
+}
+
+static bool is_recent(struct op_pass *pass, struct cc_mono time) {
+    int64_t left_ms = time.ns == 0 ? 0 : CC_LATE_WRITE_MS - cc_mono_diff_ms(cc_now_mono(), time);
+    if (left_ms > 0)
+        op_pass_recheck_after(pass, left_ms);
+    return left_ms > 0;
+}
+
+bool op_late_writes_are_pending(struct op_pass *pass) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    return op_memory_is_on(pass) &&
+           (pass->fence.guard.has_late_write ? is_recent(pass, cc_now_mono())
+                                             : notes && is_recent(pass, notes->write_timed_out));
+}
+
+/* An eviction hibernates a guest whatever the set waits for. */
+CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
+    enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
+    if (!*op_record_get(&pass->memories, pod_name).id.digest || state == OP_VM_DISCARD ||
+        (owned ? !op_pod_reports_hibernated(owned->pod) : state == OP_VM_UNRECORDED))
+        return 0;
+    return op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){.may_be_removed_late = true},
+                            &(struct op_choice){0}, err);
+}
+
+int op_late_writes_await(struct op_pass *pass, struct cc_err *err) {
+    struct op_notes *all = &pass->controller->notes;
+    struct op_set_notes *notes = is_marked(pass) ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
+    struct cc_strlist slots = {0};
+    int rc = 0;
+
+    if (notes && (!is_marked(pass) || notes->marked_since.ns == 0))
+        notes->marked_since = is_marked(pass) ? cc_now_mono() : (struct cc_mono){0};
+    if (!notes || !is_marked(pass))
+        return 0;
+    if (is_recent(pass, notes->marked_since) || is_recent(pass, notes->write_timed_out)) {
+        op_memory_pin(pass);
+        return cc_err_set(err, CC_UNAVAILABLE,
+                          "a write to a tag got no response and may still reach the registry; the set continues %d "
+                          "seconds later",
+                          CC_LATE_WRITE_MS / 1000);
+    }
+    if (op_memory_is_on(pass) && !op_memory_is_restored(pass))
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && rc == 0; i++)
+        rc = put_back(pass, slots.items[i], err);
+    return rc != 0 ? rc : write_mark(pass, NULL, err);
+}

@@ -5,7 +5,6 @@
 #include "base/text.h"
 #include "guest/record.h"
 #include "meta/vm_spec.h"
-#include "oci/late_write.h"
 #include "oci/reference.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
@@ -24,7 +23,7 @@ struct step {
     struct cc_snapshot_member *member;
     const struct cc_pod *pod; /* a reference; NULL = there is none */
     bool is_first;            /* no earlier member is incomplete */
-    bool is_outwaiting;       /* its tag is written, and may still be replaced */
+    bool is_outwaiting;       /* an abandoned write may still change its tag */
 };
 
 static bool is_older_than(const struct op_snapshot_reconcile *reconcile, int64_t seconds) {
@@ -55,7 +54,7 @@ static bool is_at_rest(const struct step *step) {
     if (!step->pod || *vm_id_of(step))
         return !step->pod;
     const char *state = cc_pod_annotation(step->pod, CC_KEY_LIFECYCLE_STATE);
-    return is_requested(step->member) || cc_text_is_empty(step->pod->node_name) ||
+    return *step->member->vm_id || cc_text_is_empty(step->pod->node_name) ||
            (cc_text_equal(state, CC_STATE_HIBERNATED) && cc_pod_is_hibernating(step->pod));
 }
 
@@ -83,18 +82,16 @@ static const char *node_error(const struct step *step) {
     return cc_text_starts_with(result, tag) && result[strlen(tag)] == ' ' ? result + strlen(tag) + 1 : NULL;
 }
 
-/* A node's capture and the copy of a hibernated guest write the same tag, and the one that failed may still arrive. */
-static bool may_be_replaced(const struct step *step, const struct op_stored *stored) {
-    struct op_snapshot_reconcile *reconcile = step->reconcile;
-    const struct cc_cocoonsnapshot_status *status = &reconcile->status;
-    bool has_node_failed =
-        (step->pod && node_error(step)) ||
-        (status->condition_count > 0 && cc_text_equal(status->conditions[0].reason, REASON_CAPTURE_FAILED));
-    if (!is_requested(step->member))
-        return false;
-    if (has_node_failed && !*op_stored_annotation(stored, CC_ANNOTATION_FROM_NODE) && reconcile->copy_in_flight.ns == 0)
-        reconcile->copy_in_flight = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
-    return cc_mono_is_before(cc_now_mono(), reconcile->copy_in_flight);
+/* An abandoned write can have other memory than the one that follows it. So no member becomes ready, and no node is
+ * asked, while one may arrive. */
+static bool outwaits(struct step *step) {
+    step->is_outwaiting =
+        !op_snapshot_is_quiet(step->reconcile) && !is_requested(step->member) && !*step->member->source_digest;
+    if (step->is_outwaiting)
+        op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING,
+                             "waiting up to %d seconds until an interrupted write can no longer reach the registry",
+                             OP_LATE_WRITE_MS / 1000);
+    return step->is_outwaiting;
 }
 
 /* The request goes first: one that outlived a Ready member would have the tag written again after its deletion. */
@@ -102,13 +99,10 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
     struct cc_snapshot_member *member = step->member;
     struct cc_arena *arena = &step->reconcile->arena;
     struct cc_snapshot_facts facts;
-    step->is_outwaiting = may_be_replaced(step, stored);
-    if (step->is_outwaiting)
-        return 0;
     int rc = cc_snapshot_examine(step->reconcile->options->registry, member->vm_name, stored->manifest, &facts, err);
     if (rc == 0 && is_requested(member))
         rc = op_snapshot_request(step->reconcile, member, NULL, err);
-    if (rc != 0)
+    if (rc != 0 || outwaits(step))
         return rc;
     member->state = CC_SNAPSHOT_READY;
     member->digest = cc_arena_strdup(arena, stored->digest);
@@ -121,15 +115,20 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
     return 0;
 }
 
-/* A tag with a missing blob is not complete, and its node pushes it again. */
+/* A tag with a missing blob is not complete, and its node pushes it again. A copy that the status has as
+ * sent, and that is not there, may be on its way. */
 CC_YIELDS static int look_at_tag(struct step *step, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     int rc = op_stored_read(step->reconcile->options->registry, step->member->vm_name, step->reconcile->status.tag,
                             &stored, err);
-    if (rc != 0 || !stored.manifest)
-        return rc;
-    rc = complete(step, &stored, err);
-    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+    if (rc == 0 && stored.manifest) {
+        rc = complete(step, &stored, err);
+        if (!cc_snapshot_is_unusable(rc, err))
+            return rc;
+        rc = 0;
+    }
+    return rc == 0 && *step->member->digest ? op_snapshot_abandon(step->reconcile, step->member, OP_LATE_WRITE_MS, err)
+                                            : rc;
 }
 
 static struct cc_snapshot_owner user_of(struct step *step) {
@@ -172,27 +171,42 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
     return rc;
 }
 
+/* While the outcome is unknown, the stored member is Pending with the digest of what is copied. */
+CC_YIELDS static int send_copy(struct step *step, struct op_stored *stored, struct cc_err *err) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    struct cc_snapshot_member *member = step->member;
+    const char *tag = reconcile->status.tag;
+    member->digest = cc_arena_strdup(&reconcile->arena, stored->digest);
+    int rc = op_snapshot_write(reconcile, err);
+    member->digest = "";
+    if (rc != 0)
+        return rc;
+    rc = op_stored_copy(reconcile->options->registry, member->vm_name, stored, member->vm_name, tag,
+                        (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+    if (rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(err)))
+        cc_ignore(op_snapshot_abandon(reconcile, member, CC_LATE_WRITE_MS, NULL), "it has no request to withdraw");
+    if (rc != 0)
+        cc_ignore(op_snapshot_write(reconcile, &(struct cc_err){0}), "the copy then counts as on its way");
+    return rc;
+}
+
 /* Leaves the member as it is when there is nothing to copy. Damage and a lasting refusal are final: a discard may be
  * waiting.
  */
 CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
     struct op_snapshot_reconcile *reconcile = step->reconcile;
     const struct cc_registry *registry = reconcile->options->registry;
-    const char *vm_name = step->member->vm_name, *tag = reconcile->status.tag;
+    const char *vm_name = step->member->vm_name;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = user_of(step);
     const char *reference = step->member->source_digest;
-    int rc = op_snapshot_write(reconcile, err);
-    if (rc != 0)
-        return rc;
     /* Again: an older operator may have chosen the members, or another namespace begun to use the name. */
     if (op_snapshot_check_member(reconcile, step->member, step->pod, err) != 0) {
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
                              err->msg);
         return 0;
     }
-    if (!*reference)
-        rc = find_recorded(step, &reference, err);
+    int rc = *reference ? 0 : find_recorded(step, &reference, err);
     if (rc == 0 && *reference)
         rc = op_stored_read(registry, vm_name, reference, &stored, err);
     const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);
@@ -202,12 +216,9 @@ CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
     if (*op_stored_annotation(&stored, CC_ANNOTATION_COPIED_FROM))
         cc_strmap_remove(&stored.manifest->annotations, CC_ANNOTATION_POSITION);
     if (rc == 0 && stored.manifest)
-        rc =
-            op_stored_copy(registry, vm_name, &stored, vm_name, tag, (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+        rc = send_copy(step, &stored, err);
     if (rc == 0)
         return stored.manifest ? complete(step, &stored, err) : 0;
-    if (stored.manifest && cc_write_may_arrive_late(err))
-        reconcile->copy_in_flight = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
     if (!cc_snapshot_is_unusable(rc, err) && !(err->status == 403 && is_older_than(reconcile, REFUSAL_PATIENCE_S)))
         return rc;
     op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
@@ -264,18 +275,21 @@ static bool is_settled(const struct step *step) {
            cc_text_equal(step->reconcile->status.phase, CC_SNAPSHOT_FAILED);
 }
 
-/* The pod is read before the tag: once its VM is known to be gone, a tag that is absent stays so. */
+/* The pod is read before the tag, so that a capture which ended just before its VM went is found. */
 CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
     struct cc_snapshot_member *member = step->member;
     /* A checkpoint is of one VM: its place among the others says nothing about a later one. */
     bool is_of_one_vm = step->reconcile->first->planned_count > 0;
     int rc = read_pod(step, err);
     /* A pod that resumes the guest has the same guest. */
-    if (rc == 0 && !is_of_one_vm && !is_requested(member) && step->pod && *member->pod_uid &&
+    if (rc == 0 && !is_of_one_vm && !*member->vm_id && step->pod && *member->pod_uid &&
         *cc_pod_annotation(step->pod, CC_KEY_RESTORE))
         member->pod_uid = cc_arena_strdup(&step->reconcile->arena, step->pod->base.meta.uid);
-    if (rc == 0 && is_requested(member))
+    if (rc == 0 && (is_requested(member) || *member->digest || cc_wall_is_set(step->reconcile->status.withdrawn)))
         rc = look_at_tag(step, err);
+    /* A node that has changed the VM's id has ended its capture. One whose pod is gone may still be writing. */
+    if (rc == 0 && is_requested(member) && !(is_same_pod(step) && cc_text_equal(vm_id_of(step), member->vm_id)))
+        rc = op_snapshot_abandon(step->reconcile, member, is_same_pod(step) ? CC_LATE_WRITE_MS : OP_LATE_WRITE_MS, err);
     if (rc == 0 && !is_settled(step) && !is_of_one_vm && is_at_rest(step))
         rc = copy(step, err);
     if (rc != 0 || is_settled(step))
@@ -284,7 +298,7 @@ CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
                      : !is_same_pod(step) && (*member->pod_uid || !is_still_wanted(step)))
         give_up(step);
     else if (step->is_first && can_be_captured(step))
-        return request(step, err);
+        return outwaits(step) ? 0 : request(step, err);
     else if (step->is_first)
         op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_PENDING, OP_REASON_SOURCE_NOT_READY,
                              "the guest of pod %s is neither ready nor hibernated; it is captured once it is",

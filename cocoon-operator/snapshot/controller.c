@@ -21,7 +21,7 @@ struct op_snapshot {
     struct op_snapshot_options options;
     struct cc_work_queue *queue;
     struct op_failures *failures;
-    json_t *copies_in_flight;   /* by key, as in op_snapshot_reconcile, in nanoseconds */
+    json_t *quiet_times;        /* by key, as in op_snapshot_reconcile, in nanoseconds */
     struct cc_metric *finished; /* kind, result */
     size_t by_awaited_pod, sets_by_snapshot;
 };
@@ -160,15 +160,18 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
     cc_object_key_split(key, &arena, &namespace, &name);
     const struct cc_object *snapshot = cc_cache_get(controller->options.snapshots, namespace, name);
     if (!snapshot) {
-        json_object_del(controller->copies_in_flight, key);
+        json_object_del(controller->quiet_times, key);
         op_failures_clear(controller->failures, key);
         return 0;
     }
     op_snapshot_begin(&reconcile, &controller->options, cc_cocoonsnapshot_of(snapshot));
-    reconcile.copy_in_flight.ns = cc_json_int(controller->copies_in_flight, key, 0);
+    reconcile.quiet_at.ns = cc_json_int(controller->quiet_times, key, 0);
+    /* The previous leader's clock is not this one's, so its wait begins again. */
+    if (reconcile.quiet_at.ns == 0 && cc_wall_is_set(reconcile.status.withdrawn))
+        reconcile.quiet_at = cc_mono_add_ms(cc_now_mono(), OP_LATE_WRITE_MS);
     int rc = run_steps(controller, &reconcile, key, err);
-    if (reconcile.copy_in_flight.ns != 0)
-        cc_json_set_int(controller->copies_in_flight, key, reconcile.copy_in_flight.ns);
+    if (reconcile.quiet_at.ns != 0)
+        cc_json_set_int(controller->quiet_times, key, reconcile.quiet_at.ns);
     /* The object has changed or gone, and the cache is about to show that. */
     ret->requeue = rc == CC_CONFLICT || rc == CC_NOT_FOUND;
     ret->requeue_after_ms = rc == 0 ? reconcile.requeue_after_ms : 0;
@@ -212,7 +215,7 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
-    controller->copies_in_flight = json_object();
+    controller->quiet_times = json_object();
     controller->queue =
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});
     if (options->metrics)
@@ -241,6 +244,6 @@ void op_snapshot_free(struct op_snapshot *controller) {
         return;
     cc_work_queue_free(controller->queue);
     op_failures_free(controller->failures);
-    json_decref(controller->copies_in_flight);
+    json_decref(controller->quiet_times);
     free(controller);
 }

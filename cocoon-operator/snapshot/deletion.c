@@ -1,9 +1,7 @@
 #include "snapshot/deletion.h"
 
-#include "base/text.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
-#include "oci/late_write.h"
 #include "store/collect.h"
 
 static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
@@ -25,19 +23,14 @@ int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     return cc_kube_delete(reconcile->options->kube, &ref, &options, err);
 }
 
-/* *ret_wait_ms > 0: the tag is absent, and a node may still be writing it. */
 CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
-                              int64_t *ret_wait_ms, struct cc_err *err) {
+                              struct cc_err *err) {
     const struct cc_registry *registry = reconcile->options->registry;
-    int64_t wait_ms =
-        cc_text_equal(member->state, CC_MEMBER_REQUESTED) ? left_ms(reconcile->status.withdrawn, OP_LATE_WRITE_MS) : 0;
     struct cc_tag_deletion deletion = {0};
     bool is_present = false;
     int rc = op_collect_template(registry, member->vm_name, reconcile->status.tag, &is_present, &deletion, err);
     if (deletion.storage_kept)
         op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotStorageNotFreed", deletion.message);
-    if (!is_present && wait_ms > 0)
-        *ret_wait_ms = wait_ms;
     return rc;
 }
 
@@ -45,13 +38,13 @@ int op_snapshot_delete(struct op_snapshot_reconcile *reconcile, struct cc_err *e
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
     if (!cc_strlist_has(&reconcile->snapshot->base.meta.finalizers, CC_FINALIZER_SNAPSHOT))
         return 0;
-    if (cc_mono_is_before(cc_now_mono(), reconcile->copy_in_flight))
-        reconcile->requeue_after_ms = CC_LATE_WRITE_MS;
     int rc = op_snapshot_withdraw(reconcile, err);
     if (rc == 0)
         rc = op_snapshot_write(reconcile, err);
     for (size_t i = 0; i < status->member_count && rc == 0 && reconcile->options->registry; i++)
-        rc = drop_tag(reconcile, &status->members[i], &reconcile->requeue_after_ms, err);
+        rc = drop_tag(reconcile, &status->members[i], err);
+    if (!op_snapshot_is_quiet(reconcile))
+        reconcile->requeue_after_ms = OP_SNAPSHOT_POLL_MS;
     if (rc != 0 || reconcile->requeue_after_ms > 0)
         return rc;
     return op_snapshot_patch(reconcile,

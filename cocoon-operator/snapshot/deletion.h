@@ -4,10 +4,6 @@
 
 #include "snapshot/reconcile.h"
 
-/* A node reads its pod right before it writes a manifest, and that write is bounded by CC_REGISTRY_CALL_MS. So long
- * after a request was withdrawn, its tag can no longer appear. */
-#define OP_LATE_WRITE_MS 60000
-
 /* For a finished snapshot: deletes the object when its time is up, or asks for a reconcile then. */
 CC_YIELDS CC_MUST_USE int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
 /* For a terminating one: withdraws its requests, deletes its tags, and then removes the finalizer. */

@@ -9,6 +9,8 @@
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
+#include "meta/vm_spec.h"
+#include "pods/live.h"
 #include "store/vm_names.h"
 
 #define MESSAGE_BYTES_MAX 1024
@@ -19,7 +21,8 @@ void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_
     *reconcile = (struct op_snapshot_reconcile){.options = options,
                                                 .first = take_snapshot,
                                                 .snapshot = cc_cocoonsnapshot_of(cc_object_ref(&take_snapshot->base)),
-                                                .status = *stored};
+                                                .status = *stored,
+                                                .began = cc_now_mono()};
     reconcile->status.members = CC_ARENA_ARRAY(&reconcile->arena, struct cc_snapshot_member, stored->member_count + 1);
     for (size_t i = 0; i < stored->member_count; i++)
         reconcile->status.members[i] = stored->members[i];
@@ -108,22 +111,46 @@ int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc
     return cc_err_wrap(err, "%s the capture of pod %s", is_wanted ? "request" : "withdraw", member->pod_name);
 }
 
-int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
-    struct cc_cocoonsnapshot_status *status = &reconcile->status;
-    bool has_request = false;
-    /* A deletion repeats it, for a request that has arrived late. */
-    bool is_due = !cc_wall_is_set(status->withdrawn) || cc_object_is_deleting(&reconcile->snapshot->base.meta);
-    for (size_t i = 0; i < status->member_count && is_due; i++) {
-        if (!cc_text_equal(status->members[i].state, CC_MEMBER_REQUESTED))
-            continue;
-        int rc = op_snapshot_request(reconcile, &status->members[i], NULL, err);
-        if (rc != 0)
-            return rc;
-        has_request = true;
-    }
-    if (has_request && !cc_wall_is_set(status->withdrawn))
-        status->withdrawn = cc_now_wall();
+int op_snapshot_abandon(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_member *member, int64_t late_ms,
+                        struct cc_err *err) {
+    int rc = cc_text_equal(member->state, CC_MEMBER_REQUESTED) ? op_snapshot_request(reconcile, member, NULL, err) : 0;
+    if (rc != 0)
+        return rc;
+    member->state = CC_SNAPSHOT_PENDING;
+    member->digest = "";
+    reconcile->status.withdrawn = cc_now_wall();
+    if (cc_mono_diff_ms(reconcile->quiet_at, cc_now_mono()) < late_ms)
+        reconcile->quiet_at = cc_mono_add_ms(cc_now_mono(), late_ms);
     return 0;
+}
+
+bool op_snapshot_is_quiet(const struct op_snapshot_reconcile *reconcile) {
+    return !cc_mono_is_before(reconcile->began, reconcile->quiet_at);
+}
+
+/* A withdrawal that finds no request leaves the pod's version as it is, so that request can still arrive. */
+CC_YIELDS static int find_late_request(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_member *member,
+                                       struct cc_err *err) {
+    const char *key = cc_arena_printf(&reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", reconcile->status.tag);
+    const struct cc_pod *pod = NULL;
+    int rc = op_read_live_pod(reconcile->options->kube, op_snapshot_namespace(reconcile), member->pod_name, &pod, err);
+    if (pod && cc_text_equal(pod->base.meta.uid, member->pod_uid) && *cc_pod_annotation(pod, key))
+        member->state = CC_MEMBER_REQUESTED;
+    cc_pod_unref(pod);
+    return rc;
+}
+
+int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    int rc = 0;
+    for (size_t i = 0; i < reconcile->status.member_count && rc == 0; i++) {
+        struct cc_snapshot_member *member = &reconcile->status.members[i];
+        bool is_pending = cc_text_equal(member->state, CC_SNAPSHOT_PENDING);
+        if (is_pending && *member->vm_id && cc_wall_is_set(reconcile->first->status.withdrawn))
+            rc = find_late_request(reconcile, member, err);
+        if (rc == 0 && (cc_text_equal(member->state, CC_MEMBER_REQUESTED) || (is_pending && *member->digest)))
+            rc = op_snapshot_abandon(reconcile, member, OP_LATE_WRITE_MS, err);
+    }
+    return rc;
 }
 
 void op_snapshot_event(struct op_snapshot_reconcile *reconcile, enum cc_event_type type, const char *reason,

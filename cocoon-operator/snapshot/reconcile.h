@@ -5,9 +5,12 @@
 #include "api/cocoonsnapshot.h"
 #include "snapshot/options.h"
 #include "api/pod.h"
+#include "oci/late_write.h"
 
 /* A pod that changes causes a reconcile sooner. */
 #define OP_SNAPSHOT_POLL_MS 10000
+/* For a write that may only just have begun. A node reads its pod right before it writes a manifest. */
+#define OP_LATE_WRITE_MS (CC_REGISTRY_CALL_MS + CC_LATE_WRITE_MS)
 
 struct op_snapshot_reconcile {
     const struct op_snapshot_options *options;
@@ -17,7 +20,8 @@ struct op_snapshot_reconcile {
     struct cc_cocoonsnapshot_status status;   /* with this reconcile's changes; its members may be changed */
     json_t *set_spec;                         /* for status.setSpec in the next write; NULL = leave it */
     int64_t requeue_after_ms;
-    struct cc_mono copy_in_flight; /* until when a copy that has timed out may still write the tag; 0 = none */
+    struct cc_mono began;
+    struct cc_mono quiet_at; /* until then an abandoned write may still reach a tag; 0 = there was none */
 };
 
 /* take_snapshot: a reference. */
@@ -43,7 +47,13 @@ CC_YIELDS CC_MUST_USE int op_snapshot_patch(struct op_snapshot_reconcile *reconc
 CC_YIELDS CC_MUST_USE int op_snapshot_request(struct op_snapshot_reconcile *reconcile,
                                               const struct cc_snapshot_member *member, const char *pod_version,
                                               struct cc_err *err);
-/* Removes every request that is open, and notes when, in memory. */
+/* Gives up the member's open request or copy, which may still write its tag within late_ms. The member is Pending again
+ * and status.withdrawalTime is set, in memory; that tells the next leader to wait too. */
+CC_YIELDS CC_MUST_USE int op_snapshot_abandon(struct op_snapshot_reconcile *reconcile,
+                                              struct cc_snapshot_member *member, int64_t late_ms, struct cc_err *err);
+/* Every abandoned write had ended when this reconcile began, so what it has read of the tags holds. */
+bool op_snapshot_is_quiet(const struct op_snapshot_reconcile *reconcile);
+/* Abandons every open request and copy. */
 CC_YIELDS CC_MUST_USE int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
 void op_snapshot_event(struct op_snapshot_reconcile *reconcile, enum cc_event_type type, const char *reason,
                        const char *message);

@@ -16,7 +16,6 @@
 struct sim_late_request {
     struct cc_arena arena;
     struct sim_daemon *sender;
-    unsigned starts; /* of the sender by then */
     int64_t sent_ms, due_ms;
     const char *method, *target; /* a path of the API server, or a repository */
     const char *reference;       /* NULL = for the API server */
@@ -47,7 +46,6 @@ static struct sim_late_request *hold(struct sim_daemon *daemon, const char *meth
     int64_t most_ms = sim_random_below(&world->faults_random, 2) == 0 ? SOON_MS : SIM_LATE_MAX_MS;
 
     request->sender = daemon;
-    request->starts = daemon->starts;
     request->sent_ms = sim_clock_ms(&world->clock);
     request->due_ms =
         request->sent_ms +
@@ -108,20 +106,6 @@ static bool is_pin_of_nothing(const struct sim_late_request *request) {
            !(vm && vm->is_asleep && !vm->may_lose && digest && strstr(digest, strchr(request->reference, '-') + 1));
 }
 
-/* Another: only the process that sent it waits for the write of a CocoonSnapshot that is being deleted. */
-static bool is_forgotten_snapshot(const struct sim_late_request *request) {
-    const struct sim_daemon *sender = request->sender;
-    json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(sender->world);
-
-    for (size_t i = 0; i < json_array_size(snapshots); i++)
-        if (cc_text_equal(cc_json_text(cc_json_member(json_array_get(snapshots, i), "status"), "tag"),
-                          request->reference) &&
-            !sim_is_deleting(json_array_get(snapshots, i)))
-            return false;
-    return sim_is_snapshot_tag(request->reference) &&
-           (sender->is_dead || sender->starts != request->starts || sender->world->operator_count > 1);
-}
-
 /* It would leave a tag beside a running guest, so it waits for the next hibernate as one that was overtaken does. */
 static bool is_of_cancelled_hibernate(const struct sim_late_request *request) {
     struct sim_world *world = request->sender->world;
@@ -146,7 +130,7 @@ CC_YIELDS static int reach_registry(const struct sim_late_request *request) {
         sim_late_write_keep(request->sender->world, request->target, request->body);
         return 504;
     }
-    if (is_pin_of_nothing(request) || is_forgotten_snapshot(request))
+    if (is_pin_of_nothing(request))
         return 504;
     return sim_registry_store(request->sender, request->target, request->reference, CC_TYPE_OCI_MANIFEST, request->body,
                               strlen(request->body), &err) == 0

@@ -7,6 +7,7 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
+#include "scenarios_late_named.h"
 
 #define POLL_MS 50
 #define WAIT_MS 60000
@@ -380,6 +381,9 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-unchecked", "a restarted node finds a tag whose blobs it has not checked", 1, story_v3_unchecked},
     {"v3-shared", "a clone and its fork refer to shared bases", 1, story_v3_shared},
     {"v3-late-base", "a set is deleted by force while its node prepares the base of its forks", 1, story_v3_late_base},
+    {"late-capture-copied", "a guest hibernates while its capture is on its way", 1, story_late_capture_copied},
+    {"late-capture-resumed", "and resumes, after a restart of both daemons", 1, story_late_capture_resumed},
+    {"late-copy-restart", "a CocoonSnapshot is deleted after a late copy and a restart", 1, story_late_copy_restart},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"restore", "a set is captured while it runs, and rolled back", 1, story_restore_snapshot},
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},

@@ -125,7 +125,7 @@ spec:
                 format: date-time
               withdrawalTime:
                 description: >-
-                  When the requests to nodes were withdrawn, because it failed or was deleted.
+                  When a request to a node or a copy was last abandoned.
                 type: string
                 format: date-time
               storedBytes:
@@ -189,7 +189,7 @@ spec:
                       - Ready
                     digest:
                       description: >-
-                        Digest of the manifest.
+                        Digest of the manifest. While the member is Pending, of the one that is being copied.
                       type: string
                     image:
                       description: >-

@@ -15,9 +15,15 @@ MUTANTS = [
         "edits": [(VK + "ops/capture.c", "op->may_be_published |= rc == 0;", "")],
     },
     {
+        "name": "new-leader-ignores-a-late-capture",
+        "scenario": "late-capture-copied",
+        "why": "a node's late write replaces the copy in a ready CocoonSnapshot",
+        "edits": [("cocoon-operator/snapshot/controller.c", "cc_now_mono(), OP_LATE_WRITE_MS)", "cc_now_mono(), 0)")],
+    },
+    {
         "name": "deletion-ignores-a-late-copy",
         "scenario": "late-copy",
         "why": "a late write brings the tag of a deleted CocoonSnapshot back",
-        "edits": [("cocoon-operator/snapshot/deletion.c", "requeue_after_ms = CC_LATE_WRITE_MS", "requeue_after_ms = 0")],
+        "edits": [("cocoon-operator/snapshot/deletion.c", "requeue_after_ms = OP_SNAPSHOT_POLL_MS", "requeue_after_ms = 0")],
     },
 ]

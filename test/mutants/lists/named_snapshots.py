@@ -45,7 +45,7 @@ MUTANTS = [
         "name": "deletion-does-not-wait-for-the-node",
         "scenario": "withdrawn",
         "why": "a manifest that is on its way stays in the registry without an owner",
-        "edits": [(SNAPSHOT + "deletion.c", "    if (!is_present && wait_ms > 0)", "    if (!is_present && wait_ms > 1000000)")],
+        "edits": [(SNAPSHOT + "reconcile.c", "member, OP_LATE_WRITE_MS, err)", "member, 0, err)")],
     },
     {
         "name": "snapshot-from-a-backup-captures-again",
@@ -170,8 +170,8 @@ MUTANTS = [
         "name": "failed-pod-is-copied-from-its-tag",
         "scenario": "failed-wake-kept",
         "why": "a snapshot is older than the guest that it was requested of",
-        "edits": [(SNAPSHOT + "capture.c", "    return is_requested(step->member) || cc_text_is_empty(",
-                   "    return cc_text_equal(state, CC_STATE_FAILED) || is_requested(step->member) || cc_text_is_empty(")],
+        "edits": [(SNAPSHOT + "capture.c", "    return *step->member->vm_id || cc_text_is_empty(",
+                   "    return cc_text_equal(state, CC_STATE_FAILED) || *step->member->vm_id || cc_text_is_empty(")],
     },
     {
         "name": "stray-replaces-latest",

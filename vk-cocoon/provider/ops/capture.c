@@ -65,8 +65,10 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
 
     if (entry->vm && event == VK_ON_ADOPT)
         entry->capture.pause = VK_PAUSE_UNKNOWN;
-    if (has_request && event == VK_ON_ADOPT)
-        entry->capture.not_before = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    /* Also for a pod that is hibernating: that can be cancelled. */
+    for (size_t i = 0; event == VK_ON_ADOPT && entry->pod && i < entry->pod->base.meta.annotations.count; i++)
+        if (cc_text_starts_with(entry->pod->base.meta.annotations.items[i].key, CC_KEY_CAPTURE_PREFIX))
+            entry->capture.not_before = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
     if (has_request)
         vk_inbox_post(entry, VK_ON_CAPTURE);
     else
@@ -357,8 +359,8 @@ static void run(struct vk_op *op, const char *tag) {
     int64_t delay_ms = is_cut_short ? TURN_RECHECK_MS : conclude(op, tag, &failure);
 
     /* That manifest would replace the one of the next attempt, whose digest the CocoonSnapshot records. */
-    if (failure.code != 0 && op->may_be_published && cc_write_may_arrive_late(&failure) && delay_ms < CC_LATE_WRITE_MS)
-        delay_ms = CC_LATE_WRITE_MS;
+    if (failure.code != 0 && op->may_be_published && cc_write_may_arrive_late(&failure))
+        state->not_before = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
     cc_json_set_int(state->next_tries, tag, cc_mono_add_ms(cc_now_mono(), delay_ms).ns);
 }
 

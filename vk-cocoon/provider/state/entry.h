@@ -101,7 +101,7 @@ struct vk_capture {
     const char *tag;              /* that is being captured; borrowed from the operation; NULL = none */
     bool is_checkpoint;           /* that one, or the one that waits */
     struct cc_mono waiting_since; /* for its turn; 0 = it does not */
-    struct cc_mono not_before;    /* until then a manifest of the last process may still arrive */
+    struct cc_mono not_before;    /* until then a manifest of an earlier capture may still arrive */
     enum vk_pause pause;
 };
 

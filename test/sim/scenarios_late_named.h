@@ -1,0 +1,11 @@
+/* The stories of scenarios_late_named.c. */
+#ifndef SIM_SCENARIOS_LATE_NAMED_H
+#define SIM_SCENARIOS_LATE_NAMED_H
+
+#include "scenarios.h"
+
+CC_YIELDS void story_late_capture_copied(struct sim_world *world);
+CC_YIELDS void story_late_capture_resumed(struct sim_world *world);
+CC_YIELDS void story_late_copy_restart(struct sim_world *world);
+
+#endif

@@ -371,6 +371,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .allows_foreign_clones = !options->checks_snapshot_owner,
         .grants = options->grants,
         .snapshot_directory = options->snapshot_directory,
+        .base_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.bases", options->root_directory)),
         .copy_limit_bytes = options->local_copies_mib << 20,
     };
     app->provider = vk_provider_new(app->loop, &provider);

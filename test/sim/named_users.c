@@ -125,6 +125,7 @@ void sim_host_lose(struct sim_world *world, size_t node) {
     sim_trace(world, "disaster", "host of node-%zu is lost", node);
     world->nodes[node].is_lost = true;
     world->nodes[node].losses++;
+    json_object_clear(world->nodes[node].base_journal);
     sim_daemon_kill(&world->nodes[node], "with its host");
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         if (vm->value == 0 ||

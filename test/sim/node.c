@@ -109,6 +109,20 @@ static int open_node(struct sim_node_core *core, struct cc_err *err) {
     return vk_node_controller_check_name(core->node, err);
 }
 
+CC_NO_YIELD static json_t *load_journal(void *ctx) {
+    return json_deep_copy(((struct sim_daemon *)ctx)->base_journal);
+}
+
+static int store_journal(void *ctx, const json_t *document, struct cc_err *err CC_UNUSED) {
+    struct sim_daemon *daemon = ctx;
+
+    if (!daemon->is_dead) {
+        json_decref(daemon->base_journal);
+        daemon->base_journal = json_deep_copy(document);
+    }
+    return 0;
+}
+
 static void open_provider(struct sim_node_core *core, bool is_list_whole) {
     struct sim_daemon *daemon = core->daemon;
     struct cc_loop *loop = daemon->world->loop;
@@ -131,6 +145,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .node_ip = core->ip,
         .snapshot_cpu_class = "",
         .root_directory = daemon->spool,
+        .base_journal = {load_journal, store_journal, daemon},
         .orphan_policy = is_list_whole && daemon->world->destroys_orphans ? VK_ORPHAN_DESTROY : VK_ORPHAN_ALERT,
     };
     core->provider = vk_provider_new(loop, &options);

@@ -1,18 +1,26 @@
 /* Stories of late writes of CocoonSnapshots and bases, which the process that sent them may not live to see. */
 #include "scenarios_late_named.h"
 
+#include "base/alloc.h"
+#include "base/json.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
+#include "tag_clones.h"
 
 #define SEND_MS 60000
 #define WORK_MS 3000
+#define CLONE_MS 15000
+
+static void expect_held_write(struct sim_world *world) {
+    if (world->late_order.method && world->options->crash_call == 0)
+        sim_violation(world, "f", "the write of %s that this story delays was never sent", world->late_order.text);
+}
 
 CC_YIELDS static void await_held_write(struct sim_world *world, const char *tag) {
     world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_PUT, "PUT", tag};
     for (int ms = 0; ms < SEND_MS && world->late_order.method; ms += ms < 1000 ? 1 : 100)
         sim_sleep(world, ms < 1000 ? 1 : 100);
-    if (world->late_order.method && world->options->crash_call == 0)
-        sim_violation(world, "f", "the write of %s that this story delays was never sent", tag);
+    expect_held_write(world);
 }
 
 CC_YIELDS static void begin_snapshot(struct sim_world *world, bool is_suspended) {
@@ -51,6 +59,38 @@ void story_late_copy_restart(struct sim_world *world) {
     begin_snapshot(world, true);
     sim_sleep(world, WORK_MS);
     sim_daemon_kill(&world->operators[0], "while its copy is on its way");
+    sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
+CC_YIELDS static void delete_before_base(struct sim_world *world, const char *tag) {
+    story_suspend(world, true);
+    await_held_write(world, tag);
+    sim_sleep(world, WORK_MS);
+    sim_daemon_kill(&world->nodes[0], "while a base is on its way");
+    story_delete_set(world);
+}
+
+void story_late_own_base(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    delete_before_base(world, CC_TAG_BASE);
+}
+
+void story_late_fork_base(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
+    delete_before_base(world, CC_TAG_FORK_BASE);
+}
+
+void story_late_template_base(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_settle(world);
+    char *tag cc_cleanup(cc_free_p) =
+        cc_xstrdup(cc_json_text(cc_json_member(sim_snapshot(world, "s"), "status"), "tag"));
+
+    world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_PUT, "PUT", CC_TAG_BASE_OF};
+    sim_clone_tag(world, sim_ledger_of_pod(world, "a-0"), tag, CLONE_MS);
+    expect_held_write(world);
     sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
 }

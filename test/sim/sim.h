@@ -136,6 +136,7 @@ struct sim_daemon {
     struct vk_macos macos;
     struct vk_runtime_ops runtime_ops;
     char spool[128];
+    json_t *base_journal; /* on its host */
 
     struct sim_node_core *node_core;
     struct sim_operator_core *operator_core;

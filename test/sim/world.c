@@ -148,6 +148,7 @@ static void tear_down(struct sim_world *world) {
         fake_host_free(world->hosts[i]);
         fake_macos_free(world->macos[i]);
         json_decref(world->nodes[i].forced);
+        json_decref(world->nodes[i].base_journal);
     }
     fake_kube_free(world->api);
     cc_memory_registry_free(world->store);

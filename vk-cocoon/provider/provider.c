@@ -25,6 +25,7 @@
 #include "provider/host/address_owner.h"
 #include "provider/host/name_owner.h"
 #include "provider/publish/events.h"
+#include "provider/host/base_writes.h"
 #include "provider/host/copy_removal.h"
 #include "provider/recovery/copy_limit.h"
 
@@ -46,6 +47,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     provider->source_owners = json_object();
     provider->copies = (struct vk_copies){.owners = json_object(), .full = json_object()};
     vk_copy_removal_load(provider);
+    vk_base_writes_load(provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_metrics_declare(options->metrics, &provider->metrics);
     return provider;
@@ -66,6 +68,7 @@ void vk_provider_free(struct vk_provider *provider) {
     vk_names_free(provider);
     json_decref(provider->address_owners);
     json_decref(provider->source_owners);
+    json_decref(provider->base_writes);
     json_decref(provider->copies.owners);
     json_decref(provider->copies.full);
     free(provider->copies.removing);
@@ -89,6 +92,7 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);
     vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);
     vk_task_start(provider, "snapshot gc", vk_snapshot_gc_loop, provider, NULL);
+    vk_base_writes_start(provider);
     if (provider->options.snapshot_directory)
         vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }

@@ -64,7 +64,21 @@ MUTANTS = [
         "scenario": "v3-late-base",
         "why": "a node writes the base of the forks after the set has gone, and it stays for good",
         "edits": [(VK + "ops/push_base.c", "    return vk_pod_read(op, NULL, err);",
-                   "    return op ? 0 : vk_pod_read(op, NULL, err);")],
+                   "    return op ? 0 : vk_pod_read(op, NULL, err);"),
+                  # The later check of each base would make that harmless.
+                  (VK + "host/base_writes.c", "if (rc != 0 || has_owner)", "if (rc != 0 || has_owner || !template)")],
+    },
+    {
+        "name": "restart-forgets-late-bases",
+        "scenario": "v3-late-own-base",
+        "why": "a base that arrives after its set's deletion stays for good",
+        "edits": [(VK + "host/base_writes.c", "        json_object_del(record, OPEN);\n", "        json_object_clear(record);\n")],
+    },
+    {
+        "name": "late-base-of-a-template-stays",
+        "scenario": "v3-late-template-base",
+        "why": "the memory of a deleted CocoonSnapshot stays in the registry",
+        "edits": [(VK + "host/base_writes.c", "cc_now_mono(), WAIT_MS)", "cc_now_mono(), 0)")],
     },
     {
         "name": "v3-guest-for-any-node",

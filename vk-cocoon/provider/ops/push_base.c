@@ -7,8 +7,8 @@
 #include "meta/vm_name_hash.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/host/base_writes.h"
 #include "provider/ops/live_pod.h"
-#include "provider/ops/pod_set.h"
 #include "snapshots/incremental.h"
 #include "provider/state/access.h"
 #include "provider/host/name_owner.h"
@@ -58,17 +58,6 @@ static struct cc_page_table *open_own(struct vk_op *op, const char *repository, 
     return is_own(op, &base) ? open_for(op, &base, target) : NULL;
 }
 
-/* The operator's deletion may have come between the check before a base was written and that write. */
-static void drop_late_base(struct vk_op *op, struct vk_base *base) {
-    struct cc_err err = {0};
-
-    if (cc_registry_delete_tag(vk_registry(op->provider), base->repository, base->tag, &err) != 0)
-        cc_log_warn("base without an owner not deleted", CC_KV("repository", base->repository), CC_KV("tag", base->tag),
-                    CC_KV("error", err.msg));
-    vk_base_done(base);
-    *base = (struct vk_base){.repository = base->repository, .tag = base->tag};
-}
-
 /* --- templates ---------------------------------------------------------------------------------------------------- */
 
 /* A pod's annotations can name any snapshot, so the rule for clones is asked again. A :hibernate tag is a guest, whose
@@ -89,7 +78,7 @@ struct template_tag {
     const char *repository, *tag;
 };
 
-/* The operator deletes a base together with its template, so nothing would delete one that is written afterwards. */
+/* The operator deletes a base together with its template, and misses one that is written afterwards. */
 CC_YIELDS static int confirm_template(void *ctx, struct cc_err *err) {
     const struct template_tag *template = ctx;
     bool is_present = false;
@@ -98,16 +87,6 @@ CC_YIELDS static int confirm_template(void *ctx, struct cc_err *err) {
     return rc != 0 || is_present
                ? rc
                : cc_err_set(err, CC_UNAVAILABLE, "%s:%s was deleted", template->repository, template->tag);
-}
-
-static void drop_if_template_is_gone(struct vk_op *op, const struct template_tag *template, struct vk_base *base) {
-    struct cc_err err = {0};
-    bool is_present = true;
-    CC_SHIELD_MS(DROP_MS);
-
-    if (cc_registry_has_tag(template->registry, template->repository, template->tag, &is_present, &err) == 0 &&
-        !is_present)
-        drop_late_base(op, base);
 }
 
 /* The base is made from the registry's template: the host's copy may be older, or a guest's own. */
@@ -138,25 +117,20 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
         cc_snapshot_owner_parse(&template.found.manifest->annotations, &owner);
         cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_MADE_FROM, template.found.digest);
+        json_t *record = vk_base_write_begin(op->provider, op->pod, &base);
+
         /* Not against the older base, whose template may have had another owner. */
         vk_base_replace(snapshots_of(op), &base, &content, NULL);
-        drop_if_template_is_gone(op, &source, &base);
+        vk_base_write_end(op->provider, record, true);
     }
     return is_made_from(&base, template.found.digest) ? open_for(op, &base, target) : NULL;
 }
 
 /* --- forks -------------------------------------------------------------------------------------------------------- */
 
-/* Once a pod has been deleted by force, its set may be gone too, and nothing would delete the base. */
+/* Once a pod has been deleted by force, its set may be gone too. */
 CC_YIELDS static int confirm_pod(void *op, struct cc_err *err) {
     return vk_pod_read(op, NULL, err);
-}
-
-static void drop_if_set_is_gone(struct vk_op *op, struct vk_base *base) {
-    CC_SHIELD_MS(DROP_MS);
-
-    if (op->entry->has_left && vk_set_is_going(op))
-        drop_late_base(op, base);
 }
 
 static void push_baseline(struct vk_op *op, struct vk_base *base, const struct vk_snapshot_record *baseline) {
@@ -173,8 +147,10 @@ static void push_baseline(struct vk_op *op, struct vk_base *base, const struct v
     user.role = CC_ROLE_MAIN;
     cc_snapshot_owner_apply(&user, &annotations, &op->arena);
     cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_MADE_FROM, baseline->id);
+    json_t *record = vk_base_write_begin(op->provider, op->pod, base);
+
     vk_base_replace(snapshots_of(op), base, &content, pages);
-    drop_if_set_is_gone(op, base);
+    vk_base_write_end(op->provider, record, op->entry->has_left);
 }
 
 /* A main that has forks starts from their baseline too, so that the set uploads it once. */
@@ -220,10 +196,11 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
     vk_push_base_prepare(op);
     vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
     bool writes_base = is_own(op, &own);
+    json_t *record = writes_base ? vk_base_write_begin(op->provider, op->pod, &own) : NULL;
     int rc = vk_snapshots_push_pages(snapshots_of(op), target, cc_take(op->base), writes_base ? &own : NULL, err);
 
     if (writes_base)
-        drop_if_set_is_gone(op, &own);
+        vk_base_write_end(op->provider, record, op->entry->has_left);
     return rc;
 }
 

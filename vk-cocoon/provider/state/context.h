@@ -33,6 +33,8 @@ struct vk_provider {
     struct vk_untagged *untagged;              /* recovery/snapshot_gc.c */
     json_t *address_owners;                    /* host/address_owner.c */
     json_t *source_owners;                     /* ops/clone_source.c */
+    json_t *base_writes;                       /* host/base_writes.c */
+    struct cc_event base_writes_changed;       /* likewise */
     struct vk_copies copies;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */

@@ -11,6 +11,7 @@
 #include "runtime/console.h"
 #include "runtime/macos.h"
 #include "runtime/runtime.h"
+#include "snapshots/journal.h"
 #include "snapshots/snapshots.h"
 
 enum vk_orphan_policy { VK_ORPHAN_ALERT, VK_ORPHAN_KEEP, VK_ORPHAN_DESTROY };
@@ -49,6 +50,7 @@ struct vk_provider_options {
     const char *root_directory;     /* COCOON_ROOT_DIR */
     const char *snapshot_directory; /* borrowed; has a directory for each snapshot id. NULL: copies have no limit */
     int64_t copy_limit_bytes;       /* for each namespace; 0 = a tenth of that file system */
+    struct vk_journal base_journal; /* zeroed: a restart forgets the bases that were written (host/base_writes.h) */
     struct vk_grants grants;
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */

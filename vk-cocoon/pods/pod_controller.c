@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kube/ordered_patch.h"
 #include "kube/work_queue.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -177,10 +178,11 @@ static bool write_status(const struct vk_pod_controller *controller, const struc
     if (!patch)
         return true;
     CC_DEADLINE_MS(VK_POD_CALL_MS);
-    struct cc_kube_ref ref = ref_of(pod, "status");
+    struct cc_ordered_patch request = {.ref = ref_of(pod, "status"), .type = CC_PATCH_STRATEGIC, .body = patch};
+    struct cc_patch_order order = {0};
     struct cc_err err = {0};
-    if (!cc_kube_patch(controller->options.kube, &ref, CC_PATCH_STRATEGIC, patch, NULL, &err) ||
-        cc_kube_is_superseded(&err))
+    cc_patch_order_observe(&order, pod->base.meta.resource_version);
+    if (!cc_kube_patch_in_order(controller->options.kube, &order, &request, NULL, &err) || cc_kube_is_superseded(&err))
         return true;
     if (!cc_fiber_is_canceled())
         cc_log_warn("pod status could not be written", CC_KV("error", err.msg));

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
+#include "meta/write_fence.h"
 
 #define EXIT_CANNOT_RUN 128 /* as container runtimes report a container that did not start */
 
@@ -26,6 +27,7 @@ static const char *const own_keys[] = {
     CC_KEY_ENVIRONMENT,
     CC_KEY_CAPTURE_RESULT,
     CC_KEY_ACTIVITY,
+    CC_KEY_WRITE_FENCE,
 };
 
 static bool is_own_key(const char *key) {

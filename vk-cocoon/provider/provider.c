@@ -154,6 +154,7 @@ static int call(struct vk_provider *provider, enum vk_pod_event event, const str
     struct vk_entry *entry = vk_entry_take(provider, pod->base.meta.namespace, pod->base.meta.name);
     int rc = check_free(entry, err);
 
+    cc_patch_order_observe(&entry->published.order, pod->base.meta.resource_version);
     if (rc == 0)
         rc = vk_inbox_call(entry, &(struct vk_request){.event = event, .pod = pod}, err);
     vk_entry_unpin(entry);

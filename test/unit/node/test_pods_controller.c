@@ -365,8 +365,9 @@ IN_FIBER(pods__failed_create_shows_in_the_status) {
     ck_assert(cc_text_starts_with(world.reasons, "ProviderCreateFailed ProviderCreateFailed "));
     const json_t *body = fake_kube_request_at(world.server, "PATCH", "/status", 0)->body;
     ck_assert_uint_eq(json_object_size(body), 2);
-    /* Decision 53: a PATCH with the uid only, where the vector has a PUT with the cache's resourceVersion. */
-    ck_assert_uint_eq(json_object_size(json_object_get(body, "metadata")), 1);
+    /* Decision 53: a PATCH with uid and version, where the vector has a PUT with the cache's resourceVersion. */
+    ck_assert_uint_eq(json_object_size(json_object_get(body, "metadata")), 2);
+    ck_assert_ptr_nonnull(cc_json_path(body, "metadata", "resourceVersion", NULL));
     ck_assert_str_eq(json_string_value(cc_json_path(body, "metadata", "uid", NULL)), demo_text(&world, "metadata/uid"));
     CC_VECTOR("08-10.31");
 

@@ -339,6 +339,8 @@ static void one_patch(struct provider_bench *bench) {
     provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_MESSAGE "=old");
     ck_assert_int_eq(provider_bench_update(bench, "demo-0", NULL), 0);
     fake_kube_forget_requests(bench->server);
+    char *version cc_cleanup(cc_free_p) =
+        cc_xstrdup(fake_kube_text(bench->server, "pods", "ns", "demo-0", "metadata/resourceVersion"));
     publish(bench, VK_PHASE_HIBERNATING, "");
     ck_assert_uint_eq(patches(bench), 1);
     const struct fake_kube_request_log *patch = fake_kube_request_at(bench->server, "PATCH", "/pods/demo-0", 0);
@@ -347,8 +349,8 @@ static void one_patch(struct provider_bench *bench) {
         cc_xasprintf("{\"metadata\":{\"annotations\":{\"vm.cocoonstack.io/lifecycle-observed-generation\":\"5\","
                      "\"vm.cocoonstack.io/lifecycle-reason\":null,"
                      "\"vm.cocoonstack.io/lifecycle-state\":\"hibernating\","
-                     "\"vm.cocoonstack.io/lifecycle-state-message\":null},\"uid\":\"%s\"}}",
-                     entry_of(bench)->pod->base.meta.uid);
+                     "\"vm.cocoonstack.io/lifecycle-state-message\":null},\"resourceVersion\":\"%s\",\"uid\":\"%s\"}}",
+                     version, entry_of(bench)->pod->base.meta.uid);
     ck_assert_str_eq(body, expected);
     ck_assert_str_eq(patch->content_type, "application/merge-patch+json"); /* decision 53 */
     free(body);
@@ -597,7 +599,8 @@ static void body_is_uid_and_status(struct provider_bench *bench) {
     for (size_t i = 0; (patch = fake_kube_request_at(bench->server, "PATCH", "/pods/demo-0/status", i)); i++) {
         ck_assert_str_eq(patch->content_type, "application/strategic-merge-patch+json");
         ck_assert_uint_eq(json_object_size(patch->body), 2);
-        ck_assert_uint_eq(json_object_size(json_object_get(patch->body, "metadata")), 1);
+        ck_assert_uint_eq(json_object_size(json_object_get(patch->body, "metadata")), 2);
+        ck_assert_ptr_nonnull(cc_json_path(patch->body, "metadata", "resourceVersion", NULL));
         ck_assert_ptr_nonnull(cc_json_path(patch->body, "metadata", "uid", NULL));
         ck_assert_ptr_nonnull(json_object_get(patch->body, "status"));
         ck_assert_int_eq(patch->status, 200);

@@ -5,6 +5,7 @@
 #include "provider/host/launch.h"
 #include "provider/host/vms.h"
 #include "provider/ops/environment.h"
+#include "provider/ops/live_pod.h"
 #include "provider/ops/ready.h"
 #include "provider/publish/events.h"
 #include "provider/publish/loss.h"
@@ -56,14 +57,17 @@ static void note_running(struct vk_op *op) {
 
 /* --- gone --------------------------------------------------------------------------------------------------------- */
 
+/* The version keeps a request that arrives late away from a guest that the next process has started in this pod. */
 static int delete_pod(struct vk_op *op, struct cc_err *err) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
     struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
 
     for (int attempt = 1;; attempt++) {
-        int rc = cc_kube_delete(op->provider->options.kube, &ref,
-                                &(struct cc_kube_delete_options){.uid = meta->uid, .grace_s = -1}, err);
+        struct cc_kube_delete_options options = {meta->uid, -1, op->entry->published.order.version};
+        int rc = cc_kube_delete(op->provider->options.kube, &ref, &options, err);
 
+        if (rc == CC_CONFLICT && !err->uid_mismatch && vk_pod_read(op, NULL, err) != CC_CONFLICT)
+            rc = CC_UNAVAILABLE;
         if (rc == 0 || rc == CC_NOT_FOUND || rc == CC_CONFLICT || attempt == ATTEMPTS)
             return rc;
         if (cc_sleep_ms(PAUSE_MS, err) != 0)

@@ -1,5 +1,5 @@
-/* A proxy can deliver a patch that has timed out after its retry and after later patches. The pod then shows an earlier
- * state than the one that was last acknowledged. */
+/* A patch that has timed out can still arrive if no later one was needed, or if an earlier release has sent it. The pod
+ * then shows another state than the one that was last acknowledged or inherited. */
 #ifndef VK_PROVIDER_PUBLISH_OVERWRITTEN_H
 #define VK_PROVIDER_PUBLISH_OVERWRITTEN_H
 

@@ -1,6 +1,7 @@
 #include "provider/publish/patch.h"
 
 #include "base/json.h"
+#include "meta/write_fence.h"
 #include "obs/log.h"
 
 /* A 409 that does not name the uid may be a patch that lost its races. */
@@ -8,14 +9,14 @@ bool vk_is_pod_gone(const struct cc_err *err) {
     return cc_kube_is_superseded(err) && (err->code != CC_CONFLICT || err->uid_mismatch);
 }
 
-int vk_patch_pod(const struct vk_entry *entry, const char *subresource, const json_t *body, json_t **ret_pod,
+int vk_patch_pod(struct vk_entry *entry, const char *subresource, const json_t *body, json_t **ret_pod,
                  struct cc_err *err) {
     struct cc_kube_ref ref = {
         .resource = &cc_pod_resource, .namespace = entry->namespace, .name = entry->name, .subresource = subresource};
+    struct cc_ordered_patch patch = {ref, subresource ? CC_PATCH_STRATEGIC : CC_PATCH_MERGE, body, CC_KEY_WRITE_FENCE};
     CC_DEADLINE_MS(VK_API_CALL_MS);
 
-    return cc_kube_patch(entry->provider->options.kube, &ref, subresource ? CC_PATCH_STRATEGIC : CC_PATCH_MERGE, body,
-                         ret_pod, err);
+    return cc_kube_patch_in_order(entry->provider->options.kube, &entry->published.order, &patch, ret_pod, err);
 }
 
 int vk_publish(struct vk_entry *entry, const char *what, int attempts, vk_write_fn write, const void *arg) {

@@ -1,5 +1,6 @@
 /* Every write to a pod at the API server goes through here, one at a time for each pod. A write is built under the
- * lock from what is true then, so a retry never brings an older value back. */
+ * lock from what is true then, so a retry never brings an older value back. One that has timed out cannot arrive
+ * after a later one has succeeded (kube/ordered_patch.h). */
 #ifndef VK_PROVIDER_PUBLISH_PATCH_H
 #define VK_PROVIDER_PUBLISH_PATCH_H
 
@@ -18,7 +19,7 @@ CC_YIELDS CC_MUST_USE int vk_publish(struct vk_entry *entry, const char *what, i
                                      const void *arg);
 /* One PATCH, for a vk_write_fn. subresource: NULL for a merge patch of the annotations, or "status". The body must
  * carry the pod's uid (decision 53). *ret_pod is the caller's; ret_pod may be NULL. */
-CC_YIELDS CC_MUST_USE int vk_patch_pod(const struct vk_entry *entry, const char *subresource, const json_t *body,
+CC_YIELDS CC_MUST_USE int vk_patch_pod(struct vk_entry *entry, const char *subresource, const json_t *body,
                                        json_t **ret_pod, struct cc_err *err);
 /* The error says that the pod with that uid no longer exists. */
 bool vk_is_pod_gone(const struct cc_err *err);

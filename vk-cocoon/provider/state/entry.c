@@ -126,4 +126,5 @@ void vk_entry_observe(struct vk_entry *entry, const struct cc_pod *pod) {
         return;
     cc_pod_unref(entry->observed);
     entry->observed = cc_pod_ref(pod);
+    cc_patch_order_observe(&entry->published.order, pod->base.meta.resource_version);
 }

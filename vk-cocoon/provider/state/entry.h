@@ -6,6 +6,7 @@
 
 #include <uthash.h>
 
+#include "kube/ordered_patch.h"
 #include "meta/pod_reason.h"
 #include "provider/state/context.h"
 #include "provider/state/pods.h"
@@ -82,6 +83,7 @@ struct vk_published {
     uint64_t progress_serial;
     char *endpoint;           /* id, address, mark and VNC port in one string; NULL = none, "" = unknown */
     unsigned pending_reports; /* enum vk_report */
+    struct cc_patch_order order;
     struct vk_status_memory times;
     unsigned refresh; /* publish/refresh.c */
     bool status_failed;

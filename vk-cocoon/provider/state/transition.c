@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 #include "base/text.h"
+#include "meta/write_fence.h"
 #include "provider/state/names.h"
 #include "provider/state/network_rules.h"
 
@@ -17,6 +18,7 @@ static const char *const own_keys[] = {CC_KEY_VM_ID,
                                        CC_KEY_IDENTITY,
                                        CC_KEY_CAPTURE_RESULT,
                                        CC_KEY_ACTIVITY,
+                                       CC_KEY_WRITE_FENCE,
                                        CC_KEY_LIFECYCLE_STATE,
                                        CC_KEY_LIFECYCLE_GENERATION,
                                        CC_KEY_LIFECYCLE_REASON,

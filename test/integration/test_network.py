@@ -103,6 +103,13 @@ def add_ipv6(machine, address, device="eth0"):
     machine.ip(f"address add {address}/64 dev {device} nodad")
 
 
+def plug(host, machine):
+    """Puts a machine that is no guest on the guests' bridge."""
+    host.machine.ip(f"link add p{machine.pid} type veth peer name eth0 netns {machine.pid}",
+                    f"link set p{machine.pid} master {host.bridge} up")
+    machine.ip(f"address add {machine.address}/24 dev eth0", "link set eth0 up", f"route add default via {host.gateway}")
+
+
 def forgery(case):
     """In Audit mode, and without a policy."""
     host = add_host(case, VK_GUEST_NETWORK="Audit")
@@ -203,7 +210,8 @@ def policies(case):
     expect_paths(outward, inward)
     expect_no_failed_update(host, far_host)
     host.machine.run("nft", "flush", "ruleset")
-    wait("the rules are installed again", PATIENCE, lambda: not pod.reaches(guest.address, 80))
+    wait("the rules are installed again", PATIENCE, lambda: guest.reaches(INTERNET, 80))
+    expect_paths(closed=inward)
     case.kubectl("delete", "networkpolicy", "policy")
     await_enforcement(case, None)
     expect_paths(inward + others)
@@ -306,15 +314,57 @@ def no_gap(case):
     expect_no_failed_update(host, other)
 
 
+def flushed_tables(case):
+    """Another program removes the tables. The agent's nft is held back, so they stay missing."""
+    cli, hold, held = holding_cli(case)
+    hold_nft = case.cluster.dir / "hold-nft"
+    case.stack.callback(hold_nft.unlink, missing_ok=True)
+    host = add_host(case, VK_COCOON_BIN=cli, VK_NFT_BIN=program(
+        case, "nft", f'while [ -e {hold_nft} ]; do sleep 0.05; done\nexec {shutil.which("nft")} "$@"'))
+    container, pod = Machine.create(f"{host.subnet}.201"), case.cluster.add_pod(case.namespace, "client")
+    plug(host, container)
+    set_policy(case, ingress=[], egress=[{"ports": [{"port": 80}]}])
+    case.start(cocoonset())
+    (guest,) = guests(case, "demo")
+    listeners = [listen(case, machine, 7003, "UDP") for machine in (guest, pod, container, host.machine)]
+
+    def flush(sender, *family):
+        hold_nft.touch()
+        host.machine.run("nft", "flush", "ruleset", *family)
+        for mac, address in ((host.gateway_mac, pod.address), (host.gateway_mac, host.gateway), (container.mac, container.address),
+                             ("01:80:c2:00:00:0e", host.gateway)):
+            for source in (guest.address, f"{host.subnet}.200"):
+                sender.send_udp(mac, (address, 7003), b"denied", source=(source, 1))
+        expect_paths([(container, INTERNET, 80)], [(client, guest.address, 7003, "UDP") for client in (pod, container)])
+        hold_nft.unlink()
+        expect_paths([(guest, INTERNET, 80)])
+        expect("denied datagrams that arrived", [listener.received for listener in listeners], [[]] * 4)
+
+    with guest.connect(INTERNET, 80, timeout=PATIENCE) as connection:
+        flush(guest)
+        flush(guest, "inet")
+        held.unlink()
+        hold.touch()
+        case.apply(cocoonset("starting"))
+        wait("the second guest runs", PATIENCE, held.exists)
+        flush(next(Machine(vm["pid"], "") for vm in host.records("vms") if vm["pid"] != guest.pid))
+        hold.unlink()
+        connection.send(b"still")
+        expect("an allowed connection afterwards", connection.recv(5), b"still")
+    case.await_running("starting")
+    host.machine.run("nft", "--check", "-f", "-", input=host.machine.run("nft", "list", "ruleset").replace("cocoon", "copy"))
+    case.kubectl("delete", "networkpolicy", "policy")
+    expect_paths([(pod, guest.address, 7003, "UDP"),
+                  *((guest, address, 7003, "UDP") for address in (pod.address, container.address, host.gateway))])
+
+
 def gate_and_other_ports(case):
     cli, hold, held = holding_cli(case)
     host = add_host(case, VK_COCOON_BIN=cli, VK_GUEST_NETWORK="Audit")
     older, container, unknown = (Machine.create(f"{host.subnet}.{number}") for number in (201, 202, 203))
 
-    def plug(machine):
-        host.machine.ip(f"link add p{machine.pid} type veth peer name eth0 netns {machine.pid}",
-                        f"link set p{machine.pid} master {host.bridge} up")
-        machine.ip(f"address add {machine.address}/24 dev eth0", "link set eth0 up")
+    def path_of(machine):
+        plug(host, machine)
         return machine, host.gateway, 9080
 
     # In a /run of the agent's own, the namespace has a name like those that containerd gives.
@@ -323,12 +373,12 @@ def gate_and_other_ports(case):
                     f'ln -s /proc/{container.pid}/ns/net /run/netns/cni-1-2-3-4-5; exec "$0"', *host.vk.argv]
     host.vk.start()
     listen(case, host.machine, 9080)
-    path_of_older = plug(older)
+    path_of_older = path_of(older)
     hold.touch()
     case.apply(cocoonset())
     wait("the guest runs", PATIENCE, held.exists)
-    path_of_unknown = plug(unknown)
-    expect_paths([path_of_older, plug(container)], [path_of_unknown])
+    path_of_unknown = path_of(unknown)
+    expect_paths([path_of_older, path_of(container)], [path_of_unknown])
     hold.unlink()
     expect_paths([path_of_unknown])
 
@@ -421,5 +471,5 @@ def refusal(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery,
+    sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
                         gate_and_other_ports, unsupported_hosts, inherited_network], cluster_class=LabCluster))

@@ -3,6 +3,7 @@
 #define VK_FIREWALL_CONTEXT_H
 
 #include "aio/sync.h"
+#include "firewall/failsafe.h"
 #include "firewall/firewall.h"
 #include "firewall/model.h"
 
@@ -20,6 +21,7 @@ struct vk_firewall {
     struct vk_firewall_options options;
     struct vk_model model;
     struct vk_script *script;
+    struct vk_failsafe failsafe;
     struct cc_policy_source *source; /* NULL in mode Off */
     const struct cc_addresses *guest_ranges;
     /* Kept open, because closing a netfilter socket waits for the kernel to free old rules. -1 = not open. */

@@ -253,6 +253,7 @@ void vk_firewall_free(struct vk_firewall *firewall) {
     cc_metrics_off_collect(firewall->options.metrics, collect, firewall);
     cc_policy_source_free(firewall->source);
     vk_model_done(&firewall->model);
+    vk_failsafe_done(&firewall->failsafe);
     vk_script_free(firewall->script);
     cc_addresses_unref(firewall->guest_ranges);
     cc_fd_close(firewall->route_fd);

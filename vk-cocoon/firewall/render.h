@@ -11,6 +11,14 @@
 #define VK_SET_SEALED "sealed"
 #define VK_CHAIN_PREROUTING "prerouting" /* always has rules, in both tables */
 
+/* For firewall/failsafe.h: the stamps, and the hook priorities by which they are set. A stamp is a packet's priority,
+ * since kube-proxy and network plugins need its mark. The low bits select the default queue. */
+#define VK_STAMP_FROM_PORT 0x7cc00010U
+#define VK_STAMP_TO_PORT 0x7cc00020U
+#define VK_STAMP_INET 0x7cc00030U
+#define VK_AFTER_BRIDGE_CHAINS (-309)
+#define VK_AFTER_INET_CHAINS (-8)
+
 /* Their elements count packets: by port in the bridge table for VK_FORGED, otherwise by address. */
 extern const char *const vk_counter_sets[VK_COUNTERS];
 
@@ -28,6 +36,7 @@ struct vk_render {
     const char *agent_ports, *private;
 };
 #define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
+#define VK_STAMP(render, match, stamp) VK_RULE(render, match " meta priority set %x:%x", (stamp) >> 16, (stamp)&0xffff)
 #define VK_TCP_OR_UDP "meta l4proto { tcp, udp }"
 /* Makes a chain of the rules that were written since the last one. */
 void vk_render_chain(struct vk_render *render, enum vk_table table, const char *name, const char *hook);

@@ -18,11 +18,13 @@ static void render_gate(struct vk_render *render) {
     bool is_closed = render->model->is_gate_closed;
 
     if (is_closed) {
+        VK_STAMP(render, "", VK_STAMP_FROM_PORT);
         VK_RULE(render, DHCP_DISCOVERY " limit rate 100/second burst 100 packets accept");
         VK_RULE(render, "drop");
     }
     chain(render, VK_CHAIN_GATE, NULL);
     if (is_closed) {
+        VK_STAMP(render, "", VK_STAMP_TO_PORT);
         VK_RULE(render, DHCP_REPLY " accept");
         VK_RULE(render, "drop");
     }
@@ -65,6 +67,7 @@ static void render_hooks(struct vk_render *render) {
     VK_RULE(render, "iif @" VK_SET_SEALED " oif @" VK_SET_BOUND " goto unicast");
     chain(render, "forward", "type filter hook forward priority -310");
 
+    VK_STAMP(render, "oif @" VK_SET_BOUND, VK_STAMP_TO_PORT);
     VK_RULE(render, "oif @" VK_SET_SEALED " goto unicast");
     VK_RULE(render, "oif != @" VK_SET_ADMITTED " goto gate_to");
     chain(render, "postrouting", "type filter hook postrouting priority -310");
@@ -98,6 +101,7 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
     const char *name = cc_arena_printf(&render->arena, "port_%d", binding->port);
     const char *address = binding->address ? vk_render_range(render, binding->address, binding->address) : NULL;
 
+    VK_STAMP(render, "", VK_STAMP_FROM_PORT);
     /* All guests share the forwarder's socket. */
     if (guest->domains.list || render->model->settings->cluster_dns.count > 0)
         VK_RULE(render, "udp dport 53 limit rate over 1000/second burst 100 packets goto forged");

@@ -70,6 +70,7 @@ static void render_input(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ip saddr vmap @egress");
     chain(render, "to_this_host", NULL);
 
+    VK_STAMP(render, "ip saddr @guests", VK_STAMP_INET);
     VK_RULE(render, "iif lo accept");
     VK_RULE(render, "ct direction reply accept");
     VK_RULE(render, ICMP_ERRORS);
@@ -101,6 +102,8 @@ static void render_forward(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ip saddr @guests goto to_others");
     chain(render, "forward_egress", "type filter hook forward priority -10");
 
+    VK_STAMP(render, "ip saddr @guests", VK_STAMP_INET);
+    VK_STAMP(render, "ip daddr @guests", VK_STAMP_INET);
     VK_RULE(render, ICMP_ERRORS);
     VK_RULE(render, "ct direction reply ip saddr vmap @ingress_replies");
     VK_RULE(render, "ct direction reply accept");

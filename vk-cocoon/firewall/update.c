@@ -129,7 +129,9 @@ static int apply(struct vk_firewall *firewall, struct cc_err *err) {
     int rc = vk_nft_apply(firewall->options.settings->nft_binary, script, err);
 
     cc_metric_add(firewall->updates, 1, (const char *[]){rc == 0 ? "ok" : "failed"});
-    if (rc != 0)
+    if (rc == 0)
+        vk_failsafe_update(&firewall->failsafe, &firewall->model);
+    else
         forget_tables(firewall);
     return rc;
 }

@@ -10,9 +10,9 @@ import struct
 import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, VM, Case, cocoonset, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, VM, Case, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
 from cluster import enter_namespace, http_get, wait  # noqa: E402
-from lab_machine import BROADCAST, Machine, udp_packet  # noqa: E402
+from lab_machine import BROADCAST, Machine, mac_bytes, udp_packet  # noqa: E402
 from network_lab import INTERNET, METADATA, LabCluster  # noqa: E402
 from scenario import expect  # noqa: E402
 
@@ -103,6 +103,13 @@ def add_ipv6(machine, address, device="eth0"):
     machine.ip(f"address add {address}/64 dev {device} nodad")
 
 
+def ipv6_of(machine, prefix="fd77::"):
+    """The address that derives from its MAC."""
+    mac = mac_bytes(machine.mac)
+    return socket.inet_ntop(socket.AF_INET6, socket.inet_pton(socket.AF_INET6, prefix)[:8]
+                            + bytes([mac[0] ^ 2]) + mac[1:3] + b"\xff\xfe" + mac[3:])
+
+
 def plug(host, machine):
     """Puts a machine that is no guest on the guests' bridge."""
     host.machine.ip(f"link add p{machine.pid} type veth peer name eth0 netns {machine.pid}",
@@ -136,6 +143,36 @@ def forgery(case):
     expect("DHCP requests and offers", ([data[28:34].hex(":") for _, data in server.received], client.received), ([guest.mac], []))
     wait("forged packets are counted", PATIENCE, lambda: denied(case, host, "egress") >= 9)
     expect("the victim's count", denied(case, host, "egress", pod="victim-0"), 0)
+
+
+def ipv6_forgery(case):
+    """Without a policy. Frames are captured at the victim's interface, so they need no checksum."""
+    def packet(source, kind=None, target="::"):
+        source, everyone, target = (socket.inet_pton(socket.AF_INET6, address) for address in (source, "ff02::1", target))
+        body = (struct.pack("!B7x", kind) if kind else struct.pack("!4H", 1, 7000, 24, 0)) + target
+        return struct.pack("!IHBB", 6 << 28, len(body), socket.IPPROTO_ICMPV6 if kind else socket.IPPROTO_UDP, 255) + source + everyone + body
+
+    solicit, advertise = 135, 136
+    for mode in ("Enforce", "Audit"):
+        host = add_host(case, VK_GUEST_NETWORK=mode)
+        case.start(cocoonset(mode.lower(), nodeName=host.name))
+        (guest,), victim = guests(case, mode.lower()), Machine.create(f"{host.subnet}.201")
+        plug(host, victim)
+        expect_paths([(victim, INTERNET, 80)])
+        own = ipv6_of(guest)
+        forged, static, honest = ([packet(address), packet(own, advertise, address), packet("::", solicit, address)]
+                                  for address in (ipv6_of(victim), "fd77::1", own))
+        forged += [packet("::"), packet(ipv6_of(victim, "fe80::"))]
+        honest += [packet(own, solicit, "fd77::1"), packet(ipv6_of(guest, "fe80::"))]
+        sent, arrived = forged + static + honest, set()
+        with victim.socket(socket.SOCK_DGRAM, socket.AF_PACKET, socket.htons(0x86DD)) as capture:
+            capture.settimeout(PATIENCE)
+            for each in sent:
+                guest.send_frame(victim.mac, 0x86DD, each)
+            while not arrived.issuperset(honest):
+                arrived.add(capture.recv(2000))
+        expect(f"packets that arrived in {mode}", [each for each in sent if each in arrived], honest if mode == "Enforce" else static + honest)
+        expect_no_failed_update(host)
 
 
 def audit_and_fixed_rules(case):
@@ -177,10 +214,10 @@ def policies(case):
     pod = case.cluster.add_pod(case.namespace, "client", {"role": "client"})
     for machine, port in ((guest, 80), (guest, 81), (near, 80), (host.machine, 9080)):
         listen(case, machine, port, address="::")
-    add_ipv6(guest, "fd77::2")
-    add_ipv6(stranger, "fd77::3")
+    add_ipv6(guest, ipv6_of(guest))
+    add_ipv6(stranger, ipv6_of(stranger))
     inward = [(client, guest.address, 80) for client in (near, far, pod)]
-    others = [(stranger, guest.address, 80), (stranger, "fd77::2", 80), (near, guest.address, 81)]
+    others = [(stranger, guest.address, 80), (stranger, ipv6_of(guest), 80), (near, guest.address, 81)]
     expect_paths(inward + others)
 
     set_policy(case, of_set("demo"), ingress=[])
@@ -228,13 +265,27 @@ def baseline(case):
     for namespace in (case, other):
         set_policy(namespace, ingress=[{}], egress=[{}])
         await_enforcement(namespace, ("True", "Enforced"))
-    for machine in (guest, far, stranger, host.machine, far_host.machine):
-        listen(case, machine, 9080)
+    listeners = {machine: listen(case, machine, 9080) for machine in (guest, far, stranger, host.machine, far_host.machine)}
     listen(case, host.machine, 9081)
     expect_paths([(guest, far.address, 9080), (far, guest.address, 9080), (pod, guest.address, 9080), (guest, INTERNET, 80),
                   (guest, host.address, 9081), (far, host.address, 9081), (pod, host.address, 9080)],
                  [(stranger, guest.address, 9080), (stranger, far.address, 9080), (far, stranger.address, 9080),
                   *((guest, address, 9080) for address in (host.address, host.gateway, far_host.address, far_host.gateway))])
+
+    # A host without the API server still takes a reused address for its own tenant's. The other host stops the traffic.
+    api_port = int((case.cluster.dir / "kube/apiserver.port").read_text())
+    host.machine.run("nft", "-f", "-", input="table ip outage { chain api { type filter hook input priority 0; "
+                                             f"tcp sport {api_port} drop; }}; }}\n")
+    case.stack.callback(host.machine.run, "nft", "delete", "table", "ip", "outage")
+    listeners[far].close()
+    case.delete(name="far")
+    wait("the lease is released", PATIENCE, lambda: not far_host.leases())
+    other.start(cocoonset("heir", nodeName=far_host.name))
+    (heir,) = guests(other, "heir")
+    listen(case, heir, 9080)
+    expect("the address", heir.address, far.address)
+    expect_paths([(pod, heir.address, 9080), (pod, guest.address, 9080), (heir, INTERNET, 80)],
+                 [(heir, guest.address, 9080), (guest, heir.address, 9080), (heir, stranger.address, 9080)])
     expect_no_failed_update(host, far_host)
 
 
@@ -257,20 +308,25 @@ def holding_cli(case):
     return cli, hold, held
 
 
+def await_held_guests(host, held):
+    """Until they have sent for a while, knowing their gateway's MAC."""
+    wait("the guest runs", PATIENCE, held.exists)
+    for vm in host.records("vms"):
+        Machine(vm["pid"], "").ip(f"neigh replace {host.gateway} lladdr {host.gateway_mac} dev eth0")
+    await_sending(host)
+
+
 def no_gap(case):
     cli, hold, held = holding_cli(case)
     host = add_host(case, VK_COCOON_BIN=cli)
     target = listen(case, case.cluster.internet, 7001, "UDP", INTERNET)
 
     def launch(request, on=host, meanwhile=lambda: None):
-        """The guest runs for a while before the agent has the CLI's response. It knows its gateway's MAC."""
+        """The guest runs for a while before the agent has the CLI's response."""
         held.unlink(missing_ok=True)
         hold.touch()
         request()
-        wait("the guest runs", PATIENCE, held.exists)
-        for vm in on.records("vms"):
-            Machine(vm["pid"], "").ip(f"neigh replace {on.gateway} lladdr {on.gateway_mac} dev eth0")
-        await_sending(on)
+        await_held_guests(on, held)
         meanwhile()
         hold.unlink()
         case.await_running_on(on)
@@ -312,6 +368,37 @@ def no_gap(case):
     case.kubectl("delete", "networkpolicy", "policy")
     wait("the same datagrams, once allowed", PATIENCE, lambda: target.received)
     expect_no_failed_update(host, other)
+
+
+def rollback(case):
+    """The snapshot is of a guest that was sending, and was allowed to at that time."""
+    cli, hold, held = holding_cli(case)
+    host = add_host(case, VK_COCOON_BIN=cli)
+    host.send_from_boot(f"{INTERNET}:7004")
+    with case.cluster.internet.listen(7004, "UDP", INTERNET) as target:
+        case.start(cocoonset())
+        wait("datagrams without a policy", PATIENCE, lambda: target.received)
+        case.apply(cocoonsnapshot("open"))
+        case.kubectl("wait", "cocoonsnapshot/open", "--for=condition=Ready", f"--timeout={PATIENCE}s")
+        set_policy(case, egress=[{"ports": [{"port": 80}]}])
+        await_enforcement(case, ("True", "Enforced"))
+    target, (before,) = listen(case, case.cluster.internet, 7004, "UDP", INTERNET), guests(case, "demo")
+    held.unlink()
+    hold.touch()
+    with case.watch.may_go_back(case.vm_name()):
+        case.edit(restore={"snapshotName": "open", "requestID": "1"})
+        await_held_guests(host, held)
+        hold.unlink()
+        wait("the rollback", PATIENCE, lambda: case.cocoonset()["status"]["restore"]["phase"] == "Completed")
+        case.await_running()
+        case.watch.read(*case.vm_of(case.pods()["demo-0"]))
+    await_sending(host)
+    (guest,) = guests(case, "demo")
+    expect_paths([(guest, INTERNET, 80)], [(guest, INTERNET, 443)])
+    expect("another VM, and denied datagrams that arrived", (guest.pid != before.pid, target.received), (True, []))
+    case.kubectl("delete", "networkpolicy", "policy")
+    wait("the same datagrams, once allowed", PATIENCE, lambda: target.received)
+    expect_no_failed_update(host)
 
 
 def flushed_tables(case):
@@ -472,4 +559,4 @@ def refusal(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
-                        gate_and_other_ports, unsupported_hosts, inherited_network], cluster_class=LabCluster))
+                        ipv6_forgery, rollback, gate_and_other_ports, unsupported_hosts, inherited_network], cluster_class=LabCluster))

@@ -1,5 +1,7 @@
 /* The bridge table ties each guest's port to its MAC and address, so that the inet table can trust addresses. While
  * the gate is closed, a port that is not admitted has only DHCP. */
+#include <stdlib.h>
+
 #include "firewall/render.h"
 
 #define DHCP_REQUEST "udp sport 68 udp dport 67"
@@ -35,11 +37,12 @@ static void render_gate(struct vk_render *render) {
     }
 }
 
-/* The CLI records no IPv6 address, so these rules cannot depend on one. Fragments would hide their ports. */
+/* Fragments would hide their ports and types from these rules. */
 static void render_ipv6(struct vk_render *render) {
     VK_RULE(render, "iif @" VK_SET_SEALED " drop");
     VK_RULE(render, "exthdr frag exists goto forged");
     VK_RULE(render, "icmpv6 type { nd-router-advert, nd-redirect } goto forged");
+    VK_RULE(render, "ip6 saddr :: meta l4proto != ipv6-icmp goto forged");
     VK_RULE(render, "udp dport 546 goto forged");
     VK_RULE(render, "%s goto forged", render->agent_ports);
     if (render->model->settings->metadata.count > 0)
@@ -73,7 +76,27 @@ static void render_hooks(struct vk_render *render) {
     chain(render, "postrouting", "type filter hook postrouting priority -310");
 }
 
-static void write_source_rules(struct vk_render *render, const char *mac, const char *address) {
+/* Nothing assigns IPv6 addresses, so a guest owns those whose interface identifier derives from its MAC (EUI-64). Audit
+ * lets identifiers of other forms pass, which running guests may depend on. */
+static void write_ipv6_source_rules(struct vk_render *render, const char *mac) {
+    static const struct {
+        const char *match, *header; /* in either header, the identifier starts at bit 128 */
+    } claims[] = {
+        {"ip6 saddr != ::", "nh"},
+        {"icmpv6 type nd-neighbor-advert", "th"},
+        {"ip6 saddr :: icmpv6 type nd-neighbor-solicit", "th"}, /* duplicate address detection */
+    };
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(claims); i++) {
+        cc_buf_printf(&render->rules, "%s ", claims[i].match);
+        if (!vk_model_enforces(render->model))
+            cc_buf_printf(&render->rules, "@%s,152,16 0xfffe ", claims[i].header);
+        VK_RULE(render, "@%s,128,64 != 0x%02lx%.2s%.2sfffe%.2s%.2s%.2s goto forged", claims[i].header,
+                strtoul(mac, NULL, 16) ^ 2, mac + 3, mac + 6, mac + 9, mac + 12, mac + 15);
+    }
+}
+
+static void write_source_rules(struct vk_render *render, const char *mac, const char *address, bool is_sealed) {
     /* cocoon-net keys its leases on the chaddr field. */
     const char *own_lease =
         cc_arena_printf(&render->arena, "@th,288,48 0x%.2s%.2s%.2s%.2s%.2s%.2s limit rate 5/second burst 20 packets",
@@ -82,6 +105,8 @@ static void write_source_rules(struct vk_render *render, const char *mac, const 
     VK_RULE(render, "ether saddr != %s goto forged", mac);
     if (address) /* the bulk of the traffic, which the rules below would accept too */
         VK_RULE(render, "ether type ip ip saddr %s ip protocol tcp accept", address);
+    if (!is_sealed)
+        write_ipv6_source_rules(render, mac);
     VK_RULE(render, "ether type ip6 goto from_ipv6");
     VK_RULE(render, "ether type ip " DHCP_DISCOVERY " %s accept", own_lease);
     if (address) {
@@ -100,17 +125,18 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
     const char *index = cc_arena_printf(&render->arena, "%d", binding->port);
     const char *name = cc_arena_printf(&render->arena, "port_%d", binding->port);
     const char *address = binding->address ? vk_render_range(render, binding->address, binding->address) : NULL;
+    bool is_sealed = vk_model_is_sealed(render->model, guest) || (!guest->pod && port && port->was_closed);
 
     VK_STAMP(render, "", VK_STAMP_FROM_PORT);
     /* All guests share the forwarder's socket. */
     if (guest->domains.list || render->model->settings->cluster_dns.count > 0)
         VK_RULE(render, "udp dport 53 limit rate over 1000/second burst 100 packets goto forged");
-    write_source_rules(render, binding->mac, address);
+    write_source_rules(render, binding->mac, address, is_sealed);
     chain(render, name, NULL);
     vk_script_element(render->script, VK_TABLE_BRIDGE, "ports", index, name, 0);
     element(render, VK_SET_BOUND, index);
     element(render, vk_counter_sets[VK_FORGED], index);
-    if (vk_model_is_sealed(render->model, guest) || (!guest->pod && port && port->was_closed))
+    if (is_sealed)
         element(render, VK_SET_SEALED, index);
     if (address)
         element(render, "destinations", cc_arena_printf(&render->arena, "%s . %s", index, address));

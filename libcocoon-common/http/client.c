@@ -25,8 +25,9 @@ static const char waker[] = "http client";
 /* One set of TLS settings with the connections made under it. */
 struct generation {
     struct cc_curl_engine *engine;
-    CURLSH *sessions; /* a further connection resumes a TLS session and parses no certificate */
-    char *ca_pem, *certificate_pem, *key_pem, *server_name, *pinned_key;
+    CURLSH *sessions;   /* a further connection resumes a TLS session and parses no certificate */
+    struct cc_trust ca; /* pem NULL = the system's roots */
+    char *certificate_pem, *key_pem, *server_name, *pinned_key;
     bool insecure;
     struct generation *older;
 };
@@ -90,7 +91,8 @@ static struct generation *generation_new(struct cc_http_client *client, const st
     generation->sessions = curl_share_init();
     cc_assert(generation->sessions != NULL);
     curl_share_setopt(generation->sessions, CURLSHOPT_SHARE, CURL_LOCK_DATA_SSL_SESSION);
-    generation->ca_pem = dup_or_null(tls->ca_pem);
+    if (tls->ca_pem)
+        cc_trust_from_pem(&generation->ca, tls->ca_pem);
     generation->certificate_pem = dup_or_null(tls->certificate_pem);
     generation->key_pem = dup_or_null(tls->key_pem);
     generation->server_name = dup_or_null(tls->server_name);
@@ -102,7 +104,7 @@ static struct generation *generation_new(struct cc_http_client *client, const st
 static void generation_free(struct generation *generation) {
     cc_curl_engine_free(generation->engine);
     curl_share_cleanup(generation->sessions);
-    free(generation->ca_pem);
+    cc_trust_done(&generation->ca);
     free(generation->certificate_pem);
     if (generation->key_pem)
         explicit_bzero(generation->key_pem, strlen(generation->key_pem));
@@ -312,9 +314,10 @@ static void set_tls(struct cc_http_response *response, CURL *easy) {
     curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     curl_easy_setopt(easy, CURLOPT_SHARE, generation->sessions);
     curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
-    if (generation->ca_pem) {
-        curl_easy_setopt(easy, CURLOPT_CAINFO, NULL);
-        set_blob(easy, CURLOPT_CAINFO_BLOB, generation->ca_pem);
+    if (generation->ca.pem) {
+        curl_easy_setopt(easy, CURLOPT_CAINFO, generation->ca.pem_path);
+        if (!generation->ca.pem_path)
+            set_blob(easy, CURLOPT_CAINFO_BLOB, generation->ca.pem);
     } else if (skips_chain) {
         curl_easy_setopt(easy, CURLOPT_CAINFO, NULL);
     } else {
@@ -624,7 +627,7 @@ static void distrust_kept_connections(const struct cc_http_response *response) {
     curl_easy_getinfo(response->transfer.easy, CURLINFO_NUM_CONNECTS, &new_connections);
     if (new_connections > 0 || !was_sent(response) || generation != response->client->newest)
         return;
-    cc_http_client_set_tls(response->client, &(struct cc_http_tls){.ca_pem = generation->ca_pem,
+    cc_http_client_set_tls(response->client, &(struct cc_http_tls){.ca_pem = generation->ca.pem,
                                                                    .certificate_pem = generation->certificate_pem,
                                                                    .key_pem = generation->key_pem,
                                                                    .server_name = generation->server_name,

@@ -207,6 +207,11 @@ void cc_trust_load(struct cc_trust *trust, const char *(*getenv_fn)(void *ctx, c
         publish_pem(trust);
 }
 
+void cc_trust_from_pem(struct cc_trust *trust, const char *pem) {
+    *trust = (struct cc_trust){.pem = cc_xstrdup(pem), .pem_bytes = strlen(pem)};
+    publish_pem(trust);
+}
+
 void cc_trust_done(struct cc_trust *trust) {
     if (trust->pem_path)
         cc_fd_close(trust->pem_fd);

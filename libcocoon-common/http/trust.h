@@ -22,6 +22,8 @@ struct cc_trust {
 
 /* Reads some hundred small files, blocking. getenv_fn NULL = getenv(3). */
 void cc_trust_load(struct cc_trust *trust, const char *(*getenv_fn)(void *ctx, const char *name), void *ctx);
+/* Exactly these roots instead of the system's. Copies the text. */
+void cc_trust_from_pem(struct cc_trust *trust, const char *pem);
 void cc_trust_done(struct cc_trust *trust);
 
 #endif

@@ -25,7 +25,7 @@ from played_nodes import PODS, SET, PlayedNodes, follow
 
 SETS_PATH = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 STEPS = ("create", "suspend", "unsuspend", "delete")
-SETS, NODE_PODS, STARTS = 100, 30, 7
+SETS, VMS_OF_A_SET, NODE_PODS, STARTS = 100, 3, 30, 7
 PARTS = os.environ.get("BENCH_COST_PARTS", "operator,node,scale").split(",")
 SIZES = [int(size) for size in os.environ.get("BENCH_COST_SIZES", "20,200,2000").split(",")]
 ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "3"))
@@ -87,7 +87,7 @@ class Operators:
         if step == "create":
             self.api.must("POST", SETS_PATH, {
                 "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": name},
-                "spec": {"snapshotPolicy": "never", "agent": {"replicas": 2, "image": IMAGE, "mode": "run",
+                "spec": {"snapshotPolicy": "never", "agent": {"replicas": VMS_OF_A_SET - 1, "image": IMAGE, "mode": "run",
                                                               "resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}}})
         elif step == "delete":
             self.api.must("DELETE", f"{SETS_PATH}/{name}")
@@ -103,6 +103,10 @@ class Operators:
             raise Mismatch(f"a played node failed: {self.nodes.problems[0]}")
         time.sleep(TAIL_S)
 
+    def registry_requests(self):
+        """Of operators, in the registry's access log."""
+        return self.cluster.registry.log.read_text(errors="replace").count('"" "cocoon-operator')
+
     def measure(self, folder, count):
         metrics_port, health_port = free_ports(2)
         self.runs += 1
@@ -114,13 +118,14 @@ class Operators:
         self.cluster.metrics_port = metrics_port
         figures = {"start": start_cpu_ms(operator, health_port), "server": 0}
         for step in STEPS:
-            sent = sum(requests_by_verb(metrics_port).values())
+            sent, asked = sum(requests_by_verb(metrics_port).values()), self.registry_requests()
             with profiled(operator, folder, step):
                 cpu, server = cpu_ms(operator.pid), cpu_ms(self.api_server)
                 self.take_step(step, names)
                 figures[step] = (cpu_ms(operator.pid) - cpu) / count
                 figures["server"] += (cpu_ms(self.api_server) - server) / count
             figures[f"{step} requests"] = (sum(requests_by_verb(metrics_port).values()) - sent) / count
+            figures[f"{step} registry"] = (self.registry_requests() - asked) / (count * VMS_OF_A_SET)
         figures["operator"] = sum(figures[step] for step in STEPS)
         figures["memory"] = memory(operator.pid, "VmHWM")
         operator.stop()
@@ -189,6 +194,8 @@ def compare_operators(operators, previous):
         ratio(f"operator, CPU for a set, {step}", before, after, step, "ms", MAX_GROWTH)
     for step, bar in zip(STEPS, (None, 8, 10, None), strict=True):
         row(f"operator, API requests for a set, {step} (before: {before[f'{step} requests']:.3g})", after[f"{step} requests"], "", bar)
+    for step, bar in zip(STEPS, (None, None, 4, None), strict=True):
+        row(f"operator, registry requests for a VM, {step} (before: {before[f'{step} registry']:.3g})", after[f"{step} registry"], "", bar)
     ratio("API server, CPU for a set", before, after, "server", "ms")
     ratio("operator, CPU of a start", before, after, "start", "ms", MAX_GROWTH)
     ratio("operator, peak memory", before, after, "memory", "MiB", MAX_GROWTH)

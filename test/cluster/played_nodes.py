@@ -96,8 +96,8 @@ class PlayedNodes:
         self.api.merge(f"{PODS}/{pod['metadata']['name']}",
                        {"metadata": {"annotations": {VM + key.replace("_", "-"): value for key, value in annotations.items()}}})
 
-    def report(self, pod, state):
-        self.annotate(pod, lifecycle_state=state, lifecycle_observed_generation=pod["metadata"]["annotations"][SET + "generation"])
+    def report(self, pod, state, **annotations):
+        self.annotate(pod, lifecycle_state=state, lifecycle_observed_generation=pod["metadata"]["annotations"][SET + "generation"], **annotations)
 
     def write_status(self, pod, address):
         self.api.must("PATCH", f"{PODS}/{pod['metadata']['name']}/status", status(address),
@@ -123,10 +123,15 @@ class PlayedNodes:
                     "annotations": {"cocoonstack.snapshot.baseimage": annotations[SET + "image"],
                                     "cocoonstack.snapshot.id": pod["metadata"]["uid"],
                                     "org.opencontainers.image.created": STARTED}}
-        self.report(pod, "hibernating")
+        begin, commit = {}, {}
+        if VM + "epoch" in annotations:  # from an operator that keeps a record
+            saves = int(annotations.get(VM + "snapshot", "0.0").split()[0].split(".")[1])
+            epoch = manifest["annotations"]["cocoonstack.snapshot.epoch"] = f"{annotations[VM + 'epoch']}.{saves + 1}"
+            begin, commit = {"snapshot": epoch}, {"snapshot": f"{epoch} sha256:{hashlib.sha256(json.dumps(manifest).encode()).hexdigest()}"}
+        self.report(pod, "hibernating", **begin)
         self.send("POST", repository, f"/blobs/uploads/?mount={BLOB_DIGEST}&from={self.registry[1]}/blobs")
         self.send("PUT", repository, "/manifests/hibernate", json.dumps(manifest), MANIFEST_TYPE)
-        self.annotate(pod, id=None, ip=None)
+        self.annotate(pod, id=None, ip=None, **commit)
         self.report(pod, "hibernated")
         self.write_status(pod, None)
 

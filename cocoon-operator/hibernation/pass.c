@@ -8,7 +8,6 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "oci/late_write.h"
 #include "pods/live.h"
@@ -16,6 +15,7 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "pods/versioned.h"
 #include "store/vm_names.h"
 
 void op_hibernation_pass_done(struct op_hibernation_pass *pass) {
@@ -119,8 +119,8 @@ int op_hibernation_request(struct op_hibernation_pass *pass, bool want, struct c
     cc_patch_annotation(patch, CC_KEY_HIBERNATE, want ? "true" : NULL);
     struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
     struct cc_object *newer = NULL;
-    int rc =
-        cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.pods, &ref, patch, &newer, err);
+    int rc = op_patch_versioned(pass->controller->options.kube, pass->controller->options.pods, &ref, meta, patch,
+                                &newer, err);
     if (rc != 0)
         return cc_err_wrap(err, "write annotation %s of pod %s/%s", CC_KEY_HIBERNATE, meta->namespace, meta->name);
     take_pod(pass, cc_pod_of(newer));
@@ -200,8 +200,8 @@ CC_YIELDS static int write_status(struct op_hibernation_pass *pass, const struct
                               .name = meta->name,
                               .subresource = "status"};
     struct cc_object *newer = NULL;
-    int rc = cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.hibernations, &ref, patch,
-                                  &newer, err);
+    int rc = op_patch_versioned(pass->controller->options.kube, pass->controller->options.hibernations, &ref, meta,
+                                patch, &newer, err);
     pass->status_write_failed = rc != 0;
     if (rc != 0)
         return cc_err_wrap(err, "write status");

@@ -3,10 +3,12 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/status_writes.h"
+#include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
+#include "pods/versioned.h"
 
 /* The next reconcile must not go back to an older version: it would repeat the write, or list a guest that has resumed
  * as hibernated. */
@@ -20,11 +22,12 @@ int op_pass_patch_pod(struct op_pass *pass, struct op_owned_pod *owned, const js
                       struct cc_err *err) {
     const struct cc_object_meta *meta = &owned->pod->base.meta;
     struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
-    json_t *answer cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *newer = NULL;
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, &answer, err);
-    if (rc == 0)
-        rc = cc_pod_resource.decode(answer, &newer, err);
+    const struct op_cocoonset_options *options = &pass->controller->options;
+    /* That flag is written while the node is busy with the pod, and a late arrival only keeps a local copy. */
+    int rc = cc_json_path(patch, "metadata", "annotations", CC_KEY_KEEP_SNAPSHOT, NULL)
+                 ? cc_kube_patch_cached(options->kube, options->pods, &ref, patch, &newer, err)
+                 : op_patch_versioned(options->kube, options->pods, &ref, meta, patch, &newer, err);
     if (rc != 0)
         return cc_err_wrap(err, "write %s of pod %s/%s", what, meta->namespace, meta->name);
     replace_pod(pass, owned, newer);
@@ -89,8 +92,9 @@ CC_YIELDS static int store_hibernated(struct op_pass *pass, const struct cc_pod 
 CC_YIELDS static int send_delete(struct op_pass *pass, const struct cc_object_meta *meta, int grace_s,
                                  bool only_unchanged, struct cc_err *err) {
     struct cc_kube_ref ref = op_pass_ref(pass, &cc_pod_resource, meta->name);
-    struct cc_kube_delete_options options = {meta->uid, grace_s, only_unchanged ? meta->resource_version : NULL};
-    return cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
+    struct cc_kube_delete_options options = {meta->uid, grace_s, meta->resource_version};
+    return only_unchanged ? cc_kube_delete(pass->controller->options.kube, &ref, &options, err)
+                          : op_delete_versioned(pass->controller->options.kube, &ref, meta, grace_s, err);
 }
 
 int op_pass_delete_pod(struct op_pass *pass, const struct cc_pod *pod, bool only_unchanged, struct cc_err *err) {
@@ -99,7 +103,7 @@ int op_pass_delete_pod(struct op_pass *pass, const struct cc_pod *pod, bool only
     if (rc != 0)
         return rc;
     rc = send_delete(pass, meta, -1, only_unchanged, err);
-    bool is_changed = only_unchanged && rc == CC_CONFLICT && !err->uid_mismatch;
+    bool is_changed = rc == CC_CONFLICT && !err->uid_mismatch;
     if (rc != 0 && (is_changed || !cc_kube_is_superseded(err)))
         return cc_err_wrap(err, "delete pod %s/%s", meta->namespace, meta->name);
     if (rc == 0 && cc_object_is_deleting(&pass->set->base.meta))

@@ -4,11 +4,11 @@
 
 #include "base/json.h"
 #include "base/text.h"
-#include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
+#include "pods/versioned.h"
 #include "store/copies.h"
 
 #define ANNOTATIONS_BYTES_MAX ((size_t)256 * 1024) /* the API server's limit for all keys and values of an object */
@@ -36,8 +36,8 @@ void op_pass_replace_set(struct op_pass *pass, const struct cc_cocoonset *newer)
 int op_pass_patch_set(struct op_pass *pass, const char *subresource, const json_t *patch, struct cc_err *err) {
     struct cc_kube_ref ref = {&cc_cocoonset_resource, op_pass_namespace(pass), op_pass_set_name(pass), subresource};
     struct cc_object *newer = NULL;
-    int rc =
-        cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.sets, &ref, patch, &newer, err);
+    int rc = op_patch_versioned(pass->controller->options.kube, pass->controller->options.sets, &ref,
+                                &pass->set->base.meta, patch, &newer, err);
     if (rc != 0)
         return rc;
     op_pass_replace_set(pass, cc_cocoonset_of(newer));

@@ -89,7 +89,8 @@ static void stamps_the_generation(void *arg) {
     ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/pods/"), 2);
     /* Decision 53: annotations only, under the pod's uid. */
     const json_t *metadata = cc_json_member(fake_kube_request_at(t.api, "PATCH", "/pods/demo-0", 0)->body, "metadata");
-    ck_assert_uint_eq(json_object_size(metadata), 2);
+    ck_assert_uint_eq(json_object_size(metadata), 3);
+    ck_assert(cc_json_text(metadata, "resourceVersion"));
     ck_assert_str_eq(cc_json_text(metadata, "uid"), fake_kube_text(t.api, "pods", "ns", "demo-0", "metadata/uid"));
     CC_VECTOR("03-17");
     fake_kube_forget_requests(t.api);

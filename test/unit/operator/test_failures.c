@@ -67,7 +67,8 @@ static void a_lost_answer_is_looked_up(void *arg) {
     fake_kube_fail(t.api, &(struct fake_kube_fault){
                               .kind = FAKE_KUBE_LOST_AFTER, .method = "PATCH", .path = "cocoonsets/demo", .count = 1});
     ck_assert_int_eq(op_pass(&t), CC_OUTCOME_UNKNOWN);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"), 1); /* for the status write */
+    fake_kube_forget_requests(t.api);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_uint_eq(fake_kube_requests(t.api, "GET", "/cocoonsets/demo"),
                       2); /* the second: before the pod is asked */

@@ -1,0 +1,71 @@
+#include "pods/versioned.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "kube/cached_patch.h"
+
+#define ATTEMPTS_MAX 5
+
+struct attempts {
+    struct cc_arena arena;
+    const char *uid, *version;
+    int count;
+};
+
+static void attempts_done(struct attempts *attempts) {
+    cc_arena_done(&attempts->arena);
+}
+
+/* After a conflict. False: *err is the result of the write. */
+CC_YIELDS static bool find_next_version(const struct cc_kube *kube, struct cc_kube_ref ref, struct attempts *attempts,
+                                        struct cc_err *err) {
+    json_t *live cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_err conflict = *err;
+
+    ref.subresource = NULL;
+    if (err->uid_mismatch || ++attempts->count == ATTEMPTS_MAX || cc_kube_get(kube, &ref, &live, err) != 0)
+        return false;
+    const json_t *metadata = cc_json_member(live, "metadata");
+    const char *refused = attempts->version;
+
+    *err = conflict;
+    err->uid_mismatch = !cc_text_equal(cc_json_text(metadata, "uid"), attempts->uid);
+    attempts->version =
+        cc_arena_strdup(&attempts->arena, cc_text_or(cc_json_text(metadata, "resourceVersion"), refused));
+    return !err->uid_mismatch && !cc_text_equal(attempts->version, refused);
+}
+
+int op_patch_versioned(const struct cc_kube *kube, struct cc_cache *cache, const struct cc_kube_ref *ref,
+                       const struct cc_object_meta *known, const json_t *patch, struct cc_object **ret,
+                       struct cc_err *err) {
+    json_t *given = json_object_get(patch, "metadata");
+    if (json_object_get(given, "resourceVersion"))
+        return cc_kube_patch_cached(kube, cache, ref, patch, ret, err);
+    struct attempts attempts cc_cleanup(attempts_done) = {.uid = known->uid, .version = known->resource_version};
+    json_t *whole cc_cleanup(cc_json_decref_p) = json_copy((json_t *)patch);
+    json_t *metadata = given ? json_copy(given) : json_object();
+
+    err = err ? err : &(struct cc_err){0};
+    cc_json_set_new(whole, "metadata", metadata);
+    do {
+        cc_json_set_text(metadata, "resourceVersion", attempts.version);
+        int rc = cc_kube_patch_cached(kube, cache, ref, whole, ret, err);
+        if (rc != CC_CONFLICT)
+            return rc;
+    } while (find_next_version(kube, *ref, &attempts, err));
+    return err->code;
+}
+
+int op_delete_versioned(const struct cc_kube *kube, const struct cc_kube_ref *ref, const struct cc_object_meta *known,
+                        int grace_s, struct cc_err *err) {
+    struct attempts attempts cc_cleanup(attempts_done) = {.uid = known->uid, .version = known->resource_version};
+
+    err = err ? err : &(struct cc_err){0};
+    do {
+        int rc =
+            cc_kube_delete(kube, ref, &(struct cc_kube_delete_options){known->uid, grace_s, attempts.version}, err);
+        if (rc != CC_CONFLICT)
+            return rc;
+    } while (find_next_version(kube, *ref, &attempts, err));
+    return err->code;
+}

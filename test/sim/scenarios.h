@@ -44,6 +44,13 @@ CC_YIELDS void story_save_outlives(struct sim_world *world);
 CC_YIELDS void story_push_stuck(struct sim_world *world);
 CC_YIELDS void story_old_cli_remove(struct sim_world *world);
 
+/* scenarios_registry.c */
+CC_YIELDS void story_untag_evicted(struct sim_world *world);
+CC_YIELDS void story_untag_hibernated(struct sim_world *world);
+CC_YIELDS void story_tag_not_moved(struct sim_world *world);
+CC_YIELDS void story_wake_stalled(struct sim_world *world);
+CC_YIELDS void story_tag_unreadable(struct sim_world *world);
+
 /* scenarios_maintenance.c */
 CC_YIELDS void story_drain(struct sim_world *world);
 CC_YIELDS void story_drain_twice(struct sim_world *world);
@@ -167,9 +174,11 @@ CC_YIELDS void story_own_copy(struct sim_world *world);
 CC_YIELDS void story_unwritten(struct sim_world *world);
 CC_YIELDS void story_reclaimed(struct sim_world *world);
 CC_YIELDS void story_baseline_stuck(struct sim_world *world);
+CC_YIELDS void story_baseline_stuck_unseen(struct sim_world *world);
 CC_YIELDS void story_remove_half_done_twice(struct sim_world *world);
 
 /* scenarios_clones.c */
+CC_YIELDS void story_clone_beside_copy(struct sim_world *world);
 CC_YIELDS void story_clone_of_snapshot(struct sim_world *world);
 CC_YIELDS void story_clone_of_latest(struct sim_world *world);
 CC_YIELDS void story_clone_family(struct sim_world *world, int replicas, bool has_toolbox); /* and settles */

@@ -65,15 +65,30 @@ void story_clone_of_latest(struct sim_world *world) {
     story_delete_set(world);
 }
 
-void story_clone_of_snapshot(struct sim_world *world) {
+CC_YIELDS static void clone_snapshot(struct sim_world *world, bool is_suspended) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
     story_settle(world);
     char *tag cc_cleanup(cc_free_p) =
         cc_xstrdup(cc_json_text(cc_json_member(sim_snapshot(world, "s"), "status"), "tag"));
 
+    if (is_suspended) {
+        story_suspend(world, true);
+        story_settle(world);
+    }
     clone_tag(world, tag);
+    if (is_suspended)
+        story_suspend(world, false);
     sim_user_delete_snapshot(world, "s");
     story_settle(world);
     story_delete_set(world);
+}
+
+void story_clone_of_snapshot(struct sim_world *world) {
+    clone_snapshot(world, false);
+}
+
+/* The host's copy of the guest is newer than the tag, and neither may take the place of the other. */
+void story_clone_beside_copy(struct sim_world *world) {
+    clone_snapshot(world, true);
 }

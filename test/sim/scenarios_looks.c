@@ -286,11 +286,13 @@ void story_reclaimed(struct sim_world *world) {
 }
 
 /* A main is lost, its baseline cannot be removed for a while, and another sub-agent is wanted. */
-void story_baseline_stuck(struct sim_world *world) {
+CC_YIELDS static void lose_main_beside_baseline(struct sim_world *world, bool is_unseen) {
     story_create(world, &(struct sim_set_spec){.replicas = 1});
     struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
     struct fake_host *host = story_host_of(world, "a-0");
 
+    if (is_unseen)
+        sim_daemon_kill(&world->nodes[0], "to miss the loss");
     fake_host_fail_always(host, "snapshot rm", fails);
     sim_ledger_permit_awake(world, vm, "its VM vanished");
     if (fake_host_has_vm(host, vm->name))
@@ -301,6 +303,15 @@ void story_baseline_stuck(struct sim_world *world) {
     fake_host_clear_faults(host);
     story_settle(world);
     story_delete_set(world);
+}
+
+void story_baseline_stuck(struct sim_world *world) {
+    lose_main_beside_baseline(world, false);
+}
+
+/* The pod stays, so no deletion removes the baseline before the next guest boots. */
+void story_baseline_stuck_unseen(struct sim_world *world) {
+    lose_main_beside_baseline(world, true);
 }
 
 /* A remove stops half-way, and the daemon that would finish it dies before the registry has answered: the next one

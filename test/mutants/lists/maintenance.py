@@ -11,7 +11,7 @@ MUTANTS = [
     {
         "name": "unlisted-guest-leaves",
         "scenario": "evicted-unlisted",
-        "fault": ("operator-0 PATCH .*/pods/a-0", "done, answer lost"),
+        "fault": ("operator-0 PATCH .*/cocoonsets/a/status", "hangs"),
         "why": "the tag of an evicted guest outlives its set",
         "edits": [(VK + "ops/eviction.c", "return is_known ? 0 : hold(", "return op ? 0 : hold(")],
     },
@@ -39,7 +39,7 @@ MUTANTS = [
     },
     {
         "name": "evicted-under-a-tag-deletion",
-        "scenario": "drain-twice",
+        "scenario": "untag-evicted",
         "why": "the deletion of the last resume's tag takes the eviction's snapshot",
         "edits": [(VK + "ops/eviction.c",
                    "return tag.is_present ? hold(",

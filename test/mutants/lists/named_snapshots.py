@@ -29,8 +29,12 @@ MUTANTS = [
         "name": "rollback-at-every-edit",
         "scenario": "restore",
         "why": "applying the manifest again rolls the set back again",
-        "edits": [(OP + "requests/restore.c", "    } else if (!is_over(&progress)) {",
-                   "    } else if (!is_over(&progress) || pass->set->status.observed_generation < pass->generation) {")],
+        "edits": [
+            (OP + "requests/restore.c", "    } else if (!is_over(&progress)) {",
+             "    } else if (!is_over(&progress) || pass->set->status.observed_generation < pass->generation) {"),
+            # The check after the trial of the quota also stops a request that is complete.
+            (OP + "requests/restore.c", "if (rc != 0 || is_over(progress))", "if (rc != 0 || is_in(progress, CC_RESTORE_FAILED))"),
+        ],
     },
     {
         "name": "fork-does-not-wait",

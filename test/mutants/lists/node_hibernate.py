@@ -15,7 +15,7 @@ MUTANTS = [
     },
     {
         "name": "read-back-skipped",
-        "scenario": "pretended",
+        "scenario": "tag-not-moved",
         "why": "a registry that accepts a tag and forgets it",
         "edits": [("vk-cocoon/snapshots/push.c",
                    "    rc = read_back(snapshots, options, result.digest, err);\n"
@@ -371,7 +371,7 @@ MUTANTS = [
     },
     {
         "name": "delete-waits-for-a-stalled-wake",
-        "scenario": "discarded",
+        "scenario": "wake-stalled",
         "why": "a pod cannot be deleted while the registry does not respond to its wake",
         "edits": [(VK + "ops/bring_up.c", "op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL", "VK_INTERRUPT_NEVER")],
     },

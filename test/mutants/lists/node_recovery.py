@@ -192,8 +192,7 @@ MUTANTS = [
     },
     {
         "name": "baseline-left",
-        "scenario": "baseline-stuck",
-        "fault": ("node-0 GET .*/nodes/", "killed after"),
+        "scenario": "baseline-stuck-unseen",
         "why": "new sub-agents get the memory of a dead main when its baseline cannot be removed",
         # It is removed with its pod, and again before the next VM boots.
         "edits": [(VK + "host/local_snapshots.c",
@@ -266,7 +265,7 @@ MUTANTS = [
     {
         "name": "failure-outlives-its-wish",
         "scenario": "taken-back-away",
-        "fault": ("node-0 GET .*/leases/", "killed after"),
+        "fault": ("node-0 PATCH .*/pods/a-0$", "killed after"),
         "why": "a guest that runs stays failed since its daemon was away when the wish went",
         "edits": [(VK + "state/machine.c",
                    "    /* A `ready` beside",
@@ -322,8 +321,7 @@ MUTANTS = [
     },
     {
         "name": "reclaimed-on-an-unknown-tag",
-        "scenario": "reclaimed",
-        "fault": ("node-0 GET .*/nodes/", "killed before"),
+        "scenario": "tag-unreadable",
         "why": "a registry that cannot be asked costs the copy that is left",
         "edits": [
             # The list of pods and sets would keep it as well.

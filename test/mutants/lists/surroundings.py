@@ -11,6 +11,7 @@ MUTANTS = [
     },
     {
         "name": "clone-source-takes-the-vm-name",
+        "scenario": "clone-beside-copy",
         "why": "a guest's local copy passes for the tag that a clone asks for",
         "edits": [(VK + "ops/clone_source.c", "    vk_text_replace(&op->entry->pulled_source, source->local);\n",
                    "    source->local = source->repository;\n")],

@@ -135,6 +135,8 @@ CC_YIELDS static int run_steps(const struct op_snapshot *controller, struct op_s
     }
     if (cc_object_is_deleting(meta))
         return op_snapshot_delete(reconcile, err);
+    if (op_snapshot_is_stray_checkpoint(reconcile))
+        return op_snapshot_discard(reconcile, err);
     int rc = op_snapshot_patch(reconcile, cc_patch_add_finalizer(meta, CC_FINALIZER_SNAPSHOT), err);
     if (rc != 0)
         return rc;

@@ -1,5 +1,6 @@
 #include "snapshot/deletion.h"
 
+#include "base/text.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
 #include "store/collect.h"
@@ -8,16 +9,31 @@ static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
     return duration_ms - (cc_now_wall().ns / CC_NS_PER_MS - since.ns / CC_NS_PER_MS);
 }
 
-/* Only the version that was read is deleted: its user may have extended the time since. */
 int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     const struct cc_cocoonsnapshot *snapshot = reconcile->snapshot;
-    const struct cc_object_meta *meta = &snapshot->base.meta;
     if (snapshot->ttl_seconds < 0 || !cc_wall_is_set(snapshot->status.finished))
         return 0;
     reconcile->requeue_after_ms = left_ms(snapshot->status.finished, snapshot->ttl_seconds * 1000);
     if (reconcile->requeue_after_ms > 0)
         return 0;
     reconcile->requeue_after_ms = 0;
+    return op_snapshot_discard(reconcile, err);
+}
+
+bool op_snapshot_is_stray_checkpoint(const struct op_snapshot_reconcile *reconcile) {
+    const struct cc_object_meta *meta = &reconcile->first->base.meta;
+    if (reconcile->first->planned_count == 0 || reconcile->status.member_count > 0 ||
+        !cc_text_equal(cc_strmap_text(&meta->labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_CHECKPOINT))
+        return false;
+    const struct cc_object *set =
+        cc_cache_get(reconcile->options->sets, meta->namespace, cc_strmap_text(&meta->labels, CC_KEY_SET_NAME));
+    bool is_stray = !set || cc_object_is_deleting(&set->meta);
+    cc_object_unref(set);
+    return is_stray;
+}
+
+int op_snapshot_discard(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_object_meta *meta = &reconcile->snapshot->base.meta;
     struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
     struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
     return cc_kube_delete(reconcile->options->kube, &ref, &options, err);

@@ -395,6 +395,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-late-own-base", "a base arrives after its set's deletion and a restart", 1, story_late_own_base},
     {"v3-late-fork-base", "so does the base of the forks", 1, story_late_fork_base},
     {"v3-late-template-base", "a base arrives after its CocoonSnapshot's deletion", 1, story_late_template_base},
+    {"late-checkpoint", "a checkpoint is created after its set's deletion", 1, story_late_checkpoint},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"restore", "a set is captured while it runs, and rolled back", 1, story_restore_snapshot},
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},

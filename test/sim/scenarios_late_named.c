@@ -9,7 +9,7 @@
 
 #define SEND_MS 60000
 #define WORK_MS 3000
-#define CLONE_MS 15000
+#define STEP_MS 15000
 
 static void expect_held_write(struct sim_world *world) {
     if (world->late_order.method && world->options->crash_call == 0)
@@ -89,8 +89,17 @@ void story_late_template_base(struct sim_world *world) {
         cc_xstrdup(cc_json_text(cc_json_member(sim_snapshot(world, "s"), "status"), "tag"));
 
     world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_PUT, "PUT", CC_TAG_BASE_OF};
-    sim_clone_tag(world, sim_ledger_of_pod(world, "a-0"), tag, CLONE_MS);
+    sim_clone_tag(world, sim_ledger_of_pod(world, "a-0"), tag, STEP_MS);
     expect_held_write(world);
     sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
+void story_late_checkpoint(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_SNAPSHOT_KIND};
+    sim_user_patch_set(world, "a", "{'spec':{'checkpoints':{'interval':'1h'}}}");
+    sim_sleep(world, STEP_MS);
+    expect_held_write(world);
     story_delete_set(world);
 }

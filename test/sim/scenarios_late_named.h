@@ -10,5 +10,6 @@ CC_YIELDS void story_late_copy_restart(struct sim_world *world);
 CC_YIELDS void story_late_own_base(struct sim_world *world);
 CC_YIELDS void story_late_fork_base(struct sim_world *world);
 CC_YIELDS void story_late_template_base(struct sim_world *world);
+CC_YIELDS void story_late_checkpoint(struct sim_world *world);
 
 #endif

@@ -117,7 +117,7 @@ void sim_backups_run(void *arg) {
     struct sim_random draw;
 
     sim_random_init(&draw, world->options->seed, "backups");
-    if (!world->has_registry || sim_random_below(&draw, 3) != 0)
+    if (!world->has_registry || sim_random_below(&draw, 3) >= (world->options->is_dense ? 2 : 1))
         return;
     while (cc_sleep_ms(sim_random_between(&draw, 0, 2 * ROUND_MEAN_MS), NULL) == 0 && world->faults_on)
         for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)

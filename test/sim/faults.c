@@ -37,6 +37,8 @@ void sim_faults_draw(struct sim_world *world) {
         world->rates[i] = draw < 2 ? 0 : draw == 2 ? rate / 10 : draw < 5 ? rate / 2 : rate;
         if (rate == 0) /* not per call: on or off */
             world->rates[i] = draw < 2 ? 0 : 1;
+        if (world->options->is_dense && (i == SIM_KUBE_LATE || i == SIM_REGISTRY_LATE || i == SIM_REGISTRY_LATE_PUT))
+            world->rates[i] *= 3;
         if (is_of_registry(i) && !world->has_registry)
             world->rates[i] = 0;
     }

@@ -32,7 +32,7 @@ static bool is_late(struct sim_world *world, enum sim_fault fault, const char *m
     struct sim_late_order *order = &world->late_order;
 
     if (!order->method)
-        return !world->options->has_no_late_requests && sim_fault_hits(world, fault, true);
+        return sim_fault_hits(world, fault, true);
     if (order->fault != fault || !cc_text_equal(order->method, method) || !strstr(text, order->text))
         return false;
     order->method = NULL;

@@ -28,7 +28,7 @@ struct arguments {
     int way;
     bool lists_calls;
     unsigned jobs;
-    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, has_no_late_requests;
+    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense;
     const char *scenario, *crash_points;
 };
 
@@ -42,7 +42,7 @@ static void usage(FILE *to) {
           "       sim --scenario NAME --list-calls          the number, daemon and request of each call\n"
           "       sim --conformance                         the simulated API server against the one of $KUBECONFIG\n"
           "       sim --self-test                           every rule broken by hand, once\n"
-          "       --no-late-requests leaves the faults out that the daemons do not all survive; implies --brief\n"
+          "       --dense aims the users at two sets, with most features on and more late requests\n"
           "       --max-failures N stops after N failures (default 10); --brief prints no progress and no table\n",
           to);
 }
@@ -109,8 +109,7 @@ static void ignore_line(void *ctx, const char *line) {
 static void seed_job(void *ctx, uint64_t number, struct sim_options *ret) {
     const struct campaign *campaign = ctx;
 
-    *ret = (struct sim_options){.seed = campaign->arguments->first + number,
-                                .has_no_late_requests = campaign->arguments->has_no_late_requests};
+    *ret = (struct sim_options){.seed = campaign->arguments->first + number, .is_dense = campaign->arguments->is_dense};
     if (campaign->arguments->hashes)
         ret->line = ignore_line;
 }
@@ -150,13 +149,13 @@ static void print_speed(const struct campaign *campaign, double runs, const stru
 }
 
 /* Nobody has kept a timeline, so the seed is played again; apart, since what failed may end its process. */
-static void show_last_events(uint64_t seed) {
+static void show_last_events(uint64_t seed, bool is_dense) {
     printf("\nthe last events of seed %" PRIu64 ":\n", seed);
     fflush(NULL);
     pid_t child = fork();
 
     if (child == 0)
-        _exit(run_one(&(struct sim_options){.seed = seed}));
+        _exit(run_one(&(struct sim_options){.seed = seed, .is_dense = is_dense}));
     if (child > 0)
         waitpid(child, NULL, 0);
 }
@@ -187,10 +186,10 @@ static int run_many(const struct arguments *arguments) {
             rare = sim_tally_print(&campaign.tally, sums.passed + sums.failed);
         print_speed(&campaign, (double)(sums.passed + sums.failed), &start);
         if (campaign.failed_count > 0 && !arguments->is_brief)
-            show_last_events(campaign.failed_seeds[0]);
+            show_last_events(campaign.failed_seeds[0], arguments->is_dense);
         for (size_t i = 0; i < campaign.failed_count; i++)
             printf("replay: sim --seed %" PRIu64 " --trace%s\n", campaign.failed_seeds[i],
-                   arguments->has_no_late_requests ? " --no-late-requests" : "");
+                   arguments->is_dense ? " --dense" : "");
         printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
@@ -224,7 +223,7 @@ static void parse(int argc, char **argv, struct arguments *ret) {
                                             {"max-failures", 1, NULL, 'm'},
                                             {"help", 0, NULL, 'h'},
                                             {"brief", 0, NULL, 'b'},
-                                            {"no-late-requests", 0, NULL, 'L'},
+                                            {"dense", 0, NULL, 'L'},
                                             {"conformance", 0, NULL, 'C'},
                                             {"self-test", 0, NULL, 'S'},
                                             {"sample", 1, NULL, 'p'},
@@ -278,7 +277,7 @@ static void parse(int argc, char **argv, struct arguments *ret) {
             ret->failures_max = number(optarg);
             break;
         case 'L':
-            ret->has_no_late_requests = ret->is_brief = true;
+            ret->is_dense = true;
             break;
         case 'b':
             ret->is_brief = true;
@@ -362,8 +361,7 @@ int main(int argc, char **argv) {
     if (arguments.scenario)
         return run_scenario(&arguments);
     if (arguments.has_seed) {
-        struct sim_options options = {
-            .seed = arguments.seed, .trace = arguments.trace, .has_no_late_requests = arguments.has_no_late_requests};
+        struct sim_options options = {.seed = arguments.seed, .trace = arguments.trace, .is_dense = arguments.is_dense};
         return run_one(&options);
     }
     return run_many(&arguments);

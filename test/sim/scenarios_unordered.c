@@ -1,6 +1,8 @@
 /* Stories of the operator's own late writes: the removal of a tag by its name, and rollbacks. */
 #include "base/alloc.h"
+#include "base/json.h"
 #include "late_requests.h"
+#include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
 
@@ -39,8 +41,12 @@ void story_late_untag(struct sim_world *world) {
 }
 
 void story_late_tombstone(struct sim_world *world) {
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        sim_json("{'metadata':{'annotations':{'" CC_KEY_HIBERNATE "':'true'}}}");
+
     resume_with_late_removal(world, true);
-    sim_user_evict_pod(world, "a-0");
+    sim_user_send(world, "PATCH", "/api/v1/namespaces/" SIM_NAMESPACE "/pods/a-0", "application/merge-patch+json",
+                  patch);
     story_suspend(world, true);
     resume_and_end(world);
 }

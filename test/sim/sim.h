@@ -61,7 +61,7 @@ struct sim_scenario;
 struct sim_options {
     uint64_t seed;
     bool trace;                          /* print the timeline as it happens */
-    bool has_no_late_requests;           /* none of late_requests.c is drawn */
+    bool is_dense;                       /* two sets, most features and more late requests: finds rare faults sooner */
     const struct sim_scenario *scenario; /* NULL = random users and faults */
     uint64_t crash_call;                 /* scenario: this call (1 = first) goes another way; 0 = none */
     enum sim_way crash_way;

@@ -367,12 +367,13 @@ void sim_users_run(void *arg) {
                             .maintain = !draw(world, 3)};
     const char *name = set_names[0];
     bool is_hasty = false;
+    size_t sets = world->options->is_dense ? 2 : SETS;
 
-    for (size_t i = 0; i < SETS; i++)
+    for (size_t i = 0; i < sets; i++)
         sim_ledger_add_set(world, set_names[i]);
     while (world->faults_on && !world->is_ended) {
         if (!is_hasty || draw(world, 2))
-            name = set_names[sim_random_below(&world->users_random, SETS)];
+            name = set_names[sim_random_below(&world->users_random, sets)];
         act(world, &habits, name);
         /* Mostly slow, sometimes one on the heels of the other. */
         is_hasty = draw(world, 3);

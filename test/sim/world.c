@@ -48,14 +48,15 @@ static void draw_manners(struct sim_world *world) {
     static const int64_t lags[] = {0, 5, 50, 500, 3000};
     static const int64_t latencies[] = {0, 2, 20, 100};
 
-    world->has_registry = sim_random_below(draw, 8) != 0;
+    world->has_registry = sim_random_below(draw, 8) != 0 || world->options->is_dense;
     world->destroys_orphans = sim_random_below(draw, 2) == 0;
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
     world->collects_garbage =
         world->writes_v3 || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
-    world->has_named = world->has_registry && sim_random_below(&world->named_random, 3) == 0;
+    world->has_named =
+        world->has_registry && sim_random_below(&world->named_random, 3) < (world->options->is_dense ? 2 : 1);
     world->has_idle = sim_random_below(&world->idle_random, 3) == 0;
     manner->refuse_tag_delete = sim_random_below(draw, 2) == 0;
     manner->hide_digest = sim_random_below(draw, 4) == 0;
@@ -189,7 +190,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     sim_macos_settle(world);
     do
         sim_await_rest(world, REST_LIMIT_MS);
-    while (!world->is_failed && sim_clock_ms(&world->clock) < RUN_MIN_MS);
+    while (!world->is_failed && !world->options->is_dense && sim_clock_ms(&world->clock) < RUN_MIN_MS);
 }
 
 CC_YIELDS static void live(void *arg) {

@@ -62,7 +62,7 @@ bool op_late_writes_are_pending(struct op_pass *pass) {
                                              : notes && is_recent(pass, notes->write_timed_out));
 }
 
-/* An eviction hibernates a guest whatever the set waits for. */
+/* An eviction, or an annotation of its pod, hibernates a guest whatever the set waits for. */
 CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
     const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
     const char *vm_name = op_pass_vm_name(pass, pod_name);

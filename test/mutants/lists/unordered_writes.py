@@ -12,7 +12,7 @@ MUTANTS = [
     {
         "name": "removed-tag-not-put-back",
         "scenario": "late-tombstone",
-        "why": "an evicted guest is discarded by the clean-up of its last resume",
+        "why": "a hibernated guest is discarded by the clean-up of its last resume",
         "edits": [(MEMORY + "late_writes.c", ".may_be_removed_late = true", ".may_be_removed_late = false")],
     },
     {

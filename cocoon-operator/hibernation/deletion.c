@@ -129,17 +129,18 @@ CC_YIELDS static int judge(struct op_hibernation_pass *pass, const char *vm_name
 }
 
 /* A registry that fails does not hold the object: the snapshot may stay behind, and its set's deletion collects it. */
-CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
+CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, bool *ret_waits,
+                              struct cc_err *err) {
     struct cc_snapshot_owner user = {.cluster = pass->controller->options.cluster_id,
                                      .namespace = op_hibernation_namespace(pass)};
-    int rc = op_hibernation_collect(
-        pass, &(struct op_collection){op_hibernation_registry(pass), user, .vm_name = vm_name}, err);
+    struct op_collection of = {op_hibernation_registry(pass), user, .vm_name = vm_name};
+    int rc = op_hibernation_collect(pass, &of, ret_waits, err);
     if (rc != 0 && rc != CC_CANCELED)
         cc_log_error("snapshot not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
     return rc == CC_CANCELED ? rc : 0;
 }
 
-/* *ret_waits: the owning set has to take the snapshot over first. */
+/* *ret_waits: the owning set has to take the snapshot over first, or a pin is being copied. */
 CC_YIELDS static int release_snapshot(struct op_hibernation_pass *pass, bool *ret_waits, struct cc_err *err) {
     /* The VM that this CR acted on, never what podRef says now. */
     const char *vm_name = cc_arena_strdup(&pass->arena, pass->hibernation->vm_name);
@@ -160,7 +161,7 @@ CC_YIELDS static int release_snapshot(struct op_hibernation_pass *pass, bool *re
         cc_log_info("snapshot kept: its VM is hibernated", CC_KV("vm", vm_name));
     if (verdict == VERDICT_FOREIGN)
         cc_log_warn("snapshot kept: the VM of that name is not known to be this pod's", CC_KV("vm", vm_name));
-    return verdict == VERDICT_DROP ? drop_tag(pass, vm_name, err) : 0;
+    return verdict == VERDICT_DROP ? drop_tag(pass, vm_name, ret_waits, err) : 0;
 }
 
 int op_hibernation_delete(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {

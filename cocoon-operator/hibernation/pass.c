@@ -11,6 +11,7 @@
 #include "kube/patch.h"
 #include "oci/late_write.h"
 #include "pods/live.h"
+#include "pods/pending_copies.h"
 #include "store/fence.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
@@ -88,8 +89,18 @@ const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
     return name;
 }
 
-int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collection *of, struct cc_err *err) {
-    int rc = op_collect_guest(of, err);
+int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collection *of, bool *ret_waits,
+                           struct cc_err *err) {
+    struct cc_strlist pins, names = {0};
+    int rc = op_list_pins(of, &pass->arena, &pins, err);
+
+    *ret_waits = false;
+    cc_strlist_add(&names, &pass->arena, of->vm_name);
+    if (rc == 0 && pins.count > 0)
+        rc =
+            op_has_pending_copy(pass->controller->options.kube, op_hibernation_namespace(pass), &names, ret_waits, err);
+    if (rc == 0 && !*ret_waits)
+        rc = op_collect_guest(of, err);
     if (!of->deletion.may_arrive_late)
         return rc;
     cc_work_queue_move_to_background(pass->controller->queue,

@@ -48,9 +48,10 @@ bool op_hibernation_owns_vm(const struct op_hibernation_pass *pass, const char *
 CC_YIELDS CC_MUST_USE int op_hibernation_lock_vm(struct op_hibernation_pass *pass, const char *vm_name,
                                                  bool *ret_waited, struct cc_err *err);
 
-/* op_collect_guest under that lock. It keeps the lock while a request that has timed out could remove the next push. */
+/* op_collect_guest under that lock. It keeps the lock while a request that has timed out could remove the next push.
+ * *ret_waits: nothing was deleted, because a CocoonSnapshot is copying a pin. */
 CC_YIELDS CC_MUST_USE int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collection *of,
-                                                 struct cc_err *err);
+                                                 bool *ret_waits, struct cc_err *err);
 /* The pod's set waits for such a request of its own. */
 bool op_hibernation_set_is_marked(const struct op_hibernation_pass *pass);
 

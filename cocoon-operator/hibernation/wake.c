@@ -5,7 +5,8 @@
 
 /* The cache may lag behind a hibernation that somebody else asked for since, and then the tag is what that one has just
  * pushed: the pod is asked for past it. */
-CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_err *err) {
+CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_reconcile_result *ret,
+                              struct cc_err *err) {
     struct op_collection of = {op_hibernation_registry(pass), .vm_name = vm_name, .pod = pass->pod,
                                .kube = pass->controller->options.kube};
     if (!op_hibernation_owns_vm(pass, pass->pod->base.meta.name, pass->pod, vm_name)) {
@@ -13,7 +14,9 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
         return 0;
     }
     cc_snapshot_owner_of_pod(pass->pod, &of.user);
-    int rc = op_hibernation_collect(pass, &of, err);
+    bool waits;
+    int rc = op_hibernation_collect(pass, &of, &waits, err);
+    ret->requeue_after_ms = waits ? OP_HIBERNATION_POLL_MS : 0;
     if (rc == 0 && of.is_needed)
         cc_log_info("snapshot kept: the pod is not awake any more", CC_KV("vm", vm_name));
     return rc == 0 ? 0 : cc_err_wrap(err, "delete hibernation snapshot %s", vm_name);
@@ -30,7 +33,8 @@ static bool is_left_to_set(const struct op_hibernation_pass *pass, const char *v
 }
 
 /* Active is durable before the tag goes, and a settled CR tries again on each of its passes until the tag is gone. */
-CC_YIELDS static int finish(struct op_hibernation_pass *pass, bool settled, struct cc_err *err) {
+CC_YIELDS static int finish(struct op_hibernation_pass *pass, bool settled, struct cc_reconcile_result *ret,
+                            struct cc_err *err) {
     const char *vm_name = cc_arena_strdup(&pass->arena, cc_pod_annotation(pass->pod, CC_KEY_VM_NAME));
     if (!settled) {
         if (op_hibernation_announce(pass, OP_CR_ACTIVE, "ok"))
@@ -40,7 +44,7 @@ CC_YIELDS static int finish(struct op_hibernation_pass *pass, bool settled, stru
         if (rc != 0)
             return rc;
     }
-    return is_left_to_set(pass, vm_name) ? 0 : drop_tag(pass, vm_name, err);
+    return is_left_to_set(pass, vm_name) ? 0 : drop_tag(pass, vm_name, ret, err);
 }
 
 CC_YIELDS static int give_up(struct op_hibernation_pass *pass, struct cc_err *err) {
@@ -69,7 +73,7 @@ int op_hibernation_wake(struct op_hibernation_pass *pass, struct cc_reconcile_re
             return expired && rc != CC_CANCELED ? give_up(pass, err) : rc;
     }
     if (cc_pod_vm_is_live(pass->pod))
-        return finish(pass, settled, err);
+        return finish(pass, settled, ret, err);
     if (settled)
         return 0;
     if (expired)

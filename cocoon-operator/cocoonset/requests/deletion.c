@@ -12,6 +12,7 @@
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/snapshots.h"
 #include "cocoonset/requests/orphan_marker.h"
 #include "kube/patch.h"
 #include "meta/reclaim_index.h"
@@ -19,6 +20,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "pods/live.h"
+#include "pods/pending_copies.h"
 #include "store/copies.h"
 #include "store/tags.h"
 
@@ -226,10 +228,12 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
     return 0;
 }
 
-/* A slot that is waiting for its next pod may have no name in the set, and still the base of its last guest. */
-CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struct cc_strlist *names,
-                                               const struct cc_strlist *ownerless_vms, struct cc_err *err) {
-    struct cc_strlist slots = {0}, empty = {0}, others;
+/* A slot that is waiting for its next pod may have no name in the set, and still the base of its last guest, or
+ * the snapshot of an eviction that no operator saw. */
+CC_YIELDS static int drop_tags_of_empty_slots(struct op_pass *pass, const struct cc_strlist *names,
+                                              const struct cc_strlist *ownerless_vms, struct cc_err *err) {
+    struct cc_strlist slots = {0}, empty = {0}, evicted = {0}, others;
+    struct cc_snapshot_owner user = op_pass_owner(pass);
     int rc = 0;
     if (op_pass_registry(pass) && pass->set->has_spec)
         op_managed_slots(pass->set, &pass->arena, &slots);
@@ -239,10 +243,19 @@ CC_YIELDS static int drop_bases_of_empty_slots(struct op_pass *pass, const struc
             cc_strlist_add(&empty, &pass->arena, vm_name);
     }
     op_names_of_others(pass, &empty, &others);
-    for (size_t i = 0; i < empty.count && rc == 0; i++)
-        if (is_ours(pass, &others, empty.items[i]))
+    for (size_t i = 0; i < empty.count && rc == 0; i++) {
+        struct op_tag tag;
+        if (!is_ours(pass, &others, empty.items[i]))
+            continue;
+        rc = op_tag_read(op_pass_registry(pass), &user, empty.items[i], CC_TAG_HIBERNATE, &pass->arena, &tag, err);
+        if (rc == 0 && *tag.evicted_pod && !tag.refusal)
+            cc_strlist_add(&evicted, &pass->arena, empty.items[i]);
+        else if (rc == 0 || rc == CC_PROTOCOL)
             rc = drop_bases(pass, empty.items[i], true, err);
-    return rc;
+    }
+    if (rc == 0 && evicted.count > 0)
+        rc = op_pass_stash(pass, &evicted, err);
+    return rc != 0 ? rc : drop_tags(pass, &evicted, err);
 }
 
 /* The set has replaced one of the same name. That one's pods would pass for other owners of the snapshots. */
@@ -277,7 +290,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     struct cc_strlist names, slots = {0}, ownerless_vms = {0};
     struct op_pods pods cc_cleanup(op_pods_done) = {0};
     const struct cc_cocoonset *live;
-    bool is_marker_orphaned = false;
+    bool is_marker_orphaned = false, is_copying = false;
 
     op_pass_list_pods(pass, true);
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
@@ -317,10 +330,17 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
         cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
     bool is_final = !op_late_writes_are_pending(pass);
     rc = repair_tags(pass, &names, err);
+    /* Only a guest that has been hibernated has a pin. */
+    if (rc == 0 && op_snapshots_are_on(pass) && json_object_size(pass->memories.entries) > 0)
+        rc = op_has_pending_copy(pass->controller->options.kube, op_pass_namespace(pass), &names, &is_copying, err);
+    if (is_copying) {
+        ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
+        return rc;
+    }
     if (rc == 0)
         rc = drop_tags(pass, &names, err);
     if (rc == 0)
-        rc = drop_bases_of_empty_slots(pass, &names, &ownerless_vms, err);
+        rc = drop_tags_of_empty_slots(pass, &names, &ownerless_vms, err);
     if (rc == 0)
         rc = op_delete_checkpoints(pass, err);
     return rc != 0 || !is_final || op_late_writes_are_pending(pass) ? rc : remove_finalizer(pass, err);

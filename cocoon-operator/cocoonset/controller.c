@@ -119,6 +119,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     cc_assert(options->workers >= 1);
     struct op_cocoonset *controller = CC_NEW(struct op_cocoonset);
     controller->orphaned_sets = json_object();
+    controller->late_creates = json_object();
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
@@ -145,6 +146,7 @@ void op_cocoonset_free(struct op_cocoonset *controller) {
     cc_work_queue_free(controller->queue);
     op_failures_free(controller->failures);
     json_decref(controller->orphaned_sets);
+    json_decref(controller->late_creates);
     op_notes_done(&controller->notes);
     op_progress_done(&controller->progress);
     free(controller);

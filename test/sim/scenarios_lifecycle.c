@@ -1,11 +1,15 @@
 /* Stories of pods and sets that are created or deleted at an unexpected time. */
 #include "backups.h"
 #include "base/json.h"
+#include "late_requests.h"
 #include "meta/keys.h"
+#include "meta/vm_spec.h"
 #include "oci/reference.h"
 #include "scenarios.h"
 
 #define WORK_MS 20000
+#define LATENCY_MS 100
+#define EVICTION_MS 75000 /* without an operator */
 #define CLOCK_STEP_S 900
 
 CC_YIELDS static void suspend(struct sim_world *world, bool on) {
@@ -36,4 +40,81 @@ void story_late_recovery(struct sim_world *world) {
     suspend(world, true);
     sim_late_write_deliver(world, sim_ledger_of_pod(world, "a-0"));
     story_delete_set(world);
+}
+
+/* Its successor does not know of the request. */
+CC_YIELDS static void kill_operator_at_timeout(struct sim_world *world) {
+    world->latency_max_ms = LATENCY_MS;
+    for (int ms = 0; ms < WORK_MS && world->late_order.method; ms++)
+        sim_sleep(world, 1);
+    world->latency_max_ms = 0;
+    if (world->late_order.method && world->options->crash_call == 0)
+        sim_violation(world, "f", "the request that this story delays was never sent");
+    world->late_order.method = NULL;
+    sim_daemon_kill(&world->operators[0], "before it repeats its request");
+}
+
+void story_late_first_create(struct sim_world *world) {
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_EPOCH};
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(
+        world, "a",
+        &(struct sim_set_spec){.image = STORY_IMAGE, .node = "node-0", .releases = true, .policy = "never"});
+    kill_operator_at_timeout(world);
+    story_await_phase(world, "Running", SIM_LATE_MAX_MS);
+    story_suspend(world, true);
+    story_await_phase(world, "Suspended", WORK_MS);
+    world->operators[0].held = "/pods";
+    sim_sleep(world, SIM_LATE_MAX_MS);
+    sim_user_evict_pod(world, "a-0");
+    sim_sleep(world, EVICTION_MS);
+    sim_daemon_kill(&world->operators[0], "so that it never sees that pod run");
+    world->operators[0].held = NULL;
+    story_pin_away_from(world, "node-0");
+    suspend(world, false);
+    story_delete_set(world);
+}
+
+void story_late_release(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "DELETE", "preconditions"};
+    story_suspend(world, true);
+    kill_operator_at_timeout(world);
+    suspend(world, false);
+    story_delete_set(world);
+}
+
+void story_late_resume(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    suspend(world, true);
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "PATCH", CC_KEY_HIBERNATE "\":null"};
+    story_suspend(world, false);
+    sim_sleep(world, WORK_MS);
+    story_suspend(world, true);
+    bool is_suspended = story_await_phase(world, "Suspended", WORK_MS);
+
+    world->operators[0].held = "/pods";
+    sim_sleep(world, SIM_LATE_MAX_MS);
+    if (is_suspended && world->options->crash_call == 0 &&
+        sim_ledger_is_live(world, sim_ledger_of_pod(world, "a-0")->name))
+        sim_violation(world, "c", "a request that had timed out has resumed a guest of a suspended set");
+    world->operators[0].held = NULL;
+    story_delete_set(world);
+}
+
+void story_deleted_evicted_unseen(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':1}}}");
+    world->operators[0].held = "/pods";
+    story_await_state(world, "a-1", CC_STATE_READY);
+    world->operators[0].is_cut_off = true;
+    world->operators[0].held = NULL;
+    sim_user_evict_pod(world, "a-1");
+    story_await_state(world, "a-1", CC_STATE_HIBERNATED);
+    sim_user_delete_set(world, "a");
+    for (int ms = 0; ms < STORY_SETTLE_MS && sim_pod(world, "a-1"); ms += WORK_MS)
+        sim_sleep(world, WORK_MS);
+    world->operators[0].is_cut_off = false;
+    sim_daemon_kill(&world->operators[0], "so that it never sees that pod");
+    story_settle(world);
 }

@@ -13,6 +13,7 @@
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
+#include "oci/late_write.h"
 #include "plan/status.h"
 
 struct job {
@@ -137,6 +138,18 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     return rc;
 }
 
+/* Had a second pod come and gone by the time it arrives, the first would start the guest from outdated memory. */
+static bool is_create_in_flight(const struct job *job) {
+    json_t *creates = job->pass->controller->late_creates, *until;
+    const char *vm_name;
+    void *next;
+    json_object_foreach_safe (creates, next, vm_name, until) {
+        if (json_integer_value(until) <= cc_now_mono().ns)
+            json_object_del(creates, vm_name);
+    }
+    return json_object_get(creates, job->vm_name) != NULL;
+}
+
 CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     struct job *job = arg;
     struct op_pass *pass = job->pass;
@@ -149,6 +162,13 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     if (job->failure.code != 0 || op_pass_is_pod_terminating(pass, item->pod_name) ||
         cc_strlist_has(&pass->postponed_pods, item->pod_name))
         return 0;
+    if (is_managed && is_create_in_flight(job)) {
+        op_pass_wait_for(
+            pass, "CreateTimedOut",
+            "the request to create pod %s has timed out and may still take effect; it is repeated after %d seconds",
+            item->pod_name, CC_LATE_WRITE_MS / 1000);
+        return 0;
+    }
     cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
     job->is_prepared = !is_managed || !op_pass_registry(pass);
     if (!job->is_prepared)
@@ -213,6 +233,9 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
         cc_log_info("pod created", CC_KV("pod", ref.name),
                     CC_KV("restore", cc_json_text(annotations_of(job->pod), CC_KEY_RESTORE)));
     }
+    if (rc == CC_TIMEOUT || (rc != 0 && err->status == 504))
+        cc_json_set_int(pass->controller->late_creates, job->vm_name,
+                        cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS).ns);
     if (rc == CC_EXISTS)
         job->failure.code = check_existing(job, &job->failure);
     /* The record stays as it is if a pod of ours may exist. */

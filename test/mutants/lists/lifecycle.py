@@ -1,5 +1,5 @@
 """Pods and sets that are created or deleted at an unexpected time."""
-from edits import OP
+from edits import OP, VK
 
 MUTANTS = [
     {
@@ -14,5 +14,23 @@ MUTANTS = [
         "scenario": "late-recovery",
         "why": "a restored set's write that timed out replaces a later hibernate",
         "edits": [(OP + "memory/recovery.c", "found->stored->position.epoch.pod > 0", "found->stored->position.epoch.pod < 0")],
+    },
+    {
+        "name": "late-pod-reuses-an-epoch",
+        "scenario": "late-first-create",
+        "why": "the save of a pod that was created late passes for outdated",
+        "edits": [(VK + "ops/commit.c", "cc_pod_epoch(tracked_pod(op))) <= 0)", "cc_pod_epoch(tracked_pod(op))) <= 1)")],
+    },
+    {
+        "name": "delete-of-any-version",
+        "scenario": "late-release",
+        "why": "a deletion that timed out ends the guest after its resume",
+        "edits": [("cocoon-operator/pods/versioned.c", "grace_s, attempts.version}", "grace_s, NULL}")],
+    },
+    {
+        "name": "unseen-eviction-outlives-its-set",
+        "scenario": "deleted-evicted-unseen",
+        "why": "the snapshot never becomes :latest, and the next set of that name resumes it",
+        "edits": [(OP + "requests/deletion.c", "*tag.evicted_pod && !tag.refusal", "*tag.evicted_pod && tag.refusal")],
     },
 ]

@@ -154,7 +154,7 @@ MUTANTS = [
                    "    return cc_err_wrap(err, \"verify local snapshot %s\", vm_name);",
                    "    *ret = LOCAL_STALE;\n    return 0;"),
                   # As for a pod without a record: with one, the tag has been read before.
-                  (VK + "ops/commit.c", "|| !*committed.digest)", "|| committed.epoch.pod >= 0)")],
+                  (VK + "ops/commit.c", "(!*committed.digest && !is_new))", "committed.epoch.pod >= 0 || is_new)")],
     },
     {
         "name": "unverified-copy-used",

@@ -31,8 +31,8 @@ MUTANTS = [
         "name": "pod-uid-unchecked",
         "scenario": "deleted-set",
         "why": "a late deletion hits the next incarnation",
-        "edits": [(OP + "pass/pod_writes.c", "{meta->uid, grace_s, only_unchanged ? meta->resource_version : NULL};",
-                   "{NULL, grace_s, NULL};\n    (void)only_unchanged;")],
+        "edits": [(OP + "pass/pod_writes.c", "{meta->uid, grace_s, meta->resource_version};",
+                   "{NULL, grace_s, NULL};\n    only_unchanged = true;")],
     },
     {
         "name": "operator-writes-the-lifecycle",

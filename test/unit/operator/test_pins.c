@@ -1,6 +1,8 @@
 /* A snapshot from its pin to its collection: docs/contract/11-snapshot-record.md. */
 #include "cocoonset/pass/pass.h"
+#include "hibernation/pass.h"
 #include "meta/snapshot_owner.h"
+#include "oci/late_write.h"
 #include "oci/snapshot.h"
 #include "op_harness.h"
 #include "store/pins.h"
@@ -174,6 +176,67 @@ static void a_tag_without_an_epoch_wins_and_the_pin_is_kept(void) {
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
 }
 
+static void a_deletion_waits_for_the_copy_of_a_pin(void) {
+    const char *pin = pin_of(hibernate(RELEASE ",'snapshotPolicy':'always'")), *written = push("hibernate", "", "demo");
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
+    op_put(&t, set);
+    op_passes(&t, 3);
+    restart();
+    op_passes(&t, 3);
+    cc_memory_registry_collect(t.store);
+    finish_copy(pin);
+    op_passes(&t, 3);
+    ck_assert_pstr_eq(digest_of("latest"), written);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
+}
+
+static void expect_hibernation_to_wait(bool is_deleted) {
+    const char *pin = pin_of(hibernate(RELEASE));
+    push("hibernate", "", "demo");
+    resume();
+    t.hibernation->options.cluster_id = "here";
+    op_put_hibernation(&t, "demo-0", "Wake", "Waking");
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(op_hibernation_pass(&t, "demo-0"), 0);
+    json_t *hibernation = op_copy(&t, "cocoonhibernations", "demo-0");
+    ck_assert_pstr_eq(cc_json_text(json_object_get(hibernation, "status"), "phase"), "Active");
+    if (is_deleted)
+        cc_json_set_text(json_object_get(hibernation, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
+    op_put(&t, hibernation);
+    ck_assert_int_eq(op_hibernation_pass(&t, "demo-0"), 0);
+    cc_memory_registry_collect(t.store);
+    finish_copy(pin);
+    ck_assert_int_gt(t.result.requeue_after_ms, 0);
+    ck_assert_int_eq(op_hibernation_pass(&t, "demo-0"), 0);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+}
+
+static void a_wake_waits_for_the_copy_of_a_pin(void) {
+    expect_hibernation_to_wait(false);
+}
+
+static void a_deleted_hibernation_waits_for_the_copy_of_a_pin(void) {
+    expect_hibernation_to_wait(true);
+}
+
+static void a_create_that_timed_out_is_not_repeated_while_it_can_arrive(void) {
+    hibernate(RELEASE);
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                    .method = "POST",
+                                                    .path = "/pods",
+                                                    .count = 1,
+                                                    .status = 504,
+                                                    .reason = "Timeout",
+                                                    .message = "timeout"});
+    ck_assert_int_eq(op_pass(&t), CC_OUTCOME_UNKNOWN);
+    op_passes(&t, 3);
+    ck_assert(!op_has_pod(&t, "demo-0"));
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+}
+
 static void expect_repeated_resume(void) {
     op_drop_pod(&t, "demo-0");
     start();
@@ -305,6 +368,10 @@ static void (*const cases[])(void) = {
     a_users_tag_on_the_pin_stays,
     the_pin_of_another_owner_stays,
     a_tag_without_an_epoch_wins_and_the_pin_is_kept,
+    a_deletion_waits_for_the_copy_of_a_pin,
+    a_wake_waits_for_the_copy_of_a_pin,
+    a_deleted_hibernation_waits_for_the_copy_of_a_pin,
+    a_create_that_timed_out_is_not_repeated_while_it_can_arrive,
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,

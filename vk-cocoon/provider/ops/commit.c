@@ -49,14 +49,7 @@ static int write_patch(struct vk_entry *entry, const void *patch, struct cc_err 
     return vk_patch_pod(entry, NULL, patch, NULL, err);
 }
 
-int vk_commit_reserve(struct vk_op *op, struct cc_err *err) {
-    if (op->memory.epoch.pod == 0 || *op->memory.digest)
-        vk_commit_begin(op);
-    const char *epoch = cc_memory_id_encode(&op->memory, &op->arena);
-
-    if (op->memory.epoch.pod == 0 ||
-        cc_text_equal(cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SNAPSHOT), epoch))
-        return 0;
+CC_YIELDS static int write_epoch(struct vk_op *op, const char *epoch, struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(op->pod->base.meta.uid);
 
     cc_patch_annotation(patch, CC_KEY_SNAPSHOT, epoch);
@@ -67,6 +60,17 @@ int vk_commit_reserve(struct vk_op *op, struct cc_err *err) {
     return cc_err_set(err, rc == CC_CANCELED ? CC_CANCELED : CC_UNAVAILABLE,
                       "write epoch %s to pod %s: the API server did not accept it; it is retried", epoch,
                       op->entry->key);
+}
+
+int vk_commit_reserve(struct vk_op *op, struct cc_err *err) {
+    if (op->memory.epoch.pod == 0 || *op->memory.digest)
+        vk_commit_begin(op);
+    const char *epoch = cc_memory_id_encode(&op->memory, &op->arena);
+
+    if (op->memory.epoch.pod == 0 ||
+        cc_text_equal(cc_pod_annotation(vk_entry_newest(op->entry, op->pod), CC_KEY_SNAPSHOT), epoch))
+        return 0;
+    return write_epoch(op, epoch, err);
 }
 
 struct manifest {
@@ -90,12 +94,28 @@ CC_YIELDS static int read_manifest(struct vk_op *op, const char *reference, stru
     return 0;
 }
 
+/* The create of this pod took effect late, after another pod of its number had saved the guest. The pod takes that save
+ * as its own before the guest runs, so that its next one gets a higher epoch. */
+CC_YIELDS static int continue_from(struct vk_op *op, struct cc_memory_id tag, struct cc_err *err) {
+    if (tag.outdated_at.save > 0)
+        tag.epoch = (struct cc_epoch){tag.outdated_at.pod, tag.outdated_at.save - 1};
+    if (cc_epoch_compare(tag.epoch, cc_pod_epoch(tracked_pod(op))) <= 0)
+        return 0;
+    const char *id = cc_memory_id_encode(&tag, &op->arena);
+    int rc = write_epoch(op, id, err);
+
+    if (rc == 0 && vk_entry_is(op->entry, op->pod->base.meta.uid))
+        vk_entry_annotate(op->entry, CC_KEY_SNAPSHOT, id);
+    return rc;
+}
+
 int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *err) {
     struct cc_memory_id committed = cc_pod_memory(tracked_pod(op));
     struct manifest tag = {0}, found = {0};
+    bool is_new = cc_pod_number(tracked_pod(op)) > 0 && committed.epoch.pod == 0;
 
     *ret = (struct vk_committed){.reference = CC_TAG_HIBERNATE};
-    if (!vk_registry(op->provider) || !*committed.digest)
+    if (!vk_registry(op->provider) || (!*committed.digest && !is_new))
         return 0;
     int rc = read_manifest(op, CC_TAG_HIBERNATE, &tag, err);
 
@@ -105,7 +125,7 @@ int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *er
     op->owns_tag = true;
     ret->reference = cc_arena_strdup(&op->arena, tag.id.digest);
     if (!cc_tag_is_outdated(&tag.id, &committed))
-        return 0;
+        return continue_from(op, tag.id, err);
     rc = read_manifest(op, committed.digest, &found, err);
     /* A garbage collection has removed it, since it had no tag. */
     if (rc == 0 && !found.is_present)

@@ -47,9 +47,11 @@ CC_YIELDS void story_old_cli_remove(struct sim_world *world);
 /* scenarios_registry.c */
 CC_YIELDS void story_untag_evicted(struct sim_world *world);
 CC_YIELDS void story_untag_hibernated(struct sim_world *world);
+CC_YIELDS void story_untag_suspended(struct sim_world *world);
 CC_YIELDS void story_tag_not_moved(struct sim_world *world);
 CC_YIELDS void story_wake_stalled(struct sim_world *world);
 CC_YIELDS void story_tag_unreadable(struct sim_world *world);
+CC_YIELDS void story_list_unauthorized(struct sim_world *world);
 
 /* scenarios_maintenance.c */
 CC_YIELDS void story_drain(struct sim_world *world);

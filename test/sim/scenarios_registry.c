@@ -54,12 +54,10 @@ CC_YIELDS static int untag_slowly(void *ctx, enum cc_registry_op op, const char 
 }
 
 /* Returns while the registry has the request and has not yet deleted the tag. */
-CC_YIELDS static void resume_until_untag(struct sim_world *world) {
+CC_YIELDS static void await_untag(struct sim_world *world) {
     struct slow_untag untag = {.world = world};
 
-    create_suspended(world, false);
     cc_memory_registry_set_hook(world->store, untag_slowly, &untag);
-    story_suspend(world, false);
     for (int64_t ms = 0; ms < STORY_SETTLE_MS && !untag.has_begun && !world->is_failed; ms += POLL_MS)
         sim_sleep(world, POLL_MS);
     cc_memory_registry_heal(world->store);
@@ -69,7 +67,9 @@ CC_YIELDS static void resume_until_untag(struct sim_world *world) {
 
 /* The only node is cordoned, so the guest stays in the registry until after the DELETE. */
 void story_untag_evicted(struct sim_world *world) {
-    resume_until_untag(world);
+    create_suspended(world, false);
+    story_suspend(world, false);
+    await_untag(world);
     sim_user_drain(world, world->nodes[0].name);
     sim_sleep(world, SLOW_DELETE_MS + STEP_MS);
     sim_user_cordon(world, world->nodes[0].name, false);
@@ -78,10 +78,24 @@ void story_untag_evicted(struct sim_world *world) {
 
 /* The set's controller deletes the tag, and the other controller asks for the next hibernate. */
 void story_untag_hibernated(struct sim_world *world) {
-    resume_until_untag(world);
+    create_suspended(world, false);
+    story_suspend(world, false);
+    await_untag(world);
     sim_user_hibernate(world, "a-0", "Hibernate");
     story_settle(world);
     sim_user_hibernate(world, "a-0", "Wake");
+    resume_and_end(world);
+}
+
+/* The same with the roles of the controllers exchanged. */
+void story_untag_suspended(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_hibernate(world, "a-0", "Hibernate");
+    story_settle(world);
+    sim_user_hibernate(world, "a-0", "Wake");
+    await_untag(world);
+    story_suspend(world, true);
+    story_settle(world);
     resume_and_end(world);
 }
 
@@ -133,4 +147,17 @@ void story_tag_unreadable(struct sim_world *world) {
     if (sim_ledger_local_value(world, vm_name) != copy)
         sim_violation(world, "h", "the local snapshot %s was removed while its tag could not be read", vm_name);
     resume_and_end(world);
+}
+
+/* The pin of the first hibernate outlasts the resume, so only the list of tags leads to it after the second. */
+void story_list_unauthorized(struct sim_world *world) {
+    create_suspended(world, false);
+    fail_all(world, CC_REGISTRY_LIST_TAGS);
+    story_suspend(world, false);
+    story_await_state(world, "a-0", CC_STATE_READY);
+    story_suspend(world, true);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATED);
+    cc_memory_registry_fail(world->store, CC_REGISTRY_LIST_TAGS, 1, 1, CC_DENIED, 401, NULL, false);
+    story_settle(world);
+    story_delete_set(world);
 }

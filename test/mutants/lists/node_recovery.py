@@ -246,7 +246,7 @@ MUTANTS = [
         "name": "eviction-without-a-uid",
         "scenario": "exits",
         "why": "what is late hits the next pod of that name",
-        "edits": [(VK + "ops/check_vm.c", ".uid = meta->uid, .grace_s = -1}", ".grace_s = -1}")],
+        "edits": [(VK + "ops/check_vm.c", "{meta->uid, -1, op->entry->published.order.version}", "{.grace_s = -1}")],
     },
     {
         "name": "sleeper-given-up-by-a-recheck",

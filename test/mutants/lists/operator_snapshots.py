@@ -115,7 +115,7 @@ MUTANTS = [
     },
     {
         "name": "no-turns-at-a-vm",
-        "scenario": "untag-hibernated",
+        "scenario": "untag-suspended",
         "why": "a slow deletion of a tag hits the snapshot of the next sleep",
         "edits": [("cocoon-operator/pods/vm_locks.c", "(hash ^ (hash >> 32)) % OP_VM_LOCKS", "(hash ^ cc_random()) % OP_VM_LOCKS")],
     },

@@ -18,8 +18,8 @@ MUTANTS = [
         "name": "record-tag-not-repaired",
         "scenario": "late-write-deleted",
         "why": "a deleted set leaves older memory as :latest",
-        "edits": [(OP + "memory/memory.c", "ret->found == OP_SOURCE_RECORDED) {",
-                   "ret->found == OP_SOURCE_READ_TAG) {")],
+        "edits": [(OP + "memory/memory.c", "ret->found == OP_SOURCE_RECORDED)) {",
+                   "ret->found == OP_SOURCE_READ_TAG)) {")],
     },
     {
         "name": "record-stranded-deleted-unchecked",
@@ -39,6 +39,12 @@ MUTANTS = [
         "scenario": "sleep",
         "why": "every hibernate leaves a guest's memory in the registry for good",
         "edits": [(STORE + "collect.c", "if (cc_text_is_empty(of->user.cluster))", "if (of->registry)")],
+    },
+    {
+        "name": "expired-login-hides-pins",
+        "scenario": "list-unauthorized",
+        "why": "one 401 passes for a registry that lists no tags, and an earlier pin stays",
+        "edits": [(STORE + "collect.c", " || (rc == CC_DENIED && err->status == 401)", " || !err")],
     },
     {
         "name": "live-pod-not-asked",

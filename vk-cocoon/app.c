@@ -372,6 +372,8 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .grants = options->grants,
         .snapshot_directory = options->snapshot_directory,
         .base_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.bases", options->root_directory)),
+        .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
+        .late_write_ms = options->late_write_s * 1000,
         .copy_limit_bytes = options->local_copies_mib << 20,
     };
     app->provider = vk_provider_new(app->loop, &provider);

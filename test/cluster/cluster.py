@@ -197,6 +197,7 @@ class Node:
             self.env, KUBECONFIG=str(cluster.kubeconfig), OCI_REGISTRY=cluster.oci_registry, VK_NODE_NAME=self.name,
             VK_ALLOWED_IMAGE_URLS="https://images.example",
             VK_GUEST_NETWORK="Off",  # these nodes share one network namespace, and would replace each other's tables
+            VK_LATE_WRITE_SECONDS="0",  # each injected timeout would take a minute; the simulator tests that wait
             VK_NODE_IP=f"{self.subnet}.1", VK_COCOON_BIN=str(sim), VK_LEASES_PATH=str(self.root / "net/leases.json"),
             VK_COCOON_NET_CONTROL_SOCKET=str(self.socket), VK_STAGING_DIR=str(self.dir / "staging"),
             VK_COCOON_SNAPSHOT_DIR=str(self.root / "snapshot/localfile"), VK_KUBELET_PORT=str(self.kubelet_port),

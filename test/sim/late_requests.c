@@ -163,7 +163,7 @@ void sim_late_registry_overtake(struct sim_world *world, const char *repository,
         struct sim_late_request *request = *at;
 
         if (!cc_text_equal(request->target, repository) || !cc_text_equal(request->reference, reference) ||
-            !request->body || is_tombstone(request))
+            !request->body || is_tombstone(request) || request->sender->kind == SIM_NODE)
             continue;
         sim_late_write_keep(world, repository, request->body);
         *at = request->next;

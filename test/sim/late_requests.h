@@ -11,8 +11,8 @@ bool sim_late_kube_hold(struct sim_daemon *daemon, const struct cc_kube_exchange
 /* manifest: NULL = a DELETE. */
 bool sim_late_registry_hold(struct sim_daemon *daemon, const char *repository, const char *reference,
                             const char *manifest);
-/* Before a write of that tag. An earlier PUT of :hibernate goes to late_writes.c, which delivers it when it does the
- * most harm. */
+/* Before a write of that tag. An operator's earlier PUT of :hibernate goes to late_writes.c, which delivers it when it
+ * does the most harm. */
 void sim_late_registry_overtake(struct sim_world *world, const char *repository, const char *reference);
 /* Carries out those that are due. */
 CC_YIELDS void sim_late_requests_tick(struct sim_world *world);

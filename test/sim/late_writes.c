@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "late_requests.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "sim.h"
@@ -23,6 +24,7 @@ void sim_late_write_keep(struct sim_world *world, const char *vm_name, const cha
     snprintf(vm->late.before, sizeof vm->late.before, "%s",
              cc_text_or(cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE), ""));
     vm->late.manifest = cc_xstrdup(manifest);
+    vm->late.held_ms = sim_clock_ms(&world->clock);
     snprintf(vm->late.set_uid, sizeof vm->late.set_uid, "%s", uid_of(sim_set(world, vm->set)));
 }
 
@@ -51,8 +53,9 @@ void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm) {
     /* It has not been overtaken yet. */
     if (cc_text_equal(tagged, vm->late.before))
         return;
-    /* A known limit: until it is pinned, a displaced manifest does not survive a garbage collection. */
-    if (world->collects_garbage && !sim_pin_digest(world, vm, tagged))
+    /* Beyond the time for which a node waits, only a pin keeps a displaced manifest from a garbage collection. */
+    if (sim_clock_ms(&world->clock) - vm->late.held_ms > SIM_LATE_MAX_MS && world->collects_garbage &&
+        !sim_pin_digest(world, vm, tagged))
         return;
     char *manifest cc_cleanup(cc_free_p) = cc_take(vm->late.manifest);
 

@@ -126,6 +126,7 @@ void sim_host_lose(struct sim_world *world, size_t node) {
     world->nodes[node].is_lost = true;
     world->nodes[node].losses++;
     json_object_clear(world->nodes[node].base_journal);
+    json_object_clear(world->nodes[node].tag_journal);
     sim_daemon_kill(&world->nodes[node], "with its host");
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         if (vm->value == 0 ||

@@ -7,6 +7,7 @@
 #include "kube/event_recorder.h"
 #include "node/node_controller.h"
 #include "obs/metrics.h"
+#include "oci/late_write.h"
 #include "pods/pod_controller.h"
 #include "pods/pod_list.h"
 #include "provider/provider.h"
@@ -113,13 +114,24 @@ CC_NO_YIELD static json_t *load_journal(void *ctx) {
     return json_deep_copy(((struct sim_daemon *)ctx)->base_journal);
 }
 
-static int store_journal(void *ctx, const json_t *document, struct cc_err *err CC_UNUSED) {
-    struct sim_daemon *daemon = ctx;
+CC_NO_YIELD static json_t *load_tag_journal(void *ctx) {
+    return json_deep_copy(((struct sim_daemon *)ctx)->tag_journal);
+}
 
+static void replace_journal(const struct sim_daemon *daemon, json_t **journal, const json_t *document) {
     if (!daemon->is_dead) {
-        json_decref(daemon->base_journal);
-        daemon->base_journal = json_deep_copy(document);
+        json_decref(*journal);
+        *journal = json_deep_copy(document);
     }
+}
+
+static int store_journal(void *ctx, const json_t *document, struct cc_err *err CC_UNUSED) {
+    replace_journal(ctx, &((struct sim_daemon *)ctx)->base_journal, document);
+    return 0;
+}
+
+static int store_tag_journal(void *ctx, const json_t *document, struct cc_err *err CC_UNUSED) {
+    replace_journal(ctx, &((struct sim_daemon *)ctx)->tag_journal, document);
     return 0;
 }
 
@@ -146,6 +158,8 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .snapshot_cpu_class = "",
         .root_directory = daemon->spool,
         .base_journal = {load_journal, store_journal, daemon},
+        .tag_journal = {load_tag_journal, store_tag_journal, daemon},
+        .late_write_ms = CC_LATE_WRITE_MS,
         .orphan_policy = is_list_whole && daemon->world->destroys_orphans ? VK_ORPHAN_DESTROY : VK_ORPHAN_ALERT,
     };
     core->provider = vk_provider_new(loop, &options);

@@ -7,6 +7,7 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
+#include "scenarios_node_writes.h"
 #include "scenarios_late_named.h"
 
 #define POLL_MS 50
@@ -288,6 +289,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"stray", "a main comes back to a node where a forced deletion has left its earlier life", 2, story_stray},
     {"stray-evicted", "a hibernated main is evicted from such a node", 2, story_stray_evicted},
     {"late-latest", "a node that was given up saves its guest after the successor", 2, story_late_latest},
+    {"late-latest-restart", "a write of :latest outlives the process that sent it", 1, story_late_latest_restart},
+    {"late-write-unpinned", "a late write and a garbage collection precede the pin", 1, story_late_write_unpinned},
     {"node-lost", "who sleeps on a node that is deleted wakes on another", 2, story_sleepers_of_a_lost_node},
     {"migrate-asleep", "an unsuspend that also pins moves the main on the suspend's snapshot", 2, story_migrate_asleep},
     {"repin-back", "a pin that is taken back while the main falls asleep for its move", 2, story_repin_back},

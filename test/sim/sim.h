@@ -136,7 +136,7 @@ struct sim_daemon {
     struct vk_macos macos;
     struct vk_runtime_ops runtime_ops;
     char spool[128];
-    json_t *base_journal; /* on its host */
+    json_t *base_journal, *tag_journal; /* on its host */
 
     struct sim_node_core *node_core;
     struct sim_operator_core *operator_core;
@@ -223,6 +223,7 @@ struct sim_use { /* idle.c */
 /* A write of :hibernate that has timed out (late_writes.c). */
 struct sim_late_write {
     char *manifest; /* while it is on its way */
+    int64_t held_ms;
     char set_uid[40];
     char before[CC_DIGEST_BYTES];                             /* what the tag named when it was sent */
     char digest[CC_DIGEST_BYTES], displaced[CC_DIGEST_BYTES]; /* once it has arrived */

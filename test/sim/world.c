@@ -150,6 +150,7 @@ static void tear_down(struct sim_world *world) {
         fake_macos_free(world->macos[i]);
         json_decref(world->nodes[i].forced);
         json_decref(world->nodes[i].base_journal);
+        json_decref(world->nodes[i].tag_journal);
     }
     fake_kube_free(world->api);
     cc_memory_registry_free(world->store);

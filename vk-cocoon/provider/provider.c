@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "provider/host/address.h"
+#include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/new_leases.h"
 #include "provider/monitor/push_queue.h"
@@ -48,6 +49,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     provider->copies = (struct vk_copies){.owners = json_object(), .full = json_object()};
     vk_copy_removal_load(provider);
     vk_base_writes_load(provider);
+    vk_tag_writes_load(provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_metrics_declare(options->metrics, &provider->metrics);
     return provider;
@@ -69,6 +71,7 @@ void vk_provider_free(struct vk_provider *provider) {
     json_decref(provider->address_owners);
     json_decref(provider->source_owners);
     json_decref(provider->base_writes);
+    json_decref(provider->tag_writes);
     json_decref(provider->copies.owners);
     json_decref(provider->copies.full);
     free(provider->copies.removing);

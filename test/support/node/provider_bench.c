@@ -9,6 +9,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/late_write.h"
 #include "obs/log.h"
 #include "support/fiber_test.h"
 #include "support/observed.h"
@@ -199,6 +200,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .node_ip = "10.0.0.1",
                                          .grants = bench->options.grants ? *bench->options.grants : usual_grants,
                                          .snapshot_cpu_class = bench->options.cpu_class,
+                                         .late_write_ms = CC_LATE_WRITE_MS,
                                          .root_directory = cc_text_or(bench->options.disk, bench->spool),
                                          .snapshot_directory = bench->options.disk,
                                          .copy_limit_bytes = bench->options.copy_limit_bytes,

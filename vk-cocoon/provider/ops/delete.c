@@ -6,6 +6,7 @@
 #include "provider/host/local_snapshots.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
+#include "provider/host/tag_writes.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
@@ -110,10 +111,8 @@ static int save_and_push(struct vk_op *op, bool is_saved, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
     bool may_be_stopped = is_saved, pushes = false, pushes_latest = false;
     struct cc_err why = {0};
-    int rc = vk_latest_check_due(op, err);
+    int rc = vk_push_slot_wait(entry, err);
 
-    if (rc == 0)
-        rc = vk_push_slot_wait(entry, err);
     if (!is_saved || entry->state.vm != VK_VM_REMOVING)
         vk_entry_set_vm_state(entry, is_saved ? VK_VM_SAVED : VK_VM_UP);
     if (rc == 0)
@@ -282,6 +281,8 @@ static int delete_evicted(struct vk_op *op, struct cc_err *err) {
     if (rc == 0)
         rc = vk_eviction_advance(op, vm, err);
     vk_vm_unref(vm);
+    if (rc == 0)
+        rc = vk_tag_writes_check(op->provider, op->spec.vm_name, err);
     if (rc == 0 && !keeps_snapshot(op))
         rc = remove_local_snapshots(op, true, err);
     return rc != 0 ? rc : complete(op, op->entry->state.phase == VK_PHASE_HIBERNATED);
@@ -301,6 +302,9 @@ int vk_op_delete(struct vk_op *op, struct cc_err *err) {
         return err->code;
     if (is_evicted)
         return delete_evicted(op, err);
+    /* It could replace this pod's save, or its successor's on any node. */
+    if (vk_tag_writes_check(op->provider, op->spec.vm_name, err) != 0)
+        return err->code;
     int rc = op->type->remove ? delete_by_own_cli(op, err) : find_vm(op, &vm, err);
 
     if (rc == 0 && !op->type->remove)

@@ -7,6 +7,7 @@
 #include "provider/guest/guest.h"
 #include "provider/host/launch.h"
 #include "provider/host/stale_creates.h"
+#include "provider/host/tag_writes.h"
 #include "provider/host/vms.h"
 #include "provider/ops/commit.h"
 #include "provider/ops/hibernate.h"
@@ -28,6 +29,13 @@ static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot
 
     return save == VK_SAVE_NONE && vk_pod_has_id(op->pod) && !cc_flag_is_set(&meta->annotations, CC_KEY_RESTORE) &&
            local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S;
+}
+
+CC_YIELDS static bool is_tag_unusable(const struct vk_op *op) {
+    struct cc_err why = {0};
+    int rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, CC_TAG_HIBERNATE, &why);
+
+    return cc_snapshot_is_unusable(rc, &why);
 }
 
 /* Where the snapshot of this VM name is. BOTH: the tag names the local one; DIFFERENT: another one. *ret_save: what the
@@ -52,6 +60,9 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
         if (rc == 0)
             rc = cc_snapshot_identify(registry, op->spec.vm_name, committed.reference, &op->arena, &identity, err);
     }
+    /* The VM was lost after a push that the registry did not keep whole. No retry brings that snapshot back. */
+    if (rc == CC_PROTOCOL && !op->entry->vm && vk_pod_has_id(op->pod) && is_tag_unusable(op))
+        rc = CC_NOT_FOUND;
     if (rc == CC_NOT_FOUND && local && is_of_earlier_guest(op, local, *ret_save))
         *ret = DURABLE_NO;
     /* A tag that has lost its config is pushed again from the VM's own save, like one that names another snapshot. */
@@ -106,6 +117,9 @@ int vk_op_find_snapshot(struct vk_op *op, struct cc_err *err) {
     rc = find_durable(op, &durable, &save, err);
     if (rc != 0)
         return vk_op_fail(op, "HibernatePushFailed", rc);
+    /* A late request may yet change the tag, and a push waits for that. */
+    if (durable == DURABLE_BOTH && vk_tag_writes_pending_ms(op->provider, op->spec.vm_name) > 0)
+        durable = DURABLE_LOCAL_ONLY;
     /* Beside an older tag too, when the local snapshot is of this VM: nothing newer is left of it. */
     bool needs_push = vk_registry(op->provider) &&
                       (durable == DURABLE_LOCAL_ONLY || (durable == DURABLE_DIFFERENT && save != VK_SAVE_NONE));

@@ -20,12 +20,12 @@ struct vk_op {
     const char *vm_id;     /* of the VM that was bound as the operation began; "" = none */
     struct cc_arena arena; /* freed after the operation */
     bool is_nic_dropped;
-    bool owns_tag;               /* the :hibernate tag was found to be absent or the pod's own */
-    bool may_be_published;       /* the manifest of the VM's last save may have reached the registry */
-    bool is_write_in_flight;     /* that write has timed out */
-    struct cc_wall saved;        /* when this operation began to save the guest; not set if it has not */
-    struct cc_memory_id memory;  /* of its push to :hibernate; ops/commit.h */
-    struct cc_position position; /* of its capture */
+    bool owns_tag;                /* the :hibernate tag was found to be absent or the pod's own */
+    bool may_be_published;        /* the manifest of the VM's last save may have reached the registry */
+    char pushed[CC_DIGEST_BYTES]; /* the manifest of its last push to :hibernate, :latest or :previous */
+    struct cc_wall saved;         /* when this operation began to save the guest; not set if it has not */
+    struct cc_memory_id memory;   /* of its push to :hibernate; ops/commit.h */
+    struct cc_position position;  /* of its capture */
     bool has_looked_for_base;
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
     bool is_held;               /* the error of a delete only says that it has to wait */

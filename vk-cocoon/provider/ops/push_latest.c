@@ -1,21 +1,22 @@
 #include "provider/ops/push_latest.h"
 
 #include "obs/log.h"
-#include "oci/late_write.h"
 #include "oci/reference.h"
+#include "provider/host/latest_guard.h"
+#include "provider/host/tag_writes.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/patch.h"
-#include "provider/state/busy.h"
 
 struct push {
     struct vk_op *op;
-    enum { UPLOADING, WRITING, SUPERSEDED } stage;
+    struct vk_tag latest; /* right before the write */
+    bool is_superseded;
 };
 
 /* The pod is read first: a successor that has left the API server has written its tag by then. */
-CC_YIELDS static int is_superseded(struct vk_op *op, bool *ret, struct cc_err *err) {
-    struct vk_tag latest, hibernate;
+CC_YIELDS static int is_superseded(struct vk_op *op, struct vk_tag *latest, bool *ret, struct cc_err *err) {
+    struct vk_tag hibernate;
 
     *ret = vk_successor_is_being_saved(op);
     if (*ret)
@@ -23,45 +24,45 @@ CC_YIELDS static int is_superseded(struct vk_op *op, bool *ret, struct cc_err *e
     int rc = vk_tag_look_up(op, CC_TAG_HIBERNATE, &hibernate, err);
 
     if (rc == 0)
-        rc = vk_tag_look_up(op, CC_TAG_LATEST, &latest, err);
-    if (rc != 0 || !(latest.is_of_later_pod || hibernate.is_of_later_pod))
+        rc = vk_tag_look_up(op, CC_TAG_LATEST, latest, err);
+    if (rc != 0 || !(latest->is_of_later_pod || hibernate.is_of_later_pod))
         return rc;
     rc = vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
     *ret = rc == CC_CONFLICT;
     return *ret ? 0 : rc;
 }
 
+static int begin_write(void *ctx, struct cc_err *err CC_UNUSED) {
+    const struct vk_op *op = ctx;
+
+    vk_tag_write_begin(op->provider, op->spec.vm_name);
+    return 0;
+}
+
 CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
     struct push *push = ctx;
-    bool is_old = false;
-    int rc = is_superseded(push->op, &is_old, err);
+    int rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
 
     if (rc != 0)
         return rc;
-    push->stage = is_old ? SUPERSEDED : WRITING;
-    return push->stage == WRITING ? 0 : cc_err_set(err, CC_CONFLICT, "a later pod has saved its guest");
-}
-
-int vk_latest_check_due(const struct vk_op *op, struct cc_err *err) {
-    if (!cc_mono_is_before(cc_now_mono(), op->entry->latest_in_flight))
-        return 0;
-    return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE,
-                                   "save vm %s: a push that timed out may still arrive; it is retried within a minute",
-                                   op->spec.vm_name));
+    if (push->is_superseded)
+        return cc_err_set(err, CC_CONFLICT, "a later pod has saved its guest");
+    return begin_write(push->op, err);
 }
 
 int vk_latest_push(struct vk_op *op, struct cc_err *err) {
-    struct push push = {op, UPLOADING};
+    struct push push = {.op = op};
     struct cc_mono start = cc_now_mono();
     int rc = vk_tag_push_in_slot(op, CC_TAG_LATEST, &(struct cc_push_fence){before_manifest, &push}, err);
 
-    if (push.stage == SUPERSEDED) {
+    if (rc == 0) {
+        vk_latest_guard_start(op->provider, op->spec.vm_name, op->pushed, &push.latest.position);
+    } else if (push.is_superseded) {
         cc_log_warn("a later pod has saved its guest, this one is saved as :" CC_TAG_PREVIOUS,
                     CC_KV("vm", op->spec.vm_name));
-        rc = vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, NULL, err);
+        rc = vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, &(struct cc_push_fence){begin_write, op}, err);
     }
-    if (rc != 0 && push.stage != UPLOADING && cc_write_may_arrive_late(err))
-        op->entry->latest_in_flight = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    vk_tag_write_end_push(op->provider, op->spec.vm_name, rc, err);
     vk_count1(op->provider->metrics.snapshot_push, rc == 0 ? "ok" : "failed");
     if (rc != 0)
         return cc_err_wrap(err, "push snapshot of vm %s before delete", op->spec.vm_name);

@@ -5,10 +5,8 @@
 
 #include "provider/ops/op.h"
 
-/* Before a save. UNAVAILABLE, as a busy pod, while the manifest of an earlier attempt may still arrive. */
-CC_MUST_USE int vk_latest_check_due(const struct vk_op *op, struct cc_err *err);
 /* Pushes the VM's local snapshot as :latest, or as :previous if the pod was deleted by force and a successor has been
- * saved or is being saved. The caller holds a push slot. */
+ * saved or is being saved. The caller holds a push slot, and no earlier write is pending (host/tag_writes.h). */
 CC_YIELDS CC_MUST_USE int vk_latest_push(struct vk_op *op, struct cc_err *err);
 
 #endif

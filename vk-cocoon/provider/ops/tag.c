@@ -1,10 +1,14 @@
 #include "provider/ops/tag.h"
 
+#include <string.h>
+
 #include "base/json.h"
 #include "base/text.h"
-#include "oci/late_write.h"
+#include "obs/log.h"
+#include "oci/delete_tag.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
+#include "provider/host/tag_writes.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
@@ -54,6 +58,7 @@ int vk_tag_look_up(struct vk_op *op, const char *tag, struct vk_tag *ret, struct
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->refusal = vk_tag_judge_owner(op, tag, &owner);
     ret->is_of_eviction = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_EVICTED_POD), op->pod->base.meta.uid);
+    ret->position = cc_position_of_manifest(&annotations);
     ret->is_of_later_pod = ret->is_present && is_of_later_pod(op, &annotations);
     return 0;
 }
@@ -78,7 +83,8 @@ bool vk_tag_may_end_eviction(struct vk_op *op) {
 
     if (!vk_registry(op->provider) || !op->may_be_published || !is_evicted(op))
         return false;
-    return op->is_write_in_flight || vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, &err) != 0 || tag.is_of_eviction;
+    return vk_tag_writes_pending_ms(op->provider, op->spec.vm_name) > 0 ||
+           vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, &err) != 0 || tag.is_of_eviction;
 }
 
 int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_fence *fence, struct cc_err *err) {
@@ -99,12 +105,11 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
     vk_save_time_annotate(op, op->spec.vm_name, &annotations);
-    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence, &annotations, NULL};
+    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence,
+                                    &annotations,     op->pushed};
 
-    if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0) {
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0)
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_EPOCH, cc_memory_id_encode(&op->memory, &op->arena));
-        target.ret_digest = op->memory.digest;
-    }
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
         return vk_push_incremental(op, &target, err);
     return vk_snapshots_push_counted(op->provider->options.snapshots, &target, err);
@@ -122,14 +127,12 @@ static int before_manifest(void *ctx, struct cc_err *err) {
     if (confirm_owner(op, err) != 0)
         return err->code;
     op->may_be_published = true;
+    vk_tag_write_begin(op->provider, op->spec.vm_name);
     return 0;
 }
 
-int vk_tag_push(struct vk_op *op, struct cc_err *err) {
+CC_YIELDS static int push_once(struct vk_op *op, struct cc_err *err) {
     struct cc_push_fence fence = {before_manifest, op};
-
-    if (!vk_registry(op->provider))
-        return 0;
     int rc = vk_push_slot_wait(op->entry, err);
 
     if (rc == 0)
@@ -138,16 +141,49 @@ int vk_tag_push(struct vk_op *op, struct cc_err *err) {
         rc = vk_commit_reserve(op, err);
     if (rc == 0)
         rc = vk_tag_push_in_slot(op, CC_TAG_HIBERNATE, &fence, err);
-    if (rc == 0)
-        vk_commit_stage(op);
-    op->is_write_in_flight = rc != 0 && cc_write_may_arrive_late(err);
+    vk_tag_write_end_push(op->provider, op->spec.vm_name, rc, err);
     vk_push_slot_release(op->entry);
     return rc;
+}
+
+/* The push comes before this wait, so that a host that is about to go down has saved its guest. */
+CC_YIELDS static int outlast_earlier_writes(struct vk_op *op, enum vk_interrupt interrupt, struct cc_err *err) {
+    const char *name = op->spec.vm_name;
+
+    cc_log_info("snapshot pushed, waiting until an earlier request can no longer replace it", CC_KV("vm", name));
+    vk_interrupts_allow(op->entry, interrupt);
+    int rc = cc_sleep_ms(vk_tag_writes_pending_ms(op->provider, name), err);
+
+    if (rc == 0)
+        rc = cc_snapshot_read_back(vk_registry(op->provider), name, CC_TAG_HIBERNATE, op->pushed, err);
+    if (rc != CC_NOT_FOUND && rc != CC_CONFLICT)
+        return rc;
+    op->owns_tag = false;
+    vk_commit_begin(op);
+    return push_once(op, err);
+}
+
+int vk_tag_push(struct vk_op *op, struct cc_err *err) {
+    enum vk_interrupt interrupt = op->entry->inbox.interrupt;
+    bool may_be_displaced = vk_tag_writes_pending_ms(op->provider, op->spec.vm_name) > 0;
+
+    if (!vk_registry(op->provider))
+        return 0;
+    int rc = push_once(op, err);
+
+    if (rc == 0 && may_be_displaced)
+        rc = outlast_earlier_writes(op, interrupt, err);
+    if (rc != 0)
+        return rc;
+    memcpy(op->memory.digest, op->pushed, sizeof op->pushed);
+    vk_commit_stage(op);
+    return 0;
 }
 
 int vk_tag_drop(struct vk_op *op, struct cc_err *err) {
     const struct cc_registry *registry = vk_registry(op->provider);
     struct vk_tag tag = {0};
+    struct cc_tag_deletion deletion;
 
     if (!registry)
         return 0;
@@ -157,5 +193,10 @@ int vk_tag_drop(struct vk_op *op, struct cc_err *err) {
         return 0;
     int rc = confirm_owner(op, err);
 
-    return rc != 0 ? rc : cc_registry_delete_tag(registry, op->spec.vm_name, CC_TAG_HIBERNATE, err);
+    if (rc != 0)
+        return rc;
+    vk_tag_write_begin(op->provider, op->spec.vm_name);
+    rc = cc_registry_delete_tag_reporting(registry, op->spec.vm_name, CC_TAG_HIBERNATE, &deletion, err);
+    vk_tag_write_end(op->provider, op->spec.vm_name, deletion.may_arrive_late || rc == CC_CANCELED);
+    return rc;
 }

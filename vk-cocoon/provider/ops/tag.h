@@ -14,6 +14,7 @@ struct vk_tag {
     bool is_of_eviction;  /* the eviction of this very pod made it */
     bool is_of_later_pod; /* a successor of this pod saved it */
     const char *refusal;  /* why it is not this pod's, with the remedy, in op->arena; NULL = it is, or it is absent */
+    struct cc_position position;
 };
 /* The refusal for a tag whose owner has been read already. */
 const char *vk_tag_judge_owner(struct vk_op *op, const char *tag, const struct cc_snapshot_owner *owner);
@@ -30,7 +31,8 @@ CC_YIELDS bool vk_tag_may_end_eviction(struct vk_op *op);
 CC_YIELDS CC_MUST_USE int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_fence *fence,
                                               struct cc_err *err);
 /* Checks the owner, pushes the local snapshot and reads the tag back. Waits for a push slot unless the entry holds one,
- * and releases it. 0 without a registry. */
+ * and releases it. While an earlier request may still change the tag, it then waits, and pushes again if one did. 0
+ * without a registry. */
 CC_YIELDS CC_MUST_USE int vk_tag_push(struct vk_op *op, struct cc_err *err);
 /* 0 without a registry, and for the tag of another owner, which stays. */
 CC_YIELDS CC_MUST_USE int vk_tag_drop(struct vk_op *op, struct cc_err *err);

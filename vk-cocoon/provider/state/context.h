@@ -35,6 +35,8 @@ struct vk_provider {
     json_t *source_owners;                     /* ops/clone_source.c */
     json_t *base_writes;                       /* host/base_writes.c */
     struct cc_event base_writes_changed;       /* likewise */
+    json_t *tag_writes;                        /* host/tag_writes.c */
+    struct cc_event tag_writes_changed;        /* likewise */
     struct vk_copies copies;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */

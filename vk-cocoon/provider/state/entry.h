@@ -150,7 +150,6 @@ struct vk_entry {
     int vnc_port;              /* claimed for this name, 0 = none; outlives a failed create */
     struct cc_mono operator_wait_ends;    /* of an evicted pod (ops/eviction.c); 0 = it has not begun */
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
-    struct cc_mono latest_in_flight;      /* until when a failed write of :latest may arrive (ops/push_latest.h) */
     char *pulled_source;                  /* the local snapshot that a pull by digest gave this pod; NULL = none */
     struct vk_capture capture;
     int64_t environment_delay_ms; /* after the last failed delivery (ops/environment.h); 0 = none */

@@ -51,6 +51,8 @@ struct vk_provider_options {
     const char *snapshot_directory; /* borrowed; has a directory for each snapshot id. NULL: copies have no limit */
     int64_t copy_limit_bytes;       /* for each namespace; 0 = a tenth of that file system */
     struct vk_journal base_journal; /* zeroed: a restart forgets the bases that were written (host/base_writes.h) */
+    struct vk_journal tag_journal;  /* likewise for the writes of tags (host/tag_writes.h) */
+    int64_t late_write_ms;          /* for how long after its failure such a write may take effect */
     struct vk_grants grants;
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */

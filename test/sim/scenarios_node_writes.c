@@ -1,0 +1,55 @@
+#include "scenarios_node_writes.h"
+
+#include "late_requests.h"
+#include "oci/reference.h"
+#include "scenarios.h"
+
+#define POLL_MS 100
+#define WORK_MS 15000
+
+/* Returns when the next write of that tag has timed out, unless a crash point prevents it. */
+CC_YIELDS static void await_late_write(struct sim_world *world, const char *tag) {
+    world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_PUT, "PUT", tag};
+    for (int ms = 0; ms < WORK_MS && world->late_order.method; ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+    if (world->late_order.method && world->options->crash_call == 0)
+        sim_violation(world, "f", "the request that this story delays was never sent");
+    world->late_order.method = NULL;
+}
+
+/* The operator is partitioned, so it pins nothing. */
+void story_late_write_unpinned(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    story_suspend(world, true);
+    await_late_write(world, CC_TAG_HIBERNATE);
+    world->operators[0].is_cut_off = true;
+    sim_sleep(world, SIM_LATE_MAX_MS + 1000);
+    sim_registry_collect(world);
+    sim_sleep(world, WORK_MS);
+    if (sim_memory_on_hosts(world, vm->name) == 0 && sim_ledger_tag_value(world, vm->name) < vm->value)
+        sim_violation(world, "a", "vm %s is removed, and the registry has only an older snapshot of it", vm->name);
+    world->operators[0].is_cut_off = false;
+    story_settle(world);
+    story_delete_set(world);
+}
+
+CC_YIELDS static void expect_latest_to_stay(struct sim_world *world, const char *vm_name) {
+    sim_sleep(world, WORK_MS);
+    uint64_t kept = sim_ledger_latest_value(world, vm_name);
+
+    sim_sleep(world, 6 * (int64_t)SIM_LATE_MAX_MS);
+    if (sim_ledger_latest_value(world, vm_name) < kept)
+        sim_violation(world, "a", "a late write has replaced the newer :latest of %s", vm_name);
+    story_settle(world);
+}
+
+void story_late_latest_restart(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    sim_user_delete_set(world, "a");
+    await_late_write(world, CC_TAG_LATEST);
+    sim_sleep(world, WORK_MS);
+    sim_daemon_kill(&world->nodes[0], "so that only its journal tells of its request");
+    expect_latest_to_stay(world, sim_ledger_of_pod(world, "a-0")->name);
+}

@@ -1,0 +1,10 @@
+/* Stories of a node's own late writes to the registry. */
+#ifndef SIM_SCENARIOS_NODE_WRITES_H
+#define SIM_SCENARIOS_NODE_WRITES_H
+
+#include "sim.h"
+
+CC_YIELDS void story_late_write_unpinned(struct sim_world *world);
+CC_YIELDS void story_late_latest_restart(struct sim_world *world);
+
+#endif

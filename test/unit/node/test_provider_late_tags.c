@@ -1,0 +1,176 @@
+/* A node's request to the registry that has timed out does not take a later snapshot away. */
+#include <check.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "oci/late_write.h"
+#include "support/node/provider_bench.h"
+
+#define GUARD_MS (CC_REGISTRY_CALL_MS + CC_LATE_WRITE_MS + 1000)
+
+static const char *tagged(struct provider_bench *bench, const char *tag) {
+    return cc_memory_registry_tag(bench->store, N, tag);
+}
+
+static char *manifest_of(struct provider_bench *bench, const char *tag) {
+    return cc_xstrdup(cc_memory_registry_manifest(bench->store, N, tagged(bench, tag), NULL));
+}
+
+/* The guest's memory is the number of its pod. */
+static void make(struct provider_bench *bench, int number) {
+    char *annotations cc_cleanup(cc_free_p) = cc_xasprintf(RUN_POD "," CC_KEY_EPOCH "=%d", number);
+
+    fake_host_set_can_hibernate(bench->host, true);
+    provider_bench_make(bench, "demo-0", annotations);
+    provider_bench_sleep(2000);
+    fake_host_set_vm_memory(bench->host, N, (uint64_t)number);
+}
+
+static void request(struct provider_bench *bench, bool hibernate) {
+    ck_assert_int_eq(
+        provider_bench_change(bench, "demo-0", hibernate ? CC_KEY_HIBERNATE "=true" : CC_KEY_HIBERNATE, NULL), 0);
+}
+
+/* --- :hibernate --------------------------------------------------------------------------------------------------- */
+
+static void push_after_a_timeout(struct provider_bench *bench) {
+    make(bench, 7);
+    cc_memory_registry_fail(bench->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_UNAVAILABLE, 504, NULL, false);
+    request(bench, true);
+    provider_bench_sleep(20000);
+    ck_assert(tagged(bench, "hibernate") && fake_host_has_vm(bench->host, N));
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_SNAPSHOT), "7.2");
+}
+
+static void expect_committed(struct provider_bench *bench) {
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), 7);
+    ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_SNAPSHOT), tagged(bench, "hibernate")));
+}
+
+static void tag_that_stays_is_pushed_once(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    provider_bench_sleep(45000);
+    expect_committed(bench);
+    ck_assert_int_eq(cc_memory_registry_calls(bench->store, CC_REGISTRY_PUT_MANIFEST), 2);
+}
+
+static void resume_does_not_wait(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    struct cc_mono start = cc_now_mono();
+
+    request(bench, false);
+    provider_bench_sleep(3000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_int_lt(cc_mono_diff_ms(cc_now_mono(), start), 5000);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
+}
+
+static void drop_tag_late(void *bench) {
+    provider_bench_sleep(55000);
+    cc_memory_registry_drop_tag(((struct provider_bench *)bench)->store, N, "hibernate");
+}
+
+/* Another tag shares the manifest, so the cancelled hibernate deletes its tag by name. */
+static void late_delete_is_outlasted(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    char *manifest cc_cleanup(cc_free_p) = manifest_of(bench, "hibernate");
+
+    cc_memory_registry_put_tag(bench->store, N, "mine", manifest);
+    cc_memory_registry_fail(bench->store, CC_REGISTRY_DELETE_MANIFEST, 1, 1, CC_UNAVAILABLE, 504, NULL, false);
+    request(bench, false);
+    ck_assert(cc_fiber_spawn(bench->loop, "late delete", drop_tag_late, bench));
+    request(bench, true);
+    provider_bench_sleep(70000);
+    expect_committed(bench);
+}
+
+static void eviction_ends_beside_a_damaged_tag(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    char *text cc_cleanup(cc_free_p) = manifest_of(bench, "hibernate");
+    json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
+
+    provider_bench_stop(bench);
+    cc_memory_registry_drop_blob(bench->store, N, cc_json_text(cc_json_member(manifest, "config"), "digest"));
+    fake_host_lose_vm(bench->host, N, false);
+    provider_bench_drop_local(bench, N);
+    provider_bench_own(bench, "demo-0");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=hibernate");
+    provider_bench_evict(bench, "demo-0");
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "vanished"));
+}
+
+/* --- :latest ------------------------------------------------------------------------------------------------------ */
+
+static void save_as_latest(struct provider_bench *bench, int number) {
+    make(bench, number);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    provider_bench_sleep(5000);
+}
+
+/* The snapshot of pod 1 comes onto the tag after that of pod 2. */
+static void displace_latest(struct provider_bench *bench, bool was_tagged_before) {
+    save_as_latest(bench, 1);
+    char *first cc_cleanup(cc_free_p) = manifest_of(bench, "latest");
+
+    if (!was_tagged_before)
+        cc_memory_registry_drop_tag(bench->store, N, "latest");
+    save_as_latest(bench, 2);
+    cc_memory_registry_put_tag(bench->store, N, "latest", first);
+    provider_bench_sleep(GUARD_MS);
+}
+
+static void late_write_of_a_predecessor_becomes_previous(struct provider_bench *bench) {
+    displace_latest(bench, false);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 2);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 1);
+}
+
+static void user_may_set_latest_back(struct provider_bench *bench) {
+    displace_latest(bench, true);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 1);
+}
+
+static void successor_keeps_latest(struct provider_bench *bench) {
+    save_as_latest(bench, 1);
+    save_as_latest(bench, 2);
+    provider_bench_sleep(GUARD_MS);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 2);
+    ck_assert_ptr_null(tagged(bench, "previous"));
+}
+
+static void (*const cases[])(struct provider_bench *) = {
+    tag_that_stays_is_pushed_once,
+    resume_does_not_wait,
+    late_delete_is_outlasted,
+    eviction_ends_beside_a_damaged_tag,
+    late_write_of_a_predecessor_becomes_previous,
+    user_may_set_latest_back,
+    successor_keeps_latest,
+};
+
+START_TEST(late_tags__lose_nothing) {
+    provider_bench_run(NULL, cases[_i]);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("provider late tags");
+    TCase *tcase = tcase_create("late tags");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, late_tags__lose_nothing, 0, CC_ARRAY_LENGTH(cases));
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

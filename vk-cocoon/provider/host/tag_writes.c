@@ -1,0 +1,116 @@
+#include "provider/host/tag_writes.h"
+
+#include "base/json.h"
+#include "base/text.h"
+#include "obs/log.h"
+#include "oci/late_write.h"
+#include "provider/state/busy.h"
+#include "provider/state/tasks.h"
+
+#define EXPIRY_PASS_MS 5000
+
+/* Fields of a record. They hold only within one process. */
+#define OPEN "open" /* present while a request is under way */
+#define DUE "due"   /* monotonic nanoseconds */
+
+static json_t *record_of(struct vk_provider *provider, const char *vm_name) {
+    if (!json_object_get(provider->tag_writes, vm_name))
+        cc_json_set_new(provider->tag_writes, vm_name, json_object());
+    return json_object_get(provider->tag_writes, vm_name);
+}
+
+static void postpone(struct vk_provider *provider, const char *vm_name) {
+    cc_json_set_int(record_of(provider, vm_name), DUE,
+                    cc_mono_add_ms(cc_loop_now_mono(provider->loop), provider->options.late_write_ms).ns);
+}
+
+static bool drop_expired(struct vk_provider *provider) {
+    size_t before = json_object_size(provider->tag_writes);
+    const char *vm_name;
+    json_t *record;
+    void *next;
+
+    json_object_foreach_safe (provider->tag_writes, next, vm_name, record) {
+        if (!json_object_get(record, OPEN) && vk_tag_writes_pending_ms(provider, vm_name) == 0)
+            json_object_del(provider->tag_writes, vm_name);
+    }
+    return json_object_size(provider->tag_writes) < before;
+}
+
+CC_YIELDS static void await_change(struct vk_provider *provider) {
+    if (json_object_size(provider->tag_writes) == 0) {
+        cc_ignore(cc_event_wait(&provider->tag_writes_changed, NULL), "the caller sees a cancellation");
+        return;
+    }
+    CC_DEADLINE_MS(EXPIRY_PASS_MS);
+
+    cc_ignore(cc_event_wait(&provider->tag_writes_changed, NULL), "a timeout means that records may have expired");
+}
+
+/* Beside the request, so that no hibernate waits for the disk. A process that dies before the record is stored leaves
+ * the guest stopped, so the next one pushes the same memory. */
+CC_YIELDS static void store_loop(void *argument) {
+    struct vk_provider *provider = argument;
+    const struct vk_journal *journal = &provider->options.tag_journal;
+
+    while (!cc_fiber_is_canceled()) {
+        bool has_changed = drop_expired(provider) || provider->tag_writes_changed.set;
+        struct cc_err err = {0};
+
+        cc_event_clear(&provider->tag_writes_changed);
+        if (has_changed && journal->store && journal->store(journal->ctx, provider->tag_writes, &err) != 0)
+            cc_log_warn("journal of tag writes not written", CC_KV("error", err.msg));
+        await_change(provider);
+    }
+}
+
+static void note_change(struct vk_provider *provider) {
+    cc_event_set(&provider->tag_writes_changed);
+    if (!vk_task_is_running(provider, store_loop))
+        vk_task_start(provider, "tag journal", store_loop, provider, NULL);
+}
+
+void vk_tag_writes_load(struct vk_provider *provider) {
+    const struct vk_journal *journal = &provider->options.tag_journal;
+    json_t *stored cc_cleanup(cc_json_decref_p) = journal->load ? journal->load(journal->ctx) : NULL;
+    const char *vm_name;
+    json_t *record;
+
+    provider->tag_writes = json_object();
+    json_object_foreach (stored, vm_name, record)
+        postpone(provider, vm_name);
+    if (json_object_size(stored) > 0)
+        note_change(provider);
+}
+
+void vk_tag_write_begin(struct vk_provider *provider, const char *vm_name) {
+    cc_json_set_new(record_of(provider, vm_name), OPEN, json_true());
+    note_change(provider);
+}
+
+void vk_tag_write_end(struct vk_provider *provider, const char *vm_name, bool may_arrive_late) {
+    if (json_object_del(json_object_get(provider->tag_writes, vm_name), OPEN) != 0)
+        return;
+    if (may_arrive_late)
+        postpone(provider, vm_name);
+    note_change(provider);
+}
+
+void vk_tag_write_end_push(struct vk_provider *provider, const char *vm_name, int rc, const struct cc_err *err) {
+    vk_tag_write_end(provider, vm_name, rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(err)));
+}
+
+int64_t vk_tag_writes_pending_ms(const struct vk_provider *provider, const char *vm_name) {
+    struct cc_mono due = {cc_json_int(json_object_get(provider->tag_writes, cc_text_or(vm_name, "")), DUE, 0)};
+    int64_t left_ms = cc_mono_diff_ms(due, cc_now_mono());
+
+    return left_ms > 0 ? left_ms : 0;
+}
+
+int vk_tag_writes_check(const struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
+    if (vk_tag_writes_pending_ms(provider, vm_name) == 0)
+        return 0;
+    return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE,
+                                   "delete vm %s: a registry request that timed out may still arrive; it is retried",
+                                   vm_name));
+}

@@ -1,0 +1,24 @@
+/* This node's writes and deletes of a guest's tags that may still take effect. A registry has no conditional write, so
+ * the node keeps the guest's VM and pod until they no longer can. They are recorded in a journal by VM name, and the
+ * next process waits for all that it finds there. No function here yields. */
+#ifndef VK_PROVIDER_HOST_TAG_WRITES_H
+#define VK_PROVIDER_HOST_TAG_WRITES_H
+
+#include "provider/state/context.h"
+
+/* Sets provider->tag_writes from the journal. */
+void vk_tag_writes_load(struct vk_provider *provider);
+
+/* Right before the request; may be repeated. One operation at a time for each name. */
+void vk_tag_write_begin(struct vk_provider *provider, const char *vm_name);
+/* Does nothing unless a write has begun. */
+void vk_tag_write_end(struct vk_provider *provider, const char *vm_name, bool may_arrive_late);
+/* The same for a push with that result. */
+void vk_tag_write_end_push(struct vk_provider *provider, const char *vm_name, int rc, const struct cc_err *err);
+
+/* For how long a request that has ended may still take effect; 0 = none can. */
+int64_t vk_tag_writes_pending_ms(const struct vk_provider *provider, const char *vm_name);
+/* UNAVAILABLE, as a busy pod, during that time. */
+CC_MUST_USE int vk_tag_writes_check(const struct vk_provider *provider, const char *vm_name, struct cc_err *err);
+
+#endif

@@ -234,6 +234,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
     app->sets = new_cache(app, &cc_cocoonset_resource, NULL);
     op_vm_locks_init(&app->vm_locks);
     struct op_cocoonset_options options = {
+        .late_write_ms = op_options_late_write_ms(app->options),
         .snapshots = app->snapshots,
         .discard_retention_s = op_options_discard_retention_s(app->options),
         .endpoints_delay_s = op_options_endpoints_delay_s(app->options),
@@ -253,6 +254,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
     };
     app->cocoonset = op_cocoonset_new(app->loop, &options);
     struct op_hibernation_options hibernation = {
+        .late_write_ms = op_options_late_write_ms(app->options),
         .kube = &app->kube,
         .sets = app->sets,
         .pods = app->pods,

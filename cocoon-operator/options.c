@@ -32,6 +32,7 @@ static const struct flag flags[] = {
     {"activator-namespace", "ACTIVATOR_NAMESPACE", FLAG_NAMESPACE, FIELD(activator_namespace)},
     {"discard-retention", "DISCARD_RETENTION", FLAG_DURATION, FIELD(discard_retention)},
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_DURATION, FIELD(endpoints_delay)},
+    {"late-write-wait", "LATE_WRITE_WAIT", FLAG_DURATION, FIELD(late_write_wait)},
     {"require-guest-firewall", "REQUIRE_GUEST_FIREWALL", FLAG_BOOL, FIELD(requires_firewall)},
     {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
     {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
@@ -57,6 +58,7 @@ const char *op_options_usage(void) {
            "  --discard-retention DURATION         keeps discarded snapshots, 0s = off (DISCARD_RETENTION, default "
            "24h)\n"
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
+           "  --late-write-wait DURATION           for a request that timed out (LATE_WRITE_WAIT, default 60s)\n"
            "  --require-guest-firewall[=BOOL]      new pods need a node with nftables (REQUIRE_GUEST_FIREWALL)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
@@ -237,6 +239,10 @@ int32_t op_options_latest_retention_s(const struct op_options *options) {
 }
 
 /* kube-proxy on GKE syncs at most every 10 s. */
+int64_t op_options_late_write_ms(const struct op_options *options) {
+    return (int64_t)seconds_of(options->late_write_wait, "60s") * 1000;
+}
+
 int32_t op_options_endpoints_delay_s(const struct op_options *options) {
     return seconds_of(options->endpoints_delay, "15s");
 }

@@ -26,6 +26,7 @@ struct op_options {
     const char *activator_namespace;       /* NULL or "" = no activator holds connections */
     const char *discard_retention;         /* NULL or "" = the default */
     const char *endpoints_delay;           /* likewise */
+    const char *late_write_wait;           /* likewise */
     const char *latest_retention;          /* NULL or "" = for ever */
     const char *retention_namespace;       /* required with that */
     const char *kubeconfig;                /* --kubeconfig, NULL when not given */
@@ -55,6 +56,7 @@ CC_MUST_USE int op_options_check(const struct op_options *options, struct cc_err
 int32_t op_options_discard_retention_s(const struct op_options *options);
 int32_t op_options_latest_retention_s(const struct op_options *options);
 int32_t op_options_endpoints_delay_s(const struct op_options *options);
+int64_t op_options_late_write_ms(const struct op_options *options);
 /* Whole text, with a final line end. */
 const char *op_options_usage(void);
 

@@ -23,6 +23,7 @@ struct op_hibernation_options {
     struct cc_metrics *metrics;
     size_t workers;         /* >= 1 */
     const char *cluster_id; /* as in op_cocoonset_options */
+    int64_t late_write_ms;  /* likewise */
 };
 
 #endif

@@ -9,7 +9,6 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/patch.h"
-#include "oci/late_write.h"
 #include "pods/live.h"
 #include "pods/pending_copies.h"
 #include "store/fence.h"
@@ -105,7 +104,7 @@ int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collectio
         return rc;
     cc_work_queue_move_to_background(pass->controller->queue,
                                      cc_object_key(&pass->hibernation->base.meta, &pass->arena));
-    return cc_sleep_ms(CC_LATE_WRITE_MS, err) == 0 ? rc : CC_CANCELED;
+    return cc_sleep_ms(pass->controller->options.late_write_ms, err) == 0 ? rc : CC_CANCELED;
 }
 
 bool op_hibernation_set_is_marked(const struct op_hibernation_pass *pass) {

@@ -40,7 +40,7 @@ CC_YIELDS static int put_manifest(void *ctx, const char *repository, const char 
                                   const void *bytes, size_t count, struct cc_err *err) {
     struct op_fence *fence = ctx;
     struct op_write_guard *guard = &fence->guard;
-    const struct cc_registry *to = fence->registry;
+
     struct cc_err failure = {0};
     bool is_guarded =
         is_unordered(reference, !bytes || (count <= CC_TOMBSTONE_BYTES_MAX && cc_bytes_are_tombstone(bytes, count)));
@@ -49,8 +49,9 @@ CC_YIELDS static int put_manifest(void *ctx, const char *repository, const char 
         rc = guard->before_unordered(guard->ctx, &failure);
     if (rc == 0) {
         rc = failure.code =
-            bytes ? to->ops->put_manifest(to->ctx, repository, reference, media_type, bytes, count, &failure)
-                  : to->ops->delete_manifest(to->ctx, repository, reference, &failure);
+            bytes ? fence->registry->ops->put_manifest(fence->registry->ctx, repository, reference, media_type, bytes,
+                                                       count, &failure)
+                  : fence->registry->ops->delete_manifest(fence->registry->ctx, repository, reference, &failure);
         bool is_late = rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(&failure));
         guard->has_late_write |= is_late && (bytes || is_guarded);
         guard->has_late_unordered |= is_late && is_guarded;

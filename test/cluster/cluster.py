@@ -349,7 +349,7 @@ class Cluster:
 
     def start_daemons(self):
         self.metrics_port, self.health_port = free_ports(2)
-        env = dict(self.env, OCI_REGISTRY=self.oci_registry,
+        env = dict(self.env, OCI_REGISTRY=self.oci_registry, LATE_WRITE_WAIT="1s",  # the simulator tests the full wait
                    OPERATOR_LOG_LEVEL=os.environ.get("OPERATOR_LOG_LEVEL", "info"))
         self.operator = Daemon("cocoon-operator",
                                [self.build / "cocoon-operator", self.election_flag,

@@ -196,7 +196,7 @@ class World(Cluster):
                                [self.build / "cocoon-operator", "--leader-elect=false",
                                 f"--metrics-bind-address=127.0.0.1:{self.metrics_port}",
                                 f"--health-probe-bind-address=127.0.0.1:{self.health_port}"],
-                               dict(self.env, OCI_REGISTRY=self.oci_registry), self.dir / "cocoon-operator.log").start()
+                               dict(self.env, OCI_REGISTRY=self.oci_registry, LATE_WRITE_WAIT="1s"), self.dir / "cocoon-operator.log").start()
         for number, lane in enumerate(lanes, first):
             node = Node(self, number)
             node.vk.env["VK_NODE_POOL"] = re.sub(r"[^a-z0-9]", "-", lane)

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cocoonset/controller.h"
 #include "hibernation/controller.h"
+#include "oci/late_write.h"
 #include "kube/event_recorder.h"
 #include "kube/leader.h"
 #include "kube/watch_cache.h"
@@ -63,6 +64,7 @@ static void set_up(struct sim_operator_core *core) {
     core->snapshots = new_cache(core, &cc_cocoonsnapshot_resource, NULL);
     op_vm_locks_init(&core->vm_locks);
     struct op_cocoonset_options options = {
+        .late_write_ms = CC_LATE_WRITE_MS,
         .snapshots = core->snapshots,
         .discard_retention_s = world->has_no_undo ? 0 : 24 * 3600,
         .spool_directory = world->directory,
@@ -79,6 +81,7 @@ static void set_up(struct sim_operator_core *core) {
     };
     core->cocoonset = op_cocoonset_new(world->loop, &options);
     struct op_hibernation_options hibernation = {
+        .late_write_ms = CC_LATE_WRITE_MS,
         .kube = &core->daemon->kube,
         .sets = core->sets,
         .pods = core->pods,

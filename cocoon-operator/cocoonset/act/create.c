@@ -13,7 +13,6 @@
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "oci/late_write.h"
 #include "plan/status.h"
 
 struct job {
@@ -166,7 +165,7 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
         op_pass_wait_for(
             pass, "CreateTimedOut",
             "the request to create pod %s has timed out and may still take effect; it is repeated after %d seconds",
-            item->pod_name, CC_LATE_WRITE_MS / 1000);
+            item->pod_name, (int)(pass->controller->options.late_write_ms / 1000));
         return 0;
     }
     cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
@@ -235,7 +234,7 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
     }
     if (rc == CC_TIMEOUT || (rc != 0 && err->status == 504))
         cc_json_set_int(pass->controller->late_creates, job->vm_name,
-                        cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS).ns);
+                        cc_mono_add_ms(cc_now_mono(), pass->controller->options.late_write_ms).ns);
     if (rc == CC_EXISTS)
         job->failure.code = check_existing(job, &job->failure);
     /* The record stays as it is if a pod of ours may exist. */

@@ -4,7 +4,6 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/set_writes.h"
 #include "kube/patch.h"
-#include "oci/late_write.h"
 #include "store/copies.h"
 
 static bool is_marked(const struct op_pass *pass) {
@@ -49,7 +48,7 @@ void op_late_writes_end(struct op_pass *pass) {
 }
 
 static bool is_recent(struct op_pass *pass, struct cc_mono time) {
-    int64_t left_ms = time.ns == 0 ? 0 : CC_LATE_WRITE_MS - cc_mono_diff_ms(cc_now_mono(), time);
+    int64_t left_ms = time.ns == 0 ? 0 : pass->controller->options.late_write_ms - cc_mono_diff_ms(cc_now_mono(), time);
     if (left_ms > 0)
         op_pass_recheck_after(pass, left_ms);
     return left_ms > 0;
@@ -89,7 +88,7 @@ int op_late_writes_await(struct op_pass *pass, struct cc_err *err) {
         return cc_err_set(err, CC_UNAVAILABLE,
                           "a write to a tag got no response and may still reach the registry; the set continues %d "
                           "seconds later",
-                          CC_LATE_WRITE_MS / 1000);
+                          (int)(pass->controller->options.late_write_ms / 1000));
     }
     if (op_memory_is_on(pass) && !op_memory_is_restored(pass))
         op_managed_slots(pass->set, &pass->arena, &slots);

@@ -1,4 +1,4 @@
-/* The operator's writes to the registry that time out, and may take effect within CC_LATE_WRITE_MS. The set is marked
+/* The operator's writes to the registry that time out, and may take effect within late_write_ms. The set is marked
  * before an unordered one (store/fence.h), so that the next leader waits for it too. */
 #ifndef OP_COCOONSET_MEMORY_LATE_WRITES_H
 #define OP_COCOONSET_MEMORY_LATE_WRITES_H

@@ -25,6 +25,7 @@ struct op_cocoonset_options {
     struct cc_cache *snapshots;                  /* likewise; NULL = the cluster has no CocoonSnapshots */
     int32_t discard_retention_s;                 /* for which a discarded snapshot is kept; 0 = it is not */
     int64_t endpoints_delay_s;                   /* from the change of an idle set's endpoints to its hibernate */
+    int64_t late_write_ms;                       /* for which a request that has timed out may still take effect */
     const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct op_retention_policy retention;

@@ -42,6 +42,7 @@ static void set_up(void) {
                                             "LATEST_RETENTION",
                                             "RETENTION_NAMESPACE",
                                             "ENDPOINTS_DELAY",
+                                            "LATE_WRITE_WAIT",
                                             "HIBERNATION_CONCURRENCY"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(variables); i++)
         unsetenv(variables[i]);

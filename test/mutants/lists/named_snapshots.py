@@ -181,7 +181,7 @@ MUTANTS = [
         "name": "stray-replaces-latest",
         "scenario": "late-latest",
         "why": "the guest of a pod that was deleted by force replaces its successor's :latest",
-        "edits": [(VK + "ops/push_latest.c", "is_old ? SUPERSEDED : WRITING", "WRITING")],
+        "edits": [(VK + "ops/push_latest.c", "*ret = rc == CC_CONFLICT;", "rc = rc == CC_CONFLICT ? 0 : rc;")],
     },
     {
         "name": "saved-guest-is-discarded",

@@ -1,6 +1,6 @@
 /* The bridge table ties each guest's port to its MAC and address, so that the inet table can trust addresses. While
  * the gate is closed, a port that is not admitted has only DHCP. */
-#include <stdlib.h>
+#include <netinet/ether.h>
 
 #include "firewall/render.h"
 
@@ -86,13 +86,15 @@ static void write_ipv6_source_rules(struct vk_render *render, const char *mac) {
         {"icmpv6 type nd-neighbor-advert", "th"},
         {"ip6 saddr :: icmpv6 type nd-neighbor-solicit", "th"}, /* duplicate address detection */
     };
+    struct ether_addr bytes = {0};
 
+    ether_aton_r(mac, &bytes);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(claims); i++) {
         cc_buf_printf(&render->rules, "%s ", claims[i].match);
         if (!vk_model_enforces(render->model))
             cc_buf_printf(&render->rules, "@%s,152,16 0xfffe ", claims[i].header);
-        VK_RULE(render, "@%s,128,64 != 0x%02lx%.2s%.2sfffe%.2s%.2s%.2s goto forged", claims[i].header,
-                strtoul(mac, NULL, 16) ^ 2, mac + 3, mac + 6, mac + 9, mac + 12, mac + 15);
+        VK_RULE(render, "@%s,128,64 != 0x%02x%.2s%.2sfffe%.2s%.2s%.2s goto forged", claims[i].header,
+                bytes.ether_addr_octet[0] ^ 2U, mac + 3, mac + 6, mac + 9, mac + 12, mac + 15);
     }
 }
 

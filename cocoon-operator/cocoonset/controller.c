@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/batching.h"
+#include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/reconcile.h"
@@ -130,6 +131,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->queue = cc_work_queue_new(loop, &queue);
     controller->pods_by_set = cc_cache_add_index(options->pods, index_pod_by_set);
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
+    controller->marked_hibernations = cc_cache_add_index(options->hibernations, op_index_marked_by_namespace);
     op_ownership_add_indexes(controller);
     op_snapshots_watch(controller);
     op_notes_watch(&controller->notes, options->sets, options->pods);

@@ -10,6 +10,7 @@
 #include "kube/cached_patch.h"
 #include "meta/reclaim_index.h"
 #include "pods/failures.h"
+#include "hibernation/collect.h"
 #include "hibernation/steps.h"
 #include "kube/patch.h"
 #include "meta/keys.h"
@@ -34,8 +35,10 @@ CC_NO_YIELD static void on_hibernation(void *ctx, const struct cc_object *before
                                        bool initial) {
     struct op_hibernation *controller = (struct op_hibernation *)ctx;
     const struct cc_object *object = after ? after : before;
-    if (!after)
+    if (!after) {
         json_object_del(controller->announced, object->meta.uid);
+        json_object_del(controller->marked_since, object->meta.uid);
+    }
     enqueue(controller, object, initial);
 }
 
@@ -86,6 +89,7 @@ struct op_hibernation *op_hibernation_new(struct cc_loop *loop, const struct op_
     controller->loop = loop;
     controller->options = *options;
     controller->announced = json_object();
+    controller->marked_since = json_object();
     controller->failures = op_failures_new();
     if (options->metrics)
         op_hibernation_declare_metrics(controller, options->metrics);
@@ -104,6 +108,7 @@ void op_hibernation_free(struct op_hibernation *controller) {
         return;
     cc_work_queue_free(controller->queue);
     json_decref(controller->announced);
+    json_decref(controller->marked_since);
     op_failures_free(controller->failures);
     op_progress_done(&controller->progress);
     free(controller);
@@ -183,12 +188,15 @@ CC_YIELDS static int find_vm(struct op_hibernation_pass *pass, bool *ret_ends, s
 }
 
 CC_YIELDS static int run_pass(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
+    int rc = op_hibernation_await_removal(pass, &ret->requeue_after_ms, err);
+    if (rc != 0 || ret->requeue_after_ms > 0)
+        return rc;
     if (cc_object_is_deleting(&pass->hibernation->base.meta))
         return op_hibernation_delete(pass, ret, err);
     if (!op_hibernation_registry(pass))
         return refuse_without_registry(pass, err);
     bool ends = false;
-    int rc = ensure_finalizer(pass, &ends, err);
+    rc = ensure_finalizer(pass, &ends, err);
     if (rc == 0 && ends)
         ret->requeue = true;
     if (rc != 0 || ends)
@@ -198,7 +206,7 @@ CC_YIELDS static int run_pass(struct op_hibernation_pass *pass, struct cc_reconc
     rc = find_vm(pass, &ends, ret, err);
     if (rc != 0 || ends)
         return rc;
-    if (op_hibernation_set_is_marked(pass)) {
+    if (op_hibernation_is_removal_pending(pass)) {
         ret->requeue_after_ms = OP_HIBERNATION_POLL_MS;
         return 0;
     }

@@ -1,5 +1,6 @@
 #include "base/json.h"
 #include "base/text.h"
+#include "hibernation/collect.h"
 #include "hibernation/steps.h"
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
@@ -132,7 +133,7 @@ CC_YIELDS static int judge(struct op_hibernation_pass *pass, const char *vm_name
 CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, bool *ret_waits,
                               struct cc_err *err) {
     struct cc_snapshot_owner user = {.cluster = pass->controller->options.cluster_id,
-                                     .namespace = op_hibernation_namespace(pass)};
+                                     .namespace = cc_arena_strdup(&pass->arena, op_hibernation_namespace(pass))};
     struct op_collection of = {op_hibernation_registry(pass), user, .vm_name = vm_name};
     int rc = op_hibernation_collect(pass, &of, ret_waits, err);
     if (rc != 0 && rc != CC_CANCELED)
@@ -140,7 +141,7 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
     return rc == CC_CANCELED ? rc : 0;
 }
 
-/* *ret_waits: the owning set has to take the snapshot over first, or a pin is being copied. */
+/* *ret_waits: the owning set has to take the snapshot over first, or op_hibernation_collect waits. */
 CC_YIELDS static int release_snapshot(struct op_hibernation_pass *pass, bool *ret_waits, struct cc_err *err) {
     /* The VM that this CR acted on, never what podRef says now. */
     const char *vm_name = cc_arena_strdup(&pass->arena, pass->hibernation->vm_name);
@@ -165,9 +166,7 @@ CC_YIELDS static int release_snapshot(struct op_hibernation_pass *pass, bool *re
 }
 
 int op_hibernation_delete(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
-    const struct cc_object_meta *meta = &pass->hibernation->base.meta;
-    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_remove_finalizer(meta, CC_FINALIZER_HIBERNATION);
-    if (!patch)
+    if (!cc_strlist_has(&pass->hibernation->base.meta.finalizers, CC_FINALIZER_HIBERNATION))
         return 0; /* our part is done; others may still hold the object */
     if (op_hibernation_registry(pass) && !cc_text_is_empty(pass->hibernation->vm_name)) {
         bool waits = false;
@@ -179,8 +178,10 @@ int op_hibernation_delete(struct op_hibernation_pass *pass, struct cc_reconcile_
             return 0;
         }
     }
+    const struct cc_object_meta *meta = &pass->hibernation->base.meta;
+    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_remove_finalizer(meta, CC_FINALIZER_HIBERNATION);
     struct cc_kube_ref ref = {
         .resource = &cc_cocoonhibernation_resource, .namespace = meta->namespace, .name = meta->name};
-    int rc = cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err);
+    int rc = patch ? cc_kube_patch(pass->controller->options.kube, &ref, CC_PATCH_MERGE, patch, NULL, err) : 0;
     return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "remove the finalizer");
 }

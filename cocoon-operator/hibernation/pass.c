@@ -10,8 +10,6 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "pods/live.h"
-#include "pods/pending_copies.h"
-#include "store/fence.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -86,33 +84,6 @@ const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
         name = cc_arena_strdup(&pass->arena, owner->name);
     cc_object_unref(object);
     return name;
-}
-
-int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collection *of, bool *ret_waits,
-                           struct cc_err *err) {
-    struct cc_strlist pins, names = {0};
-    int rc = op_list_pins(of, &pass->arena, &pins, err);
-
-    *ret_waits = false;
-    cc_strlist_add(&names, &pass->arena, of->vm_name);
-    if (rc == 0 && pins.count > 0)
-        rc =
-            op_has_pending_copy(pass->controller->options.kube, op_hibernation_namespace(pass), &names, ret_waits, err);
-    if (rc == 0 && !*ret_waits)
-        rc = op_collect_guest(of, err);
-    if (!of->deletion.may_arrive_late)
-        return rc;
-    cc_work_queue_move_to_background(pass->controller->queue,
-                                     cc_object_key(&pass->hibernation->base.meta, &pass->arena));
-    return cc_sleep_ms(pass->controller->options.late_write_ms, err) == 0 ? rc : CC_CANCELED;
-}
-
-bool op_hibernation_set_is_marked(const struct op_hibernation_pass *pass) {
-    const struct cc_object *set = cc_cache_get(pass->controller->options.sets, op_hibernation_namespace(pass),
-                                               cc_owner_set(&pass->pod->base.meta));
-    bool is_marked = set && *cc_strmap_text(&set->meta.annotations, OP_KEY_PENDING_TAG_WRITE);
-    cc_object_unref(set);
-    return is_marked;
 }
 
 int64_t op_hibernation_progress_left_ms(const struct op_hibernation_pass *pass) {

@@ -6,7 +6,6 @@
 #include "hibernation/decide.h"
 #include "hibernation/options.h"
 #include "pods/progress.h"
-#include "store/collect.h"
 
 #define OP_HIBERNATION_POLL_MS 5000
 #define OP_EVENT_RETRY_REQUESTED "RetryRequested"
@@ -16,8 +15,9 @@ struct op_hibernation {
     struct op_hibernation_options options;
     struct cc_metric *hibernate_seconds, *wake_seconds; /* result; may be NULL */
     struct cc_work_queue *queue;
-    size_t by_namespace; /* index of the CocoonHibernations */
-    json_t *announced;   /* by UID, the last announced lastTransitionTime in nanoseconds */
+    size_t by_namespace;  /* index of the CocoonHibernations */
+    json_t *announced;    /* by UID, the last announced lastTransitionTime in nanoseconds */
+    json_t *marked_since; /* by UID, when a reconcile first began with its mark, in monotonic nanoseconds */
     struct op_failures *failures;
     struct op_progress progress;
 };
@@ -47,13 +47,6 @@ bool op_hibernation_owns_vm(const struct op_hibernation_pass *pass, const char *
  * read before may be old. */
 CC_YIELDS CC_MUST_USE int op_hibernation_lock_vm(struct op_hibernation_pass *pass, const char *vm_name,
                                                  bool *ret_waited, struct cc_err *err);
-
-/* op_collect_guest under that lock. It keeps the lock while a request that has timed out could remove the next push.
- * *ret_waits: nothing was deleted, because a CocoonSnapshot is copying a pin. */
-CC_YIELDS CC_MUST_USE int op_hibernation_collect(struct op_hibernation_pass *pass, struct op_collection *of,
-                                                 bool *ret_waits, struct cc_err *err);
-/* The pod's set waits for such a request of its own. */
-bool op_hibernation_set_is_marked(const struct op_hibernation_pass *pass);
 
 /* The pod that the CR names, into pass->pod (NULL: there is none): from the cache, or from the server, since the cache
  * dropped the pod when it came before its CR did (decision 80). */

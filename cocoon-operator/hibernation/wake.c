@@ -1,3 +1,4 @@
+#include "hibernation/collect.h"
 #include "hibernation/steps.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"

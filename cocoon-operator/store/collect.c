@@ -23,7 +23,6 @@ CC_YIELDS static int delete_tag(struct op_collection *of, const char *tag, struc
         rc = cc_registry_delete_tag_reporting(of->registry, of->vm_name, tag, &deletion, err);
     if (deletion.storage_kept)
         of->deletion = deletion;
-    of->deletion.may_arrive_late = deletion.may_arrive_late && cc_text_equal(tag, CC_TAG_HIBERNATE);
     of->deletion.is_unsupported |= deletion.is_unsupported;
     return rc;
 }

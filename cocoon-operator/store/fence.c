@@ -6,7 +6,8 @@
 #include "oci/tombstone.h"
 
 static int check_write(const struct op_fence *fence, const char *repository, struct cc_err *err) {
-    return op_is_vm_of_set(&fence->tenant, fence->set, repository)
+    return (fence->set ? op_is_vm_of_set(&fence->tenant, fence->set, repository)
+                       : cc_text_equal(fence->source, repository))
                ? 0
                : op_refuse_vm_name(fence->tenant.namespace, repository, err);
 }

@@ -6,7 +6,7 @@
 #include "oci/registry.h"
 #include "store/vm_names.h"
 
-/* On a set: "true" while an unordered write may be on its way to the registry. */
+/* On a set or a CocoonHibernation: "true" while an unordered write may be on its way to the registry. */
 #define OP_KEY_PENDING_TAG_WRITE "cocoonset.cocoonstack.io/pending-tag-write"
 
 /* A write is unordered if no reader could tell that it has arrived late: the removal of :hibernate by its name, and
@@ -21,8 +21,8 @@ struct op_write_guard {
 struct op_fence {
     struct cc_registry port;
     struct op_tenant tenant;
-    const char *source; /* one more repository that may be read, as for a fork; NULL = none */
-    const struct cc_cocoonset *set;
+    const char *source;             /* one more repository that may be read, as for a fork; NULL = none */
+    const struct cc_cocoonset *set; /* NULL = `source` is the only repository, and may be written */
     const struct cc_registry *registry;
     struct cc_registry_ops ops;
     struct op_write_guard guard;

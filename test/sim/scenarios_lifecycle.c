@@ -1,5 +1,6 @@
 /* Stories of pods and sets that are created or deleted at an unexpected time. */
 #include "backups.h"
+#include "base/alloc.h"
 #include "base/json.h"
 #include "late_requests.h"
 #include "meta/keys.h"
@@ -117,4 +118,36 @@ void story_deleted_evicted_unseen(struct sim_world *world) {
     world->operators[0].is_cut_off = false;
     sim_daemon_kill(&world->operators[0], "so that it never sees that pod");
     story_settle(world);
+}
+
+/* A user's tag on the same manifest makes the CocoonHibernation remove :hibernate by its name. */
+CC_YIELDS static void wake_with_late_removal(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    sim_user_hibernate(world, "a-0", "Hibernate");
+    story_settle(world);
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+    char *manifest cc_cleanup(cc_free_p) = story_tagged_manifest(world, vm_name);
+    json_t *resume cc_cleanup(cc_json_decref_p) =
+        sim_json("{'metadata':{'annotations':{'" CC_KEY_HIBERNATE "':null}}}");
+
+    if (manifest)
+        cc_memory_registry_put_tag(world->store, vm_name, "mine", manifest);
+    cc_memory_registry_manner(world->store)->refuse_tag_delete = false;
+    world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_DELETE, "DELETE", CC_TAG_HIBERNATE};
+    sim_daemon_kill(&world->operators[0], "so that the set does not take part in the wake");
+    sim_user_hibernate(world, "a-0", "Wake");
+    sim_user_send(world, "PATCH", "/api/v1/namespaces/" SIM_NAMESPACE "/pods/a-0", "application/merge-patch+json",
+                  resume);
+    kill_operator_at_timeout(world);
+    sim_sleep(world, WORK_MS);
+}
+
+void story_late_wake_untag(struct sim_world *world) {
+    wake_with_late_removal(world);
+    sim_user_delete_hibernation(world, "a-0");
+    story_suspend(world, true);
+    sim_sleep(world, SIM_LATE_MAX_MS);
+    story_settle(world);
+    suspend(world, false);
+    story_delete_set(world);
 }

@@ -1,5 +1,6 @@
 #include "cocoonset/memory/late_writes.h"
 
+#include "api/cocoonhibernation.h"
 #include "base/json.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/set_writes.h"
@@ -73,7 +74,38 @@ CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct
                             &(struct op_choice){0}, err);
 }
 
-int op_late_writes_await(struct op_pass *pass, struct cc_err *err) {
+const char *op_index_marked_by_namespace(const struct cc_object *object, struct cc_arena *arena) {
+    return *cc_strmap_text(&object->meta.annotations, OP_KEY_PENDING_TAG_WRITE)
+               ? cc_arena_strdup(arena, object->meta.namespace)
+               : NULL;
+}
+
+/* A CocoonHibernation holds the VM's lock during its request, so a mark that outlasts the lock got no response. The set
+ * then waits as for a write of its own. */
+CC_YIELDS static int take_over_marks(struct op_pass *pass, struct cc_err *err) {
+    const struct op_cocoonset_options *options = &pass->controller->options;
+    struct cc_object_list marked cc_cleanup(cc_object_list_done) = {0};
+    bool is_late = false;
+
+    cc_cache_by_index(options->hibernations, pass->controller->marked_hibernations, op_pass_namespace(pass), &marked);
+    for (size_t i = 0; i < marked.count && !is_late; i++) {
+        const char *vm_name = cc_cocoonhibernation_of(marked.items[i])->vm_name;
+        struct cc_mutex *lock = op_vm_lock_of(options->vm_locks, vm_name);
+        if (!op_pass_registry(pass) || !op_is_vm_of_set(&pass->fence.tenant, pass->set, vm_name))
+            continue;
+        int rc = cc_mutex_lock(lock, err);
+        if (rc != 0)
+            return rc;
+        const struct cc_object *newest =
+            cc_cache_get(options->hibernations, op_pass_namespace(pass), marked.items[i]->meta.name);
+        is_late = newest && *cc_strmap_text(&newest->meta.annotations, OP_KEY_PENDING_TAG_WRITE);
+        cc_object_unref(newest);
+        cc_mutex_unlock(lock);
+    }
+    return is_late ? write_mark(pass, "true", err) : 0;
+}
+
+CC_YIELDS static int await_mark(struct op_pass *pass, struct cc_err *err) {
     struct op_notes *all = &pass->controller->notes;
     struct op_set_notes *notes = is_marked(pass) ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
     struct cc_strlist slots = {0};
@@ -94,5 +126,17 @@ int op_late_writes_await(struct op_pass *pass, struct cc_err *err) {
         op_managed_slots(pass->set, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count && rc == 0; i++)
         rc = put_back(pass, slots.items[i], err);
-    return rc != 0 ? rc : write_mark(pass, NULL, err);
+    if (rc == 0)
+        rc = write_mark(pass, NULL, err);
+    notes = rc == 0 ? op_notes_find(all, pass->set) : NULL;
+    if (notes)
+        notes->marked_since = (struct cc_mono){0};
+    return rc;
+}
+
+int op_late_writes_await(struct op_pass *pass, struct cc_err *err) {
+    int rc = await_mark(pass, err);
+    if (rc == 0)
+        rc = take_over_marks(pass, err);
+    return rc == 0 && is_marked(pass) ? await_mark(pass, err) : rc;
 }

@@ -5,6 +5,8 @@
 
 #include "cocoonset/pass/pass.h"
 
+/* cc_cache_index of the objects that have the mark. */
+CC_NO_YIELD const char *op_index_marked_by_namespace(const struct cc_object *object, struct cc_arena *arena);
 /* At the start and the end of each reconcile. */
 void op_late_writes_begin(struct op_pass *pass);
 CC_YIELDS void op_late_writes_end(struct op_pass *pass);

@@ -56,6 +56,7 @@ struct op_cocoonset {
     /* Its keys: UIDs of sets that the watch has shown with the finalizer of `--cascade=orphan`. The garbage collector
      * may remove that finalizer before a reconcile reads the set. This memory only ever prevents a deletion. */
     json_t *orphaned_sets;
+    size_t marked_hibernations; /* index with op_index_marked_by_namespace */
     json_t
         *late_creates; /* by VM name: until when a create of its pod that has timed out can arrive, in monotonic ns */
 };

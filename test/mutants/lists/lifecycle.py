@@ -33,4 +33,16 @@ MUTANTS = [
         "why": "the snapshot never becomes :latest, and the next set of that name resumes it",
         "edits": [(OP + "requests/deletion.c", "*tag.evicted_pod && !tag.refusal", "*tag.evicted_pod && tag.refusal")],
     },
+    {
+        "name": "set-ignores-a-marked-hibernation",
+        "scenario": "late-wake-untag",
+        "why": "a removal that timed out takes the snapshot of the next suspend",
+        "edits": [(OP + "memory/late_writes.c", "is_late = newest && *", "is_late = newest && !*")],
+    },
+    {
+        "name": "hibernation-removes-unmarked",
+        "scenario": "late-wake-untag",
+        "why": "the next leader does not know of a removal that timed out",
+        "edits": [("cocoon-operator/hibernation/collect.c", "options.late_write_ms > 0", "options.late_write_ms < 0")],
+    },
 ]

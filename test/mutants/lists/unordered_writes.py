@@ -7,7 +7,7 @@ MUTANTS = [
         "name": "unordered-write-not-marked",
         "scenario": "late-untag",
         "why": "a late DELETE of the tag passes for a user's, and the guest boots fresh",
-        "edits": [(MEMORY + "late_writes.c", 'write_mark(pass, "true", err)', "write_mark(pass, NULL, err)")],
+        "edits": [(MEMORY + "late_writes.c", '? 0 : write_mark(pass, "true", err)', "? 0 : write_mark(pass, NULL, err)")],
     },
     {
         "name": "removed-tag-not-put-back",

@@ -221,6 +221,7 @@ static void a_deleted_hibernation_waits_for_the_copy_of_a_pin(void) {
 }
 
 static void a_create_that_timed_out_is_not_repeated_while_it_can_arrive(void) {
+    t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
     hibernate(RELEASE);
     fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
                                                     .method = "POST",

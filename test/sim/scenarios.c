@@ -345,6 +345,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"wake-stalled", "a pod is deleted while the download of its wake stalls", 1, story_wake_stalled},
     {"tag-unreadable", "a node keeps the copy of a released guest whose tag it cannot read", 1, story_tag_unreadable},
     {"list-unauthorized", "the search for earlier pins gets a 401 once", 1, story_list_unauthorized},
+    {"late-write-old-image", "a new pod finds a late write of an earlier image", 1, story_late_write_of_old_image},
     {"unwritten", "a VM is made while nothing of it can be written", 1, story_unwritten},
     {"own-copy", "a VM vanishes when it is saved, beside the tag of an earlier sleep", 1, story_own_copy},
     {"exit-unanswered", "VMs stop, and what is done about it is not answered", 1, story_exit_unanswered},

@@ -44,6 +44,9 @@ CC_YIELDS void story_save_outlives(struct sim_world *world);
 CC_YIELDS void story_push_stuck(struct sim_world *world);
 CC_YIELDS void story_old_cli_remove(struct sim_world *world);
 
+/* scenarios_outdated_tag.c */
+CC_YIELDS void story_late_write_of_old_image(struct sim_world *world);
+
 /* scenarios_registry.c */
 CC_YIELDS void story_untag_evicted(struct sim_world *world);
 CC_YIELDS void story_untag_hibernated(struct sim_world *world);

@@ -47,6 +47,12 @@ MUTANTS = [
         "edits": [(STORE + "collect.c", " || (rc == CC_DENIED && err->status == 401)", " || !err")],
     },
     {
+        "name": "image-of-an-outdated-tag",
+        "scenario": "late-write-old-image",
+        "why": "a guest never resumes because a late write has the image of its predecessor",
+        "edits": [(VK + "ops/commit.c", "if (found.kind != VK_EVIDENCE_NONE)", "if (!op)")],
+    },
+    {
         "name": "live-pod-not-asked",
         "scenario": "recovered-unseen",
         "fault": ("operator-0 PATCH .*/cocoonsets/a$", "killed before"),

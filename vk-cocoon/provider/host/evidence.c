@@ -5,17 +5,18 @@
 #include "provider/state/guest_facts.h"
 #include "provider/state/pods.h"
 
-static void lookup_registry(const struct cc_registry *registry, const char *vm_name, struct cc_arena *arena,
-                            struct vk_evidence *ret) {
+void vk_evidence_read(const struct cc_registry *registry, const char *vm_name, const char *reference,
+                      struct cc_arena *arena, struct vk_evidence *ret) {
     struct cc_strmap annotations = {0};
     bool is_found = false;
 
-    if (cc_registry_annotations(registry, vm_name, CC_TAG_HIBERNATE, arena, &is_found, &annotations, &ret->error) !=
-        0) {
+    if (cc_registry_describe(registry, vm_name, reference, arena, &is_found, &annotations, ret->id.digest,
+                             &ret->error) != 0) {
         ret->kind = VK_EVIDENCE_UNAVAILABLE;
         cc_ignore(cc_err_wrap(&ret->error, "hibernate tag of %s " VK_MESSAGE_NO_EVIDENCE, vm_name), "the code is kept");
         return;
     }
+    cc_memory_id_of_manifest(&annotations, &ret->id);
     ret->image = cc_strmap_text(&annotations, CC_ANNOTATION_BASE_IMAGE);
     cc_snapshot_owner_parse(&annotations, &ret->owner);
     ret->lacks_agent = cc_flag_is_set(&annotations, VK_ANNOTATION_NO_AGENT);
@@ -42,7 +43,7 @@ void vk_evidence_lookup(struct vk_provider *provider, const char *vm_name, struc
     *ret = (struct vk_evidence){.kind = VK_EVIDENCE_NONE, .image = ""};
     cc_snapshot_owner_parse(&(struct cc_strmap){0}, &ret->owner);
     if (registry)
-        lookup_registry(registry, vm_name, arena, ret);
+        vk_evidence_read(registry, vm_name, CC_TAG_HIBERNATE, arena, ret);
     else
         lookup_local(&provider->options.runtime, vm_name, ret);
 }

@@ -8,6 +8,7 @@
 #include "meta/snapshot_owner.h"
 #include "oci/reference.h"
 #include "provider/publish/patch.h"
+#include "provider/state/pods.h"
 #include "provider/state/transition.h"
 
 /* The tracked pod has this process's own writes, which the watch may not have delivered yet. */
@@ -142,4 +143,25 @@ int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *er
                 CC_KV("vm", op->spec.vm_name), CC_KV("tag", tag.id.digest), CC_KV("committed", committed.digest));
     ret->reference = cc_arena_strdup(&op->arena, found.id.digest);
     return 0;
+}
+
+void vk_commit_find_evidence(struct vk_op *op, struct vk_evidence *ret) {
+    struct cc_memory_id id = cc_pod_memory(tracked_pod(op));
+    struct vk_committed committed;
+
+    vk_evidence_lookup(op->provider, op->spec.vm_name, &op->arena, ret);
+    if (ret->kind != VK_EVIDENCE_FOUND || !*id.digest || !cc_tag_is_outdated(&ret->id, &id))
+        return;
+    if (vk_commit_find(op, &committed, &ret->error) != 0) {
+        ret->kind = VK_EVIDENCE_UNAVAILABLE;
+        cc_ignore(cc_err_wrap(&ret->error, "committed snapshot of %s " VK_MESSAGE_NO_EVIDENCE, op->spec.vm_name),
+                  "the code is kept");
+        return;
+    }
+    struct vk_evidence found = *ret;
+
+    vk_evidence_read(vk_registry(op->provider), op->spec.vm_name, committed.reference, &op->arena, &found);
+    /* A manifest that was collected just now must not allow a fresh boot. */
+    if (found.kind != VK_EVIDENCE_NONE)
+        *ret = found;
 }

@@ -5,6 +5,7 @@
 
 #include "meta/epoch.h"
 #include "provider/host/copy_age.h"
+#include "provider/host/evidence.h"
 #include "provider/ops/op.h"
 
 /* Takes the pod's next epoch for this operation's push. The next write of the lifecycle state carries it. */
@@ -19,5 +20,7 @@ struct cc_position vk_commit_position(const struct vk_op *op, const char *tag);
 
 /* The reference is in op->arena. DENIED when the committed snapshot has another owner. */
 CC_YIELDS CC_MUST_USE int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *err);
+/* vk_evidence_lookup, but of the manifest that the guest would resume from: an outdated tag may be of another image. */
+CC_YIELDS void vk_commit_find_evidence(struct vk_op *op, struct vk_evidence *ret);
 
 #endif

@@ -13,6 +13,7 @@
 #include "provider/host/vms.h"
 #include "provider/monitor/probe.h"
 #include "provider/ops/bring_up.h"
+#include "provider/ops/commit.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/tag.h"
@@ -109,7 +110,7 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
     const char *name;
 
     *ret_is_restore = *ret_is_hibernated = false;
-    vk_evidence_lookup(provider, spec->vm_name, &op->arena, &evidence);
+    vk_commit_find_evidence(op, &evidence);
     if (evidence.error.code == CC_CANCELED) {
         *err = evidence.error;
         return err->code;

@@ -8,7 +8,7 @@
 #include "tag_clones.h"
 
 #define SEND_MS 60000
-#define WORK_MS 3000
+#define WORK_MS 8000
 #define STEP_MS 15000
 
 static void expect_held_write(struct sim_world *world) {

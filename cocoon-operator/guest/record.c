@@ -63,6 +63,20 @@ void op_record_set_stage(struct op_record *record, const char *pod_name, enum op
     op_record_put(record, pod_name, (struct op_memory){op_record_get(record, pod_name).id, stage});
 }
 
+void op_record_add_former_slots(const struct op_record *record, struct cc_arena *arena, struct cc_strlist *pod_names) {
+    json_t *former cc_cleanup(cc_json_decref_p) = json_copy(record->entries);
+    void *at;
+
+    for (size_t i = 0; i < pod_names->count; i++)
+        json_object_del(former, key_of(record, pod_names->items[i]));
+    at = json_object_iter(former);
+    for (size_t i = 0; at && i < OP_RECORD_ENTRIES_MAX; i++, at = json_object_iter_next(former, at)) {
+        const char *pod_name = cc_arena_printf(arena, "%s-%s", record->set_name, json_object_iter_key(at));
+        if (*op_record_get(record, pod_name).id.digest)
+            cc_strlist_add(pod_names, arena, pod_name);
+    }
+}
+
 const char *op_record_encode(const struct op_record *record, const struct cc_strlist *pod_names, size_t bytes_max,
                              struct cc_arena *arena) {
     const char *uid = cc_text_or(record->uid, "");

@@ -32,6 +32,9 @@ void op_record_done(struct op_record *record);
 /* The entries of these pods, in that order, as far as they fit. In the arena; NULL when there are none. */
 const char *op_record_encode(const struct op_record *record, const struct cc_strlist *pod_names, size_t bytes_max,
                              struct cc_arena *arena);
+/* Appends the pods that are not in the list and have a recorded snapshot: slots that left the spec while hibernated. It
+ * reads at most OP_RECORD_ENTRIES_MAX entries. */
+void op_record_add_former_slots(const struct op_record *record, struct cc_arena *arena, struct cc_strlist *pod_names);
 /* The annotation of a restored set that came without one. */
 #define OP_RECORD_OF_UNKNOWN_SET "{\"uid\":\"unknown\"}"
 

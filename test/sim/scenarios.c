@@ -265,6 +265,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"deleted-evicted-unseen", "a set is deleted whose sub-agent came and was evicted unseen", 1,
      story_deleted_evicted_unseen},
     {"late-wake-untag", "a CocoonHibernation's removal of the tag arrives after a suspend", 1, story_late_wake_untag},
+    {"late-write-scaled-away", "a slot leaves the spec after a late write, and its set is deleted", 1,
+     story_late_write_scaled_away},
     {"quota-rollback", "a rollback cannot keep the present state", 1, story_quota_at_rollback},
     {"quota-checkpoints", "`keep` is lowered when checkpoints have filled the quota", 1, story_quota_of_checkpoints},
     {"quota-discard", "an image edit cannot keep the hibernated guest", 1, story_quota_at_discard},

@@ -151,3 +151,22 @@ void story_late_wake_untag(struct sim_world *world) {
     suspend(world, false);
     story_delete_set(world);
 }
+
+void story_late_write_scaled_away(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "always"});
+    world->late_writes = 1;
+    sim_user_hibernate(world, "a-1", "Hibernate");
+    story_settle(world);
+    sim_user_hibernate(world, "a-1", "Wake");
+    story_settle(world);
+    sim_user_hibernate(world, "a-1", "Hibernate");
+    story_settle(world);
+    sim_late_write_deliver(world, sim_ledger_of_pod(world, "a-1"));
+    sim_ledger_permit(world, sim_ledger_of_pod(world, "a-1"), "its set was scaled down");
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'replicas':0}}}");
+    sim_sleep(world, WORK_MS);
+    story_suspend(world, true);
+    sim_sleep(world, WORK_MS);
+    sim_user_delete_hibernation(world, "a-1");
+    story_delete_set(world);
+}

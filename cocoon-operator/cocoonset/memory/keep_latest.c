@@ -81,6 +81,7 @@ static bool is_proven_older(struct op_pass *pass, const char *vm_name, const str
     if (cc_text_equal(latest->position.pod_uid, hibernate->position.pod_uid))
         return true;
     op_managed_slots(pass->set, &pass->arena, &slots);
+    op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count && !op_memory_is_restored(pass); i++)
         if (cc_text_equal(op_pass_vm_name(pass, slots.items[i]), vm_name))
             recorded = op_record_get(&pass->memories, slots.items[i]).id;

@@ -150,6 +150,20 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
     return rc == 0 ? 0 : cc_err_wrap(err, "find the snapshot of restored pod %s", pod_name);
 }
 
+/* The backup's entry may be out of date, and no pod is to resume such a guest. Only its pins count. */
+CC_YIELDS static int recover_former_slots(struct op_pass *pass, struct cc_strlist *slots, struct cc_err *err) {
+    size_t first = slots->count;
+    int rc = 0;
+    op_record_add_former_slots(&pass->memories, &pass->arena, slots);
+    for (size_t i = first; i < slots->count && rc == 0; i++) {
+        const char *vm_name = op_pass_vm_name(pass, slots->items[i]);
+        op_record_put(&pass->memories, slots->items[i], (struct op_memory){0});
+        if (op_reclaim_has(&pass->record, vm_name) && op_is_vm_of_set(&pass->fence.tenant, pass->set, vm_name))
+            rc = record_pins(pass, slots->items[i], vm_name, err);
+    }
+    return rc;
+}
+
 /* --- a resume that no operator saw end ---------------------------------------------------------------------------- */
 
 /* Without the mark `resuming` the pod may never have existed or resumed, so that is a Warning and no recorded loss. */
@@ -196,6 +210,8 @@ int op_step_recovery(struct op_pass *pass, struct cc_err *err) {
     op_managed_slots(pass->set, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count && rc == 0; i++)
         rc = is_restored ? recover(pass, slots.items[i], err) : check_resume(pass, slots.items[i], err);
+    if (rc == 0 && is_restored)
+        rc = recover_former_slots(pass, &slots, err);
     if (rc == 0 && is_restored)
         rc = op_losses_store(pass, err);
     if (rc != 0 || !is_restored)

@@ -146,6 +146,7 @@ static const char *encode_memories(struct op_pass *pass) {
     size_t available = available_bytes(pass);
     size_t lists = (slots.count > pass->record.vms.count ? slots.count : pass->record.vms.count) * NAME_LISTS *
                    (CC_VM_NAME_MAX + strlen("'',"));
+    op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
     return op_record_encode(&pass->memories, &slots, available > lists ? available - lists : 0, &pass->arena);
 }
 

@@ -178,8 +178,10 @@ CC_YIELDS static int drop_bases(struct op_pass *pass, const char *vm_name, bool 
 CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
     struct cc_strlist slots = {0};
     int rc = 0;
-    if (op_memory_is_on(pass))
+    if (op_memory_is_on(pass)) {
         op_managed_slots(pass->set, &pass->arena, &slots);
+        op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
+    }
     for (size_t i = 0; i < slots.count && rc == 0; i++) {
         struct op_memory memory = op_record_get(&pass->memories, slots.items[i]);
         const char *vm_name = *memory.id.digest ? op_pass_vm_name(pass, slots.items[i]) : NULL;

@@ -45,4 +45,10 @@ MUTANTS = [
         "why": "the next leader does not know of a removal that timed out",
         "edits": [("cocoon-operator/hibernation/collect.c", "options.late_write_ms > 0", "options.late_write_ms < 0")],
     },
+    {
+        "name": "former-slot-unrecorded",
+        "scenario": "late-write-scaled-away",
+        "why": "a late write becomes :latest in place of the guest's last snapshot",
+        "edits": [(OP + "pass/set_writes.c", "    op_record_add_former_slots(&pass->memories, &pass->arena, &slots);\n", "")],
+    },
 ]

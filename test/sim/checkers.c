@@ -524,14 +524,13 @@ bool sim_is_apart_from_main(const struct sim_world *world, const struct sim_vm *
 }
 
 /* The CLI made a VM but reported an error, so the pod never showed a VM or an address and no user has reached it. Not
- * so with a snapshot: that VM is a guest from before. A main agent's pod is rebuilt only for an edit. */
+ * so with a snapshot: that VM is a guest from before. */
 static bool is_failed_first_boot(struct sim_world *world, const struct sim_vm *vm) {
-    bool was_edited = cc_json_int(cc_json_member(sim_set(world, vm->set), "metadata"), "generation", 0) > 1;
     const json_t *pod = sim_pod(world, vm->pod);
 
     return cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_FAILED) &&
            !*sim_annotation(pod, CC_KEY_VM_ID) && !cc_json_text(cc_json_member(pod, "status"), "startTime") &&
-           (!is_main(vm) || was_edited) && sim_ledger_is_live(world, vm->name) &&
+           !is_main(vm) && sim_ledger_is_live(world, vm->name) &&
            (world->has_registry ? sim_ledger_tag_value(world, vm->name) : sim_ledger_local_value(world, vm->name)) == 0;
 }
 

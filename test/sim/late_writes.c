@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "late_requests.h"
 #include "meta/keys.h"
+#include "oci/manifest.h"
 #include "oci/reference.h"
 #include "sim.h"
 
@@ -43,6 +44,16 @@ bool sim_late_write_hold(struct sim_daemon *daemon, const char *vm_name, const c
     return true;
 }
 
+static bool has_blobs(const struct sim_world *world, const char *vm_name, const char *text) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    bool has_all = cc_manifest_parse(text, strlen(text), &manifest, NULL) == 0 &&
+                   cc_memory_registry_blob(world->store, vm_name, manifest->config.digest, NULL);
+
+    for (size_t i = 0; has_all && i < manifest->layer_count; i++)
+        has_all = cc_memory_registry_blob(world->store, vm_name, manifest->layers[i].digest, NULL);
+    return has_all;
+}
+
 void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm) {
     const json_t *set = sim_set(world, vm->set);
     const char *tagged = cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE);
@@ -59,6 +70,10 @@ void sim_late_write_deliver(struct sim_world *world, struct sim_vm *vm) {
         return;
     char *manifest cc_cleanup(cc_free_p) = cc_take(vm->late.manifest);
 
+    if (!has_blobs(world, vm->name, manifest)) {
+        sim_trace(world, "registry", "the late write of %s:hibernate is refused: MANIFEST_BLOB_UNKNOWN", vm->name);
+        return;
+    }
     snprintf(vm->late.displaced, sizeof vm->late.displaced, "%s", tagged);
     cc_digest_of(manifest, strlen(manifest), vm->late.digest);
     cc_memory_registry_put_tag(world->store, vm->name, CC_TAG_HIBERNATE, manifest);

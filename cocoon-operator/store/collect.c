@@ -162,8 +162,11 @@ CC_YIELDS static bool delete_both_by_digest(struct op_collection *of, const stru
     const char *tag = of->pod ? find_sole_pin(of, tags) : NULL;
     struct op_collection trial = *of;
     struct cc_err unused;
-    struct op_pin pin;
-    return tag && op_pin_read(registry, &of->user, of->vm_name, tag, &pin, &unused) == 0 &&
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct op_pin pin = of->known_pin;
+    return tag &&
+           (cc_text_equal(tag, cc_pin_tag(pin.pinned, &arena)) ||
+            op_pin_read(registry, &of->user, of->vm_name, tag, &pin, &unused) == 0) &&
            check_pod(&trial, &unused) == 0 && !trial.is_needed &&
            registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.digest, &unused) == 0 &&
            registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.pinned, &unused) == 0;

@@ -5,6 +5,7 @@
 #include "kube/client.h"
 #include "meta/snapshot_owner.h"
 #include "oci/delete_tag.h"
+#include "store/pins.h"
 
 /* What may be deleted of one VM. The tags of other owners stay. Everything is borrowed. */
 struct op_collection {
@@ -14,6 +15,7 @@ struct op_collection {
     /* A pod that has resumed the guest, or NULL. The API server must show it running right before each delete. */
     const struct cc_pod *pod;
     const struct cc_kube *kube;
+    struct op_pin known_pin; /* one that this process has written, which saves a request; all zero = none */
 
     bool is_needed;                  /* result: it did not, so the rest stays */
     struct cc_tag_deletion deletion; /* result: of a tag whose storage was not freed */

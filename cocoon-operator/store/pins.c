@@ -23,13 +23,15 @@ CC_YIELDS static int read_own(const struct cc_registry *registry, const struct c
 }
 
 int op_pin(const struct cc_registry *registry, const struct cc_snapshot_owner *user, const char *vm_name,
-           const char *digest, struct cc_err *err) {
+           const char *digest, struct op_pin *ret, struct cc_err *err) {
     struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     int rc = read_own(registry, user, vm_name, digest, &manifest, err);
     if (rc != 0)
         return rc;
     const char *pin = cc_arena_printf(&arena, "%.*s\n", (int)manifest.body.len, manifest.body.data);
+    cc_digest_of(pin, strlen(pin), ret->digest);
+    cc_digest_of(manifest.body.data, manifest.body.len, ret->pinned);
     return registry->ops->put_manifest(registry->ctx, vm_name, cc_pin_tag(digest, &arena),
                                        cc_text_or(manifest.media_type, CC_TYPE_OCI_MANIFEST), pin, strlen(pin), err);
 }

@@ -8,13 +8,13 @@
 #include "meta/snapshot_owner.h"
 #include "oci/registry.h"
 
-/* NOT_FOUND: the registry lacks that manifest, or it is another owner's. */
-CC_YIELDS CC_MUST_USE int op_pin(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
-                                 const char *vm_name, const char *digest, struct cc_err *err);
-
 struct op_pin {
     char digest[CC_DIGEST_BYTES], pinned[CC_DIGEST_BYTES];
 };
+/* NOT_FOUND: the registry lacks that manifest, or it is another owner's. */
+CC_YIELDS CC_MUST_USE int op_pin(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
+                                 const char *vm_name, const char *digest, struct op_pin *ret, struct cc_err *err);
+
 /* NOT_FOUND: the tag is absent, is no pin, or is another owner's. */
 CC_YIELDS CC_MUST_USE int op_pin_read(const struct cc_registry *registry, const struct cc_snapshot_owner *user,
                                       const char *vm_name, const char *tag, struct op_pin *ret, struct cc_err *err);

@@ -133,7 +133,10 @@ CC_YIELDS static bool pin(struct op_pass *pass, const char *pod_name, const char
 
     if (cc_mutex_lock(lock, NULL) != 0)
         return false;
-    int rc = op_pin(op_pass_registry(pass), &user, vm_name, id.digest, &failure);
+    struct op_pin written;
+    int rc = op_pin(op_pass_registry(pass), &user, vm_name, id.digest, &written, &failure);
+    if (rc == 0)
+        op_notes_put_pin(&pass->controller->notes, pass->set, vm_name, &written);
     if (rc == 0 && !is_first_save(op_pods_find(&pass->pods, pod_name), &id))
         rc = op_collect_earlier_pins(pass, pod_name, vm_name, id.digest, &failure);
     cc_mutex_unlock(lock);

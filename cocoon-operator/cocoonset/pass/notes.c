@@ -1,10 +1,12 @@
 #include "cocoonset/pass/notes.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "guest/classify.h"
 #include "meta/vm_spec.h"
@@ -39,6 +41,7 @@ static void drop(struct op_notes *notes, struct op_notes_entry *entry) {
     if (entry->notes.pruned)
         cc_object_unref(&entry->notes.pruned->base);
     witness_done(&entry->notes.witness);
+    json_decref(entry->notes.pins);
     free(entry->notes.departed);
     free(entry->uid);
     free(entry);
@@ -160,4 +163,25 @@ void op_notes_done(struct op_notes *notes) {
     HASH_ITER (hh, notes->entries, entry, next) {
         drop(notes, entry);
     }
+}
+
+void op_notes_put_pin(struct op_notes *notes, const struct cc_cocoonset *set, const char *vm_name,
+                      const struct op_pin *pin) {
+    struct op_set_notes *of_set = op_notes_put(notes, set);
+    if (of_set && !of_set->pins)
+        of_set->pins = json_object();
+    if (of_set)
+        cc_json_set_new(of_set->pins, vm_name, json_pack("[ss]", pin->digest, pin->pinned));
+}
+
+struct op_pin op_notes_take_pin(struct op_notes *notes, const struct cc_cocoonset *set, const char *vm_name) {
+    struct op_set_notes *of_set = op_notes_find(notes, set);
+    const json_t *digests = of_set ? json_object_get(of_set->pins, vm_name) : NULL;
+    struct op_pin pin = {0};
+    if (!digests)
+        return pin;
+    snprintf(pin.digest, sizeof pin.digest, "%s", json_string_value(json_array_get(digests, 0)));
+    snprintf(pin.pinned, sizeof pin.pinned, "%s", json_string_value(json_array_get(digests, 1)));
+    json_object_del(of_set->pins, vm_name);
+    return pin;
 }

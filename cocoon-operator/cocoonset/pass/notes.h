@@ -6,6 +6,7 @@
 
 #include "api/cocoonset.h"
 #include "kube/watch_cache.h"
+#include "store/pins.h"
 
 struct op_departed_pod {
     const struct cc_pod *pod; /* its last version; a reference */
@@ -21,6 +22,7 @@ struct op_witness {
 
 struct op_set_notes {
     struct op_witness witness;
+    json_t *pins; /* by VM name, the two digests of the last struct op_pin; NULL = none */
     /* Managed pods that are gone, the latest of each name. */
     struct op_departed_pod *departed;
     size_t departed_count;
@@ -57,5 +59,10 @@ void op_notes_forget_witness(struct op_notes *notes, const struct cc_cocoonset *
 /* True when the watch has since shown a later version of the witness, or its removal. A watch delivers changes in
  * order, so the cache then has every pod that a LIST at the time of that request would have returned. Forgets it. */
 bool op_notes_take_witness(struct op_notes *notes, const struct cc_cocoonset *set);
+
+void op_notes_put_pin(struct op_notes *notes, const struct cc_cocoonset *set, const char *vm_name,
+                      const struct op_pin *pin);
+/* Forgets it. All zero = none. */
+struct op_pin op_notes_take_pin(struct op_notes *notes, const struct cc_cocoonset *set, const char *vm_name);
 
 #endif

@@ -156,7 +156,7 @@ static void the_pin_of_another_owner_stays(void) {
     const char *foreign = push("hibernate", "1.1", "other");
     ck_assert_int_eq(op_pin(&t.registry,
                             &(struct cc_snapshot_owner){.cluster = "here", .namespace = "ns", .set = "other"}, VM_M,
-                            foreign, &t.err),
+                            foreign, &(struct op_pin){0}, &t.err),
                      0);
     /* As the only pin it is the one that a deletion by digest would take. */
     cc_memory_registry_drop_tag(t.store, VM_M, cc_pin_tag(hibernate(RETAIN), &arena));
@@ -352,12 +352,12 @@ static void expect_requests(const char *spec, int count) {
                   cc_memory_registry_trace(t.store));
 }
 
-static void a_resume_takes_five_requests(void) {
-    expect_requests(RETAIN, 5);
+static void a_resume_takes_four_requests(void) {
+    expect_requests(RETAIN, 4);
 }
 
 static void a_new_pod_takes_one_more(void) {
-    expect_requests(RELEASE, 6);
+    expect_requests(RELEASE, 5);
 }
 
 static void (*const cases[])(void) = {
@@ -380,7 +380,7 @@ static void (*const cases[])(void) = {
     a_refused_delete_holds_up_no_sub_agent,
     many_refused_deletes_hold_up_no_sub_agent,
     tombstones_of_pins_do_not_pile_up,
-    a_resume_takes_five_requests,
+    a_resume_takes_four_requests,
     a_new_pod_takes_one_more,
 };
 

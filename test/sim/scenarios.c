@@ -346,6 +346,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"tag-not-moved", "the registry accepts a push and keeps the earlier snapshot", 1, story_tag_not_moved},
     {"wake-stalled", "a pod is deleted while the download of its wake stalls", 1, story_wake_stalled},
     {"tag-unreadable", "a node keeps the copy of a released guest whose tag it cannot read", 1, story_tag_unreadable},
+    {"discarded-unpinned", "a snapshot is discarded before it could be pinned", 1, story_discarded_unpinned},
     {"list-unauthorized", "the search for earlier pins gets a 401 once", 1, story_list_unauthorized},
     {"late-write-old-image", "a new pod finds a late write of an earlier image", 1, story_late_write_of_old_image},
     {"unwritten", "a VM is made while nothing of it can be written", 1, story_unwritten},

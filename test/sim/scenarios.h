@@ -54,6 +54,7 @@ CC_YIELDS void story_untag_suspended(struct sim_world *world);
 CC_YIELDS void story_tag_not_moved(struct sim_world *world);
 CC_YIELDS void story_wake_stalled(struct sim_world *world);
 CC_YIELDS void story_tag_unreadable(struct sim_world *world);
+CC_YIELDS void story_discarded_unpinned(struct sim_world *world);
 CC_YIELDS void story_list_unauthorized(struct sim_world *world);
 
 /* scenarios_maintenance.c */

@@ -161,3 +161,29 @@ void story_list_unauthorized(struct sim_world *world) {
     story_settle(world);
     story_delete_set(world);
 }
+
+static int keep_unpinned_manifests(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
+                                   struct cc_err *err) {
+    const struct sim_world *world = ctx;
+    bool is_refused = op == CC_REGISTRY_PUT_MANIFEST
+                          ? sim_is_pin(reference) && cc_memory_registry_tag(world->store, repository, CC_TAG_HIBERNATE)
+                          : op == CC_REGISTRY_DELETE_MANIFEST && cc_text_starts_with(reference, "sha256:");
+
+    return is_refused ? cc_err_set(err, CC_UNAVAILABLE, "registry: internal error") : 0;
+}
+
+/* The discarded manifest is still recorded and can still be read, and the operator's cache lacks the new pod. */
+void story_discarded_unpinned(struct sim_world *world) {
+    cc_memory_registry_set_hook(world->store, keep_unpinned_manifests, world);
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    story_suspend(world, true);
+    sim_sleep(world, STEP_MS);
+    world->operators[0].held = "/pods";
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_sleep(world, STEP_MS);
+    world->operators[0].held = NULL;
+    cc_memory_registry_heal(world->store);
+    story_settle(world);
+    story_delete_set(world);
+}

@@ -159,6 +159,14 @@ CC_YIELDS static bool record_and_pin(struct op_pass *pass, const char *pod_name)
     if (!needs_pin(pass, pod_name) && !may_be_stale)
         return true;
     const char *vm_name = owned ? cc_pod_annotation(owned->pod, CC_KEY_VM_NAME) : op_pass_vm_name(pass, pod_name);
+    /* A discarded snapshot stays recorded until the next pod runs, and nothing would delete its pin. */
+    bool has_tag = owned || pass->was_suspended || op_reclaim_has(&pass->record, vm_name);
+    if (!has_tag && op_has_snapshot(op_pass_registry(pass), vm_name, &has_tag, &(struct cc_err){0}) != 0) {
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+        return false;
+    }
+    if (!has_tag)
+        return true;
     if (owned ? *cc_pod_annotation(owned->pod, CC_KEY_SNAPSHOT) : id.epoch.save > 0 && !pass->was_suspended)
         return pin(pass, pod_name, vm_name);
     bool is_at_rest = owned ? op_pod_reports_hibernated(owned->pod)

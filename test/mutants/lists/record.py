@@ -47,6 +47,12 @@ MUTANTS = [
         "edits": [(STORE + "collect.c", " || (rc == CC_DENIED && err->status == 401)", " || !err")],
     },
     {
+        "name": "discarded-snapshot-is-pinned",
+        "scenario": "discarded-unpinned",
+        "why": "a pin that is written after the discard stays while the next guest runs",
+        "edits": [(OP + "memory/memory.c", "bool has_tag = owned ||", "bool has_tag = pass ||")],
+    },
+    {
         "name": "image-of-an-outdated-tag",
         "scenario": "late-write-old-image",
         "why": "a guest never resumes because a late write has the image of its predecessor",

@@ -150,8 +150,17 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
         if (!cc_snapshot_is_unusable(checked, err) && (checked != CC_PROTOCOL || seems_newer))
             return checked;
     }
-    int rc =
-        is_in_doubt || may_be_newer(latest, deleted) ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err) : 0;
+    /* Its writer may have ended before it had checked the blobs. A copy that is incomplete has no memory of its own. */
+    bool is_copy = *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM);
+    int rc = is_copy || (latest->is_present && hibernate->position.stage != CC_STAGE_NONE)
+                 ? cc_snapshot_check_blobs(registry, vm_name, hibernate->digest, err)
+                 : 0;
+    bool is_damaged = cc_snapshot_is_unusable(rc, err);
+    if (is_damaged ? is_copy : rc != 0)
+        return is_damaged ? 0 : rc;
+    rc = is_damaged || is_in_doubt || may_be_newer(latest, deleted)
+             ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err)
+             : 0;
     if (rc != 0)
         return rc;
     return cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3)

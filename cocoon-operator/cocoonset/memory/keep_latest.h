@@ -10,7 +10,7 @@
 
 /* Puts the snapshot of `<vm_name>:hibernate` under `:latest`, and reads the tag back. That is the same manifest, or for
  * format v3 a conversion to v2, which takes as long as a download and an upload. Writes nothing when `:hibernate` is
- * absent, or when `:latest` has it already or is clearly a later save made for this deletion.
+ * absent or an incomplete copy, or when `:latest` has it already or is clearly a later save made for this deletion.
  *
  * After 0, `:hibernate` may be deleted; after an error it must stay. CONFLICT: the set changed during the wait for a
  * conversion. Idempotent. */

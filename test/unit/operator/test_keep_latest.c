@@ -1,7 +1,9 @@
 /* What the deletion of a set leaves in the registry: decision 87. */
 #include "op_restart.h"
 
+#include "meta/position.h"
 #include "oci/media_types.h"
+#include "oci/snapshot.h"
 
 #define ASLEEP "'suspend':true,'agent':{'image':'" IMG "','replicas':1}"
 #define RECORD "{\"generation\":0,\"vms\":[\"" VM_M "\",\"" VM_S1 "\"],\"suspended\":[\"" VM_M "\",\"" VM_S1 "\"]}"
@@ -289,5 +291,34 @@ START_TEST(orphan__deletes_no_snapshot) {
 }
 END_TEST
 
-OP_SUITE_MAIN("keep_latest", latest__by_policy, latest__survives_a_crash_at_every_call, latest__is_verified_first,
-              latest__the_newer_snapshot_wins, orphan__deletes_no_snapshot)
+static void damaged(void *arg) {
+    bool is_copy = *(bool *)arg;
+    struct op_test t;
+
+    begin(&t, "always");
+    put_latest_of(&t, VM_M, "2026-09-01T08:00:00Z");
+    char *intact cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "latest");
+    json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(
+        cc_memory_registry_manifest(t.store, VM_M, cc_memory_registry_tag(t.store, VM_M, "hibernate"), NULL), 0, NULL);
+    cc_json_set_text(json_object_get(manifest, "config"), "digest", intact); /* which no blob has */
+    cc_json_set_text(json_object_get(manifest, "annotations"),
+                     is_copy ? CC_ANNOTATION_COPIED_FROM : CC_ANNOTATION_POSITION,
+                     is_copy ? "fork" : "1.1 hibernated 1 uid");
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(manifest);
+    cc_memory_registry_put_tag(t.store, VM_M, "hibernate", text);
+    mark_deleted(&t, false);
+    op_passes(&t, 1);
+    ck_assert(!is_copy || (!is_held(&t) && !op_has_tag(&t, VM_M, "hibernate")));
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, is_copy ? "latest" : "previous"), intact);
+    op_test_end(&t);
+}
+
+START_TEST(latest__outlasts_a_damaged_snapshot) {
+    cc_test_run_virtual(damaged, &(bool){true});
+    cc_test_run_virtual(damaged, &(bool){false});
+}
+END_TEST
+
+OP_SUITE_MAIN("keep_latest", latest__outlasts_a_damaged_snapshot, latest__by_policy,
+              latest__survives_a_crash_at_every_call, latest__is_verified_first, latest__the_newer_snapshot_wins,
+              orphan__deletes_no_snapshot)

@@ -73,6 +73,7 @@ void story_v3_delta(struct sim_world *world) {
     expect_delta(world, "a-0");
     uint64_t memory = story_memory(world, "a-0");
 
+    sim_sleep(world, 120000); /* past the node's own check of its base, so that the operator has to delete it */
     story_delete_set(world);
     if (sim_ledger_latest_value(world, vm_of(world, "a-0")) < memory)
         sim_violation(world, "c", ":latest does not hold memory %llu", (unsigned long long)memory);

@@ -27,7 +27,11 @@ MUTANTS = [
         "name": "restart-trusts-a-v3-tag",
         "scenario": "v3-unchecked",
         "why": "a node that is killed between the tag and the check of its blobs calls an incomplete snapshot durable",
-        "edits": [(VK + "ops/hibernate_recovery.c", "*ret = rc == 0 ? DURABLE_BOTH : DURABLE_LOCAL_ONLY;", "*ret = DURABLE_BOTH;")],
+        "edits": [
+            (VK + "ops/hibernate_recovery.c", "*ret = rc == 0 ? DURABLE_BOTH : DURABLE_LOCAL_ONLY;", "*ret = DURABLE_BOTH;"),
+            # Soon after a restart the snapshot is also pushed again because of late writes.
+            (VK + "ops/hibernate_recovery.c", "durable == DURABLE_BOTH && vk_tag_writes_pending_ms", "!op && vk_tag_writes_pending_ms"),
+        ],
     },
     {
         "name": "never-repacked",

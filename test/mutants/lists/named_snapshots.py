@@ -74,6 +74,7 @@ MUTANTS = [
     {
         "name": "discard-does-not-wait-for-its-copy",
         "scenario": "undo",
+        "fault": ("operator-0 PATCH .*/cocoonsnapshots/", "refused"),
         "why": "the tag is dropped before the CocoonSnapshot has it",
         "edits": [(OP + "memory/undo.c", "        *ret_note = NULL;\n", "")],
     },

@@ -117,6 +117,10 @@ MUTANTS = [
         "name": "no-turns-at-a-vm",
         "scenario": "untag-suspended",
         "why": "a slow deletion of a tag hits the snapshot of the next sleep",
-        "edits": [("cocoon-operator/pods/vm_locks.c", "(hash ^ (hash >> 32)) % OP_VM_LOCKS", "(hash ^ cc_random()) % OP_VM_LOCKS")],
+        "edits": [
+            ("cocoon-operator/pods/vm_locks.c", "(hash ^ (hash >> 32)) % OP_VM_LOCKS", "(hash ^ cc_random()) % OP_VM_LOCKS"),
+            # The mark on the CocoonHibernation also holds the suspend back.
+            ("cocoon-operator/hibernation/collect.c", "options.late_write_ms > 0", "options.late_write_ms < 0"),
+        ],
     },
 ]

@@ -25,8 +25,9 @@ MUTANTS = [
         "name": "record-stranded-deleted-unchecked",
         "scenario": "stranded",
         "why": "a pod is deleted by force although its node may have just begun to resume it",
-        "edits": [(OP + "pass/pod_writes.c", "&pod->base.meta, 0, only_unchanged, err)",
-                   "&pod->base.meta, 0, only_unchanged && !err, err)")],
+        "edits": [
+            (OP + "pass/pod_writes.c", "grace_s, meta->resource_version}", "grace_s, grace_s == 0 ? NULL : meta->resource_version}"),
+        ],
     },
     {
         "name": "pin-not-written",

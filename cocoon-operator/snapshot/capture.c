@@ -200,13 +200,18 @@ CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = user_of(step);
     const char *reference = step->member->source_digest;
+    /* The registry may be down for long. Until the members are stored, a later guest could take this one's place. */
+    int rc = *reference || reconcile->snapshot->status.member_count > 0 ? 0 : op_snapshot_write(reconcile, err);
+    if (rc != 0)
+        return rc;
     /* Again: an older operator may have chosen the members, or another namespace begun to use the name. */
     if (op_snapshot_check_member(reconcile, step->member, step->pod, err) != 0) {
         op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
                              err->msg);
         return 0;
     }
-    int rc = *reference ? 0 : find_recorded(step, &reference, err);
+    if (!*reference)
+        rc = find_recorded(step, &reference, err);
     if (rc == 0 && *reference)
         rc = op_stored_read(registry, vm_name, reference, &stored, err);
     const char *refusal = op_stored_refusal(&stored, &user, &reconcile->arena);

@@ -83,12 +83,13 @@ static struct op_decision carry_over(const struct op_view *view, const struct op
     const struct cc_pod *pod = guest->owned->pod;
     struct op_decision next = {.wait_ms = OP_REQUEUE_WAIT_MS, .notice = OP_NOTICE_REPLACING_POD};
     bool has_vanished = cc_pod_is_lifecycle_failed(pod) && op_pod_reports_vm_gone(pod);
+    bool is_boot_unknown = cc_pod_reason(pod) == CC_POD_REASON_VM_UNKNOWN && !op_pod_has_vm(pod);
 
     /* A VM that has vanished never reports `hibernated`. Without the request its node starts what is left of it. */
     if (has_vanished && cc_pod_is_hibernating(pod) && !guest->hold.hibernates)
         next.action = OP_DO_RESUME;
     /* The node's attempt ends in a guest or in a failure. */
-    if (has_vanished || !cc_pod_may_hold_guest(pod) || op_pod_has_id_of_lost_vm(pod))
+    if (has_vanished || is_boot_unknown || !cc_pod_may_hold_guest(pod) || op_pod_has_id_of_lost_vm(pod))
         return next;
     next.record = OP_VM_ON_POD_GONE;
     if (op_guest_state_of(pod) != OP_GUEST_HIBERNATED) {

@@ -294,6 +294,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-latest", "a node that was given up saves its guest after the successor", 2, story_late_latest},
     {"late-latest-restart", "a write of :latest outlives the process that sent it", 1, story_late_latest_restart},
     {"late-write-unpinned", "a late write and a garbage collection precede the pin", 1, story_late_write_unpinned},
+    {"edit-of-failed-boot", "a set is edited after a boot that only seemed to fail", 1, story_edit_of_failed_boot},
     {"node-lost", "who sleeps on a node that is deleted wakes on another", 2, story_sleepers_of_a_lost_node},
     {"migrate-asleep", "an unsuspend that also pins moves the main on the suspend's snapshot", 2, story_migrate_asleep},
     {"repin-back", "a pin that is taken back while the main falls asleep for its move", 2, story_repin_back},

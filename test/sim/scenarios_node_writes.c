@@ -53,3 +53,17 @@ void story_late_latest_restart(struct sim_world *world) {
     sim_daemon_kill(&world->nodes[0], "so that only its journal tells of its request");
     expect_latest_to_stay(world, sim_ledger_of_pod(world, "a-0")->name);
 }
+
+/* The set is edited while the node cannot tell what its failed boot has left. */
+void story_edit_of_failed_boot(struct sim_world *world) {
+    fake_host_fail_nth(world->hosts[0], "vm run", 1, (struct fake_fault){.kind = FAKE_FAIL_AFTER});
+    fake_host_fail_always(world->hosts[0], "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    sim_sleep(world, WORK_MS);
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'serviceAccountName':'agent'}}}");
+    sim_sleep(world, WORK_MS);
+    fake_host_clear_faults(world->hosts[0]);
+    story_settle(world);
+    story_delete_set(world);
+}

@@ -1,4 +1,4 @@
-/* Stories of a node's own late writes to the registry. */
+/* Stories of a node's own requests that fail and take effect all the same. */
 #ifndef SIM_SCENARIOS_NODE_WRITES_H
 #define SIM_SCENARIOS_NODE_WRITES_H
 
@@ -6,5 +6,6 @@
 
 CC_YIELDS void story_late_write_unpinned(struct sim_world *world);
 CC_YIELDS void story_late_latest_restart(struct sim_world *world);
+CC_YIELDS void story_edit_of_failed_boot(struct sim_world *world);
 
 #endif

@@ -1,4 +1,4 @@
-"""A node's own late writes to the registry."""
+"""A node's own requests that fail and take effect all the same."""
 
 VK = "vk-cocoon/provider/"
 
@@ -14,5 +14,11 @@ MUTANTS = [
         "scenario": "late-latest-restart",
         "why": "the write of the last process replaces a newer :latest",
         "edits": [(VK + "host/tag_writes.c", "journal->load ? journal", "journal->load && !provider->loop ? journal")],
+    },
+    {
+        "name": "failed-boot-hides-its-vm",
+        "scenario": "edit-of-failed-boot",
+        "why": "an edit deletes a running guest instead of carrying it over",
+        "edits": [(VK + "ops/create.c", "op->pod_reason = CC_POD_REASON_VM_UNKNOWN;", "op->pod_reason = CC_POD_REASON_ERROR;")],
     },
 ]

@@ -27,12 +27,31 @@
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 
+/* A first boot that reported an error may have worked, and the next attempt then adopts its VM. Nothing else on the pod
+ * keeps the operator from replacing it meanwhile. */
+CC_YIELDS static bool may_have_booted(const struct vk_op *op) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    const char *name = op->spec.vm_name;
+    const struct vk_vm *vm = NULL;
+
+    if (op->type->control != VK_CONTROL_FULL || vk_pod_has_id(op->pod) || !vk_named_find(op->provider, name, false) ||
+        vk_entry_of_vm(op->provider, NULL, name))
+        return false;
+    int rc = runtime->ops->inspect(runtime->ctx, name, &vm, &(struct cc_err){0});
+    bool may_run = rc == 0 ? vk_vm_is_running(vm) || cc_text_equal(vm->state, "creating") : rc != CC_NOT_FOUND;
+
+    vk_vm_unref(vm);
+    return may_run;
+}
+
 static int fail(struct vk_op *op, const char *reason, bool is_restore, const struct cc_err *err) {
     /* A stop of the daemon is no failure of the pod: nothing is written, and the next process begins again. */
     if (err->code == CC_CANCELED)
         return err->code;
     if (is_restore)
         vk_count1(op->provider->metrics.wake, "failed");
+    else if (op->pod_reason != CC_POD_REASON_SOURCE_CONFLICT && may_have_booted(op))
+        op->pod_reason = CC_POD_REASON_VM_UNKNOWN;
     vk_count_lifecycle(op->provider, "create", "failed", "");
     vk_event_warn(op->provider, op->pod, reason, "create: %s", err->msg);
     cc_log_warn("create failed", CC_KV("pod", op->entry->key), CC_KV("reason", reason), CC_KV("error", err->msg));
@@ -335,6 +354,7 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     entry->published.may_be_overwritten |= *cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_STATE) != '\0';
     if (had_vm)
         return succeed(op, true);
+    bool has_failed = vk_phase_is_failed(entry->state.phase) || vk_phase_is_failed(vk_pod_phase(op->pod));
     enum vk_write written = vk_phase_publish_for(entry, VK_PHASE_CREATING, reason_of_last_attempt(entry), "");
     int rc = 0;
 
@@ -343,6 +363,10 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
         rc = cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
     else if (written == VK_WRITE_FAILED && vk_pod_phase(op->pod) == VK_PHASE_HIBERNATED)
         rc = vk_wake_unreported(entry, err); /* it was asked for while no vk-cocoon ran */
+    else if (written == VK_WRITE_FAILED && has_failed && !cc_pod_may_hold_guest(op->pod))
+        rc = cc_err_set(err, CC_UNAVAILABLE,
+                        "vm %s is not booted while its pod shows a failure and may be replaced; it is retried",
+                        op->spec.vm_name);
     else
         rc = get_vm(op, err);
     if (rc != 0)

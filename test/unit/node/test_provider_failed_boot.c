@@ -1,0 +1,61 @@
+/* The operator replaces a failed pod that can hold no guest, so no VM may run behind such a pod. */
+#include <check.h>
+#include <stdlib.h>
+
+#include "base/alloc.h"
+#include "support/node/provider_bench.h"
+
+static bool may_hold_guest_after(struct provider_bench *bench, enum fake_fault_kind fault) {
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
+    fake_host_fail_nth(bench->host, "vm run", 1, (struct fake_fault){.kind = fault});
+    ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+    bool may_hold = cc_pod_may_hold_guest(pod);
+
+    cc_pod_unref(pod);
+    return may_hold;
+}
+
+static void vm_that_runs_is_shown(struct provider_bench *bench) {
+    ck_assert(may_hold_guest_after(bench, FAKE_FAIL_AFTER));
+}
+
+static void unknown_vm_is_shown(struct provider_bench *bench) {
+    fake_host_fail_always(bench->host, "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert(may_hold_guest_after(bench, FAKE_FAIL));
+}
+
+static void retry_boots_only_once_the_failure_is_replaced(struct provider_bench *bench) {
+    ck_assert(!may_hold_guest_after(bench, FAKE_FAIL));
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .count = -1});
+    ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    fake_kube_heal(bench->server);
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+}
+
+static void (*const cases[])(struct provider_bench *) = {
+    vm_that_runs_is_shown,
+    unknown_vm_is_shown,
+    retry_boots_only_once_the_failure_is_replaced,
+};
+
+START_TEST(failed_boot__hides_no_vm) {
+    provider_bench_run(NULL, cases[_i]);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("provider failed boot");
+    TCase *tcase = tcase_create("failed boot");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, failed_boot__hides_no_vm, 0, CC_ARRAY_LENGTH(cases));
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -100,6 +100,28 @@ def late_write_retained(case):
         resume(case)
 
 
+def late_tombstone(case):
+    """A user's tag shares the manifest, so the clean-up after a resume needs a tombstone. That arrives after the next
+    hibernate, and another process of the operator has to tell it from a user's deletion."""
+    case.add_node()
+    guests, vm = case.start(cocoonset()), case.vm_name()
+    case.suspend()
+    registry(case, "PUT", vm, "manifests/mine", registry(case, "GET", vm, "manifests/hibernate"))
+    with gateway(case, hold="/manifests/hibernate") as address, \
+            case.cluster.operator_with(OCI_REGISTRY=f"{address}/cocoon", LATE_WRITE_WAIT="1h"):
+        case.edit(suspend=False)
+        wait("the set says why it waits", PATIENCE, lambda: "may still reach the registry" in json.dumps(case.cocoonset()["status"]), 0.2)
+        work(case)
+        case.api.merge(f"/api/v1/namespaces/{case.namespace}/pods/demo-0", {"metadata": {"annotations": {VM + "hibernate": "true"}}})
+        wait("the guest is hibernated", PATIENCE,
+             lambda: case.pods()["demo-0"]["metadata"]["annotations"][VM + "lifecycle-state"] == "hibernated", 0.2)
+        http_get(f"http://{address}/deliver")
+        expect_in("the tag", "tombstone", case.cluster.manifest(vm, "hibernate")[0]["artifactType"])
+    expect_in("the Warning", "was set back to", case.await_warning("SnapshotTagOutdated"))
+    resume(case)
+    case.expect_kept(guests)
+
+
 @contextlib.contextmanager
 def free_memory(case):
     """The file of the main's memory, after the part that the simulated guest uses."""
@@ -231,4 +253,4 @@ if __name__ == "__main__":
     enter_namespace()
     on_request = [many_layers] if "many_layers" in sys.argv else []
     sys.exit(run_suite([host_is_down, backup_retained, backup_released, late_write_released, late_write_retained,
-                        clone_leaves_no_base], alone=[released_by_go, *on_request]))
+                        clone_leaves_no_base], alone=[late_tombstone, released_by_go, *on_request]))

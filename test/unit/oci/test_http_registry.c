@@ -917,6 +917,21 @@ SCENE_TEST(http_registry__whole_uploads_are_retried_when_temporary) {
     free(memory.bytes);
 }
 
+SCENE_TEST(http_registry__a_tag_write_that_may_arrive_late_is_not_repeated) {
+    const struct cc_registry *port = &scene->port;
+    for (int status = 502; status <= 504; status += 2) {
+        struct cc_err err = {0};
+        scene_restart(scene);
+        scene->rules[0] = (struct rule){"PUT", "/manifests/", .status = status, .times = 1};
+        scene->rules[1] = (struct rule){"DELETE", "/manifests/", .status = status, .times = 1};
+        ck_assert_int_ne(port->ops->put_manifest(port->ctx, N, "h", "application/x", "{}", 2, &err), 0);
+        ck_assert_int_eq(err.status, status);
+        ck_assert_int_ne(port->ops->delete_manifest(port->ctx, N, "h", &err), 0);
+        ck_assert_int_eq(err.status, status);
+        check_trace(scene, "GET /v2/\nPUT /v2/" R "/manifests/h\nDELETE /v2/" R "/manifests/h\n");
+    }
+}
+
 SCENE_TEST(http_registry__puts_manifests) {
     struct cc_err err = {0};
     scene->rules[0] = (struct rule){"PUT", "/manifests/", .status = 503, .times = 1};
@@ -1061,6 +1076,7 @@ int main(void) {
     tcase_add_test(tests, http_registry__f24_broken_patch_starts_a_new_session);
     tcase_add_test(tests, http_registry__whole_uploads_are_retried_when_temporary);
     tcase_add_test(tests, http_registry__puts_manifests);
+    tcase_add_test(tests, http_registry__a_tag_write_that_may_arrive_late_is_not_repeated);
     tcase_add_test(tests, http_registry__blobs_are_verified);
     tcase_add_test(tests, http_registry__redirects_lose_the_authorization);
     tcase_add_test(tests, http_registry__a_silent_registry_is_given_up);

@@ -19,7 +19,7 @@
 static const struct request {
     const char *name, *spec;
     enum op_action actions[STATES];
-    const char *phase, *annotation;
+    const char *phase, *restore_phase, *annotation;
     int32_t slot;
     bool is_urgent, is_saved, is_held, is_recorded, keeps_snapshot, is_evicted, main_is_down;
 } requests[] = {
@@ -98,6 +98,15 @@ static const struct request {
      {NONE, NONE, NONE, NONE, NONE, NONE, NONE, ANNOTATE},
      .is_urgent = true,
      .is_evicted = true},
+    {"replace the guest; the rollback needs no pod",
+     SPEC("", ",'suspend':true"),
+     {NONE, HIBERNATE, HIBERNATE, HIBERNATE, HIBERNATE, HIBERNATE, HIBERNATE, NONE},
+     .restore_phase = CC_RESTORE_REPLACING},
+    {"replace the guest, urgent",
+     SPEC("", ""),
+     {NONE, DELETE, NONE, NONE, NONE, NONE, NONE, NONE},
+     .is_urgent = true,
+     .restore_phase = CC_RESTORE_REPLACING},
     {"nothing urgent", SPEC("", ""), {NONE, NONE, NONE, NONE, NONE, NONE, NONE, NONE}, .is_urgent = true},
 };
 
@@ -146,6 +155,7 @@ static struct op_decision decide(const struct request *request, const struct cc_
     struct op_guest guest = {request->slot ? "demo-1" : "demo-0", request->slot ? VM_S1 : VM_M, &owned,
                              .keeps_snapshot = request->keeps_snapshot, .hold.hibernates = request->is_held};
     set.status.phase = cc_text_or(request->phase, "Running");
+    set.restore_status.phase = cc_text_or(request->restore_phase, "");
     if (request->is_recorded)
         op_reclaim_apply(&record, guest.vm_name, OP_VM_ON_SNAPSHOT, &arena);
     struct op_decision next = (request->is_urgent ? op_decide_urgent : op_decide)(&view, &guest);

@@ -270,6 +270,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"quota-rollback", "a rollback cannot keep the present state", 1, story_quota_at_rollback},
     {"quota-checkpoints", "`keep` is lowered when checkpoints have filled the quota", 1, story_quota_of_checkpoints},
     {"quota-discard", "an image edit cannot keep the hibernated guest", 1, story_quota_at_discard},
+    {"quota-damaged", "a damaged snapshot is discarded under a full quota", 1, story_quota_at_damaged_discard},
     {"late-untag", "a DELETE of the tag by its name outlives its operator", 1, story_late_untag},
     {"late-tombstone", "a tombstone arrives after a user has hibernated the pod", 1, story_late_tombstone},
     {"two-rollbacks", "the write of a rollback arrives after the next rollback", 1, story_two_rollbacks},

@@ -1,4 +1,6 @@
 /* Stories of namespaces whose quota is used up. */
+#include "base/alloc.h"
+#include "base/json.h"
 #include "quotas.h"
 #include "scenarios.h"
 
@@ -53,6 +55,23 @@ static bool is_in_registry(struct sim_world *world, const char *vm_name, uint64_
         if (sim_ledger_value_at(world, vm_name, tags.items[i]) == memory)
             return true;
     return false;
+}
+
+void story_quota_at_damaged_discard(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+    char *text cc_cleanup(cc_free_p) = story_tagged_manifest(world, vm_name);
+    json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
+
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    cc_memory_registry_drop_blob(world->store, vm_name, cc_json_text(cc_json_member(manifest, "config"), "digest"));
+    sim_ledger_forget_tags(world);
+    story_settle(world);
+    story_delete_set(world);
 }
 
 void story_quota_at_discard(struct sim_world *world) {

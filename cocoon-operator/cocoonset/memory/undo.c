@@ -14,6 +14,11 @@ static void announce(struct op_pass *pass, const char *pod_name, const char *nam
                   (int)pass->controller->options.discard_retention_s, name);
 }
 
+static void report_loss(struct op_pass *pass, const char *pod_name, const char *cause) {
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
+                  "the discarded guest of pod %s cannot be kept: %s", pod_name, cause);
+}
+
 /* A quota or a policy has refused the CocoonSnapshot with *err. That may neither stop the new pod nor cost the guest.
  */
 CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapshot_plan *plan, const char **ret_note,
@@ -30,6 +35,11 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     if (rc == 0 && stored.manifest)
         rc = op_stored_copy(op_pass_registry(pass), member->vm_name, &stored, member->vm_name, tag,
                             (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+    if (cc_snapshot_is_unusable(rc, err)) {
+        report_loss(pass, member->pod_name, err->msg);
+        *ret_note = "";
+        return 0;
+    }
     if (rc != 0 || !stored.manifest)
         return rc;
     *ret_note = cc_arena_printf(&pass->arena, "; it is kept as %s:%s until you delete that tag", member->vm_name, tag);
@@ -65,8 +75,7 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
         *ret_note = cc_arena_printf(&pass->arena, "; it is kept as CocoonSnapshot %s", plan.name);
         announce(pass, pod_name, plan.name);
     } else {
-        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
-                      "the discarded guest of pod %s cannot be kept: %s", pod_name, cc_cocoonsnapshot_message(kept));
+        report_loss(pass, pod_name, cc_cocoonsnapshot_message(kept));
     }
     return 0;
 }

@@ -100,6 +100,12 @@ def http_get(url, timeout=30):
         return answer.read().decode()
 
 
+def log_observed(lines):
+    if os.environ.get("CC_OBSERVED_LOG"):
+        with open(os.environ["CC_OBSERVED_LOG"], "a", encoding="utf-8") as log:
+            log.write("".join(line + "\n" for line in sorted(lines)))
+
+
 def families(exposition):
     """family{label,names} of an exposition's gauges, and of what has counted something; the buckets' `le` is the format's."""
     found, family, kind = {}, None, None
@@ -425,9 +431,7 @@ class Cluster:
                     lines.add(f"event {name or 'node'} {event['type']} {event['reason']}")
         except Mismatch:
             pass
-        if os.environ.get("CC_OBSERVED_LOG"):
-            with open(os.environ["CC_OBSERVED_LOG"], "a", encoding="utf-8") as log:
-                log.write("".join(line + "\n" for line in sorted(lines)))
+        log_observed(lines)
         return lines
 
     def stop(self, remove=True):

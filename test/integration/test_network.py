@@ -11,7 +11,7 @@ import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, VM, Case, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
-from cluster import enter_namespace, http_get, wait  # noqa: E402
+from cluster import enter_namespace, families, http_get, log_observed, wait  # noqa: E402
 from lab_machine import BROADCAST, Machine, mac_bytes, udp_packet  # noqa: E402
 from network_lab import INTERNET, METADATA, LabCluster  # noqa: E402
 from scenario import expect  # noqa: E402
@@ -62,7 +62,9 @@ def node_report(case, host):
 
 def denied(case, host, direction, action="drop", pod="demo-0"):
     labels = [f'namespace="{case.namespace}"', f'pod="{pod}"', f'direction="{direction}"', f'action="{action}"']
-    return sum(float(line.split()[-1]) for line in http_get(f"http://127.0.0.1:{host.metrics_port}/metrics").splitlines()
+    metrics = http_get(f"http://127.0.0.1:{host.metrics_port}/metrics")
+    log_observed(f"metric node {family}" for family in families(metrics))  # this series goes with its pod
+    return sum(float(line.split()[-1]) for line in metrics.splitlines()
                if line.startswith("cocoon_vk_guest_denied_packets_total") and all(label in line for label in labels))
 
 

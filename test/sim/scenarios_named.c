@@ -105,6 +105,8 @@ void story_snapshot_from_backup(struct sim_world *world) {
     for (int attempt = 0; attempt < 2 && !is_ready(sim_snapshot(world, "s")); attempt++) {
         sim_user_delete_snapshot(world, "s");
         sim_sleep(world, 60000);
+        for (int64_t ms = 0; ms < PATIENCE_MS && sim_snapshot(world, "s"); ms += 1000)
+            sim_sleep(world, 1000);
         sim_user_snapshot_from_backup(world, backup);
         for (int64_t ms = 0; ms < PATIENCE_MS / 3 && !is_ready(sim_snapshot(world, "s")); ms += 1000)
             sim_sleep(world, 1000);

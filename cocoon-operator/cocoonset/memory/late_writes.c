@@ -62,13 +62,14 @@ bool op_late_writes_are_pending(struct op_pass *pass) {
                                              : notes && is_recent(pass, notes->write_timed_out));
 }
 
-/* An eviction, or an annotation of its pod, hibernates a guest whatever the set waits for. */
+/* An eviction, or an annotation of its pod, hibernates a guest whatever the set waits for. The tag is needed from
+ * the commit on, which clears the VM id and may come long before the report `hibernated`. */
 CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
     const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
     const char *vm_name = op_pass_vm_name(pass, pod_name);
     enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
     if (!*op_record_get(&pass->memories, pod_name).id.digest || state == OP_VM_DISCARD ||
-        (owned ? !op_pod_reports_hibernated(owned->pod) : state == OP_VM_UNRECORDED))
+        (owned ? op_pod_may_have_run(owned->pod) : state == OP_VM_UNRECORDED))
         return 0;
     return op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){.may_be_removed_late = true},
                             &(struct op_choice){0}, err);

@@ -96,7 +96,7 @@ static void an_unseen_toolbox_is_no_collision(void *arg) {
     op_put_toolbox(&t, 0, P_RUNS);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_int_eq(t.result.requeue_after_ms, 30000); /* it may go again before the watch shows it */
-    ck_assert_str_eq(op_phase(&t), "Scaling"); /* not changed: the status was written */
+    ck_assert_str_eq(op_phase(&t), "Scaling");          /* not changed: the status was written */
     CC_VECTOR("03-112");
     fake_kube_hold_watches(t.api, false);
     op_test_end(&t);

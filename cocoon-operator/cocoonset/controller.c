@@ -168,5 +168,6 @@ int op_cocoonset_run(struct op_cocoonset *controller, struct cc_err *err) {
         .ctx = controller,
         .metrics = controller->options.metrics,
     };
+    controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), controller->options.late_write_ms);
     return cc_controller_run(controller->loop, &options, err);
 }

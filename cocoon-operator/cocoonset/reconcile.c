@@ -14,6 +14,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/memory/recovery.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
@@ -47,8 +48,10 @@ CC_YIELDS static int is_cache_behind(struct op_pass *pass, bool *ret, struct cc_
 CC_YIELDS static int read_objects(struct op_pass *pass, bool *ret_starts_again, struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_add_finalizer(&pass->set->base.meta, CC_FINALIZER_SET);
     *ret_starts_again = patch != NULL;
-    if (patch)
+    if (patch) {
+        op_late_create_note_new_set(pass);
         return op_pass_patch_set(pass, NULL, patch, err) == 0 ? 0 : cc_err_wrap(err, "add the finalizer");
+    }
     int rc = op_skip_inherited_restore(pass, err);
     if (rc == 0)
         rc = op_adopt_orphans(pass, ret_starts_again, err);

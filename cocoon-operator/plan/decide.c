@@ -263,9 +263,13 @@ static struct op_decision evict(const struct op_view *view, const struct op_gues
 
     if (!is_discarded && !cc_pod_is_hibernated_by_eviction(pod))
         return NOTHING;
-    /* This is how a user gives up a guest whose eviction cannot finish. One that is saved holds nothing up. */
-    if (cc_text_equal(view->set->disruption_policy, CC_DISRUPTION_DISCARD) && !(is_saved && is_to_record))
-        return is_discarded ? NOTHING : annotate(CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_DISCARD);
+    /* This is how a user gives up a guest whose eviction cannot finish. One that is saved holds nothing up, also if
+     * the cache does not show that yet. */
+    if (cc_text_equal(view->set->disruption_policy, CC_DISRUPTION_DISCARD) && !(is_saved && is_to_record)) {
+        struct op_decision next = annotate(CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_DISCARD);
+        next.guards = OP_IF_POD_UNCHANGED;
+        return is_discarded ? NOTHING : next;
+    }
     if (is_discarded)
         return annotate(CC_KEY_DISRUPTION_POLICY, CC_DISRUPTION_HIBERNATE);
     if (!is_to_record)

@@ -61,6 +61,9 @@ CC_YIELDS void story_list_unauthorized(struct sim_world *world);
 CC_YIELDS void story_drain(struct sim_world *world);
 CC_YIELDS void story_drain_twice(struct sim_world *world);
 CC_YIELDS void story_drain_alone(struct sim_world *world);
+/* Before the first set. */
+CC_YIELDS void story_lose_registry(struct sim_world *world);
+CC_YIELDS void story_discard_saved(struct sim_world *world);
 CC_YIELDS void story_drain_local(struct sim_world *world);
 CC_YIELDS void story_discard_after_save(struct sim_world *world);
 CC_YIELDS void story_drain_unseen(struct sim_world *world);
@@ -226,6 +229,8 @@ CC_YIELDS void story_deleted_evicted_unseen(struct sim_world *world);
 CC_YIELDS void story_late_resume(struct sim_world *world);
 CC_YIELDS void story_late_release(struct sim_world *world);
 CC_YIELDS void story_late_first_create(struct sim_world *world);
+CC_YIELDS void story_late_create_local(struct sim_world *world);
+CC_YIELDS void story_late_create_deleted(struct sim_world *world);
 CC_YIELDS void story_late_recovery(struct sim_world *world);
 CC_YIELDS void story_latest_of_earlier_set(struct sim_world *world);
 

@@ -55,14 +55,43 @@ CC_YIELDS static void kill_operator_at_timeout(struct sim_world *world) {
     sim_daemon_kill(&world->operators[0], "before it repeats its request");
 }
 
-void story_late_first_create(struct sim_world *world) {
-    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_EPOCH};
+CC_YIELDS static void create_twice(struct sim_world *world, const struct sim_set_spec *spec) {
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_VM_NAME};
     sim_ledger_add_set(world, "a");
-    sim_user_create_set(
-        world, "a",
-        &(struct sim_set_spec){.image = STORY_IMAGE, .node = "node-0", .releases = true, .policy = "never"});
+    sim_user_create_set(world, "a", spec);
     kill_operator_at_timeout(world);
     story_await_phase(world, "Running", SIM_LATE_MAX_MS);
+}
+
+void story_late_create_local(struct sim_world *world) {
+    story_lose_registry(world);
+    create_twice(world, &(struct sim_set_spec){.image = STORY_IMAGE});
+    char *node cc_cleanup(cc_free_p) = cc_xstrdup(story_node_of(world, "a-0"));
+
+    sim_user_drain(world, node);
+    for (int ms = 0; ms < WORK_MS && !*sim_annotation(sim_pod(world, "a-0"), CC_KEY_EVICTION_RECORDED); ms++)
+        sim_sleep(world, 1);
+    world->operators[0].held = "/pods";
+    sim_sleep(world, SIM_LATE_MAX_MS);
+    world->operators[0].held = NULL;
+    sim_user_cordon(world, node, false);
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_late_create_deleted(struct sim_world *world) {
+    create_twice(world, &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "always"});
+    sim_user_delete_set(world, "a");
+    while (world->late_requests && sim_pod(world, "a-0"))
+        sim_sleep(world, LATENCY_MS);
+    if (world->late_requests && world->options->crash_call == 0)
+        sim_violation(world, "c", "a late create can boot a-0 again, and that guest would replace its :latest");
+    story_delete_set(world);
+}
+
+void story_late_first_create(struct sim_world *world) {
+    create_twice(world,
+                 &(struct sim_set_spec){.image = STORY_IMAGE, .node = "node-0", .releases = true, .policy = "never"});
     story_suspend(world, true);
     story_await_phase(world, "Suspended", WORK_MS);
     world->operators[0].held = "/pods";

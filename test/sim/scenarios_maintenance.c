@@ -84,7 +84,7 @@ void story_drain_alone(struct sim_world *world) {
     finish(world);
 }
 
-CC_YIELDS static void lose_registry(struct sim_world *world) {
+void story_lose_registry(struct sim_world *world) {
     sim_sleep(world, 1000);
     world->has_registry = false;
     sim_daemon_kill(&world->operators[0], "to lose its registry");
@@ -95,7 +95,7 @@ CC_YIELDS static void lose_registry(struct sim_world *world) {
 void story_drain_local(struct sim_world *world) {
     char node[NODE_BYTES];
 
-    lose_registry(world);
+    story_lose_registry(world);
     story_create(world, &(struct sim_set_spec){.has_toolbox = true});
     drain_node_of(world, "a-tb", node);
     sim_sleep(world, 30000);
@@ -104,6 +104,31 @@ void story_drain_local(struct sim_world *world) {
     drain_node_of(world, "a-0", node);
     sim_sleep(world, 30000);
     sim_user_cordon(world, node, false);
+    finish(world);
+}
+
+void story_discard_saved(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_lose_registry(world);
+    story_create(world, &(struct sim_set_spec){0});
+    for (int is_eviction_seen = 0; is_eviction_seen < 2; is_eviction_seen++) {
+        struct sim_daemon *agent = &world->nodes[story_index_of(world, "a-0")];
+
+        (is_eviction_seen ? agent : &world->operators[0])->held = "/pods";
+        drain_node_of(world, "a-0", node);
+        sim_sleep(world, SLOW_READ_MS);
+        world->operators[0].held = "/pods";
+        agent->held = NULL;
+        story_await_state(world, "a-0", "hibernated");
+        sim_user_set_disruption_policy(world, "a", CC_DISRUPTION_DISCARD);
+        sim_sleep(world, SLOW_READ_MS);
+        world->operators[0].held = NULL;
+        sim_sleep(world, 30000);
+        sim_user_cordon(world, node, false);
+        sim_user_set_disruption_policy(world, "a", CC_DISRUPTION_HIBERNATE);
+        story_settle(world);
+    }
     finish(world);
 }
 
@@ -219,7 +244,7 @@ void story_boot_deferred(struct sim_world *world) {
 void story_discard_after_save(struct sim_world *world) {
     char node[NODE_BYTES];
 
-    lose_registry(world);
+    story_lose_registry(world);
     story_create(world, &(struct sim_set_spec){0});
     stop_operator(world, 90000);
     drain_node_of(world, "a-0", node);

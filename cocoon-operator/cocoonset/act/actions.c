@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/losses.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
@@ -162,6 +163,11 @@ int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_gue
         return collect(pass, guest, next->record, err);
     if (next->action == OP_DO_FORGET_NODE)
         return forget_node(pass, guest, next->record, err);
+    /* With a registry, a move or an eviction takes the name again at once. */
+    bool frees_name = view->has_registry ? next->action == OP_DO_RELEASE && pass->was_suspended
+                                         : next->action == OP_DO_RELEASE || next->action == OP_DO_ALLOW_EVICTION;
+    if (frees_name && op_late_create_keeps_pod(pass, owned->pod))
+        return 0;
     int rc = next->guards & OP_IF_SET_UNCHANGED ? op_pass_confirm_set(pass, err) : 0;
     if (rc == 0 && (next->guards & OP_IF_PHASE_STORED))
         rc = op_pass_write_status(pass, next->phase, err);

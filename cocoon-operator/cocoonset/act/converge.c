@@ -6,6 +6,7 @@
 #include "cocoonset/memory/checkpoints.h"
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/undo.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
@@ -314,7 +315,7 @@ CC_YIELDS static int remove_surplus(struct run *run, struct cc_err *err) {
     if (rc == 0)
         rc = op_pass_confirm_set(pass, err);
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
-        if (run->machines[i].next.action == OP_DO_REMOVE)
+        if (run->machines[i].next.action == OP_DO_REMOVE && !op_late_create_keeps_pod(pass, pass->pods.items[i].pod))
             rc = op_pass_delete_pod(pass, pass->pods.items[i].pod, false, err);
     return rc;
 }

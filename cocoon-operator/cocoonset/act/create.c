@@ -7,6 +7,7 @@
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
 #include "meta/pod_factory.h"
@@ -101,6 +102,7 @@ static void mark(struct job *job) {
     if (job->snapshot && !is_recorded)
         op_pass_record(pass, job->vm_name, forks ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
     place(job, guest);
+    op_late_create_annotate(pass, annotations);
     op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));
     op_memory_annotate_new(pass, pod_name, job->snapshot != NULL, json_object_get(job->pod, "metadata"));
     job->stage = op_record_get(&pass->memories, pod_name).stage;
@@ -137,18 +139,6 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     return rc;
 }
 
-/* Had a second pod come and gone by the time it arrives, the first would start the guest from outdated memory. */
-static bool is_create_in_flight(const struct job *job) {
-    json_t *creates = job->pass->controller->late_creates, *until;
-    const char *vm_name;
-    void *next;
-    json_object_foreach_safe (creates, next, vm_name, until) {
-        if (json_integer_value(until) <= cc_now_mono().ns)
-            json_object_del(creates, vm_name);
-    }
-    return json_object_get(creates, job->vm_name) != NULL;
-}
-
 CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     struct job *job = arg;
     struct op_pass *pass = job->pass;
@@ -161,13 +151,8 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     if (job->failure.code != 0 || op_pass_is_pod_terminating(pass, item->pod_name) ||
         cc_strlist_has(&pass->postponed_pods, item->pod_name))
         return 0;
-    if (is_managed && is_create_in_flight(job)) {
-        op_pass_wait_for(
-            pass, "CreateTimedOut",
-            "the request to create pod %s has timed out and may still take effect; it is repeated after %d seconds",
-            item->pod_name, (int)(pass->controller->options.late_write_ms / 1000));
+    if (is_managed && op_late_create_is_pending(pass, item->pod_name, job->vm_name))
         return 0;
-    }
     cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
     job->is_prepared = !is_managed || !op_pass_registry(pass);
     if (!job->is_prepared)
@@ -233,8 +218,7 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
                     CC_KV("restore", cc_json_text(annotations_of(job->pod), CC_KEY_RESTORE)));
     }
     if (rc == CC_TIMEOUT || (rc != 0 && err->status == 504))
-        cc_json_set_int(pass->controller->late_creates, job->vm_name,
-                        cc_mono_add_ms(cc_now_mono(), pass->controller->options.late_write_ms).ns);
+        op_late_create_note_timeout(pass, job->vm_name);
     if (rc == CC_EXISTS)
         job->failure.code = check_existing(job, &job->failure);
     /* The record stays as it is if a pod of ours may exist. */

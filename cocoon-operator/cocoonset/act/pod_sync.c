@@ -82,6 +82,10 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
         op_owner_metadata(pass, meta, metadata);
         op_memory_annotate(pass, pod, metadata);
     }
+    /* The cache may not show an eviction that has saved the guest already. */
+    if (cc_text_equal(cc_json_text(json_object_get(metadata, ANNOTATIONS), CC_KEY_DISRUPTION_POLICY),
+                      CC_DISRUPTION_DISCARD))
+        cc_json_set_text(metadata, "resourceVersion", meta->resource_version);
     if (cc_generation_of(&meta->annotations, CC_KEY_GENERATION) != pass->generation &&
         (json_object_size(metadata) > 0 || !is_toggled(pass, pod)))
         cc_pod_metadata_put(metadata, meta, ANNOTATIONS, CC_KEY_GENERATION,

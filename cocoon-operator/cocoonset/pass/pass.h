@@ -57,8 +57,9 @@ struct op_cocoonset {
      * may remove that finalizer before a reconcile reads the set. This memory only ever prevents a deletion. */
     json_t *orphaned_sets;
     size_t marked_hibernations; /* index with op_index_marked_by_namespace */
-    json_t
-        *late_creates; /* by VM name: until when a create of its pod that has timed out can arrive, in monotonic ns */
+    /* By VM name: until when a create of its pod that has timed out can arrive, in monotonic ns. */
+    json_t *late_creates;
+    struct cc_mono takeover_ends; /* until when a request of an earlier leader can arrive */
 };
 
 struct op_pass {

@@ -9,6 +9,7 @@
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
@@ -114,6 +115,8 @@ CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_po
 CC_YIELDS static int delete_pods(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     ret->requeue_after_ms = OP_REQUEUE_WAIT_MS;
     for (size_t i = 0; i < pass->pods.count; i++) {
+        if (op_late_create_keeps_pod(pass, pass->pods.items[i].pod))
+            continue;
         int rc = reclaim_if_running(pass, pass->pods.items[i].pod, err);
         /* A longer grace period, as a user may have asked for, is cut to the pod's own by our DELETE. */
         if (rc == 0 && !is_on_its_way(&pass->pods.items[i].pod->base.meta))

@@ -1,4 +1,4 @@
-"""The operator's own late writes to the registry."""
+"""The operator's own late writes."""
 
 MEMORY = "cocoon-operator/cocoonset/memory/"
 
@@ -20,5 +20,17 @@ MUTANTS = [
         "scenario": "two-rollbacks",
         "why": "the late write of a rollback undoes the next one",
         "edits": [(MEMORY + "seed.c", "offer->kind != OP_OFFER_ROLLBACK", "offer->kind != OP_OFFER_NONE")],
+    },
+    {
+        "name": "name-freed-before-late-create",
+        "scenario": "late-create-local",
+        "why": "the late pod boots fresh on another node than the one that has the guest",
+        "edits": [("cocoon-operator/cocoonset/pass/late_creates.c", "if (left_ms <= 0 ||", "if (left_ms != 0 ||")],
+    },
+    {
+        "name": "saved-guest-given-up",
+        "scenario": "discard-saved",
+        "why": "a guest that is hibernated already is discarded to end its eviction",
+        "edits": [("cocoon-operator/plan/decide.c", "OP_IF_POD_UNCHANGED;\n        return is_disc", "0;\n        return is_disc")],
     },
 ]

@@ -1,0 +1,64 @@
+#include "cocoonset/pass/late_creates.h"
+
+#include "base/json.h"
+#include "meta/vm_spec.h"
+
+/* For which a request of an earlier leader may arrive. */
+static int64_t takeover_left_ms(const struct op_pass *pass) {
+    return cc_mono_diff_ms(pass->controller->takeover_ends, cc_now_mono());
+}
+
+static int wait_s(const struct op_pass *pass) {
+    return (int)(pass->controller->options.late_write_ms / 1000);
+}
+
+void op_late_create_note_new_set(struct op_pass *pass) {
+    struct op_set_notes *notes = takeover_left_ms(pass) > 0 ? op_notes_put(&pass->controller->notes, pass->set) : NULL;
+    if (notes)
+        notes->is_new = true;
+}
+
+void op_late_create_note_timeout(struct op_pass *pass, const char *vm_name) {
+    cc_json_set_int(pass->controller->late_creates, vm_name,
+                    cc_mono_add_ms(cc_now_mono(), pass->controller->options.late_write_ms).ns);
+}
+
+bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const char *vm_name) {
+    json_t *creates = pass->controller->late_creates, *until;
+    const char *key;
+    void *next;
+    json_object_foreach_safe (creates, next, key, until) {
+        if (json_integer_value(until) <= cc_now_mono().ns)
+            json_object_del(creates, key);
+    }
+    if (!json_object_get(creates, vm_name))
+        return false;
+    op_pass_wait_for(
+        pass, "CreateTimedOut",
+        "the request to create pod %s has timed out and may still take effect; it is repeated after %d seconds",
+        pod_name, wait_s(pass));
+    return true;
+}
+
+/* A late pod that is to resume from the registry never boots fresh, and epochs order its saves. */
+void op_late_create_annotate(struct op_pass *pass, json_t *annotations) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    bool resumes = op_pass_registry(pass) && json_object_get(annotations, CC_KEY_RESTORE);
+    if (takeover_left_ms(pass) > 0 && !(notes && notes->is_new) && !resumes)
+        cc_json_set_text(annotations, OP_KEY_MAY_BE_REPEATED, "true");
+}
+
+/* With a registry the late pod finds :hibernate. It could only replace the :latest that a deletion leaves. */
+bool op_late_create_keeps_pod(struct op_pass *pass, const struct cc_pod *pod) {
+    int64_t left_ms = takeover_left_ms(pass);
+    bool is_at_risk = op_pass_registry(pass) ? cc_should_keep_latest(pass->set, cc_pod_annotation(pod, CC_KEY_VM_NAME))
+                                             : !cc_object_is_deleting(&pass->set->base.meta);
+    if (left_ms <= 0 || !is_at_risk || !*cc_pod_annotation(pod, OP_KEY_MAY_BE_REPEATED))
+        return false;
+    op_pass_recheck_after(pass, left_ms);
+    op_pass_wait_for(pass, "CreateTimedOut",
+                     "pod %s stays until the operator has run for %d seconds, since a request of the previous operator "
+                     "to create it may still take effect",
+                     pod->base.meta.name, wait_s(pass));
+    return true;
+}

@@ -1,0 +1,22 @@
+/* A create of a pod that got no response may still take effect, within late_write_ms. If another pod of that name had
+ * come and gone by then, the late one would start the guest from outdated memory, or from none. So the process that
+ * sent the request waits before it repeats it. The next leader knows of no request: it creates the pod at once, and
+ * keeps the name taken instead. No function yields. */
+#ifndef OP_COCOONSET_PASS_LATE_CREATES_H
+#define OP_COCOONSET_PASS_LATE_CREATES_H
+
+#include "cocoonset/pass/pass.h"
+
+#define OP_KEY_MAY_BE_REPEATED "cocoonset.cocoonstack.io/create-may-be-repeated"
+
+/* Before a set gets its finalizer: no earlier leader has created a pod for it. */
+void op_late_create_note_new_set(struct op_pass *pass);
+void op_late_create_note_timeout(struct op_pass *pass, const char *vm_name);
+/* True: the pod must not be created yet, and the status says so. */
+bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const char *vm_name);
+/* For the annotations of each new pod with a VM. */
+void op_late_create_annotate(struct op_pass *pass, json_t *annotations);
+/* Before a pod goes whose guest is saved, or is about to be. True: it must stay, and another reconcile is scheduled. */
+bool op_late_create_keeps_pod(struct op_pass *pass, const struct cc_pod *pod);
+
+#endif

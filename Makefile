@@ -311,7 +311,7 @@ quick: deps ## the unit tests near your uncommitted changes, tree rules, a few s
 	@hack/quick
 check: deps ## unit tests, tree rules, the simulator, and the core of the integration tests on real servers
 	@hack/check
-check-long: deps ## the other integration tests; unit tests, simulator and demo under the sanitizers
+check-long: deps ## the other integration tests; sampled crash points; unit tests, simulator and demo under the sanitizers
 	@hack/deps image
 	@hack/check long
 check-newest: deps ## CRDs, admission, conformance and the demo on the newest API server, which is built from source
@@ -356,7 +356,7 @@ plot-cost: ## draws docs/cost-by-size.svg from the last run of bench-cost
 sim: ## SEEDS random runs of the whole system under faults, on all cores; FIRST=seed, VARIANT=asan
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(SIMULATOR)
 	@$(SIMULATOR) --runs $(or $(SEEDS),500) $(if $(FIRST),--first $(FIRST))
-sim-check: ## what `make check` runs of it: a fixed list of seeds, 200 fresh ones, a sample of crash points; BASE=seed
+sim-check: ## what CI runs of it: a fixed list of seeds, 200 fresh ones, a sample of crash points; BASE=seed
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/sim VARIANT=release
 	@test/sim/check build/release/sim
 sim-check-sanitizers: ## the simulator's self-test and 10 fresh seeds under the sanitizers; BASE=seed

@@ -9,6 +9,7 @@
 #include "pods/live.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
+#include "store/newest_pin.h"
 #include "store/tags.h"
 
 #define REASON_CAPTURING "Capturing"
@@ -150,22 +151,35 @@ static struct cc_snapshot_owner user_of(struct step *step) {
 /* Sets *reference to the digest of the hibernated guest, if it has a snapshot. A late write may have moved its tag. */
 CC_YIELDS static int find_recorded(struct step *step, const char **reference, struct cc_err *err) {
     struct op_snapshot_reconcile *reconcile = step->reconcile;
-    const struct cc_object *set =
-        cc_cache_get(reconcile->options->sets, op_snapshot_namespace(reconcile), reconcile->status.set_name);
+    struct cc_kube_ref ref = {&cc_cocoonset_resource, op_snapshot_namespace(reconcile), reconcile->status.set_name,
+                              NULL};
+    const struct cc_object *set = NULL;
     struct op_record record cc_cleanup(op_record_done) = {0};
     struct cc_snapshot_owner user = user_of(step);
     struct op_source_facts facts = {0};
     struct op_choice found;
+    int rc = *ref.name ? op_read_live(reconcile->options->kube, &ref, &set, err) : 0;
+    if (rc != 0)
+        return rc;
     if (set)
         op_record_parse(cc_strmap_get(&set->meta.annotations, CC_KEY_SNAPSHOTS), reconcile->status.set_name,
                         &reconcile->arena, &record);
+    struct cc_memory_id entry = op_record_get(&record, step->member->pod_name).id;
     if (set && cc_text_equal(record.uid, set->meta.uid))
-        facts.recorded = op_record_get(&record, step->member->pod_name).id;
+        facts.recorded = entry;
     cc_object_unref(set);
     if (step->pod && cc_epoch_compare(cc_pod_memory(step->pod).epoch, facts.recorded.epoch) > 0)
         facts.recorded = cc_pod_memory(step->pod);
-    int rc = op_look_up_source(reconcile->options->registry, &user, step->member->vm_name, &facts, &reconcile->arena,
-                               &found, err);
+    rc = op_look_up_source(reconcile->options->registry, &user, step->member->vm_name, &facts, &reconcile->arena,
+                           &found, err);
+    /* The set is lost, or is back from a backup and not reconciled yet. Its pins tell what it had recorded. */
+    if (rc == 0 && facts.recorded.epoch.pod == 0 && facts.tag->is_present && !step->pod &&
+        !cc_text_equal(facts.tag->id.digest, entry.digest)) {
+        struct op_collection of = {reconcile->options->registry, user, .vm_name = step->member->vm_name};
+        rc = op_newest_pinned(of, &reconcile->arena, &facts.recorded, err);
+        if (rc == 0)
+            rc = op_look_up_source(of.registry, &user, of.vm_name, &facts, &reconcile->arena, &found, err);
+    }
     if (rc == 0 && facts.tag->is_present)
         *reference = found.stored->id.digest;
     return rc;

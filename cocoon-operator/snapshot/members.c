@@ -100,7 +100,9 @@ static void add_slot(struct op_snapshot_reconcile *reconcile, const struct cc_co
     bool is_own = pod && cc_text_equal(cc_owner_set(&pod->base.meta), set->base.meta.name);
     struct cc_snapshot_member member = is_own ? op_member_of_pod(pod) : op_member_of_slot(set, pod_name, vm_name);
     member.pod_uid = guest ? guest->pod_uid : "";
-    if (guest || !cc_cocoonset_is_suspended(set) || cc_strlist_has(&record->restore, vm_name) ||
+    /* A set from a backup has no status yet. */
+    bool is_restored = cc_text_is_empty(set->status.phase) && cc_strlist_has(&record->vms, vm_name);
+    if (guest || is_restored || !cc_cocoonset_is_suspended(set) || cc_strlist_has(&record->restore, vm_name) ||
         (is_own && *cc_pod_annotation(pod, CC_KEY_VM_ID)))
         add(reconcile, member, pod);
     cc_pod_unref(pod);

@@ -282,6 +282,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-seed", "a rollback's write of the tag takes effect after its timeout", 1, story_late_seed},
     {"late-capture", "so does the write of a CocoonSnapshot's tag", 1, story_late_capture},
     {"backup-displaced", "a set is lost and restored after a late write of its tag", 1, story_backup_displaced},
+    {"backup-captured", "a restored set is captured before its tag is repaired", 1, story_backup_captured},
     {"backup-evicted", "a set is lost and restored while its pod is evicted", 1, story_backup_evicted},
     {"backup-deleted", "a restored set is deleted before the old pod has gone", 1, story_backup_deleted},
     {"late-copy", "a CocoonSnapshot is deleted after its copy has timed out", 1, story_late_copy},

@@ -214,6 +214,7 @@ CC_YIELDS void story_stranded(struct sim_world *world);
 
 /* scenarios_backups.c */
 CC_YIELDS void story_backup_deleted(struct sim_world *world);
+CC_YIELDS void story_backup_captured(struct sim_world *world);
 CC_YIELDS void story_backup_evicted(struct sim_world *world);
 CC_YIELDS void story_backup_displaced(struct sim_world *world);
 CC_YIELDS void story_backup_edited(struct sim_world *world);

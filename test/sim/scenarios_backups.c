@@ -83,6 +83,24 @@ void story_backup_displaced(struct sim_world *world) {
     story_delete_set(world);
 }
 
+void story_backup_captured(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    world->late_writes = 1;
+    json_t *backup cc_cleanup(cc_json_decref_p) = suspend_and_back_up(world);
+
+    story_suspend(world, false);
+    story_settle(world);
+    json_decref(suspend_and_back_up(world));
+    sim_late_write_deliver(world, sim_ledger_of_pod(world, "a-0"));
+    world->operators[0].held = "/cocoonsets";
+    sim_backup_restore(world, backup, false);
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    sim_sleep(world, 30000);
+    world->operators[0].held = NULL;
+    story_settle(world);
+    story_delete_set(world);
+}
+
 void story_backup_evicted(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     json_t *backup cc_cleanup(cc_json_decref_p) = suspend_and_back_up(world);

@@ -1,7 +1,5 @@
 #include "cocoonset/memory/memory.h"
 
-#include <string.h>
-
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/undo.h"
@@ -15,6 +13,7 @@
 #include "plan/status.h"
 #include "pods/live.h"
 #include "store/copies.h"
+#include "store/newest_pin.h"
 #include "store/pins.h"
 #include "store/tags.h"
 
@@ -186,26 +185,6 @@ void op_memory_pin(struct op_pass *pass) {
             return;
 }
 
-int op_memory_newest_pinned(struct op_pass *pass, const char *vm_name, struct cc_memory_id *ret, struct cc_err *err) {
-    struct op_collection of = op_garbage_of(pass, vm_name);
-    struct cc_strlist pins;
-    int rc = op_list_pins(&of, &pass->arena, &pins, err);
-    *ret = (struct cc_memory_id){0};
-    for (size_t i = 0; i < pins.count && rc == 0; i++) {
-        struct op_pin pin;
-        struct op_tag tag;
-        rc = op_pin_read(of.registry, &of.user, vm_name, pins.items[i], &pin, err);
-        if (rc == 0)
-            rc = op_tag_read(of.registry, &of.user, vm_name, pin.digest, &pass->arena, &tag, err);
-        if (rc == 0 && cc_epoch_compare(op_as_recorded(tag.id).epoch, ret->epoch) > 0) {
-            *ret = op_as_recorded(tag.id);
-            memcpy(ret->digest, pin.pinned, sizeof ret->digest);
-        }
-        rc = rc == CC_NOT_FOUND ? 0 : rc;
-    }
-    return rc;
-}
-
 int op_memory_look_up(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_source_facts facts,
                       struct op_choice *ret, struct cc_err *err) {
     struct cc_snapshot_owner user = op_pass_owner(pass);
@@ -272,7 +251,7 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
     bool is_unrecorded =
         rc == 0 && ret->found == OP_SOURCE_TAG && !*id.digest && cc_tag_is_outdated(&ret->stored->id, &id);
     if (is_unrecorded)
-        rc = op_memory_newest_pinned(pass, vm_name, &id, err);
+        rc = op_newest_pinned(op_garbage_of(pass, vm_name), &pass->arena, &id, err);
     if (rc == 0 && (is_unrecorded ? cc_tag_is_outdated(&ret->stored->id, &id) : ret->found == OP_SOURCE_RECORDED)) {
         rc = repair(pass, vm_name, is_unrecorded ? cc_pin_tag(id.digest, &pass->arena) : ret->stored->id.digest,
                     id.digest, err);

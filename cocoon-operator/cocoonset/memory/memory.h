@@ -11,9 +11,6 @@ CC_YIELDS CC_MUST_USE int op_memory_observe(struct op_pass *pass, struct cc_err 
 
 /* Pins the snapshots that nodes have committed. A failure is logged and retried. */
 CC_YIELDS void op_memory_pin(struct op_pass *pass);
-/* By the registry alone; all zero = it has no pin with an epoch. */
-CC_YIELDS CC_MUST_USE int op_memory_newest_pinned(struct op_pass *pass, const char *vm_name, struct cc_memory_id *ret,
-                                                  struct cc_err *err);
 /* op_guest_source for a guest without a VM; the facts of the records are filled in here. Changes nothing. */
 CC_YIELDS CC_MUST_USE int op_memory_look_up(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                             struct op_source_facts facts, struct op_choice *ret, struct cc_err *err);

@@ -12,6 +12,7 @@
 #include "meta/vm_name.h"
 #include "oci/reference.h"
 #include "store/copies.h"
+#include "store/newest_pin.h"
 #include "store/pins.h"
 #include "store/tags.h"
 
@@ -88,7 +89,7 @@ CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const ch
 /* A set that was lost, and not deleted, has left its pins. They tell what it has recorded since the backup. */
 CC_YIELDS static int record_pins(struct op_pass *pass, const char *pod_name, const char *vm_name, struct cc_err *err) {
     struct cc_memory_id newest;
-    int rc = op_memory_newest_pinned(pass, vm_name, &newest, err);
+    int rc = op_newest_pinned(op_garbage_of(pass, vm_name), &pass->arena, &newest, err);
     if (rc == 0 && *newest.digest)
         op_record_put(&pass->memories, pod_name, (struct op_memory){.id = newest});
     return rc;

@@ -33,4 +33,10 @@ MUTANTS = [
         "why": "a guest that is hibernated already is discarded to end its eviction",
         "edits": [("cocoon-operator/plan/decide.c", "OP_IF_POD_UNCHANGED;\n        return is_disc", "0;\n        return is_disc")],
     },
+    {
+        "name": "capture-ignores-pins",
+        "scenario": "backup-captured",
+        "why": "a CocoonSnapshot of a restored set has the older memory of a late write",
+        "edits": [("cocoon-operator/snapshot/capture.c", "recorded.epoch.pod == 0", "recorded.epoch.pod < 0")],
+    },
 ]

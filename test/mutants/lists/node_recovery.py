@@ -325,7 +325,7 @@ MUTANTS = [
         "why": "a registry that cannot be asked costs the copy that is left",
         "edits": [
             # The list of pods and sets would keep it as well.
-            (VK + "recovery/snapshot_gc.c", "(rc == 0 || !is_awaited(", "(rc == 0 || base || !is_awaited("),
+            (VK + "recovery/snapshot_gc.c", ": is_awaited(", ": !base && is_awaited("),
             (VK + "recovery/snapshot_gc.c",
                    "    else\n        cc_log_debug(\"local snapshot kept, its tag is unknown\"",
                    "    else\n        result = true;\n    if (!registry)\n"
@@ -337,7 +337,7 @@ MUTANTS = [
         "why": "a registry that has forgotten a tag costs the copy that is left",
         "edits": [
             # The list of pods and sets would keep it as well.
-            (VK + "recovery/snapshot_gc.c", "(rc == 0 || !is_awaited(", "(rc == 0 || base || !is_awaited("),
+            (VK + "recovery/snapshot_gc.c", ": is_awaited(", ": !base && is_awaited("),
             (VK + "recovery/snapshot_gc.c", "is_untagged_for_long(provider, id); /*",
                    "is_untagged_for_long(provider, id) || true; /*")],
     },

@@ -407,6 +407,10 @@ static void reclaims_by_the_tag(struct provider_bench *bench) {
     provider_bench_break_registry(bench, CC_REGISTRY_GET_MANIFEST, 1);
     vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N)); /* registry down */
+    fake_kube_put_pod(bench->server, "ns", "untracked", "n1", NULL, CC_KEY_VM_NAME "=" N);
+    vk_snapshot_gc_once(bench->provider);
+    ck_assert(has(bench, N)); /* its pod may resume from it */
+    fake_kube_drop(bench->server, "pods", "ns", "untracked");
     fake_host_fail_nth(bench->host, "snapshot rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
     vk_snapshot_gc_once(bench->provider);
     ck_assert(has(bench, N)); /* nothing else would find the baseline */

@@ -149,6 +149,19 @@ static bool is_awaited(struct vk_provider *provider, const char *vm_name) {
     return rc != 0 || sleeper.is_found;
 }
 
+/* A pod of this node that is not tracked may still need its copy: the tag may be a late write of another node. */
+static bool has_pod_here(struct vk_provider *provider, const char *vm_name) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_kube_selection pods = {.resource = &cc_pod_resource,
+                                     .namespace = "",
+                                     .field_selector =
+                                         cc_arena_printf(&arena, "spec.nodeName=%s", provider->options.node_name)};
+    struct sleeper search = {.vm_name = vm_name};
+
+    return cc_kube_list(provider->options.kube, &pods, look_at_pod, NULL, &search, NULL, &(struct cc_err){0}) != 0 ||
+           search.is_found;
+}
+
 /* Only what the registry positively says makes a copy superfluous. */
 static bool is_superfluous(struct vk_provider *provider, const char *base, const char *id, int64_t created_unix_s) {
     const struct cc_registry *registry = vk_registry(provider);
@@ -169,7 +182,7 @@ static bool is_superfluous(struct vk_provider *provider, const char *base, const
     else
         cc_log_debug("local snapshot kept, its tag is unknown", CC_KV("snapshot", base), CC_KV("error", err.msg));
     cc_arena_done(&arena);
-    return result && (rc == 0 || !is_awaited(provider, base));
+    return result && !(rc == 0 ? has_pod_here(provider, base) : is_awaited(provider, base));
 }
 
 static void remove_stale(struct vk_provider *provider, const char *base) {

@@ -158,13 +158,13 @@ CC_YIELDS static int find_recorded(struct step *step, const char **reference, st
     struct cc_snapshot_owner user = user_of(step);
     struct op_source_facts facts = {0};
     struct op_choice found;
-    int rc = *ref.name ? op_read_live(reconcile->options->kube, &ref, &set, err) : 0;
+    int rc = !cc_text_is_empty(ref.name) ? op_read_live(reconcile->options->kube, &ref, &set, err) : 0;
     if (rc != 0)
         return rc;
     if (set)
         op_record_parse(cc_strmap_get(&set->meta.annotations, CC_KEY_SNAPSHOTS), reconcile->status.set_name,
                         &reconcile->arena, &record);
-    struct cc_memory_id entry = op_record_get(&record, step->member->pod_name).id;
+    struct cc_memory_id entry = set ? op_record_get(&record, step->member->pod_name).id : facts.recorded;
     if (set && cc_text_equal(record.uid, set->meta.uid))
         facts.recorded = entry;
     cc_object_unref(set);

@@ -71,6 +71,13 @@ int op_point_tag_at(const struct cc_registry *registry, const char *vm_name, con
         return cc_err_set(err, CC_PROTOCOL, "%s@%s is no copy of %s; delete it in the registry", vm_name, from, digest);
     rc = registry->ops->put_manifest(registry->ctx, vm_name, tag, cc_text_or(manifest.media_type, CC_TYPE_OCI_MANIFEST),
                                      manifest.body.data, bytes, err);
+    struct cc_err damage = {0};
+    if (rc != 0 && err->status == 400 &&
+        cc_snapshot_is_unusable(cc_snapshot_check_blobs(registry, vm_name, from, &damage), &damage)) {
+        *err = damage;
+        return cc_err_wrap(err, "tag %s@%s as :%s (restore its blob, or delete it in the registry)", vm_name, digest,
+                           tag);
+    }
     if (rc == 0)
         rc = op_read_back(registry, vm_name, tag, digest, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "tag %s@%s as :%s (this needs push access)", vm_name, digest, tag);

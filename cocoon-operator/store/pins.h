@@ -20,7 +20,7 @@ CC_YIELDS CC_MUST_USE int op_pin_read(const struct cc_registry *registry, const 
                                       const char *vm_name, const char *tag, struct op_pin *ret, struct cc_err *err);
 
 /* Points a tag at the manifest `digest` of the same repository, and reads it back. from: that digest, or the one of its
- * pin. */
+ * pin. The error is cc_snapshot_is_unusable if the registry refuses it for a missing blob. */
 CC_YIELDS CC_MUST_USE int op_point_tag_at(const struct cc_registry *registry, const char *vm_name, const char *tag,
                                           const char *from, const char *digest, struct cc_err *err);
 /* UNAVAILABLE when the tag names another manifest. */

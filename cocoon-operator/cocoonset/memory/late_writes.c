@@ -71,8 +71,11 @@ CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct
     if (!*op_record_get(&pass->memories, pod_name).id.digest || state == OP_VM_DISCARD ||
         (owned ? op_pod_may_have_run(owned->pod) : state == OP_VM_UNRECORDED))
         return 0;
-    return op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){.may_be_removed_late = true},
-                            &(struct op_choice){0}, err);
+    int rc = op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){.may_be_removed_late = true},
+                              &(struct op_choice){0}, err);
+    /* One that lacks a blob cannot be tagged again, and would block the set for ever. Its loss is reported at a resume.
+     */
+    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
 const char *op_index_marked_by_namespace(const struct cc_object *object, struct cc_arena *arena) {

@@ -238,6 +238,24 @@ static void a_create_that_timed_out_is_not_repeated_while_it_can_arrive(void) {
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
 }
 
+static void a_damaged_snapshot_is_not_put_back_for_ever(void) {
+    op_put_set(&t, 1, "{'suspend':true," RETAIN "}", "{'phase':'Suspending'}");
+    cc_memory_registry_put_snapshot(t.store, VM_M, "hibernate", "id", NULL, NULL);
+    const char *digest = digest_of("hibernate");
+    json_t *manifest cc_cleanup(cc_json_decref_p) =
+        json_loads(cc_memory_registry_manifest(t.store, VM_M, digest, NULL), 0, NULL);
+    op_put_agent(&t, 0, P_SLEEPS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_EPOCH, "1");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SNAPSHOT, cc_arena_printf(&arena, "1.2 %s", digest));
+    op_passes(&t, 3);
+    cc_memory_registry_drop_blob(t.store, VM_M, cc_json_text(cc_json_member(manifest, "config"), "digest"));
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    op_annotate(&t, "cocoonsets", "demo", OP_KEY_PENDING_TAG_WRITE, "true");
+    op_passes(&t, 2);
+    ck_assert(cc_text_is_empty(op_set_annotation(&t, OP_KEY_PENDING_TAG_WRITE)));
+    ck_assert(pin_of(digest) && !digest_of("hibernate"));
+}
+
 static void expect_repeated_resume(void) {
     op_drop_pod(&t, "demo-0");
     start();
@@ -376,6 +394,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_damaged_snapshot_is_not_put_back_for_ever,
     a_refused_checkpoint_holds_up_no_sub_agent,
     a_refused_delete_holds_up_no_sub_agent,
     many_refused_deletes_hold_up_no_sub_agent,

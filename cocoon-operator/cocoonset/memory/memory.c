@@ -258,6 +258,10 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
         if (rc == 0)
             rc = op_memory_look_up(pass, pod_name, vm_name, facts, ret, err);
     }
+    /* No next pin and no resume would remove them while the set stays suspended. */
+    if (rc == 0 && is_unrecorded && pass->was_suspended && *id.digest &&
+        op_collect_earlier_pins(pass, pod_name, vm_name, id.digest, &(struct cc_err){0}) != 0)
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     if (rc == 0 && ret->displaced)
         rc = keep_displaced(pass, pod_name, vm_name, ret->displaced, err);
     if (rc != 0 || !op_memory_is_on(pass))

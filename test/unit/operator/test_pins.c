@@ -256,6 +256,19 @@ static void a_damaged_snapshot_is_not_put_back_for_ever(void) {
     ck_assert(pin_of(digest) && !digest_of("hibernate"));
 }
 
+static void a_lost_guest_keeps_only_its_newest_pin(void) {
+    const char *earlier = push("hibernate", "1.1", "demo"), *digest = hibernate(RELEASE);
+    const char *record = op_set_annotation(&t, CC_KEY_SNAPSHOTS);
+    cc_memory_registry_put_tag(
+        t.store, VM_M, cc_pin_tag(earlier, &arena),
+        cc_arena_printf(&arena, "%s\n", cc_memory_registry_manifest(t.store, VM_M, earlier, NULL)));
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_SNAPSHOTS,
+                cc_arena_printf(&arena, "%.*s1.2\"}}", (int)(strstr(record, "pinned") - record), record));
+    op_edit_spec(&t, 3, "{'suspend':true," RELEASE "}");
+    op_passes(&t, 2);
+    ck_assert(pin_of(digest) && !pin_of(earlier));
+}
+
 static void expect_repeated_resume(void) {
     op_drop_pod(&t, "demo-0");
     start();
@@ -394,6 +407,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_lost_guest_keeps_only_its_newest_pin,
     a_damaged_snapshot_is_not_put_back_for_ever,
     a_refused_checkpoint_holds_up_no_sub_agent,
     a_refused_delete_holds_up_no_sub_agent,

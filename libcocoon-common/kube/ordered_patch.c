@@ -84,17 +84,19 @@ int cc_kube_patch_in_order(const struct cc_kube *kube, struct cc_patch_order *or
     struct cc_err failure = {0};
     int rc = *order->version ? 0 : read_version(kube, order, patch, &failure);
 
-    for (int conflicts = 0; rc == 0; conflicts++) {
+    for (int conflicts = 1; rc == 0; conflicts++) {
         struct cc_patch_order sent = *order;
-        bool is_last = conflicts == CC_ORDERED_PATCH_CONFLICTS;
 
-        rc = attempt(kube, order, patch, is_last ? "" : sent.version, ret, &failure);
-        if (rc != CC_CONFLICT || failure.uid_mismatch || is_last)
+        rc = attempt(kube, order, patch, sent.version, ret, &failure);
+        if (rc != CC_CONFLICT || failure.uid_mismatch)
             break;
         rc = read_version(kube, order, patch, &failure);
         /* The conflict has another cause. */
         if (rc == 0 && cc_text_equal(order->version, sent.version))
             rc = CC_CONFLICT;
+        if (rc == 0 && conflicts == CC_ORDERED_PATCH_CONFLICTS)
+            return cc_err_set(err, CC_UNAVAILABLE, "patch %s: another client has changed it %d times in a row",
+                              patch->ref.name, conflicts);
     }
     if (rc != 0 && err)
         *err = failure;

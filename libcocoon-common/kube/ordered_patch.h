@@ -6,7 +6,7 @@
 
 #include "kube/client.h"
 
-/* After so many conflicts in a row the patch is sent without a version, so that another writer cannot starve it. */
+/* After so many conflicts in a row the patch fails as UNAVAILABLE. Without a version it could arrive late. */
 #define CC_ORDERED_PATCH_CONFLICTS 5
 
 /* One writer's knowledge of one object name. Zeroed = nothing is known. */

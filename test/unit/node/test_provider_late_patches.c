@@ -77,12 +77,17 @@ static void change_pod(void *ctx, const char *method, const char *path) {
         fake_kube_touch(bench->server, "pods", "ns", "demo-0", patch);
 }
 
-static void another_writer_cannot_starve_the_node(struct provider_bench *bench) {
+static void another_writer_only_delays_the_node(struct provider_bench *bench) {
     make(bench);
     fake_kube_on_request(bench->server, change_pod, bench);
-    ck_assert_int_eq(write_state(bench, "failed"), 0);
-    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
-    ck_assert_uint_eq(fake_kube_requests(bench->server, "PATCH", POD), CC_ORDERED_PATCH_CONFLICTS + 1);
+    ck_assert_int_eq(write_state(bench, "failed"), CC_UNAVAILABLE);
+    ck_assert_uint_eq(fake_kube_requests(bench->server, "PATCH", POD), CC_ORDERED_PATCH_CONFLICTS);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    fake_kube_on_request(bench->server, NULL, NULL);
+    provider_bench_sleep(60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    for (size_t i = 0; i < CC_ORDERED_PATCH_CONFLICTS; i++)
+        ck_assert_int_eq(deliver(bench, "PATCH", i), 409);
 }
 
 static void versions_may_go_back(struct provider_bench *bench) {
@@ -112,7 +117,7 @@ static void delete_for_a_lost_vm_spares_the_next_guest(struct provider_bench *be
 static void (*const cases[])(struct provider_bench *) = {
     no_patch_of_a_hibernate_applies_after_the_resume,
     patch_that_changes_nothing_still_overtakes,
-    another_writer_cannot_starve_the_node,
+    another_writer_only_delays_the_node,
     versions_may_go_back,
     delete_for_a_lost_vm_spares_the_next_guest,
 };

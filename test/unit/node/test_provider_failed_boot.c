@@ -35,14 +35,29 @@ static void retry_boots_only_once_the_failure_is_replaced(struct provider_bench 
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
 }
 
+static void macos_guest_that_runs_is_shown(struct provider_bench *bench) {
+    fake_macos_add_image(bench->macos, "m:1");
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL,
+                      CC_KEY_VM_NAME "=" N "," CC_KEY_MANAGED "=true," CC_KEY_IMAGE "=m:1," CC_KEY_OS "=macos");
+    for (int has_booted = 0; has_booted < 2; has_booted++) {
+        fake_macos_fail_next(bench->macos, "vm run", 0, "failed", has_booted);
+        ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);
+        const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+        ck_assert_int_eq(cc_pod_may_hold_guest(pod), has_booted);
+        cc_pod_unref(pod);
+    }
+}
+
 static void (*const cases[])(struct provider_bench *) = {
     vm_that_runs_is_shown,
     unknown_vm_is_shown,
+    macos_guest_that_runs_is_shown,
     retry_boots_only_once_the_failure_is_replaced,
 };
 
 START_TEST(failed_boot__hides_no_vm) {
-    provider_bench_run(NULL, cases[_i]);
+    provider_bench_run(&(struct provider_bench_options){.macos = true}, cases[_i]);
 }
 END_TEST
 

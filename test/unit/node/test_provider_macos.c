@@ -142,7 +142,7 @@ static void unknown_is_not_run(struct provider_bench *bench) {
     fake_macos_fail_next(bench->macos, "vm inspect", 0, "exit status 2", false);
     ck_assert_int_ne(provider_bench_create(bench, "demo-0", &err), 0);
     ck_assert_msg(strstr(err.msg, "inspect macOS guest " N), "%s", err.msg);
-    ck_assert_str_eq(fake_macos_log(bench->macos), "vm inspect " N "\n");
+    ck_assert_str_eq(fake_macos_log(bench->macos), "vm inspect " N "\nvm inspect " N "\n");
     ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
     ck_assert_uint_eq(fake_macos_launches(bench->macos), 1);
     ck_assert_str_eq(vnc_of(bench, "demo-0"), "");

@@ -241,6 +241,15 @@ static const struct vk_vm *find(struct vk_provider *provider, const struct cc_po
     return vk_macos_vm(&provider->options.macos, &record);
 }
 
+CC_YIELDS static bool may_run(struct vk_provider *provider, const char *vm_name) {
+    const struct vk_macos *macos = &provider->options.macos;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_macos_record record = {0};
+    int rc = macos->ops ? read_record(provider, vm_name, &arena, &record, &(struct cc_err){0}) : CC_NOT_FOUND;
+
+    return rc == 0 ? macos->ops->is_alive(macos->ctx, record.pid) : rc != CC_NOT_FOUND;
+}
+
 static const char *unmet(const struct vk_entry *entry) {
     const struct vk_macos *macos = &entry->provider->options.macos;
 
@@ -309,6 +318,7 @@ static int probe(const struct vk_network *network, const char *ip, struct cc_err
 const struct vk_guest_type vk_macos_guest = {.control = VK_CONTROL_RUN_ONLY,
                                              .start = start,
                                              .find = find,
+                                             .may_run = may_run,
                                              .remove = remove_guest,
                                              .unmet = unmet,
                                              .repair = repair,

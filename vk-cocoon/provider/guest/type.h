@@ -46,6 +46,8 @@ struct vk_guest_type {
     CC_YIELDS int (*start)(struct vk_entry *entry, const struct vk_vm **ret, bool *ret_adopted, struct cc_err *err);
     /* At startup. NULL unless the guest is known to run; a create follows then. */
     CC_YIELDS const struct vk_vm *(*find)(struct vk_provider *provider, const struct cc_pod *pod, int *ret_vnc_port);
+    /* False only if the guest is known not to run. */
+    CC_YIELDS bool (*may_run)(struct vk_provider *provider, const char *vm_name);
     /* 0: it is gone. The pod need not be tracked. */
     CC_YIELDS int (*remove)(struct vk_entry *entry, const struct cc_pod *pod, struct cc_err *err);
     /* What keeps the guest from being probed; NULL when nothing does. repair tries once to change that. */

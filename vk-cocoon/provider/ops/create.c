@@ -34,6 +34,8 @@ CC_YIELDS static bool may_have_booted(const struct vk_op *op) {
     const char *name = op->spec.vm_name;
     const struct vk_vm *vm = NULL;
 
+    if (op->type->may_run)
+        return !vk_pod_has_id(op->pod) && !cc_text_is_empty(op->spec.image) && op->type->may_run(op->provider, name);
     if (op->type->control != VK_CONTROL_FULL || vk_pod_has_id(op->pod) || !vk_named_find(op->provider, name, false) ||
         vk_entry_of_vm(op->provider, NULL, name))
         return false;

@@ -65,15 +65,7 @@ static int is_still_evicted(struct vk_op *op, bool *ret, struct cc_err *err) {
 
 /* A guest that is down still has its disk, and a create that failed may have left one running. */
 static bool has_guest(struct vk_op *op) {
-    int vnc_port = 0;
-
-    if (op->entry->vm || vk_pod_has_id(op->pod))
-        return true;
-    const struct vk_vm *vm = op->type->find(op->provider, op->pod, &vnc_port);
-    bool is_found = vm != NULL;
-
-    vk_vm_unref(vm);
-    return is_found;
+    return op->entry->vm || vk_pod_has_id(op->pod) || op->type->may_run(op->provider, op->spec.vm_name);
 }
 
 static int keep_running(struct vk_op *op, struct cc_err *err) {

@@ -296,6 +296,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .events = app->events,
         .metrics = app->metrics,
         .cluster_id = app->cluster_id,
+        .late_write_ms = options.late_write_ms,
     };
     app->snapshot = has_snapshots ? op_snapshot_new(app->loop, &snapshot) : NULL;
 }

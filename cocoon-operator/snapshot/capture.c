@@ -91,7 +91,7 @@ static bool outwaits(struct step *step) {
     if (step->is_outwaiting)
         op_snapshot_conclude(step->reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING,
                              "waiting up to %d seconds until an interrupted write can no longer reach the registry",
-                             OP_LATE_WRITE_MS / 1000);
+                             (int)(op_open_write_ms(step->reconcile) / 1000));
     return step->is_outwaiting;
 }
 
@@ -128,8 +128,9 @@ CC_YIELDS static int look_at_tag(struct step *step, struct cc_err *err) {
             return rc;
         rc = 0;
     }
-    return rc == 0 && *step->member->digest ? op_snapshot_abandon(step->reconcile, step->member, OP_LATE_WRITE_MS, err)
-                                            : rc;
+    return rc == 0 && *step->member->digest
+               ? op_snapshot_abandon(step->reconcile, step->member, op_open_write_ms(step->reconcile), err)
+               : rc;
 }
 
 static struct cc_snapshot_owner user_of(struct step *step) {
@@ -198,7 +199,8 @@ CC_YIELDS static int send_copy(struct step *step, struct op_stored *stored, stru
     rc = op_stored_copy(reconcile->options->registry, member->vm_name, stored, member->vm_name, tag,
                         (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
     if (rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(err)))
-        cc_ignore(op_snapshot_abandon(reconcile, member, CC_LATE_WRITE_MS, NULL), "it has no request to withdraw");
+        cc_ignore(op_snapshot_abandon(reconcile, member, reconcile->options->late_write_ms, NULL),
+                  "it has no request to withdraw");
     if (rc != 0)
         cc_ignore(op_snapshot_write(reconcile, &(struct cc_err){0}), "the copy then counts as on its way");
     return rc;
@@ -308,7 +310,9 @@ CC_YIELDS static int capture_guest(struct step *step, struct cc_err *err) {
         rc = look_at_tag(step, err);
     /* A node that has changed the VM's id has ended its capture. One whose pod is gone may still be writing. */
     if (rc == 0 && is_requested(member) && !(is_same_pod(step) && cc_text_equal(vm_id_of(step), member->vm_id)))
-        rc = op_snapshot_abandon(step->reconcile, member, is_same_pod(step) ? CC_LATE_WRITE_MS : OP_LATE_WRITE_MS, err);
+        rc = op_snapshot_abandon(
+            step->reconcile, member,
+            is_same_pod(step) ? step->reconcile->options->late_write_ms : op_open_write_ms(step->reconcile), err);
     if (rc == 0 && !is_settled(step) && !is_of_one_vm && is_at_rest(step))
         rc = copy(step, err);
     if (rc != 0 || is_settled(step))

@@ -170,7 +170,7 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
     reconcile.quiet_at.ns = cc_json_int(controller->quiet_times, key, 0);
     /* The previous leader's clock is not this one's, so its wait begins again. */
     if (reconcile.quiet_at.ns == 0 && cc_wall_is_set(reconcile.status.withdrawn))
-        reconcile.quiet_at = cc_mono_add_ms(cc_now_mono(), OP_LATE_WRITE_MS);
+        reconcile.quiet_at = cc_mono_add_ms(cc_now_mono(), op_open_write_ms(&reconcile));
     int rc = run_steps(controller, &reconcile, key, err);
     if (reconcile.quiet_at.ns != 0)
         cc_json_set_int(controller->quiet_times, key, reconcile.quiet_at.ns);

@@ -148,7 +148,7 @@ int op_snapshot_withdraw(struct op_snapshot_reconcile *reconcile, struct cc_err 
         if (is_pending && *member->vm_id && cc_wall_is_set(reconcile->first->status.withdrawn))
             rc = find_late_request(reconcile, member, err);
         if (rc == 0 && (cc_text_equal(member->state, CC_MEMBER_REQUESTED) || (is_pending && *member->digest)))
-            rc = op_snapshot_abandon(reconcile, member, OP_LATE_WRITE_MS, err);
+            rc = op_snapshot_abandon(reconcile, member, op_open_write_ms(reconcile), err);
     }
     return rc;
 }

@@ -9,8 +9,6 @@
 
 /* A pod that changes causes a reconcile sooner. */
 #define OP_SNAPSHOT_POLL_MS 10000
-/* For a write that may only just have begun. A node reads its pod right before it writes a manifest. */
-#define OP_LATE_WRITE_MS (CC_REGISTRY_CALL_MS + CC_LATE_WRITE_MS)
 
 struct op_snapshot_reconcile {
     const struct op_snapshot_options *options;
@@ -23,6 +21,11 @@ struct op_snapshot_reconcile {
     struct cc_mono began;
     struct cc_mono quiet_at; /* until then an abandoned write may still reach a tag; 0 = there was none */
 };
+
+/* The wait for a write that may only just have begun. A node reads its pod right before it writes a manifest. */
+static inline int64_t op_open_write_ms(const struct op_snapshot_reconcile *reconcile) {
+    return CC_REGISTRY_CALL_MS + reconcile->options->late_write_ms;
+}
 
 /* take_snapshot: a reference. */
 void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_snapshot_options *options,

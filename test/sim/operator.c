@@ -104,6 +104,7 @@ static void set_up(struct sim_operator_core *core) {
         .events = core->events,
         .metrics = core->metrics,
         .cluster_id = "sim",
+        .late_write_ms = options.late_write_ms,
     };
     core->snapshot = op_snapshot_new(world->loop, &snapshot);
 }

@@ -213,11 +213,17 @@ static void show_deadline(struct op_pass *pass, int64_t deadline_s) {
 
 /* --- deleting ----------------------------------------------------------------------------------------------------- */
 
-static size_t count_newer_ready(const struct op_pass *pass, const char *pod_name, int64_t number) {
+/* A late create can give an earlier VM's checkpoint a higher number than those of the present one. */
+static size_t count_newer_ready(struct op_pass *pass, const char *pod_name,
+                                const struct cc_cocoonsnapshot *checkpoint) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    bool is_present_vm = owned && is_of_vm(checkpoint, owned->pod);
+    int64_t number = op_checkpoint_number(checkpoint, pod_name);
     size_t count = 0;
     for (size_t i = 0; i < pass->snapshots.count; i++)
         count += op_checkpoint_number(snapshot_at(pass, i), pod_name) > number &&
-                 cc_cocoonsnapshot_is_ready(snapshot_at(pass, i));
+                 cc_cocoonsnapshot_is_ready(snapshot_at(pass, i)) &&
+                 (!is_present_vm || is_of_vm(snapshot_at(pass, i), owned->pod));
     return count;
 }
 
@@ -278,7 +284,7 @@ CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot 
         return rc != 0 ? rc : op_snapshots_delete(pass, snapshot, err);
     }
     bool is_surplus = cc_cocoonsnapshot_is_ready(snapshot)
-                          ? count_newer_ready(pass, pod_name, number) >= (size_t)pass->set->checkpoints.keep
+                          ? count_newer_ready(pass, pod_name, snapshot) >= (size_t)pass->set->checkpoints.keep
                           : cc_cocoonsnapshot_is_finished(snapshot) && history_of(pass, pod_name).last != snapshot;
     if (is_surplus && is_last_before_loss(pass, snapshot, pod_name))
         return op_undo_keep_checkpoint(pass, snapshot, err);

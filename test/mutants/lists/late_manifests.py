@@ -18,7 +18,7 @@ MUTANTS = [
         "name": "new-leader-ignores-a-late-capture",
         "scenario": "late-capture-copied",
         "why": "a node's late write replaces the copy in a ready CocoonSnapshot",
-        "edits": [("cocoon-operator/snapshot/controller.c", "cc_now_mono(), OP_LATE_WRITE_MS)", "cc_now_mono(), 0)")],
+        "edits": [("cocoon-operator/snapshot/controller.c", "cc_now_mono(), op_open_write_ms(&reconcile))", "cc_now_mono(), 0)")],
     },
     {
         "name": "deletion-ignores-a-late-copy",

@@ -49,7 +49,7 @@ MUTANTS = [
         "name": "deletion-does-not-wait-for-the-node",
         "scenario": "withdrawn",
         "why": "a manifest that is on its way stays in the registry without an owner",
-        "edits": [(SNAPSHOT + "reconcile.c", "member, OP_LATE_WRITE_MS, err)", "member, 0, err)")],
+        "edits": [(SNAPSHOT + "reconcile.c", "member, op_open_write_ms(reconcile), err)", "member, 0, err)")],
     },
     {
         "name": "snapshot-from-a-backup-captures-again",
@@ -115,7 +115,7 @@ MUTANTS = [
         "name": "newest-checkpoint-is-pruned",
         "scenario": "out-of-service",
         "why": "no checkpoint is left when the host is lost",
-        "edits": [(OP + "memory/checkpoints.c", "count_newer_ready(pass, pod_name, number) >=", "count_newer_ready(pass, pod_name, number - 1) >=")],
+        "edits": [(OP + "memory/checkpoints.c", "count_newer_ready(pass, pod_name, snapshot) >=", "count_newer_ready(pass, pod_name, snapshot) + 1 >=")],
     },
     {
         "name": "unsaved-checkpoint-goes-with-its-set",

@@ -286,6 +286,26 @@ static void node_takes_one_checkpoint_at_a_time(struct provider_bench *bench) {
 
 /* --- failures and restarts ---------------------------------------------------------------------------------------- */
 
+/* The operator records a manifest as soon as its blobs are there. */
+static void tag_that_becomes_complete_stays(struct provider_bench *bench) {
+    struct cc_manifest *manifest = NULL;
+    char digest[CC_DIGEST_BYTES];
+
+    make(bench);
+    provider_bench_publish(bench, N, TAG, 66, NULL, NULL, false);
+    ck_assert_int_eq(cc_snapshot_read_manifest(&bench->registry, N, TAG, &manifest, digest, &(struct cc_err){0}), 0);
+    char *config cc_cleanup(cc_free_p) =
+        cc_xstrdup(cc_memory_registry_blob(bench->store, N, manifest->config.digest, NULL));
+
+    cc_memory_registry_drop_blob(bench->store, N, manifest->config.digest);
+    cc_manifest_free(manifest);
+    request_slow(bench, TAG);
+    cc_memory_registry_put_blob(bench->store, N, config, strlen(config));
+    provider_bench_sleep(2 * SLOW_MS);
+    ck_assert_str_eq(tagged(bench, TAG), digest);
+    ck_assert_str_eq(result(bench), TAG);
+}
+
 static void failure_is_published_and_retried(struct provider_bench *bench) {
     make(bench);
     provider_bench_break_registry(bench, CC_REGISTRY_PUT_BLOB, -1);
@@ -458,6 +478,7 @@ static const struct {
     {.body = checkpoint_gives_way_to_the_hibernate_of_another_pod},
     {.body = named_snapshot_does_not_give_way},
     {.body = node_takes_one_checkpoint_at_a_time},
+    {.body = tag_that_becomes_complete_stays},
     {.body = failure_is_published_and_retried},
     {.body = guest_is_not_paused_while_the_registry_is_down},
     {.body = leftover_is_not_pushed_for_a_save_that_did_nothing},

@@ -100,7 +100,35 @@ static void the_newest_outlives_an_unsaved_guest(void *arg CC_UNUSED) {
     }
 }
 
-static void (*const cases[])(void *) = {a_lower_number_never_follows, the_newest_outlives_an_unsaved_guest};
+static void a_late_one_of_another_vm_displaces_none(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    op_stop_operator(&t);
+    t.has_snapshots = true;
+    op_start_operator(&t);
+    op_put_set(&t, 1, SPEC, NULL);
+    op_put_agent(&t, 0, P_LIVE);
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    json_t *own = op_copy(&t, "cocoonsnapshots", "demo-0-checkpoint-1");
+
+    put_ready_checkpoint(&t, 7, "2026-01-01T00:00:00Z");
+    cc_json_set_new(
+        own, "status",
+        json_deep_copy(cc_json_member(fake_kube_get(t.api, "cocoonsnapshots", "ns", "demo-0-checkpoint-7"), "status")));
+    op_put(&t, own);
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    const json_t *kept = fake_kube_get(t.api, "cocoonsnapshots", "ns", "demo-0-checkpoint-1");
+
+    ck_assert(kept && !cc_json_path(kept, "metadata", "deletionTimestamp", NULL));
+    ck_assert(has_checkpoint(&t, "demo-0-checkpoint-8"));
+    op_test_end(&t);
+}
+
+static void (*const cases[])(void *) = {a_lower_number_never_follows, the_newest_outlives_an_unsaved_guest,
+                                        a_late_one_of_another_vm_displaces_none};
 
 START_TEST(checkpoints__cases) {
     cc_test_run_virtual(cases[_i], NULL);

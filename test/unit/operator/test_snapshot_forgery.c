@@ -90,6 +90,15 @@ static void own_manifest_is_copied(struct scene *scene) {
     ck_assert_pstr_eq(cc_memory_registry_tag(scene->t.store, VM_M, "hibernate"), digest);
 }
 
+static void copy_that_timed_out_waits_as_configured(struct scene *scene) {
+    const char *digest = push(scene, VM_M, "ns", "demo");
+
+    cc_memory_registry_fail(scene->t.store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_UNAVAILABLE, 504, NULL, false);
+    forge(scene, "demo", "demo-0", VM_M, digest);
+    ck_assert_ptr_nonnull(status(scene, "withdrawalTime"));
+    delete_snapshot(scene);
+}
+
 static void vm_of_another_namespace_is_not_even_read(struct scene *scene) {
     /* Namespace "ns-demo" with set "x" has the same prefix as namespace "ns" with set "demo-x". */
     static const struct {
@@ -191,6 +200,7 @@ static void a_pod_has_only_the_name_that_its_node_accepted(struct scene *scene) 
 
 static void (*const cases[])(struct scene *scene) = {
     own_manifest_is_copied,
+    copy_that_timed_out_waits_as_configured,
     vm_of_another_namespace_is_not_even_read,
     names_that_are_paths_or_tags_are_refused,
     manifest_of_another_namespace_is_refused,
@@ -221,6 +231,7 @@ static void run_case(void *index) {
                                                                          .registry = &t->registry,
                                                                          .events = t->events,
                                                                          .metrics = t->metrics,
+                                                                         .late_write_ms = 20000,
                                                                          .cluster_id = "here"});
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(caches); i++) {

@@ -68,7 +68,7 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
     /* Also for a pod that is hibernating: that can be cancelled. */
     for (size_t i = 0; event == VK_ON_ADOPT && entry->pod && i < entry->pod->base.meta.annotations.count; i++)
         if (cc_text_starts_with(entry->pod->base.meta.annotations.items[i].key, CC_KEY_CAPTURE_PREFIX))
-            entry->capture.not_before = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+            entry->capture.not_before = cc_mono_add_ms(cc_now_mono(), entry->provider->options.late_write_ms);
     if (has_request)
         vk_inbox_post(entry, VK_ON_CAPTURE);
     else
@@ -180,10 +180,21 @@ static int confirm_request(void *ctx, struct cc_err *err) {
     return rc;
 }
 
+/* This upload may have brought the blob that the tag lacked, and the operator then records that manifest. */
+CC_YIELDS static int refuse_if_complete(struct vk_op *op, struct cc_err *err) {
+    int rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, op->entry->capture.tag, err);
+
+    if (rc == 0)
+        return cc_err_set(err, CC_CONFLICT, "an earlier capture has become complete");
+    return rc == CC_NOT_FOUND || rc == CC_PROTOCOL ? 0 : rc;
+}
+
 /* An interrupted write of the manifest could still arrive after the operator has deleted the tag. */
 static int before_manifest(void *ctx, struct cc_err *err) {
     struct vk_op *op = ctx;
 
+    if (op->may_be_published && refuse_if_complete(op, err) != 0)
+        return err->code;
     vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
     int rc = confirm_request(op, err);
 
@@ -286,6 +297,7 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     *ret_is_new = rc != 0;
     if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
         return rc;
+    op->may_be_published = rc == CC_PROTOCOL;
     rc = prepare(op, err);
     if (rc != 0)
         return rc;
@@ -360,7 +372,7 @@ static void run(struct vk_op *op, const char *tag) {
 
     /* That manifest would replace the one of the next attempt, whose digest the CocoonSnapshot records. */
     if (failure.code != 0 && op->may_be_published && cc_write_may_arrive_late(&failure))
-        state->not_before = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+        state->not_before = cc_mono_add_ms(cc_now_mono(), op->provider->options.late_write_ms);
     cc_json_set_int(state->next_tries, tag, cc_mono_add_ms(cc_now_mono(), delay_ms).ns);
 }
 

@@ -281,6 +281,13 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
     return rc;
 }
 
+/* Only that pod resumes from its host's copy of a snapshot that the registry has lost. */
+static bool would_release_only_copy(struct op_pass *pass, const char *pod_name, const struct op_choice *choice) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    return choice->found == OP_SOURCE_OLDER_TAG && owned && cc_text_equal(pass->set->hibernate_policy, "release") &&
+           *cc_pod_annotation(owned->pod, CC_KEY_SNAPSHOT);
+}
+
 int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
     struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id;
@@ -295,6 +302,7 @@ int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm
             return rc;
     }
     int rc = op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){0}, &choice, err);
-    *ret = rc == 0 && choice.stored->is_present && choice.found != OP_SOURCE_TAG_DELETED;
+    *ret = rc == 0 && choice.stored->is_present && choice.found != OP_SOURCE_TAG_DELETED &&
+           !would_release_only_copy(pass, pod_name, &choice);
     return rc;
 }

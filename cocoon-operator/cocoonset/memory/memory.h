@@ -18,7 +18,8 @@ CC_YIELDS CC_MUST_USE int op_memory_look_up(struct op_pass *pass, const char *po
  */
 CC_YIELDS CC_MUST_USE int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                            struct op_source_facts facts, struct op_choice *ret, struct cc_err *err);
-/* The same for a caller that only asks whether there is a tag. */
+/* The same for a caller that only asks whether there is a tag. An older one does not count if a release would then
+ * give up the only copy. */
 CC_YIELDS CC_MUST_USE int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret,
                                             struct cc_err *err);
 

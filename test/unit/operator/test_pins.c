@@ -115,6 +115,23 @@ static void a_collected_manifest_returns_from_its_pin(void) {
     ck_assert_pstr_eq(loss("cause"), NULL);
 }
 
+static void a_pod_with_the_only_copy_is_not_released(void) {
+    op_put_set(&t, 1, "{'suspend':true," RELEASE "}", "{'phase':'Suspending'}");
+    const char *digest = push("hibernate", "2.1", "demo");
+    op_put_agent(&t, 0, P_SLEEPS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_EPOCH, "2");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SNAPSHOT, cc_arena_printf(&arena, "2.1 %s", digest));
+    push("hibernate", "1.1", "demo");
+    cc_memory_registry_collect(t.store);
+    op_passes(&t, 3);
+    ck_assert_str_eq(op_phase(&t), "Suspending");
+    ck_assert(op_has_event(&t, "SnapshotTagOutdated") && !op_is_flagged(&t, "demo-0", CC_KEY_KEEP_SNAPSHOT));
+    op_edit_spec(&t, 2, "{" RELEASE "}");
+    op_passes(&t, 3);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    ck_assert(strstr(op_annotation(&t, "pods", "demo-0", CC_KEY_SNAPSHOT), digest));
+}
+
 static void a_deleted_tag_is_kept_across_crashes(void) {
     const char *digest = hibernate(RELEASE);
     ck_assert_int_eq(t.registry.ops->delete_manifest(t.registry.ctx, VM_M, digest, &t.err), 0);
@@ -395,6 +412,7 @@ static void (*const cases[])(void) = {
     a_snapshot_is_pinned_until_its_guest_runs,
     a_refused_pin_stops_nothing,
     a_collected_manifest_returns_from_its_pin,
+    a_pod_with_the_only_copy_is_not_released,
     a_deleted_tag_is_kept_across_crashes,
     a_users_tag_on_the_snapshot_stays,
     a_users_tag_on_the_pin_stays,

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "provider/host/address.h"
+#include "provider/host/latest_guard.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/new_leases.h"
@@ -96,6 +97,7 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);
     vk_task_start(provider, "snapshot gc", vk_snapshot_gc_loop, provider, NULL);
     vk_base_writes_start(provider);
+    vk_latest_guards_resume(provider);
     if (provider->options.snapshot_directory)
         vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }

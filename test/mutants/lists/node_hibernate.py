@@ -315,7 +315,7 @@ MUTANTS = [
         "name": "rollback-not-fenced",
         "scenario": "old-cli-rollback",
         "why": "a node that was given up deletes the tag that its successor sleeps on",
-        "edits": [(VK + "ops/tag.c", "int rc = confirm_owner(", "int rc = op ? 0 : confirm_owner(")],
+        "edits": [(VK + "ops/tag.c", "int rc = begin_write(", "int rc = op ? 0 : begin_write(")],
     },
     {
         "name": "silence-is-consent",

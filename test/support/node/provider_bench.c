@@ -200,6 +200,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .node_ip = "10.0.0.1",
                                          .grants = bench->options.grants ? *bench->options.grants : usual_grants,
                                          .snapshot_cpu_class = bench->options.cpu_class,
+                                         .tag_journal = bench->options.tag_journal,
                                          .late_write_ms = CC_LATE_WRITE_MS,
                                          .root_directory = cc_text_or(bench->options.disk, bench->spool),
                                          .snapshot_directory = bench->options.disk,

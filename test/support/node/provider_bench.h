@@ -52,8 +52,9 @@ struct provider_bench_options {
     int64_t copy_limit_bytes;
     const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;
-    struct vk_peer_port peers; /* zeroed = none */
-    uint64_t seed;             /* of the order of fibers; 0 = first in, first out */
+    struct vk_peer_port peers;     /* zeroed = none */
+    struct vk_journal tag_journal; /* zeroed = none */
+    uint64_t seed;                 /* of the order of fibers; 0 = first in, first out */
 };
 
 struct provider_bench {

@@ -190,6 +190,14 @@ static void successor_with_a_slow_clock_keeps_latest(struct provider_bench *benc
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 22);
 }
 
+static void successor_keeps_previous(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "previous", 33, NULL, NULL, false);
+    rewrite(bench, "previous", CC_ANNOTATION_POSITION, "8.0 deleted 4000000000 next");
+    force_delete_beside(bench, "9.0 deleted 4000000001 last", "1990-01-01T00:00:00Z");
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 33);
+    ck_assert(provider_bench_has_event(bench, "SnapshotSkipped"));
+}
+
 static void predecessor_with_a_fast_clock_does_not(struct provider_bench *bench) {
     force_delete_beside(bench, "6.0 deleted 1000 last", "2090-01-01T00:00:00Z");
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 22);
@@ -277,6 +285,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     undescribed_save_is_not_taken_for_an_import,
     import_of_a_deleted_tag_is_not_the_guest,
     successor_with_a_slow_clock_keeps_latest,
+    successor_keeps_previous,
     predecessor_with_a_fast_clock_does_not,
     successor_that_is_being_saved_keeps_latest,
     next_save_waits_for_a_write_that_timed_out,

@@ -12,6 +12,21 @@
 
 #define GUARD_MS (CC_REGISTRY_CALL_MS + CC_LATE_WRITE_MS + 1000)
 
+static json_t *journal;
+
+CC_NO_YIELD static json_t *load_journal(void *ctx CC_UNUSED) {
+    return json_deep_copy(journal);
+}
+
+CC_YIELDS static int store_slowly(void *ctx CC_UNUSED, const json_t *document, struct cc_err *err) {
+    json_t *copy = json_deep_copy(document);
+    int rc = cc_sleep_ms(100, err);
+
+    json_decref(journal);
+    journal = copy;
+    return rc;
+}
+
 static const char *tagged(struct provider_bench *bench, const char *tag) {
     return cc_memory_registry_tag(bench->store, N, tag);
 }
@@ -102,8 +117,49 @@ static void eviction_ends_beside_a_damaged_tag(struct provider_bench *bench) {
     provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=hibernate");
     provider_bench_evict(bench, "demo-0");
     ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_sleep(CC_LATE_WRITE_MS);
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
     ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "vanished"));
+}
+
+static void lose_tag_before_remove(struct provider_bench *bench) {
+    make(bench, 7);
+    fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    request(bench, true);
+    ck_assert(tagged(bench, "hibernate") && fake_host_has_vm(bench->host, N));
+    cc_memory_registry_drop_tag(bench->store, N, "hibernate");
+    cc_memory_registry_collect(bench->store);
+}
+
+static void retried_remove_pushes_a_lost_tag(struct provider_bench *bench) {
+    lose_tag_before_remove(bench);
+    provider_bench_break_registry(bench, CC_REGISTRY_PUT_BLOB, -1);
+    provider_bench_sleep(30000);
+    ck_assert(fake_host_has_vm(bench->host, N));
+    cc_memory_registry_heal(bench->store);
+    provider_bench_sleep(120000);
+    expect_committed(bench);
+}
+
+static void delete_before_the_remove_pushes_a_lost_tag(struct provider_bench *bench) {
+    lose_tag_before_remove(bench);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), 7);
+}
+
+static int expect_record(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository,
+                         const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
+    ck_assert(op != CC_REGISTRY_PUT_MANIFEST || json_object_get(journal, repository));
+    return 0;
+}
+
+static void journal_precedes_the_write(struct provider_bench *bench) {
+    make(bench, 7);
+    cc_memory_registry_set_hook(bench->store, expect_record, NULL);
+    request(bench, true);
+    provider_bench_sleep(1000);
+    expect_committed(bench);
+    ck_assert_uint_eq(json_object_size(journal), 0);
 }
 
 /* --- :latest ------------------------------------------------------------------------------------------------------ */
@@ -116,7 +172,7 @@ static void save_as_latest(struct provider_bench *bench, int number) {
 }
 
 /* The snapshot of pod 1 comes onto the tag after that of pod 2. */
-static void displace_latest(struct provider_bench *bench, bool was_tagged_before) {
+static void displace_latest(struct provider_bench *bench, bool was_tagged_before, bool restarts) {
     save_as_latest(bench, 1);
     char *first cc_cleanup(cc_free_p) = manifest_of(bench, "latest");
 
@@ -124,18 +180,47 @@ static void displace_latest(struct provider_bench *bench, bool was_tagged_before
         cc_memory_registry_drop_tag(bench->store, N, "latest");
     save_as_latest(bench, 2);
     cc_memory_registry_put_tag(bench->store, N, "latest", first);
+    if (restarts)
+        provider_bench_restart(bench);
     provider_bench_sleep(GUARD_MS);
 }
 
 static void late_write_of_a_predecessor_becomes_previous(struct provider_bench *bench) {
-    displace_latest(bench, false);
+    displace_latest(bench, false, false);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 2);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 1);
 }
 
 static void user_may_set_latest_back(struct provider_bench *bench) {
-    displace_latest(bench, true);
+    displace_latest(bench, true, false);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 1);
+}
+
+static void second_read_outlives_a_restart(struct provider_bench *bench) {
+    displace_latest(bench, false, true);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 2);
+    ck_assert_uint_eq(json_object_size(journal), 0);
+}
+
+static void user_may_set_latest_back_before_a_restart(struct provider_bench *bench) {
+    displace_latest(bench, true, true);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 1);
+}
+
+static void previous_does_not_go_back(struct provider_bench *bench) {
+    save_as_latest(bench, 1);
+    char *first cc_cleanup(cc_free_p) = manifest_of(bench, "latest");
+
+    save_as_latest(bench, 3);
+    char *third cc_cleanup(cc_free_p) = manifest_of(bench, "latest");
+
+    cc_memory_registry_put_tag(bench->store, N, "previous", third);
+    cc_memory_registry_drop_tag(bench->store, N, "latest");
+    save_as_latest(bench, 4);
+    cc_memory_registry_put_tag(bench->store, N, "latest", first);
+    provider_bench_sleep(GUARD_MS);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 4);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 3);
 }
 
 static void successor_keeps_latest(struct provider_bench *bench) {
@@ -154,10 +239,17 @@ static void (*const cases[])(struct provider_bench *) = {
     late_write_of_a_predecessor_becomes_previous,
     user_may_set_latest_back,
     successor_keeps_latest,
+    previous_does_not_go_back,
+    retried_remove_pushes_a_lost_tag,
+    delete_before_the_remove_pushes_a_lost_tag,
+    journal_precedes_the_write,
+    second_read_outlives_a_restart,
+    user_may_set_latest_back_before_a_restart,
 };
 
 START_TEST(late_tags__lose_nothing) {
-    provider_bench_run(NULL, cases[_i]);
+    provider_bench_run(&(struct provider_bench_options){.tag_journal = {load_journal, store_slowly, NULL}}, cases[_i]);
+    json_decref(cc_take(journal));
 }
 END_TEST
 

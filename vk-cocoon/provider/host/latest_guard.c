@@ -1,11 +1,13 @@
 #include "provider/host/latest_guard.h"
 
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "meta/snapshot_owner.h"
 #include "obs/log.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
+#include "provider/host/tag_writes.h"
 #include "provider/state/tasks.h"
 
 #define ATTEMPTS 10
@@ -71,6 +73,19 @@ static bool is_late_write(const struct guard *guard, struct cc_manifest *tagged)
            !cc_snapshot_owner_refusal(&owner, &user, &tagged->arena);
 }
 
+/* Unless that tag has a later snapshot. */
+CC_YIELDS static int keep_as_previous(const struct guard *guard, const struct saved *late, struct cc_err *err) {
+    struct saved previous cc_cleanup(saved_done) = {0};
+    struct cc_position position = cc_position_of_manifest(&late->manifest->annotations), kept = {0};
+    int rc = fetch(guard, CC_TAG_PREVIOUS, &previous, err);
+
+    if (rc == 0)
+        kept = cc_position_of_manifest(&previous.manifest->annotations);
+    else if (rc != CC_NOT_FOUND)
+        return rc;
+    return is_before(&position, &kept) ? 0 : put(guard, CC_TAG_PREVIOUS, late, err);
+}
+
 CC_YIELDS static int repair(struct guard *guard, struct cc_err *err) {
     struct saved tagged cc_cleanup(saved_done) = {0};
     int rc = guard->own.manifest ? 0 : fetch(guard, guard->digest, &guard->own, err);
@@ -81,12 +96,11 @@ CC_YIELDS static int repair(struct guard *guard, struct cc_err *err) {
         return rc == CC_NOT_FOUND ? 0 : rc;
     cc_log_warn("a late write has displaced :" CC_TAG_LATEST ", and is moved to :" CC_TAG_PREVIOUS,
                 CC_KV("vm", guard->vm_name), CC_KV("latest", guard->digest));
-    rc = put(guard, CC_TAG_PREVIOUS, &tagged, err);
+    rc = keep_as_previous(guard, &tagged, err);
     return rc != 0 && cc_code_is_transient(rc) ? rc : put(guard, CC_TAG_LATEST, &guard->own, err);
 }
 
-CC_YIELDS static void run(void *argument) {
-    struct guard *guard = argument;
+CC_YIELDS static void watch(struct guard *guard) {
     int64_t wait_ms = CC_REGISTRY_CALL_MS + guard->provider->options.late_write_ms;
     struct cc_err err = {0};
 
@@ -100,13 +114,45 @@ CC_YIELDS static void run(void *argument) {
                 CC_KV("vm", guard->vm_name), CC_KV("pushed", guard->digest), CC_KV("error", err.msg));
 }
 
-void vk_latest_guard_start(struct vk_provider *provider, const char *vm_name, const char *digest,
-                           const struct cc_position *replaced) {
-    if (provider->options.late_write_ms == 0)
-        return;
+CC_YIELDS static void run(void *argument) {
+    struct guard *guard = argument;
+
+    if (cc_repository_is_valid(guard->vm_name) && cc_digest_is_valid(guard->digest))
+        watch(guard);
+    if (!cc_fiber_is_canceled())
+        vk_tag_writes_set_guard(guard->provider, guard->digest, NULL);
+}
+
+static void start(struct vk_provider *provider, const char *vm_name, const char *digest, struct cc_position replaced) {
     struct guard *guard = CC_NEW(struct guard);
 
     *guard = (struct guard){
-        .provider = provider, .vm_name = cc_xstrdup(vm_name), .digest = cc_xstrdup(digest), .replaced = *replaced};
+        .provider = provider, .vm_name = cc_xstrdup(vm_name), .digest = cc_xstrdup(digest), .replaced = replaced};
     vk_task_start(provider, "latest guard", run, guard, guard_free);
+}
+
+void vk_latest_guard_start(struct vk_provider *provider, const char *vm_name, const char *digest,
+                           const struct cc_position *replaced) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strmap position = {0};
+
+    if (provider->options.late_write_ms == 0)
+        return;
+    start(provider, vm_name, digest, *replaced);
+    cc_position_apply(replaced, &position, &arena);
+    vk_tag_writes_set_guard(
+        provider, digest,
+        json_pack("{s:s, s:s}", "vm", vm_name, "replaced", cc_strmap_text(&position, CC_ANNOTATION_POSITION)));
+}
+
+void vk_latest_guards_resume(struct vk_provider *provider) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    json_t *record, *records = vk_registry(provider) ? vk_tag_writes_guards(provider) : NULL;
+    struct cc_strmap position = {0};
+    const char *digest;
+
+    json_object_foreach (records, digest, record) {
+        cc_strmap_set(&position, &arena, CC_ANNOTATION_POSITION, cc_text_or(cc_json_text(record, "replaced"), ""));
+        start(provider, cc_text_or(cc_json_text(record, "vm"), ""), digest, cc_position_of_manifest(&position));
+    }
 }

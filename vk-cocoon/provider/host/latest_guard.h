@@ -8,7 +8,9 @@
 #include "provider/state/context.h"
 
 /* After the manifest `digest` has replaced one at that position on :latest. Starts a task; the arguments are copied. */
-void vk_latest_guard_start(struct vk_provider *provider, const char *vm_name, const char *digest,
-                           const struct cc_position *replaced);
+CC_YIELDS void vk_latest_guard_start(struct vk_provider *provider, const char *vm_name, const char *digest,
+                                     const struct cc_position *replaced);
+/* Starts the tasks that the last process has left in the journal of tag writes. */
+void vk_latest_guards_resume(struct vk_provider *provider);
 
 #endif

@@ -8,6 +8,8 @@
 #include "provider/state/tasks.h"
 
 #define EXPIRY_PASS_MS 5000
+#define STORE_MS 30000
+#define GUARDS ":latest" /* the one key of the journal that is no VM name */
 
 /* Fields of a record. They hold only within one process. */
 #define OPEN "open" /* present while a request is under way */
@@ -31,7 +33,9 @@ static bool drop_expired(struct vk_provider *provider) {
     void *next;
 
     json_object_foreach_safe (provider->tag_writes, next, vm_name, record) {
-        if (!json_object_get(record, OPEN) && vk_tag_writes_pending_ms(provider, vm_name) == 0)
+        if (cc_text_equal(vm_name, GUARDS)
+                ? json_object_size(record) == 0
+                : !json_object_get(record, OPEN) && vk_tag_writes_pending_ms(provider, vm_name) == 0)
             json_object_del(provider->tag_writes, vm_name);
     }
     return json_object_size(provider->tag_writes) < before;
@@ -47,19 +51,25 @@ CC_YIELDS static void await_change(struct vk_provider *provider) {
     cc_ignore(cc_event_wait(&provider->tag_writes_changed, NULL), "a timeout means that records may have expired");
 }
 
-/* Beside the request, so that no hibernate waits for the disk. A process that dies before the record is stored leaves
- * the guest stopped, so the next one pushes the same memory. */
-CC_YIELDS static void store_loop(void *argument) {
-    struct vk_provider *provider = argument;
+/* One write serves all who have waited for the one before it. A full disk must not keep a guest from being pushed. */
+CC_YIELDS static void store_changes(struct vk_provider *provider) {
     const struct vk_journal *journal = &provider->options.tag_journal;
+    struct cc_err err = {0};
 
+    if (cc_mutex_lock(&provider->tag_journal_lock, NULL) != 0)
+        return;
+    CC_SHIELD_MS(STORE_MS);
+    bool has_changed = drop_expired(provider) || provider->tag_writes_changed.set;
+
+    cc_event_clear(&provider->tag_writes_changed);
+    if (has_changed && journal->store && journal->store(journal->ctx, provider->tag_writes, &err) != 0)
+        cc_log_warn("journal of tag writes not written", CC_KV("error", err.msg));
+    cc_mutex_unlock(&provider->tag_journal_lock);
+}
+
+CC_YIELDS static void store_loop(void *provider) {
     while (!cc_fiber_is_canceled()) {
-        bool has_changed = drop_expired(provider) || provider->tag_writes_changed.set;
-        struct cc_err err = {0};
-
-        cc_event_clear(&provider->tag_writes_changed);
-        if (has_changed && journal->store && journal->store(journal->ctx, provider->tag_writes, &err) != 0)
-            cc_log_warn("journal of tag writes not written", CC_KV("error", err.msg));
+        store_changes(provider);
         await_change(provider);
     }
 }
@@ -77,15 +87,26 @@ void vk_tag_writes_load(struct vk_provider *provider) {
     json_t *record;
 
     provider->tag_writes = json_object();
-    json_object_foreach (stored, vm_name, record)
-        postpone(provider, vm_name);
+    json_object_foreach (stored, vm_name, record) {
+        if (!cc_text_equal(vm_name, GUARDS))
+            postpone(provider, vm_name);
+        else if (json_is_object(record))
+            cc_json_set_new(provider->tag_writes, GUARDS, json_incref(record));
+    }
     if (json_object_size(stored) > 0)
         note_change(provider);
 }
 
-void vk_tag_write_begin(struct vk_provider *provider, const char *vm_name) {
+int vk_tag_write_begin(struct vk_provider *provider, const char *vm_name, const struct cc_push_fence *fence,
+                       struct cc_err *err) {
     cc_json_set_new(record_of(provider, vm_name), OPEN, json_true());
     note_change(provider);
+    store_changes(provider);
+    int rc = fence ? fence->check(fence->ctx, err) : 0;
+
+    if (rc != 0)
+        vk_tag_write_end(provider, vm_name, false);
+    return rc;
 }
 
 void vk_tag_write_end(struct vk_provider *provider, const char *vm_name, bool may_arrive_late) {
@@ -98,6 +119,19 @@ void vk_tag_write_end(struct vk_provider *provider, const char *vm_name, bool ma
 
 void vk_tag_write_end_push(struct vk_provider *provider, const char *vm_name, int rc, const struct cc_err *err) {
     vk_tag_write_end(provider, vm_name, rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(err)));
+}
+
+json_t *vk_tag_writes_guards(const struct vk_provider *provider) {
+    return json_object_get(provider->tag_writes, GUARDS);
+}
+
+void vk_tag_writes_set_guard(struct vk_provider *provider, const char *digest, json_t *take_record) {
+    if (take_record)
+        cc_json_set_new(record_of(provider, GUARDS), digest, take_record);
+    else
+        json_object_del(vk_tag_writes_guards(provider), digest);
+    note_change(provider);
+    store_changes(provider);
 }
 
 int64_t vk_tag_writes_pending_ms(const struct vk_provider *provider, const char *vm_name) {

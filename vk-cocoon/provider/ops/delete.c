@@ -11,6 +11,7 @@
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/eviction.h"
+#include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/push_base.h"
@@ -137,9 +138,12 @@ static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
     const struct cc_vm_spec *spec = &op->spec;
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     bool is_wanted = cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name));
-    bool is_hibernating = cc_pod_is_hibernating(op->pod) && op->entry->state.vm != VK_VM_REMOVING;
+    bool is_hibernating = cc_pod_is_hibernating(op->pod);
     int rc = 0;
 
+    if (is_hibernating && op->entry->state.vm == VK_VM_REMOVING &&
+        vk_hibernate_needs_push(op, &is_hibernating, err) != 0)
+        return cc_err_wrap(err, "before delete");
     if (!(is_wanted || is_hibernating) || !vk_registry(op->provider) || cc_text_is_empty(spec->vm_name))
         return 0;
     if (vk_guest_inspect(op->provider, spec->vm_name, op->vm_id, &guest, err) != 0)

@@ -167,6 +167,27 @@ static int is_remove_missing(struct vk_op *op, const struct vk_guest *guest, boo
     return rc;
 }
 
+int vk_hibernate_needs_push(struct vk_op *op, bool *ret, struct cc_err *err) {
+    struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
+    enum durable durable;
+    enum vk_save save;
+
+    *ret = false;
+    if (!vk_registry(op->provider))
+        return 0;
+    int rc = vk_guest_inspect(op->provider, op->spec.vm_name, op->vm_id, &guest, err);
+
+    if (rc != 0 || guest.is_running || (guest.save != VK_SAVE_FINAL && guest.save != VK_SAVE_LIVE))
+        return rc;
+    rc = find_durable(op, &durable, &save, err);
+    if (rc != 0 && rc != CC_PROTOCOL)
+        return rc;
+    bool lacks_digest = cc_pod_number(op->pod) > 0 && !vk_commit_is_staged(op); /* after a push that has failed */
+
+    *ret = durable != DURABLE_BOTH || lacks_digest || vk_tag_writes_pending_ms(op->provider, op->spec.vm_name) > 0;
+    return 0;
+}
+
 enum from { FROM_SAVE, FROM_PUSH, FROM_REMOVE };
 
 /* For FROM_SAVE the VM runs afterwards, or is gone and unbound. */
@@ -219,8 +240,7 @@ int vk_op_retry_hibernate(struct vk_op *op, struct cc_err *err) {
     return from == FROM_PUSH ? vk_hibernate_from_push(op, err) : vk_op_hibernate(op, err);
 }
 
-/* The VM cannot be restored in place, so the hibernate is completed and the guest resumes in a clone. */
-static int push_for_clone(struct vk_op *op, struct cc_err *err) {
+static int push_and_commit(struct vk_op *op, struct cc_err *err) {
     int rc = vk_hibernate_push(op, err);
 
     if (rc != 0)
@@ -230,12 +250,23 @@ static int push_for_clone(struct vk_op *op, struct cc_err *err) {
     return 0;
 }
 
+int vk_op_retry_remove(struct vk_op *op, struct cc_err *err) {
+    bool needs_push;
+
+    if (vk_hibernate_needs_push(op, &needs_push, err) != 0)
+        return vk_op_fail(op, "HibernateRemoveFailed", cc_err_wrap(err, "remove vm %s", op->vm_id));
+    int rc = needs_push ? push_and_commit(op, err) : 0;
+
+    return rc != 0 ? rc : vk_op_finish_hibernate(op, err);
+}
+
+/* If the VM cannot be restored in place, the hibernate is completed and the guest resumes in a clone. */
 static int restore_in_place(struct vk_op *op, struct cc_err *err) {
     struct cc_err why = {0};
     int rc = vk_save_roll_back(op, err);
 
     if (rc != 0 && !cc_fiber_is_canceled() && op->entry->retry_delay_ms >= RESTORE_PATIENCE_MS)
-        return push_for_clone(op, err);
+        return push_and_commit(op, err);
     if (rc != 0)
         return vk_op_fail(op, "HibernateRollbackFailed", rc);
     if (vk_tag_drop(op, &why) != 0)

@@ -15,5 +15,9 @@ CC_YIELDS CC_MUST_USE int vk_op_retry_hibernate(struct vk_op *op, struct cc_err 
 /* The VM is SAVED and is to run. Afterwards it is UP, or REMOVING when the guest is to resume from its durable
  * snapshot, or unbound when it is gone. A VM that is down for another reason is left to ops/check_vm.h. */
 CC_YIELDS CC_MUST_USE int vk_hibernate_undo(struct vk_op *op, struct cc_err *err);
+/* For a VM whose remove is pending. *ret: the host has its save, and the tag has lost it since or still may. */
+CC_YIELDS CC_MUST_USE int vk_hibernate_needs_push(struct vk_op *op, bool *ret, struct cc_err *err);
+/* vk_op_finish_hibernate, after another push if one is needed. */
+CC_YIELDS CC_MUST_USE int vk_op_retry_remove(struct vk_op *op, struct cc_err *err);
 
 #endif

@@ -1,11 +1,13 @@
 #include "provider/ops/push_latest.h"
 
+#include "base/text.h"
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "provider/host/latest_guard.h"
 #include "provider/host/tag_writes.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/tag.h"
+#include "provider/publish/events.h"
 #include "provider/publish/patch.h"
 
 struct push {
@@ -32,14 +34,7 @@ CC_YIELDS static int is_superseded(struct vk_op *op, struct vk_tag *latest, bool
     return *ret ? 0 : rc;
 }
 
-static int begin_write(void *ctx, struct cc_err *err CC_UNUSED) {
-    const struct vk_op *op = ctx;
-
-    vk_tag_write_begin(op->provider, op->spec.vm_name);
-    return 0;
-}
-
-CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
+CC_YIELDS static int refuse_if_superseded(void *ctx, struct cc_err *err) {
     struct push *push = ctx;
     int rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
 
@@ -47,7 +42,31 @@ CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
         return rc;
     if (push->is_superseded)
         return cc_err_set(err, CC_CONFLICT, "a later pod has saved its guest");
-    return begin_write(push->op, err);
+    return 0;
+}
+
+CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
+    struct push *push = ctx;
+    const struct cc_push_fence fence = {refuse_if_superseded, push};
+
+    return vk_tag_write_begin(push->op->provider, push->op->spec.vm_name, push->is_superseded ? NULL : &fence, err);
+}
+
+/* :previous ends up with the later of two superseded pods, in whichever order they are saved. */
+CC_YIELDS static int push_previous(struct push *push, struct cc_err *err) {
+    struct vk_op *op = push->op;
+    struct vk_tag previous;
+
+    if (vk_tag_look_up(op, CC_TAG_PREVIOUS, &previous, err) != 0)
+        return err->code;
+    if (previous.is_of_later_pod) {
+        vk_event_warn(op->provider, op->pod, "SnapshotSkipped",
+                      "the guest is not saved: later pods have replaced it, and :previous has one of them");
+        return 0;
+    }
+    cc_log_warn("a later pod has saved its guest, this one is saved as :" CC_TAG_PREVIOUS,
+                CC_KV("vm", op->spec.vm_name));
+    return vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, &(struct cc_push_fence){before_manifest, push}, err);
 }
 
 int vk_latest_push(struct vk_op *op, struct cc_err *err) {
@@ -56,11 +75,12 @@ int vk_latest_push(struct vk_op *op, struct cc_err *err) {
     int rc = vk_tag_push_in_slot(op, CC_TAG_LATEST, &(struct cc_push_fence){before_manifest, &push}, err);
 
     if (rc == 0) {
+        /* What this pod's earlier attempt has replaced is not known any more. */
+        if (cc_text_equal(push.latest.position.pod_uid, op->pod->base.meta.uid))
+            push.latest.position = (struct cc_position){0};
         vk_latest_guard_start(op->provider, op->spec.vm_name, op->pushed, &push.latest.position);
     } else if (push.is_superseded) {
-        cc_log_warn("a later pod has saved its guest, this one is saved as :" CC_TAG_PREVIOUS,
-                    CC_KV("vm", op->spec.vm_name));
-        rc = vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, &(struct cc_push_fence){begin_write, op}, err);
+        rc = push_previous(&push, err);
     }
     vk_tag_write_end_push(op->provider, op->spec.vm_name, rc, err);
     vk_count1(op->provider->metrics.snapshot_push, rc == 0 ? "ok" : "failed");

@@ -116,18 +116,23 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
 }
 
 /* The write of the manifest follows. If that were interrupted, it could still arrive after the tag's deletion. */
-static int confirm_owner(struct vk_op *op, struct cc_err *err) {
+static int confirm_owner(void *ctx, struct cc_err *err) {
+    struct vk_op *op = ctx;
+
     vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
     return vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
+}
+
+CC_YIELDS static int begin_write(struct vk_op *op, struct cc_err *err) {
+    return vk_tag_write_begin(op->provider, op->spec.vm_name, &(struct cc_push_fence){confirm_owner, op}, err);
 }
 
 static int before_manifest(void *ctx, struct cc_err *err) {
     struct vk_op *op = ctx;
 
-    if (confirm_owner(op, err) != 0)
+    if (begin_write(op, err) != 0)
         return err->code;
     op->may_be_published = true;
-    vk_tag_write_begin(op->provider, op->spec.vm_name);
     return 0;
 }
 
@@ -191,11 +196,10 @@ int vk_tag_drop(struct vk_op *op, struct cc_err *err) {
         return cc_err_wrap(err, "read the owner of %s:%s", op->spec.vm_name, CC_TAG_HIBERNATE);
     if (tag.refusal)
         return 0;
-    int rc = confirm_owner(op, err);
+    int rc = begin_write(op, err);
 
     if (rc != 0)
         return rc;
-    vk_tag_write_begin(op->provider, op->spec.vm_name);
     rc = cc_registry_delete_tag_reporting(registry, op->spec.vm_name, CC_TAG_HIBERNATE, &deletion, err);
     vk_tag_write_end(op->provider, op->spec.vm_name, deletion.may_arrive_late || rc == CC_CANCELED);
     return rc;

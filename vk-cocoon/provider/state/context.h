@@ -37,6 +37,7 @@ struct vk_provider {
     struct cc_event base_writes_changed;       /* likewise */
     json_t *tag_writes;                        /* host/tag_writes.c */
     struct cc_event tag_writes_changed;        /* likewise */
+    struct cc_mutex tag_journal_lock;          /* likewise */
     struct vk_copies copies;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */

@@ -39,7 +39,7 @@ static const struct {
     [VK_ACTION_HIBERNATE] = {.run = vk_op_hibernate, .is_update = true},
     [VK_ACTION_RETRY_HIBERNATE] = {.run = vk_op_retry_hibernate, .is_update = true},
     [VK_ACTION_RESUME_HIBERNATE] = {.run = vk_op_resume_hibernate, .is_update = true},
-    [VK_ACTION_FINISH_HIBERNATE] = {.run = vk_op_finish_hibernate, .is_update = true},
+    [VK_ACTION_FINISH_HIBERNATE] = {.run = vk_op_retry_remove, .is_update = true},
     [VK_ACTION_FIND_SNAPSHOT] = {.run = vk_op_find_snapshot, .is_update = true},
     [VK_ACTION_UNDO_HIBERNATE] = {.run = vk_op_undo_hibernate, .is_update = true},
     [VK_ACTION_REFUSE_HIBERNATE] = {.run = vk_op_refuse_hibernate},

@@ -1,9 +1,8 @@
 #include "cocoonset/memory/keep_latest.h"
 
-#include <string.h>
-
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/garbage.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
@@ -12,7 +11,9 @@
 #include "oci/reference.h"
 #include "oci/tombstone.h"
 #include "store/copies.h"
+#include "store/newest_pin.h"
 #include "store/pins.h"
+#include "store/tags.h"
 
 #define EVENT_CHECKPOINT_KEPT "CheckpointKept"
 
@@ -24,7 +25,7 @@ struct tagged {
     struct cc_manifest *parsed; /* NULL when absent or malformed */
     struct cc_position position;
     bool is_present;
-    char digest[CC_DIGEST_BYTES];
+    struct cc_memory_id id;
     struct cc_wall pushed; /* by the clock of the node that pushed it; not set when unknown */
 };
 
@@ -45,12 +46,14 @@ CC_YIELDS static int read_tag(const struct cc_registry *registry, const char *vm
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : rc;
     ret->is_present = !cc_bytes_are_tombstone(body->data, body->len);
-    cc_digest_of(body->data, body->len, ret->digest);
+    cc_digest_of(body->data, body->len, ret->id.digest);
     if (ret->is_present && cc_manifest_parse(body->data, body->len, &ret->parsed, NULL) == 0 &&
         cc_rfc3339_parse(annotation_of(ret, CC_ANNOTATION_CREATED), &pushed))
         ret->pushed = pushed;
-    if (ret->parsed)
+    if (ret->parsed) {
         ret->position = cc_position_of_manifest(&ret->parsed->annotations);
+        cc_memory_id_of_manifest(&ret->parsed->annotations, &ret->id);
+    }
     return 0;
 }
 
@@ -70,24 +73,26 @@ static bool is_superseded(const struct tagged *hibernate, const struct tagged *l
            latest->pushed.ns >= deleted.ns - margin_ns;
 }
 
+static struct cc_memory_id recorded_for(struct op_pass *pass, const char *vm_name) {
+    struct cc_strlist slots;
+    op_managed_slots(pass->set, &pass->arena, &slots);
+    op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count; i++)
+        if (cc_text_equal(op_pass_vm_name(pass, slots.items[i]), vm_name))
+            return op_record_get(&pass->memories, slots.items[i]).id;
+    return (struct cc_memory_id){0};
+}
+
 /* Pods are numbered from 1 again in a later set or slot, and the API server's clock may have gone back. So positions
  * prove an order only within one pod, and otherwise the set's record has to agree. */
 static bool is_proven_older(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                             const struct tagged *latest) {
-    struct cc_memory_id id = {0}, recorded = {0};
-    struct cc_strlist slots;
     if (cc_position_compare(&latest->position, &hibernate->position) == CC_ORDER_UNKNOWN)
         return false;
     if (cc_text_equal(latest->position.pod_uid, hibernate->position.pod_uid))
         return true;
-    op_managed_slots(pass->set, &pass->arena, &slots);
-    op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
-    for (size_t i = 0; i < slots.count && !op_memory_is_restored(pass); i++)
-        if (cc_text_equal(op_pass_vm_name(pass, slots.items[i]), vm_name))
-            recorded = op_record_get(&pass->memories, slots.items[i]).id;
-    memcpy(id.digest, hibernate->digest, sizeof id.digest);
-    cc_memory_id_of_manifest(&hibernate->parsed->annotations, &id);
-    return cc_tag_is_outdated(&id, &recorded);
+    struct cc_memory_id recorded = recorded_for(pass, vm_name);
+    return !op_memory_is_restored(pass) && cc_tag_is_outdated(&hibernate->id, &recorded);
 }
 
 /* An older or Go node may have saved it for this deletion. Only our own nodes bring a leftover tag up to date. */
@@ -98,7 +103,7 @@ static bool may_be_newer(const struct tagged *latest, struct cc_wall deleted) {
 
 CC_YIELDS static int put_tag(const struct cc_registry *registry, const char *vm_name, const char *tag,
                              const struct tagged *source, struct cc_err *err) {
-    return op_point_tag_at(registry, vm_name, tag, source->digest, source->digest, err);
+    return op_point_tag_at(registry, vm_name, tag, source->id.digest, source->id.digest, err);
 }
 
 /* `:latest` is what templates are made of, so 0.1.0 and the Go implementation must be able to read it. */
@@ -124,8 +129,8 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
     cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
     cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
-    cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->digest);
-    rc = cc_snapshot_convert(op_pass_registry(pass), source->digest, &options, &result, err);
+    cc_strmap_set(&annotations, &pass->arena, CC_ANNOTATION_MADE_FROM, source->id.digest);
+    rc = cc_snapshot_convert(op_pass_registry(pass), source->id.digest, &options, &result, err);
     if (rc == 0)
         rc = op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
     return rc != 0 ? rc : cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, result.digest, err);
@@ -135,25 +140,25 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
                                     const struct tagged *latest, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
     struct cc_wall deleted = pass->set->base.meta.deletion;
-    if (cc_text_equal(hibernate->digest, latest->digest))
+    if (cc_text_equal(hibernate->id.digest, latest->id.digest))
         return 0;
     bool seems_newer = is_superseded(hibernate, latest, deleted);
     /* A node that records positions also brings a leftover tag up to date, so its clock alone keeps no tag out. */
     bool is_in_doubt =
         seems_newer && latest->position.stage != CC_STAGE_NONE && !is_proven_older(pass, vm_name, hibernate, latest);
     if ((seems_newer && !is_in_doubt) ||
-        cc_text_equal(hibernate->digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM))) {
+        cc_text_equal(hibernate->id.digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM))) {
         /* Its push may have failed at this check. Older nodes make none. */
         int checked = seems_newer && latest->position.stage == CC_STAGE_NONE
                           ? 0
-                          : cc_snapshot_check_blobs(registry, vm_name, latest->digest, err);
+                          : cc_snapshot_check_blobs(registry, vm_name, latest->id.digest, err);
         if (!cc_snapshot_is_unusable(checked, err) && (checked != CC_PROTOCOL || seems_newer))
             return checked;
     }
     /* Its writer may have ended before it had checked the blobs. A copy that is incomplete has no memory of its own. */
     bool is_copy = *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM);
     int rc = is_copy || (latest->is_present && hibernate->position.stage != CC_STAGE_NONE)
-                 ? cc_snapshot_check_blobs(registry, vm_name, hibernate->digest, err)
+                 ? cc_snapshot_check_blobs(registry, vm_name, hibernate->id.digest, err)
                  : 0;
     bool is_damaged = cc_snapshot_is_unusable(rc, err);
     if (is_damaged ? is_copy : rc != 0)
@@ -168,10 +173,33 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
                : put_tag(registry, vm_name, CC_TAG_LATEST, hibernate, err);
 }
 
+/* A late write can arrive at any time, so the very manifest that is to be kept is judged. Where the record names no
+ * snapshot, or is a backup's, the pins tell. UNAVAILABLE once the tag is repaired. */
+CC_YIELDS static int refuse_outdated(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
+                                     struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    struct op_source_facts facts = {.recorded = recorded_for(pass, vm_name),
+                                    .tag =
+                                        &(struct op_tag){.is_present = true, .id = hibernate->id, .copied_from = ""}};
+    struct op_choice choice;
+    bool needs_pins = op_memory_is_restored(pass)
+                          ? !cc_text_equal(hibernate->id.digest, facts.recorded.digest)
+                          : !*facts.recorded.digest && cc_tag_is_outdated(&hibernate->id, &facts.recorded);
+    int rc = needs_pins ? op_newest_pinned(of, &pass->arena, &facts.recorded, err) : 0;
+    if (rc == 0)
+        rc = op_look_up_source(of.registry, &of.user, vm_name, &facts, &pass->arena, &choice, err);
+    if (rc != 0 || choice.found != OP_SOURCE_RECORDED)
+        return rc;
+    rc = op_point_tag_at(of.registry, vm_name, CC_TAG_HIBERNATE, choice.stored->id.digest, facts.recorded.digest, err);
+    return rc != 0 ? rc : cc_err_set(err, CC_UNAVAILABLE, "the tag named an older snapshot, and was set back");
+}
+
 int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
     struct tagged hibernate cc_cleanup(tagged_done) = {0};
     struct tagged latest cc_cleanup(tagged_done) = {0};
     int rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &hibernate, err);
+    if (rc == 0 && hibernate.is_present && op_memory_is_on(pass))
+        rc = refuse_outdated(pass, vm_name, &hibernate, err);
     if (rc == 0 && hibernate.is_present)
         rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &latest, err);
     if (rc == 0 && hibernate.is_present)

@@ -208,6 +208,26 @@ static void a_deletion_waits_for_the_copy_of_a_pin(void) {
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
 }
 
+static int write_late_at_latest(void *ctx, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
+                                const char *reference, struct cc_err *err CC_UNUSED) {
+    const char **written = ctx;
+    if (!*written && cc_text_equal(reference, "latest"))
+        *written = push("hibernate", "1.1", "demo");
+    return 0;
+}
+
+static void a_late_write_during_a_deletion_does_not_become_latest(void) {
+    const char *digest = hibernate(RELEASE ",'snapshotPolicy':'always'"), *written = NULL;
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
+    op_put(&t, set);
+    cc_memory_registry_set_hook(t.store, write_late_at_latest, (void *)&written);
+    ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
+    cc_memory_registry_heal(t.store);
+    op_passes(&t, 3);
+    ck_assert_pstr_eq(digest_of("latest"), digest);
+}
+
 static void expect_hibernation_to_wait(bool is_deleted) {
     const char *pin = pin_of(hibernate(RELEASE));
     push("hibernate", "", "demo");
@@ -425,6 +445,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_late_write_during_a_deletion_does_not_become_latest,
     a_lost_guest_keeps_only_its_newest_pin,
     a_damaged_snapshot_is_not_put_back_for_ever,
     a_refused_checkpoint_holds_up_no_sub_agent,

@@ -87,6 +87,16 @@ int cc_claim_record_encode(const struct cc_claim_record *record, struct cc_arena
 
 /* --- from the set to the pod -------------------------------------------------------------------------------------- */
 
+bool cc_pod_has_variables(const struct cc_pod *pod) {
+    const struct cc_container *container = cc_pod_agent_container(pod);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_claim_record record;
+
+    cc_claim_record_of(&pod->base.meta, &arena, &record);
+    return container &&
+           (cc_env_is_declared(container->env_from, container->env) || cc_env_is_declared(record.env_from, record.env));
+}
+
 bool cc_is_pooled(const struct cc_object_meta *meta) {
     return *cc_strmap_text(&meta->annotations, CC_KEY_POOLED) != '\0';
 }
@@ -170,10 +180,12 @@ struct cc_claim_verdict cc_claim_judge(const struct cc_object_meta *set, const s
     if (!cc_claim_record_of(set, arena, &record))
         return failed(CC_CLAIM_INVALID_RECORD,
                       "the set's annotation " CC_KEY_CLAIM_RECORD " is missing or malformed; create a new claim");
-    if (identity.state != CC_CLAIM_CONFIRMED || !needs_node(set, &record))
+    bool has_report = cc_env_report_parse(cc_pod_annotation(pod, CC_KEY_ENVIRONMENT), arena, &report);
+    const char *uid = needs_node(set, &record) ? record.uid : "";
+
+    if (identity.state != CC_CLAIM_CONFIRMED || !(*uid || has_report || cc_pod_has_variables(pod)))
         return identity;
-    cc_env_report_parse(cc_pod_annotation(pod, CC_KEY_ENVIRONMENT), arena, &report);
-    if (!cc_text_equal(report.claim, record.uid) || cc_text_equal(report.reason, CC_ENV_PENDING) ||
+    if (!cc_text_equal(report.claim, uid) || cc_text_equal(report.reason, CC_ENV_PENDING) ||
         !cc_text_equal(report.vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID)))
         return waiting(cc_arena_printf(arena, "node %s has not applied the claim yet", pod->node_name));
     return (struct cc_claim_verdict){cc_text_equal(report.reason, CC_ENV_DELIVERED) ? CC_CLAIM_CONFIRMED

@@ -44,6 +44,9 @@ bool cc_claim_record_parse(const char *text, struct cc_arena *arena, struct cc_c
 /* The record on a set or a pod. */
 bool cc_claim_record_of(const struct cc_object_meta *meta, struct cc_arena *arena, struct cc_claim_record *ret);
 
+/* The pod's container or its claim has env or envFrom. */
+bool cc_pod_has_variables(const struct cc_pod *pod);
+
 /* Of a set or a pod. */
 bool cc_is_pooled(const struct cc_object_meta *meta);
 bool cc_starts_on_claim(const struct cc_object_meta *meta);
@@ -61,7 +64,8 @@ struct cc_claim_verdict {
 /* Whether the guest of a pool's main pod has its own random state, machine id and host name. Only then may it be handed
  * out. Neither function considers the pod's Ready condition, which the caller requires too. */
 struct cc_claim_verdict cc_claim_judge_identity(const struct cc_pod *pod, struct cc_arena *arena);
-/* That, and whether all that the set's claim brings is in force in the pod's present VM. */
+/* That, and whether the template's variables and all that the set's claim brings are in force in the pod's present VM.
+ */
 struct cc_claim_verdict cc_claim_judge(const struct cc_object_meta *set, const struct cc_pod *pod,
                                        struct cc_arena *arena);
 

@@ -69,6 +69,11 @@ static bool follow_recorded(struct op_pass *pass) {
     return changed;
 }
 
+static void add_former_slot(struct op_pass *pass, struct cc_strlist *names, const char *pod_name) {
+    if (!op_is_managed_slot(pass->set, pod_name) && !op_pods_find(&pass->pods, pod_name))
+        add(pass, names, op_pass_vm_name(pass, pod_name));
+}
+
 static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
     const struct cc_cocoonset *set = pass->set;
     for (size_t i = 0; i < set->status.agent_count; i++) {
@@ -83,11 +88,11 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
             !op_pods_find(&pass->pods, toolbox->pod_name))
             add(pass, names, toolbox->vm_name);
     }
-    for (size_t i = 0; i < set->status.guest_count; i++) {
-        const char *pod_name = set->status.guests[i].pod_name;
-        if (!op_is_managed_slot(set, pod_name) && !op_pods_find(&pass->pods, pod_name))
-            add(pass, names, op_pass_vm_name(pass, pod_name));
-    }
+    for (size_t i = 0; i < set->status.guest_count; i++)
+        add_former_slot(pass, names, set->status.guests[i].pod_name);
+    /* A lost guest may have left a base. */
+    for (size_t i = 0; i < set->status.loss_count; i++)
+        add_former_slot(pass, names, set->status.losses[i].pod_name);
 }
 
 /* Of pods that are there: being woken, and the record does not know. */

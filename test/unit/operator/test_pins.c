@@ -306,6 +306,12 @@ static void a_lost_guest_keeps_only_its_newest_pin(void) {
     ck_assert(pin_of(digest) && !pin_of(earlier));
 }
 
+static void a_lost_guest_that_leaves_the_spec_is_remembered(void) {
+    op_put_set(&t, 1, "{" RETAIN "}", "{'phase':'Pending','stateLosses':[{'podName':'demo-1','cause':'PodReplaced'}]}");
+    op_passes(&t, 1);
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1);
+}
+
 static void expect_repeated_resume(void) {
     op_drop_pod(&t, "demo-0");
     start();
@@ -445,6 +451,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_lost_guest_that_leaves_the_spec_is_remembered,
     a_late_write_during_a_deletion_does_not_become_latest,
     a_lost_guest_keeps_only_its_newest_pin,
     a_damaged_snapshot_is_not_put_back_for_ever,

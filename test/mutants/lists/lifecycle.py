@@ -6,8 +6,8 @@ MUTANTS = [
         "name": "latest-of-another-pod-wins",
         "scenario": "latest-of-earlier-set",
         "why": "the :latest of an earlier set outlasts the guest's last snapshot",
-        "edits": [(OP + "memory/keep_latest.c", "return cc_tag_is_outdated(&id, &recorded);",
-                   "return cc_tag_is_outdated(&id, &recorded) || vm_name;")],
+        "edits": [(OP + "memory/keep_latest.c", "!op_memory_is_restored(pass) && cc_tag_is_outdated(&hibernate->id, &recorded);",
+                   "cc_tag_is_outdated(&hibernate->id, &recorded) || vm_name;")],
     },
     {
         "name": "restored-tag-without-epoch",

@@ -32,7 +32,7 @@ MUTANTS = [
         "name": "latest-ordered-by-clocks",
         "scenario": "latest-ahead",
         "why": "an older :latest from a host that is ahead outlasts the guest's last snapshot",
-        "edits": [(OP + "memory/keep_latest.c", "    if (ret->parsed)\n", "    if (ret->parsed && !ret->is_present)\n")],
+        "edits": [(OP + "memory/keep_latest.c", "if (ret->parsed) {", "if (ret->parsed && !ret->is_present) {")],
     },
     {
         "name": "late-copy-never-outdated",

@@ -36,6 +36,10 @@ static const struct cc_api_field AGENT_FIELDS[] = {
     {"envFrom", CC_API_ENV_FROM, offsetof(struct cc_agent_spec, env_from)},
     {"env", CC_API_ENV, offsetof(struct cc_agent_spec, env)},
     {"expandEnv", CC_API_BOOL, offsetof(struct cc_agent_spec, expands_env)},
+    {"command", CC_API_JSON, offsetof(struct cc_agent_spec, command)},
+    {"args", CC_API_JSON, offsetof(struct cc_agent_spec, args)},
+    {"workingDir", CC_API_JSON, offsetof(struct cc_agent_spec, working_dir)},
+    {"readinessProbe", CC_API_JSON, offsetof(struct cc_agent_spec, readiness_probe)},
     {"serviceAccountName", CC_API_TEXT, offsetof(struct cc_agent_spec, service_account)},
 };
 /* contract/01 2.3 */

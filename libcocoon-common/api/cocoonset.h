@@ -29,6 +29,7 @@ struct cc_agent_spec {
     const char *env_from; /* canonical JSON, "[]" when absent */
     const char *env;      /* the same */
     bool expands_env;
+    const char *command, *args, *working_dir, *readiness_probe; /* each as JSON with sorted keys; "" = absent */
     const char *service_account;
     struct cc_vm_options vm;
 };

@@ -28,7 +28,8 @@ struct cc_env_report {
     const char *message;         /* cut to CC_ENV_MESSAGE_BYTES */
     const char *vm_id, *started; /* the run of the VM that it is about; "" = none yet */
     enum cc_env_file file;
-    bool is_expanded; /* the node has honoured CC_KEY_EXPAND_ENV */
+    bool is_expanded;  /* the node has honoured CC_KEY_EXPAND_ENV */
+    const char *claim; /* the UID of the claim that it covers (meta/claim.h); "" = none */
 };
 
 /* Strings of *ret are in the arena. False when the text is absent or malformed: *ret is then a Pending report about no

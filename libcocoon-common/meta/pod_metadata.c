@@ -75,6 +75,12 @@ static bool is_own_key(const char *field, const char *key) {
            (cc_text_equal(field, LABELS) && cc_text_equal(key, CC_KEY_APP_NAME));
 }
 
+void cc_pod_metadata_labels(const struct cc_strmap *labels, const struct cc_object_meta *present, json_t *metadata) {
+    for (size_t i = 0; i < labels->count; i++)
+        if (!is_own_key(LABELS, labels->items[i].key))
+            put(metadata, present, LABELS, labels->items[i].key, labels->items[i].value);
+}
+
 /* before: the keys that the pod has from the spec. They are replaced in `after`. */
 static void apply_custom(const char *field, const struct cc_strmap *wanted, const json_t *before, json_t *after,
                          const struct cc_object_meta *present, json_t *metadata) {

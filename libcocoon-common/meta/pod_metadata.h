@@ -22,6 +22,8 @@ void cc_pod_metadata_guest_setup(const struct cc_cocoonset *set, const struct cc
 /* Those, snapshotPolicy, connType, probePort and forcePull. toolbox NULL = an agent. */
 void cc_pod_metadata_settings(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                               const struct cc_object_meta *present, json_t *metadata);
+/* Labels that a user has chosen. The system's own keys are ignored. */
+void cc_pod_metadata_labels(const struct cc_strmap *labels, const struct cc_object_meta *present, json_t *metadata);
 /* spec.podMetadata. Keys that it had before are removed; the system's own keys are ignored. */
 void cc_pod_metadata_custom(const struct cc_cocoonset *set, const struct cc_object_meta *present, json_t *metadata);
 

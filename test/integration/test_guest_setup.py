@@ -260,10 +260,30 @@ def failures_are_reported_by_part():
     expect("another interface keeps its name", links(), {"eth0": mac(50), "eth1": mac(3)})
 
 
+def pool_guest_is_confirmed_once():
+    """A boot needs no reseed, but its image has a machine id. A fork fails until it has been reseeded."""
+    for program in ("perl", "python3"):
+        stand_in(program, "false")
+    set_up(1, "confirm")
+    expect("identity after a boot", identity(), (NEW_ID, "main", "main"))
+    plug(eth1=2)
+    for _ in range(2):
+        set_up(2, "confirm", name="fork", status=ENTROPY)
+    stand_in("perl", STAND_INS["perl"])
+    set_up(2, "confirm", name="fork")
+    expect("identity and reseeds", (identity(), read("/calls").count("0x5207")), ((NEW_ID, "fork", "fork"), 1))
+    let_the_protection_end()
+    shutil.rmtree("/run/cocoon-guest")
+    write("/etc/machine-id", BOOT_ID)
+    plug(eth1=3)
+    set_up(3, "confirm", name="fork")
+    expect("identity after a reboot and a move", identity(), (BOOT_ID, "fork", "fork"))
+
+
 CASES = {case.__name__: case for case in (
     boot_changes_nothing, resume_is_the_same_machine, fork_is_another_machine_once, fork_of_a_template_with_a_transient_id,
     resume_without_a_record, two_nics_keep_their_names, firecracker_gets_its_mac, root_is_locked_after_boot_and_fork,
-    failures_are_reported_by_part)}
+    failures_are_reported_by_part, pool_guest_is_confirmed_once)}
 
 
 def main():

@@ -51,6 +51,12 @@ static bool is_address_pending(void *ctx, UNUSED const char *name, UNUSED const 
     return daemon->has_slow_firewall;
 }
 
+static int await_rules(void *ctx, UNUSED const char *name, struct cc_err *err) {
+    const struct sim_daemon *daemon = ctx;
+
+    return daemon->has_broken_firewall ? cc_err_set(err, CC_UNAVAILABLE, "nft exited with status 1") : 0;
+}
+
 static struct vk_enforcement enforcement(UNUSED void *ctx, UNUSED const char *name, UNUSED const struct cc_pod *pod) {
     return (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
 }
@@ -64,8 +70,8 @@ static void await_address(UNUSED void *ctx, UNUSED const char *name, UNUSED cons
 
 struct vk_isolation sim_isolation_port(struct sim_daemon *daemon) {
     static const struct vk_isolation_ops ops = {
-        start,         stop,       attach, detach, expect, begin, network_of_clone, end, is_address_pending,
-        await_address, enforcement};
+        start,         stop,        attach,     detach, expect, begin, network_of_clone, end, is_address_pending,
+        await_address, await_rules, enforcement};
 
     return (struct vk_isolation){&ops, daemon};
 }

@@ -29,6 +29,8 @@ struct fake_kube *fake_kube_new(struct cc_loop *loop) {
     fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonSet", "cocoonsets", true);
     fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonHibernation", "cocoonhibernations", true);
     fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonSnapshot", "cocoonsnapshots", true);
+    fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonPool", "cocoonpools", true);
+    fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonClaim", "cocoonclaims", true);
     return kube;
 }
 

@@ -155,6 +155,26 @@ CC_YIELDS static void await_address(void *ctx, const char *name, const char *ip)
     cc_ignore(vk_update_flush(firewall, NULL), "the caller's next step fails likewise");
 }
 
+/* It takes more than one update only while a watch that the rules need is still listing. */
+CC_YIELDS static int await_rules(void *ctx, const char *name, struct cc_err *err) {
+    struct vk_firewall *firewall = ctx;
+
+    if (!firewall->source)
+        return 0;
+    while (vk_update_flush(firewall, NULL) == 0) {
+        const struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
+        struct vk_enforcement now = guest ? vk_report_enforcement(firewall, guest) : (struct vk_enforcement){0};
+
+        if (now.state == VK_ENFORCEMENT_FAILED)
+            return cc_err_set(err, CC_UNAVAILABLE, "%s", now.message);
+        if (now.state != VK_ENFORCEMENT_UNKNOWN && now.state != VK_ENFORCEMENT_PENDING)
+            return 0;
+        if (cc_sleep_ms(START_POLL_MS, NULL) != 0)
+            break;
+    }
+    return cc_err_set(err, CC_TIMEOUT, "timed out; check the Node's conditions and its access to the API server");
+}
+
 CC_NO_YIELD static struct vk_enforcement enforcement(void *ctx, const char *name, const struct cc_pod *pod) {
     const struct vk_firewall *firewall = ctx;
     const struct vk_firewall_guest *guest = vk_model_find(&firewall->model, name);
@@ -181,6 +201,7 @@ struct vk_isolation vk_firewall_port(struct vk_firewall *firewall) {
         .end = vk_launches_end,
         .is_address_pending = is_address_pending,
         .await_address = await_address,
+        .await_rules = await_rules,
         .enforcement = enforcement,
     };
 

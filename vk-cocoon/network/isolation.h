@@ -45,6 +45,8 @@ struct vk_isolation_ops {
     CC_NO_YIELD bool (*is_address_pending)(void *ctx, const char *name, const char *ip);
     /* Waits for them, if so. A dropped ARP request costs a second. */
     CC_YIELDS void (*await_address)(void *ctx, const char *name, const char *ip);
+    /* Waits until the rules for the attached pod are installed, as far as the node's mode has any. Needs a deadline. */
+    CC_YIELDS int (*await_rules)(void *ctx, const char *name, struct cc_err *err);
 
     CC_NO_YIELD struct vk_enforcement (*enforcement)(void *ctx, const char *name, const struct cc_pod *pod);
 };

@@ -5,6 +5,7 @@
 #include "aio/io.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/claim.h"
 #include "provider/host/address.h"
 #include "provider/host/latest_guard.h"
 #include "provider/host/tag_writes.h"
@@ -17,6 +18,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/recovery/startup.h"
+#include "provider/state/binding.h"
 #include "provider/state/busy.h"
 #include "provider/state/inbox.h"
 #include "provider/state/names.h"
@@ -277,12 +279,26 @@ static struct vk_entry *find_tracked(const struct vk_provider *provider, const s
     return entry && vk_entry_is(entry, pod->base.meta.uid) ? entry : NULL;
 }
 
+/* The pod controller's queue has a rate limit, and its workers may all be busy with the pool's new pods. The same
+ * update still arrives from there, which covers each case that is left out here. */
+static void expedite_claim(struct vk_entry *entry, const struct cc_pod *pod) {
+    if (!*cc_pod_annotation(pod, CC_KEY_CLAIM_RECORD) || *vk_entry_annotation(entry, CC_KEY_CLAIM_RECORD) ||
+        entry->state.phase != VK_PHASE_READY || vk_entry_goal(entry) != VK_GOAL_RUN || cc_pod_is_hibernating(pod) ||
+        entry->provider->is_quiet || entry->inbox.requests || is_resuming(entry))
+        return;
+    const struct cc_pod *accepted cc_cleanup(unref_p) = vk_binding_apply(pod, entry->pod);
+
+    vk_inbox_defer_update(entry, accepted);
+    vk_inbox_post(entry, VK_ON_ENVIRONMENT);
+}
+
 void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod) {
     struct vk_entry *entry = find_tracked(provider, pod);
 
     if (entry) {
         vk_entry_observe(entry, pod);
         vk_entry_attach_rules(entry);
+        expedite_claim(entry, pod);
     }
     if (entry && vk_entry_is_hibernate_cancelled(entry))
         vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);

@@ -471,6 +471,187 @@ spec:
                                   maxLength: 253
                                   pattern: '^(metadata\.(name|namespace|uid|(labels|annotations)\[''([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?''\])|spec\.(nodeName|serviceAccountName)|status\.(host|pod)IPs?)$'
                               x-kubernetes-map-type: atomic
+                  command:
+                    description: >-
+                      A program that runs in each Linux agent with its variables, and is restarted when it exits. No
+                      shell interprets it, and $(NAME) is not expanded. An edit replaces the program and keeps the
+                      guest.
+                    type: array
+                    minItems: 1
+                    maxItems: 64
+                    x-kubernetes-list-type: atomic
+                    items:
+                      type: string
+                      maxLength: 8192
+                      pattern: '^[^\x00]*$'
+                    x-kubernetes-validations:
+                    - rule: "self.map(w, size(bytes(w))).sum() <= 8192"
+                      message: the items must have at most 8192 bytes together
+                  args:
+                    description: >-
+                      Further arguments of command.
+                    type: array
+                    maxItems: 64
+                    x-kubernetes-list-type: atomic
+                    items:
+                      type: string
+                      maxLength: 8192
+                      pattern: '^[^\x00]*$'
+                    x-kubernetes-validations:
+                    - rule: "self.map(w, size(bytes(w))).sum() <= 8192"
+                      message: the items must have at most 8192 bytes together
+                  workingDir:
+                    description: >-
+                      Absolute path of the directory in which command starts. The default is /.
+                    type: string
+                    maxLength: 1024
+                    pattern: '^/[^\x00]*$'
+                  readinessProbe:
+                    description: >-
+                      A periodic check of each agent, as for a container. The pod is Ready only while it passes.
+                    type: object
+                    properties:
+                      exec:
+                        description: >-
+                          Runs a command in a Linux guest, with its variables. Exit code 0 passes.
+                        type: object
+                        required:
+                        - command
+                        properties:
+                          command:
+                            description: >-
+                              The program and its arguments.
+                            type: array
+                            minItems: 1
+                            maxItems: 64
+                            x-kubernetes-list-type: atomic
+                            items:
+                              type: string
+                              maxLength: 8192
+                              pattern: '^[^\x00]*$'
+                            x-kubernetes-validations:
+                            - rule: "self.map(w, size(bytes(w))).sum() <= 8192"
+                              message: the items must have at most 8192 bytes together
+                      httpGet:
+                        description: >-
+                          Sends a GET request. A status from 200 to 399 passes, and redirects are not followed.
+                        type: object
+                        required:
+                        - port
+                        properties:
+                          port:
+                            description: >-
+                              A number, or the name of a TCP port in ports.
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            minimum: 1
+                            maximum: 65535
+                            maxLength: 15
+                            pattern: '^[-a-z0-9]*[a-z][-a-z0-9]*$'
+                            x-kubernetes-int-or-string: true
+                          host:
+                            description: >-
+                              Must be empty, because a probe reaches only the guest's own address.
+                            type: string
+                            maxLength: 0
+                          path:
+                            description: >-
+                              Path and query. The default is /.
+                            type: string
+                            maxLength: 1024
+                          scheme:
+                            description: >-
+                              The default is HTTP. With HTTPS the certificate is not verified.
+                            type: string
+                            enum:
+                            - HTTP
+                            - HTTPS
+                          httpHeaders:
+                            description: >-
+                              Headers of the request.
+                            type: array
+                            maxItems: 16
+                            x-kubernetes-list-type: atomic
+                            items:
+                              type: object
+                              required:
+                              - name
+                              - value
+                              properties:
+                                name:
+                                  description: >-
+                                    Name of the header.
+                                  type: string
+                                  maxLength: 128
+                                  pattern: '^[-A-Za-z0-9]+$'
+                                value:
+                                  description: >-
+                                    Its value, in printable ASCII.
+                                  type: string
+                                  maxLength: 1024
+                                  pattern: '^[ -~]*$'
+                      tcpSocket:
+                        description: >-
+                          Passes if a TCP connection is accepted.
+                        type: object
+                        required:
+                        - port
+                        properties:
+                          port:
+                            description: >-
+                              A number, or the name of a TCP port in ports.
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            minimum: 1
+                            maximum: 65535
+                            maxLength: 15
+                            pattern: '^[-a-z0-9]*[a-z][-a-z0-9]*$'
+                            x-kubernetes-int-or-string: true
+                          host:
+                            description: >-
+                              Must be empty, because a probe reaches only the guest's own address.
+                            type: string
+                            maxLength: 0
+                      initialDelaySeconds:
+                        description: >-
+                          Time before the first probe. The default is 0.
+                        type: integer
+                        format: int32
+                        minimum: 0
+                        maximum: 3600
+                      periodSeconds:
+                        description: >-
+                          Time between two probes. The default is 10.
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 3600
+                      timeoutSeconds:
+                        description: >-
+                          Time after which a probe fails. The default is 1.
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 60
+                      successThreshold:
+                        description: >-
+                          Consecutive successes that make the pod Ready. The default is 1.
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 1000
+                      failureThreshold:
+                        description: >-
+                          Consecutive failures that make the pod not Ready. The default is 3.
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 1000
+                    x-kubernetes-validations:
+                    - rule: "[has(self.exec), has(self.httpGet), has(self.tcpSocket)].exists_one(given, given)"
+                      message: exactly one of exec, httpGet and tcpSocket is required
                   expandEnv:
                     description: >-
                       Expands $(NAME) in the values of env as in a container, from envFrom and the earlier items of env.
@@ -678,6 +859,11 @@ spec:
                           - type: string
                           pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                           x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - rule: "has(self.command) || (!has(self.args) && !has(self.workingDir))"
+                  message: args and workingDir require command
+                - rule: "!has(self.os) || self.os == 'linux' || (!has(self.command) && !(has(self.readinessProbe) && has(self.readinessProbe.exec)))"
+                  message: command and readinessProbe.exec require os linux
               toolboxes:
                 description: >-
                   Additional VMs that run next to the agents.

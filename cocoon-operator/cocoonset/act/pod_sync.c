@@ -6,6 +6,7 @@
 #include "cocoonset/pass/pod_writes.h"
 #include "guest/reclaim.h"
 #include "meta/built_from.h"
+#include "meta/claim.h"
 #include "meta/idle.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_network.h"
@@ -97,6 +98,9 @@ CC_YIELDS static int sync_custom_keys(struct op_pass *pass, struct op_owned_pod 
     json_t *metadata = json_object();
     struct cc_err failure = {0};
     cc_pod_metadata_custom(pass->set, &owned->pod->base.meta, metadata);
+    cc_claim_keep_labels(&owned->pod->base.meta, metadata);
+    if (owned == pass->pods.main)
+        cc_claim_pod_metadata(&pass->set->base.meta, &owned->pod->base.meta, metadata);
     int rc = send(pass, owned, metadata, "spec.podMetadata", &failure);
     if (rc == CC_DENIED || (rc == CC_INVALID && !failure.uid_mismatch)) {
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POD_METADATA_REFUSED, "%s", failure.msg);

@@ -5,18 +5,20 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "meta/claim.h"
 #include "provider/guest/type.h"
 #include "provider/state/inbox.h"
 #include "support/node/provider_bench.h"
 
 #define FORK_POD RUN_POD "," CC_KEY_FORK_FROM "=main"
 #define LOCKED_POD RUN_POD "," CC_KEY_LOCK_ROOT "=true"
+#define POOLED "," CC_KEY_POOLED "=" CC_POOLED_AHEAD
 #define NO_AGENT 1
 #define MINUTES_MS(count) ((int64_t)(count)*60000)
 
 static struct {
     int exit_code;
-    unsigned boots, resumes, forks, locks; /* scripts that succeeded */
+    unsigned boots, resumes, forks, locks, confirms; /* scripts that succeeded */
     char first_input[128], last_input[128];
 } guest;
 
@@ -27,6 +29,7 @@ static int run_in_guest(void *host, const char *vm_name CC_UNUSED, const char *c
         guest.boots += cc_text_equal(argv[i], "origin=boot");
         guest.resumes += cc_text_equal(argv[i], "origin=resume");
         guest.forks += cc_text_equal(argv[i], "origin=fork");
+        guest.confirms += cc_text_equal(argv[i], "confirm");
         guest.locks += cc_text_equal(argv[i], "lock-root");
     }
     snprintf(*guest.first_input ? guest.last_input : guest.first_input, sizeof guest.last_input, "%.120s",
@@ -191,6 +194,47 @@ static void lock_fails_until_repaired(struct provider_bench *bench, const char *
     ck_assert_uint_eq(guest.locks, 1);
 }
 
+static void expect_identity(struct provider_bench *bench, const char *reason, const char *cause) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+    struct cc_claim_verdict verdict = cc_claim_judge_identity(pod, &arena);
+
+    ck_assert_str_eq(verdict.reason, reason);
+    ck_assert_msg(strstr(verdict.message, cause), "%s", verdict.message);
+    cc_pod_unref(pod);
+}
+
+static void identity_fails_until_repaired(struct provider_bench *bench, int64_t within_ms, const char *cause) {
+    expect_after(bench, within_ms, "failed");
+    ck_assert_uint_eq(provider_bench_count_events(bench, "Warning IdentityNotConfirmed"), 1);
+    provider_bench_restart(bench);
+    expect_after(bench, MINUTES_MS(20), "failed");
+    expect_identity(bench, CC_CLAIM_IDENTITY_FAILED, cause);
+    ck_assert_int_eq(provider_bench_patch_position(bench, true, "\"Ready\",\"status\":\"True\""), -1);
+    guest.exit_code = 0;
+    expect_after(bench, MINUTES_MS(6), "ready");
+    hibernate_and_wake(bench);
+    expect_after(bench, 1000, "ready");
+    expect_identity(bench, "Delivered", "");
+    ck_assert_uint_eq(guest.confirms, 1);
+}
+
+static void pool_needs_the_reseed(struct provider_bench *bench) {
+    fake_host_set_static_nics(bench->host, true);
+    start(bench, FORK_POD POOLED, VK_PARTS_EXIT_CODE + VK_PART_ENTROPY);
+    identity_fails_until_repaired(bench, 100, "perl or python3");
+}
+
+static void pool_needs_a_machine_id(struct provider_bench *bench) {
+    start(bench, RUN_POD POOLED, VK_PARTS_EXIT_CODE + VK_PART_IDENTITY);
+    identity_fails_until_repaired(bench, MINUTES_MS(2), "machine id");
+}
+
+static void pool_needs_the_agent(struct provider_bench *bench) {
+    start(bench, RUN_POD POOLED "," CC_KEY_AGENT_TIMEOUT "=0", NO_AGENT);
+    identity_fails_until_repaired(bench, MINUTES_MS(2), "cocoon-agent");
+}
+
 static void lock_needs_the_agent(struct provider_bench *bench) {
     start(bench, LOCKED_POD "," CC_KEY_AGENT_TIMEOUT "=0", NO_AGENT);
     lock_fails_until_repaired(bench, "cocoon-agent");
@@ -221,6 +265,9 @@ static void (*const CASES[])(struct provider_bench *bench) = {
     copied_tag_is_a_fork,
     slow_call_sets_the_clock_again,
     failed_part_is_a_warning,
+    pool_needs_the_reseed,
+    pool_needs_a_machine_id,
+    pool_needs_the_agent,
     lock_needs_the_agent,
     lock_fails_beside_a_good_network,
     lock_is_no_longer_wanted,

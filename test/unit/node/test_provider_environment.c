@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/claim.h"
 #include "meta/env_report.h"
 #include "provider/ops/environment.h"
 #include "support/node/provider_bench.h"
@@ -426,6 +427,110 @@ static void marked_snapshot_is_restored_in_place(struct provider_bench *bench) {
 }
 BENCH_TEST(marked_snapshot_is_restored_in_place)
 
+/* --- claims ------------------------------------------------------------------------------------------------------- */
+
+#define POOLED_POD RUN_POD "," CC_KEY_POOLED "=" CC_POOLED_AHEAD
+
+/* Only the watch reports it, as when all workers of the pod controller are busy. */
+static void claim(struct provider_bench *bench, const char *members) {
+    struct cc_buf patch cc_cleanup(cc_buf_done);
+
+    cc_buf_init(&patch, 1024);
+    cc_buf_puts(&patch, "{'metadata':{'annotations':{'" CC_KEY_CLAIM_RECORD "':'{\\'uid\\':\\'u\\',");
+    for (const char *at = members; *at; at++)
+        cc_buf_printf(&patch, "%s%c", *at == '\'' ? "\\" : "", *at);
+    cc_buf_puts(&patch, "}'}}}");
+    ck_assert(fake_kube_touch(bench->server, "pods", "ns", "demo-0", patch.data));
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    vk_provider_observe(bench->provider, pod);
+    cc_pod_unref(pod);
+    provider_bench_sleep(1);
+}
+
+static void expect_claim(struct provider_bench *bench, const char *reason) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    ck_assert_str_eq(cc_claim_judge(&pod->base.meta, pod, &arena).reason, reason);
+    cc_pod_unref(pod);
+}
+
+static void claim_costs_one_call_of_each_kind(struct provider_bench *bench) {
+    prepare(bench);
+    make(bench, POOLED_POD, "'env':[{'name':'A','value':'template'},{'name':'KEY','value':'template'}]");
+    size_t calls = bench->calls;
+
+    claim(bench, FROM_SECRET);
+    expect_claim(bench, CC_ENV_DELIVERED);
+    ck_assert_str_eq(guest.file, "export A='template'\n" FILE_OF_SECRET);
+    ck_assert_int_eq(provider_bench_update(bench, "demo-0", NULL), 0);
+    provider_bench_sleep(100);
+    ck_assert_uint_eq(bench->calls - calls, 3);
+}
+BENCH_TEST(claim_costs_one_call_of_each_kind)
+
+static void claim_follows_the_guest(struct provider_bench *bench) {
+    prepare(bench);
+    make(bench, POOLED_POD, "");
+    claim(bench, FROM_SECRET);
+    change(bench, CC_KEY_HIBERNATE "=true");
+    expect_claim(bench, CC_ENV_PENDING);
+    change(bench, CC_KEY_HIBERNATE);
+    fake_host_set_vm_state(bench->host, N, "stopped", true);
+    provider_bench_sleep(5000);
+    provider_bench_restart(bench);
+    provider_bench_sleep(MINUTE_MS);
+    expect_claim(bench, CC_ENV_DELIVERED);
+    ck_assert(guest.writes == 3 && guest.writes_while_ready == 1 && guest.removes == 0);
+    provider_bench_make(bench, "fork", RUN_POD "," CC_KEY_FORK_FROM "=" N "," CC_KEY_VM_NAME "=vk-ns-fork");
+    provider_bench_sleep(1000);
+    ck_assert(guest.writes == 3 && guest.removes == 1);
+}
+BENCH_TEST(claim_follows_the_guest)
+
+static void claim_waits_for_its_secret(struct provider_bench *bench) {
+    prepare(bench);
+    make(bench, POOLED_POD, "");
+    fake_host_set_vm_memory(bench->host, N, 4711);
+    claim(bench, "'envFrom':[{'secretRef':{'name':'late'}}]");
+    expect_claim(bench, CC_ENV_SOURCE_NOT_FOUND);
+    put_source(bench, "Secret", "late", "'KEY':'bmV3'");
+    provider_bench_sleep(500);
+    expect_claim(bench, CC_ENV_DELIVERED);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 4711);
+}
+BENCH_TEST(claim_waits_for_its_secret)
+
+static void claim_of_labels_runs_nothing(struct provider_bench *bench) {
+    prepare(bench);
+    make(bench, POOLED_POD "," CC_KEY_EXPAND_ENV "=true", "");
+    claim(bench, "'labels':{'tier':'open'}");
+    expect_claim(bench, CC_ENV_DELIVERED);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm exec"), 0);
+}
+BENCH_TEST(claim_of_labels_runs_nothing)
+
+/* Before and after each of its three calls. */
+static void claim_survives_a_crash(struct provider_bench *bench) {
+    prepare(bench);
+    make(bench, POOLED_POD, "");
+    bench->die_at = bench->calls + 1 + row / 2;
+    bench->die_after = row % 2;
+    claim(bench, FROM_SECRET);
+    ck_assert(bench->is_dead);
+    bench->die_at = 0;
+    provider_bench_restart(bench);
+    provider_bench_sleep(1000);
+    expect_claim(bench, CC_ENV_DELIVERED);
+    ck_assert_str_eq(guest.file, FILE_OF_SECRET);
+}
+START_TEST(environment__claim_survives_a_crash) {
+    row = (size_t)_i;
+    provider_bench_run(NULL, claim_survives_a_crash);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("provider environment");
     TCase *tcase = tcase_create("environment");
@@ -449,6 +554,11 @@ int main(void) {
     tcase_add_test(tcase, environment__forks_do_not_keep_the_file);
     tcase_add_test(tcase, environment__clone_does_not_keep_the_file);
     tcase_add_test(tcase, environment__marked_snapshot_is_restored_in_place);
+    tcase_add_test(tcase, environment__claim_costs_one_call_of_each_kind);
+    tcase_add_test(tcase, environment__claim_follows_the_guest);
+    tcase_add_test(tcase, environment__claim_waits_for_its_secret);
+    tcase_add_test(tcase, environment__claim_of_labels_runs_nothing);
+    tcase_add_loop_test(tcase, environment__claim_survives_a_crash, 0, 6);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -6,7 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 
-#define FIXED_WORDS_MAX 12 /* of the command, beside those for NICs */
+#define FIXED_WORDS_MAX 13 /* of the command, beside those for NICs */
 
 /* The path is relative to the top of the tree, where make runs. */
 __asm__(".pushsection .rodata\n"
@@ -64,6 +64,8 @@ static size_t put_arguments(const struct vk_setup_request *request, struct cc_ar
         words[count++] = "cloud-image";
     if (request->locks_root)
         words[count++] = "lock-root";
+    if (request->confirms_identity)
+        words[count++] = "confirm";
     return count;
 }
 

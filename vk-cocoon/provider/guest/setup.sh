@@ -11,6 +11,7 @@
 #   nic=MAC,ADDRESS/PREFIX,GATEWAY  for each NIC in order; the last two are empty for DHCP
 #   network                  write the network configuration
 #   keeps-nics               the hypervisor did not replace the NICs, so they have their old MACs
+#   confirm                  a pool's guest: whatever its origin, it gets a new identity until that has succeeded once
 #   cloud-image, lock-root
 #
 # The variables seed and new_id are random hex digits, which are set ahead of this text to keep them out of `ps`.
@@ -18,6 +19,8 @@
 # shellcheck disable=SC2317 # for_each_nic and await call functions by name
 CLOCK=1 ENTROPY=2 IDENTITY=4 NETWORK=8 PASSWORD=16
 RECORD=/run/cocoon-guest
+# On the disk, so that a guest which has rebooted keeps its identity in its next pod.
+CONFIRMED=/etc/cocoon-identity
 UNITS=/etc/systemd/network
 LINKS=/sys/class/net
 RNDRESEEDCRNG=0x5207
@@ -154,8 +157,19 @@ become_another_machine() {
     [ ! -d /run/systemd/journal ] || systemctl --no-block try-restart systemd-journald
 }
 
+# A booted guest has a random state of its own, but may have the machine id of its image.
+confirm_identity() {
+    reseed || booted_with_this_name || fail $ENTROPY
+    become_another_machine
+    [ $((status & (ENTROPY | IDENTITY))) != 0 ] || echo "$name" >$CONFIRMED || fail $IDENTITY
+}
+
 set_identity() {
-    case $change in
+    task=$change
+    load $CONFIRMED
+    ! $confirms || [ "$line" = "$name" ] || task=confirm
+    case $task in
+    confirm) confirm_identity ;;
     fork)
         reseed || fail $ENTROPY
         become_another_machine
@@ -347,7 +361,7 @@ lock_root() {
 
 main() {
     name='' vm='' origin=resume time=0 nics='' status=0
-    writes_network=false keeps_nics=false is_cloud_image=false locks_root=false
+    writes_network=false keeps_nics=false is_cloud_image=false locks_root=false confirms=false
     for word; do
         case $word in
         name=*) name=${word#*=} ;;
@@ -358,6 +372,7 @@ main() {
         network) writes_network=true ;;
         keeps-nics) keeps_nics=true ;;
         cloud-image) is_cloud_image=true ;;
+        confirm) confirms=true ;;
         lock-root) locks_root=true ;;
         esac
     done

@@ -14,7 +14,7 @@ struct vk_setup_request {
     const struct cc_vm_spec *spec;
     const struct vk_vm *vm;
     enum vk_origin origin;
-    bool sets_network, is_cloud_image, locks_root;
+    bool sets_network, is_cloud_image, locks_root, confirms_identity;
     struct cc_wall now;
     uint64_t random[6]; /* a seed of 256 bits, and a machine id */
 };

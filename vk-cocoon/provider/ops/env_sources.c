@@ -6,6 +6,7 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/claim.h"
 #include "meta/vm_spec.h"
 #include "provider/ops/env_expand.h"
 #include "runtime/env_file.h"
@@ -210,12 +211,24 @@ static int assign_one(struct resolution *run, const json_t *item, struct cc_err 
     return record(run, name, "", "only configMapKeyRef, secretKeyRef and fieldRef are supported", err);
 }
 
+static int assign_lists(struct resolution *run, const char *env_from_text, const char *env_text, struct cc_err *err) {
+    json_t *env_from cc_cleanup(cc_json_decref_p) = json_loads(env_from_text, JSON_ALLOW_NUL, NULL);
+    json_t *env cc_cleanup(cc_json_decref_p) = json_loads(env_text, JSON_ALLOW_NUL, NULL);
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < json_array_size(env_from); i++) {
+        for (size_t k = 0; rc == 0 && k < CC_ARRAY_LENGTH(KINDS); k++)
+            rc = assign_all(run, &KINDS[k], json_array_get(env_from, i), err);
+    }
+    for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)
+        rc = assign_one(run, json_array_get(env, i), err);
+    return rc;
+}
+
 int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subject, struct cc_arena *arena,
                    struct vk_env_values *ret, struct cc_err *err) {
     const struct cc_container *container = cc_pod_agent_container(subject->pod);
     const struct cc_object_meta *meta = &subject->pod->base.meta;
-    json_t *env_from cc_cleanup(cc_json_decref_p) = json_loads(container->env_from, 0, NULL);
-    json_t *env cc_cleanup(cc_json_decref_p) = json_loads(container->env, JSON_ALLOW_NUL, NULL);
     json_t *sources cc_cleanup(cc_json_decref_p) = json_object();
     struct resolution run = {.kube = kube,
                              .namespace = meta->namespace,
@@ -223,14 +236,10 @@ int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subj
                              .arena = arena,
                              .values = ret,
                              .sources = sources};
-    int rc = 0;
+    struct cc_claim_record claim;
 
     *ret = (struct vk_env_values){.is_expanded = cc_flag_is_set(&meta->annotations, CC_KEY_EXPAND_ENV)};
-    for (size_t i = 0; rc == 0 && i < json_array_size(env_from); i++) {
-        for (size_t k = 0; rc == 0 && k < CC_ARRAY_LENGTH(KINDS); k++)
-            rc = assign_all(&run, &KINDS[k], json_array_get(env_from, i), err);
-    }
-    for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)
-        rc = assign_one(&run, json_array_get(env, i), err);
-    return rc;
+    int rc = assign_lists(&run, container->env_from, container->env, err);
+
+    return rc == 0 && cc_claim_record_of(meta, arena, &claim) ? assign_lists(&run, claim.env_from, claim.env, err) : rc;
 }

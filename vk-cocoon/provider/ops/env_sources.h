@@ -1,5 +1,6 @@
 /* Resolves envFrom and env of a container as a kubelet does: the sources of envFrom in their order, then env in its
- * order, and the last value of a name wins. $(NAME) in a value is expanded if the pod has CC_KEY_EXPAND_ENV. */
+ * order, and the last value of a name wins. Those of the pod's claim follow in the same way. $(NAME) in a value is
+ * expanded if the pod has CC_KEY_EXPAND_ENV. */
 #ifndef VK_PROVIDER_OPS_ENV_SOURCES_H
 #define VK_PROVIDER_OPS_ENV_SOURCES_H
 

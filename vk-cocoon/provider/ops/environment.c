@@ -1,6 +1,7 @@
 #include "provider/ops/environment.h"
 
 #include "base/text.h"
+#include "meta/claim.h"
 #include "obs/log.h"
 #include "provider/host/address.h"
 #include "provider/host/vms.h"
@@ -9,6 +10,7 @@
 #include "provider/publish/events.h"
 #include "provider/state/backoff.h"
 #include "provider/state/guest_facts.h"
+#include "provider/state/network_rules.h"
 #include "runtime/env_file.h"
 
 #define CALL_MS 10000 /* for all reads together, and for one guest command */
@@ -17,10 +19,13 @@
 #define PAUSE_LONGEST_MS 2000
 #define SKIPPED_SHOWN 8
 
-static bool is_declared(const struct cc_pod *pod) {
-    const struct cc_container *container = cc_pod_agent_container(pod);
+static bool is_claimed(const struct cc_pod *pod) {
+    return *cc_pod_annotation(pod, CC_KEY_CLAIM_RECORD) != '\0';
+}
 
-    return container && cc_env_is_declared(container->env_from, container->env);
+/* Any other pod has a report only while its guest may hold another pod's file. */
+static bool needs_report(const struct cc_pod *pod) {
+    return is_claimed(pod) || cc_pod_has_variables(pod);
 }
 
 static struct cc_env_report report_of(const struct vk_entry *entry, struct cc_arena *arena) {
@@ -34,8 +39,17 @@ static bool is_of_this_run(const struct cc_env_report *report, const struct vk_v
     return vm && cc_text_equal(report->vm_id, vm->id) && cc_text_equal(report->started, vm->started);
 }
 
+/* The report, which may be of a failure, is from before the pod was claimed. */
+static bool has_new_claim(const struct vk_entry *entry) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_claim_record claim;
+
+    return cc_claim_record_of(&entry->pod->base.meta, &arena, &claim) &&
+           !cc_text_equal(report_of(entry, &arena).claim, claim.uid);
+}
+
 bool vk_environment_applies(const struct vk_entry *entry) {
-    return entry->pod && (is_declared(entry->pod) || *vk_entry_annotation(entry, CC_KEY_ENVIRONMENT)) &&
+    return entry->pod && (needs_report(entry->pod) || *vk_entry_annotation(entry, CC_KEY_ENVIRONMENT)) &&
            cc_env_is_deliverable(entry->pod);
 }
 
@@ -158,23 +172,45 @@ static void remove_file(struct vk_op *op, struct attempt *attempt) {
         note_failure(op, attempt, CC_ENV_GUEST_FAILED, &err);
 }
 
+/* Before the variables, so that a guest never has a claim's Secrets without its restrictions. */
+static bool await_claim_rules(struct vk_op *op, struct attempt *attempt) {
+    struct cc_claim_record claim;
+    struct cc_err err = {0};
+    bool is_valid = cc_claim_record_of(&op->pod->base.meta, &op->arena, &claim) || !is_claimed(op->pod);
+    CC_DEADLINE_MS(CALL_MS);
+
+    attempt->report.claim = claim.uid;
+    if (!is_valid)
+        cc_err_set(&err, CC_INVALID, "the annotation " CC_KEY_CLAIM_RECORD " is malformed; create a new claim");
+    else if (claim.labels.count == 0 || vk_entry_await_rules(op->entry, &err) == 0)
+        return true;
+    note_failure(op, attempt, is_valid ? CC_CLAIM_RULES_FAILED : CC_CLAIM_INVALID_RECORD, &err);
+    return false;
+}
+
 /* False when it was interrupted. */
 static bool try_once(struct vk_op *op, struct attempt *ret) {
     struct vk_entry *entry = op->entry;
-    bool has_variables = is_declared(op->pod);
+    bool has_variables = cc_pod_has_variables(op->pod);
 
     *ret = (struct attempt){.report = report_of(entry, &op->arena)};
     ret->report.vm_id = op->vm_id;
     ret->report.started = cc_arena_strdup(&op->arena, entry->vm->started);
     vk_interrupts_allow(entry, VK_INTERRUPT_SETUP);
-    if (has_variables)
+    bool has_rules = await_claim_rules(op, ret);
+
+    if (has_rules && has_variables)
         write_file(op, ret);
     /* An outage takes no values away that this pod was given. A source that was deleted or forbidden does. */
     if (!ret->is_complete && !cc_fiber_is_canceled() &&
         (ret->report.file == CC_ENV_FILE_INHERITED || (ret->report.file == CC_ENV_FILE_OWN && !ret->is_transient)))
         remove_file(op, ret);
-    if (!has_variables)
-        ret->is_complete = ret->report.file == CC_ENV_FILE_NONE;
+    if (has_rules && !has_variables && ret->report.file == CC_ENV_FILE_NONE) {
+        ret->is_complete = true;
+        ret->report.reason = CC_ENV_DELIVERED;
+        ret->report.message = "";
+        ret->report.is_expanded = cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_EXPAND_ENV);
+    }
     bool is_interrupted = !ret->is_complete && cc_fiber_is_canceled();
 
     vk_interrupts_end(entry);
@@ -184,11 +220,13 @@ static bool try_once(struct vk_op *op, struct attempt *ret) {
 static void conclude(struct vk_op *op, const struct attempt *attempt) {
     struct vk_entry *entry = op->entry;
     const struct cc_env_report *report = &attempt->report;
-    bool is_new = vk_env_annotation_set(entry, attempt->is_complete && !is_declared(op->pod) ? NULL : report);
+    /* The author of a claim is waiting, and may create its Secret only after it. */
+    int64_t first_ms = is_claimed(op->pod) ? PAUSE_FIRST_MS : VK_RETRY_FIRST_MS;
+    int64_t last_ms = has_new_claim(entry) ? 0 : entry->environment_delay_ms;
+    bool is_new = vk_env_annotation_set(entry, attempt->is_complete && !needs_report(op->pod) ? NULL : report);
 
     vk_timer_clear(entry, VK_ON_ENVIRONMENT);
-    entry->environment_delay_ms =
-        attempt->is_complete ? 0 : vk_backoff_ms(entry->environment_delay_ms, VK_RETRY_FIRST_MS, VK_RETRY_LONGEST_MS);
+    entry->environment_delay_ms = attempt->is_complete ? 0 : vk_backoff_ms(last_ms, first_ms, VK_RETRY_LONGEST_MS);
     if (!attempt->is_complete)
         vk_timer_set(entry, VK_ON_ENVIRONMENT, entry->environment_delay_ms);
     if (is_new && !attempt->is_complete) {
@@ -230,7 +268,8 @@ static bool needs_attempt(const struct vk_entry *entry) {
         return false;
     struct cc_env_report report = report_of(entry, &arena);
 
-    return !is_of_this_run(&report, entry->vm) || !cc_text_equal(report.reason, CC_ENV_DELIVERED) ||
+    return !is_of_this_run(&report, entry->vm) || has_new_claim(entry) ||
+           !cc_text_equal(report.reason, CC_ENV_DELIVERED) ||
            (!report.is_expanded && cc_flag_is_set(&entry->pod->base.meta.annotations, CC_KEY_EXPAND_ENV));
 }
 
@@ -245,7 +284,8 @@ int vk_op_deliver_environment(struct vk_op *op, struct cc_err *err) {
 
 /* A timer, because the startup waits until a worker has nothing else left. */
 void vk_environment_notice(struct vk_entry *entry) {
-    if (entry->state.phase == VK_PHASE_READY && !vk_inbox_expects(entry, VK_ON_ENVIRONMENT) && needs_attempt(entry))
+    if (entry->state.phase == VK_PHASE_READY && needs_attempt(entry) &&
+        (!vk_inbox_expects(entry, VK_ON_ENVIRONMENT) || has_new_claim(entry)))
         vk_timer_set(entry, VK_ON_ENVIRONMENT, AT_ONCE_MS);
 }
 
@@ -258,8 +298,10 @@ const char *vk_environment_mark(const struct vk_entry *entry) {
         return "";
     struct cc_env_report report = report_of(entry, &arena);
 
-    /* Without a report of this run, an attempt that was interrupted may have written the file. */
-    return report.file != CC_ENV_FILE_NONE || !is_of_this_run(&report, entry->vm) ? VK_DESCRIPTION_HAS_ENV : "";
+    /* An attempt that was interrupted may have written the file, and is not in the report. */
+    bool is_unknown = !is_of_this_run(&report, entry->vm) || is_claimed(entry->pod);
+
+    return report.file != CC_ENV_FILE_NONE || is_unknown ? VK_DESCRIPTION_HAS_ENV : "";
 }
 
 void vk_environment_inherit(struct vk_op *op, const char *description) {

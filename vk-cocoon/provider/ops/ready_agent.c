@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "meta/claim.h"
 #include "provider/monitor/probe.h"
 #include "provider/publish/events.h"
 #include "provider/state/backoff.h"
@@ -16,6 +17,7 @@
 #define FIRST_CALL_SHARE 4 /* of the wait; the limit doubles after a timeout, since the guest may just be slow */
 #define CALL_LEAST_MS 5000
 #define CLOCK_ERROR_MS 2000 /* the time that a slower call delivered may be too old */
+#define IDENTITY_PARTS (VK_PART_ENTROPY | VK_PART_IDENTITY)
 
 static bool is_linux(const struct vk_op *op) {
     return cc_text_equal(cc_text_or(op->spec.os, "linux"), "linux");
@@ -23,6 +25,15 @@ static bool is_linux(const struct vk_op *op) {
 
 static bool locks_root(const struct vk_op *op) {
     return is_linux(op) && cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_LOCK_ROOT);
+}
+
+static bool confirms_identity(const struct vk_op *op) {
+    return is_linux(op) && cc_is_pooled(&op->pod->base.meta) && !vk_guest_is_confirmed(op->entry);
+}
+
+/* The parts of the setup without which the pod does not become ready. */
+static unsigned required_parts(const struct vk_op *op) {
+    return (locks_root(op) ? VK_PART_PASSWORD : 0U) | (confirms_identity(op) ? IDENTITY_PARTS : 0U);
 }
 
 /* --- one command -------------------------------------------------------------------------------------------------- */
@@ -44,6 +55,7 @@ static struct vk_setup_command setup_command(struct vk_op *op, bool sets_network
                                        .sets_network = sets_network,
                                        .is_cloud_image = sets_network && is_cloud_image(op),
                                        .locks_root = locks_root(op),
+                                       .confirms_identity = confirms_identity(op),
                                        .now = cc_now_wall()};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(request.random); i++)
@@ -102,9 +114,11 @@ static int run(struct vk_op *op, struct vk_setup_command command, unsigned *ret_
                    cc_mono_diff_ms(cc_now_mono(), began) > CLOCK_ERROR_MS;
 
     progress->has_run = progress->has_answered = true;
-    progress->is_done = !repeats && !(locks_root(op) && (*ret_failed & VK_PART_PASSWORD));
+    progress->is_done = !repeats && !(*ret_failed & required_parts(op));
     vk_guest_set_lacks_agent(entry, false);
-    if (command.reports_parts)
+    if (confirms_identity(op))
+        vk_guest_set_confirmed(entry, !(*ret_failed & IDENTITY_PARTS));
+    else if (command.reports_parts && vk_guest_needs_identity(entry))
         vk_guest_set_needs_identity(entry, false);
     warn_of_parts(op, *ret_failed);
     return 0;
@@ -136,7 +150,7 @@ int64_t vk_agent_timeout_s(const struct vk_op *op) {
 static int64_t wait_seconds(const struct vk_op *op) {
     int64_t seconds = vk_agent_timeout_s(op);
 
-    if (locks_root(op) || op->entry->readiness.agent.has_answered)
+    if (required_parts(op) != 0 || op->entry->readiness.agent.has_answered)
         return seconds > 0 ? seconds : VK_AGENT_WAIT_DEFAULT_S;
     return vk_guest_lacks_agent(op->entry) ? 0 : seconds;
 }
@@ -157,7 +171,7 @@ static int check_once(struct vk_op *op, struct cc_err *err) {
 
 static int attempt(struct vk_op *op, unsigned *ret_failed, struct cc_err *err) {
     struct vk_agent_progress *progress = &op->entry->readiness.agent;
-    /* After the wait only a lock is still attempted, and a slow guest must get through that too. */
+    /* After the wait only a required part is still attempted, and a slow guest must get through that too. */
     int64_t longest_ms = op->entry->state.phase == VK_PHASE_FAILED_SETUP ? wait_seconds(op) * 1000 : left_ms(op);
     int64_t limit_ms =
         progress->timed_out_ms > 0 ? 2 * progress->timed_out_ms : wait_seconds(op) * 1000 / FIRST_CALL_SHARE;
@@ -174,9 +188,23 @@ static int attempt(struct vk_op *op, unsigned *ret_failed, struct cc_err *err) {
     return rc;
 }
 
-static int stop_waiting(struct vk_op *op, const struct cc_err *cause, struct cc_err *err) {
+static int fail_identity(struct vk_op *op, unsigned failed, const struct cc_err *cause, struct cc_err *err) {
+    vk_guest_set_confirmed(op->entry, false);
+    if (cause->code != 0)
+        cc_err_set(err, CC_UNAVAILABLE, "%s; the guest of a pool must have sh and run cocoon-agent", cause->msg);
+    else if (failed & VK_PART_ENTROPY)
+        cc_err_set(err, CC_UNAVAILABLE, "its kernel could not be reseeded; add perl or python3 to the image");
+    else
+        cc_err_set(err, CC_UNAVAILABLE, "its machine id or host name could not be set; /etc and /run must be writable");
+    return cc_err_wrap(err, "give vm %s its own identity", op->spec.vm_name);
+}
+
+static int stop_waiting(struct vk_op *op, unsigned failed, const struct cc_err *cause, struct cc_err *err) {
     const char *name = op->spec.vm_name;
 
+    op->reason = confirms_identity(op) ? "IdentityNotConfirmed" : "RootPasswordLockFailed";
+    if (confirms_identity(op))
+        return fail_identity(op, failed, cause, err);
     if (locks_root(op) && cause->code == 0)
         return cc_err_set(err, CC_UNAVAILABLE,
                           "lock the root password of vm %s: the guest could not change it, or cloud-init has not "
@@ -220,9 +248,11 @@ int vk_agent_await(struct vk_op *op, int64_t *ret_pause_ms, struct cc_err *err) 
     }
     /* A request need not wait for this part of a resumed setup. */
     entry->held_until = (struct cc_mono){0};
-    if (is_interrupted || (rc == 0 && !(locks_root(op) && (failed & VK_PART_PASSWORD))))
+    bool lacks_program = rc == CC_UNSUPPORTED || (failed & required_parts(op) & VK_PART_ENTROPY);
+
+    if (is_interrupted || (rc == 0 && !(failed & required_parts(op))))
         *ret_pause_ms = AT_ONCE_MS;
-    else if (rc != CC_UNSUPPORTED && left_ms(op) > 0)
+    else if (!lacks_program && left_ms(op) > 0)
         *ret_pause_ms = readiness->delay_ms = vk_backoff_ms(readiness->delay_ms, PAUSE_FIRST_MS, PAUSE_LONGEST_MS);
-    return *ret_pause_ms > 0 ? 0 : stop_waiting(op, &cause, err);
+    return *ret_pause_ms > 0 ? 0 : stop_waiting(op, failed, &cause, err);
 }

@@ -16,7 +16,8 @@ CC_YIELDS CC_MUST_USE int vk_agent_set_up_network(struct vk_op *op, struct cc_er
 /* The same command for a person to paste, in the operation's arena. */
 const char *vk_agent_network_hint(struct vk_op *op);
 /* One attempt to reach the agent and to set up the rest. *ret_pause_ms: until the next attempt; 0 when `ready` may
- * follow, with or without an agent. The only error is UNAVAILABLE: the root password was not locked in time. */
+ * follow, with or without an agent. The only error is UNAVAILABLE: the root password was not locked in time, or the
+ * identity of a pool's guest is not confirmed; op->reason says which. */
 CC_YIELDS CC_MUST_USE int vk_agent_await(struct vk_op *op, int64_t *ret_pause_ms, struct cc_err *err);
 
 #endif

@@ -196,7 +196,7 @@ static int64_t await_agent(struct vk_op *op) {
     if (op->entry->readiness.recheck_delay_ms != 0)
         return VK_STEP_FAILED;
     count_failed_wake(op);
-    return fail(op, "RootPasswordLockFailed", err.msg, err.msg);
+    return fail(op, op->reason, err.msg, err.msg);
 }
 
 /* --- addresses (contract/07 8.4 and 8.5) -------------------------------------------------------------------------- */

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "kube/patch.h"
+#include "meta/claim.h"
 #include "provider/state/transition.h"
 
 #define AGENT_ABSENT "absent"
@@ -25,8 +26,16 @@ bool vk_guest_needs_identity(const struct vk_entry *entry) {
 }
 
 void vk_guest_set_needs_identity(struct vk_entry *entry, bool needs) {
-    if (needs != vk_guest_needs_identity(entry))
+    if (needs != vk_guest_needs_identity(entry) || vk_guest_is_confirmed(entry))
         vk_entry_annotate(entry, CC_KEY_IDENTITY, needs ? IDENTITY_INHERITED : "own");
+}
+
+bool vk_guest_is_confirmed(const struct vk_entry *entry) {
+    return cc_text_equal(vk_entry_annotation(entry, CC_KEY_IDENTITY), CC_IDENTITY_CONFIRMED);
+}
+
+void vk_guest_set_confirmed(struct vk_entry *entry, bool is_confirmed) {
+    vk_entry_annotate(entry, CC_KEY_IDENTITY, is_confirmed ? CC_IDENTITY_CONFIRMED : CC_IDENTITY_UNCONFIRMED);
 }
 
 void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch) {

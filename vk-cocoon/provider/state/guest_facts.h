@@ -13,7 +13,11 @@
 bool vk_guest_lacks_agent(const struct vk_entry *entry);
 void vk_guest_set_lacks_agent(struct vk_entry *entry, bool lacks);
 bool vk_guest_needs_identity(const struct vk_entry *entry);
+/* Also withdraws a confirmation. */
 void vk_guest_set_needs_identity(struct vk_entry *entry, bool needs);
+/* For the guest of a pool: it has reported that it has a random state, machine id and host name of its own. */
+bool vk_guest_is_confirmed(const struct vk_entry *entry);
+void vk_guest_set_confirmed(struct vk_entry *entry, bool is_confirmed);
 
 /* Adds the facts to a patch of the pod's annotations. */
 void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch);

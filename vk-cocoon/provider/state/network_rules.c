@@ -1,5 +1,7 @@
 #include "provider/state/network_rules.h"
 
+#include "base/alloc.h"
+
 const struct vk_isolation *vk_entry_isolation(const struct vk_entry *entry) {
     const struct vk_isolation *isolation = &entry->provider->options.isolation;
 
@@ -11,4 +13,15 @@ void vk_entry_attach_rules(const struct vk_entry *entry) {
 
     if (isolation && entry->vm)
         isolation->ops->attach(isolation->ctx, vk_entry_newest(entry, entry->pod), entry->vm);
+}
+
+int vk_entry_await_rules(const struct vk_entry *entry, struct cc_err *err) {
+    const struct vk_isolation *isolation = vk_entry_isolation(entry);
+    char *name cc_cleanup(cc_free_p) = cc_xstrdup(entry->vm->name);
+    struct cc_err cause = {0};
+
+    vk_entry_attach_rules(entry);
+    if (!isolation || isolation->ops->await_rules(isolation->ctx, name, &cause) == 0)
+        return 0;
+    return cc_err_set(err, CC_UNAVAILABLE, "install the network rules of vm %s: %s", name, cause.msg);
 }

@@ -1,4 +1,4 @@
-/* Connects an entry to network/isolation.h. Nothing yields. */
+/* Connects an entry to network/isolation.h. */
 #ifndef VK_PROVIDER_STATE_NETWORK_RULES_H
 #define VK_PROVIDER_STATE_NETWORK_RULES_H
 
@@ -8,5 +8,8 @@
 const struct vk_isolation *vk_entry_isolation(const struct vk_entry *entry);
 /* After a change of the pod or of its VM. */
 void vk_entry_attach_rules(const struct vk_entry *entry);
+/* For an entry with a VM: waits until the rules for the pod's present labels are installed. Every error is UNAVAILABLE.
+ */
+CC_YIELDS CC_MUST_USE int vk_entry_await_rules(const struct vk_entry *entry, struct cc_err *err);
 
 #endif

@@ -457,18 +457,21 @@ def names_columns_and_subresources(s):
     assert status == 200
     found = {r['name']: r for r in resources['resources']}
     assert set(found) == {'cocoonsets', 'cocoonsets/status', 'cocoonsets/scale', 'cocoonhibernations',
-                          'cocoonhibernations/status', 'cocoonsnapshots', 'cocoonsnapshots/status'}, found
+                          'cocoonhibernations/status', 'cocoonsnapshots', 'cocoonsnapshots/status', 'cocoonpools',
+                          'cocoonpools/status', 'cocoonpools/scale', 'cocoonclaims', 'cocoonclaims/status'}, found
     assert found['cocoonsets']['shortNames'] == ['cs', 'cocoonsets'] and found['cocoonsets']['categories'] == ['cocoon']
     assert found['cocoonhibernations']['shortNames'] == ['ch', 'cocoonhibernations']
     assert found['cocoonsnapshots']['shortNames'] == ['csnap'] and found['cocoonsnapshots']['categories'] == ['cocoon']
     assert all(resource['namespaced'] for resource in found.values())
     for plural, columns in (('cocoonsets', ['Phase', 'Ready', 'Desired', 'Age']),
                             ('cocoonhibernations', ['Pod', 'Desire', 'Phase', 'Age']),
-                            ('cocoonsnapshots', ['Source', 'ReadyToUse', 'Phase', 'Bytes', 'Age'])):
+                            ('cocoonsnapshots', ['Source', 'ReadyToUse', 'Phase', 'Bytes', 'Age']),
+                            ('cocoonpools', ['Desired', 'Ready', 'Waiting', 'Reason', 'Age']),
+                            ('cocoonclaims', ['Pool', 'Set', 'Ready', 'Reason', 'Age'])):
         _, crd, _ = s.api.call('GET', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.{GROUP}')
         version, = crd['spec']['versions']
         assert [c['name'] for c in version['additionalPrinterColumns']] == columns
-        assert set(version['subresources']) == ({'status', 'scale'} if plural == 'cocoonsets' else {'status'})
+        assert set(version['subresources']) == ({'status', 'scale'} if plural in ('cocoonsets', 'cocoonpools') else {'status'})
         assert crd['metadata']['annotations']['helm.sh/resource-policy'] == 'keep'
         problems = [c for c in crd['status']['conditions'] if c['type'] == 'NonStructuralSchema' and c['status'] == 'True']
         assert not problems, problems
@@ -505,7 +508,7 @@ def every_field_of_the_schema_is_kept(s):
 @case()
 def texts_are_our_own_and_complete(s):
     """Each field has a description; those of metadata are the API server's."""
-    for plural in ('cocoonsets', 'cocoonhibernations', 'cocoonsnapshots'):
+    for plural in ('cocoonsets', 'cocoonhibernations', 'cocoonsnapshots', 'cocoonpools', 'cocoonclaims'):
         _, crd, _ = s.api.call('GET', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.{GROUP}')
         schema = crd['spec']['versions'][0]['schema']['openAPIV3Schema']
 
@@ -516,6 +519,11 @@ def texts_are_our_own_and_complete(s):
             if 'items' in node:
                 walk(name + '[]', node['items'])
         walk('', schema)
+
+
+@case()
+def pools_and_claims_have_the_schema_of_sets(s):
+    subprocess.run([ROOT / 'hack/sync-crds', '--check'], check=True)
 
 
 def built_pods(directory, back=None):

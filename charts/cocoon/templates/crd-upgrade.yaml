@@ -24,7 +24,8 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [cocoonsets.cocoonset.cocoonstack.io, cocoonhibernations.cocoonset.cocoonstack.io,
-                  cocoonsnapshots.cocoonset.cocoonstack.io]
+                  cocoonsnapshots.cocoonset.cocoonstack.io, cocoonpools.cocoonset.cocoonstack.io,
+                  cocoonclaims.cocoonset.cocoonstack.io]
   verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

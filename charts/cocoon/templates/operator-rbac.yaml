@@ -15,10 +15,10 @@ metadata:
   labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
 rules:
 # Watched, and patched for finalizers and annotations. A set is read again before an irreversible delete (decision 41).
-# delete: a set whose spec.lifecycle asks for that.
+# create: the sets of pools. delete: those, and a set whose spec.lifecycle asks for that.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets]
-  verbs: [get, list, watch, patch, delete]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonhibernations]
   verbs: [list, watch, patch]
@@ -26,12 +26,20 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsnapshots]
   verbs: [list, watch, create, patch, delete]
+# get: confirms that the pool still exists when one of its sets has been claimed.
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets/status, cocoonhibernations/status, cocoonsnapshots/status]
+  resources: [cocoonpools]
+  verbs: [get, list, watch]
+# get: before a claim's set is deleted. patch: an annotation for backups. delete: claims that have expired.
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonclaims]
+  verbs: [get, list, watch, patch, delete]
+- apiGroups: [cocoonset.cocoonstack.io]
+  resources: [cocoonsets/status, cocoonhibernations/status, cocoonsnapshots/status, cocoonpools/status, cocoonclaims/status]
   verbs: [patch]
-# Its pods carry owner references that block the owner's deletion; clusters that check those ask for this right.
+# Its pods and sets carry owner references that block the owner's deletion; clusters that check those ask for this right.
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets/finalizers]
+  resources: [cocoonsets/finalizers, cocoonpools/finalizers, cocoonclaims/finalizers]
   verbs: [update]
 # Creates the pods of a set, annotates them (suspend, wake, restore), and deletes them on a scale-down, an edit or a move.
 - apiGroups: [""]
@@ -112,10 +120,10 @@ metadata:
     {{- include "cocoon.labels" . | nindent 4 }}
 rules:
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets, cocoonhibernations, cocoonsnapshots]
+  resources: [cocoonsets, cocoonhibernations, cocoonsnapshots, cocoonpools, cocoonclaims]
   verbs: [get, list, watch, create, update, patch, delete]
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets/scale]
+  resources: [cocoonsets/scale, cocoonpools/scale]
   verbs: [get, update, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -127,5 +135,5 @@ metadata:
     {{- include "cocoon.labels" . | nindent 4 }}
 rules:
 - apiGroups: [cocoonset.cocoonstack.io]
-  resources: [cocoonsets, cocoonhibernations, cocoonsnapshots]
+  resources: [cocoonsets, cocoonhibernations, cocoonsnapshots, cocoonpools, cocoonclaims]
   verbs: [get, list, watch]

@@ -21,7 +21,8 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [cocoonsets.cocoonset.cocoonstack.io, cocoonhibernations.cocoonset.cocoonstack.io,
-                  cocoonsnapshots.cocoonset.cocoonstack.io]
+                  cocoonsnapshots.cocoonset.cocoonstack.io, cocoonpools.cocoonset.cocoonstack.io,
+                  cocoonclaims.cocoonset.cocoonstack.io]
   verbs: [get]
 # Not nodes/proxy, which would allow commands in every container of the cluster. The test connects to the ports itself.
 - apiGroups: [""]

@@ -1,0 +1,306 @@
+# Nothing in here needs more than Kubernetes 1.29.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: cocoonclaims.cocoonset.cocoonstack.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: cocoonset.cocoonstack.io
+  scope: Namespaced
+  names:
+    kind: CocoonClaim
+    listKind: CocoonClaimList
+    plural: cocoonclaims
+    singular: cocoonclaim
+    shortNames: [cclaim]
+    categories: [cocoon]
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - {name: Pool, type: string, jsonPath: '.spec.poolRef.name'}
+    - {name: Set, type: string, jsonPath: '.status.setName'}
+    - {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
+    - {name: Reason, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].reason'}
+    - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
+    schema:
+      openAPIV3Schema:
+        description: Takes one CocoonSet from a CocoonPool. Deleting the claim deletes that set.
+        type: object
+        required: [spec]
+        x-kubernetes-validations:
+        - rule: >-
+            !has(oldSelf.status) || !has(oldSelf.status.setName) ||
+            (has(self.status) && has(self.status.setName) && self.status.setName == oldSelf.status.setName)
+          message: status.setName is immutable once set
+        - rule: >-
+            !has(oldSelf.status) || !has(oldSelf.status.setUID) ||
+            (has(self.status) && has(self.status.setUID) && self.status.setUID == oldSelf.status.setUID)
+          message: status.setUID is immutable once set
+        properties:
+          apiVersion:
+            description: API version of the object.
+            type: string
+          kind:
+            description: Kind of the object.
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The pool, and what the claim brings to its guest. Only lifecycle can be edited.
+            type: object
+            required: [poolRef]
+            x-kubernetes-validations:
+            - rule: 'self.poolRef == oldSelf.poolRef'
+              message: poolRef is immutable
+            - rule: 'has(self.env) ? has(oldSelf.env) && self.env == oldSelf.env : !has(oldSelf.env)'
+              message: env is immutable
+            - rule: 'has(self.envFrom) ? has(oldSelf.envFrom) && self.envFrom == oldSelf.envFrom : !has(oldSelf.envFrom)'
+              message: envFrom is immutable
+            - rule: 'has(self.podLabels) ? has(oldSelf.podLabels) && self.podLabels == oldSelf.podLabels : !has(oldSelf.podLabels)'
+              message: podLabels is immutable
+            properties:
+              poolRef:
+                description: A CocoonPool in the same namespace.
+                type: object
+                required: [name]
+                properties:
+                  name:
+                    description: Name of the pool.
+                    type: string
+                    maxLength: 50
+                    pattern: '^[a-z]([-a-z0-9]*[a-z0-9])?$'
+              env:
+                description: Variables for the main agent. They override envFrom and those of the template.
+                # BEGIN env, written by hack/sync-crds
+                type: array
+                maxItems: 256
+                items:
+                  type: object
+                  required:
+                  - name
+                  x-kubernetes-validations:
+                  - rule: '!has(self.valueFrom) || !has(self.value) || self.value == '''''
+                    message: set either value or valueFrom
+                  properties:
+                    name:
+                      description: 'Name of the variable: letters, digits and underscores, not starting with a digit.'
+                      type: string
+                      maxLength: 253
+                      pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                    value:
+                      description: The value. $(NAME) is expanded only with expandEnv. Anybody who can read the set or
+                        its pods can read it, so use secretKeyRef for a secret.
+                      type: string
+                      maxLength: 32768
+                    valueFrom:
+                      description: 'Where the value is read from: exactly one of configMapKeyRef, secretKeyRef and fieldRef.'
+                      type: object
+                      minProperties: 1
+                      maxProperties: 1
+                      properties:
+                        configMapKeyRef:
+                          description: A key of a ConfigMap in the set's namespace.
+                          type: object
+                          required:
+                          - name
+                          - key
+                          properties:
+                            name:
+                              description: Name of the ConfigMap.
+                              type: string
+                              maxLength: 253
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            key:
+                              description: The key to read.
+                              type: string
+                              maxLength: 253
+                              pattern: ^\.?[-_a-zA-Z0-9][-._a-zA-Z0-9]*$
+                            optional:
+                              description: Whether the ConfigMap or its key may be missing.
+                              type: boolean
+                          x-kubernetes-map-type: atomic
+                        secretKeyRef:
+                          description: A key of a Secret in the set's namespace.
+                          type: object
+                          required:
+                          - name
+                          - key
+                          properties:
+                            name:
+                              description: Name of the Secret.
+                              type: string
+                              maxLength: 253
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            key:
+                              description: The key to read.
+                              type: string
+                              maxLength: 253
+                              pattern: ^\.?[-_a-zA-Z0-9][-._a-zA-Z0-9]*$
+                            optional:
+                              description: Whether the Secret or its key may be missing.
+                              type: boolean
+                          x-kubernetes-map-type: atomic
+                        fieldRef:
+                          description: A field of the agent's pod, as in a container.
+                          type: object
+                          required:
+                          - fieldPath
+                          properties:
+                            apiVersion:
+                              description: Version of the schema that the path is written in.
+                              type: string
+                              enum:
+                              - v1
+                            fieldPath:
+                              description: One of metadata.name, metadata.namespace, metadata.uid, metadata.labels['KEY'],
+                                metadata.annotations['KEY'], spec.nodeName, spec.serviceAccountName, status.hostIP, status.hostIPs,
+                                status.podIP and status.podIPs.
+                              type: string
+                              maxLength: 253
+                              pattern: ^(metadata\.(name|namespace|uid|(labels|annotations)\['([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?'\])|spec\.(nodeName|serviceAccountName)|status\.(host|pod)IPs?)$
+                          x-kubernetes-map-type: atomic
+                # END
+              envFrom:
+                description: Secrets and ConfigMaps whose keys become variables of the main agent.
+                maxItems: 64
+                # BEGIN envFrom, written by hack/sync-crds
+                type: array
+                items:
+                  type: object
+                  properties:
+                    prefix:
+                      description: Prefix for the name of each variable.
+                      type: string
+                    configMapRef:
+                      description: The ConfigMap to read all keys of.
+                      type: object
+                      properties:
+                        name:
+                          description: Name of the ConfigMap.
+                          type: string
+                          default: ''
+                        optional:
+                          description: Whether the ConfigMap may be missing.
+                          type: boolean
+                      x-kubernetes-map-type: atomic
+                    secretRef:
+                      description: The Secret to read all keys of.
+                      type: object
+                      properties:
+                        name:
+                          description: Name of the Secret.
+                          type: string
+                          default: ''
+                        optional:
+                          description: Whether the Secret may be missing.
+                          type: boolean
+                      x-kubernetes-map-type: atomic
+                # END
+              podLabels:
+                description: Labels for the main pod. The pool's claimLabels must list each key.
+                # BEGIN labels, written by hack/sync-crds
+                type: object
+                maxProperties: 64
+                additionalProperties:
+                  type: string
+                  maxLength: 63
+                  pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                x-kubernetes-validations:
+                - rule: self.all(k, k.indexOf('/') <= 253 && k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                  message: each key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS
+                    subdomain prefix and '/'
+                - rule: self.all(k, !k.matches('^([^/]*[.])?cocoonstack[.]io/'))
+                  message: keys under cocoonstack.io and its subdomains are reserved
+                - rule: '!(''app.kubernetes.io/name'' in self)'
+                  message: the label app.kubernetes.io/name is reserved
+                # END
+              lifecycle:
+                description: When the claim ends.
+                type: object
+                properties:
+                  shutdownTime:
+                    description: >-
+                      The claim and its set are deleted at this time, such as 2030-01-31T18:00:00Z, or at
+                      status.deadline if that is earlier.
+                    type: string
+                    format: date-time
+                    pattern: '^2[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[-+](0[0-9]|1[0-4]):[0-5][0-9])$'
+          status:
+            description: Written by the operator.
+            type: object
+            properties:
+              setName:
+                description: The claim's CocoonSet. It never changes, even if that set is deleted.
+                type: string
+                maxLength: 253
+              setUID:
+                description: UID of that set.
+                type: string
+                maxLength: 63
+              podName:
+                description: The pod of the main agent.
+                type: string
+              podIP:
+                description: Its address, while the claim is ready.
+                type: string
+              warm:
+                description: True if the set was ready in the pool, and false if it was created for this claim.
+                type: boolean
+              deadline:
+                description: When the pool's maxClaimDuration ends for this claim.
+                type: string
+                format: date-time
+              conditions:
+                description: >-
+                  Ready is true while the guest runs with all that the claim brings, and otherwise names the cause.
+                # BEGIN conditions, written by hack/sync-crds
+                type: array
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - type
+                items:
+                  type: object
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  properties:
+                    type:
+                      description: Type of the condition.
+                      type: string
+                      maxLength: 316
+                      pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                    reason:
+                      description: Machine-readable reason, in CamelCase.
+                      type: string
+                      minLength: 1
+                      maxLength: 1024
+                      pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
+                    message:
+                      description: Human-readable details. May be empty.
+                      type: string
+                      maxLength: 32768
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                      format: date-time
+                    observedGeneration:
+                      description: The generation of the object that the condition was computed for.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                # END

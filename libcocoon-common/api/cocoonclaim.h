@@ -1,0 +1,71 @@
+/* CocoonClaim: docs/api-reference.md. Strings are "" when absent. Pure. */
+#ifndef CC_API_COCOONCLAIM_H
+#define CC_API_COCOONCLAIM_H
+
+#include "api/pod.h"
+
+/* Label of a claimed set: the UID of the claim that took it. A restore from a backup does not change it. */
+#define CC_KEY_CLAIM_UID "cocoonset.cocoonstack.io/claim-uid"
+/* Annotation of a claimed set: struct cc_claim_terms. */
+#define CC_KEY_CLAIM_TERMS "cocoonset.cocoonstack.io/claim-terms"
+/* Annotation of a claim: "<set>/<claim>/<the set's CC_KEY_CLAIM_UID>". Backups keep neither UIDs nor the status. */
+#define CC_KEY_CLAIMED_SET "cocoonset.cocoonstack.io/claimed-set"
+#define CC_CLAIM_TERMS_BYTES_MAX 1024
+
+#define CC_CLAIM_READY "Claimed"
+/* Reasons of Ready=False that mean "wait". So do the node's SourceUnavailable, GuestCommandFailed and
+ * NetworkRulesFailed, and any reason that a client does not know. */
+#define CC_CLAIM_PENDING "Pending"
+#define CC_CLAIM_POOL_EMPTY "PoolEmpty"
+#define CC_CLAIM_BLOCKED "Blocked" /* by a quota, a policy or the scheduler */
+#define CC_CLAIM_SUSPENDED "Suspended"
+#define CC_CLAIM_SET_NOT_RESTORED "SetNotRestored"
+/* Reasons that are errors. So are the node's UnsupportedGuest, UnsupportedNode, IdentityNotConfirmed,
+ * InvalidClaimRecord, Forbidden, SourceNotFound, TooLarge and CommandFailed. Only SetDeleted is final. */
+#define CC_CLAIM_POOL_NOT_FOUND "PoolNotFound"
+#define CC_CLAIM_INVALID "InvalidClaim"
+#define CC_CLAIM_TEMPLATE_FAILED "TemplateFailed"
+#define CC_CLAIM_GUEST_FAILED "GuestFailed"
+#define CC_CLAIM_SET_DELETED "SetDeleted"
+bool cc_claim_reason_is_error(const char *reason);
+
+extern const struct cc_kube_resource cc_cocoonclaim_resource;
+
+struct cc_cocoonclaim_status {
+    const char *set_name, *set_uid, *pod_name, *pod_ip;
+    bool is_warm;
+    struct cc_wall deadline;
+    struct cc_condition ready;
+};
+
+struct cc_cocoonclaim {
+    struct cc_object base;
+    const char *pool_name;
+    const char *env, *env_from; /* canonical JSON, "[]" when absent */
+    struct cc_strmap pod_labels;
+    struct cc_wall shutdown_time; /* not set when it is absent or unreadable */
+    bool has_unreadable_time;
+    /* Of CC_KEY_CLAIMED_SET; "" also when that was copied from a claim of another name. Users can write it. */
+    const char *recorded_set, *recorded_uid;
+    struct cc_cocoonclaim_status status;
+};
+static inline const struct cc_cocoonclaim *cc_cocoonclaim_of(const struct cc_object *object) {
+    return (const struct cc_cocoonclaim *)object;
+}
+/* INVALID for a spec of the wrong types, or without a pool. */
+int cc_cocoonclaim_decode(const json_t *json, struct cc_object **ret, struct cc_err *err);
+/* A merge patch, which never removes the set or the deadline. New reference. */
+json_t *cc_cocoonclaim_status_encode(const struct cc_cocoonclaim_status *status);
+
+/* What applied when the set was claimed, whatever happens to the pool afterwards. */
+struct cc_claim_terms {
+    const char *claim_name;
+    const char *pool_uid; /* "" = the set was created for the claim, and no pool ever owned it */
+    int64_t max_claim_s;  /* 0 = no limit */
+};
+/* In the arena. What is absent or malformed reads as "" or 0. */
+struct cc_claim_terms cc_claim_terms_of(const struct cc_object_meta *set, struct cc_arena *arena);
+/* The caller frees it. */
+char *cc_claim_terms_encode(const struct cc_claim_terms *terms);
+
+#endif

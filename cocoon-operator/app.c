@@ -11,6 +11,10 @@
 #include "api/cocoonhibernation.h"
 #include "api/cocoonset.h"
 #include "api/cocoonsnapshot.h"
+#include "api/cocoonclaim.h"
+#include "api/cocoonpool.h"
+#include "pool/controller.h"
+#include "served.h"
 #include "api/pod.h"
 #include "base/alloc.h"
 #include "base/text.h"
@@ -54,7 +58,7 @@ struct app {
 
     struct cc_kube_config *config;
     struct cc_kube_http_transport *transport;
-    struct cc_kube kube;
+    struct cc_kube kube, urgent_kube;
     struct cc_metrics *metrics;
     struct cc_http_server *health_server, *metrics_server;
     struct cc_http_registry *http_registry;
@@ -62,7 +66,8 @@ struct app {
     bool has_registry;
     struct cc_event_recorder *events;
     struct cc_cache *sets, *pods, *hibernations;
-    struct cc_cache *snapshots; /* NULL = the cluster has none */
+    struct cc_cache *snapshots;      /* NULL = the cluster has none */
+    struct cc_cache *pools, *claims; /* likewise, both or neither */
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_cocoonset *cocoonset;
@@ -70,6 +75,7 @@ struct app {
     struct op_hosts *hosts;
     struct op_service *service;
     struct op_snapshot *snapshot;
+    struct op_pool *pool;
     const char *lease_namespace, *identity;
     const char *cluster_id; /* NULL = unknown */
     struct cc_fiber *signals, *work, *election;
@@ -132,6 +138,8 @@ static bool is_ready(void *ctx, const char **ret_reason) {
                   : !cc_cache_is_current(app->pods)                        ? "the Pod cache cannot sync"
                   : !cc_cache_is_current(app->hibernations)                ? "the CocoonHibernation cache cannot sync"
                   : app->snapshots && !cc_cache_is_current(app->snapshots) ? "the CocoonSnapshot cache cannot sync"
+                  : app->pools && !cc_cache_is_current(app->pools)         ? "the CocoonPool cache cannot sync"
+                  : app->claims && !cc_cache_is_current(app->claims)       ? "the CocoonClaim cache cannot sync"
                                                                            : NULL;
     return !*ret_reason;
 }
@@ -301,6 +309,25 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
     app->snapshot = has_snapshots ? op_snapshot_new(app->loop, &snapshot) : NULL;
 }
 
+static void set_up_pools(struct app *app) {
+    app->pools = new_cache(app, &cc_cocoonpool_resource, NULL);
+    app->claims = new_cache(app, &cc_cocoonclaim_resource, NULL);
+    app->urgent_kube = app->kube;
+    app->urgent_kube.transport = cc_kube_http_transport_urgent_port(app->transport);
+    struct op_pool_options options = {
+        .kube = &app->kube,
+        .claim_kube = &app->urgent_kube,
+        .sets = app->sets,
+        .pods = app->pods,
+        .pools = app->pools,
+        .claims = app->claims,
+        .snapshots = app->snapshots,
+        .events = app->events,
+        .metrics = app->metrics,
+    };
+    app->pool = op_pool_new(app->loop, &options);
+}
+
 static int set_up(struct app *app, struct cc_err *err) {
     cc_log_info(cc_arena_printf(&app->arena, PROGRAM " %s starting (rev=%s built=%s)", cc_version(), cc_revision(),
                                 cc_build_time()));
@@ -366,6 +393,10 @@ CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
     cc_cache_start(app->sets);
     if (app->snapshots)
         cc_cache_start(app->snapshots);
+    if (app->pool) {
+        cc_cache_start(app->pools);
+        cc_cache_start(app->claims);
+    }
     /* Which pods are kept depends on the CocoonHibernations that name them. */
     int rc = wait_for_cache(app->hibernations, "CocoonHibernation", err);
     if (rc == 0) {
@@ -376,6 +407,10 @@ CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
         rc = wait_for_cache(app->sets, "CocoonSet", err);
     if (rc == 0 && app->snapshots)
         rc = wait_for_cache(app->snapshots, "CocoonSnapshot", err);
+    if (rc == 0 && app->pool)
+        rc = wait_for_cache(app->pools, "CocoonPool", err);
+    if (rc == 0 && app->pool)
+        rc = wait_for_cache(app->claims, "CocoonClaim", err);
     return rc;
 }
 
@@ -384,12 +419,19 @@ CC_YIELDS static int prepare(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
     app->cluster_id = app->options->cluster_id;
     int rc = cc_text_is_empty(app->cluster_id) ? op_cluster_id_read(&app->kube, &app->arena, &app->cluster_id, err) : 0;
-    bool has_snapshots = false;
+    bool has_snapshots = false, has_pools = false;
     if (rc == 0)
-        rc = op_snapshots_are_served(&app->kube, &has_snapshots, err);
+        rc = op_is_served(&app->kube, &cc_cocoonsnapshot_resource,
+                          "CocoonSnapshots, checkpoints and the undo for discards", &has_snapshots, err);
+    if (rc == 0)
+        rc = op_is_served(&app->kube, &cc_cocoonpool_resource, "pools and claims", &has_pools, err);
+    if (rc == 0 && has_pools)
+        rc = op_is_served(&app->kube, &cc_cocoonclaim_resource, "pools and claims", &has_pools, err);
     if (rc != 0)
         return rc;
     set_up_controllers(app, has_snapshots);
+    if (has_pools)
+        set_up_pools(app);
     return sync_caches(app, err);
 }
 
@@ -413,6 +455,10 @@ CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
     return op_snapshot_run(((struct app *)arg)->snapshot, err);
 }
 
+CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
+    return op_pool_run(((struct app *)arg)->pool, err);
+}
+
 CC_YIELDS static int run_collector(void *arg, struct cc_err *err) {
     struct app *app = arg;
     return op_collector_run(
@@ -429,6 +475,8 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
     if (app->snapshot)
         cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
+    if (app->pool)
+        cc_ignore(cc_group_go(&group, "pools", run_pool, app, NULL), "the error comes with the wait");
     if (app->has_registry && retention_of(app).seconds > 0)
         cc_ignore(cc_group_go(&group, "retention", run_collector, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
@@ -489,6 +537,9 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_cache_free(app->sets);
     cc_cache_free(app->hibernations);
     cc_cache_free(app->snapshots);
+    cc_cache_free(app->pools);
+    cc_cache_free(app->claims);
+    op_pool_free(app->pool);
     op_snapshot_free(app->snapshot);
     op_service_free(app->service);
     op_hosts_free(app->hosts);

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "kube/work_queue.h"
+#include "meta/claim.h"
 #include "meta/vm_spec.h"
 
 static bool needs_attention(const struct cc_pod *pod) {
@@ -25,6 +26,14 @@ bool op_pod_change_is_progress(const struct cc_pod *before, const struct cc_pod 
     return (op_pod_is_under_way(before) || cc_pod_is_hibernating(before) != cc_pod_is_hibernating(after)) &&
            cc_text_equal(before->base.meta.uid, after->base.meta.uid) &&
            cc_text_equal(cc_pod_annotation(before, CC_KEY_STATE_LOSS), cc_pod_annotation(after, CC_KEY_STATE_LOSS));
+}
+
+bool op_change_is_hand_over(const struct cc_object *before, const struct cc_object *after) {
+    if (!before || !after || !cc_strmap_has(&after->meta.annotations, CC_KEY_CLAIM_RECORD))
+        return false;
+    return !cc_strmap_has(&before->meta.annotations, CC_KEY_CLAIM_RECORD) ||
+           !cc_text_equal(cc_strmap_text(&before->meta.annotations, CC_KEY_ENVIRONMENT),
+                          cc_strmap_text(&after->meta.annotations, CC_KEY_ENVIRONMENT));
 }
 
 static bool has_pod_under_way(const struct op_cocoonset *controller, const char *key) {

@@ -14,5 +14,8 @@ bool op_pod_is_under_way(const struct cc_pod *pod);
 bool op_pod_change_is_progress(const struct cc_pod *before, const struct cc_pod *after);
 /* Enqueues a set ("namespace/name") for such a change. */
 void op_enqueue_progress(struct op_cocoonset *controller, const char *key);
+/* The change gives a claim to a running set or pod, or is the node's report of that. The claim's controller does what
+ * is urgent, so the set's reconcile need not compete with a burst of claims. Either object may be NULL. */
+bool op_change_is_hand_over(const struct cc_object *before, const struct cc_object *after);
 
 #endif

@@ -27,6 +27,11 @@ static void enqueue(struct op_cocoonset *controller, const char *namespace, cons
     cc_arena_done(&arena);
 }
 
+static void enqueue_later(struct op_cocoonset *controller, const char *namespace, const char *name) {
+    char *key cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", namespace, name);
+    cc_work_queue_add_batched(controller->queue, key, OP_BATCH_MS);
+}
+
 /* Users edit these annotations, which changes no generation. */
 static bool has_same_requests(const struct cc_object_meta *a, const struct cc_object_meta *b) {
     static const char *const keys[] = {CC_KEY_SHARE_SNAPSHOTS, CC_KEY_ADOPT_SNAPSHOTS, CC_KEY_KEEP_AWAKE,
@@ -65,7 +70,9 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
         return;
     }
     const struct cc_object *object = after ? after : before;
-    if (object)
+    if (after && op_change_is_hand_over(before, after))
+        enqueue_later(controller, after->meta.namespace, after->meta.name);
+    else if (object)
         enqueue(controller, object->meta.namespace, object->meta.name, initial);
 }
 
@@ -79,6 +86,8 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     if (new_set && !initial && op_pod_change_is_progress(cc_pod_of(before), cc_pod_of(after)))
         op_enqueue_progress(controller, cc_arena_printf(&arena, "%s/%s", after->meta.namespace, new_set));
+    else if (new_set && op_change_is_hand_over(before, after))
+        enqueue_later(controller, after->meta.namespace, new_set);
     else if (new_set)
         enqueue(controller, after->meta.namespace, new_set, initial);
     /* A pod that changed hands concerns both sides. */

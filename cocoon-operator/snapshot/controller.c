@@ -3,10 +3,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "kube/backoff.h"
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
-#include "obs/log.h"
 #include "pods/failures.h"
 #include "snapshot/capture.h"
 #include "snapshot/deletion.h"
@@ -186,30 +184,6 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
 }
 
 /* --- life --------------------------------------------------------------------------------------------------------- */
-
-CC_YIELDS static int ignore_item(void *ctx CC_UNUSED, const json_t *item CC_UNUSED, struct cc_err *err CC_UNUSED) {
-    return 0;
-}
-
-int op_snapshots_are_served(const struct cc_kube *kube, bool *ret, struct cc_err *err) {
-    const struct cc_kube_selection few = {
-        .resource = &cc_cocoonsnapshot_resource, .namespace = "", .field_selector = "metadata.name=none"};
-    struct cc_kube_backoff backoff = {0};
-    for (;;) {
-        struct cc_err cause = {0};
-        *ret = cc_kube_list(kube, &few, ignore_item, NULL, NULL, NULL, &cause) == 0;
-        bool is_refused = cause.status == 403 || cause.status == 404;
-        if (!*ret && is_refused)
-            cc_log_warn("CocoonSnapshots, checkpoints and the undo for discards are off; install the CRD and the "
-                        "rights of the chart, and restart the operator",
-                        CC_KV("error", cause.msg));
-        if (*ret || is_refused)
-            return 0;
-        int rc = cc_sleep_ms(cc_kube_backoff_next(&backoff), NULL);
-        if (rc != 0)
-            return cc_err_set(err, rc, "list CocoonSnapshots: %s", cause.msg);
-    }
-}
 
 struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapshot_options *options) {
     static const char *const labels[] = {"kind", "result", NULL};

@@ -18,6 +18,7 @@
 #define CC_CLAIM_PENDING "Pending"
 #define CC_CLAIM_POOL_EMPTY "PoolEmpty"
 #define CC_CLAIM_BLOCKED "Blocked" /* by a quota, a policy or the scheduler */
+#define CC_CLAIM_PROBE_FAILED "ProbeFailed"
 #define CC_CLAIM_SUSPENDED "Suspended"
 #define CC_CLAIM_SET_NOT_RESTORED "SetNotRestored"
 /* Reasons that are errors. So are the node's UnsupportedGuest, UnsupportedNode, IdentityNotConfirmed,

@@ -257,11 +257,10 @@ static void end_exchange(struct cc_kube_http_transport *transport) {
     cc_event_set(&transport->exchange_ended);
 }
 
-static int transport_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
-                          struct cc_err *err) {
+CC_YIELDS static int open_at_once(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
+                                  struct cc_err *err) {
     struct cc_kube_http_transport *transport = ctx;
 
-    await_connection(transport);
     transport->exchanges++;
     transport->unanswered++;
     int rc = open_exchange(transport, exchange, ret, err);
@@ -272,6 +271,12 @@ static int transport_open(void *ctx, const struct cc_kube_exchange *exchange, st
     if (rc && err)
         err->status = 0;
     return rc;
+}
+
+static int transport_open(void *ctx, const struct cc_kube_exchange *exchange, struct cc_kube_answer *ret,
+                          struct cc_err *err) {
+    await_connection(ctx);
+    return open_at_once(ctx, exchange, ret, err);
 }
 
 static int transport_read(void *ctx, void *stream, void *bytes, size_t capacity, size_t *ret_count,
@@ -289,4 +294,10 @@ struct cc_kube_transport cc_kube_http_transport_port(struct cc_kube_http_transpo
     static const struct cc_kube_transport_ops ops = {transport_open, transport_read, transport_close};
 
     return (struct cc_kube_transport){&ops, transport};
+}
+
+struct cc_kube_transport cc_kube_http_transport_urgent_port(struct cc_kube_http_transport *transport) {
+    static const struct cc_kube_transport_ops ops = {open_at_once, transport_read, transport_close};
+
+    return (struct cc_kube_transport){.ops = &ops, .ctx = transport};
 }

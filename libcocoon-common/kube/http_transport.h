@@ -15,5 +15,8 @@ CC_MUST_USE int cc_kube_http_transport_new(struct cc_loop *loop, const struct cc
                                            struct cc_err *err);
 CC_YIELDS void cc_kube_http_transport_free(struct cc_kube_http_transport *transport);
 struct cc_kube_transport cc_kube_http_transport_port(struct cc_kube_http_transport *transport);
+/* The same, but a request opens a connection at once instead of waiting for a busy one. For a bounded number of callers
+ * that a user waits for. */
+struct cc_kube_transport cc_kube_http_transport_urgent_port(struct cc_kube_http_transport *transport);
 
 #endif

@@ -212,8 +212,8 @@ struct scene {
     char *kubeconfig;
     int lists, leases;
     bool lists_fail, pod_watch_fails;
-    int snapshot_status; /* of every request for CocoonSnapshots; 0 = they are served */
-    int snapshot_requests;
+    const char *refused_path; /* the end of it; NULL = all kinds are served */
+    int refused_status, refused_requests;
     int ready_before, ready_after; /* status of /readyz: before and after the lists were answered */
     char *lease;                   /* what the server has, when it grants it */
     bool grants_lease;
@@ -263,9 +263,9 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
         cc_buf_puts(&response->body, request->body);
         return;
     }
-    if (cc_text_ends_with(request->path, "/cocoonsnapshots") && scene->snapshot_status != 0) {
-        scene->snapshot_requests++;
-        response->status = scene->snapshot_status;
+    if (scene->refused_path && cc_text_ends_with(request->path, scene->refused_path)) {
+        scene->refused_requests++;
+        response->status = scene->refused_status;
         return;
     }
     if (cc_text_contains(request->query, "watch=")) {
@@ -284,6 +284,8 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
     const char *kind = cc_text_ends_with(request->path, "/pods")                 ? "PodList"
                        : cc_text_ends_with(request->path, "/cocoonhibernations") ? "CocoonHibernationList"
                        : cc_text_ends_with(request->path, "/cocoonsnapshots")    ? "CocoonSnapshotList"
+                       : cc_text_ends_with(request->path, "/cocoonpools")        ? "CocoonPoolList"
+                       : cc_text_ends_with(request->path, "/cocoonclaims")       ? "CocoonClaimList"
                                                                                  : "CocoonSetList";
     cc_buf_printf(&response->body,
                   "{\"kind\":\"%s\",\"apiVersion\":\"%s\",\"metadata\":{\"resourceVersion\":\"7\"},\"items\":[]}", kind,
@@ -446,12 +448,13 @@ CC_YIELDS static void watch_until_ready(void *arg) {
 }
 
 /* An operator that is upgraded before its CRDs or its role still serves the sets. */
-START_TEST(app__ready_without_the_snapshot_crd_or_the_permission) {
-    struct scene scene = {.snapshot_status = _i == 0 ? 404 : 403};
+START_TEST(app__ready_without_an_optional_crd_or_the_permission) {
+    static const char *const paths[] = {"/cocoonsnapshots", "/cocoonpools", "/cocoonclaims"};
+    struct scene scene = {.refused_path = paths[_i / 2], .refused_status = _i % 2 == 0 ? 404 : 403};
 
     run_without_lease(&scene, watch_until_ready);
     ck_assert_int_eq(scene.ready_after, 200);
-    ck_assert_int_eq(scene.snapshot_requests, 1);
+    ck_assert_int_eq(scene.refused_requests, 1);
 }
 END_TEST
 
@@ -525,7 +528,7 @@ int main(void) {
     tcase_add_test(tests, app__a_taken_port_is_1);
     tcase_add_test(tests, app__ready_once_synced_and_stops_cleanly);
     tcase_add_test(tests, app__not_ready_but_alive_while_a_cache_cannot_sync);
-    tcase_add_loop_test(tests, app__ready_without_the_snapshot_crd_or_the_permission, 0, 2);
+    tcase_add_loop_test(tests, app__ready_without_an_optional_crd_or_the_permission, 0, 6);
     tcase_add_test(tests, app__leads_and_says_so);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

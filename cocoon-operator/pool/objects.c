@@ -1,0 +1,135 @@
+#include "pool/objects.h"
+
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/claim.h"
+
+#define SUFFIX_LENGTH 10
+
+const struct cc_owner_reference *op_owner_of(const struct cc_object *object, const struct cc_kube_resource *kind) {
+    const struct cc_owner_reference *owner = object ? cc_object_controller(&object->meta) : NULL;
+    return owner && cc_text_equal(owner->kind, kind->kind) ? owner : NULL;
+}
+
+bool op_is_owned_by(const struct cc_object *set, const struct cc_cocoonclaim *claim) {
+    const struct cc_owner_reference *owner = op_owner_of(set, &cc_cocoonclaim_resource);
+    return owner && cc_text_equal(owner->uid, claim->base.meta.uid);
+}
+
+const struct cc_owner_reference *op_warm_owner(const struct cc_object *set) {
+    const struct cc_owner_reference *owner = op_owner_of(set, &cc_cocoonpool_resource);
+    return owner && !cc_object_is_deleting(&set->meta) && !cc_strmap_has(&set->meta.labels, CC_KEY_CLAIM_UID) ? owner
+                                                                                                              : NULL;
+}
+
+bool op_was_taken_by(const struct cc_object *set, const struct cc_cocoonclaim *claim) {
+    return op_is_owned_by(set, claim) &&
+           cc_text_equal(cc_strmap_text(&set->meta.labels, CC_KEY_CLAIM_UID), claim->base.meta.uid);
+}
+
+bool op_may_adopt(const struct cc_cocoonclaim *claim, const struct cc_object *set) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    return set && set->meta.owner_count == 0 && !cc_object_is_deleting(&set->meta) && *claim->recorded_uid &&
+           cc_text_equal(cc_strmap_text(&set->meta.labels, CC_KEY_CLAIM_UID), claim->recorded_uid) &&
+           cc_text_equal(cc_claim_terms_of(&set->meta, &arena).claim_name, claim->base.meta.name);
+}
+
+bool op_is_surplus(const struct cc_cocoonclaim *claim, const struct cc_object *set) {
+    return op_was_taken_by(set, claim) && *claim->status.set_uid &&
+           !cc_text_equal(set->meta.uid, claim->status.set_uid);
+}
+
+struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct cc_cocoonsnapshot *snapshot,
+                                  struct cc_arena *arena) {
+    struct op_template template = {.pool = pool, .revision = pool->hash};
+    bool exists = snapshot && !cc_object_is_deleting(&snapshot->base.meta);
+    if (!*pool->from_snapshot)
+        return template;
+    if (exists && cc_cocoonsnapshot_is_ready(snapshot)) {
+        template.revision = cc_arena_printf(arena, "%s.%s", pool->hash, snapshot->base.meta.uid);
+        return template;
+    }
+    template.reason = exists && !cc_cocoonsnapshot_is_finished(snapshot) ? CC_CLAIM_BLOCKED : CC_CLAIM_TEMPLATE_FAILED;
+    template.message = cc_arena_printf(arena, "CocoonSnapshot %s, the template of pool %s, is not ready: %s",
+                                       pool->from_snapshot, pool->base.meta.name,
+                                       exists ? cc_cocoonsnapshot_message(snapshot)
+                                              : "it does not exist; create it, or edit the pool");
+    return template;
+}
+
+const char *op_pool_set_name(const char *pool_name, const char *seed, struct cc_arena *arena) {
+    static const char alphabet[] = "0123456789bcdfghjklmnpqrstvwxyza";
+    uint8_t hash[CC_SHA256_BYTES];
+    char suffix[SUFFIX_LENGTH + 1] = "";
+    cc_sha256_of(seed, strlen(seed), hash);
+    for (size_t i = 0; i < SUFFIX_LENGTH; i++)
+        suffix[i] = alphabet[hash[i] % (sizeof alphabet - 1)];
+    return cc_arena_printf(arena, "%s-%s", pool_name, suffix);
+}
+
+int op_claim_admit(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool, struct cc_arena *arena,
+                   const char **ret, struct cc_err *err) {
+    const struct cc_claim_record record = {claim->base.meta.uid, claim->env, claim->env_from, claim->pod_labels};
+    for (size_t i = 0; i < claim->pod_labels.count; i++)
+        if (!cc_strlist_has(&pool->claim_labels, claim->pod_labels.items[i].key))
+            return cc_err_set(err, CC_INVALID, "pool %s does not allow the label %s; add it to the pool's claimLabels",
+                              pool->base.meta.name, claim->pod_labels.items[i].key);
+    return cc_claim_record_encode(&record, arena, ret, err);
+}
+
+static json_t *parse(const char *spec) {
+    json_t *json = NULL;
+    return cc_json_parse(spec, strlen(spec), SIZE_MAX, &json, NULL) == 0 ? json : json_object();
+}
+
+static json_t *owners(const struct cc_kube_resource *kind, const struct cc_object_meta *owner) {
+    return json_pack("[{s:s, s:s, s:s, s:s, s:b, s:b}]", "apiVersion", kind->api_version, "kind", kind->kind, "name",
+                     owner->name, "uid", owner->uid, "controller", true, "blockOwnerDeletion", true);
+}
+
+json_t *op_warm_set(const struct op_template *template, const char *name) {
+    const struct cc_cocoonpool *pool = template->pool;
+    json_t *metadata = json_pack("{s:s, s:s}", "name", name, "namespace", pool->base.meta.namespace);
+    cc_json_set_new(metadata, "ownerReferences", owners(&cc_cocoonpool_resource, &pool->base.meta));
+    cc_json_set_new(
+        metadata, "labels",
+        json_pack("{s:s, s:s}", CC_KEY_POOL_NAME, pool->base.meta.name, CC_KEY_POOL_REVISION, template->revision));
+    cc_json_set_new(metadata, "annotations",
+                    json_pack("{s:s}", CC_KEY_POOLED, pool->starts_on_claim ? CC_POOLED_ON_CLAIM : CC_POOLED_AHEAD));
+    return json_pack("{s:s, s:s, s:o, s:o}", "apiVersion", cc_cocoonset_resource.api_version, "kind",
+                     cc_cocoonset_resource.kind, "metadata", metadata, "spec", parse(pool->warm_spec));
+}
+
+/* Returns `set`, which is a manifest or a patch. */
+static json_t *add_claim(json_t *set, const struct cc_cocoonpool *pool, const char *pool_uid,
+                         const struct cc_cocoonclaim *claim, const char *record) {
+    const struct cc_object_meta *meta = &claim->base.meta;
+    char *terms cc_cleanup(cc_free_p) =
+        cc_claim_terms_encode(&(struct cc_claim_terms){meta->name, pool_uid, pool->max_claim_s});
+    json_t *metadata = json_object();
+    cc_json_set_new(metadata, "ownerReferences", owners(&cc_cocoonclaim_resource, meta));
+    cc_json_set_new(metadata, "labels", json_pack("{s:s}", CC_KEY_CLAIM_UID, meta->uid));
+    cc_json_set_new(metadata, "annotations",
+                    json_pack("{s:s, s:s}", CC_KEY_CLAIM_RECORD, record, CC_KEY_CLAIM_TERMS, terms));
+    json_t *added cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:o, s:o}", "metadata", metadata, "spec", parse(pool->claimed_spec));
+    json_object_update_recursive(set, added);
+    return set;
+}
+
+json_t *op_claimed_set(const struct op_template *template, const char *name, const struct cc_cocoonclaim *claim,
+                       const char *record) {
+    return add_claim(op_warm_set(template, name), template->pool, "", claim, record);
+}
+
+json_t *op_owner_patch(const struct cc_object *set, const struct cc_cocoonclaim *claim) {
+    return json_pack("{s:{s:s, s:o}}", "metadata", "resourceVersion", set->meta.resource_version, "ownerReferences",
+                     owners(&cc_cocoonclaim_resource, &claim->base.meta));
+}
+
+json_t *op_hand_over_patch(const struct cc_cocoonpool *pool, const struct cc_object *set,
+                           const struct cc_cocoonclaim *claim, const char *record) {
+    return add_claim(op_owner_patch(set, claim), pool, pool->base.meta.uid, claim, record);
+}

@@ -16,7 +16,7 @@
 #include "obs/log.h"
 #include "kube/event_recorder.h"
 
-#define HANDLERS_MAX 8
+#define HANDLERS_MAX 12
 #define MISSING_RETRY_MS 10000 /* contract/04 C4.17 */
 #define MISSING_GIVE_UP_MS 120000
 #define SHORT_WATCH_MS 1000 /* C4.12 */

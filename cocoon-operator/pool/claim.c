@@ -167,9 +167,9 @@ CC_YIELDS static int record_for_backups(struct op_claim_reconcile *reconcile, st
     const struct cc_kube_ref ref = op_ref_of(&cc_cocoonclaim_resource, &claim->base);
     if (!*claim->status.set_name || cc_text_equal(claim->recorded_set, claim->status.set_name))
         return 0;
-    if (is_younger_than(reconcile, op_pool_is_busy(reconcile->controller, ref.namespace, claim->pool_name)
-                                       ? RECORD_LATEST_MS
-                                       : SETTLE_MS))
+    if (is_younger_than(reconcile, SETTLE_MS) ||
+        (op_pool_is_busy(reconcile->controller, ref.namespace, claim->pool_name) &&
+         is_younger_than(reconcile, RECORD_LATEST_MS)))
         return 0;
     const char *uid = reconcile->set ? cc_strmap_text(&reconcile->set->meta.labels, CC_KEY_CLAIM_UID) : "";
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(claim->base.meta.uid);
@@ -182,10 +182,10 @@ CC_YIELDS static int serve(struct op_claim_reconcile *reconcile, struct cc_err *
     int rc = follow_set(reconcile, err);
     if (rc != 0 && !op_is_refusal(err))
         return rc;
-    if (rc != 0) {
+    if (rc != 0)
         op_claim_not_ready(reconcile, CC_CLAIM_BLOCKED, err->msg);
+    if (rc != 0 || (!reconcile->set && cc_text_equal(reconcile->status.ready.reason, CC_CLAIM_BLOCKED)))
         reconcile->result->requeue = true;
-    }
     rc = write_status(reconcile, err);
     return rc != 0 ? rc : record_for_backups(reconcile, err);
 }

@@ -14,6 +14,7 @@ struct op_claim_notes {
     char *taken_uid;                   /* of the set that the status is to name */
     struct cc_mono taken_at;
     bool is_pool_confirmed; /* since then */
+    bool has_shown_cause;   /* of the pool being empty */
 };
 
 struct op_claim_reconcile {

@@ -184,7 +184,7 @@ CC_NO_YIELD static void on_pool(void *ctx, const struct cc_object *before, const
     const struct cc_cocoonpool_status *was = &cc_cocoonpool_of(before)->status, *is = &cc_cocoonpool_of(after)->status;
     bool has_new_cause =
         was->observed_generation != is->observed_generation || !cc_text_equal(was->ready.reason, is->ready.reason);
-    if (has_new_cause)
+    if (has_new_cause || (cc_text_equal(is->ready.reason, CC_CLAIM_BLOCKED) && was->replicas != is->replicas))
         enqueue_unbound(controller, pool);
     /* It may be a late write, or another leader's. */
     if (has_new_cause || was->replicas != is->replicas || was->ready_replicas != is->ready_replicas ||

@@ -105,9 +105,13 @@ static void wait_for_pool(struct op_claim_reconcile *reconcile, const struct cc_
                                    cc_text_equal(ready->reason, CC_CLAIM_BLOCKED));
     bool has_cause =
         is_current && !cc_text_equal(ready->reason, CC_POOL_FULL) && !cc_text_equal(ready->reason, CC_POOL_FILLING);
-    op_claim_not_ready(reconcile, is_stuck ? ready->reason : CC_CLAIM_POOL_EMPTY,
-                       cc_arena_printf(&reconcile->arena, "pool %s has no ready set%s%s", pool->base.meta.name,
-                                       has_cause ? ": " : "", has_cause ? ready->message : ""));
+    const char *message = cc_arena_printf(&reconcile->arena, "pool %s has no ready set%s%s", pool->base.meta.name,
+                                          has_cause ? ": " : "", has_cause ? ready->message : "");
+    /* Passing causes come and go with each set, which is not worth a write to every waiting claim. */
+    reconcile->notes->has_shown_cause |= has_cause && cc_text_equal(reconcile->status.ready.message, message);
+    if (is_stuck || !reconcile->notes->has_shown_cause ||
+        !cc_text_equal(reconcile->status.ready.reason, CC_CLAIM_POOL_EMPTY))
+        op_claim_not_ready(reconcile, is_stuck ? ready->reason : CC_CLAIM_POOL_EMPTY, message);
 }
 
 CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struct cc_cocoonpool *pool,

@@ -74,6 +74,9 @@ static struct op_health with_name(const struct cc_cocoonset *set, struct op_heal
 
 static struct op_health judge_warm(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     const struct cc_condition *environment = condition_of(set, OP_CONDITION_ENVIRONMENT);
+    const struct cc_condition *reconciling = condition_of(set, OP_CONDITION_RECONCILING);
+    if (reconciling && op_wait_kind_of(reconciling->reason) == OP_WAIT_NODE)
+        return failed(reconciling->message);
     if (set->base.meta.generation != 1)
         return failed("its spec was edited");
     if (set->status.loss_count > 0)

@@ -33,7 +33,7 @@ struct refill {
     size_t set_count;
     struct op_pool_census census;
     struct op_health worst; /* of the current sets */
-    const char *failed_write;
+    const char *last_name, *failed_write;
 };
 
 /* --- notes -------------------------------------------------------------------------------------------------------- */
@@ -177,7 +177,7 @@ static void take_census(struct refill *refill, const struct cc_object_list *sets
     census->wanted = refill->pool->replicas;
     census->unseen = (int)json_object_size(refill->notes->unseen);
     census->can_create = !refill->template.reason;
-    census->is_blocked = refill->worst.state == OP_HEALTH_BLOCKED;
+    census->is_blocked = census->can_create && cc_text_equal(refill->pool->status.ready.reason, CC_CLAIM_BLOCKED);
     census->is_backoff_over = is_backoff_over(refill);
 }
 
@@ -210,6 +210,7 @@ CC_YIELDS static int create_set(struct refill *refill, struct cc_err *err) {
     const struct cc_kube_ref ref = {&cc_cocoonset_resource, pool->namespace, name, NULL};
     json_t *set cc_cleanup(cc_json_decref_p) = op_warm_set(&refill->template, name);
     expect_set(refill, name);
+    refill->last_name = name;
     int rc = cc_kube_create(refill->controller->options.kube, &ref, set, NULL, err);
     if (rc != 0)
         json_object_del(refill->notes->unseen, name);
@@ -247,13 +248,23 @@ static struct cc_pair explain(const struct refill *refill) {
         return (struct cc_pair){refill->template.reason, refill->template.message};
     if (refill->census.sets[OP_WARM_READY] >= refill->pool->replicas)
         return (struct cc_pair){CC_POOL_FULL, "all sets are ready"};
-    if (refill->failed_write || refill->census.is_blocked)
+    if (refill->failed_write || refill->worst.state == OP_HEALTH_BLOCKED)
         return (struct cc_pair){CC_CLAIM_BLOCKED, cc_text_or(refill->failed_write, refill->worst.message)};
     if (failures > 0)
         return (struct cc_pair){failures > 1 ? CC_CLAIM_TEMPLATE_FAILED : CC_POOL_REPLACING, refill->notes->failure};
     if (refill->worst.state == OP_HEALTH_PROBING)
         return (struct cc_pair){refill->worst.reason, refill->worst.message};
     return (struct cc_pair){CC_POOL_FILLING, "sets are starting"};
+}
+
+/* Each create has another name. Without it the message is stable, and a retry costs no write to each waiting claim. */
+static const char *describe_failure(const struct refill *refill, const struct cc_err *err) {
+    char *message = cc_arena_strdup(refill->arena, err->msg);
+    size_t prefix = strlen(refill->pool->base.meta.name) + 1;
+    for (char *at = refill->last_name ? strstr(message, refill->last_name) : NULL; at;
+         at = strstr(at, refill->last_name))
+        memset(at + prefix, '*', strlen(refill->last_name) - prefix);
+    return message;
 }
 
 CC_YIELDS static int write_status(struct refill *refill, struct cc_err *err) {
@@ -298,7 +309,7 @@ CC_YIELDS static int run(struct refill *refill, struct cc_err *err) {
         return rc;
     refill->result->requeue = rc != 0;
     if (rc != 0 && rc != CC_CONFLICT)
-        refill->failed_write = cc_arena_strdup(refill->arena, err->msg);
+        refill->failed_write = describe_failure(refill, err);
     if (json_object_size(refill->notes->unseen) > 0)
         op_requeue_at(refill->result, cc_mono_add_ms(cc_now_mono(), UNSEEN_RECHECK_MS));
     return write_status(refill, err);

@@ -126,6 +126,7 @@ void op_stock_wake(const struct op_stock *stock, const struct op_template *templ
     json_object_foreach (line, key, name) {
         if (count-- == 0)
             break;
-        cc_work_queue_add(claims, key, false);
+        if (!cc_work_queue_is_processing(claims, key))
+            cc_work_queue_add(claims, key, false);
     }
 }

@@ -32,7 +32,8 @@ size_t op_stock_count_ready(const struct op_stock *stock, const struct op_templa
  * makes claims wait and those before this one need all of its sets. */
 const char *op_stock_choose(const struct op_stock *stock, const struct op_template *template,
                             const struct cc_cocoonclaim *claim);
-/* Enqueues as many claims from the head of the line as there are sets. */
+/* Enqueues as many claims from the head of the line as there are sets. It skips those that are being reconciled, or
+ * refused claims would keep ending each other's backoff. */
 void op_stock_wake(const struct op_stock *stock, const struct op_template *template, struct cc_work_queue *claims);
 
 #endif

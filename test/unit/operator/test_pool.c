@@ -1,0 +1,404 @@
+/* The controllers of pools and claims on the fake API server. The tests play the set's controller and the node. */
+#include "op_harness.h"
+
+#include "meta/claim.h"
+#include "pool/claim.h"
+#include "pool/controller.h"
+#include "pool/sizing.h"
+#include "support/observed.h"
+
+#define GROUP "cocoonset.cocoonstack.io"
+#define OBJECT(kind) "{'apiVersion':'" GROUP "/v1','kind':'" kind "','metadata':{'namespace':'ns','name':'%s'"
+#define SETS "cocoonsets"
+#define CLAIMS "cocoonclaims"
+#define POOLS "cocoonpools"
+
+static struct {
+    struct cc_loop *loop;
+    struct fake_kube *api;
+    struct cc_kube kube;
+    struct cc_cache *caches[5];
+    struct cc_event_recorder *events;
+    struct op_pool *controller;
+    struct cc_fiber *fiber;
+    struct cc_arena arena;
+    struct cc_strlist reasons;
+} t;
+
+#define TEXT(...) cc_arena_printf(&t.arena, __VA_ARGS__)
+
+static void pass_ms(int64_t ms) {
+    ck_assert_int_eq(cc_sleep_ms(ms, NULL), 0);
+}
+
+static void run_controller(void *arg CC_UNUSED) {
+    ck_assert_int_eq(op_pool_run(t.controller, &(struct cc_err){0}), CC_CANCELED);
+}
+
+static void start(void) {
+    const struct cc_kube_resource *kinds[] = {&cc_cocoonset_resource, &cc_pod_resource, &cc_cocoonpool_resource,
+                                              &cc_cocoonclaim_resource, &cc_cocoonsnapshot_resource};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++)
+        t.caches[i] = cc_cache_new(
+            t.loop, &(struct cc_cache_options){.kube = &t.kube, .selection = {.resource = kinds[i], .namespace = ""}});
+    t.controller = op_pool_new(t.loop, &(struct op_pool_options){&t.kube, NULL, t.caches[0], t.caches[1], t.caches[2],
+                                                                 t.caches[3], t.caches[4], t.events, NULL});
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++)
+        cc_cache_start(t.caches[i]);
+    pass_ms(1);
+    t.fiber = cc_fiber_start(t.loop, "pools", run_controller, NULL);
+    pass_ms(1);
+}
+
+static void stop(void) {
+    cc_fiber_join_p(&t.fiber);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(t.caches); i++)
+        cc_cache_free(t.caches[i]);
+    op_pool_free(t.controller);
+}
+
+static const char *field(const char *plural, const char *name, const char *path) {
+    return TEXT("%s", cc_text_or(fake_kube_text(t.api, plural, "ns", name, path), ""));
+}
+
+static void edit(const char *plural, const char *name, const char *patch) {
+    ck_assert(fake_kube_touch(t.api, plural, "ns", name, patch));
+}
+
+static void drop(const char *plural, const char *name) {
+    ck_assert(fake_kube_drop(t.api, plural, "ns", name));
+}
+
+static bool exists(const char *plural, const char *name) {
+    return fake_kube_get(t.api, plural, "ns", name) != NULL;
+}
+
+static const char *set_of(const char *claim) {
+    return field(CLAIMS, claim, "status/setName");
+}
+
+static const char *reason_of(const char *plural, const char *name) {
+    return cc_text_or(
+        cc_json_text(
+            json_array_get(cc_json_path(fake_kube_get(t.api, plural, "ns", name), "status", "conditions", NULL), 0),
+            "reason"),
+        "");
+}
+
+static size_t requests(const char *method, const char *path) {
+    return fake_kube_requests(t.api, method, path);
+}
+
+static void fault(enum fake_kube_fault_kind kind, const char *method, const char *path) {
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = kind, .method = method, .path = path});
+}
+
+/* The name in the operator's k-th create. */
+static const char *created(size_t k) {
+    ck_assert_uint_gt(requests("POST", SETS), k);
+    return cc_json_text_dup(cc_json_member(fake_kube_request_at(t.api, "POST", SETS, k)->body, "metadata"), "name",
+                            &t.arena);
+}
+
+static void boot(const char *set) {
+    fake_kube_put_text(t.api,
+                       TEXT("{'apiVersion':'v1','kind':'Pod','metadata':{'namespace':'ns','name':'%s-0',"
+                            "'ownerReferences':[{'kind':'CocoonSet','name':'%s','uid':'%s','controller':true}],"
+                            "'annotations':{'" CC_KEY_POOLED "':'Ahead','" CC_KEY_MANAGED "':'true','" CC_KEY_VM_ID
+                            "':'vm','" CC_KEY_IDENTITY "':'confirmed','" CC_KEY_LIFECYCLE_STATE "':'ready'}},"
+                            "'status':{'phase':'Running','conditions':[{'type':'Ready','status':'True'}]}}",
+                            set, set, field(SETS, set, "metadata/uid")));
+    edit(SETS, set, "{'status':{'phase':'Running','agents':[{'vmID':'vm'}]}}");
+    pass_ms(1);
+}
+
+/* more: further fields of the spec, each after a comma. */
+static void fill(size_t replicas, const char *more) {
+    fake_kube_put_text(
+        t.api, TEXT(OBJECT("CocoonPool") "},'spec':{'replicas':%zu,'template':{'spec':{'agent':{'image':'i'}}}%s}}",
+                    "pool", replicas, more));
+    pass_ms(2000);
+    for (size_t i = 0; i < replicas; i++)
+        boot(created(i));
+    pass_ms(2000);
+}
+
+static void put_claim(const char *name, const char *more) {
+    fake_kube_put_text(t.api, TEXT(OBJECT("CocoonClaim") "},'spec':{'poolRef':{'name':'pool'}%s}}", name, more));
+}
+
+static void claim(const char *name, const char *more) {
+    put_claim(name, more);
+    pass_ms(1);
+}
+
+/* As a backup has it. New reference. */
+static json_t *exported(const char *plural, const char *name) {
+    json_t *object = json_deep_copy(fake_kube_get(t.api, plural, "ns", name));
+    json_object_del(object, "status");
+    json_object_del(json_object_get(object, "metadata"), "uid");
+    json_object_del(json_object_get(object, "metadata"), "ownerReferences");
+    return object;
+}
+
+static void burst_takes_two_writes_each_and_no_time(void) {
+    fill(30, "");
+    size_t writes = fake_kube_writes(t.api);
+    fake_kube_set_latency(t.api, 10);
+    for (size_t i = 0; i < 20; i++)
+        put_claim(TEXT("c%zu", i), "");
+    pass_ms(31);
+    for (size_t i = 0; i < 20; i++) {
+        ck_assert_str_eq(set_of(TEXT("c%zu", i)), created(i));
+        ck_assert_str_eq(reason_of(CLAIMS, TEXT("c%zu", i)), "Claimed");
+    }
+    ck_assert_uint_eq(fake_kube_writes(t.api) - writes, 40);
+    pass_ms(3000);
+    ck_assert_uint_eq(requests("POST", SETS), 50);
+}
+
+static void status_waits_for_the_node(void) {
+    fill(1, "");
+    claim("c", ",'env':[{'name':'A'}]");
+    ck_assert_uint_eq(requests("PATCH", "/pods/"), 1);
+    ck_assert_uint_eq(requests("PATCH", CLAIMS), 0);
+    pass_ms(2000);
+    ck_assert_str_eq(set_of("c"), created(0));
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), "Pending");
+}
+
+static void hold_watches(void *ctx CC_UNUSED, const char *method CC_UNUSED, const char *path CC_UNUSED) {
+    fake_kube_hold_watches(t.api, true);
+}
+
+static void lost_response_with_a_stale_cache(void) {
+    fill(2, "");
+    fault(FAKE_KUBE_LOST_AFTER, "PATCH", SETS);
+    fake_kube_on_request(t.api, hold_watches, NULL);
+    claim("c", "");
+    pass_ms(100000);
+    ck_assert_str_eq(set_of("c"), created(0));
+    ck_assert_uint_eq(requests("PATCH", SETS), 1);
+    ck_assert_uint_eq(requests("POST", SETS), 3);
+}
+
+static void lost_create_with_a_stale_cache(void) {
+    fill(0, "");
+    fault(FAKE_KUBE_LOST_AFTER, "POST", SETS);
+    fake_kube_on_request(t.api, hold_watches, NULL);
+    claim("c", "");
+    pass_ms(5000);
+    ck_assert_str_eq(set_of("c"), created(0));
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), "Pending");
+    ck_assert_uint_eq(requests("POST", SETS), 1);
+}
+
+static void crash_between_the_writes(void) {
+    fill(2, "");
+    fault(FAKE_KUBE_HANG, "PATCH", CLAIMS);
+    claim("c", "");
+    stop();
+    start();
+    ck_assert_str_eq(set_of("c"), created(0));
+    ck_assert_uint_eq(requests("PATCH", SETS), 1);
+}
+
+static void late_create_is_no_second_guest(void) {
+    fill(0, "");
+    claim("c", "");
+    stop();
+    drop(SETS, created(0));
+    fake_kube_put(t.api, fake_kube_request_at(t.api, "POST", SETS, 0)->body);
+    start();
+    pass_ms(5000);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), "SetDeleted");
+    ck_assert_uint_eq(fake_kube_count(t.api, SETS), 0);
+}
+
+static void pool_deleted_during_the_hand_over(void) {
+    fill(2, "");
+    fake_kube_set_latency(t.api, 10);
+    claim("collected", "");
+    claim("kept", "");
+    fake_kube_hold_watches(t.api, true);
+    drop(POOLS, "pool");
+    pass_ms(60000);
+    ck_assert_str_eq(set_of("kept"), "");
+    drop(SETS, created(0));
+    fake_kube_hold_watches(t.api, false);
+    pass_ms(OP_CLAIM_COLLECTOR_MS);
+    ck_assert_str_eq(reason_of(CLAIMS, "collected"), "PoolNotFound");
+    ck_assert_str_eq(set_of("kept"), created(1));
+}
+
+static void scale_down_spares_a_set_that_another_leader_took(void) {
+    fill(1, "");
+    fake_kube_set_latency(t.api, 10);
+    edit(POOLS, "pool", "{'spec':{'replicas':0}}");
+    pass_ms(1);
+    edit(SETS, created(0),
+         "{'metadata':{'ownerReferences':[{'kind':'CocoonClaim','name':'c','uid':'u','controller':true}]}}");
+    pass_ms(5000);
+    ck_assert_uint_eq(requests("DELETE", SETS), 1);
+    ck_assert(exists(SETS, created(0)));
+}
+
+static void forged_set_has_the_name(void) {
+    claim("c", "");
+    const char *uid = field(CLAIMS, "c", "metadata/uid"), *name = op_pool_set_name("pool", uid, &t.arena);
+    fake_kube_put_text(t.api, TEXT(OBJECT("CocoonSet") ",'labels':{'" CC_KEY_CLAIM_UID "':'%s'}}}", name, uid));
+    boot(name);
+    fill(0, "");
+    ck_assert_str_eq(set_of("c"), created(1));
+    ck_assert_uint_eq(requests("PATCH", name) + requests("DELETE", name), 0);
+}
+
+static void restore_in_both_orders(void) {
+    fill(1, ",'whenEmpty':'Wait'");
+    claim("c", "");
+    pass_ms(2000);
+    json_t *backup[] = {exported(CLAIMS, "c"), exported(SETS, created(0))};
+    boot(created(1));
+    for (int first = 0; first < 2; first++) {
+        drop(CLAIMS, "c");
+        drop(SETS, created(0));
+        fake_kube_put(t.api, backup[first]);
+        pass_ms(5000);
+        ck_assert_str_eq(reason_of(CLAIMS, "c"), first == 0 ? "SetNotRestored" : "");
+        fake_kube_put(t.api, backup[1 - first]);
+        pass_ms(1);
+        ck_assert_str_eq(set_of("c"), created(0));
+    }
+    drop(CLAIMS, "c");
+    fake_kube_put(t.api, backup[1]);
+    claim("c", "");
+    ck_assert_str_eq(set_of("c"), created(1));
+    ck_assert(exists(SETS, created(0)));
+    json_decref(backup[0]);
+    json_decref(backup[1]);
+}
+
+static void expiry_needs_the_present_time_and_a_readable_one(void) {
+    const char *in_a_minute = ",'lifecycle':{'shutdownTime':'2026-08-30T12:01:00Z'}";
+    fill(0, ",'maxClaimDuration':'soon'");
+    claim("expires", in_a_minute);
+    claim("extended", in_a_minute);
+    claim("unreadable", ",'lifecycle':{'shutdownTime':'2020'}");
+    pass_ms(50000);
+    ck_assert(exists(CLAIMS, "expires"));
+    fake_kube_hold_watches(t.api, true);
+    edit(CLAIMS, "extended", "{'spec':{'lifecycle':null}}");
+    pass_ms(10000);
+    ck_assert(!exists(CLAIMS, "expires") && exists(CLAIMS, "extended") && exists(CLAIMS, "unreadable"));
+    ck_assert(cc_strlist_has(&t.reasons, "ClaimExpired") && cc_strlist_has(&t.reasons, "ExpiryIgnored"));
+}
+
+static void oldest_first_after_a_restart(void) {
+    fill(0, ",'whenEmpty':'Wait'");
+    claim("z", "");
+    pass_ms(1000);
+    claim("a", "");
+    edit(POOLS, "pool", "{'spec':{'replicas':1}}");
+    pass_ms(1000);
+    stop();
+    boot(created(0));
+    start();
+    ck_assert_str_eq(set_of("z"), created(0));
+    ck_assert_str_eq(reason_of(CLAIMS, "a"), "PoolEmpty");
+}
+
+static void refused_claims_back_off(void) {
+    fill(5, "");
+    fake_kube_set_latency(t.api, 10);
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.method = "PATCH", .path = SETS, .count = -1, .status = 403});
+    for (int i = 0; i < 5; i++)
+        claim(TEXT("c%d", i), "");
+    pass_ms(60000);
+    ck_assert_str_eq(reason_of(CLAIMS, "c0"), "Blocked");
+    ck_assert_uint_lt(requests("PATCH", SETS), 100);
+}
+
+static void unfit_sets_are_replaced_and_not_handed_out(void) {
+    fill(4, ",'whenEmpty':'Wait'");
+    edit(SETS, created(0), "{'spec':{'nodeName':'edited'}}");
+    edit(SETS, created(1), "{'status':{'stateLosses':[{'podName':'p','cause':'VMGone'}]}}");
+    edit(SETS, created(2), "{'status':{'conditions':[{'type':'Reconciling','reason':'NodeNotResponding'}]}}");
+    edit("pods", TEXT("%s-0", created(3)), "{'metadata':{'annotations':{'" CC_KEY_IDENTITY "':null}}}");
+    pass_ms(1);
+    claim("c", "");
+    pass_ms(3000);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), "PoolEmpty");
+    ck_assert_uint_eq(requests("DELETE", SETS), 4);
+    ck_assert(cc_strlist_has(&t.reasons, "WarmSetFailed"));
+    edit(SETS, created(4), "{'status':{'conditions':[{'type':'Stalled'}]}}");
+    pass_ms(4000);
+    ck_assert(exists(SETS, created(4)));
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), "TemplateFailed");
+}
+
+static void new_template_rolls_even_with_a_full_quota(void) {
+    fill(12, ",'whenEmpty':'Wait'");
+    fake_kube_put_text(t.api, TEXT(OBJECT("CocoonSnapshot") "},'status':{'phase':'Ready','tag':'t','members':[{}],'"
+                                                            "setSpec':{'agent':{'env':[{}]}}}}",
+                                   "s"));
+    edit(POOLS, "pool", "{'spec':{'template':{'spec':{'fromSnapshot':'s'}}}}");
+    pass_ms(5000);
+    claim("c", "");
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), "PoolEmpty");
+    ck_assert_uint_eq(requests("DELETE", SETS), OP_POOL_ROLLING_MAX);
+    ck_assert(cc_strlist_has(&t.reasons, "TemplateHadVariables"));
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.method = "POST", .path = SETS, .count = -1, .status = 403});
+    edit(POOLS, "pool", "{'spec':{'replicas':1000,'template':{'spec':{'fromSnapshot':null,'nodePool':'b'}}}}");
+    pass_ms(10000);
+    ck_assert_uint_eq(fake_kube_count(t.api, SETS), 0);
+    fake_kube_heal(t.api);
+    pass_ms(60000);
+    ck_assert_uint_eq(fake_kube_count(t.api, SETS), OP_POOL_STARTING_MAX);
+}
+
+static void (*const cases[])(void) = {
+    burst_takes_two_writes_each_and_no_time,
+    status_waits_for_the_node,
+    lost_response_with_a_stale_cache,
+    lost_create_with_a_stale_cache,
+    crash_between_the_writes,
+    late_create_is_no_second_guest,
+    pool_deleted_during_the_hand_over,
+    scale_down_spares_a_set_that_another_leader_took,
+    forged_set_has_the_name,
+    restore_in_both_orders,
+    expiry_needs_the_present_time_and_a_readable_one,
+    oldest_first_after_a_restart,
+    refused_claims_back_off,
+    unfit_sets_are_replaced_and_not_handed_out,
+    new_template_rolls_even_with_a_full_quota,
+};
+
+static void note_event(void *ctx CC_UNUSED, const struct cc_event_object *object CC_UNUSED, enum cc_event_type type,
+                       const char *reason, const char *message CC_UNUSED) {
+    cc_observed_event("operator", type, reason);
+    cc_strlist_add_unique(&t.reasons, &t.arena, reason);
+}
+
+static void run_case(void *index) {
+    t.api = fake_kube_new(t.loop);
+    t.kube.transport = fake_kube_transport(t.api);
+    t.events = cc_event_recorder_new(t.loop, &t.kube, "test", "");
+    cc_event_recorder_set_tap(t.events, note_event, NULL);
+    start();
+    cases[*(int *)index]();
+    stop();
+    cc_event_recorder_free(t.events);
+    fake_kube_free(t.api);
+    cc_arena_done(&t.arena);
+}
+
+START_TEST(pool__cases) {
+    memset(&t, 0, sizeof t);
+    t.loop = cc_test_loop_virtual();
+    cc_test_run_on(t.loop, run_case, &_i);
+    cc_loop_free(t.loop);
+}
+END_TEST
+
+OP_LOOP_MAIN("operator pool", pool__cases, cases)

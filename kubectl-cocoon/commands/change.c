@@ -164,8 +164,11 @@ int kc_suspend(struct kc_app *app, struct cc_err *err) {
     int rc = kc_list(app, &cc_cocoonset_resource, app->arguments.selector, &sets, err);
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < sets.count; i++)
-        cc_strlist_add(&names, &app->arena, sets.items[i]->meta.name);
+    for (size_t i = 0; i < sets.count; i++) {
+        const struct cc_owner_reference *owner = cc_object_controller(&sets.items[i]->meta);
+        if (!owner || !cc_text_equal(owner->kind, "CocoonPool")) /* an unclaimed set cannot be edited */
+            cc_strlist_add(&names, &app->arena, sets.items[i]->meta.name);
+    }
     if (names.count == 0)
         fprintf(app->progress, "No CocoonSets found in %s namespace.\n", app->namespace);
     return kc_apply(app, &kind, names.items, names.count, err);

@@ -52,3 +52,24 @@ tests:
   - expr: count by (cocoonset) (ALERTS{alertname="CocoonCheckpointOverdue"})
     eval_time: 22m
     exp_samples: []
+# `refilled` is empty for three minutes, `unused` is scaled to zero, and so is `awaited`, for which a claim waits.
+- interval: 1m
+  input_series:
+  - {series: 'cocoon_operator_pool_ready_sets{namespace="a",cocoonpool="empty"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_desired_sets{namespace="a",cocoonpool="empty"}', values: '2x9'}
+  - {series: 'cocoon_operator_pool_waiting_claims{namespace="a",cocoonpool="empty"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_ready_sets{namespace="a",cocoonpool="refilled"}', values: '2x3 0x3 2'}
+  - {series: 'cocoon_operator_pool_desired_sets{namespace="a",cocoonpool="refilled"}', values: '2x9'}
+  - {series: 'cocoon_operator_pool_waiting_claims{namespace="a",cocoonpool="refilled"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_ready_sets{namespace="a",cocoonpool="unused"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_desired_sets{namespace="a",cocoonpool="unused"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_waiting_claims{namespace="a",cocoonpool="unused"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_ready_sets{namespace="a",cocoonpool="awaited"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_desired_sets{namespace="a",cocoonpool="awaited"}', values: '0x9'}
+  - {series: 'cocoon_operator_pool_waiting_claims{namespace="a",cocoonpool="awaited"}', values: '1x9'}
+  promql_expr_test:
+  - expr: count by (cocoonpool) (ALERTS{alertname="CocoonPoolEmpty",alertstate="firing"})
+    eval_time: 7m
+    exp_samples:
+    - {labels: '{cocoonpool="empty"}', value: 1}
+    - {labels: '{cocoonpool="awaited"}', value: 1}

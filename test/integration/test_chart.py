@@ -36,6 +36,8 @@ UNUSED = {
     **{(OPERATOR, *permission): "test_activator" for permission in USED_FOR_SERVICES},
     (OPERATOR, "cocoonsets/finalizers", "update"): "asked by OwnerReferencesPermissionEnforcement inside the API server, which "
                                                    "is on here: without the right no pod is created",
+    (OPERATOR, "cocoonpools/finalizers", "update"): "the same, for sets",
+    (OPERATOR, "cocoonclaims/finalizers", "update"): "the same",
     (OPERATOR, "leases", "create"): "leader election, which needs a Pod: make e2e",
     (OPERATOR, "leases", "get"): "the same",
     (OPERATOR, "leases", "update"): "the same",
@@ -320,6 +322,22 @@ class Suite:
         c.kubectl("wait", "cocoonset/reader", "--for=condition=EnvironmentDelivered", "--timeout=60s")
         c.kubectl("delete", "cocoonset", "reader", "--timeout=60s")
 
+    def test_pools_with_the_charts_rights(self):
+        """The finalizer makes the operator delete the set itself."""
+        c, version = self.cluster, "cocoonset.cocoonstack.io/v1"
+        c.apply({"apiVersion": version, "kind": "CocoonPool", "metadata": {"name": "warm"},
+                 "spec": {"template": {"spec": {"agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}}}}})
+        c.kubectl("wait", "cocoonpool/warm", "--for=condition=Ready", "--timeout=60s")
+        c.apply({"apiVersion": version, "kind": "CocoonClaim", "metadata": {"name": "one", "finalizers": ["example.com/hold"]},
+                 "spec": {"poolRef": {"name": "warm"}}})
+        wait("the claim names its set", 60, lambda: "/claimed-set" in str(c.get("cocoonclaim", "one")["metadata"]))
+        c.kubectl("scale", "cocoonpool/warm", "--replicas=0")
+        c.patch("cocoonclaim", "one", {"spec": {"lifecycle": {"shutdownTime": "2020-01-01T00:00:00Z"}}})
+        wait("the sets are gone", 60, lambda: not c.get("cocoonsets", "-l", "cocoonset.cocoonstack.io/pool-name")["items"])
+        c.patch("cocoonclaim", "one", {"metadata": {"finalizers": None}})
+        c.observe()
+        c.kubectl("delete", "cocoonpool", "warm")
+
     def test_policies_with_the_charts_rights(self):
         c = self.cluster
         c.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "audited"},
@@ -472,7 +490,7 @@ class Suite:
                  "spec": {"agent": {"image": "x", "mode": "run"}}})
         self.helm("uninstall", "cocoon", "-n", "cocoon-system")
         expect("set", c.get("cocoonset", "kept")["metadata"].get("deletionTimestamp"), None)
-        expect("definitions", len([d for d in c.get("crd")["items"] if "cocoonstack" in d["metadata"]["name"]]), 3)
+        expect("definitions", len([d for d in c.get("crd")["items"] if "cocoonstack" in d["metadata"]["name"]]), 5)
         expect("namespace of the agents, with users' Secrets", c.get("namespace", "cocoon-node")["status"]["phase"], "Active")
         expect("roles left", [r["metadata"]["name"] for r in c.get("clusterroles")["items"] if "cocoon" in r["metadata"]["name"]], [])
         expect("policies left", c.get("validatingadmissionpolicies")["items"], [])

@@ -78,6 +78,13 @@ groups:
     annotations:
       summary: A guest of CocoonSet {{ $labels.cocoonset }} has missed two checkpoints
       description: If its host is lost now, so is more work than one interval. `kubectl cocoon snapshots` says what the pending one waits for.
+  - alert: CocoonPoolEmpty
+    expr: cocoon_operator_pool_ready_sets == 0 and cocoon_operator_pool_desired_sets + cocoon_operator_pool_waiting_claims > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: CocoonPool {{ $labels.cocoonpool }} has no ready set
+      description: Its claims wait for a guest to start. The pool's condition Ready names the cause; if it is Filling, raise spec.replicas.
   - alert: CocoonNodeDiskFull
     expr: cocoon_vk_node_storage_available_bytes / cocoon_vk_node_storage_total_bytes < 0.1
     for: 10m

@@ -112,6 +112,8 @@ CC_YIELDS static int bind_set(struct op_claim_reconcile *reconcile, struct cc_er
     int rc = was_in_pool && !notes->is_pool_confirmed ? confirm_pool(reconcile, terms.pool_uid, err) : 0;
     if (rc != 0)
         return rc;
+    if (notes->is_pool_confirmed)
+        op_pool_mark_busy(reconcile->controller, reconcile->claim);
     if (was_in_pool && !notes->is_pool_confirmed && is_younger_than(reconcile, OP_CLAIM_COLLECTOR_MS))
         op_claim_not_ready(
             reconcile, CC_CLAIM_PENDING,

@@ -12,6 +12,12 @@ struct op_pool_notes *op_pool_notes_find(const struct op_pool *controller, const
     return notes;
 }
 
+void op_pool_mark_busy(struct op_pool *controller, const struct cc_cocoonclaim *claim) {
+    struct op_pool_notes *notes = op_pool_notes_find(controller, claim->base.meta.namespace, claim->pool_name);
+    if (notes)
+        notes->burst_ends = cc_mono_add_ms(cc_now_mono(), OP_POOL_BATCH_MS);
+}
+
 bool op_pool_is_busy(const struct op_pool *controller, const char *namespace, const char *name) {
     const struct op_pool_notes *notes = op_pool_notes_find(controller, namespace, name);
     return notes && cc_mono_is_before(cc_now_mono(), notes->burst_ends);

@@ -46,7 +46,8 @@ static inline void op_object_unref_p(const struct cc_object **object) {
 
 /* NULL before the pool's first reconcile. */
 struct op_pool_notes *op_pool_notes_find(const struct op_pool *controller, const char *namespace, const char *name);
-/* A claim has just asked that pool for a set. Work that can wait should. */
+/* A hand-over from that pool has just made progress. Work that can wait should. */
+void op_pool_mark_busy(struct op_pool *controller, const struct cc_cocoonclaim *claim);
 bool op_pool_is_busy(const struct op_pool *controller, const char *namespace, const char *name);
 /* Its status or its size may be out of date. */
 void op_pool_touch(struct op_pool *controller, const char *namespace, const char *name);

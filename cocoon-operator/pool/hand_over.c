@@ -119,7 +119,6 @@ CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struc
     struct op_pool *controller = reconcile->controller;
     const struct cc_object_meta *meta = &pool->base.meta;
     struct op_template template = op_pool_template(controller, pool, &reconcile->arena);
-    struct op_pool_notes *pool_notes = op_pool_notes_find(controller, meta->namespace, meta->name);
     if (op_stock_set_waiting(&controller->stock, reconcile->claim, true))
         op_pool_touch(controller, meta->namespace, meta->name);
     const char *name = op_stock_choose(&controller->stock, &template, reconcile->claim);
@@ -127,8 +126,7 @@ CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struc
     if (set) {
         reconcile->notes->candidate = set;
         op_stock_reserve(&controller->stock, set);
-        if (pool_notes)
-            pool_notes->burst_ends = cc_mono_add_ms(cc_now_mono(), OP_POOL_BATCH_MS);
+        op_pool_mark_busy(controller, reconcile->claim);
         return patch_set(reconcile, set, op_hand_over_patch(pool, set, reconcile->claim, record), err);
     }
     if (template.reason)

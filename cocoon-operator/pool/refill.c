@@ -95,7 +95,7 @@ static void note_spec(struct refill *refill) {
                              refill->pool->from_snapshot));
 }
 
-/* A refill costs several times the requests of a claim, so it waits for the end of a burst while the pool has sets. */
+/* A refill costs several times the requests of a claim, so it waits for the end of a burst unless claims need it. */
 static bool is_postponed(struct refill *refill) {
     struct op_pool_notes *notes = refill->notes;
     if (!cc_mono_is_before(cc_now_mono(), notes->burst_ends)) {
@@ -106,7 +106,8 @@ static bool is_postponed(struct refill *refill) {
         notes->postponed_until = cc_mono_add_ms(cc_now_mono(), POSTPONE_MAX_MS);
     op_requeue_at(refill->result, notes->burst_ends);
     return !is_edited(refill->pool) && cc_mono_is_before(cc_now_mono(), notes->postponed_until) &&
-           op_stock_count_ready(&refill->controller->stock, &refill->template) > 0;
+           op_stock_count_ready(&refill->controller->stock, &refill->template) >=
+               op_stock_count_waiting(&refill->controller->stock, refill->pool);
 }
 
 /* --- observing ---------------------------------------------------------------------------------------------------- */

@@ -1,11 +1,10 @@
 {{- if include "cocoon.admission.enabled" . }}
+{{- range $kind, $spec := dict "CocoonSet" "?spec" "CocoonPool" "?spec.?template.?spec" }}
+{{- $isPool := eq $kind "CocoonPool" }}
+---
 # What the schema of a CocoonSet cannot say: contract/01 9.6, as far as CEL can. All violations are told at once. Finalizer
-# and annotation writes to a set that is invalid already pass.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: cocoonsets.validate.cocoonstack.io
-  labels: {{- include "cocoon.labels" . | nindent 4 }}
+# and annotation writes to a set that is invalid already pass. A pool's template is checked in the same way.
+{{ include "cocoon.policy" (list $ (printf "%ss.validate.cocoonstack.io" (lower $kind))) }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -13,18 +12,18 @@ spec:
     - apiGroups: [cocoonset.cocoonstack.io]
       apiVersions: [v1]
       operations: [CREATE, UPDATE]
-      resources: [cocoonsets]
+      resources: [{{ lower $kind }}s]
       scope: Namespaced
   matchConditions:
   - name: spec-changed
-    expression: request.operation == 'CREATE' || !has(oldObject.spec) || !has(object.spec) || object.spec != oldObject.spec
+    expression: request.operation == 'CREATE' || !has(object.spec) || object.{{ $spec }} != oldObject.{{ $spec }}
   variables:
-  - {name: spec, expression: "has(object.spec) ? object.spec : {}"}
+  - {name: spec, expression: "dyn(object).{{ $spec }}.orValue({})"}
   - {name: agent, expression: "has(variables.spec.agent) ? variables.spec.agent : {}"}
   - {name: toolboxes, expression: "has(variables.spec.toolboxes) ? variables.spec.toolboxes : []"}
   - {name: replicas, expression: "has(variables.agent.replicas) ? int(variables.agent.replicas) : 0"}
   # Up to the hash, which has 7 more characters.
-  - {name: prefix, expression: "'vk-' + request.namespace + '-' + object.metadata.name + '-'"}
+  - {name: prefix, expression: "'vk-' + request.namespace + '-' + object.metadata.name + '{{ if $isPool }}-randomname{{ end }}-'"}
   - name: reference
     expression: >-
       {{- $word := "[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*" }}
@@ -45,6 +44,10 @@ spec:
     expression: >-
       (size(object.metadata.name) > 63 ? ['metadata.name must have at most 63 characters, since pods have it as a label'] : []) +
       (variables.agentItem.image == '' ? ['spec.agent.image is required'] : []) +
+      {{- if $isPool }}
+      (variables.agentItem.os in ['', 'linux'] ? [] :
+       ['spec.agent.os must be linux, since no other guest can be given its own identity']) +
+      {{- end }}
       (variables.replicas < 0 ? ['spec.agent.replicas must be >= 0, got ' + string(variables.replicas)] : []) +
       (variables.agentItem.mode in ['', 'clone', 'run'] ? [] :
        ['spec.agent.mode must be clone or run, got "' + variables.agentItem.mode + '"']) +
@@ -87,7 +90,7 @@ spec:
       {{- include "cocoon.cel.M" "run" | nindent 6 }})
       )[0].join('; ')).filter(m, m != '')
   # A set that was stored with a size below cocoon's minimum stays editable while that size stays.
-  - {name: oldSpec, expression: "request.operation == 'UPDATE' && has(oldObject.spec) ? oldObject.spec : {}"}
+  - {name: oldSpec, expression: "request.operation == 'UPDATE' ? dyn(oldObject).{{ $spec }}.orValue({}) : {}"}
   - {name: oldAgents, expression: "has(variables.oldSpec.agent) ? [variables.oldSpec.agent] : []"}
   - {name: oldToolboxes, expression: "has(variables.oldSpec.toolboxes) ? variables.oldSpec.toolboxes : []"}
   - name: agentSizeViolations
@@ -113,15 +116,7 @@ spec:
        ['spec.hibernatePolicy must be retain or release, got "' + variables.hibernatePolicy + '"'])
   validations:
   - expression: size(variables.violations) == 0
-    messageExpression: "'cocoon-webhook: invalid CocoonSet spec: ' + variables.violations.join('; ')"
+    messageExpression: "'{{ if $isPool }}invalid CocoonPool template{{ else }}cocoon-webhook: invalid CocoonSet spec{{ end }}: ' + variables.violations.join('; ')"
     reason: Forbidden
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: cocoonsets.validate.cocoonstack.io
-  labels: {{- include "cocoon.labels" . | nindent 4 }}
-spec:
-  policyName: cocoonsets.validate.cocoonstack.io
-  validationActions: [Deny]
+{{- end }}
 {{- end }}

@@ -2,7 +2,7 @@
 {{- $table := include "cocoon.writers" . | fromJson }}
 {{- $isOurs := include "cocoon.cel.isOurs" $table }}
 {{- $operators := uniq (prepend .Values.admission.podCreators (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) }}
-{{- range $kind := list "Pod" "CocoonSet" "CocoonHibernation" "CocoonSnapshot" }}
+{{- range $kind := list "Pod" "CocoonSet" "CocoonHibernation" "CocoonSnapshot" "CocoonPool" "CocoonClaim" }}
 {{- $isPod := eq $kind "Pod" }}
 {{- $plural := printf "%ss" (lower $kind) }}
 {{- $group := ternary "" "cocoonset.cocoonstack.io" $isPod }}

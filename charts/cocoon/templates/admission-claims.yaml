@@ -1,0 +1,93 @@
+{{- if include "cocoon.admission.enabled" . }}
+{{- $isOurs := include "cocoon.writers" . | fromJson | include "cocoon.cel.isOurs" }}
+{{- $operators := uniq (prepend .Values.admission.podCreators (printf "system:serviceaccount:%s:cocoon-operator" .Release.Namespace)) }}
+# Only its owner reference makes a set part of a pool or a claim. Without one, the same labels and annotations give it nothing that
+# its spec could not, so a backup may have them.
+{{ include "cocoon.policy" (list . "pooled-sets.validate.cocoonstack.io") }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cocoonset.cocoonstack.io]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [cocoonsets]
+      scope: Namespaced
+  matchConditions:
+  - name: a-user-writes-the-set-of-a-pool-or-claim
+    expression: >-
+      !(request.userInfo.username in {{ toJson $operators }}) &&
+      (request.operation == 'CREATE' ? [object] : [object, oldObject]).exists(s,
+      dyn(s.metadata).?ownerReferences.orValue([]).exists(o, o.kind in ['CocoonPool', 'CocoonClaim'])) &&
+      !authorizer.group('cocoonset.cocoonstack.io').resource('cocoonsets').subresource('status').check('update').allowed()
+  variables:
+  {{- include "cocoon.cel.changes" . | indent 2 }}
+  - name: keepsOwners
+    expression: request.operation == 'UPDATE' && {{ include "cocoon.cel.unchanged" "metadata.ownerReferences" }}
+  - name: isWarm
+    expression: variables.keepsOwners && dyn(object.metadata).ownerReferences.exists(o, o.kind == 'CocoonPool')
+  - name: keys
+    expression: >-
+      variables.labelsChanged.filter(k, {{ $isOurs }}) + variables.annotationsChanged.filter(k,
+      k in ['cocoonset.cocoonstack.io/pooled', 'cocoonset.cocoonstack.io/claim-record'] || (variables.isWarm && {{ $isOurs }}))
+  validations:
+  - expression: variables.keepsOwners
+    message: >-
+      metadata.ownerReferences: only the operator gives a CocoonSet to a pool or a claim, or takes it from one; to restore a set
+      from a backup, remove its ownerReferences
+    reason: Forbidden
+  - expression: size(variables.keys) == 0
+    messageExpression: "variables.keys.join(', ') + ': reserved on the set of a pool or a claim; only the operator may write it'"
+    message: "a label or annotation under cocoonstack.io: reserved on the set of a pool or a claim"
+    reason: Forbidden
+  - expression: "!variables.isWarm || {{ include "cocoon.cel.unchanged" "spec" }}"
+    message: "spec: an unclaimed set cannot be edited; edit the template of its CocoonPool, or claim it first"
+    reason: Forbidden
+---
+# The node reads a claim's sources with its own rights. The schema makes env and envFrom immutable.
+{{ include "cocoon.policy" (list . "cocoonclaims.validate.cocoonstack.io") }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cocoonset.cocoonstack.io]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [cocoonclaims]
+      scope: Namespaced
+  matchConditions:
+  - name: has-variables
+    expression: has(object.spec.env) || has(object.spec.envFrom)
+  variables:
+  {{- range $ref, $resource := dict "secret" "secrets" "configMap" "configmaps" }}
+  - name: {{ $resource }}
+    expression: >-
+      dyn(object.spec).?envFrom.orValue([]).filter(e, has(e.{{ $ref }}Ref)).map(e, e.{{ $ref }}Ref.?name.orValue('')) +
+      dyn(object.spec).?env.orValue([]).filter(e, e.?valueFrom.?{{ $ref }}KeyRef.hasValue()).map(e, e.valueFrom.{{ $ref }}KeyRef.?name.orValue(''))
+  - name: {{ $resource }}ToCheck
+    expression: >-
+      size(variables.{{ $resource }}) == 0 ||
+      authorizer.group('').resource('{{ $resource }}').namespace(request.namespace).check('get').allowed() ? [] :
+      variables.{{ $resource }}.map(name, ['{{ $resource }}', string(name)])
+  {{- end }}
+  # The cost limit of an expression allows two checks, so each source has a validation of its own.
+  {{- $limit := 8 }}
+  - {name: left0, expression: variables.secretsToCheck + variables.configmapsToCheck}
+  {{- range until $limit }}
+  - {name: left{{ add1 . }}, expression: "variables.left{{ . }}.filter(s, s != variables.left{{ . }}[0])"}
+  {{- end }}
+  validations:
+  {{- range until $limit }}
+  {{- $source := printf "variables.left%d[0]" . }}
+  - expression: >-
+      size(variables.left{{ . }}) == 0 ||
+      authorizer.group('').resource({{ $source }}[0]).namespace(request.namespace).name({{ $source }}[1]).check('get').allowed()
+    messageExpression: >-
+      size(variables.left{{ . }}) == 0 ? '' :
+      'the claim names ' + {{ $source }}.join('/') + ', which you may not get; ask for that right, or remove it from env and envFrom'
+    reason: Forbidden
+  {{- end }}
+  - expression: size(variables.left{{ $limit }}) == 0
+    message: a claim may name at most {{ $limit }} Secrets and ConfigMaps, unless you may get all of the namespace
+    reason: Forbidden
+{{- end }}

@@ -69,16 +69,31 @@ class Account:
 
 
 class User(Account):
-    """Has the role `edit` in an existing namespace, and no other. Needs install_roles."""
+    """Has a role, by default `edit`, in an existing namespace, and no other. Needs install_roles."""
 
-    def __init__(self, cluster, namespace, name="user"):
+    def __init__(self, cluster, namespace, name="user", role="edit"):
         cluster.api.must("POST", f"/api/v1/namespaces/{namespace}/serviceaccounts", {"metadata": {"name": name}})
         cluster.api.must("POST", f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings", {
-            "metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": "edit"},
+            "metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": role},
             "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": namespace}]})
         super().__init__(cluster, namespace, name)
-        wait("the role `edit` includes CocoonSets", PATIENCE,
+        wait(f"the role `{role}` includes CocoonSets", PATIENCE,
              lambda: self.api.must("GET", f"/apis/cocoonset.cocoonstack.io/v1/namespaces/{namespace}/cocoonsets"))
+
+
+def account_with_rules(case, name, *rules, is_cluster_wide=False):
+    """Has these RBAC rules in the case's namespace. It may also list LimitRanges, which shows that they are in force."""
+    rbac = "/apis/rbac.authorization.k8s.io/v1"
+    metadata = {"name": f"{case.namespace}-{name}"}
+    case.api.must("POST", f"{case.core}/serviceaccounts", {"metadata": {"name": name}})
+    case.api.must("POST", f"{rbac}/clusterroles", {
+        "metadata": metadata, "rules": [*rules, {"apiGroups": [""], "resources": ["limitranges"], "verbs": ["list"]}]})
+    case.api.must("POST", f"{rbac}/clusterrolebindings" if is_cluster_wide else f"{rbac}/namespaces/{case.namespace}/rolebindings", {
+        "metadata": metadata, "roleRef": {"kind": "ClusterRole", **metadata},
+        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": case.namespace}]})
+    account = Account(case.cluster, case.namespace, name)
+    wait(f"the role of {name}", PATIENCE, lambda: account.api.must("GET", f"{case.core}/limitranges"))
+    return account
 
 
 def attempt(account, method, path, body=None):

@@ -186,7 +186,7 @@ def secret_is_nowhere_else(case):
     for path in (pathlib.Path(top, name) for top, _, names in os.walk(cluster.dir) for name in names if name.endswith(".log")):
         with contextlib.suppress(FileNotFoundError):  # the VM of an earlier case is being removed
             places[str(path.relative_to(cluster.dir))] = path.read_bytes()
-    places["objects"] = cluster.kubectl("get", "cocoonsets,pods,events,nodes,controllerrevisions", "-A", "-o", "json").encode()
+    places["objects"] = cluster.kubectl("get", "cocoonsets,cocoonclaims,pods,events,nodes,controllerrevisions", "-A", "-o", "json").encode()
     places["metrics"] = "".join(cluster.metrics(daemon) for daemon in [None, *cluster.nodes]).encode()
     places["manifests"] = json.dumps([cluster.manifest(name, tag) for name, tags in cluster.tags().items() for tag in tags]).encode()
     for node in cluster.nodes:

@@ -11,6 +11,7 @@ import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, VM, Case, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
+from claims import await_claim, cocoonclaim, cocoonpool, fill_pool  # noqa: E402
 from cluster import enter_namespace, families, http_get, log_observed, wait  # noqa: E402
 from lab_machine import BROADCAST, Machine, mac_bytes, udp_packet  # noqa: E402
 from network_lab import INTERNET, METADATA, LabCluster  # noqa: E402
@@ -532,10 +533,31 @@ def reused_address(case):
     expect_no_failed_update(host)
 
 
-def refusal(case):
-    broken = case.cluster.dir / "nft-is-broken"
+def add_breakable_host(case):
+    """Its nft fails while the returned file exists."""
+    broken = case.cluster.dir / f"{case.namespace}-nft-is-broken"
     host = add_host(case, VK_NFT_BIN=program(
         case, "nft", f'[ -e {broken} ] && echo "Error: out of order" && exit 1\nexec {shutil.which("nft")} "$@"'))
+    return host, broken
+
+
+def claim_labels(case):
+    host, broken = add_breakable_host(case)
+    set_policy(case, {"matchLabels": {"tier": "closed"}}, egress=[])
+    fill_pool(case, cocoonpool(case, claimLabels=["tier"]))
+    path = (*guests(case, *case.set_history.latest), INTERNET, 80)
+    expect_paths([path])
+    broken.touch()
+    case.apply(cocoonclaim("one", podLabels={"tier": "closed"}, env=[{"name": "A", "value": "1"}]))
+    await_claim(case, "one", "NetworkRulesFailed", "out of order")
+    expect("the variables were delivered", "cocoon-env-write" in (host.root / "sim/call.log").read_text(), False)
+    broken.unlink()
+    await_claim(case, "one")
+    expect_paths(closed=[path])
+
+
+def refusal(case):
+    host, broken = add_breakable_host(case)
     set_policy(case, egress=[])
     before = case.start(cocoonset(), cocoonset("running"))
     case.suspend()
@@ -561,4 +583,4 @@ def refusal(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
-                        ipv6_forgery, rollback, gate_and_other_ports, unsupported_hosts, inherited_network], cluster_class=LabCluster))
+                        ipv6_forgery, rollback, gate_and_other_ports, unsupported_hosts, inherited_network, claim_labels], cluster_class=LabCluster))

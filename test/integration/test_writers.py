@@ -10,9 +10,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from agent_rights import (CONTAINERS, add_pod, agent_leases, agent_nodes, agent_on, agent_other_rights,  # noqa: E402
                           agent_pods, kubelet_keys)
 from cases import PATIENCE, SET, VM, cocoonset, cocoonsnapshot, expect_in, run_suite  # noqa: E402
+from claims import cocoonclaim  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from scenario import expect  # noqa: E402
-from tenants import Account, TenantCluster, User, allowed, attempt, refusal  # noqa: E402
+from tenants import TenantCluster, User, account_with_rules, allowed, attempt, refusal  # noqa: E402
 from writers import ROWS, keys_of, setting  # noqa: E402
 
 MANIFESTS = {
@@ -21,6 +22,8 @@ MANIFESTS = {
     "CocoonHibernation": {"apiVersion": SET + "v1", "kind": "CocoonHibernation",
                           "spec": {"podRef": {"name": "x"}, "desire": "Wake"}},
     "CocoonSnapshot": cocoonsnapshot("x"),
+    "CocoonPool": {"apiVersion": SET + "v1", "kind": "CocoonPool", "spec": {"replicas": 0, "template": {"spec": cocoonset()["spec"]}}},
+    "CocoonClaim": cocoonclaim("x"),
 }
 
 
@@ -37,16 +40,7 @@ def add_object(case, kind):
 
 
 def account_with(case, name, verbs, resources, is_cluster_wide):
-    rbac = "/apis/rbac.authorization.k8s.io/v1"
-    case.api.must("POST", f"{case.core}/serviceaccounts", {"metadata": {"name": name}})
-    case.api.must("POST", f"{rbac}/clusterroles", {
-        "metadata": {"name": name}, "rules": [{"apiGroups": ["*"], "resources": resources, "verbs": ["list", *verbs]}]})
-    case.api.must("POST", f"{rbac}/clusterrolebindings" if is_cluster_wide else f"{rbac}/namespaces/{case.namespace}/rolebindings", {
-        "metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": name},
-        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": case.namespace}]})
-    account = Account(case.cluster, case.namespace, name)
-    wait(f"the role of {name}", PATIENCE, lambda: account.api.must("GET", f"{case.core}/pods"))
-    return account
+    return account_with_rules(case, name, {"apiGroups": ["*"], "resources": resources, "verbs": verbs}, is_cluster_wide=is_cluster_wide)
 
 
 def expect_verdict(row, action, response):

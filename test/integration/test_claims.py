@@ -120,7 +120,7 @@ def claim_author(case):
     case.apply(cocoonpool(case, replicas=0, claimLabels=["tier"]))
     created = author.api.must("POST", claims_of(case), {**cocoonclaim("x", podLabels={"admin": "true"}), "status": {"setName": "other"}})
     expect("the set that the author chose", created.get("status", {}).get("setName"), None)
-    await_claim(case, "x", "LabelNotAllowed", "admin")
+    await_claim(case, "x", "InvalidClaim", "admin")
     expect("sets", case.api.get(case.sets)["items"], [])
 
 
@@ -154,7 +154,8 @@ def sets_cannot_be_forged(case):
                                (found, {"ownerReferences": [owner_reference(copy)]})):
             expect_in("refusal", "ownerReferences", refusal(patch(target, metadata=change)))
         applied = {RECORD: "{}", "kubectl.kubernetes.io/last-applied-configuration": json.dumps(RECORD)}
-        for change in ({"labels": None}, {"annotations": {SET + "pooled": None}}, {"annotations": applied}):
+        for change in ({"labels": None}, {"annotations": {SET + "pooled": None}}, {"annotations": applied},
+                       {"annotations": {SET + "claim-terms": "x", "kubectl.kubernetes.io/last-applied-configuration": json.dumps(SET + "claim-terms")}}):
             expect_in("refusal", "reserved on the set of a pool", refusal(patch(found, metadata=change)))
     for change in ({"spec": {"suspend": True}}, {"metadata": {"annotations": {SET + "share-snapshots": "*"}}}):
         refusal(patch(warm, **change))

@@ -29,7 +29,7 @@ spec:
   - name: keys
     expression: >-
       variables.labelsChanged.filter(k, {{ $isOurs }}) + variables.annotationsChanged.filter(k,
-      k in ['cocoonset.cocoonstack.io/pooled', 'cocoonset.cocoonstack.io/claim-record'] || (variables.isWarm && {{ $isOurs }}))
+      k.matches('^cocoonset[.]cocoonstack[.]io/(pooled|claim-record|claim-terms)$') || (variables.isWarm && {{ $isOurs }}))
   validations:
   - expression: variables.keepsOwners
     message: >-

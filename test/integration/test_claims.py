@@ -124,6 +124,23 @@ def claim_author(case):
     expect("sets", case.api.get(case.sets)["items"], [])
 
 
+def adopting_and_orphaning(case):
+    author, editor = account_with_rules(case, "author", rule("cocoonclaims", "*")), User(case.cluster, case.namespace)
+    author.api.must("POST", claims_of(case), cocoonclaim("x"))
+    path, key = f"{claims_of(case)}/x", SET + "claimed-set"
+    restored = {"annotations": {key: "other/x/uid", "kubectl.kubernetes.io/last-applied-configuration": json.dumps(key)}}
+    for account, check in ((author, refusal), (editor, allowed)):
+        for metadata in (restored, {"finalizers": ["orphan"]}):
+            check(attempt(account, "POST", claims_of(case), {**cocoonclaim("y"), "metadata": {"name": "y", **metadata}}))
+            check(attempt(account, "PATCH", path, {"metadata": metadata}))
+        for options in ({"propagationPolicy": "Orphan"}, {"orphanDependents": True}):
+            check(attempt(account, "DELETE", path, {"dryRun": ["All"], **options}))
+    refusal(author.api.call("DELETE", claims_of(case), {"propagationPolicy": "Orphan"}))
+    editor.api.merge(path, {"metadata": restored})
+    author.api.merge(path, {"metadata": {"labels": {"team": "a"}}})
+    author.api.must("DELETE", path)
+
+
 def template_is_checked(case):
     user = User(case.cluster, case.namespace)
     user.api.must("POST", pools_of(case), cocoonpool(case, replicas=0))
@@ -192,5 +209,5 @@ def other_accounts(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([secrets_follow_their_guests, missing_right_secret_and_key, guest_without_an_agent, sources_need_the_right,
-                        claim_author, template_is_checked, sets_cannot_be_forged, other_accounts],
+                        claim_author, adopting_and_orphaning, template_is_checked, sets_cannot_be_forged, other_accounts],
                        alone=[secret_is_nowhere_else], prepare=prepare, cluster_class=TenantCluster))

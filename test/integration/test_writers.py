@@ -56,13 +56,14 @@ def expect_verdict(row, action, response):
 
 
 def every_key(case):
-    user, operator = User(case.cluster, case.namespace), case.cluster.as_operator
+    user = User(case.cluster, case.namespace)
     with case.cluster.operator_stopped():
         for kind, manifest in MANIFESTS.items():
             for row in keys_of(kind):
                 metadata = {"name": "x", **setting(row, "a")["metadata"]}
                 expect_verdict(row, "create", attempt(user, "POST", path_of(case, kind), {**manifest, "metadata": metadata}))
             path = add_object(case, kind)
+            operator = case if kind == "CocoonPool" else case.cluster.as_operator  # it may write only the status of a pool
             for row in keys_of(kind):
                 operator.api.merge(path, setting(row, None))
                 expect_verdict(row, "add", attempt(user, "PATCH", path, setting(row, "")))

@@ -225,6 +225,8 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
     int64_t last_ms = has_new_claim(entry) ? 0 : entry->environment_delay_ms;
     bool is_new = vk_env_annotation_set(entry, attempt->is_complete && !needs_report(op->pod) ? NULL : report);
 
+    if (is_new && is_claimed(op->pod) && cc_text_equal(report->reason, CC_ENV_SOURCE_NOT_FOUND))
+        last_ms = 0;
     vk_timer_clear(entry, VK_ON_ENVIRONMENT);
     entry->environment_delay_ms = attempt->is_complete ? 0 : vk_backoff_ms(last_ms, first_ms, VK_RETRY_LONGEST_MS);
     if (!attempt->is_complete)

@@ -258,6 +258,7 @@ static pid_t start_process(const json_t *vm) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
     console_prepare(vm);
+    guest_shell_restore(vm);
     int ready[2], go[2];
     if (pipe2(ready, O_CLOEXEC) || pipe2(go, O_CLOEXEC))
         die("pipe: %s", strerror(errno));

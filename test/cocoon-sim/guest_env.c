@@ -35,8 +35,7 @@ static int open_memory(const json_t *vm) {
     return fd;
 }
 
-/* NULL when there is no file. Caller frees. */
-static char *load(const json_t *vm) {
+char *guest_env_load(const json_t *vm) {
     struct stored *stored = CC_NEW(struct stored);
     int fd = open_memory(vm);
     bool is_present = pread(fd, stored, sizeof *stored - 1, OFFSET) > 0 && stored->mark == PRESENT;
@@ -56,6 +55,7 @@ static void store(const json_t *vm, const char *text) {
         die("exec: write the guest's memory: %s", strerror(errno));
     close(fd);
     free(stored);
+    guest_shell_copy_env(vm);
 }
 
 /* Without -i the input is empty, as with the real CLI. */
@@ -135,7 +135,7 @@ int guest_env_command(const json_t *vm, int *count, char ***words, bool has_stdi
         return shows_file ? qemu_program(vm, *count, *words, has_stdin) : NOT_AN_ENV_COMMAND;
     if (!shows_file && !cc_text_equal((*words)[0], "printenv"))
         return NOT_AN_ENV_COMMAND;
-    char *file cc_cleanup(cc_free_p) = load(vm);
+    char *file cc_cleanup(cc_free_p) = guest_env_load(vm);
     if (!shows_file)
         return print_variable(is_wrapped ? file : NULL, (*words)[1]);
     if (!file)

@@ -19,7 +19,6 @@
 
 #include "base/alloc.h"
 #include "base/buf.h"
-#include "base/codec.h"
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -32,8 +31,7 @@
 #define LAUNCH_STEPS 6000 /* a minute: a machine that emulates several others at once is slow */
 #define ANSWER_S 60
 #define REQUEST_BYTES 900
-#define PIECE_BYTES 400 /* of a request, in hex */
-#define ANSWER_BYTES 4096
+#define ANSWER_BYTES QEMU_RESPONSE_BYTES
 
 bool qemu_is_wanted(const json_t *vm) {
     return cc_text_equal(env_or("COCOON_SIM_GUEST", ""), "qemu") &&
@@ -410,54 +408,15 @@ int qemu_command(const json_t *vm, int count, char **words) {
         cc_buf_printf(&command, "%s%s", i ? " " : "", cc_text_or(words[i], ""));
     if (command.len == 0 || command.overflown || strpbrk(command.data, "\r\n"))
         die("exec: the guest's agent takes one line of at most %d bytes", REQUEST_BYTES);
-    int status = agent_call(vm, command.data, text);
-    if (status < 0)
-        die("exec: the agent of vm %s does not answer", cc_json_text(vm, "id"));
+    int status = qemu_request(vm, command.data, text);
     if (*text)
         fprintf(status ? stderr : stdout, "%s\n", text);
     return status;
 }
 
-static int must_call(const json_t *vm, const char *command, char text[ANSWER_BYTES]) {
+int qemu_request(const json_t *vm, const char *command, char text[ANSWER_BYTES]) {
     int status = agent_call(vm, command, text);
     if (status < 0)
         die("exec: the agent of vm %s does not answer", cc_json_text(vm, "id"));
-    return status;
-}
-
-static void append_to(const json_t *vm, const char *file, const char *bytes, size_t count, char text[ANSWER_BYTES]) {
-    for (size_t at = 0; at < count; at += PIECE_BYTES) {
-        char hex[2 * PIECE_BYTES + 1];
-        cc_hex_encode((const uint8_t *)bytes + at, count - at < PIECE_BYTES ? count - at : PIECE_BYTES, hex);
-        char *command cc_cleanup(cc_free_p) = cc_xasprintf("append %s %s", file, hex);
-        if (must_call(vm, command, text) != 0)
-            die("exec: agent: %s", text);
-    }
-}
-
-static void print_from(const json_t *vm, const char *file, FILE *out, char text[ANSWER_BYTES]) {
-    for (size_t offset = 0;;) {
-        char *command cc_cleanup(cc_free_p) = cc_xasprintf("read %s %zu", file, offset);
-        if (must_call(vm, command, text) != 0 || !*text)
-            return;
-        for (const char *at = text; at[0] && at[1]; at += 2, offset++)
-            fputc((int)strtoul((char[]){at[0], at[1], '\0'}, NULL, 16), out);
-    }
-}
-
-int qemu_program(const json_t *vm, int count, char **words, bool has_stdin) {
-    char *text cc_cleanup(cc_free_p) = cc_xmalloc(ANSWER_BYTES);
-    char piece[PIECE_BYTES];
-    /* The guest has one set of files for this. */
-    vm_lock(cc_json_text(vm, "id"), true);
-    must_call(vm, "clear", text);
-    for (int i = 0; i < count; i++)
-        append_to(vm, "/words", words[i], strlen(words[i]) + 1, text);
-    for (size_t got; has_stdin && (got = fread(piece, 1, sizeof piece, stdin)) > 0;)
-        append_to(vm, "/stdin", piece, got, text);
-    int status = must_call(vm, "run", text);
-    print_from(vm, "/stdout", stdout, text);
-    print_from(vm, "/stderr", stderr, text);
-    must_call(vm, "clear", text);
     return status;
 }

@@ -158,6 +158,18 @@ bool guest_sender_send(const volatile uint64_t *memory);
 /* Runs a command that writes, removes or reads the guest's file of variables, and returns its exit status. For any
  * other it returns NOT_AN_ENV_COMMAND, with the words advanced past the wrapper of an exec session. */
 int guest_env_command(const json_t *vm, int *count, char ***words, bool has_stdin);
+/* The file of a guest that is a process; NULL when it has none. Caller frees. */
+char *guest_env_load(const json_t *vm);
+
+/* --- guest_shell.c ------------------------------------------------------------------------------------------------ */
+/* Runs a program of the host in a guest that is a process, and returns its exit status. */
+int guest_shell_run(const json_t *vm, int count, char **words, bool has_stdin);
+/* Adds the guest's files to the snapshot in the directory. */
+void guest_shell_save(const json_t *vm, const char *directory);
+/* Before the guest starts: its files become those of its snapshot, or none. */
+void guest_shell_restore(const json_t *vm);
+/* Makes the result of guest_env_load its /run/cocoon/env. */
+void guest_shell_copy_env(const json_t *vm);
 
 /* --- qemu.c: a guest that is a real machine ----------------------------------------------------------------------- */
 bool qemu_is_wanted(const json_t *vm);
@@ -172,6 +184,9 @@ void qemu_go_on(const json_t *vm);
 /* Of a guest that does not run: its next start is a boot. */
 void qemu_forget_memory(const json_t *vm);
 bool qemu_set_address(const json_t *vm, const char *ip);
+#define QEMU_RESPONSE_BYTES 4096
+/* One request to the agent; returns its exit status, and dies without a response. */
+int qemu_request(const json_t *vm, const char *command, char text[QEMU_RESPONSE_BYTES]);
 /* Runs one line in the guest, prints what it says and returns its exit status. */
 int qemu_command(const json_t *vm, int count, char **words);
 /* The same for a program of the guest's busybox, with any bytes in its words, input and output. */

@@ -90,6 +90,7 @@ static void copy_guest(const json_t *vm, const json_t *snapshot) {
     snapshot_dir(to, snapshot);
     guest_write_devices(vm);
     copy_files(from, to);
+    guest_shell_save(vm, to);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(of_the_host); i++) {
         path_of(from, "%s/%s", to, of_the_host[i]);
         unlink(from);

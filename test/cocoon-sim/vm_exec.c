@@ -9,11 +9,28 @@
 #include "base/text.h"
 
 #define PAUSED_MS 10000
+#define NOT_BUILT_IN (-1)
+#define SETUP_WORDS_MAX 64
 
-/* vk-cocoon's setup.sh, which arrives on stdin. Only its effect on the address is simulated. */
+/* The guest has no systemd-networkd, so the script is not told of the network. */
+static int run_setup_script(const json_t *vm, int count, char **words, bool has_stdin) {
+    char *kept[SETUP_WORDS_MAX];
+    int kept_count = 0;
+    for (int i = 0; i < count && kept_count < SETUP_WORDS_MAX; i++)
+        if (!matches("^(nic=.*|network)$", words[i]))
+            kept[kept_count++] = words[i];
+    int status = qemu_program(vm, kept_count, kept, has_stdin);
+    return guest_address_configure(vm, count, words) != 0 ? 1 : status;
+}
+
+/* vk-cocoon's setup.sh, which arrives on stdin. Its effect on the address is simulated, and it really runs only in
+ * the QEMU guest of a pool. */
 static int set_up(const json_t *vm, int count, char **words, bool has_stdin) {
     char line[256] = "";
     bool is_complete = false;
+    for (int i = 0; i < count && qemu_is(vm); i++)
+        if (cc_text_equal(words[i], "confirm"))
+            return run_setup_script(vm, count, words, has_stdin);
     while (has_stdin && fgets(line, sizeof line, stdin))
         is_complete = cc_text_equal(line, "main \"$@\"\n");
     if (!is_complete || (qemu_is(vm) && qemu_command(vm, 1, (char *[]){"true"}) != 0))
@@ -22,14 +39,14 @@ static int set_up(const json_t *vm, int count, char **words, bool has_stdin) {
 }
 
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
-static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
+static int built_in_command(const json_t *vm, int count, char **words, bool has_stdin) {
     if (count > 3 && cc_text_equal(words[3], "cocoon-setup"))
         return set_up(vm, count, words, has_stdin);
     int status_of_env = guest_env_command(vm, &count, &words, has_stdin);
     if (status_of_env != NOT_AN_ENV_COMMAND)
         return status_of_env;
     const char *command = count > 0 && words[0] ? words[0] : "";
-    if (qemu_is(vm) && strcmp(command, "sh") != 0 && strcmp(command, "cat") != 0 && strcmp(command, "hostname") != 0)
+    if (qemu_is(vm) && matches("^(counter|boot-id|address|true|false|exit)$", command))
         return qemu_command(vm, count, words);
     if (strcmp(command, "counter") == 0)
         return printf("%llu\n", (unsigned long long)guest_memory_word(vm, 0)), 0;
@@ -41,7 +58,7 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
         return guest_sender_set(vm, words[1]);
     if (strcmp(command, "false") == 0)
         return 1;
-    if (strcmp(command, "echo") == 0) {
+    if (strcmp(command, "echo") == 0 && !qemu_is(vm)) {
         for (int i = 1; i < count; i++)
             printf("%s%s", i > 1 ? " " : "", words[i]);
         return putchar('\n'), 0;
@@ -58,16 +75,26 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
     if (strcmp(command, "exit") == 0 && count == 2 && cc_parse_int64(words[1], 0, 255, &status))
         return (int)status;
     if (strcmp(command, "sh") == 0 && count == 3 && strcmp(words[1], "-c") == 0) {
-        if (cc_text_contains(words[2], "/etc/hostname")) /* the post-clone setup of 0.2.0 */
+        /* The post-clone setup of 0.2.0. */
+        if (cc_text_contains(words[2], "/etc/hostname") && cc_text_contains(words[2], "systemd"))
             return guest_address_set_up(vm, words[2]);
-        char *rest = words[2], *inner[16];
+        if (!matches("^[-A-Za-z0-9 ./:_]*$", words[2]) || cc_text_starts_with(words[2], "printenv"))
+            return NOT_BUILT_IN;
+        char *line cc_cleanup(cc_free_p) = cc_xstrdup(words[2]);
+        char *rest = line, *inner[16];
         int inner_count = 0;
         while (inner_count < 16 && (inner[inner_count] = strsep(&rest, " ")))
             inner_count++;
-        return guest_command(vm, inner_count, inner, has_stdin);
+        return built_in_command(vm, inner_count, inner, has_stdin);
     }
-    fprintf(stderr, "%s: command not found\n", command);
-    return 127;
+    return NOT_BUILT_IN;
+}
+
+static int guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    int status = built_in_command(vm, count, words, has_stdin);
+    if (status != NOT_BUILT_IN)
+        return status;
+    return qemu_is(vm) ? qemu_program(vm, count, words, has_stdin) : guest_shell_run(vm, count, words, has_stdin);
 }
 
 int vm_exec(struct arguments *arguments) {

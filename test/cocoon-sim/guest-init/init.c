@@ -11,8 +11,7 @@
  *
  * Agent: a request is one line "TOKEN COMMAND WORD...", its answer one line "TOKEN EXIT-STATUS TEXT". A line without a
  * command is ignored, so that a caller can end with a line feed what another left half-written. A program of
- * busybox is run in steps: `append` fills the files /words and /stdin, `run` starts it, `read` fetches /stdout and
- * /stderr, and `clear` removes the four. Their bytes travel in hex. */
+ * busybox (programs.h) is run in steps: `mkdir`, `append`, `run`, `read` and `clear`. Bytes travel in hex. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -39,11 +38,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "programs.h"
+
 #define TICK_NS INT64_C(20000000)
 #define NEWS_TICKS 250 /* the console tells the counter every five seconds */
 #define LINE_BYTES 1024
 #define WORDS_MAX 16
-#define PROGRAM_BYTES 8192 /* all its words */
 #define PORT_SSH 22
 #define PORT_HTTP 8080
 #define CARD "eth0"
@@ -99,7 +99,7 @@ static void open_serial(struct serial *serial, unsigned minor_number) {
     char path[32];
     snprintf(path, sizeof path, "/ttyS%u", minor_number);
     mknod(path, S_IFCHR | 0600, makedev(4, 64 + minor_number));
-    serial->fd = open(path, O_RDWR | O_NOCTTY);
+    serial->fd = open(path, O_RDWR | O_NOCTTY | O_CLOEXEC);
     struct termios mode;
     if (serial->fd < 0 || tcgetattr(serial->fd, &mode))
         return;
@@ -260,39 +260,6 @@ static int read_hex(const char *path, long offset, char *text, size_t bytes) {
     return status;
 }
 
-static void become_program(void) {
-    static char block[PROGRAM_BYTES];
-    char *words[WORDS_MAX + 1] = {0};
-    const char *streams[] = {"/stdin", "/stdout", "/stderr"};
-    ssize_t length = read(open("/words", O_RDONLY | O_CLOEXEC), block, sizeof block - 1);
-    size_t count = 0;
-    for (ssize_t at = 0; at < length && count < WORDS_MAX; at += (ssize_t)strlen(block + at) + 1)
-        words[count++] = block + at;
-    for (int fd = 0; fd < 3; fd++)
-        dup2(open(streams[fd], O_RDWR | O_CREAT | O_CLOEXEC, 0600), fd);
-    setenv("PATH", "/bin", 1);
-    if (words[0])
-        execvp(words[0], words);
-    _exit(127);
-}
-
-static int run_program(void) {
-    int status = 0;
-    pid_t pid = fork();
-    if (pid == 0)
-        become_program();
-    if (pid < 0 || waitpid(pid, &status, 0) != pid)
-        return 1;
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
-}
-
-static int clear_program(void) {
-    const char *paths[] = {"/words", "/stdin", "/stdout", "/stderr"};
-    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++)
-        unlink(paths[i]);
-    return 0;
-}
-
 /* Exit status of a command as a shell has it; its output in text. */
 static int run_command(int count, char **words, char *text, size_t bytes) {
     const char *command = words[0];
@@ -313,20 +280,16 @@ static int run_command(int count, char **words, char *text, size_t bytes) {
         return append_hex(words[1], words[2]);
     if (strcmp(command, "read") == 0 && count == 3)
         return read_hex(words[1], strtol(words[2], NULL, 10), text, bytes);
-    if (strcmp(command, "run") == 0)
-        return run_program();
-    if (strcmp(command, "clear") == 0)
-        return clear_program();
+    if (strcmp(command, "mkdir") == 0 && count == 2)
+        return mkdir(words[1], 0700) != 0;
+    if (strcmp(command, "run") == 0 && count == 2)
+        return program_start(words[1]);
+    if (strcmp(command, "clear") == 0 && count == 2)
+        return program_clear(words[1]);
     if (strcmp(command, "network") == 0 && count == 4) {
         if (set_network(words[1], words[2], words[3]))
             return 0;
         return snprintf(text, bytes, "%s", strerror(errno)), 1;
-    }
-    if (strcmp(command, "echo") == 0) {
-        size_t used = 0;
-        for (int i = 1; i < count && used < bytes; i++)
-            used += (size_t)snprintf(text + used, bytes - used, "%s%s", i > 1 ? " " : "", words[i]);
-        return 0;
     }
     return snprintf(text, bytes, "%s: command not found", command), 127;
 }
@@ -369,7 +332,9 @@ static void tick(int64_t *next) {
         say(guest.console.fd, "guest: counter %llu\n", (unsigned long long)guest.counter);
 }
 
-int main(void) {
+int main(int argc, char **argv) {
+    if (getpid() != 1)
+        return program_perl(argc, argv);
     open_serial(&guest.console, 0);
     open_serial(&guest.agent, 1);
     guest.counter = 1;
@@ -377,6 +342,8 @@ int main(void) {
     load_modules();
     if (mount("tmpfs", "/run", "tmpfs", MS_NOSUID | MS_NODEV, "mode=755"))
         give_up("mount /run");
+    if (mount("proc", "/proc", "proc", 0, NULL) || mount("dev", "/dev", "devtmpfs", 0, NULL))
+        give_up("mount /proc and /dev");
     int local = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     set_flags(local, "lo", true);
     close(local);
@@ -401,5 +368,7 @@ int main(void) {
         if (waits[3].revents)
             answer_caller(http, true);
         tick(&next);
+        while (waitpid(-1, NULL, WNOHANG) > 0)
+            continue;
     }
 }

@@ -128,6 +128,7 @@ $(BUILD)/obj/test/fuzz/fuzz_operator_%.o: EXTRA_CFLAGS = -Itest -Icocoon-operato
 
 # The assembler embeds the script, so the compiler does not list it as a dependency.
 $(BUILD)/obj/vk-cocoon/provider/guest/linux.o: vk-cocoon/provider/guest/setup.sh
+$(BUILD)/obj/vk-cocoon/runtime/command_calls.o: vk-cocoon/runtime/command.sh
 
 # Only this object knows the version: it is built anew when the commit changes, the others are not.
 $(BUILD)/obj/libcocoon-common/base/version.o: EXTRA_CFLAGS = -Wconversion -DCC_VERSION='"$(VERSION)"' \
@@ -256,9 +257,10 @@ demo: deps ## the main job on real servers, narrated; KEEP=1 leaves it running, 
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) KEEP=$(KEEP) GUEST=$(GUEST) python3 test/cluster/demo.py
 .PHONY: qemu-check
-qemu-check: deps ## real guests under QEMU on two hosts without a cluster: boot, save, fork, move, die
-	@$(MAKE) --no-print-directory -j$(shell nproc) $(COCOON_SIM) VARIANT=$(VARIANT)
+qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move, die; then commands and a pool
+	@$(MAKE) --no-print-directory -j$(shell nproc) all $(COCOON_SIM) VARIANT=$(VARIANT)
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
 .PHONY: real-host
 real-host: ## the main job on the real cocoon CLI; needs COCOON, CLOUD_HYPERVISOR and GUEST_IMAGE (docs/real-host.md)
 	@test/real-host/real_host.py check

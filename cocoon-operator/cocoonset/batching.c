@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "kube/work_queue.h"
 #include "meta/claim.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 
 static bool needs_attention(const struct cc_pod *pod) {
@@ -14,8 +15,8 @@ bool op_pod_is_under_way(const struct cc_pod *pod) {
     if (!cc_pod_is_managed(pod) || needs_attention(pod))
         return false;
     if (cc_pod_is_hibernating(pod))
-        return !cc_text_equal(state, CC_STATE_HIBERNATED) || cc_pod_is_ready(pod);
-    return !cc_pod_is_ready(pod) || (*state && !cc_text_equal(state, CC_STATE_READY));
+        return !cc_text_equal(state, CC_STATE_HIBERNATED) || cc_pod_guest_is_ready(pod);
+    return !cc_pod_guest_is_ready(pod) || (*state && !cc_text_equal(state, CC_STATE_READY));
 }
 
 bool op_pod_change_is_progress(const struct cc_pod *before, const struct cc_pod *after) {

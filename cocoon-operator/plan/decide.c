@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
+#include "meta/program.h"
 #include "plan/status.h"
 #include "plan/transit.h"
 
@@ -137,8 +138,8 @@ static struct op_decision run_main(const struct op_view *view, const struct op_g
         return converge(view, guest, drift);
     if (cc_pod_is_terminal(pod))
         return (struct op_decision){.phase = OP_PHASE_FAILED, .notice = OP_NOTICE_MAIN_FAILED};
-    return cc_pod_is_ready(pod) ? NOTHING
-                                : (struct op_decision){.phase = OP_PHASE_PENDING, .wait_ms = OP_REQUEUE_WAIT_MS};
+    return cc_pod_guest_is_ready(pod) ? NOTHING
+                                      : (struct op_decision){.phase = OP_PHASE_PENDING, .wait_ms = OP_REQUEUE_WAIT_MS};
 }
 
 static struct op_decision run(const struct op_view *view, const struct op_guest *guest, bool is_main) {

@@ -1,6 +1,7 @@
 #include "plan/predicates.h"
 
 #include "base/text.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/network.h"
 #include "plan/status.h"
@@ -44,11 +45,19 @@ bool op_set_update_is_relevant(const struct cc_cocoonset *before, const struct c
            may_have_become_idle(before, after);
 }
 
+static bool program_changed(const struct cc_pod *before, const struct cc_pod *after) {
+    const struct cc_condition *was = cc_pod_program_problem(before), *is = cc_pod_program_problem(after);
+
+    return cc_pod_program_is_ready(before) != cc_pod_program_is_ready(after) ||
+           !cc_text_equal(was ? was->message : "", is ? is->message : "");
+}
+
 bool op_pod_update_is_relevant(const struct cc_pod *before, const struct cc_pod *after) {
     if (!cc_text_equal(before->base.meta.uid, after->base.meta.uid))
         return true;
     return deletion_began(&before->base.meta, &after->base.meta) || !cc_text_equal(before->phase, after->phase) ||
            cc_pod_is_ready(before) != cc_pod_is_ready(after) || op_network_report_changed(before, after) ||
+           program_changed(before, after) ||
            !cc_text_equal(cc_pod_unschedulable(before), cc_pod_unschedulable(after)) ||
            !cc_text_equal(op_pod_failure(before), op_pod_failure(after)) ||
            !cc_strmap_equal(&before->base.meta.labels, &after->base.meta.labels) ||

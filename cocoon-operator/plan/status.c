@@ -2,6 +2,7 @@
 
 #include "api/conditions.h"
 #include "base/text.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
 #include "plan/network.h"
@@ -37,13 +38,13 @@ static void list_agents(const struct op_pods *pods, struct cc_arena *arena, stru
     const char *main_vm = pods->main ? cc_pod_annotation(pods->main->pod, CC_KEY_VM_NAME) : "";
     if (pods->main) {
         fill_agent(pods->main, 0, CC_ROLE_MAIN, "", &status->agents[status->agent_count++]);
-        status->ready_agents += cc_pod_is_ready(pods->main->pod);
+        status->ready_agents += cc_pod_program_is_ready(pods->main->pod);
     }
     /* Sub-agents beyond spec.agent.replicas are counted and listed as long as they are there (contract/01 3.1). */
     for (size_t i = 0; i < pods->sub_agent_count; i++) {
         const struct op_owned_pod *sub = pods->sub_agents[i];
         fill_agent(sub, sub->slot, CC_ROLE_SUB_AGENT, main_vm, &status->agents[status->agent_count++]);
-        status->ready_agents += cc_pod_is_ready(sub->pod);
+        status->ready_agents += cc_pod_program_is_ready(sub->pod);
     }
 }
 
@@ -67,7 +68,7 @@ static void list_toolboxes(const struct op_pods *pods, struct cc_arena *arena, s
             .conn_type = cc_connection_type(cc_pod_annotation(owned->pod, CC_KEY_OS), vnc_port > 0,
                                             cc_pod_annotation(owned->pod, CC_KEY_CONN_TYPE)),
         };
-        status->ready_toolboxes += cc_pod_is_ready(owned->pod);
+        status->ready_toolboxes += cc_pod_program_is_ready(owned->pod);
     }
 }
 

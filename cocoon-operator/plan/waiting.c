@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "guest/state.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 
 #define NEVER INT64_MAX
@@ -121,13 +122,23 @@ static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op
         return cc_cocoonset_is_suspended(set) ? OP_WAIT_NONE : OP_WAIT_HIBERNATED;
     if (owned->kind != OP_POD_OTHER && set->has_spec && !op_is_in_spec(set, owned, &toolbox))
         return OP_WAIT_SURPLUS;
-    return cc_pod_is_ready(pod) || owned->kind == OP_POD_OTHER ? OP_WAIT_NONE : OP_WAIT_NOT_READY;
+    return cc_pod_program_is_ready(pod) || owned->kind == OP_POD_OTHER ? OP_WAIT_NONE : OP_WAIT_NOT_READY;
 }
 
 static const char *quote(const char *text, struct cc_arena *arena) {
     char *bounded cc_cleanup(cc_free_p) =
         cc_utf8_publishable(cc_text_or(text, "no cause was reported"), OP_WAIT_QUOTE_BYTES_MAX);
     return cc_arena_strdup(arena, bounded);
+}
+
+static const char *describe_not_ready(const struct cc_pod *pod, struct cc_arena *arena) {
+    const struct cc_condition *problem = cc_pod_program_problem(pod);
+    if (cc_pod_is_ready(pod) && !cc_pod_program_is_ready(pod))
+        return cc_arena_printf(arena,
+                               "has a command or readinessProbe that node %s has not confirmed; upgrade its vk-cocoon "
+                               "if that is older than 0.3.0 or the Go implementation",
+                               pod->node_name);
+    return problem ? cc_arena_printf(arena, "is not Ready: %s", quote(problem->message, arena)) : "is not Ready";
 }
 
 /* What follows "pod NAME ". */
@@ -153,7 +164,7 @@ static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, st
     case OP_WAIT_SURPLUS:
         return "is no longer in the spec and is being removed";
     default:
-        return "is not Ready";
+        return describe_not_ready(pod, arena);
     }
 }
 

@@ -12,6 +12,7 @@
 #include "cluster/cluster.h"
 #include "cluster/set_progress.h"
 #include "meta/keys.h"
+#include "meta/program.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 
@@ -37,7 +38,7 @@ CC_YIELDS static int main_has_arrived(struct kc_app *app, const struct cc_cocoon
     int rc = kc_get(app, &cc_pod_resource, cc_agent_pod_name(set->base.meta.name, 0, &app->arena), &pod, err);
 
     *ret = rc == 0 && cc_text_equal(cc_pod_of(pod)->node_name, set->node_name) && !cc_object_is_deleting(&pod->meta) &&
-           (cc_text_equal(set->status.phase, "Running") || cc_pod_is_ready(cc_pod_of(pod)));
+           (cc_text_equal(set->status.phase, "Running") || cc_pod_guest_is_ready(cc_pod_of(pod)));
     cc_object_unref(pod);
     return rc == CC_NOT_FOUND ? 0 : rc;
 }

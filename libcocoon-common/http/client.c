@@ -379,7 +379,11 @@ static void add_line(struct curl_slist **list, const char *line) {
 }
 
 /* The Host header is the authority as it was written, like Go's; libcurl would drop a default port (field case F12). */
-static void set_host_header(struct cc_http_response *response, const struct cc_url *url) {
+static void set_host_header(struct cc_http_response *response, const struct cc_http_request *request,
+                            const struct cc_url *url) {
+    for (size_t i = 0; i < request->header_count; i++)
+        if (cc_text_equal_fold(request->headers[i].name, "Host"))
+            return;
     struct cc_arena *arena = &response->arena;
     const char *host = strchr(url->host, ':') ? cc_arena_printf(arena, "[%s]", url->host) : url->host;
     if (url->has_port)
@@ -392,7 +396,6 @@ static void set_host_header(struct cc_http_response *response, const struct cc_u
 static void set_url(struct cc_http_response *response, CURL *easy, const char *text, const struct cc_url *url) {
     struct cc_arena *arena = &response->arena;
     const char *server_name = response->generation->server_name;
-    set_host_header(response, url);
     if (!server_name || strcmp(url->scheme, "https") != 0) {
         curl_easy_setopt(easy, CURLOPT_URL, cc_arena_strndup(arena, text, strcspn(text, "#")));
         return;
@@ -509,6 +512,7 @@ static int set_up(struct cc_http_response *response, const struct cc_http_reques
     response->transfer.easy = easy;
     response->transfer.finished = transfer_finished;
     set_transport(response, easy);
+    set_host_header(response, request, &url);
     set_url(response, easy, request->url, &url);
     set_proxy(response, easy, &url);
     if (strcmp(url.scheme, "https") == 0)

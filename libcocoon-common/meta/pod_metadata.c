@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/built_from.h"
+#include "meta/program.h"
 #include "meta/records.h"
 
 #define LABELS "labels"
@@ -43,12 +44,24 @@ void cc_pod_metadata_disruption(const struct cc_cocoonset *set, bool is_movable,
     put(metadata, present, LABELS, CC_KEY_REFUSES_EVICTION, keeps && !is_movable ? "true" : NULL);
 }
 
+static void put_program(const struct cc_agent_spec *agent, const struct cc_object_meta *present, json_t *metadata) {
+    char *command cc_cleanup(cc_free_p) = NULL;
+
+    if (!cc_text_is_empty(agent->command))
+        command = cc_xasprintf("{\"command\":%s,\"args\":%s,\"workingDir\":%s}", agent->command,
+                               cc_text_or(agent->args, "[]"), cc_text_or(agent->working_dir, "\"/\""));
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_COMMAND, command);
+    cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_READINESS_PROBE, agent->readiness_probe);
+}
+
 void cc_pod_metadata_guest_setup(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                                  const struct cc_object_meta *present, json_t *metadata) {
     const struct cc_vm_options *options = toolbox ? &toolbox->vm : &set->agent.vm;
 
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_AGENT_TIMEOUT, options->agent_timeout);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_LOCK_ROOT, options->lock_root_password ? "true" : "");
+    if (!toolbox)
+        put_program(&set->agent, present, metadata);
     if (!present && !cc_text_is_empty(set->from_snapshot))
         put(metadata, NULL, ANNOTATIONS, CC_KEY_FROM_SNAPSHOT, "true");
 }

@@ -16,7 +16,7 @@ void cc_pod_metadata_put(json_t *metadata, const struct cc_object_meta *present,
 /* What an eviction does to the pod. is_movable: its guest can be hibernated. */
 void cc_pod_metadata_disruption(const struct cc_cocoonset *set, bool is_movable, const struct cc_object_meta *present,
                                 json_t *metadata);
-/* guestAgentTimeoutSeconds and lockRootPassword; on a new pod also that its guest may be a fork. */
+/* guestAgentTimeoutSeconds, lockRootPassword and the program; on a new pod also that its guest may be a fork. */
 void cc_pod_metadata_guest_setup(const struct cc_cocoonset *set, const struct cc_toolbox_spec *toolbox,
                                  const struct cc_object_meta *present, json_t *metadata);
 /* Those, snapshotPolicy, connType, probePort and forcePull. toolbox NULL = an agent. */

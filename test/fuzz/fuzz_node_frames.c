@@ -7,7 +7,7 @@ static bool is_host(struct in_addr address) {
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
-    struct vk_frames frames = {.mac = {{2, 0, 0, 0, 0, 1}}, .probe_port = 22, .is_host = is_host};
+    struct vk_frames frames = {.mac = {{2, 0, 0, 0, 0, 1}}, .probed.liveness = 22, .is_host = is_host};
     bool has_data = vk_frame_carries_data(&frames, data, size);
 
     fuzz_require(vk_frame_carries_data(&frames, data, size < VK_FRAME_HEADER_BYTES ? size : VK_FRAME_HEADER_BYTES) ==

@@ -367,6 +367,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"restore-refused", "a cancelled hibernate whose VM cannot be restored in place", 1, story_restore_refused},
     {"delete-saves", "the save before a delete meets a refused push and a reboot", 1, story_delete_saves},
     {"push-queue", "twelve sets wait for one push slot and none times out", 1, story_push_queue},
+    {"command", "a command starts once for each boot, also across a move", 2, story_command},
     {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
     {"old-cli-half-done", "without vm hibernate, a remove stops half-way", 1, story_old_cli_half_done},
     {"old-cli-half-twice", "without vm hibernate, a remove stops half-way, and so does the next daemon", 1,

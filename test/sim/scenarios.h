@@ -115,6 +115,9 @@ CC_YIELDS void story_idle_stale_report(struct sim_world *world);
 CC_YIELDS void story_idle_slow_reclaim(struct sim_world *world);
 CC_YIELDS void story_expiry(struct sim_world *world);
 
+/* scenarios_command.c */
+CC_YIELDS void story_command(struct sim_world *world);
+
 /* scenarios_old_cli.c */
 void story_use_old_cli(struct sim_world *world);
 CC_YIELDS void story_old_cli_half_done(struct sim_world *world);

@@ -6,7 +6,9 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "base/time.h"
+#include "kubelet/command_log.h"
 #include "kubelet/respond.h"
+#include "meta/env_report.h"
 #include "meta/keys.h"
 #include "pods/pod_status.h"
 
@@ -117,23 +119,73 @@ static int send_news(struct log_stream *stream, struct cc_buf *seen, struct cc_b
     return rc;
 }
 
-/* Best effort: look again and again for as long as the VM is this one. A look that fails says nothing of the log. */
-static void follow(struct log_stream *stream, const char *vm_id, struct cc_buf *seen) {
-    while (stream->left != 0 && cc_sleep_ms(VK_LOG_FOLLOW_MS, NULL) == 0) {
-        if (cc_http_server_client_has_gone(stream->response))
-            return; /* a log that says nothing new would not show it */
-        const struct vk_vm *vm = stream->host->ops->vm(stream->host->ctx, stream->namespace, stream->name);
-        bool same = vm && cc_text_equal(vm->id, vm_id);
+/* False when the response is to end: at its limit, without a client, or when the pod no longer has this VM. */
+static bool await_next_read(const struct log_stream *stream, const char *vm_id) {
+    if (stream->left == 0 || cc_sleep_ms(VK_LOG_FOLLOW_MS, NULL) != 0 ||
+        cc_http_server_client_has_gone(stream->response))
+        return false;
+    const struct vk_vm *vm = stream->host->ops->vm(stream->host->ctx, stream->namespace, stream->name);
+    bool same = vm && cc_text_equal(vm->id, vm_id);
+    vk_vm_unref(vm);
+    return same;
+}
+
+/* Best effort: a read that fails says nothing of the log. */
+static void follow(struct log_stream *stream, const struct vk_vm *vm, struct cc_buf *seen) {
+    while (await_next_read(stream, vm->id)) {
         struct cc_buf now;
         cc_buf_init(&now, VK_LOG_BYTES_MAX);
-        int rc = same ? read_logs(stream, vm, VK_LOG_FOLLOW_LINES, &now, NULL) : 0;
-        vk_vm_unref(vm);
-        if (!same)
-            return;
-        if (rc != 0)
+        if (read_logs(stream, vm, VK_LOG_FOLLOW_LINES, &now, NULL) != 0)
             cc_buf_done(&now);
         else if (send_news(stream, seen, &now) != 0)
             return;
+    }
+}
+
+static void serve_hypervisor_log(struct log_stream *stream, const struct vk_vm *vm, const struct vk_log_query *query) {
+    struct cc_err err = {0};
+    struct cc_buf text;
+    cc_buf_init(&text, VK_LOG_BYTES_MAX);
+    bool has_since = query->since_seconds > 0 || query->has_since_time;
+    int64_t lines = query->tail_lines > 0 ? query->tail_lines : has_since ? VK_LOG_SINCE_LINES : VK_LOG_LINES_DEFAULT;
+    if (lines > VK_LOG_LINES_MAX)
+        lines = VK_LOG_LINES_MAX;
+    /* What the next look gives must be known by then, or it would be sent as new. */
+    int64_t read = query->follow && lines < VK_LOG_FOLLOW_LINES ? VK_LOG_FOLLOW_LINES : lines;
+    if (read_logs(stream, vm, read, &text, &err)) {
+        vk_respond_text(stream->response, 500, err.msg);
+    } else {
+        size_t start = vk_log_tail(text.data, text.len, lines), since = vk_log_start(query, vm, text.data);
+        start = since > start ? since : start;
+        if (cc_http_server_stream(stream->response, -1, NULL) == 0 &&
+            send_bytes(stream, text.data + start, text.len - start, NULL) == 0 && query->follow)
+            follow(stream, vm, &text);
+    }
+    cc_buf_done(&text);
+}
+
+static int read_command_log(const struct log_stream *stream, const char *vm_id, struct vk_log_cursor *cursor,
+                            struct cc_buf *ret, struct cc_err *err) {
+    CC_DEADLINE_MS(VK_LOG_CALL_MS);
+    return vk_command_log_read(stream->host, vm_id, cursor, ret, err);
+}
+
+static void serve_command_log(struct log_stream *stream, const char *vm_id, const struct vk_log_query *query) {
+    struct vk_log_cursor cursor = {0};
+    struct cc_buf text cc_cleanup(cc_buf_done) = {0};
+    struct cc_err err = {0};
+    if (read_command_log(stream, vm_id, &cursor, &text, &err) != 0)
+        return vk_respond_text(stream->response, 500, err.msg);
+    size_t start = query->tail_lines > 0    ? vk_log_tail(text.data, text.len, query->tail_lines)
+                   : query->tail_lines == 0 ? text.len
+                                            : 0;
+    int rc = cc_http_server_stream(stream->response, -1, NULL);
+    if (rc == 0)
+        rc = send_bytes(stream, text.data + start, text.len - start, NULL);
+    while (rc == 0 && query->follow && await_next_read(stream, vm_id)) {
+        cc_buf_done(&text);
+        if (read_command_log(stream, vm_id, &cursor, &text, &err) == 0 && text.len > 0)
+            rc = send_bytes(stream, text.data, text.len, NULL);
     }
 }
 
@@ -166,6 +218,7 @@ void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, co
         cc_pod_unref(pod);
         return;
     }
+    bool has_command = *cc_pod_annotation(pod, CC_KEY_COMMAND) && cc_env_is_deliverable(pod);
     cc_pod_unref(pod);
     if (vk_vm_is_macos(vm)) {
         cc_buf_puts(&response->body, "vk-cocoon: cocoon keeps no log of macOS guests\n");
@@ -174,23 +227,9 @@ void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, co
     }
     struct log_stream stream = {
         .host = host, .namespace = namespace, .name = name, .response = response, .left = query.limit_bytes};
-    struct cc_buf text;
-    cc_buf_init(&text, VK_LOG_BYTES_MAX);
-    bool has_since = query.since_seconds > 0 || query.has_since_time;
-    int64_t lines = query.tail_lines > 0 ? query.tail_lines : has_since ? VK_LOG_SINCE_LINES : VK_LOG_LINES_DEFAULT;
-    if (lines > VK_LOG_LINES_MAX)
-        lines = VK_LOG_LINES_MAX;
-    /* What the next look gives must be known by then, or it would be sent as new. */
-    int64_t read = query.follow && lines < VK_LOG_FOLLOW_LINES ? VK_LOG_FOLLOW_LINES : lines;
-    if (read_logs(&stream, vm, read, &text, &err)) {
-        vk_respond_text(response, 500, err.msg);
-    } else {
-        size_t start = vk_log_tail(text.data, text.len, lines), since = vk_log_start(&query, vm, text.data);
-        start = since > start ? since : start;
-        if (cc_http_server_stream(response, -1, NULL) == 0 &&
-            send_bytes(&stream, text.data + start, text.len - start, NULL) == 0 && query.follow)
-            follow(&stream, vm->id, &text);
-    }
-    cc_buf_done(&text);
+    if (has_command)
+        serve_command_log(&stream, vm->id, &query);
+    else
+        serve_hypervisor_log(&stream, vm, &query);
     vk_vm_unref(vm);
 }

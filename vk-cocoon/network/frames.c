@@ -56,12 +56,15 @@ static bool is_background_service(uint16_t port) {
     return false;
 }
 
-/* The probe sends no data, but a server such as sshd greets it. */
-static bool is_banner(const struct vk_frames *frames, const struct vk_flow *flow) {
+/* Clients may have the host's address too, and their requests count. A server such as sshd greets a TCP probe. */
+static bool is_of_probe(const struct vk_frames *frames, const struct vk_flow *flow) {
+    bool is_readiness = flow->guest_port == frames->probed.readiness;
+    bool is_expected = flow->is_outgoing ? is_readiness || flow->guest_port == frames->probed.liveness
+                                         : is_readiness && frames->probed.has_request;
     struct in_addr peer;
 
     memcpy(&peer, flow->peer, sizeof peer);
-    return flow->is_outgoing && !flow->is_ipv6 && flow->guest_port == frames->probe_port && frames->is_host(peer);
+    return is_expected && !flow->is_ipv6 && frames->is_host(peer);
 }
 
 static bool has_tcp_data(const struct packet *packet, const uint8_t *bytes, size_t count) {
@@ -100,7 +103,7 @@ static bool carries_data(struct vk_frames *frames, struct packet *packet, const 
     if (is_background_service(flow->peer_port))
         return false;
     if (packet->protocol == IPPROTO_TCP)
-        return has_tcp_data(packet, bytes, count) && !is_banner(frames, flow);
+        return has_tcp_data(packet, bytes, count) && !is_of_probe(frames, flow);
     return packet->protocol == IPPROTO_UDP && is_udp_response(frames, flow);
 }
 

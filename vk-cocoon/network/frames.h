@@ -18,17 +18,24 @@ struct vk_flow {
     bool is_outgoing, is_ipv6;
 };
 
+/* The guest's ports that this host probes; 0 = none. */
+struct vk_probed_ports {
+    int liveness, readiness; /* probePort, and that of the readinessProbe */
+    bool has_request;        /* the frames may include a request of the latter */
+};
+
 /* For one NIC and one sample. The caller sets the first three fields and zeroes the rest. */
 struct vk_frames {
     struct ether_addr mac;
-    int probe_port;
+    struct vk_probed_ports probed;
     bool (*is_host)(struct in_addr address);
     struct vk_flow flows[VK_FRAME_FLOWS_MAX];
     size_t flows_seen;
 };
 
-/* True for a TCP segment with data, and for a UDP datagram that answers an earlier one. Not for keepalives, a banner
- * sent to the host's probe, multicast, link-local peers, or the guest's requests for names, addresses and the time. */
+/* True for a TCP segment with data, and for a UDP datagram that answers an earlier one. Not for keepalives, the
+ * host's probes and their responses, multicast, link-local peers, or the guest's requests for names, addresses and the
+ * time. */
 bool vk_frame_carries_data(struct vk_frames *frames, const uint8_t *bytes, size_t count);
 
 #endif

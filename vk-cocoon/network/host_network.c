@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "http/client.h"
 #include "network/file_watch.h"
+#include "network/http_probe.h"
 #include "network/icmp.h"
 #include "network/lease_file.h"
 #include "network/mac.h"
@@ -189,6 +190,7 @@ static const struct vk_network_ops network_ops = {
     .ping = network_ping,
     .tcp_connect = network_tcp_connect,
     .tcp_banner = network_tcp_banner,
+    .http_get = vk_http_probe,
     .is_local = vk_ip_is_local,
 };
 

@@ -9,6 +9,7 @@
 #include "base/attributes.h"
 #include "base/error.h"
 
+struct cc_readiness_probe;
 struct vk_network_ops {
     /* Address leased to this MAC right now, "" when there is no unexpired lease. An unreadable or torn file is an
      * error, never "no lease" (06 9.1). Does not yield. */
@@ -25,6 +26,8 @@ struct vk_network_ops {
     /* Connects and looks at the first bytes that the other side sends (one read of up to VK_BANNER_BYTES): PROTOCOL
      * when they do not start so. */
     CC_YIELDS int (*tcp_banner)(void *ctx, const char *ip, int port, const char *start, struct cc_err *err);
+    /* As vk_http_probe. */
+    CC_YIELDS int (*http_get)(const char *ip, const struct cc_readiness_probe *probe, struct cc_err *err);
     /* As vk_ip_is_local. NULL = the host has no address but that of its Node. */
     CC_NO_YIELD int (*is_local)(const char *ip, bool *ret, struct cc_err *err);
 };

@@ -106,8 +106,8 @@ static bool has_dropped(int fd) {
 }
 
 /* Frames that were not seen may have carried data. */
-static bool read_tap(struct tap *tap, int probe_port) {
-    struct vk_frames frames = {.mac = tap->mac, .probe_port = probe_port, .is_host = is_host};
+static bool read_tap(struct tap *tap, const struct vk_probed_ports *probed) {
+    struct vk_frames frames = {.mac = tap->mac, .probed = *probed, .is_host = is_host};
     bool has_data = has_dropped(tap->fd);
     uint8_t bytes[VK_FRAME_HEADER_BYTES];
 
@@ -151,7 +151,8 @@ static struct vk_traffic_watch *new_watch(const struct vk_vm *vm) {
     return watch;
 }
 
-CC_NO_YIELD static bool poll_watch(struct vk_traffic_watch **watch, const struct vk_vm *vm, int probe_port) {
+CC_NO_YIELD static bool poll_watch(struct vk_traffic_watch **watch, const struct vk_vm *vm,
+                                   const struct vk_probed_ports *probed) {
     bool has_data = false;
 
     if (*watch && !has_same_taps((*watch)->vm, vm))
@@ -161,7 +162,7 @@ CC_NO_YIELD static bool poll_watch(struct vk_traffic_watch **watch, const struct
     for (size_t i = 0; i < vm->nic_count; i++) {
         struct tap *tap = &(*watch)->taps[i];
 
-        has_data |= tap->fd < 0 ? open_tap(tap, vm, &vm->nics[i]) : read_tap(tap, probe_port);
+        has_data |= tap->fd < 0 ? open_tap(tap, vm, &vm->nics[i]) : read_tap(tap, probed);
     }
     return has_data;
 }

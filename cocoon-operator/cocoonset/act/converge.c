@@ -10,6 +10,7 @@
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/decide.h"
 #include "plan/status.h"
@@ -152,7 +153,7 @@ static void follow_main(struct run *run, const struct machine *main) {
     run->phase = next->phase;
     run->view.has_main_failed = cc_pod_is_terminal(pod);
     run->pass->is_past_wake = !transit_of(next->phase);
-    run->view.is_main_ready = cleans_up ? cc_pod_is_ready(pod) && !op_is_off_target(run->view.set, pod) &&
+    run->view.is_main_ready = cleans_up ? cc_pod_guest_is_ready(pod) && !op_is_off_target(run->view.set, pod) &&
                                               op_drift_of(run->view.set, main->guest.owned, NULL) == CC_DRIFT_NONE
                                         : next->action == OP_DO_NOTHING && !next->phase && next->wait_ms == 0;
 }
@@ -351,7 +352,7 @@ int op_converge_suspended(struct op_pass *pass, bool is_saved, struct cc_reconci
 static void explain(struct op_pass *pass, const struct op_view *view) {
     const struct cc_pod *main = pass->pods.main ? pass->pods.main->pod : NULL;
 
-    if (main && op_pass_phase_is(pass, OP_PHASE_FAILED) && cc_pod_is_ready(main) && !cc_pod_is_terminal(main))
+    if (main && op_pass_phase_is(pass, OP_PHASE_FAILED) && cc_pod_guest_is_ready(main) && !cc_pod_is_terminal(main))
         op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_RECOVERED, "main pod %s/%s is Ready again",
                       op_pass_namespace(pass), main->base.meta.name);
     if (!view->has_registry && op_is_off_target(pass->set, main))

@@ -11,6 +11,7 @@
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
 #include "meta/pod_metadata.h"
+#include "meta/program.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
@@ -279,7 +280,8 @@ CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot 
         const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
         int rc = op_pass_confirm_set(pass, err);
         /* Unless its guest is seen to run, the newest may be all that is left of it. */
-        if (rc == 0 && history_of(pass, pod_name).last_ready == snapshot && !(owned && cc_pod_is_ready(owned->pod)))
+        if (rc == 0 && history_of(pass, pod_name).last_ready == snapshot &&
+            !(owned && cc_pod_guest_is_ready(owned->pod)))
             return op_undo_keep_checkpoint(pass, snapshot, err);
         return rc != 0 ? rc : op_snapshots_delete(pass, snapshot, err);
     }

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "cocoonset/pass/network_warning.h"
 #include "cocoonset/pass/set_writes.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "plan/environment.h"
@@ -168,5 +169,5 @@ const char *op_standing_phase(const struct op_pass *pass) {
         return pass->set->status.phase;
     if (main && cc_pod_is_terminal(main))
         return OP_PHASE_FAILED;
-    return main && cc_pod_is_ready(main) ? NULL : OP_PHASE_PENDING;
+    return main && cc_pod_guest_is_ready(main) ? NULL : OP_PHASE_PENDING;
 }

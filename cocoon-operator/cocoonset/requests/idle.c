@@ -9,6 +9,7 @@
 #include "cocoonset/requests/expiry_policy.h"
 #include "guest/reclaim.h"
 #include "meta/idle.h"
+#include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "store/copies.h"
 
@@ -61,7 +62,7 @@ static bool are_all_idle(struct op_pass *pass, struct cc_wall *last) {
         if (owned && op_pass_hold(pass, slots.items[i]).hibernates && is_held_otherwise(owned->pod))
             continue;
         /* One that is still recorded has the tag of its last hibernate, which must not pass for that of the next. */
-        if (!owned || !cc_pod_is_ready(owned->pod) || cc_pod_is_hibernating(owned->pod) ||
+        if (!owned || !cc_pod_guest_is_ready(owned->pod) || cc_pod_is_hibernating(owned->pod) ||
             op_reclaim_has(&pass->record, cc_pod_annotation(owned->pod, CC_KEY_VM_NAME)) ||
             op_drift_of(pass->set, owned, NULL) == CC_DRIFT_VM ||
             !cc_idle_report_parse(cc_pod_annotation(owned->pod, CC_KEY_ACTIVITY),

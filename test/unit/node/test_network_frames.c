@@ -69,7 +69,7 @@ static bool show(struct vk_frames *frames, const struct row *row, enum way way) 
 
 START_TEST(frames__use) {
     const struct row *row = &ROWS[_i];
-    struct vk_frames frames = {.mac = {{2}}, .probe_port = 22, .is_host = is_host};
+    struct vk_frames frames = {.mac = {{2}}, .probed.liveness = 22, .is_host = is_host};
     enum way back = row->way == OUT ? IN : OUT;
     bool is_use = show(&frames, row, row->way) || show(&frames, row, row->is_answered ? back : row->way);
 

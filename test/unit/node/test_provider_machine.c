@@ -94,7 +94,8 @@ static const struct row {
     {VK_ACTION_CHECK_VM, .on = CHECK, .control = CONTROL(FULL), .goal = ~GOAL(HIBERNATE)},
     {VK_ACTION_DELIVER_ENVIRONMENT, .on = ON(ENVIRONMENT), .phase = PHASE(READY), .goal = GOAL(RUN),
      .control = CONTROL(FULL)},
-    {VK_ACTION_NONE, .on = ON(ENVIRONMENT)},
+    {VK_ACTION_CHECK_COMMAND, .on = ON(COMMAND), .phase = PHASE(READY), .goal = GOAL(RUN), .control = ~CONTROL(NONE)},
+    {VK_ACTION_NONE, .on = ON(ENVIRONMENT) | ON(COMMAND)},
     {VK_ACTION_CAPTURE, .on = ON(CAPTURE), .phase = PHASE(READY), .goal = GOAL(RUN), .control = CONTROL(FULL)},
     {VK_ACTION_NONE, .on = CHECK | ON(STEP) | ON(CAPTURE)},
 };
@@ -162,6 +163,7 @@ static const char *const action_names[VK_ACTION_COUNT] = {
     [VK_ACTION_CHECK_VM] = "check-vm",
     [VK_ACTION_CAPTURE] = "capture",
     [VK_ACTION_DELIVER_ENVIRONMENT] = "deliver-environment",
+    [VK_ACTION_CHECK_COMMAND] = "check-command",
 };
 
 static int index_of(const char *const *names, int count, const char *name) {

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "meta/idle.h"
+#include "network/frames.h"
 #include "provider/publish/patch.h"
 #include "provider/state/inbox.h"
 #include "provider/state/tasks.h"
@@ -12,6 +13,7 @@
 #define PASS_MS 2000
 #define SAMPLE_LONGEST_MS 10000
 #define SAMPLES_PER_PERIOD 5
+#define PROBE_CLOSE_BYTES 1000 /* on the wire after a probe has its result */
 #define UNKNOWN "?"
 
 static bool policy_of(const struct vk_entry *entry, struct cc_idle_spec *ret) {
@@ -56,11 +58,13 @@ static bool watches_connections(const struct vk_entry *entry) {
 }
 
 static bool has_carried_data(struct vk_entry *entry) {
-    int32_t probe_port = 0;
+    struct vk_probed_ports probed = {.readiness = entry->activity.readiness_port,
+                                     .has_request = entry->activity.open_probes > 0};
 
-    cc_ignore(cc_parse_int32(vk_entry_annotation(entry, CC_KEY_PROBE_PORT), 1, UINT16_MAX, &probe_port), "it stays 0");
+    cc_ignore(cc_parse_int32(vk_entry_annotation(entry, CC_KEY_PROBE_PORT), 1, UINT16_MAX, &probed.liveness),
+              "it stays 0");
     return watches_connections(entry) &&
-           entry->provider->options.traffic->poll(&entry->activity.traffic, entry->vm, probe_port);
+           entry->provider->options.traffic->poll(&entry->activity.traffic, entry->vm, &probed);
 }
 
 static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
@@ -69,6 +73,11 @@ static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
     struct vk_usage usage = {0};
     bool is_known = port->measure && port->measure(port->ctx, entry->vm, &usage);
 
+    /* What has happened since a probe began is judged after its end. */
+    if (activity->open_probes > 0 && cc_text_equal(activity->vm_id, entry->vm->id))
+        usage = activity->before_probe;
+    else
+        activity->before_probe = usage;
     if (is_known && has_carried_data(entry))
         note_use(activity);
     if (!is_known || !activity->vm_id || !cc_text_equal(activity->vm_id, entry->vm->id) || activity->sessions > 0 ||
@@ -80,6 +89,39 @@ static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
     activity->sampled = cc_now_mono();
     activity->probe_bytes = 0;
     activity->skips_cpu = entry->capture.pause == VK_PAUSE_SAVING;
+}
+
+/* Takes in the traffic so far. False for a guest that is not being sampled. */
+static bool measure_at_probe(struct vk_entry *entry, struct vk_usage *ret) {
+    const struct vk_usage_port *port = &entry->provider->options.usage;
+
+    if (!runs(entry) || !entry->activity.vm_id || !cc_text_equal(entry->activity.vm_id, entry->vm->id))
+        return false;
+    if (has_carried_data(entry))
+        note_use(&entry->activity);
+    return port->measure(port->ctx, entry->vm, ret);
+}
+
+void vk_activity_begin_probe(struct vk_entry *entry, int port) {
+    struct vk_activity *activity = &entry->activity;
+
+    if (!measure_at_probe(entry, &activity->before_probe))
+        activity->before_probe = activity->usage;
+    activity->readiness_port = port;
+    activity->open_probes++;
+}
+
+void vk_activity_end_probe(struct vk_entry *entry, bool was_in_time) {
+    struct vk_activity *activity = &entry->activity;
+    struct vk_usage now;
+
+    if (measure_at_probe(entry, &now) && was_in_time) {
+        activity->usage.cpu_us += now.cpu_us - activity->before_probe.cpu_us;
+        activity->usage.network_bytes += now.network_bytes - activity->before_probe.network_bytes;
+        activity->before_probe = now;
+    }
+    activity->probe_bytes += activity->readiness_port != 0 ? PROBE_CLOSE_BYTES : 0;
+    activity->open_probes--;
 }
 
 /* --- the annotation ----------------------------------------------------------------------------------------------- */

@@ -20,5 +20,9 @@ bool vk_activity_forbids_hibernate(struct vk_entry *entry, bool is_last);
  * idleness, asks for it and waits until it is ready: TIMEOUT after VK_SESSION_WAKE_MS, or CANCELED. */
 CC_YIELDS CC_MUST_USE int vk_activity_begin(struct vk_entry *entry, struct cc_err *err);
 void vk_activity_end(struct vk_entry *entry);
+/* Around a readinessProbe; port is 0 for exec. Processor time and bytes in between are not use, unless the probe timed
+ * out, which a busy guest may have caused. */
+void vk_activity_begin_probe(struct vk_entry *entry, int port);
+void vk_activity_end_probe(struct vk_entry *entry, bool was_in_time);
 
 #endif

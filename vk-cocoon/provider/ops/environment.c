@@ -5,6 +5,7 @@
 #include "obs/log.h"
 #include "provider/host/address.h"
 #include "provider/host/vms.h"
+#include "provider/ops/command.h"
 #include "provider/ops/env_sources.h"
 #include "provider/publish/env_annotation.h"
 #include "provider/publish/events.h"
@@ -240,6 +241,7 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
         vk_event_warn(op->provider, op->pod, "EnvironmentVariablesSkipped", "%s", attempt->skipped);
     if (is_new && !cc_text_is_empty(attempt->unexpanded))
         vk_event_warn(op->provider, op->pod, "EnvironmentNotExpanded", "%s", attempt->unexpanded);
+    vk_command_check_if_changed(op);
     vk_env_annotation_flush(entry);
 }
 

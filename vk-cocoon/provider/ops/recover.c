@@ -12,6 +12,7 @@
 #include "provider/publish/events.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/refresh.h"
+#include "provider/state/program.h"
 #include "provider/state/transition.h"
 
 /* The pod has no id: a hibernate cleared it and was interrupted before its remove, or a create or wake was reported as
@@ -42,6 +43,7 @@ int vk_op_adopt(struct vk_op *op, struct cc_err *err) {
         return 0;
     vk_guest_note_found(entry, op->pod);
     vk_entry_bind(entry, vm, vk_setup_of_found(op->pod, vm));
+    vk_program_inherit(entry);
     entry->vnc_port = op->request->vnc_port;
     if (cc_text_is_empty(vm->ip) && cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_VM_ID), vm->id))
         vk_address_remember(entry, op->pod->pod_ip); /* not the annotation, which a user can write */

@@ -4,6 +4,8 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "provider/publish/patch.h"
+#include "provider/publish/status_write.h"
+#include "provider/state/program.h"
 #include "provider/state/transition.h"
 
 bool vk_env_annotation_set(struct vk_entry *entry, const struct cc_env_report *report) {
@@ -19,6 +21,10 @@ bool vk_env_annotation_set(struct vk_entry *entry, const struct cc_env_report *r
 
 static int write_report(struct vk_entry *entry, const void *unused, struct cc_err *err) {
     (void)unused;
+    /* The report of a claim beside the Ready of the warm guest would make the claim Ready before its program. */
+    if (entry->state.phase == VK_PHASE_READY && vk_program_judge(entry).blocks_ready &&
+        vk_status_write(entry, NULL, err) != 0)
+        return err->code;
     if (!(entry->published.pending_reports & VK_REPORT_ENVIRONMENT))
         return 0;
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(entry->pod->base.meta.uid);

@@ -63,6 +63,11 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
         ret->initialized = true;
         ret->ready = input->probe_ready && cc_text_equal(input->lifecycle, CC_STATE_READY);
         ret->ready_message = cc_text_or(input->probe_message, "");
+        if (ret->ready && input->program.reason) {
+            ret->ready = !input->program.blocks_ready;
+            ret->ready_reason = input->program.reason;
+            ret->ready_message = input->program.message;
+        }
         ret->state = CC_STATE_RUNNING;
     } else {
         /* Never a running container without a VM: the operator reads it as a live one. A sleeping pod stays Running so

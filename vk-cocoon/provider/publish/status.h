@@ -3,7 +3,7 @@
 #ifndef VK_PROVIDER_PUBLISH_STATUS_H
 #define VK_PROVIDER_PUBLISH_STATUS_H
 
-#include "provider/state/entry.h"
+#include "provider/state/program.h"
 
 struct vk_status {
     const char *phase, *pod_ip, *container;
@@ -21,6 +21,7 @@ struct vk_status_input {
     const char *ip, *lifecycle;
     bool probe_ready;
     const char *probe_message;
+    struct vk_program_verdict program;
     const struct vk_status_memory *before;
     struct cc_wall now;
 };

@@ -17,6 +17,7 @@ static void build(struct vk_entry *entry, struct vk_status *ret) {
                                               .lifecycle = vk_phase_name(entry->state.phase),
                                               .probe_ready = entry->probe.result == VK_PROBE_READY,
                                               .probe_message = entry->probe.message,
+                                              .program = vk_program_judge(entry),
                                               .before = &entry->published.times,
                                               .now = cc_now_wall()},
                     ret);

@@ -74,6 +74,8 @@ static void entry_free(struct vk_entry *entry) {
     json_decref(entry->capture.next_tries);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(strings); i++)
         free(strings[i]);
+    free(entry->command.message);
+    free(entry->readiness_probe.message);
     free(entry);
 }
 

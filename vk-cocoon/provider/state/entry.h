@@ -56,6 +56,23 @@ struct vk_probe {
     char message[200];
 };
 
+/* The subjects are those of state/program.h. Messages are owned, and may be NULL. */
+struct vk_command_state {
+    uint64_t subject;
+    const char *problem; /* a static reason for Ready=False; NULL = none */
+    char *message;
+    unsigned starts; /* grows when a check finds that the program did not keep running */
+    unsigned unanswered;
+    int64_t delay_ms;
+    struct cc_mono next_delivery; /* the guest cannot ask for its variables earlier */
+};
+struct vk_probe_state {
+    uint64_t subject;
+    bool passes;
+    char *message;
+    struct cc_fiber *fiber;
+};
+
 enum vk_ready_condition { VK_READY_ABSENT, VK_READY_FALSE, VK_READY_TRUE };
 /* Times in the status that must not move while nothing changes (contract/08 3.6 C7). */
 struct vk_status_memory {
@@ -120,6 +137,9 @@ struct vk_activity {
     struct vk_usage usage;
     struct vk_traffic_watch *traffic; /* owned; may be NULL */
     int64_t probe_bytes;              /* that this daemon's probes may have caused since */
+    int readiness_port;               /* of the last readinessProbe; 0 = none */
+    unsigned open_probes;
+    struct vk_usage before_probe;
     struct cc_mono sampled, used;
     struct cc_wall used_at;
 };
@@ -166,6 +186,9 @@ struct vk_entry {
     struct vk_published published; /* publish/ */
     enum vk_slot slot;             /* monitor/push_queue.h */
     struct vk_entry *next_queued;
+
+    struct vk_command_state command;       /* ops/command.h */
+    struct vk_probe_state readiness_probe; /* monitor/readiness_probe.h */
 };
 
 /* Borrowed; NULL when there is none. */

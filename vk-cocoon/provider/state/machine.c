@@ -57,6 +57,11 @@ static enum vk_action check(const struct vk_state *state, struct vk_desired desi
     return desired.goal == VK_GOAL_HIBERNATE ? VK_ACTION_NONE : VK_ACTION_CHECK_VM;
 }
 
+static bool stays_ready(const struct vk_state *state, struct vk_desired desired) {
+    return state->vm == VK_VM_UP && state->phase == VK_PHASE_READY && state->deletion == VK_DELETION_NONE &&
+           desired.goal == VK_GOAL_RUN;
+}
+
 enum vk_action vk_next_action(const struct vk_state *state, struct vk_desired desired, enum vk_pod_event observed) {
     switch (observed) {
     case VK_ON_ADOPT:
@@ -83,13 +88,15 @@ enum vk_action vk_next_action(const struct vk_state *state, struct vk_desired de
             return VK_ACTION_SET_UP;
         break;
     case VK_ON_ENVIRONMENT:
-        if (desired.control == VK_CONTROL_FULL && desired.goal == VK_GOAL_RUN && state->vm == VK_VM_UP &&
-            state->deletion == VK_DELETION_NONE && state->phase == VK_PHASE_READY)
+        if (stays_ready(state, desired) && desired.control == VK_CONTROL_FULL)
             return VK_ACTION_DELIVER_ENVIRONMENT;
         break;
+    case VK_ON_COMMAND:
+        if (stays_ready(state, desired) && desired.control != VK_CONTROL_NONE)
+            return VK_ACTION_CHECK_COMMAND;
+        break;
     case VK_ON_CAPTURE:
-        if (state->vm == VK_VM_UP && state->phase == VK_PHASE_READY && state->deletion == VK_DELETION_NONE &&
-            desired.goal == VK_GOAL_RUN && desired.control == VK_CONTROL_FULL)
+        if (stays_ready(state, desired) && desired.control == VK_CONTROL_FULL)
             return VK_ACTION_CAPTURE;
         break;
     case VK_ON_COUNT:

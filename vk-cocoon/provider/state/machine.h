@@ -90,6 +90,7 @@ enum vk_pod_event {
     VK_ON_RECHECK,     /* the delay after a check of the VM has passed */
     VK_ON_STEP,        /* the next step towards ready is due */
     VK_ON_ENVIRONMENT, /* the guest of a ready pod may lack its variables */
+    VK_ON_COMMAND,     /* its command is to be started or checked */
     VK_ON_CAPTURE,     /* a snapshot of the running guest is requested, and may be due */
     VK_ON_COUNT,
 };
@@ -115,6 +116,7 @@ enum vk_action {
     VK_ACTION_CHECK_VM,
     VK_ACTION_REPAIR, /* the check of a guest that the cocoon CLI does not run */
     VK_ACTION_DELIVER_ENVIRONMENT,
+    VK_ACTION_CHECK_COMMAND,
     VK_ACTION_CAPTURE,
     VK_ACTION_COUNT,
 };

@@ -6,8 +6,10 @@
 #include "provider/guest/guest.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
+#include "provider/monitor/readiness_probe.h"
 #include "provider/ops/capture.h"
 #include "provider/ops/check_vm.h"
+#include "provider/ops/command.h"
 #include "provider/ops/create.h"
 #include "provider/ops/delete.h"
 #include "provider/ops/environment.h"
@@ -50,6 +52,7 @@ static const struct {
     [VK_ACTION_CHECK_VM] = {.run = vk_op_check_vm},
     [VK_ACTION_REPAIR] = {.run = vk_op_repair},
     [VK_ACTION_DELIVER_ENVIRONMENT] = {.run = vk_op_deliver_environment},
+    [VK_ACTION_CHECK_COMMAND] = {.run = vk_op_check_command},
     [VK_ACTION_CAPTURE] = {.run = vk_op_capture},
 };
 
@@ -126,6 +129,8 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
         announce_delete_due(entry);
     vk_activity_notice(entry);
     vk_environment_notice(entry);
+    vk_command_notice(entry);
+    vk_readiness_probe_notice(entry);
     if (action != VK_ACTION_CAPTURE)
         vk_capture_notice(entry, event);
     cc_pod_unref(op.pod);

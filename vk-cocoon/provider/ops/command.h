@@ -1,0 +1,18 @@
+/* Starts the command of a pod after its variables, and checks it from then on. Only the guest records that the command
+ * runs, so a check may be repeated or interrupted at any point. The result shows in the pod's Ready condition and never
+ * in its lifecycle. */
+#ifndef VK_PROVIDER_OPS_COMMAND_H
+#define VK_PROVIDER_OPS_COMMAND_H
+
+#include "provider/ops/op.h"
+
+#define VK_COMMAND_CHECK_MS 10000 /* between two checks, once nothing changes */
+
+/* One check, if the guest is ready and has a command. A request for the pod interrupts it. Always 0. */
+CC_YIELDS CC_MUST_USE int vk_op_check_command(struct vk_op *op, struct cc_err *err);
+/* The same if the last result no longer counts, as after a delivery of the variables. */
+CC_YIELDS void vk_command_check_if_changed(struct vk_op *op);
+/* For the worker, after any action: schedules VK_ON_COMMAND. */
+void vk_command_notice(struct vk_entry *entry);
+
+#endif

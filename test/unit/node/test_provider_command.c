@@ -40,11 +40,12 @@ static int run_in_guest(void *ctx CC_UNUSED, const char *vm_name CC_UNUSED, cons
 
 /* Single quotes stand for double ones. */
 static void change_pod(const char *name, const char *annotation) {
-    char *text cc_cleanup(cc_free_p) = cc_xstrdup(annotation);
+    struct cc_buf text cc_cleanup(cc_buf_done);
 
-    for (char *quote; (quote = strchr(text, '\''));)
-        *quote = '"';
-    ck_assert(provider_bench_change(bench, name, text, NULL) == 0 || bench->is_dead);
+    cc_buf_init(&text, 1024);
+    for (const char *at = annotation; *at; at++)
+        cc_buf_printf(&text, "%s%c", strchr("'\\", *at) ? "\\" : "", *at);
+    ck_assert(provider_bench_change(bench, name, text.data, NULL) == 0 || bench->is_dead);
 }
 
 static void change(const char *annotation) {

@@ -8,6 +8,7 @@
 
 #include "kube/ordered_patch.h"
 #include "meta/pod_reason.h"
+#include "provider/state/checks.h"
 #include "provider/state/context.h"
 #include "provider/state/pods.h"
 #include "provider/state/readiness.h"
@@ -44,33 +45,6 @@ struct vk_inbox {
     struct cc_fiber *worker; /* NULL while there is no event and no timer */
     enum vk_action action;   /* that runs now */
     enum vk_interrupt interrupt;
-};
-
-enum vk_probe_result { VK_PROBE_SILENT, VK_PROBE_NO_ADDRESS, VK_PROBE_READY };
-struct vk_probe {
-    bool active;
-    unsigned serial;             /* a later probe has another one */
-    enum vk_probe_result result; /* debounced */
-    unsigned failures;
-    int64_t interval_ns;
-    char message[200];
-};
-
-/* The subjects are those of state/program.h. Messages are owned, and may be NULL. */
-struct vk_command_state {
-    uint64_t subject;
-    const char *problem; /* a static reason for Ready=False; NULL = none */
-    char *message;
-    unsigned starts; /* grows when a check finds that the program did not keep running */
-    unsigned unanswered;
-    int64_t delay_ms;
-    struct cc_mono next_delivery; /* the guest cannot ask for its variables earlier */
-};
-struct vk_probe_state {
-    uint64_t subject;
-    bool passes;
-    char *message;
-    struct cc_fiber *fiber;
 };
 
 enum vk_ready_condition { VK_READY_ABSENT, VK_READY_FALSE, VK_READY_TRUE };

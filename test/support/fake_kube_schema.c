@@ -78,8 +78,12 @@ static const regex_t *pattern_of(struct fake_schemas *schemas, const char *text)
     for (size_t i = 0; i < schemas->pattern_count; i++)
         if (strcmp(schemas->patterns[i].text, text) == 0)
             return &schemas->patterns[i].compiled;
+    /* POSIX has no escapes in brackets, and a C string has no NUL. */
+    const char *no_nul = strstr(text, "[^\\x00]*$");
+    char *posix cc_cleanup(cc_free_p) = cc_xstrndup(text, no_nul ? (size_t)(no_nul - text) : strlen(text));
+
     if (schemas->pattern_count == PATTERNS_MAX ||
-        regcomp(&schemas->patterns[schemas->pattern_count].compiled, text, REG_EXTENDED | REG_NOSUB) != 0) {
+        regcomp(&schemas->patterns[schemas->pattern_count].compiled, posix, REG_EXTENDED | REG_NOSUB) != 0) {
         fprintf(stderr, "the pattern %s cannot be used\n", text);
         exit(2);
     }
@@ -446,6 +450,23 @@ static bool is_interval(const json_t *old, const json_t *self) {
     return cc_duration_parse(json_string_value(self), &seconds) && seconds >= 10 && seconds <= 720 * 3600;
 }
 
+static bool has_command_if_needed(const json_t *old, const json_t *self) {
+    (void)old;
+    return cc_json_member(self, "command") || (!cc_json_member(self, "args") && !cc_json_member(self, "workingDir"));
+}
+
+static bool runs_commands_on_linux(const json_t *old, const json_t *self) {
+    (void)old;
+    return cc_text_equal(cc_text_or(cc_json_text(self, "os"), "linux"), "linux") ||
+           (!cc_json_member(self, "command") && !cc_json_path(self, "readinessProbe", "exec", NULL));
+}
+
+static bool has_one_handler(const json_t *old, const json_t *self) {
+    (void)old;
+    return !!cc_json_member(self, "exec") + !!cc_json_member(self, "httpGet") + !!cc_json_member(self, "tcpSocket") ==
+           1;
+}
+
 static const struct rule {
     const char *text;
     bool (*holds)(const json_t *old, const json_t *self);
@@ -456,6 +477,11 @@ static const struct rule {
     {"!has(oldSelf.snapshotCompatibilityClass) || (has(self.snapshotCompatibilityClass) && "
      "self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)",
      class_stays},
+    {"has(self.command) || (!has(self.args) && !has(self.workingDir))", has_command_if_needed},
+    {"!has(self.os) || self.os == 'linux' || (!has(self.command) && !(has(self.readinessProbe) && "
+     "has(self.readinessProbe.exec)))",
+     runs_commands_on_linux},
+    {"[has(self.exec), has(self.httpGet), has(self.tcpSocket)].exists_one(given, given)", has_one_handler},
     {"self == oldSelf", is_same},
     {"duration(self) >= duration('10s') && duration(self) <= duration('720h')", is_interval},
     {"self.all(k, k.indexOf('/') <= 253 && k.matches('" KEY_PATTERN "'))", keys_are_valid},

@@ -116,7 +116,7 @@ static const char *target_of(const char *path, struct cc_arena *arena) {
 }
 
 static bool is_header(struct cc_pair header) {
-    if (cc_text_is_empty(header.key) || header.key[strspn(header.key, LETTERS_AND_DIGITS "-")] || !header.value)
+    if (!header.key || !*header.key || header.key[strspn(header.key, LETTERS_AND_DIGITS "-")] || !header.value)
         return false;
     while (isprint((unsigned char)*header.value))
         header.value++;

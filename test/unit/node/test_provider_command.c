@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/idle.h"
 #include "provider/monitor/readiness_probe.h"
 #include "runtime/command_calls.h"
 #include "support/node/provider_bench.h"
@@ -118,6 +119,7 @@ static void hanging_guest_delays_nothing(struct provider_bench *b) {
     expect_after(500, CC_READY_COMMAND_PENDING, "");
     ck_assert_int_lt(cc_mono_diff_ms(cc_now_mono(), began), 1000);
     expect_after(35000, CC_READY_COMMAND_FAILED, "cocoon-agent");
+    ck_assert(provider_bench_has_event(bench, "CommandFailed"));
     began = cc_now_mono();
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
     ck_assert_int_lt(cc_mono_diff_ms(cc_now_mono(), began), 1000);
@@ -148,6 +150,29 @@ static void exec_probes_are_paced(struct provider_bench *b) {
     ck_assert_int_le(abs((int)guest.probes - 10 * VK_EXEC_PROBES_PER_S), 2);
 }
 
+/* Each probe takes half a second of processor time. */
+static bool measure(void *work_us, const struct vk_vm *vm CC_UNUSED, struct vk_usage *ret) {
+    *ret = (struct vk_usage){.cpu_us = *(int64_t *)work_us + (int64_t)guest.probes * 500000};
+    return true;
+}
+
+static void only_other_work_is_use(struct provider_bench *b) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    static int64_t work_us;
+
+    make(b, RUN_POD);
+    bench->provider->options.usage = (struct vk_usage_port){.measure = measure, .ctx = &work_us};
+    change(PROBE "{" EXEC ",'periodSeconds':1}");
+    change(cc_arena_printf(&arena, CC_KEY_IDLE_POLICY "=%s",
+                           cc_idle_policy_encode(&(struct cc_idle_spec){10, 50, 1024}, &arena)));
+    provider_bench_sleep(20000);
+    ck_assert(cc_idle_report_parse(provider_bench_annotation(bench, "demo-0", CC_KEY_ACTIVITY),
+                                   fake_host_vm_id(bench->host, N), NULL));
+    work_us += 500000;
+    provider_bench_sleep(5000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_ACTIVITY), CC_ACTIVITY_IN_USE);
+}
+
 static void node_that_ignores_it_is_seen(struct provider_bench *b) {
     make(b, RUN_POD);
     provider_bench_annotate(bench, "demo-0", CC_KEY_COMMAND "={}");
@@ -160,7 +185,8 @@ static void node_that_ignores_it_is_seen(struct provider_bench *b) {
 static void (*const STORIES[])(struct provider_bench *) = {
     delay_and_thresholds,         restart_and_resume_keep_the_program,
     hanging_guest_delays_nothing, guest_cannot_flood_deliveries,
-    exec_probes_are_paced,        node_that_ignores_it_is_seen};
+    exec_probes_are_paced,        only_other_work_is_use,
+    node_that_ignores_it_is_seen};
 
 START_TEST(command__stories) {
     provider_bench_run(NULL, STORIES[_i]);

@@ -246,7 +246,7 @@ MUTANTS = [
         "name": "eviction-without-a-uid",
         "scenario": "exits",
         "why": "what is late hits the next pod of that name",
-        "edits": [(VK + "ops/check_vm.c", "{meta->uid, -1, op->entry->published.order.version}", "{.grace_s = -1}")],
+        "edits": [(VK + "ops/check_vm.c", "{meta->uid, -1, live->base.meta.resource_version}", "{.grace_s = -1}")],
     },
     {
         "name": "sleeper-given-up-by-a-recheck",
@@ -258,6 +258,7 @@ MUTANTS = [
                    "        return check(state, desired, observed);\n"
                    "    case VK_ON_RECHECK:\n"
                    "        return VK_ACTION_CHECK_VM;"),
+                  (VK + "ops/check_vm.c", "rc = cc_pod_is_hibernating(live)", "rc = !live"),
                   (VK + "state/transition.c",
                    "entry->held_until = entry->inbox.due[VK_ON_RECHECK] = ",
                    "entry->held_until = ")],

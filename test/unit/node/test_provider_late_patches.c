@@ -114,12 +114,22 @@ static void delete_for_a_lost_vm_spares_the_next_guest(struct provider_bench *be
     ck_assert_int_eq(deliver(bench, "DELETE", 0), 409);
 }
 
+static void delete_for_a_lost_vm_spares_a_pod_that_is_to_hibernate(struct provider_bench *bench) {
+    make(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE "=true");
+    fake_host_lose_vm(bench->host, N, true);
+    provider_bench_sleep(5000);
+    ck_assert_str_ne(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "");
+    ck_assert_uint_eq(fake_kube_requests(bench->server, "DELETE", POD), 0);
+}
+
 static void (*const cases[])(struct provider_bench *) = {
     no_patch_of_a_hibernate_applies_after_the_resume,
     patch_that_changes_nothing_still_overtakes,
     another_writer_only_delays_the_node,
     versions_may_go_back,
     delete_for_a_lost_vm_spares_the_next_guest,
+    delete_for_a_lost_vm_spares_a_pod_that_is_to_hibernate,
 };
 
 START_TEST(late_patches__are_refused) {

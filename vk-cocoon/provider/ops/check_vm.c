@@ -57,17 +57,28 @@ static void note_running(struct vk_op *op) {
 
 /* --- gone --------------------------------------------------------------------------------------------------------- */
 
-/* The version keeps a request that arrives late away from a guest that the next process has started in this pod. */
-static int delete_pod(struct vk_op *op, struct cc_err *err) {
+/* The version keeps a request that arrives late away from a guest that the next process has started in this pod. The
+ * watch may be behind a request to hibernate, which a snapshot may still satisfy: the pod then stays. */
+static int delete_pod_once(struct vk_op *op, struct cc_err *err) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
     struct cc_kube_ref ref = {.resource = &cc_pod_resource, .namespace = meta->namespace, .name = meta->name};
+    const struct cc_pod *live = NULL;
+    int rc = vk_pod_read(op, &live, err);
 
+    if (rc != 0)
+        return rc;
+    struct cc_kube_delete_options options = {meta->uid, -1, live->base.meta.resource_version};
+
+    rc = cc_pod_is_hibernating(live) ? cc_err_set(err, CC_UNAVAILABLE, "the pod is to be hibernated")
+                                     : cc_kube_delete(op->provider->options.kube, &ref, &options, err);
+    cc_pod_unref(live);
+    return rc == CC_CONFLICT && !err->uid_mismatch ? CC_UNAVAILABLE : rc;
+}
+
+static int delete_pod(struct vk_op *op, struct cc_err *err) {
     for (int attempt = 1;; attempt++) {
-        struct cc_kube_delete_options options = {meta->uid, -1, op->entry->published.order.version};
-        int rc = cc_kube_delete(op->provider->options.kube, &ref, &options, err);
+        int rc = delete_pod_once(op, err);
 
-        if (rc == CC_CONFLICT && !err->uid_mismatch && vk_pod_read(op, NULL, err) != CC_CONFLICT)
-            rc = CC_UNAVAILABLE;
         if (rc == 0 || rc == CC_NOT_FOUND || rc == CC_CONFLICT || attempt == ATTEMPTS)
             return rc;
         if (cc_sleep_ms(PAUSE_MS, err) != 0)

@@ -40,6 +40,19 @@ bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const
     return true;
 }
 
+bool op_late_create_keeps_set(struct op_pass *pass) {
+    const char *vm_name;
+    json_t *until;
+    json_object_foreach (pass->controller->late_creates, vm_name, until) {
+        int64_t left_ms = cc_mono_diff_ms((struct cc_mono){json_integer_value(until)}, cc_now_mono());
+        if (left_ms > 0 && op_is_vm_of_set(&pass->fence.tenant, pass->set, vm_name)) {
+            op_pass_recheck_after(pass, left_ms);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A late pod that is to resume from the registry never boots fresh, and epochs order its saves. */
 void op_late_create_annotate(struct op_pass *pass, json_t *annotations) {
     const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);

@@ -257,7 +257,7 @@ static void a_deleted_hibernation_waits_for_the_copy_of_a_pin(void) {
     expect_hibernation_to_wait(true);
 }
 
-static void a_create_that_timed_out_is_not_repeated_while_it_can_arrive(void) {
+static void time_out_create(void) {
     t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
     hibernate(RELEASE);
     fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
@@ -268,6 +268,24 @@ static void a_create_that_timed_out_is_not_repeated_while_it_can_arrive(void) {
                                                     .reason = "Timeout",
                                                     .message = "timeout"});
     ck_assert_int_eq(op_pass(&t), CC_OUTCOME_UNKNOWN);
+}
+
+static void a_deleted_set_outlasts_a_create_that_timed_out(void) {
+    time_out_create();
+    ck_assert_int_eq(fake_kube_request(t.api, "DELETE",
+                                       "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
+                                       NULL),
+                     200);
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 1);
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 0);
+}
+
+static void a_create_that_timed_out_is_not_repeated_while_it_can_arrive(void) {
+    time_out_create();
     op_passes(&t, 3);
     ck_assert(!op_has_pod(&t, "demo-0"));
     ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
@@ -448,6 +466,7 @@ static void (*const cases[])(void) = {
     a_wake_waits_for_the_copy_of_a_pin,
     a_deleted_hibernation_waits_for_the_copy_of_a_pin,
     a_create_that_timed_out_is_not_repeated_while_it_can_arrive,
+    a_deleted_set_outlasts_a_create_that_timed_out,
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,

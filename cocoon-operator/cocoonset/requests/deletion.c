@@ -94,12 +94,10 @@ CC_YIELDS static int reclaim_if_running(struct op_pass *pass, const struct cc_po
     if (!op_pass_registry(pass) || !op_pod_is_awake(pod) || cc_object_is_deleting(&pod->base.meta) ||
         !op_reclaim_has(&pass->record, vm_name) || !cc_should_keep_latest(pass->set, vm_name))
         return 0;
-    /* The host may have died unnoticed, so the tag stays if its node will bring it up to date. */
+    /* The host may have died unnoticed, so the tag goes only for a working node that would not bring it up to date. */
     struct op_node_state node;
     int rc = op_node_read(pass, pod->node_name, &node, &failure);
-    if (rc == 0 && node.updates_leftover_tag)
-        return 0;
-    if (rc != CC_CANCELED && !cc_code_is_transient(rc))
+    if (rc == 0 && node.is_ready && !node.updates_leftover_tag)
         rc = op_collect_resumed(pass, pod, &gone, &failure);
     if (rc == CC_CANCELED || (rc != 0 && cc_code_is_transient(rc))) {
         if (err)

@@ -169,7 +169,7 @@ MUTANTS = [
         "name": "tag-of-a-dead-host-is-dropped",
         "scenario": "lost-and-deleted",
         "why": "a deleted set gets no :latest, because its pod still looked Ready",
-        "edits": [(OP + "requests/deletion.c", "    if (rc == 0 && node.updates_leftover_tag)", "    if (rc == 0 && !node.exists)")],
+        "edits": [(OP + "requests/deletion.c", " && node.is_ready && !node.updates_leftover_tag)", " && node.exists)")],
     },
     {
         "name": "failed-pod-is-copied-from-its-tag",

@@ -201,6 +201,30 @@ static void unclear_order_keeps_both(void *arg) {
     op_test_end(&t);
 }
 
+/* A Node of a release that does not update leftover tags. */
+static void put_older_node(struct op_test *t, const char *ready) {
+    op_put(t, json_pack("{s:s, s:s, s:{s:s}, s:{s:[{s:s, s:s}]}}", "apiVersion", "v1", "kind", "Node", "metadata",
+                        "name", "node-a", "status", "conditions", "type", "Ready", "status", ready));
+}
+
+/* The pod still looks Ready, but its Node is not, or has been deleted. */
+static void lost_node_keeps_its_tag(void *arg) {
+    struct op_test t;
+
+    begin(&t, "always");
+    op_put_agent(&t, 0, P_RUNS);
+    if (arg)
+        put_older_node(&t, arg);
+    char *leftover cc_cleanup(cc_free_p) = digest_of(&t, VM_M, "hibernate");
+    mark_deleted(&t, false);
+    ck_assert_int_eq(op_pass(&t), 0);
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(!is_held(&t));
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), leftover);
+    op_test_end(&t);
+}
+
 /* Goal: the tag of a VM that has just resumed does not replace what its node saves, whatever the clocks say. */
 static void running_vm_wins(void *arg) {
     struct op_test t;
@@ -208,6 +232,7 @@ static void running_vm_wins(void *arg) {
     (void)arg;
     begin(&t, "always");
     op_put_agent(&t, 0, P_RUNS);
+    put_older_node(&t, "True");
     mark_deleted(&t, false);
     op_registry_down(&t);
     ck_assert_int_ne(op_pass(&t), 0);
@@ -246,6 +271,8 @@ START_TEST(latest__the_newer_snapshot_wins) {
     cc_test_run_virtual(terminating_pod_keeps_its_tag, NULL);
     cc_test_run_virtual(newer_wins, NULL);
     cc_test_run_virtual(running_vm_wins, NULL);
+    cc_test_run_virtual(lost_node_keeps_its_tag, NULL);
+    cc_test_run_virtual(lost_node_keeps_its_tag, (char[]){"Unknown"});
     cc_test_run_virtual(unclear_order_keeps_both, NULL);
 }
 END_TEST

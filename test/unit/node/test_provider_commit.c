@@ -67,6 +67,33 @@ static void vm_stays_until_the_commit(struct provider_bench *bench) {
     ck_assert(!fake_host_has_vm(bench->host, N));
 }
 
+static void update(void *bench) {
+    cc_ignore(provider_bench_update(bench, "demo-0", NULL), "it is cancelled");
+}
+
+static void stop_during_the_commit_leaves_the_guest_stopped(struct provider_bench *bench) {
+    make(bench);
+    fake_host_set_latency(bench->host, "snapshot export", 2000);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE "=true");
+    struct cc_fiber *fiber = cc_fiber_start(bench->loop, "update", update, bench);
+
+    provider_bench_sleep(1000);
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){
+                                      .kind = FAKE_KUBE_HANG, .method = "PATCH", .path = "/pods/demo-0", .count = -1});
+    provider_bench_sleep(2000);
+    ck_assert_ptr_nonnull(tagged(bench));
+    cc_fiber_cancel(fiber);
+    cc_fiber_join(fiber);
+    provider_bench_sleep(1000);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm restore"), 0);
+    ck_assert(tagged(bench) && fake_host_has_vm(bench->host, N));
+    fake_kube_heal(bench->server);
+    provider_bench_restart(bench);
+    provider_bench_drive(bench, 120000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    ck_assert(tagged(bench) && !fake_host_has_vm(bench->host, N));
+}
+
 static void displace_and_collect(struct provider_bench *bench) {
     make(bench);
     request(bench, true);
@@ -278,6 +305,7 @@ static void late_patches_are_repaired(struct provider_bench *bench) {
 static void (*const cases[])(struct provider_bench *bench) = {
     nothing_is_pushed_without_its_epoch,
     vm_stays_until_the_commit,
+    stop_during_the_commit_leaves_the_guest_stopped,
     older_snapshot_is_reported,
     local_copy_stands_in,
     local_copy_outranks_another_nodes_late_write,

@@ -187,8 +187,10 @@ static int push_and_remove(struct vk_op *op, struct cc_err *err) {
     if (is_cancelled(op))
         return cancel_hibernate(op, err);
     bool was_cleared = vk_endpoint_clear(op->entry);
+    /* The commit may still be written, and a guest that ran on would then be lost without a trace on its pod. */
+    bool stays_stopped = op->entry->state.vm == VK_VM_SAVED && vk_commit_is_staged(op);
 
-    if (!was_cleared && cc_fiber_is_canceled()) {
+    if (!was_cleared && cc_fiber_is_canceled() && !stays_stopped) {
         if (!must_stay_stopped(op) && roll_back(op, err) == 0)
             compensate(op);
         return vk_op_fail(op, "HibernateRemoveFailed",

@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/vm_name.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "oci/tombstone.h"
@@ -9,10 +10,18 @@
 #include "store/pins.h"
 #include "store/tags.h"
 
+static bool is_set_deleting(const struct op_collection *of) {
+    const char *name = of->sets ? cc_owner_set(&of->pod->base.meta) : NULL;
+    const struct cc_object *set = name ? cc_cache_get(of->sets, of->pod->base.meta.namespace, name) : NULL;
+    bool is_deleting = set && cc_object_is_deleting(&set->meta);
+    cc_object_unref(set);
+    return is_deleting;
+}
+
 CC_YIELDS static int check_pod(struct op_collection *of, struct cc_err *err) {
     bool is_awake = !of->pod;
     int rc = of->pod && !of->is_needed ? op_confirm_awake(of->kube, of->pod, &is_awake, err) : 0;
-    of->is_needed = !is_awake;
+    of->is_needed = !is_awake || is_set_deleting(of);
     return rc;
 }
 
@@ -169,7 +178,7 @@ CC_YIELDS static bool delete_both_by_digest(struct op_collection *of, const stru
             op_pin_read(registry, &of->user, of->vm_name, tag, &pin, &unused) == 0) &&
            check_pod(&trial, &unused) == 0 && !trial.is_needed &&
            registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.digest, &unused) == 0 &&
-           registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.pinned, &unused) == 0;
+           !is_set_deleting(of) && registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.pinned, &unused) == 0;
 }
 
 /* The pins go first, since a pin without the tag reads as a tag that a user has deleted. */

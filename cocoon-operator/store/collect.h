@@ -3,6 +3,7 @@
 #define OP_STORE_COLLECT_H
 
 #include "kube/client.h"
+#include "kube/watch_cache.h"
 #include "meta/snapshot_owner.h"
 #include "oci/delete_tag.h"
 #include "store/pins.h"
@@ -15,6 +16,8 @@ struct op_collection {
     /* A pod that has resumed the guest, or NULL. The API server must show it running right before each delete. */
     const struct cc_pod *pod;
     const struct cc_kube *kube;
+    /* Or NULL. Once it shows that the pod's set is being deleted, the tag may be all that :latest can get. */
+    struct cc_cache *sets;
     struct op_pin known_pin; /* one that this process has written, which saves a request; all zero = none */
 
     bool is_needed;                  /* result: it did not, so the rest stays */

@@ -356,6 +356,33 @@ static void a_wake_that_the_set_did_not_see_is_reported(void) {
     expect_repeated_resume();
 }
 
+static int delete_set_at_first_delete(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
+                                      struct cc_err *err) {
+    (void)ctx;
+    (void)repository;
+    (void)reference;
+    (void)err;
+    if (op != CC_REGISTRY_DELETE_MANIFEST)
+        return 0;
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
+    op_put(&t, set);
+    cc_memory_registry_heal(t.store);
+    return cc_sleep_ms(1000, NULL);
+}
+
+static void a_deletion_stops_the_clean_up_of_a_resume(void) {
+    const char *digest = hibernate(RELEASE);
+    cc_memory_registry_set_hook(t.store, delete_set_at_first_delete, NULL);
+    op_passes(&t, 3);
+    op_set_state(&t, "demo-0", P_RUNS, 2);
+    while (pin_of(digest))
+        cc_ignore(op_pass(&t), "its write of the set meets the deletion");
+    op_drop_pod(&t, "demo-0");
+    op_passes(&t, 2);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), digest);
+}
+
 static void a_refused_create_is_no_resume(void) {
     hibernate(RELEASE);
     op_exhaust_quota(&t);
@@ -470,6 +497,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_deletion_stops_the_clean_up_of_a_resume,
     a_lost_guest_that_leaves_the_spec_is_remembered,
     a_late_write_during_a_deletion_does_not_become_latest,
     a_lost_guest_keeps_only_its_newest_pin,

@@ -69,21 +69,24 @@ int op_hibernation_find_pod(struct op_hibernation_pass *pass, struct cc_err *err
                                         &pass->pod, err);
 }
 
-const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass) {
-    const struct cc_owner_reference *owner = pass->pod ? cc_object_controller(&pass->pod->base.meta) : NULL;
+int op_hibernation_find_set(struct op_hibernation_pass *pass, enum op_pod_set *ret, struct cc_err *err) {
+    const struct cc_owner_reference *owner = cc_object_controller(&pass->pod->base.meta);
+    *ret = OP_POD_SET_ALLOWS_WAKE;
     if (!owner || !cc_text_equal(owner->kind, cc_cocoonset_resource.kind))
-        return NULL;
-    const struct cc_object *object =
-        cc_cache_get(pass->controller->options.sets, op_hibernation_namespace(pass), owner->name);
-    const struct cc_condition *ready = op_ready_condition(pass->hibernation);
-    const char *name = NULL;
-    /* The pod of a set that was lost is about to be deleted, and a guest that resumed in it would go with it. */
-    if (object && cc_text_equal(object->meta.uid, owner->uid)
-            ? !cc_object_is_deleting(&object->meta) && cc_cocoonset_is_suspended(cc_cocoonset_of(object))
-            : ready && cc_text_equal(ready->reason, OP_REASON_PENDING) && cc_pod_is_hibernating(pass->pod))
-        name = cc_arena_strdup(&pass->arena, owner->name);
-    cc_object_unref(object);
-    return name;
+        return 0;
+    struct cc_kube_ref ref = {&cc_cocoonset_resource, op_hibernation_namespace(pass), owner->name, NULL};
+    const struct cc_object *set = cc_cache_get(pass->controller->options.sets, ref.namespace, ref.name);
+    if (!set || !cc_text_equal(set->meta.uid, owner->uid)) {
+        cc_object_unref(set);
+        if (op_read_live(pass->controller->options.kube, &ref, &set, err) != 0)
+            return cc_err_wrap(err, "read CocoonSet %s", ref.name);
+    }
+    if (!set || !cc_text_equal(set->meta.uid, owner->uid))
+        *ret = OP_POD_SET_GONE;
+    else if (!cc_object_is_deleting(&set->meta) && cc_cocoonset_is_suspended(cc_cocoonset_of(set)))
+        *ret = OP_POD_SET_SUSPENDED;
+    cc_object_unref(set);
+    return 0;
 }
 
 int64_t op_hibernation_progress_left_ms(const struct op_hibernation_pass *pass) {

@@ -51,9 +51,10 @@ CC_YIELDS CC_MUST_USE int op_hibernation_lock_vm(struct op_hibernation_pass *pas
 /* The pod that the CR names, into pass->pod (NULL: there is none): from the cache, or from the server, since the cache
  * dropped the pod when it came before its CR did (decision 80). */
 CC_YIELDS CC_MUST_USE int op_hibernation_find_pod(struct op_hibernation_pass *pass, struct cc_err *err);
-/* The set that controls the pod, when it is suspended and is not being deleted: its name in the arena, else NULL.
- */
-const char *op_hibernation_suspended_set(struct op_hibernation_pass *pass);
+enum op_pod_set { OP_POD_SET_ALLOWS_WAKE, OP_POD_SET_SUSPENDED, OP_POD_SET_GONE };
+/* The state of the set that controls pass->pod, if any. Asks the API server when the cache lacks that set. */
+CC_YIELDS CC_MUST_USE int op_hibernation_find_set(struct op_hibernation_pass *pass, enum op_pod_set *ret,
+                                                  struct cc_err *err);
 
 /* Milliseconds by which the node's reports of progress put the hibernate deadline off; 0 = not at all. */
 int64_t op_hibernation_progress_left_ms(const struct op_hibernation_pass *pass);

@@ -56,16 +56,27 @@ CC_YIELDS static int give_up(struct op_hibernation_pass *pass, struct cc_err *er
                                       "wake timed out after 5m0s; vk-cocoon never reported the container running", err);
 }
 
+/* The pod of a set that is gone is about to be deleted, and a guest that resumed in it would go with it. If it is
+ * orphaned instead, only the poll notices. */
+CC_YIELDS static int wait_for_set(struct op_hibernation_pass *pass, enum op_pod_set set,
+                                  struct cc_reconcile_result *ret, struct cc_err *err) {
+    const char *message = cc_arena_printf(&pass->arena, OP_WAITING_PREFIX "%s %s", cc_owner_set(&pass->pod->base.meta),
+                                          set == OP_POD_SET_GONE ? "of this pod is gone" : "is suspended");
+    ret->requeue_after_ms = set == OP_POD_SET_GONE ? OP_HIBERNATION_POLL_MS : 0;
+    return op_hibernation_mark_waiting(pass, OP_REASON_PENDING, message, err);
+}
+
 int op_hibernation_wake(struct op_hibernation_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     bool settled = op_is_settled(pass->hibernation);
     /* Somebody else, a suspend or a migration of the set, put the pod to sleep after this CR's wake: neither the
      * annotation nor the tag is this CR's any more. */
     if (settled && cc_pod_is_hibernating(pass->pod))
         return 0;
-    const char *set = settled ? NULL : op_hibernation_suspended_set(pass);
-    if (set)
-        return op_hibernation_mark_waiting(
-            pass, OP_REASON_PENDING, cc_arena_printf(&pass->arena, OP_WAITING_PREFIX "%s is suspended", set), err);
+    enum op_pod_set set = OP_POD_SET_ALLOWS_WAKE;
+    if (!settled && op_hibernation_find_set(pass, &set, err) != 0)
+        return err->code;
+    if (set != OP_POD_SET_ALLOWS_WAKE)
+        return wait_for_set(pass, set, ret, err);
     bool expired = op_is_expired(pass->hibernation, OP_CR_WAKING, OP_WAKE_LIMIT_MS, cc_now_wall());
     if (!settled) {
         op_hibernation_note_retry(pass, OP_DESIRE_WAKE);

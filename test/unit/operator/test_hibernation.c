@@ -1047,6 +1047,26 @@ static void a_suspended_set_wins(void *arg) {
     op_test_end(&t);
 }
 
+static void the_pod_of_a_lost_set_is_not_woken(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    for (int is_restored = 0; is_restored < 2; is_restored++) {
+        op_test_begin(&t, true);
+        op_put_set(&t, 2, "{'agent':{'image':'" IMG "'}}", NULL);
+        op_put_agent(&t, 0, P_SLEEPS);
+        json_t *set cc_cleanup(cc_json_decref_p) = op_copy(&t, "cocoonsets", "demo");
+        ck_assert(fake_kube_drop(t.api, "cocoonsets", "ns", "demo"));
+        cc_json_set_text(json_object_get(set, "metadata"), "uid", "restored");
+        if (is_restored)
+            fake_kube_put(t.api, set);
+        put_cr_of(&t, "demo-0", "demo-0", "Wake", 2, 1, "Hibernated", VM_M, -1);
+        ck_assert_int_eq(pass(&t), 0);
+        ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+        ck_assert_str_eq(cr_message(&t), "waiting: CocoonSet demo of this pod is gone");
+        op_test_end(&t);
+    }
+}
+
 /* Decision 52. */
 static void without_a_registry(void *arg) {
     struct op_test t;
@@ -1208,6 +1228,7 @@ static const cc_fiber_fn cases[] = {
     pod_events_reach_their_crs,
     a_pod_that_the_cache_lacks,
     a_suspended_set_wins,
+    the_pod_of_a_lost_set_is_not_woken,
     without_a_registry,
     the_set_takes_over_from_a_deleted_cr,
     a_wake_is_handed_over_to_the_set,

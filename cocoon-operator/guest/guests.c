@@ -166,14 +166,18 @@ static void update(struct cc_guest_status *guest, const struct cc_pod *pod) {
     guest->hibernated = op_pod_reports_hibernated(pod);
 }
 
+/* A slot that left the spec may return before its pod has been deleted. */
+void op_guests_drop_former(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods) {
+    for (size_t i = set->has_spec ? guests->count : 0; i-- > 0;)
+        if (!op_is_managed_slot(set, guests->items[i].pod_name) && !op_pods_find(pods, guests->items[i].pod_name))
+            op_guests_remove(guests, guests->items[i].pod_name);
+}
+
 void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
                        struct cc_arena *arena) {
     struct op_guests next = {.items = CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->count + pods->count + 1)};
-    /* A slot that left the spec may return before its pod has been deleted. */
     for (size_t i = 0; i < guests->count; i++)
-        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name) ||
-            op_pods_find(pods, guests->items[i].pod_name))
-            next.items[next.count++] = guests->items[i];
+        next.items[next.count++] = guests->items[i];
     struct op_guests known = next;
     for (size_t i = 0; i < pods->count; i++) {
         const struct cc_pod *pod = pods->items[i].pod;

@@ -26,8 +26,10 @@ struct cc_guest_status *op_guests_find(const struct op_guests *guests, const cha
 void op_guests_put_hibernated(struct op_guests *guests, const char *pod_name, const struct cc_pod *pod,
                               struct cc_arena *arena);
 void op_guests_remove(struct op_guests *guests, const char *pod_name);
-/* Adds and updates the entries of pods that have a guest, and drops those of slots that have left the spec and have no
- * pod. An entry of another pod of the same name is left alone. */
+/* Drops the entries of slots that have left the spec and have no pod. Only for a status that stops listing their VMs.
+ */
+void op_guests_drop_former(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods);
+/* Adds and updates the entries of pods that have a guest. An entry of another pod of the same name is left alone. */
 void op_guests_refresh(struct op_guests *guests, const struct cc_cocoonset *set, const struct op_pods *pods,
                        struct cc_arena *arena);
 /* Stays the same from pod to pod while checkpoints are on. Borrowed from the entry; NULL for NULL. */

@@ -127,13 +127,16 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
     wanted.guest_count = history->guest_count;
     wanted.losses = history->losses;
     wanted.loss_count = history->loss_count;
-    if (pass->guests.items)
+    if (pass->guests.items) {
+        op_guests_drop_former(&pass->guests, pass->set, &pass->pods);
         add_guests(pass, &wanted);
+    }
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_cocoonset_status_patch(present, &wanted);
     if (!patch)
         return 0;
-    /* A status that this cache lacks may list an earlier guest of that pod, whose loss would go unreported. */
-    if (has_new_guest(history, &wanted))
+    /* A status that this cache lacks may list an earlier guest of that pod, and a spec that it lacks may ask again for
+     * a guest that is dropped. Either loss would go unreported. */
+    if (has_new_guest(history, &wanted) || wanted.guest_count < history->guest_count)
         cc_json_set_new(patch, "metadata",
                         json_pack("{s:s}", "resourceVersion", pass->set->base.meta.resource_version));
     const char *before = present->phase;

@@ -106,7 +106,6 @@ MUTANTS = [
         "name": "guest-forgotten-with-its-pod",
         "scenario": "deleted-awake",
         "why": "the status drops the guest of a missing pod, and its replacement boots fresh unreported",
-        "edits": [("cocoon-operator/guest/guests.c", "        if (!set->has_spec || op_is_managed_slot(set, guests->items[i].pod_name) ||",
-                   "        if (!set->has_spec ||")],
+        "edits": [("cocoon-operator/guest/guests.c", "!op_is_managed_slot(set, guests->items[i].pod_name) && ", "")],
     },
 ]

@@ -569,7 +569,28 @@ static void a_stale_status_hides_no_loss(void *arg) {
     op_test_end(&t);
 }
 
+static void a_stale_spec_hides_no_loss(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_running(&t, true);
+    op_edit_spec(&t, 2, "{'agent':{'image':'" IMG "','replicas':1}}");
+    op_put_agent(&t, 1, P_RUNS);
+    reconcile(&t, 2);
+    op_edit_spec(&t, 3, SPEC);
+    reconcile(&t, 1);
+    op_drop_pod(&t, "demo-1");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_edit_spec(&t, 4, "{'agent':{'image':'" IMG "','replicas':1}}");
+    cc_ignore(op_pass(&t), "its write is refused");
+    fake_kube_hold_watches(t.api, false);
+    reconcile(&t, 3);
+    ck_assert_str_eq(op_set_text(&t, "status/stateLosses/0/vmName"), VM_S1);
+    op_test_end(&t);
+}
+
 static void (*const cases[])(void *) = {
+    a_stale_spec_hides_no_loss,
     a_deleted_pod_of_any_role,
     a_restart_after_every_reconcile,
     only_the_latest_loss_of_a_pod_is_kept,

@@ -464,6 +464,14 @@ static void note_loss(struct sim_world *world, struct sim_vm *vm, uint64_t best)
     vm->value = best;
 }
 
+/* A guest works from its first moment on. Saved with memory 0, it would pass for a damaged snapshot. */
+static bool give_first_memory(struct sim_world *world, struct fake_vm *live) {
+    if (!live || live->memory > 0 || !vk_vm_is_running(live->record))
+        return false;
+    live->memory = sim_memory_after(world, 0);
+    return true;
+}
+
 static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
     uint64_t best = 0;
     size_t present = 0, running = 0;
@@ -476,6 +484,7 @@ static void observe_vm(struct sim_world *world, struct sim_vm *vm) {
 
         if (vm->is_stray[i]) {
             running_on(world, i, vm->name);
+            give_first_memory(world, vm_on(world, i, vm->name));
             vm->is_of_any_image = vm->is_of_any_image || is_saved_stray_adopted(world, vm, i);
         }
         if (!live) {
@@ -509,6 +518,11 @@ void sim_ledger_observe(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm && !world->is_failed; vm = vm->next)
         observe_vm(world, vm);
     sim_losses_observe(world);
+    /* Last, so that a cold boot has been judged as a loss. */
+    for (struct sim_vm *vm = world->vms; vm; vm = vm->next)
+        for (size_t i = 0; i < world->node_count; i++)
+            if (*vm->ids[i] && give_first_memory(world, sim_ledger_guest_on(world, i, vm)))
+                vm->value = sim_ledger_guest_on(world, i, vm)->memory;
 }
 
 void sim_ledger_grow(struct sim_world *world) {

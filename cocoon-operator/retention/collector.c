@@ -77,6 +77,9 @@ CC_YIELDS static int expire(const struct op_collector *collector, const struct o
     rc = op_stored_read(collector->registry, record->vm_name, CC_TAG_LATEST, &latest, err);
     if (rc == 0 && latest.manifest && cc_text_equal(latest.digest, record->digest))
         rc = delete_tags(collector->registry, record->vm_name, err);
+    else if (rc == 0 && !latest.manifest)
+        rc = op_collect_base(&(struct op_collection){collector->registry, .vm_name = record->vm_name},
+                             CC_TAG_BASE_OF CC_TAG_LATEST, err);
     if (rc != 0)
         return rc;
     struct cc_kube_ref ref = {&op_retention_record_resource, collector->policy.namespace, record->name, NULL};

@@ -65,11 +65,11 @@ int op_collect_template(const struct cc_registry *registry, const char *vm_name,
     struct op_collection of = {.registry = registry, .vm_name = vm_name};
 
     *ret_was_present = false;
-    int rc = op_collect_base(&of, base_tag, err);
-    if (rc == 0)
-        rc = cc_registry_has_tag(registry, vm_name, tag, ret_was_present, err);
+    int rc = cc_registry_has_tag(registry, vm_name, tag, ret_was_present, err);
     if (rc == 0 && *ret_was_present)
         rc = delete_tag(&of, tag, err);
+    if (rc == 0)
+        rc = op_collect_base(&of, base_tag, err);
     if (ret)
         *ret = of.deletion;
     return rc;

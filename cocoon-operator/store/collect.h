@@ -36,7 +36,8 @@ CC_YIELDS CC_MUST_USE int op_collect_own_tag(struct op_collection *of, const cha
 CC_YIELDS CC_MUST_USE int op_collect_base(struct op_collection *of, const char *tag, struct cc_err *err);
 
 /* For a tag that pods can clone, whose owner the caller has checked: also deletes base-of-<tag>, in which their nodes
- * keep the same memory. That goes first, and also when the tag is absent. */
+ * keep the same memory. That goes also when the tag is absent. It goes last: a node reads the tag after it has written
+ * the base, so at least one of the two sees what the other has done. */
 CC_YIELDS CC_MUST_USE int op_collect_template(const struct cc_registry *registry, const char *vm_name, const char *tag,
                                               bool *ret_was_present, struct cc_tag_deletion *ret, struct cc_err *err);
 

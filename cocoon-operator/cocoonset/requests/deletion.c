@@ -215,8 +215,6 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
         bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
         struct op_collection of = op_garbage_of(pass, vm_name);
         int rc = drop_snapshot(pass, &of, keeps_latest, err);
-        if (rc == 0)
-            rc = drop_bases(pass, vm_name, keeps_latest, err);
         if (rc == 0 && keeps_latest)
             rc = op_retention_record(&pass->controller->options.retention, pass->controller->options.kube, registry,
                                      pass->set, vm_name, err);
@@ -224,6 +222,9 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
             cc_log_warn("latest tag not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
             rc = err->code == CC_CANCELED ? CC_CANCELED : 0;
         }
+        /* After their template, as in op_collect_template. */
+        if (rc == 0)
+            rc = drop_bases(pass, vm_name, keeps_latest, err);
         op_garbage_report(pass, &of);
         if (rc != 0)
             return rc;

@@ -2,6 +2,7 @@
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"
+#include "oci/media_types.h"
 #include "oci/snapshot_copy.h"
 #include "retention/collector.h"
 
@@ -55,6 +56,33 @@ static void expires_on_time(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_sleep_ms(1000, NULL), 0);
     collect(&t, false, 0);
     op_test_end(&t);
+}
+
+static int write_base_during_delete(void *ctx, enum cc_registry_op op, const char *repository,
+                                    const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
+    struct op_test *t = ctx;
+    if (op == CC_REGISTRY_DELETE_MANIFEST && op_has_tag(t, VM_M, "latest"))
+        cc_memory_registry_put_tag(t->store, repository, "base-of-latest",
+                                   "{\"artifactType\":\"" CC_TYPE_BASE_V3 "\"}");
+    return 0;
+}
+
+static void a_base_that_is_written_meanwhile_goes_too(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    for (int loses_response = 0; loses_response < 2; loses_response++) {
+        begin_deletion(&t, "here");
+        end_deletion(&t, RETENTION_S);
+        cc_memory_registry_set_hook(t.store, write_base_during_delete, &t);
+        if (loses_response) {
+            cc_memory_registry_fail(t.store, CC_REGISTRY_DELETE_MANIFEST, 1, 1, CC_UNAVAILABLE, 503, NULL, true);
+            collect(&t, false, 1);
+            ck_assert(op_has_tag(&t, VM_M, "base-of-latest"));
+        }
+        collect(&t, false, 0);
+        ck_assert(!op_has_tag(&t, VM_M, "base-of-latest"));
+        op_test_end(&t);
+    }
 }
 
 static void stays_while_it_is_needed(void *arg CC_UNUSED) {
@@ -134,7 +162,7 @@ static void every_step_can_fail(void *arg CC_UNUSED) {
 }
 
 static const cc_fiber_fn cases[] = {expires_on_time, stays_while_it_is_needed, only_the_recorded_save_expires,
-                                    every_step_can_fail};
+                                    every_step_can_fail, a_base_that_is_written_meanwhile_goes_too};
 
 START_TEST(retention__cases) {
     cc_test_run_virtual(cases[_i], NULL);

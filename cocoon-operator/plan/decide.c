@@ -162,6 +162,10 @@ static struct op_decision run(const struct op_view *view, const struct op_guest 
     else if (view->is_main_ready && !guest->is_misplaced)
         next = op_is_in_spec(view->set, guest->owned, &toolbox) ? converge(view, guest, drift)
                                                                 : (struct op_decision){.action = OP_DO_REMOVE};
+    /* Its snapshot goes first, or the slot would return with that outdated memory. */
+    if (next.action == OP_DO_REMOVE && guest->keeps_snapshot && op_reclaim_has(view->record, guest->vm_name) &&
+        op_guest_state_of(pod) == OP_GUEST_RUNNING)
+        next = (struct op_decision){.wait_ms = OP_REQUEUE_WAIT_MS};
     if (is_to_resume)
         next.record = OP_VM_ON_POD_GONE;
     return next;

@@ -4,12 +4,14 @@
 
 #include "base/text.h"
 #include "cocoonset/memory/keep_latest.h"
+#include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
+#include "guest/reclaim.h"
 #include "meta/pod_metadata.h"
 #include "meta/program.h"
 #include "meta/state_loss.h"
@@ -268,12 +270,42 @@ CC_YIELDS static int release_last_resort(struct op_pass *pass, const struct cc_c
     return rc != 0 || is_kept ? rc : op_snapshots_delete(pass, snapshot, err);
 }
 
+/* For the newest checkpoint of a slot that has left the spec. Only it shows that the tag of the last resume is
+ * outdated, so that tag is discarded first. *ret_stays: the pod is still there, and may write the tag. */
+CC_YIELDS static int discard_older_tag(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
+                                       bool *ret_stays, struct cc_err *err) {
+    const char *pod_name = checkpoint->planned[0].pod_name, *vm_name = op_pass_vm_name(pass, pod_name);
+    struct op_offer offer = {OP_OFFER_CHECKPOINT,
+                             .supersedes = cc_strmap_text(&checkpoint->base.meta.annotations, CC_KEY_SUPERSEDES)};
+    const struct cc_pod *pod = NULL;
+    struct op_choice choice;
+    if (!op_reclaim_has(&pass->record, vm_name))
+        return 0;
+    int rc = op_pass_find_pod(pass, pod_name, true, &pod, err);
+    *ret_stays = pod && op_pod_is_owned(pass->set, pod);
+    if (rc != 0 || pod)
+        return rc;
+    rc = op_checkpoint_position(pass, checkpoint, &offer.position, err);
+    if (rc == 0)
+        rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){.offer = offer}, &choice, err);
+    if (rc != 0 || choice.source != OP_SOURCE_OFFER || !choice.stored->is_present)
+        return rc;
+    rc = op_pass_confirm_set(pass, err);
+    return rc == 0 && op_pass_record(pass, vm_name, OP_VM_ON_DISCARD) ? op_pass_store(pass, err) : rc;
+}
+
 /* The last one that failed stays, because it says when the next is due. */
 CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
     const char *pod_name = snapshot->planned_count > 0 ? snapshot->planned[0].pod_name : "";
     int64_t number = op_checkpoint_number(snapshot, pod_name);
     if (number == 0 || cc_strlist_has(&pass->postponed_pods, pod_name))
         return 0;
+    if (!op_is_managed_slot(pass->set, pod_name) && history_of(pass, pod_name).last_ready == snapshot) {
+        bool stays = false;
+        int rc = discard_older_tag(pass, snapshot, &stays, err);
+        if (rc != 0 || stays)
+            return rc;
+    }
     if (!op_is_managed_slot(pass->set, pod_name) && is_last_resort(pass, snapshot))
         return release_last_resort(pass, snapshot, err);
     if (pass->set->checkpoints.interval_s == 0 || !op_is_managed_slot(pass->set, pod_name)) {

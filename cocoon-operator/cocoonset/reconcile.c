@@ -8,6 +8,7 @@
 #include "cocoonset/conclude.h"
 #include "cocoonset/memory/checkpoints.h"
 #include "cocoonset/memory/failover.h"
+#include "cocoonset/memory/late_pins.h"
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/leaving.h"
 #include "cocoonset/memory/losses.h"
@@ -133,6 +134,8 @@ CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, 
         rc = pass->was_suspended ? op_step_suspend(pass, ret, err) : op_converge(pass, ret, err);
     if (rc == 0)
         rc = op_pass_store(pass, err);
+    if (rc == 0)
+        op_late_pins_sweep(pass);
     return rc != 0 || ends ? rc : op_sync_remaining_generations(pass, err);
 }
 
@@ -178,6 +181,7 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     rc = run(&pass, ret, &failure);
     rc = op_conclude(&pass, rc, ret, &failure);
     op_late_writes_end(&pass);
+    op_late_pins_schedule(&pass);
     if (rc == CC_CONFLICT && op_pass_refresh_after_conflict(&pass)) {
         /* A delayed retry would wait for the end of a batch, and a held connection with it. */
         rc = 0;

@@ -97,13 +97,12 @@ static bool is_tombstone(const struct sim_late_request *request) {
     return strstr(request->body, "vnd.cocoonstack.tombstone");
 }
 
-/* A known limit: no daemon looks for a pin that appears after its snapshot was collected. */
+/* A known limit: a pin that arrives while its guest is not hibernated can outlive its pod. */
 static bool is_pin_of_nothing(const struct sim_late_request *request) {
     const char *digest = cc_memory_registry_tag(request->sender->world->store, request->target, CC_TAG_HIBERNATE);
     const struct sim_vm *vm = sim_ledger_vm(request->sender->world, request->target);
 
-    return sim_is_pin(request->reference) &&
-           !(vm && vm->is_asleep && !vm->may_lose && digest && strstr(digest, strchr(request->reference, '-') + 1));
+    return sim_is_pin(request->reference) && !(vm && vm->is_asleep && !vm->may_lose && digest);
 }
 
 /* It would leave a tag beside a running guest, so it waits for the next hibernate as one that was overtaken does. */

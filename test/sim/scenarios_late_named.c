@@ -103,3 +103,58 @@ void story_late_checkpoint(struct sim_world *world) {
     expect_held_write(world);
     story_delete_set(world);
 }
+
+/* The pin that has timed out delays the clean-up, so the tag of the toolbox falls behind its checkpoints. */
+CC_YIELDS static void remove_toolbox_with_stale_tag(struct sim_world *world, bool deletes_pod) {
+    story_create(world, &(struct sim_set_spec){.has_toolbox = true, .policy = "never"});
+    json_t *spec cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:O}}", "spec", "toolboxes", cc_json_path(sim_set(world, "a"), "spec", "toolboxes", NULL));
+    char *with_toolbox cc_cleanup(cc_free_p) = cc_json_dump(spec);
+
+    story_suspend(world, true);
+    await_held_write(world, CC_TAG_HIBERNATE "-");
+    story_await_phase(world, "Suspended", SEND_MS);
+    story_suspend(world, false);
+    sim_user_checkpoints(world, "a", 20, 1);
+    sim_sleep(world, 2 * STEP_MS);
+    sim_user_patch_set(world, "a", "{'spec':{'toolboxes':[],'checkpoints':{'interval':'720h'}}}");
+    if (deletes_pod)
+        sim_user_delete_pod(world, "a-tb");
+    story_settle(world);
+    if (!deletes_pod && world->options->crash_call == 0 &&
+        sim_ledger_tag_value(world, sim_ledger_of_pod(world, "a-tb")->name) > 0)
+        sim_violation(world, "d", "the toolbox was removed before the snapshot that it had resumed");
+    sim_user_patch_set(world, "a", with_toolbox);
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_stale_tag_removed(struct sim_world *world) {
+    remove_toolbox_with_stale_tag(world, false);
+}
+
+void story_stale_tag_deleted(struct sim_world *world) {
+    remove_toolbox_with_stale_tag(world, true);
+}
+
+CC_YIELDS static void hibernate_again_before_pin(struct sim_world *world, bool restarts) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    await_held_write(world, CC_TAG_HIBERNATE "-");
+    if (restarts)
+        sim_daemon_kill(&world->operators[0], "while its pin is on its way");
+    story_suspend(world, false);
+    story_await_state(world, "a-0", CC_STATE_READY);
+    story_suspend(world, true);
+    sim_sleep(world, SEND_MS);
+    story_settle(world);
+    story_delete_set(world);
+}
+
+void story_late_pin(struct sim_world *world) {
+    hibernate_again_before_pin(world, false);
+}
+
+void story_late_pin_restart(struct sim_world *world) {
+    hibernate_again_before_pin(world, true);
+}

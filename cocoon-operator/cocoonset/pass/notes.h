@@ -32,7 +32,8 @@ struct op_set_notes {
     struct cc_mono resume_requested; /* since when a hibernated pod waits for its node; 0 = none does */
     struct cc_mono write_timed_out;  /* when a write to one of its tags last did; 0 = none has */
     struct cc_mono marked_since;     /* when a reconcile first began with OP_KEY_PENDING_TAG_WRITE; 0 = it is absent */
-    bool is_new;                     /* this process has added its finalizer; noted only for late_creates.h */
+    struct cc_mono pin_sweep_due;    /* see late_pins.h; 0 = none is pending */
+    bool is_new;                     /* this process has added its finalizer; noted only before takeover_ends */
     bool knows_checkpoints;          /* the cache has once agreed with the server about them */
 };
 

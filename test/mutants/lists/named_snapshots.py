@@ -142,6 +142,12 @@ MUTANTS = [
         "edits": [(OP + "memory/losses.c", "    if (pass->set->checkpoints.interval_s > 0)", "    if (pass->set->checkpoints.interval_s < 0)")],
     },
     {
+        "name": "outdated-tag-outlives-checkpoints",
+        "scenario": "stale-tag-deleted",
+        "why": "a slot that returns resumes older memory than its last checkpoint had",
+        "edits": [(OP + "memory/checkpoints.c", "vm_name, OP_VM_ON_DISCARD)", "vm_name, OP_VM_NO_CHANGE)")],
+    },
+    {
         "name": "returned-node-was-never-lost",
         "scenario": "clock-back",
         "why": "a guest boots fresh because its Node is Ready again",

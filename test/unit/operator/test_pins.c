@@ -330,6 +330,22 @@ static void a_lost_guest_that_leaves_the_spec_is_remembered(void) {
     ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1);
 }
 
+static void sweep_as_new_leader(void) {
+    t.controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    op_passes(&t, 1);
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 1);
+}
+
+static void a_late_pin_of_a_running_guest_is_deleted(void) {
+    const char *digest = hibernate(RELEASE);
+    const char *pin = cc_arena_strdup(&arena, cc_memory_registry_manifest(t.store, VM_M, pin_of(digest), NULL));
+    resume();
+    cc_memory_registry_put_tag(t.store, VM_M, cc_pin_tag(digest, &arena), pin);
+    sweep_as_new_leader();
+    ck_assert(!pin_of(digest));
+}
+
 static void expect_repeated_resume(void) {
     op_drop_pod(&t, "demo-0");
     start();
@@ -498,6 +514,7 @@ static void (*const cases[])(void) = {
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
     a_deletion_stops_the_clean_up_of_a_resume,
+    a_late_pin_of_a_running_guest_is_deleted,
     a_lost_guest_that_leaves_the_spec_is_remembered,
     a_late_write_during_a_deletion_does_not_become_latest,
     a_lost_guest_keeps_only_its_newest_pin,

@@ -272,6 +272,11 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
     bool is_fork = *ret->stored->copied_from && op_record_get(&pass->memories, pod_name).id.epoch.pod == 0;
     if (rc == 0 && ret->source == OP_SOURCE_TAG && !is_fork && needs_pin(pass, pod_name))
         pin(pass, pod_name, vm_name);
+    /* A discarded snapshot gets no pin, whose write would have removed the earlier ones. */
+    if (rc == 0 && ret->source == OP_SOURCE_DISCARDED && ret->found == OP_SOURCE_TAG && pass->was_suspended &&
+        needs_pin(pass, pod_name) &&
+        op_collect_earlier_pins(pass, pod_name, vm_name, ret->stored->id.digest, &(struct cc_err){0}) != 0)
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     /* The node reports the loss, since only it knows whether it has a copy. */
     if (ret->found == OP_SOURCE_OLDER_TAG)
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,

@@ -330,6 +330,19 @@ static void a_lost_guest_that_leaves_the_spec_is_remembered(void) {
     ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1);
 }
 
+static void a_discarded_snapshot_keeps_no_earlier_pin(void) {
+    const char *earlier = hibernate(RELEASE), *digest = push("hibernate", "1.3", "demo");
+    const char *record = op_set_annotation(&t, CC_KEY_SNAPSHOTS);
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_SNAPSHOTS,
+                cc_arena_printf(&arena, "%.*s1.3 %s\"}}", (int)(strstr(record, "pinned") - record), record, digest));
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_HIBERNATE_RECLAIM,
+                "{\"vms\":[\"" VM_M "\"],\"discard\":[\"" VM_M "\"],\"cluster\":\"here\"}");
+    op_edit_spec(&t, 3, "{'suspend':true," RELEASE "}");
+    op_passes(&t, 2);
+    ck_assert(!pin_of(earlier) && !pin_of(digest));
+    ck_assert_pstr_eq(digest_of("hibernate"), digest);
+}
+
 static void sweep_as_new_leader(void) {
     t.controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
     op_passes(&t, 1);
@@ -514,6 +527,7 @@ static void (*const cases[])(void) = {
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
     a_deletion_stops_the_clean_up_of_a_resume,
+    a_discarded_snapshot_keeps_no_earlier_pin,
     a_late_pin_of_a_running_guest_is_deleted,
     a_lost_guest_that_leaves_the_spec_is_remembered,
     a_late_write_during_a_deletion_does_not_become_latest,

@@ -39,6 +39,7 @@
 #include "obs/metrics.h"
 #include "oci/http_registry.h"
 #include "pods/unread.h"
+#include "retention/base_sweeper.h"
 #include "retention/collector.h"
 #include "service/controller.h"
 #include "snapshot/controller.h"
@@ -70,6 +71,7 @@ struct app {
     struct cc_cache *pools, *claims; /* likewise, both or neither */
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
+    struct op_base_sweeper bases;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_hosts *hosts;
@@ -261,6 +263,9 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .cluster_id = app->cluster_id,
     };
     app->cocoonset = op_cocoonset_new(app->loop, &options);
+    app->bases = (struct op_base_sweeper){options.registry, options.cluster_id, app->sets, app->snapshots,
+                                          .late_write_ms = options.late_write_ms};
+    op_base_sweeper_watch(&app->bases);
     struct op_hibernation_options hibernation = {
         .late_write_ms = op_options_late_write_ms(app->options),
         .kube = &app->kube,
@@ -470,6 +475,7 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     struct cc_group group;
     cc_group_init(&group, 0);
     cc_ignore(cc_group_go(&group, "cocoonsets", run_cocoonset, app, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "bases", op_base_sweeper_run, &app->bases, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "hosts", run_hosts, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
@@ -544,6 +550,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     op_service_free(app->service);
     op_hosts_free(app->hosts);
     op_hibernation_free(app->hibernation);
+    op_base_sweeper_done(&app->bases);
     op_cocoonset_free(app->cocoonset);
     cc_http_server_free(app->metrics_server);
     cc_http_server_free(app->health_server);

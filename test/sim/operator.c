@@ -16,6 +16,7 @@
 #include "meta/keys.h"
 #include "obs/metrics.h"
 #include "pods/unread.h"
+#include "retention/base_sweeper.h"
 #include "sim.h"
 #include "snapshot/controller.h"
 
@@ -29,6 +30,7 @@ struct sim_operator_core {
     struct cc_cache *sets, *pods, *hibernations, *snapshots;
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
+    struct op_base_sweeper bases;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_snapshot *snapshot;
@@ -80,6 +82,9 @@ static void set_up(struct sim_operator_core *core) {
         .cluster_id = "sim",
     };
     core->cocoonset = op_cocoonset_new(world->loop, &options);
+    core->bases = (struct op_base_sweeper){options.registry, options.cluster_id, core->sets, core->snapshots,
+                                           .late_write_ms = options.late_write_ms};
+    op_base_sweeper_watch(&core->bases);
     struct op_hibernation_options hibernation = {
         .late_write_ms = CC_LATE_WRITE_MS,
         .kube = &core->daemon->kube,
@@ -173,6 +178,7 @@ CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_e
 
     cc_group_init(&group, 0);
     cc_ignore(cc_group_go(&group, "cocoonsets", run_cocoonset, core, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "bases", op_base_sweeper_run, &core->bases, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, core, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, core, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
@@ -219,6 +225,7 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->snapshots);
     op_snapshot_free(core->snapshot);
     op_hibernation_free(core->hibernation);
+    op_base_sweeper_done(&core->bases);
     op_cocoonset_free(core->cocoonset);
     cc_fiber_join_p(&core->election);
     cc_event_recorder_free(core->events);

@@ -422,6 +422,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"stale-tag-deleted", "and a user deletes its pod", 1, story_stale_tag_deleted},
     {"late-pin", "a pin arrives after the next hibernate", 1, story_late_pin},
     {"late-pin-restart", "and after a restart", 1, story_late_pin_restart},
+    {"v3-late-base-lost", "a base arrives after the loss of the host that sent it", 1, story_late_base_host_lost},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"restore", "a set is captured while it runs, and rolled back", 1, story_restore_snapshot},
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},

@@ -81,7 +81,7 @@ void story_late_fork_base(struct sim_world *world) {
     delete_before_base(world, CC_TAG_FORK_BASE);
 }
 
-void story_late_template_base(struct sim_world *world) {
+CC_YIELDS static void delete_template_before_base(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
     story_settle(world);
@@ -92,6 +92,10 @@ void story_late_template_base(struct sim_world *world) {
     sim_clone_tag(world, sim_ledger_of_pod(world, "a-0"), tag, STEP_MS);
     expect_held_write(world);
     sim_user_delete_snapshot(world, "s");
+}
+
+void story_late_template_base(struct sim_world *world) {
+    delete_template_before_base(world);
     story_delete_set(world);
 }
 
@@ -157,4 +161,13 @@ void story_late_pin(struct sim_world *world) {
 
 void story_late_pin_restart(struct sim_world *world) {
     hibernate_again_before_pin(world, true);
+}
+
+void story_late_base_host_lost(struct sim_world *world) {
+    delete_template_before_base(world);
+    sim_host_lose(world, 0);
+    sim_sleep(world, SEND_MS);
+    sim_host_replace(world, 0);
+    story_settle(world);
+    story_delete_set(world);
 }

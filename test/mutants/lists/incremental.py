@@ -2,6 +2,8 @@
 from edits import OP, VK
 
 OCI = "libcocoon-common/oci/"
+# Part of the mutants that leave a base behind, since the sweep would make them harmless.
+NO_SWEEP = ("cocoon-operator/retention/base_sweeper.c", "rc != 0 || has_owner ?", "rc != 0 || has_owner || tag ?")
 
 MUTANTS = [
     {
@@ -55,7 +57,7 @@ MUTANTS = [
         "name": "base-outlives-its-set",
         "scenario": "v3-delta",
         "why": "the memory of a deleted guest stays in the registry",
-        "edits": [(OP + "requests/deletion.c", "int rc = op_collect_base(&of, CC_TAG_BASE, err);", "int rc = 0;")],
+        "edits": [(OP + "requests/deletion.c", "int rc = op_collect_base(&of, CC_TAG_BASE, err);", "int rc = 0;"), NO_SWEEP],
     },
     {
         "name": "latest-stays-v3",
@@ -70,19 +72,25 @@ MUTANTS = [
         "edits": [(VK + "ops/push_base.c", "    return vk_pod_read(op, NULL, err);",
                    "    return op ? 0 : vk_pod_read(op, NULL, err);"),
                   # The later check of each base would make that harmless.
-                  (VK + "host/base_writes.c", "if (rc != 0 || has_owner)", "if (rc != 0 || has_owner || !template)")],
+                  (VK + "host/base_writes.c", "if (rc != 0 || has_owner)", "if (rc != 0 || has_owner || !template)"), NO_SWEEP],
     },
     {
         "name": "restart-forgets-late-bases",
         "scenario": "v3-late-own-base",
         "why": "a base that arrives after its set's deletion stays for good",
-        "edits": [(VK + "host/base_writes.c", "        json_object_del(record, OPEN);\n", "        json_object_clear(record);\n")],
+        "edits": [(VK + "host/base_writes.c", "        json_object_del(record, OPEN);\n", "        json_object_clear(record);\n"), NO_SWEEP],
     },
     {
         "name": "late-base-of-a-template-stays",
         "scenario": "v3-late-template-base",
         "why": "the memory of a deleted CocoonSnapshot stays in the registry",
-        "edits": [(VK + "host/base_writes.c", "cc_now_mono(), WAIT_MS)", "cc_now_mono(), 0)")],
+        "edits": [(VK + "host/base_writes.c", "cc_now_mono(), WAIT_MS)", "cc_now_mono(), 0)"), NO_SWEEP],
+    },
+    {
+        "name": "late-base-of-a-lost-host-stays",
+        "scenario": "v3-late-base-lost",
+        "why": "only the journal on the lost host named that base",
+        "edits": [NO_SWEEP],
     },
     {
         "name": "v3-guest-for-any-node",

@@ -1,0 +1,28 @@
+/* Deletes bases that have outlived their template or set. A base can arrive after its owner's deletion, and the journal
+ * of the node that sent it can be lost with its host. So the repositories of deleted sets and CocoonSnapshots are
+ * listed again once no such write can arrive, and those of all sets after a change of leader. No guest resumes from a
+ * base. */
+#ifndef OP_RETENTION_BASE_SWEEPER_H
+#define OP_RETENTION_BASE_SWEEPER_H
+
+#include "kube/watch_cache.h"
+#include "oci/registry.h"
+
+#define OP_BASE_SWEEPS_MAX 65536 /* pending repositories; beyond that the oldest is dropped */
+
+/* Pointers are borrowed, except `pending`. */
+struct op_base_sweeper {
+    const struct cc_registry *registry; /* NULL = none, and nothing is done */
+    const char *cluster_id;             /* likewise */
+    struct cc_cache *sets, *snapshots;  /* snapshots: NULL = the cluster has none */
+    int64_t late_write_ms;
+    json_t *pending; /* private: failed attempts by repository */
+};
+
+/* Before cc_cache_start. The caches must be freed before op_base_sweeper_done. */
+void op_base_sweeper_watch(struct op_base_sweeper *sweeper);
+/* For the leader, with a struct op_base_sweeper. Sweeps until the fiber is cancelled; failures are retried. */
+CC_YIELDS int op_base_sweeper_run(void *arg, struct cc_err *err);
+void op_base_sweeper_done(struct op_base_sweeper *sweeper);
+
+#endif

@@ -76,6 +76,8 @@ static const struct {
     {"nodes", "/api/v1", false},
     {"leases", "/apis/coordination.k8s.io/v1", true},
     {"cocoonsets", "/apis/cocoonset.cocoonstack.io/v1", true},
+    {"cocoonpools", "/apis/cocoonset.cocoonstack.io/v1", true},
+    {"cocoonclaims", "/apis/cocoonset.cocoonstack.io/v1", true},
     {"cocoonhibernations", "/apis/cocoonset.cocoonstack.io/v1", true},
 };
 

@@ -86,6 +86,8 @@ CC_YIELDS static void refused_sets(struct conf_run *run) {
         "'agent':{'image':'i','resources':{'claims':[{'name':'c'},{'name':'c'}]}}",
         "'agent':{'image':'i','resources':{'claims':[{}]}}",
         "'agent':{'image':'i'},'disruptionPolicy':'keep'",
+        "'agent':{'image':'i'},'idle':{'suspendAfter':'5s'}",
+        "'agent':{'image':'i','env':[{'name':'A','value':'a','valueFrom':{'secretKeyRef':{'name':'s','key':'k'}}}]}",
         "'agent':{'image':'i'},'podMetadata':{'labels':{'a b':'c'}}",
         "'agent':{'image':'i'},'podMetadata':{'labels':{'a':'b c'}}",
         "'agent':{'image':'i'},'podMetadata':{'labels':{'app.kubernetes.io/name':'c'}}",
@@ -219,9 +221,28 @@ CC_YIELDS static void hibernations(struct conf_run *run) {
     conf_watch_end(run, "hibernations");
 }
 
+CC_YIELDS static void pools_and_claims(struct conf_run *run) {
+    conf_post(run, "cocoonpools",
+              "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonPool','metadata':{'name':'p'},"
+              "'spec':{'template':{'spec':{'agent':{'image':'i'}}}}}");
+    conf_merge(run, "cocoonpools/p", "{'spec':{'maxClaimDuration':'0s'}}");
+    conf_merge(run, "cocoonpools/p", "{'spec':{'commandStart':'OnClaim'}}");
+    conf_delete(run, "cocoonpools/p");
+    conf_post(run, "cocoonclaims",
+              "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonClaim','metadata':{'name':'c'},"
+              "'spec':{'poolRef':{'name':'p'}}}");
+    conf_merge(run, "cocoonclaims/c", "{'spec':{'poolRef':{'name':'q'}}}");
+    conf_merge(run, "cocoonclaims/c", "{'spec':{'env':[{'name':'A'}]}}");
+    conf_merge(run, "cocoonclaims/c/status", "{'status':{'setName':'a','setUID':'u'}}");
+    conf_merge(run, "cocoonclaims/c/status", "{'status':{'setName':'b'}}");
+    conf_merge(run, "cocoonclaims/c/status", "{'status':{'setUID':null}}");
+    conf_delete(run, "cocoonclaims/c");
+}
+
 void conf_custom(struct conf_run *run) {
     accepted_sets(run);
     refused_sets(run);
     set_changes(run);
     hibernations(run);
+    pools_and_claims(run);
 }

@@ -87,6 +87,9 @@ struct fake_kube {
     struct fake_fault_rule *faults;
     void (*hook)(void *ctx, const char *method, const char *path);
     void *hook_ctx;
+    /* Called amid each change of a watched kind, so it must change nothing. NULL = absent. */
+    void (*on_change)(void *ctx, const char *plural, const json_t *before, const json_t *after);
+    void *change_ctx;
     int64_t latency_ms;
     size_t chunk_bytes;
     const char *rewrite_from, *rewrite_to;

@@ -67,6 +67,8 @@ struct fake_schemas *fake_schemas_ref(void) {
     load(schemas, CC_TEST_CRDS "/cocoonsets.yaml");
     load(schemas, CC_TEST_CRDS "/cocoonhibernations.yaml");
     load(schemas, CC_TEST_CRDS "/cocoonsnapshots.yaml");
+    load(schemas, CC_TEST_CRDS "/cocoonpools.yaml");
+    load(schemas, CC_TEST_CRDS "/cocoonclaims.yaml");
     return schemas;
 }
 
@@ -267,17 +269,20 @@ static void check_integer(struct check *check, const json_t *schema, const char 
 
 static void check_value(struct check *check, const json_t *schema, const char *field, const json_t *value);
 
+static void check_count(struct check *check, const char *field, size_t count, int64_t most) {
+    if ((int64_t)count > most)
+        violate(check, field, "FieldValueTooMany",
+                cc_xasprintf("Too many: %zu: must have at most %lld items", count, (long long)most));
+}
+
 static void check_object(struct check *check, const json_t *schema, const char *field, const json_t *object) {
     const json_t *properties = cc_json_member(schema, "properties");
     const json_t *additional = cc_json_member(schema, "additionalProperties");
     const char *key;
     json_t *item;
     size_t i;
-    int64_t most = cc_json_int(schema, "maxProperties", INT64_MAX);
 
-    if ((int64_t)json_object_size(object) > most)
-        violate(check, field, "FieldValueTooMany",
-                cc_xasprintf("Too many: %zu: must have at most %lld items", json_object_size(object), (long long)most));
+    check_count(check, field, json_object_size(object), cc_json_int(schema, "maxProperties", INT64_MAX));
     json_array_foreach (cc_json_member(schema, "required"), i, item) {
         if (json_object_get(object, json_string_value(item)))
             continue;
@@ -311,6 +316,7 @@ static void check_array(struct check *check, const json_t *schema, const char *f
     json_t *item, *key;
     size_t i, k;
 
+    check_count(check, field, json_array_size(array), cc_json_int(schema, "maxItems", INT64_MAX));
     json_array_foreach (array, i, item) {
         char *below cc_cleanup(cc_free_p) = cc_xasprintf("%s[%zu]", field, i);
         check_value(check, cc_json_member(schema, "items"), below, item);
@@ -467,6 +473,69 @@ static bool has_one_handler(const json_t *old, const json_t *self) {
            1;
 }
 
+static bool words_fit(const json_t *old CC_UNUSED, const json_t *self) {
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < json_array_size(self); i++)
+        bytes += json_string_length(json_array_get(self, i));
+    return bytes <= 8192;
+}
+
+static bool has_one_value(const json_t *old CC_UNUSED, const json_t *self) {
+    return !cc_json_member(self, "valueFrom") || cc_text_is_empty(cc_json_text(self, "value"));
+}
+
+static bool is_pool_name(const json_t *old CC_UNUSED, const json_t *self) {
+    return matches(cc_json_text(cc_json_member(self, "metadata"), "name"), "^[a-z][-a-z0-9]{0,49}$");
+}
+
+static bool has_command_for_claims(const json_t *old CC_UNUSED, const json_t *self) {
+    return !cc_text_equal(cc_json_text(self, "commandStart"), "OnClaim") ||
+           cc_json_path(self, "template", "spec", "agent", "command", NULL);
+}
+
+static bool is_claim_duration(const json_t *old CC_UNUSED, const json_t *self) {
+    int64_t seconds = 0;
+
+    return cc_duration_parse(json_string_value(self), &seconds) && seconds >= 1 && seconds <= 8760 * 3600;
+}
+
+static bool set_name_stays(const json_t *old, const json_t *self) {
+    return is_same(cc_json_path(old, "status", "setName", NULL), cc_json_path(self, "status", "setName", NULL));
+}
+
+static bool set_uid_stays(const json_t *old, const json_t *self) {
+    return is_same(cc_json_path(old, "status", "setUID", NULL), cc_json_path(self, "status", "setUID", NULL));
+}
+
+static bool field_stays(const json_t *old, const json_t *self, const char *key) {
+    json_t *had = cc_json_member(old, key), *has = cc_json_member(self, key);
+
+    return !old || had == has || json_equal(had, has);
+}
+
+static bool pool_stays(const json_t *old, const json_t *self) {
+    return field_stays(old, self, "poolRef");
+}
+
+static bool env_stays(const json_t *old, const json_t *self) {
+    return field_stays(old, self, "env");
+}
+
+static bool env_from_stays(const json_t *old, const json_t *self) {
+    return field_stays(old, self, "envFrom");
+}
+
+static bool labels_stay(const json_t *old, const json_t *self) {
+    return field_stays(old, self, "podLabels");
+}
+
+#define IMMUTABLE(key)                                                                                                 \
+    "has(self." key ") ? has(oldSelf." key ") && self." key " == oldSelf." key " : !has(oldSelf." key ")"
+#define SET_ONCE(key)                                                                                                  \
+    "!has(oldSelf.status) || !has(oldSelf.status." key ") || (has(self.status) && has(self.status." key                \
+    ") && self.status." key " == oldSelf.status." key ")"
+
 static const struct rule {
     const char *text;
     bool (*holds)(const json_t *old, const json_t *self);
@@ -488,6 +557,17 @@ static const struct rule {
     {"self.all(k, !k.matches('" RESERVED_PATTERN "'))", no_key_is_reserved},
     {"!('app.kubernetes.io/name' in self)", lacks_app_name},
     {"self.map(k, size(bytes(self[k]))).sum() <= 65536", values_fit},
+    {"self.map(w, size(bytes(w))).sum() <= 8192", words_fit},
+    {"!has(self.valueFrom) || !has(self.value) || self.value == ''", has_one_value},
+    {"self.metadata.name.matches('^[a-z][-a-z0-9]{0,49}$')", is_pool_name},
+    {"self.commandStart != 'OnClaim' || has(self.template.spec.agent.command)", has_command_for_claims},
+    {"duration(self) >= duration('1s') && duration(self) <= duration('8760h')", is_claim_duration},
+    {SET_ONCE("setName"), set_name_stays},
+    {SET_ONCE("setUID"), set_uid_stays},
+    {"self.poolRef == oldSelf.poolRef", pool_stays},
+    {IMMUTABLE("env"), env_stays},
+    {IMMUTABLE("envFrom"), env_from_stays},
+    {IMMUTABLE("podLabels"), labels_stay},
 };
 
 static void check_rules(struct check *check, const json_t *schema, const char *field, const json_t *old,
@@ -508,12 +588,20 @@ static void check_rules(struct check *check, const json_t *schema, const char *f
         }
         if (known->holds(old, value))
             continue;
-        violate(check, field, "FieldValueInvalid", cc_xasprintf("Invalid value: %s", cc_json_text(rule, "message")));
+        const char *message = cc_json_text(rule, "message"), *shown = json_string_value(value);
+
+        violate(check, cc_text_or(field, "<nil>"), "FieldValueInvalid",
+                shown ? cc_xasprintf("Invalid value: \"%s\": %s", shown, message)
+                      : cc_xasprintf("Invalid value: %s", message));
+    }
+    for (i = 0; cc_json_path(schema, "items", "x-kubernetes-validations", NULL) && i < json_array_size(value); i++) {
+        char *below cc_cleanup(cc_free_p) = cc_xasprintf("%s[%zu]", field, i);
+        check_rules(check, cc_json_member(schema, "items"), below, NULL, json_array_get(value, i));
     }
     json_object_foreach (cc_json_member(schema, "properties"), key, property) {
         const json_t *item = cc_json_member(value, key);
 
-        if (!json_is_object(item))
+        if (!item || item == cc_json_member(old, key)) /* shared, so not changed */
             continue;
         char *below cc_cleanup(cc_free_p) = path_of(field, key);
         check_rules(check, property, below, cc_json_member(old, key), item);

@@ -208,6 +208,8 @@ static void record(struct fake_kube *kube, const struct fake_resource *resource,
                    struct fake_text *text) {
     if (resource->is_unwatched)
         return;
+    if (kube->on_change)
+        kube->on_change(kube->change_ctx, resource->plural, old_json, new_json);
     if (kube->history_count == kube->history_capacity) {
         kube->history_capacity = kube->history_capacity ? kube->history_capacity * 2 : 256;
         kube->history = cc_xrealloc(kube->history, kube->history_capacity * sizeof *kube->history);

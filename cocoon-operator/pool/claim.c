@@ -89,6 +89,17 @@ CC_YIELDS static int confirm_pool(struct op_claim_reconcile *reconcile, const ch
     return rc;
 }
 
+/* *ret: no such delete has come or can still come. The cache may not show one yet; a reconcile follows when it does. */
+CC_YIELDS static int outlast_collector(struct op_claim_reconcile *reconcile, bool *ret, struct cc_err *err) {
+    const struct cc_kube_ref ref = op_ref_of(&cc_cocoonset_resource, reconcile->set);
+    const struct cc_object *live cc_cleanup(op_object_unref_p) = NULL;
+    int rc = is_younger_than(reconcile, OP_CLAIM_COLLECTOR_MS)
+                 ? 0
+                 : op_read_live(reconcile->controller->options.kube, &ref, &live, err);
+    *ret = live && op_is_owned_by(live, reconcile->claim) && !cc_object_is_deleting(&live->meta);
+    return rc;
+}
+
 static void name_set(struct op_claim_reconcile *reconcile, const struct cc_claim_terms *terms) {
     struct cc_cocoonclaim_status *status = &reconcile->status;
     status->set_name = reconcile->set->meta.name;
@@ -110,11 +121,14 @@ CC_YIELDS static int bind_set(struct op_claim_reconcile *reconcile, struct cc_er
         notes->is_pool_confirmed = false;
     }
     int rc = was_in_pool && !notes->is_pool_confirmed ? confirm_pool(reconcile, terms.pool_uid, err) : 0;
+    bool is_safe = !was_in_pool || notes->is_pool_confirmed;
+    if (rc == 0 && !is_safe)
+        rc = outlast_collector(reconcile, &is_safe, err);
     if (rc != 0)
         return rc;
     if (notes->is_pool_confirmed)
         op_pool_mark_busy(reconcile->controller, reconcile->claim);
-    if (was_in_pool && !notes->is_pool_confirmed && is_younger_than(reconcile, OP_CLAIM_COLLECTOR_MS))
+    if (!is_safe)
         op_claim_not_ready(
             reconcile, CC_CLAIM_PENDING,
             "the pool was deleted during the hand-over; waiting to see whether the set is deleted with it");

@@ -121,6 +121,6 @@ void sim_backups_run(void *arg) {
         return;
     while (cc_sleep_ms(sim_random_between(&draw, 0, 2 * ROUND_MEAN_MS), NULL) == 0 && world->faults_on)
         for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
-            if (cc_text_ends_with(vm->pod, "-0"))
+            if (cc_text_ends_with(vm->pod, "-0") && !vm->is_pooled)
                 act(world, &draw, backups, vm->set);
 }

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "late_requests.h"
 #include "meta/keys.h"
+#include "pools.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 
@@ -232,6 +233,7 @@ void sim_cluster_run(void *arg) {
             sim_guests_check(world);
         }
         sim_guests_tick(world);
+        sim_pools_collect_garbage(world);
         sim_packs_tick(world);
         sim_late_writes_tick(world);
         sim_late_requests_tick(world);

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "pools.h"
 #include "sim.h"
 
 #define LEASE_DELAY_MAX_MS 120000  /* a node waits 45 s before it reports `failed` */
@@ -11,13 +12,12 @@
 #define AGENT_OUTAGE_ONE_TICK_IN 600
 
 static int run_in_guest(void *ctx, const char *vm_name, const char *const *argv, size_t argc, struct cc_buf *output) {
-    const struct sim_world *world = ctx;
+    const struct sim_daemon *node = ctx;
 
-    (void)vm_name;
-    (void)argv;
-    (void)argc;
     (void)output;
-    return sim_clock_ms(&world->clock) < world->guests.agents_down_until_ms;
+    if (sim_clock_ms(&node->world->clock) < node->world->guests.agents_down_until_ms)
+        return 1;
+    return sim_pools_exec(node, vm_name, argv, argc);
 }
 
 void sim_guests_build(struct sim_world *world) {
@@ -34,8 +34,8 @@ void sim_guests_build(struct sim_world *world) {
     for (size_t i = 0; i < world->node_count; i++) {
         fake_host_require_setup(world->hosts[i], true);
         fake_host_set_static_nics(world->hosts[i], has_static_nics);
-        fake_host_on_exec(world->hosts[i], run_in_guest, world);
-        fake_host_on_agent(world->hosts[i], run_in_guest, world);
+        fake_host_on_exec(world->hosts[i], run_in_guest, &world->nodes[i]);
+        fake_host_on_agent(world->hosts[i], run_in_guest, &world->nodes[i]);
     }
 }
 

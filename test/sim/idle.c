@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "pools.h"
 #include "sim.h"
 
 #define ACTION_MEAN_MS 7000
@@ -96,6 +97,8 @@ void sim_idle_check_set_write(struct sim_daemon *daemon, const char *method, con
     const json_t *set = sim_set(world, name);
     const char *version = cc_json_text(cc_json_member(body, "preconditions"), "resourceVersion");
 
+    if (sim_pools_judges(set, method, body))
+        return;
     if (cc_json_member(body, "spec"))
         sim_violation(world, "k", "%s writes the spec of %s", daemon->name, name);
     if (strcmp(method, "DELETE") != 0 || !set ||
@@ -215,8 +218,8 @@ void sim_idle_run(void *arg) {
         uint64_t count = 0;
 
         for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
-            if (sim_set(world, vm->set) && (sim_pod(world, vm->pod) || cc_text_ends_with(vm->pod, "-0")) &&
-                below(world, ++count) == 0)
+            if (sim_set(world, vm->set) && sim_is_for_users(world, vm) &&
+                (sim_pod(world, vm->pod) || cc_text_ends_with(vm->pod, "-0")) && below(world, ++count) == 0)
                 chosen = vm;
         if (!chosen)
             continue;

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
@@ -22,7 +23,7 @@
 /* --- names ---------------------------------------------------------------------------------------------------------
  */
 
-static void add_vm(struct sim_world *world, const char *set, const char *pod, bool is_sub_agent) {
+static struct sim_vm *add_vm(struct sim_world *world, const char *set, const char *pod, bool is_sub_agent) {
     struct sim_vm *vm = CC_NEW(struct sim_vm);
     struct sim_vm **last = &world->vms;
     struct cc_arena arena = {0};
@@ -35,6 +36,14 @@ static void add_vm(struct sim_world *world, const char *set, const char *pod, bo
     while (*last)
         last = &(*last)->next;
     *last = vm;
+    return vm;
+}
+
+void sim_ledger_add_pooled(struct sim_world *world, const char *set) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    cc_assert(strlen(set) < sizeof world->vms->set);
+    add_vm(world, set, cc_agent_pod_name(set, 0, &arena), false)->is_pooled = true;
 }
 
 void sim_ledger_add_set(struct sim_world *world, const char *set) {

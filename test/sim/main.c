@@ -28,7 +28,7 @@ struct arguments {
     int way;
     bool lists_calls;
     unsigned jobs;
-    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense;
+    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool;
     const char *scenario, *crash_points;
 };
 
@@ -43,6 +43,7 @@ static void usage(FILE *to) {
           "       sim --conformance                         the simulated API server against the one of $KUBECONFIG\n"
           "       sim --self-test                           every rule broken by hand, once\n"
           "       --dense aims the users at two sets, with most features on and more late requests\n"
+          "       --pools gives every seed a pool and claims, instead of one in eight\n"
           "       --max-failures N stops after N failures (default 10); --brief prints no progress and no table\n",
           to);
 }
@@ -106,10 +107,14 @@ static void ignore_line(void *ctx, const char *line) {
     (void)line;
 }
 
+static struct sim_options options_of(const struct arguments *arguments, uint64_t seed) {
+    return (struct sim_options){.seed = seed, .is_dense = arguments->is_dense, .has_pool = arguments->has_pool};
+}
+
 static void seed_job(void *ctx, uint64_t number, struct sim_options *ret) {
     const struct campaign *campaign = ctx;
 
-    *ret = (struct sim_options){.seed = campaign->arguments->first + number, .is_dense = campaign->arguments->is_dense};
+    *ret = options_of(campaign->arguments, campaign->arguments->first + number);
     if (campaign->arguments->hashes)
         ret->line = ignore_line;
 }
@@ -149,13 +154,13 @@ static void print_speed(const struct campaign *campaign, double runs, const stru
 }
 
 /* Nobody has kept a timeline, so the seed is played again; apart, since what failed may end its process. */
-static void show_last_events(uint64_t seed, bool is_dense) {
-    printf("\nthe last events of seed %" PRIu64 ":\n", seed);
+static void show_last_events(struct sim_options options) {
+    printf("\nthe last events of seed %" PRIu64 ":\n", options.seed);
     fflush(NULL);
     pid_t child = fork();
 
     if (child == 0)
-        _exit(run_one(&(struct sim_options){.seed = seed, .is_dense = is_dense}));
+        _exit(run_one(&options));
     if (child > 0)
         waitpid(child, NULL, 0);
 }
@@ -186,10 +191,10 @@ static int run_many(const struct arguments *arguments) {
             rare = sim_tally_print(&campaign.tally, sums.passed + sums.failed);
         print_speed(&campaign, (double)(sums.passed + sums.failed), &start);
         if (campaign.failed_count > 0 && !arguments->is_brief)
-            show_last_events(campaign.failed_seeds[0], arguments->is_dense);
+            show_last_events(options_of(arguments, campaign.failed_seeds[0]));
         for (size_t i = 0; i < campaign.failed_count; i++)
-            printf("replay: sim --seed %" PRIu64 " --trace%s\n", campaign.failed_seeds[i],
-                   arguments->is_dense ? " --dense" : "");
+            printf("replay: sim --seed %" PRIu64 " --trace%s%s\n", campaign.failed_seeds[i],
+                   arguments->is_dense ? " --dense" : "", arguments->has_pool ? " --pools" : "");
         printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
@@ -210,25 +215,16 @@ static uint64_t number(const char *text) {
 }
 
 static void parse(int argc, char **argv, struct arguments *ret) {
-    static const struct option options[] = {{"seed", 1, NULL, 's'},
-                                            {"runs", 1, NULL, 'n'},
-                                            {"first", 1, NULL, 'f'},
-                                            {"jobs", 1, NULL, 'j'},
-                                            {"trace", 0, NULL, 't'},
-                                            {"hashes", 0, NULL, 'x'},
-                                            {"crash-points", 1, NULL, 'c'},
-                                            {"scenario", 1, NULL, 'o'},
-                                            {"call", 1, NULL, 'k'},
-                                            {"way", 1, NULL, 'w'},
-                                            {"max-failures", 1, NULL, 'm'},
-                                            {"help", 0, NULL, 'h'},
-                                            {"brief", 0, NULL, 'b'},
-                                            {"dense", 0, NULL, 'L'},
-                                            {"conformance", 0, NULL, 'C'},
-                                            {"self-test", 0, NULL, 'S'},
-                                            {"sample", 1, NULL, 'p'},
-                                            {"list-calls", 0, NULL, 'l'},
-                                            {0}};
+    static const struct option options[] = {{"seed", 1, NULL, 's'},         {"runs", 1, NULL, 'n'},
+                                            {"first", 1, NULL, 'f'},        {"jobs", 1, NULL, 'j'},
+                                            {"trace", 0, NULL, 't'},        {"hashes", 0, NULL, 'x'},
+                                            {"crash-points", 1, NULL, 'c'}, {"scenario", 1, NULL, 'o'},
+                                            {"call", 1, NULL, 'k'},         {"way", 1, NULL, 'w'},
+                                            {"max-failures", 1, NULL, 'm'}, {"help", 0, NULL, 'h'},
+                                            {"brief", 0, NULL, 'b'},        {"dense", 0, NULL, 'L'},
+                                            {"pools", 0, NULL, 'P'},        {"conformance", 0, NULL, 'C'},
+                                            {"self-test", 0, NULL, 'S'},    {"sample", 1, NULL, 'p'},
+                                            {"list-calls", 0, NULL, 'l'},   {0}};
     struct timespec now;
     int option;
 
@@ -278,6 +274,9 @@ static void parse(int argc, char **argv, struct arguments *ret) {
             break;
         case 'L':
             ret->is_dense = true;
+            break;
+        case 'P':
+            ret->has_pool = true;
             break;
         case 'b':
             ret->is_brief = true;
@@ -361,7 +360,9 @@ int main(int argc, char **argv) {
     if (arguments.scenario)
         return run_scenario(&arguments);
     if (arguments.has_seed) {
-        struct sim_options options = {.seed = arguments.seed, .trace = arguments.trace, .is_dense = arguments.is_dense};
+        struct sim_options options = options_of(&arguments, arguments.seed);
+
+        options.trace = arguments.trace;
         return run_one(&options);
     }
     return run_many(&arguments);

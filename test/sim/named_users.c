@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "pools.h"
 #include "meta/keys.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
@@ -111,7 +112,8 @@ void sim_user_give_up_forks(struct sim_world *world) {
         const json_t *set = sim_set(world, vm->set);
         const char *phase = cc_json_text(cc_json_path(set, "status", "fromSnapshot", NULL), "phase");
 
-        if (!world->options->scenario && cc_json_path(set, "spec", "fromSnapshot", NULL) &&
+        if (!world->options->scenario && sim_is_for_users(world, vm) &&
+            cc_json_path(set, "spec", "fromSnapshot", NULL) &&
             (cc_text_equal(phase, "Pending") || cc_text_equal(phase, "Failed")))
             sim_user_patch_set(world, vm->set, "{'spec':{'fromSnapshot':null}}");
     }
@@ -210,7 +212,7 @@ static const struct sim_vm *any_vm(struct sim_world *world) {
         count++;
     for (uint64_t left = below(world, count); left > 0 && vm; left--)
         vm = vm->next;
-    return vm;
+    return vm && sim_is_for_users(world, vm) ? vm : world->vms;
 }
 
 static bool fork_set(struct sim_world *world, const char *name, const json_t *snapshot) {

@@ -1,7 +1,9 @@
 /* One operator, put together as its app.c does it, on simulated ports. */
 #include <stdio.h>
 
+#include "api/cocoonclaim.h"
 #include "api/cocoonhibernation.h"
+#include "api/cocoonpool.h"
 #include "api/cocoonset.h"
 #include "api/cocoonsnapshot.h"
 #include "api/pod.h"
@@ -17,6 +19,7 @@
 #include "obs/metrics.h"
 #include "pods/unread.h"
 #include "retention/base_sweeper.h"
+#include "pool/controller.h"
 #include "sim.h"
 #include "snapshot/controller.h"
 
@@ -27,13 +30,14 @@ struct sim_operator_core {
     struct sim_daemon *daemon;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
-    struct cc_cache *sets, *pods, *hibernations, *snapshots;
+    struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims;
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_base_sweeper bases;
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_snapshot *snapshot;
+    struct op_pool *pool; /* NULL, as are its caches, in a run without pools */
     struct cc_event elected;
     char identity[48];
     struct cc_fiber *election, *work;
@@ -114,6 +118,24 @@ static void set_up(struct sim_operator_core *core) {
     core->snapshot = op_snapshot_new(world->loop, &snapshot);
 }
 
+static void set_up_pools(struct sim_operator_core *core) {
+    core->pools = new_cache(core, &cc_cocoonpool_resource, NULL);
+    core->claims = new_cache(core, &cc_cocoonclaim_resource, NULL);
+    struct op_pool_options options = {
+        .kube = &core->daemon->kube,
+        .sets = core->sets,
+        .pods = core->pods,
+        .pools = core->pools,
+        .claims = core->claims,
+        .snapshots = core->snapshots,
+        .events = core->events,
+        .metrics = core->metrics,
+    };
+    core->pool = op_pool_new(core->daemon->world->loop, &options);
+    cc_cache_start(core->pools);
+    cc_cache_start(core->claims);
+}
+
 CC_YIELDS static int sync_caches(struct sim_operator_core *core, struct cc_err *err) {
     CC_DEADLINE_MS(SYNC_LIMIT_MS);
     cc_cache_start(core->hibernations);
@@ -126,6 +148,10 @@ CC_YIELDS static int sync_caches(struct sim_operator_core *core, struct cc_err *
     }
     if (rc == 0)
         rc = cc_cache_wait_synced(core->snapshots, err);
+    if (rc == 0 && core->pool)
+        rc = cc_cache_wait_synced(core->pools, err);
+    if (rc == 0 && core->pool)
+        rc = cc_cache_wait_synced(core->claims, err);
     return rc == 0 ? cc_cache_wait_synced(core->sets, err) : rc;
 }
 
@@ -173,6 +199,10 @@ CC_YIELDS static int run_snapshot(void *arg, struct cc_err *err) {
     return op_snapshot_run(((struct sim_operator_core *)arg)->snapshot, err);
 }
 
+CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
+    return op_pool_run(((struct sim_operator_core *)arg)->pool, err);
+}
+
 CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_err *err) {
     struct cc_group group;
 
@@ -181,6 +211,8 @@ CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_e
     cc_ignore(cc_group_go(&group, "bases", op_base_sweeper_run, &core->bases, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, core, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, core, NULL), "the error comes with the wait");
+    if (core->pool)
+        cc_ignore(cc_group_go(&group, "pools", run_pool, core, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
 }
 
@@ -201,6 +233,8 @@ int sim_operator_start(struct sim_daemon *daemon, struct cc_err *err) {
     core->daemon = daemon;
     snprintf(core->identity, sizeof core->identity, "%s_%u", daemon->name, daemon->starts);
     set_up(core);
+    if (daemon->world->pools)
+        set_up_pools(core);
     int rc = sync_caches(core, err);
     if (rc != 0)
         return rc;
@@ -223,6 +257,9 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->sets);
     cc_cache_free(core->hibernations);
     cc_cache_free(core->snapshots);
+    cc_cache_free(core->pools);
+    cc_cache_free(core->claims);
+    op_pool_free(core->pool);
     op_snapshot_free(core->snapshot);
     op_hibernation_free(core->hibernation);
     op_base_sweeper_done(&core->bases);

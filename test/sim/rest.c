@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
+#include "pools.h"
 #include "sim.h"
 #include "support/fake_kube_internal.h"
 #include "support/node/fake_host_internal.h"
@@ -340,7 +341,8 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         not_yet(&look, "a request is still on its way");
         return buffer;
     }
-    if (!sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes))
+    if (!sim_named_rest(world, buffer, bytes) || !sim_tag_clones_rest(world, buffer, bytes) ||
+        !sim_pools_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }

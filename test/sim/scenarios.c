@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
+#include "pools.h"
 #include "scenarios.h"
 #include "scenarios_node_writes.h"
 #include "scenarios_late_named.h"
@@ -368,6 +369,13 @@ const struct sim_scenario sim_scenarios[] = {
     {"delete-saves", "the save before a delete meets a refused push and a reboot", 1, story_delete_saves},
     {"push-queue", "twelve sets wait for one push slot and none times out", 1, story_push_queue},
     {"command", "a command starts once for each boot, also across a move", 2, story_command},
+    {"pool-claim", "a claim brings a Secret to a command, pauses and outlives its pool", 1, story_pool_claim},
+    {"pool-empty", "claims find a pool empty, and expire", 1, story_pool_empty},
+    {"pool-edit", "a claim follows an edit of the template", 1, story_pool_edit},
+    {"pool-late-hand-over", "a hand-over arrives when another claim has the set", 1, story_pool_late_hand_over},
+    {"pool-late-create", "a set is created for a claim that has another by then", 1, story_pool_late_create},
+    {"pool-late-delete", "a pool's delete arrives when the set is claimed", 1, story_pool_late_delete},
+    {"pool-deleted", "a set is claimed while the garbage collector deletes it", 1, story_pool_deleted},
     {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
     {"old-cli-half-done", "without vm hibernate, a remove stops half-way", 1, story_old_cli_half_done},
     {"old-cli-half-twice", "without vm hibernate, a remove stops half-way, and so does the next daemon", 1,

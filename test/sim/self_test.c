@@ -10,6 +10,7 @@
 #include "meta/keys.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
+#include "pools.h"
 #include "scenarios.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
@@ -516,6 +517,9 @@ static const struct {
     {"j", {"a guest is moved whose last work only its host has", "by force", 2, moved_without_its_last_work}},
     {"k", {"the operator suspends a set in its spec", "writes the spec", 2, spec_is_written}},
     {"l", {"a VM is booted without the firewall", "without its network rules", 2, booted_without_rules}},
+    {"m", {"pool-claim gets a second guest", "gets a second guest", 1, story_pool_breaks_one_guest}},
+    {"m", {"pool-guest serves a second claim", "serves a second claim", 1, story_pool_breaks_one_claim}},
+    {"m", {"pool-set is deleted under its claim", "while its claim lives", 1, story_pool_breaks_keeping}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

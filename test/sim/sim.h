@@ -62,6 +62,7 @@ struct sim_options {
     uint64_t seed;
     bool trace;                          /* print the timeline as it happens */
     bool is_dense;                       /* two sets, most features and more late requests: finds rare faults sooner */
+    bool has_pool;                       /* else the seed decides */
     const struct sim_scenario *scenario; /* NULL = random users and faults */
     uint64_t crash_call;                 /* scenario: this call (1 = first) goes another way; 0 = none */
     enum sim_way crash_way;
@@ -231,7 +232,7 @@ struct sim_late_write {
 
 struct sim_vm {
     char name[64], set[16], pod[32];
-    bool is_sub_agent;
+    bool is_sub_agent, is_pooled;
     uint64_t value, birth;        /* newest memory it ever had, and what it started with */
     uint64_t tag_value, tag_seen; /* memory behind its tag, as of that many changes of tags */
     bool was_permitted;           /* a life of it began with less than was owed, and was allowed to */
@@ -259,6 +260,7 @@ struct sim_vm {
 struct sim_vm *sim_ledger_vm(struct sim_world *world, const char *vm_name); /* NULL = not of a set */
 struct sim_vm *sim_ledger_of_pod(struct sim_world *world, const char *pod_name);
 void sim_ledger_add_set(struct sim_world *world, const char *set);
+void sim_ledger_add_pooled(struct sim_world *world, const char *set); /* which has only a main agent */
 /* Looks at hosts and registry, and fails the run when memory was lost. */
 void sim_ledger_observe(struct sim_world *world);
 /* It may start anew, whether it sleeps or not. */
@@ -416,7 +418,8 @@ struct sim_world {
     struct sim_late_order late_order;
     struct sim_late_request *late_requests;
     struct sim_quota quotas[SIM_QUOTA_COUNT];
-    unsigned tag_clones; /* sets of tag_clones.c so far */
+    unsigned tag_clones;     /* sets of tag_clones.c so far */
+    struct sim_pools *pools; /* NULL = the operators know no pools */
 
     bool user_errs; /* a user's next request is refused by the API server */
     bool is_over;   /* daemons end and do not start again */

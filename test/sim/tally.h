@@ -107,6 +107,9 @@
     X(CONNECT, "connect to a set")                                                                                     \
     X(KEEP_AWAKE, "keep a set awake")                                                                                  \
     X(EXPIRE, "edit when a set expires")                                                                               \
+    X(EDIT_POOL, "create, edit or delete a pool")                                                                      \
+    X(CLAIM, "create a claim")                                                                                         \
+    X(USE_CLAIM, "pause, limit or delete a claim or its set")                                                          \
     X(COLLECT_GARBAGE, "run the registry's garbage collection")                                                        \
     X(DAMAGE_BASE, "damage a blob of a base")
 

@@ -10,6 +10,7 @@
 
 #include "backups.h"
 #include "base/alloc.h"
+#include "pools.h"
 #include "quotas.h"
 #include "sim.h"
 #include "tag_clones.h"
@@ -134,6 +135,7 @@ static void build(struct sim_world *world) {
         sim_daemon_init(world, &world->nodes[i], SIM_NODE, i);
     }
     sim_guests_build(world);
+    sim_pools_build(world);
     for (size_t i = 0; i < world->operator_count; i++)
         sim_daemon_init(world, &world->operators[i], SIM_OPERATOR, i);
 }
@@ -154,6 +156,7 @@ static void tear_down(struct sim_world *world) {
     }
     fake_kube_free(world->api);
     cc_memory_registry_free(world->store);
+    sim_pools_free(world);
     sim_ledger_free(world);
     free(world->writers);
     json_decref(world->named);
@@ -171,6 +174,8 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *backups = cc_fiber_start(world->loop, "backups", sim_backups_run, world);
     struct cc_fiber *clones = cc_fiber_start(world->loop, "clones of tags", sim_tag_clones_run, world);
     struct cc_fiber *quotas = cc_fiber_start(world->loop, "quotas", sim_quotas_run, world);
+    struct cc_fiber *pools =
+        world->pools ? cc_fiber_start(world->loop, "users of pools", sim_pool_users_run, world) : NULL;
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -186,6 +191,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&backups);
     cc_fiber_join_p(&clones);
     cc_fiber_join_p(&quotas);
+    cc_fiber_join_p(&pools);
     sim_users_settle(world);
     sim_named_settle(world);
     sim_macos_settle(world);

@@ -41,6 +41,19 @@ static void drop_types_of_rules(const struct conf_record *record) {
     }
 }
 
+/* For a rule on a string, the type stands in place of the value. */
+static void show_type_of_string(json_t *simulated, const json_t *real) {
+    const char *message = cc_text_or(cc_json_text(simulated, "message"), "");
+    const char *begin = strstr(message, RULE_PREFIX "\""), *end = begin ? strstr(begin, "\": ") : NULL;
+
+    if (!end || !cc_text_contains(cc_json_text(real, "message"), RULE_PREFIX "\"string\": must"))
+        return;
+    char *typed cc_cleanup(cc_free_p) =
+        cc_xasprintf("%.*s" RULE_PREFIX "\"string%s", (int)(begin - message), message, end);
+
+    cc_json_set_text(simulated, "message", typed);
+}
+
 static bool drop_int32_cause(const struct conf_record *record) {
     json_t *cause;
     size_t i;
@@ -60,6 +73,9 @@ void conf_allow_for_version(struct conf_run *simulated, struct conf_run *real) {
            real->minor, SIMULATED_MINOR);
     for (size_t i = 0; i < real->count && i < simulated->count; i++) {
         drop_types_of_rules(&real->records[i]);
+        show_type_of_string(simulated->records[i].body, real->records[i].body);
+        show_type_of_string(json_array_get(causes_of(&simulated->records[i]), 0),
+                            json_array_get(causes_of(&real->records[i]), 0));
         if (!drop_int32_cause(&simulated->records[i]))
             continue;
         drop_int32_cause(&real->records[i]);

@@ -26,6 +26,7 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
     pass->was_suspended = cc_cocoonset_is_suspended(take_set);
     cc_arena_init(&pass->arena);
     struct op_tenant tenant = {controller->options.sets, controller->options.pods, take_set->base.meta.namespace};
+    pass->fence.tenant = tenant; /* names are judged without a registry too */
     if (controller->options.registry)
         op_fence_init(&pass->fence, controller->options.registry, tenant, take_set);
     if (!cc_reclaim_parse(cc_strmap_get(&take_set->base.meta.annotations, CC_KEY_HIBERNATE_RECLAIM), &pass->arena,

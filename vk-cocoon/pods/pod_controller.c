@@ -106,8 +106,11 @@ static void departed_remove(struct pod_state *state, const char *uid) {
 
 /* --- watch -------------------------------------------------------------------------------------------------------- */
 
-static void enqueue(struct vk_pod_controller *controller, const char *key) {
-    int64_t delay_ns = vk_rate_limit_delay_ns(controller->limit, key, cc_loop_now_mono(controller->loop));
+/* A connection may be waiting for a resume, so that skips the pod's own backoff. */
+static void enqueue(struct vk_pod_controller *controller, const char *key, bool is_resume) {
+    struct cc_mono now = cc_loop_now_mono(controller->loop);
+    int64_t delay_ns = is_resume ? vk_rate_limit_token_ns(controller->limit, now)
+                                 : vk_rate_limit_delay_ns(controller->limit, key, now);
     cc_work_queue_add_after(controller->queue, key, (delay_ns + CC_NS_PER_MS - 1) / CC_NS_PER_MS);
 }
 
@@ -141,7 +144,7 @@ static void on_pod(void *ctx, const struct cc_object *old_object, const struct c
     if (is_update && cc_pod_is_hibernated_by_eviction(new_pod) && !vk_pod_changed_by_others(old_pod, new_pod))
         return;
     if (!is_update || vk_pod_changed(old_pod, new_pod))
-        enqueue(controller, key);
+        enqueue(controller, key, is_update && cc_pod_is_hibernating(old_pod) && !cc_pod_is_hibernating(new_pod));
 }
 
 static void on_delete_due(void *ctx, const char *key) {
@@ -513,7 +516,7 @@ static int tear_down_dangling(void *arg, struct cc_err *err) {
         if (!cc_fiber_is_canceled())
             cc_log_warn("a pod that the API server lacks could not be torn down at start; it is tried again",
                         CC_KV("error", cause.msg));
-        enqueue(controller, dangling->key);
+        enqueue(controller, dangling->key, false);
     } else {
         trim(controller, state);
     }

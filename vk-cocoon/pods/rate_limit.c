@@ -66,8 +66,7 @@ static int64_t next_backoff_ns(struct vk_rate_limit *limit, const char *key) {
     return delay_ms * CC_NS_PER_MS;
 }
 
-/* Reserves one token and gives the time until it exists. */
-static int64_t next_bucket_ns(struct vk_rate_limit *limit, struct cc_mono now) {
+int64_t vk_rate_limit_token_ns(struct vk_rate_limit *limit, struct cc_mono now) {
     if (!limit->has_bucket)
         return 0;
     if (limit->is_started)
@@ -82,7 +81,7 @@ static int64_t next_bucket_ns(struct vk_rate_limit *limit, struct cc_mono now) {
 
 int64_t vk_rate_limit_delay_ns(struct vk_rate_limit *limit, const char *key, struct cc_mono now) {
     int64_t backoff_ns = next_backoff_ns(limit, key);
-    int64_t bucket_ns = next_bucket_ns(limit, now);
+    int64_t bucket_ns = vk_rate_limit_token_ns(limit, now);
     return backoff_ns > bucket_ns ? backoff_ns : bucket_ns;
 }
 

@@ -20,6 +20,8 @@ struct vk_rate_limit *vk_rate_limit_new(double qps, int64_t burst);
 void vk_rate_limit_free(struct vk_rate_limit *limit);
 /* Counts one add and gives the delay until the key may run, in ns. */
 int64_t vk_rate_limit_delay_ns(struct vk_rate_limit *limit, const char *key, struct cc_mono now);
+/* The bucket alone: reserves one token and gives the time until it exists, in ns. */
+int64_t vk_rate_limit_token_ns(struct vk_rate_limit *limit, struct cc_mono now);
 /* The key succeeded, or something new is asked of it: its own back-off starts anew. */
 void vk_rate_limit_forget(struct vk_rate_limit *limit, const char *key);
 size_t vk_rate_limit_count(const struct vk_rate_limit *limit); /* keys that are remembered */

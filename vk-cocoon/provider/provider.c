@@ -16,6 +16,7 @@
 #include "provider/ops/capture.h"
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
+#include "provider/publish/status_write.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/recovery/startup.h"
 #include "provider/state/binding.h"
@@ -297,6 +298,7 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
 
     if (entry) {
         vk_entry_observe(entry, pod);
+        vk_status_note_watched(entry, pod);
         vk_entry_attach_rules(entry);
         expedite_claim(entry, pod);
     }

@@ -878,6 +878,18 @@ IN_FIBER(pods__status_of_a_dead_pod_never_lands_on_its_successor) {
     tear_down(&world);
 }
 
+IN_FIBER(pods__a_resume_is_delivered_without_a_pause) {
+    struct world world;
+    set_up(&world);
+    fake_kube_put_pod(world.server, "ns", "demo-0", "host1", NULL, "vm.cocoonstack.io/hibernate=true");
+    started(&world);
+    sleep_ms(1000);
+    ck_assert(fake_kube_touch(world.server, "pods", "ns", "demo-0", "{'metadata':{'annotations':null}}"));
+    sleep_ms(1);
+    ck_assert_uint_eq(count_calls(&world, UPDATE), 1);
+    tear_down(&world);
+}
+
 /* --- stop --------------------------------------------------------------------------------------------------------- */
 
 IN_FIBER(pods__drain_waits_for_what_runs_and_takes_nothing_new) {
@@ -1050,6 +1062,7 @@ int main(void) {
     tcase_add_test(tests, pods__tracked_pod_that_only_the_cache_lacks_is_kept);
     tcase_add_test(tests, pods__dangling_pod_whose_delete_fails_at_start_is_retried);
     tcase_add_test(tests, pods__status_of_a_dead_pod_never_lands_on_its_successor);
+    tcase_add_test(tests, pods__a_resume_is_delivered_without_a_pause);
     tcase_add_test(tests, pods__drain_waits_for_what_runs_and_takes_nothing_new);
     tcase_add_test(tests, pods__drain_ends_with_its_grace_and_the_rest_is_cancelled);
     tcase_add_test(tests, pods__drain_waits_for_background_work_of_the_provider);

@@ -9,6 +9,7 @@ struct vk_committed {
     const char *reference; /* a digest, or the tag */
     bool is_older;         /* the committed snapshot is gone, and the tag names an older one */
     bool was_saved_here;   /* with is_older: the committed snapshot was a save of this pod */
+    const char *copy_id;   /* of the local snapshot from which this process pushed that manifest; NULL = unknown */
 };
 
 /* This node pushed the tag before it got the copy, as with a registry that was restored from a backup or a replica that

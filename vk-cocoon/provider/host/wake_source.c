@@ -25,8 +25,11 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
         *ret = LOCAL_USE;
         return 0;
     }
-    rc = cc_snapshot_identify(registry, vm_name, committed->reference, arena, &identity, err);
-    if (rc == 0 && cc_text_equal(identity.snapshot_id, local->id)) {
+    /* A digest fixes the manifest and its config, so the registry could only repeat what was pushed. */
+    bool is_pushed = committed->copy_id && cc_text_equal(committed->copy_id, local->id);
+
+    rc = is_pushed ? 0 : cc_snapshot_identify(registry, vm_name, committed->reference, arena, &identity, err);
+    if (is_pushed || (rc == 0 && cc_text_equal(identity.snapshot_id, local->id))) {
         vk_count1(provider->metrics.snapshot_verify, "ok");
         *ret = LOCAL_USE;
         return 0;

@@ -181,6 +181,8 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_e
     vk_interrupts_allow(op->entry, op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL);
     int rc = vk_commit_find(op, &committed, err);
 
+    if (cc_text_equal(committed.reference, op->entry->pushed_manifest))
+        committed.copy_id = op->entry->pushed_copy;
     if (rc == 0)
         rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name, &committed,
                                     (struct vk_tag_guard){check_owner, op}, &op->arena, ret, err);
@@ -435,7 +437,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     else
         vk_guest_set_needs_identity(entry, work->path != VK_PATH_RUN);
     /* An agent that responds at once saves the write of a status that is Running and not Ready. */
-    if (work->path == VK_PATH_RUN)
+    if (work->path == VK_PATH_RUN || work->is_restore)
         vk_refresh_defer_status(entry);
     vk_entry_bind(entry, work->vm, setup_of_new(op, work));
     vk_vm_unref(cc_take(work->vm));

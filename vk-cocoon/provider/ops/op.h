@@ -22,6 +22,7 @@ struct vk_op {
     bool is_nic_dropped;
     bool owns_tag;                /* the :hibernate tag was found to be absent or the pod's own */
     bool may_be_published;        /* the manifest of the VM's last save may have reached the registry */
+    const char *saved_id;         /* of the local snapshot that it has saved; NULL = none */
     char pushed[CC_DIGEST_BYTES]; /* the manifest of its last push to :hibernate, :latest or :previous */
     struct cc_wall saved;         /* when this operation began to save the guest; not set if it has not */
     struct cc_memory_id memory;   /* of its push to :hibernate; ops/commit.h */

@@ -121,6 +121,10 @@ static int run(struct vk_op *op, struct vk_setup_command command, unsigned *ret_
     else if (command.reports_parts && vk_guest_needs_identity(entry))
         vk_guest_set_needs_identity(entry, false);
     warn_of_parts(op, *ret_failed);
+    /* The probe has backed off while the guest booted, or had no network. */
+    if (progress->is_done && entry->probe.result != VK_PROBE_READY &&
+        (entry->readiness.delay_ms > 0 || !entry->readiness.is_boot))
+        vk_probe_now(entry);
     return 0;
 }
 
@@ -240,12 +244,8 @@ int vk_agent_await(struct vk_op *op, int64_t *ret_pause_ms, struct cc_err *err) 
     bool is_interrupted = cc_fiber_is_canceled();
 
     vk_interrupts_end(entry);
-    if (readiness->agent.is_done) {
-        /* The probe has backed off while the guest booted. */
-        if (readiness->delay_ms > 0 && entry->probe.result != VK_PROBE_READY)
-            vk_probe_now(entry);
+    if (readiness->agent.is_done)
         return 0;
-    }
     /* A request need not wait for this part of a resumed setup. */
     entry->held_until = (struct cc_mono){0};
     bool lacks_program = rc == CC_UNSUPPORTED || (failed & required_parts(op) & VK_PART_ENTROPY);

@@ -64,6 +64,7 @@ static int take(struct vk_op *op, struct cc_err *err) {
     if (!after || (before && cc_text_equal(before->id, after->id)))
         return cc_err_set(err, CC_PROTOCOL, "cocoon snapshot save reported success and made no snapshot: %s is %s",
                           name, after ? after->id : "absent");
+    op->saved_id = cc_arena_strdup(&op->arena, after->id);
     op->entry->stopped_at_save = op->entry->state.vm == VK_VM_SAVED;
     return 0;
 }

@@ -180,6 +180,8 @@ int vk_tag_push(struct vk_op *op, struct cc_err *err) {
         rc = outlast_earlier_writes(op, interrupt, err);
     if (rc != 0)
         return rc;
+    vk_text_replace(&op->entry->pushed_manifest, op->pushed);
+    vk_text_replace(&op->entry->pushed_copy, op->saved_id);
     memcpy(op->memory.digest, op->pushed, sizeof op->pushed);
     vk_commit_stage(op);
     return 0;

@@ -20,6 +20,7 @@ static int wake(struct vk_op *op, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
 
     vk_launch_expect(entry);
+    vk_refresh_defer_status(entry);
     enum vk_write written = vk_phase_publish(entry, VK_PHASE_CREATING, "");
 
     /* The guest belongs to the next pod of that name then, and must not run beside it. */
@@ -28,7 +29,7 @@ static int wake(struct vk_op *op, struct cc_err *err) {
     if (written == VK_WRITE_FAILED)
         return vk_op_fail(op, "WakeCloneFailed", vk_wake_unreported(entry, err));
     /* What is left of the last VM must not describe the new one. */
-    if (!vk_endpoint_clear(entry))
+    if (!vk_endpoint_is_clear(entry) && !vk_endpoint_clear(entry))
         cc_log_warn("old runtime annotations still there at wake", CC_KV("pod", entry->key));
     int rc = vk_bring_up(op, &work, err);
 

@@ -76,10 +76,25 @@ void vk_endpoint_show(struct vk_entry *entry) {
     publish(entry, NULL);
 }
 
+static const char *const cleared_keys[] = {CC_KEY_VM_ID, CC_KEY_IP, CC_KEY_POST_CLONE_STATE};
+
+void vk_endpoint_note_response(struct vk_entry *entry, const json_t *pod) {
+    entry->published.showed_no_endpoint = pod != NULL;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(cleared_keys); i++)
+        entry->published.showed_no_endpoint &= !cc_json_path(pod, "metadata", "annotations", cleared_keys[i], NULL);
+}
+
+bool vk_endpoint_is_clear(const struct vk_entry *entry) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(cleared_keys); i++) {
+        if (*vk_entry_annotation(entry, cleared_keys[i]))
+            return false;
+    }
+    return entry->published.showed_no_endpoint && !entry->published.endpoint;
+}
+
 bool vk_endpoint_clear(struct vk_entry *entry) {
-    vk_entry_annotate(entry, CC_KEY_VM_ID, NULL);
-    vk_entry_annotate(entry, CC_KEY_IP, NULL);
-    vk_entry_annotate(entry, CC_KEY_POST_CLONE_STATE, NULL);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(cleared_keys); i++)
+        vk_entry_annotate(entry, cleared_keys[i], NULL);
     /* Written in any case: the delivered pod may have been older than what the API server has. */
     vk_text_replace(&entry->published.endpoint, "");
     return publish(entry, NULL);

@@ -13,6 +13,10 @@ CC_YIELDS void vk_endpoint_sync(struct vk_entry *entry);
 CC_YIELDS void vk_endpoint_show(struct vk_entry *entry);
 /* Removes id, address and mark. False when that is not known to have been written. */
 CC_YIELDS bool vk_endpoint_clear(struct vk_entry *entry);
+/* Notes whether the response to a lifecycle write has any of the three. pod NULL = it was not read. */
+void vk_endpoint_note_response(struct vk_entry *entry, const json_t *pod);
+/* Neither that response nor the tracked pod has any. Patches are ordered, so no earlier one can bring them back. */
+bool vk_endpoint_is_clear(const struct vk_entry *entry);
 /* Sets state.setup and writes its mark. hint, errors: NULL = unchanged; DONE removes both. */
 CC_YIELDS void vk_setup_publish(struct vk_entry *entry, enum vk_setup setup, const char *hint, const char *errors);
 /* Takes the tracked pod's annotations for what the API server has. */

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "obs/log.h"
+#include "provider/publish/endpoint.h"
 #include "provider/publish/patch.h"
 #include "provider/publish/status.h"
 #include "provider/publish/status_write.h"
@@ -61,6 +62,7 @@ static int patch_intent(struct vk_entry *entry, const char *message, struct cc_e
     /* Only a create needs the response: it makes no VM for a pod that is terminating or defers its boot. */
     int rc = vk_patch_pod(entry, NULL, patch, entry->state.phase == VK_PHASE_CREATING ? &pod : NULL, err);
 
+    vk_endpoint_note_response(entry, pod);
     if (rc != 0 && !vk_is_pod_gone(err))
         return rc;
     entry->published.serial = serial;

@@ -125,7 +125,9 @@ void vk_drift_loop(void *argument) {
     struct vk_provider *provider = argument;
 
     for (int64_t delay_ms = VK_DRIFT_FIRST_MS; cc_sleep_ms(delay_ms, NULL) == 0; delay_ms = VK_DRIFT_PASS_MS) {
-        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next) {
+            vk_status_note_watched(entry, NULL);
             vk_repair_drift(entry);
+        }
     }
 }

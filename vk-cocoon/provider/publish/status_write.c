@@ -1,5 +1,6 @@
 #include "provider/publish/status_write.h"
 
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/host/address.h"
@@ -33,6 +34,34 @@ static struct vk_enforcement enforcement_of(const struct vk_entry *entry) {
     return (struct vk_enforcement){VK_ENFORCEMENT_UNKNOWN, NULL};
 }
 
+void vk_status_note_watched(struct vk_entry *entry, const struct cc_pod *pod) {
+    const struct cc_pod *written = entry->published.unwatched;
+
+    if (written &&
+        (!pod || !cc_resource_version_is_newer(written->base.meta.resource_version, pod->base.meta.resource_version)))
+        cc_pod_unref(cc_take(entry->published.unwatched));
+}
+
+/* A watch that lags still delivers versions from before the last write. To write again for each would add load just
+ * when the API server is busy. */
+static const struct cc_pod *stored_pod(const struct vk_entry *entry) {
+    const struct cc_pod *written = entry->published.unwatched;
+
+    return written && entry->observed &&
+                   cc_resource_version_is_newer(written->base.meta.resource_version,
+                                                entry->observed->base.meta.resource_version)
+               ? written
+               : entry->observed;
+}
+
+static void note_response(struct vk_entry *entry, const struct cc_pod *pod) {
+    if (!vk_entry_is(entry, pod->base.meta.uid))
+        return;
+    cc_pod_unref(entry->published.unwatched);
+    entry->published.unwatched = cc_pod_ref(pod);
+    vk_entry_observe(entry, pod);
+}
+
 static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err) {
     const char *node_ip = entry->provider->options.node_ip;
     json_t *body cc_cleanup(cc_json_decref_p) = NULL;
@@ -43,17 +72,17 @@ static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err
     if (!entry->pod || vk_pod_is_over(entry->observed))
         return 0;
     build(entry, &status);
-    json_t *enforcement = vk_enforcement_patch(enforcement_of(entry), entry->observed, cc_now_wall());
+    json_t *enforcement = vk_enforcement_patch(enforcement_of(entry), stored_pod(entry), cc_now_wall());
 
-    if (!is_forced && !enforcement && !vk_status_differs(&status, entry->observed, node_ip))
+    if (!is_forced && !enforcement && !vk_status_differs(&status, stored_pod(entry), node_ip))
         return 0;
-    body = vk_status_patch(&status, entry->pod->base.meta.uid, entry->observed, node_ip);
+    body = vk_status_patch(&status, entry->pod->base.meta.uid, stored_pod(entry), node_ip);
     if (enforcement)
         cc_json_append_new(cc_json_path(body, "status", "conditions", NULL), enforcement);
     int rc = vk_patch_pod(entry, "status", body, &response, err);
 
     if (rc == 0 && response && cc_pod_decode(response, &newest, NULL) == 0)
-        vk_entry_observe(entry, cc_pod_of(newest));
+        note_response(entry, cc_pod_of(newest));
     cc_object_unref(newest);
     return rc;
 }

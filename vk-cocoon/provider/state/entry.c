@@ -57,6 +57,8 @@ static void entry_free(struct vk_entry *entry) {
                        entry->lease_mac,
                        entry->lease_ip,
                        entry->pulled_source,
+                       entry->pushed_manifest,
+                       entry->pushed_copy,
                        entry->activity.vm_id,
                        entry->activity.published,
                        entry->published.progress,
@@ -67,6 +69,7 @@ static void entry_free(struct vk_entry *entry) {
     HASH_DEL(entry->provider->entries, entry);
     cc_pod_unref(entry->pod);
     cc_pod_unref(entry->observed);
+    cc_pod_unref(entry->published.unwatched);
     cc_pod_unref(entry->inbox.update);
     if (entry->activity.traffic)
         entry->provider->options.traffic->unwatch(entry->activity.traffic);

@@ -76,7 +76,9 @@ struct vk_published {
     unsigned pending_reports; /* enum vk_report */
     struct cc_patch_order order;
     struct vk_status_memory times;
-    unsigned refresh; /* publish/refresh.c */
+    const struct cc_pod *unwatched; /* the response to the last status write, until the watch has caught up; or NULL */
+    bool showed_no_endpoint;        /* the response to the last lifecycle write did */
+    unsigned refresh;               /* publish/refresh.c */
     bool status_failed;
     bool may_be_overwritten; /* by a write that has failed, or by one of the last process (publish/overwritten.h) */
     struct cc_mono last_recheck, status_deferred_until;
@@ -144,6 +146,7 @@ struct vk_entry {
     int vnc_port;              /* claimed for this name, 0 = none; outlives a failed create */
     struct cc_mono operator_wait_ends;    /* of an evicted pod (ops/eviction.c); 0 = it has not begun */
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
+    char *pushed_manifest, *pushed_copy;  /* digest and snapshot id of the last hibernate; NULL = unknown */
     char *pulled_source;                  /* the local snapshot that a pull by digest gave this pod; NULL = none */
     struct vk_capture capture;
     int64_t environment_delay_ms; /* after the last failed delivery (ops/environment.h); 0 = none */

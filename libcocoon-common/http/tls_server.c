@@ -59,6 +59,11 @@ static void limit_versions(mbedtls_ssl_config *config) {
     mbedtls_ssl_conf_tls13_key_exchange_modes(config, MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL);
 #endif
 }
+
+/* Its default order begins with X25519 and P-256. */
+static void order_curves(mbedtls_ssl_config *config) {
+    (void)config;
+}
 #else
 static int start_crypto(struct cc_err *err) {
     (void)err;
@@ -75,6 +80,18 @@ static int check_pair(const struct cc_tls_context *context) {
 
 static void limit_versions(mbedtls_ssl_config *config) {
     mbedtls_ssl_conf_min_version(config, MBEDTLS_SSL_MAJOR_VERSION_3, MBEDTLS_SSL_MINOR_VERSION_3);
+}
+
+/* By default it picks the client's largest curve, P-521, which doubles the cost of a handshake for a 128-bit cipher.
+ * The list also limits the keys of client certificates, so it keeps every curve. */
+static void order_curves(mbedtls_ssl_config *config) {
+    static mbedtls_ecp_group_id curves[MBEDTLS_ECP_DP_MAX + 3] = {MBEDTLS_ECP_DP_SECP256R1};
+    size_t count = 1;
+    for (const mbedtls_ecp_group_id *id = mbedtls_ecp_grp_id_list();
+         *id != MBEDTLS_ECP_DP_NONE && count + 1 < CC_ARRAY_LENGTH(curves); id++)
+        if (*id != curves[0])
+            curves[count++] = *id;
+    mbedtls_ssl_conf_curves(config, curves);
 }
 #endif
 
@@ -139,6 +156,7 @@ static int configure(struct cc_tls_context *context, struct cc_err *err) {
         return cc_tls_error(err, CC_INVALID, rc, "TLS");
     mbedtls_ssl_conf_rng(config, random_bytes, NULL);
     limit_versions(config);
+    order_curves(config);
     mbedtls_ssl_conf_ciphersuites(config, suites);
     mbedtls_ssl_conf_renegotiation(config, MBEDTLS_SSL_RENEGOTIATION_DISABLED);
     /* Optional: a client with a bad certificate is refused as 401 by who asks for its names, not by a broken handshake.

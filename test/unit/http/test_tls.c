@@ -164,6 +164,25 @@ static void close_scene(struct scene *scene) {
     free(scene->client_key);
 }
 
+static void expect_curve(const struct scene *scene, const char *offered, const char *bits) {
+    char *address cc_cleanup(cc_free_p) = cc_xasprintf("127.0.0.1:%d", cc_http_server_port(scene->server));
+    const char *const argv[] = {"/usr/bin/openssl", "s_client", "-tls1_2", "-groups", offered,
+                                "-connect",         address,    NULL};
+    char *text cc_cleanup(cc_free_p) = run_program(NULL, argv);
+    ck_assert_msg(cc_text_contains(text, bits), "%.3000s", text);
+}
+
+static void prefers_cheap_curve(void *arg CC_UNUSED) {
+    struct scene scene;
+    open_scene(&scene, 0);
+    expect_curve(&scene, "P-521:P-384:P-256", ", 256 bits");
+    close_scene(&scene);
+}
+START_TEST(tls__prefers_cheap_curve) {
+    cc_test_run(prefers_cheap_curve, NULL);
+}
+END_TEST
+
 static char *read_text(const char *path) {
     struct cc_buf text;
     cc_buf_init(&text, 100000);
@@ -600,6 +619,7 @@ int main(void) {
     tcase_add_test(all, tls__looks_at_dates);
     tcase_add_test(all, tls__endures_garbage);
     tcase_add_test(all, tls__replaces_pair);
+    tcase_add_test(all, tls__prefers_cheap_curve);
     tcase_add_test(all, tls__turns_away);
     tcase_add_test(all, tls__refuses_weak_offers);
     tcase_add_loop_test(all, tls__serves_each_version, 0, 2);

@@ -88,7 +88,7 @@ static int pump(struct exec_job *job, int fd, enum vk_channel channel, struct cc
     char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(VK_LINK_READ_BYTES);
     for (;;) {
         size_t count = 0;
-        int rc = cc_io_read(fd, bytes, VK_LINK_READ_BYTES, &count, err);
+        int rc = cc_io_read(fd, bytes, VK_LINK_SEND_BYTES, &count, err);
         if (rc != 0 || count == 0)
             return rc;
         rc = vk_session_send(job->session, channel, bytes, count, err);

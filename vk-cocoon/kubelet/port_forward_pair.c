@@ -100,7 +100,7 @@ static int copy(struct vk_forward_pair *pair, struct cc_err *err) {
     int rc = sender ? 0 : cc_err_set(err, CC_LIMIT, "too many connections");
     size_t count = 1;
     while (rc == 0 && count > 0 && !pair->is_reset) {
-        rc = cc_io_read(pair->fd, bytes, VK_LINK_READ_BYTES, &count, err);
+        rc = cc_io_read(pair->fd, bytes, VK_LINK_SEND_BYTES, &count, err);
         if (rc == 0 && count > 0)
             rc = pair->forward->ops->send(pair, bytes, count, err);
     }

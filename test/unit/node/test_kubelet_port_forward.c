@@ -150,6 +150,16 @@ static void read_guest(int fd, char *bytes, size_t capacity) {
     bytes[used] = '\0';
 }
 
+static size_t tls_records_of_largest_frame(const struct cc_buf *frames) {
+    size_t largest = 0;
+    for (size_t at = 0, bytes; at < frames->len; at += bytes) {
+        const uint8_t *head = (const uint8_t *)frames->data + at;
+        bytes = head[1] < 126 ? 2U + head[1] : 4U + head[2] * 256U + head[3];
+        largest = bytes > largest ? bytes : largest;
+    }
+    return (largest + 16383) / 16384;
+}
+
 static void copies(void *arg) {
     (void)arg;
     struct scene scene;
@@ -548,6 +558,7 @@ static void websocket_slow_reader(void *arg) {
         cc_buf_append(&seen, zeroes, count);
     }
     ck_assert_uint_gt(seen.len, 900000);
+    ck_assert_uint_eq(tls_records_of_largest_frame(&seen), 2);
     close(fd);
     free(zeroes);
     cc_buf_done(&seen);

@@ -183,6 +183,11 @@ $(BUILD)/peer-bench: $(call objects,test/bench/peer_transfer.c) $(NODE_LIB) $(LI
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
+# mbedTLS alone, for bench_kubelet.
+$(BUILD)/tls-bench: $(call objects,test/bench/tls_send.c) $(LIB)
+	$(say) LINK $@
+	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+
 $(BUILD)/obj/test/network-policy/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/policy-verdicts: $(call objects,test/network-policy/verdicts.c test/support/policy_objects.c) $(LIB)
 	$(say) LINK $@
@@ -331,13 +336,13 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 BENCHES ?= bench bench_burst bench_scale bench_wake bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_snapshots bench_peers bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
-	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench build/release/peer-bench VARIANT=release
+	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
 	@hack/kube build > /dev/null
 	@bad=; for name in $(BENCHES); do python3 test/cluster/$$name.py || bad="$$bad $$name"; done; \
 		[ -z "$$bad" ] || { echo "missed or failed:$$bad"; exit 1; }
 .PHONY: bench-kubelet
 bench-kubelet: deps ## exec, port-forward and idle sessions of the kubelet API; BENCH_EXECS, BENCH_FORWARD_MIB
-	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
+	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/tls-bench VARIANT=release
 	@hack/kube build > /dev/null
 	@python3 test/cluster/bench_kubelet.py
 .PHONY: bench-snapshots

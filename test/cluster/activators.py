@@ -80,6 +80,7 @@ class Activator(Daemon):
 class ActivatorCluster(SharedCluster):
     """The operator and the activators have the rights of the chart."""
     chart_values = ()
+    activator_subnet = "10.99.0"
 
     def __init__(self, directory):
         super().__init__(directory)
@@ -117,7 +118,7 @@ class ActivatorCluster(SharedCluster):
         pods = wait("the activator's pods", PATIENCE, lambda: len(found := self.pods(SYSTEM)) == 2 and found)
         for number, name in enumerate(pods, 1):
             flags = [flag for flag in pods[name]["spec"]["containers"][0]["args"] if flag.startswith(POLICY_FLAGS)]
-            activator = Activator(self, f"10.99.0.{number}", self.activator_kubeconfig, *flags)
+            activator = Activator(self, f"{self.activator_subnet}.{number}", self.activator_kubeconfig, *flags)
             self.activators.append(activator)
             activator.start().pod = name
             activator.report(self.api, is_ready=True)

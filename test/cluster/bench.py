@@ -36,6 +36,22 @@ def cpu_seconds(pid):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def cpu_ms(pid):
+    """Of all threads, without children. /proc counts in steps of 10 ms, so the process's CPU clock is read."""
+    return time.clock_gettime((~pid << 3) | 2) * 1000
+
+
+def previous_release():
+    """The folder with its daemons and CRDs."""
+    return pathlib.Path(subprocess.run([REPO / "hack/previous-release"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
+
+
+def in_turns(rounds, contenders):
+    """Each once a round. The order alternates, so that the machine's load cancels out."""
+    for number in range(rounds):
+        yield from list(contenders)[::-1 if number % 2 else 1]
+
+
 def requests_by_verb(port):
     """rest_client_requests_total of a daemon, summed over codes and hosts."""
     verbs = {}

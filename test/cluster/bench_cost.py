@@ -18,7 +18,7 @@ import time
 
 import bench
 from api import Api
-from bench import memory, requests_by_verb, row
+from bench import cpu_ms, in_turns, memory, previous_release, requests_by_verb, row
 from bench_burst import is_ready, manifest as bare_pod
 from cluster import IMAGE, REPO, Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
 from played_nodes import PODS, SET, PlayedNodes, follow
@@ -32,11 +32,6 @@ ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "3"))
 THIS_BUILD = REPO / "build/release"
 MAX_GROWTH = 1.1  # of CPU and memory, from one release to the next
 TAIL_S = 1.2  # covers the reconcile that follows a write after one second
-
-
-def cpu_ms(pid):
-    """Of all threads, without children. /proc counts in steps of 10 ms, so the process's CPU clock is read."""
-    return time.clock_gettime((~pid << 3) | 2) * 1000
 
 
 @contextlib.contextmanager
@@ -178,9 +173,8 @@ class Nodes:
 def in_turn(previous, measure):
     """Medians of (previous release, this build). Which of them goes first alternates."""
     results = {previous: [], THIS_BUILD: []}
-    for number in range(ROUNDS):
-        for folder in list(results)[::-1 if number % 2 else 1]:
-            results[folder].append(measure(folder))
+    for folder in in_turns(ROUNDS, results):
+        results[folder].append(measure(folder))
     return [{key: statistics.median(run[key] for run in runs) for key in runs[0]} for runs in results.values()]
 
 
@@ -222,7 +216,7 @@ def compare_sizes(operators):
 
 
 def main():
-    previous = pathlib.Path(subprocess.run([REPO / "hack/previous-release"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
+    previous = previous_release()
     cluster = Cluster(tempfile.mkdtemp(prefix="cocoon-cost-"))
     cluster.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount", COCOON_SIM_GUEST="idle")
     # Go's defaults, as in a real cluster. Near the tests' memory limit the API server would collect garbage all the time.

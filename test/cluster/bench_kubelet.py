@@ -2,12 +2,13 @@
 (docs/performance.md). The client speaks WebSocket to the node, with kube-apiserver's certificate. The machine is shared: bars
 are on CPU and memory, and generous ones on time; what is compared runs in turns."""
 import base64
+import collections
 import json
+import math
 import os
 import pathlib
 import re
 import socket
-import ssl
 import statistics
 import struct
 import subprocess
@@ -16,12 +17,13 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 import kubelet_suite  # noqa: E402
-from bench import cpu_seconds  # noqa: E402
+from bench import cpu_ms, in_turns, previous_release  # noqa: E402
+from cases import cocoonset, is_ready  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
 
 ROUNDS = int(os.environ.get("BENCH_EXECS", "200"))
 MIB = int(os.environ.get("BENCH_FORWARD_MIB", "512"))
-SESSIONS = 100
+SESSIONS, FORWARD_ROUNDS, WARM_UPS = 100, 5, 5
 rows, missed = [], 0
 
 
@@ -38,10 +40,8 @@ def row(what, value, unit, least=None, most=None):
 class WebSocket:
     """A session that was upgraded; messages of the server are read whole."""
 
-    def __init__(self, suite, path, context):
-        raw = socket.create_connection((f"{suite.node.subnet}.1", suite.node.kubelet_port), timeout=60)
-        raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket = context.wrap_socket(raw)
+    def __init__(self, connection, path):
+        self.socket = connection
         key = base64.b64encode(os.urandom(16)).decode()
         self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
                             f"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {key}\r\n"
@@ -73,57 +73,102 @@ class WebSocket:
         self.socket.close()
 
 
+def secure(raw, context):
+    raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return context.wrap_socket(raw)
+
+
+class Guest:
+    """A pod on the node of one build, and what was measured there."""
+
+    def __init__(self, suite, node, pod):
+        self.node, self.pod, self.context = node, pod, suite.context
+        found = wait(f"{pod} is Ready", 60, lambda: is_ready(stored := suite.cluster.get("pod", pod)) and stored, 0.5)
+        self.vm, self.address = node.vms()[found["metadata"]["annotations"]["vm.cocoonstack.io/name"]], found["status"]["podIP"]
+        self.samples = collections.defaultdict(list)
+
+    def median(self, what):
+        return statistics.median(self.samples[what])
+
+    def connect(self):
+        return secure(socket.create_connection((f"{self.node.subnet}.1", self.node.kubelet_port), timeout=60), self.context)
+
+    def exec(self, connection, *command, more=""):
+        words = "".join(f"&command={word}" for word in command)
+        return WebSocket(connection, f"/exec/default/{self.pod}/agent?output=1&error=1{words}{more}")
+
+    def clocks(self):
+        return time.monotonic() * 1000, cpu_ms(self.node.vk.pid)
+
+    def note(self, what, begin):
+        for name, before, after in zip((what, f"{what} CPU"), begin, self.clocks(), strict=True):
+            self.samples[name].append(after - before)
+
+    def one_exec(self):
+        begin = self.clocks()
+        connection = self.connect()
+        self.note("handshake", begin)
+        time.sleep(0.002)  # in TLS 1.3 the server finishes after the client
+        begin = self.clocks()
+        session, status = self.exec(connection, "counter"), None
+        while (message := session.message()) is not None:
+            if message[0] == 3 and len(message) > 1:
+                status = message[1:]
+                break
+        self.note("exec", begin)
+        session.close()
+        if not status or json.loads(status)["status"] != "Success":
+            raise Mismatch(f"exec: {status}")
+
+    def one_call(self):
+        """Without subprocess, whose own time would be subtracted from ours."""
+        argv = [self.node.vk.env["VK_COCOON_BIN"], "vm", "exec", self.vm["id"], "--", "counter"]
+        time.sleep(0.002)
+        begin = self.clocks()
+        pid = os.posix_spawn(argv[0], argv, self.node.env, file_actions=[(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)])
+        if os.waitpid(pid, 0)[1] != 0:
+            raise Mismatch(f"{argv} failed")
+        self.note("call", begin)
+
+
 class Bench(kubelet_suite.Suite):
     def __init__(self, cluster, certificates):
         super().__init__(cluster, certificates)
         self.context = certificates.context("apiserver")
-        self.vm = cluster.get("pod", kubelet_suite.POD)["metadata"]["annotations"]["vm.cocoonstack.io/name"]
+        node = kubelet_suite.RealNode(cluster, len(cluster.nodes) + 1)
+        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release() / "vk-cocoon"), "previous"
+        cluster.nodes.append(node.start())
+        cluster.apply(cocoonset("previous", nodePool="previous"))
+        self.before, self.after = Guest(self, node, "previous-0"), Guest(self, self.node, kubelet_suite.POD)
 
-    def exec(self, *command, more=""):
-        words = "".join(f"&command={word}" for word in command)
-        return WebSocket(self, f"/exec/default/{kubelet_suite.POD}/agent?output=1&error=1{words}{more}", self.context)
+    def compare(self, what, figure, unit, most=None):
+        before, after = figure(self.before), figure(self.after)
+        # On a busy machine a difference of two times can be negative, which must not pass.
+        row(f"{what}: {before:.3g} -> {after:.3g} {unit}", after / before if min(before, after) > 0 else math.nan, "ratio", most=most)
 
     # --- exec -----------------------------------------------------------------------------------------------------------
-    def one_exec(self):
-        session, status = self.exec("counter"), None
-        while (message := session.message()) is not None:
-            if message[0] == 3 and len(message) > 1:
-                status = json.loads(message[1:])
-                break
-        session.close()
-        if not status or status["status"] != "Success":
-            raise Mismatch(f"exec: {status}")
-
-    def one_call(self):
-        subprocess.run([self.node.vk.env["VK_COCOON_BIN"], "vm", "exec", self.vm, "--", "counter"], env=self.node.env,
-                       stdout=subprocess.DEVNULL, check=True)
-
-    def one_request(self):
-        raw = socket.create_connection((f"{self.node.subnet}.1", self.node.kubelet_port), timeout=60)
-        with self.context.wrap_socket(raw) as connection:
-            connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-            if not connection.recv(1000).startswith(b"HTTP/1.1 200"):
-                raise Mismatch("/healthz")
-
     def test_exec(self):
-        times = {self.one_exec: [], self.one_call: [], self.one_request: []}
-        cpu = dict.fromkeys(times, 0.0)
-        for number in range(ROUNDS + 5):
-            for what, taken in times.items():
-                begin, used = time.monotonic(), cpu_seconds(self.node.vk.pid)
-                what()
-                if number >= 5:
-                    taken.append((time.monotonic() - begin) * 1000)
-                    cpu[what] += cpu_seconds(self.node.vk.pid) - used
-        through, own, connected = (sorted(times[what]) for what in (self.one_exec, self.one_call, self.one_request))
+        for guest in in_turns(WARM_UPS, (self.before, self.after)):
+            guest.one_exec()
+            guest.samples.clear()
+        for guest in in_turns(ROUNDS, (self.before, self.after)):
+            guest.one_exec()
+            guest.one_call()
+        samples = self.after.samples
+        through, own = sorted(map(sum, zip(samples["handshake"], samples["exec"], strict=True))), sorted(samples["call"])
         p99 = int(len(own) * 0.99) - 1
-        row("GET /healthz over a new TLS connection with a client certificate: median", statistics.median(connected), "ms")
+        row("load average", os.getloadavg()[0], "")
         row("the CLI's own exec: median", statistics.median(own), "ms")
         row("the CLI's own exec: p99", own[p99], "ms")
+        self.compare("TLS handshake", lambda guest: guest.median("handshake"), "ms")
+        self.compare("  vk-cocoon's CPU", lambda guest: guest.median("handshake CPU"), "ms")
+        self.compare("added to an exec, without the handshake", lambda guest: guest.median("exec") - guest.median("call"), "ms", 0.5)
+        self.compare("  vk-cocoon's CPU", lambda guest: guest.median("exec CPU"), "ms")
         row("exec through the kubelet API adds, TLS handshake included: median",
             statistics.median(through) - statistics.median(own), "ms", most=60)
         row("exec through the kubelet API adds, TLS handshake included: p99", through[p99] - own[p99], "ms", most=400)
-        row("vk-cocoon's CPU for one exec, TLS handshake included", cpu[self.one_exec] / ROUNDS * 1000, "ms", most=25)
+        row("vk-cocoon's CPU for one exec, TLS handshake included",
+            sum(samples["handshake CPU"] + samples["exec CPU"]) / ROUNDS, "ms", most=25)
 
     # --- port-forward ---------------------------------------------------------------------------------------------------
     def receive(self, connection):
@@ -132,35 +177,29 @@ class Bench(kubelet_suite.Suite):
             total += count
         return total
 
-    def through_socat(self, port, listen):
-        local = free_ports(1)[0]
-        address = self.cluster.get("pod", kubelet_suite.POD)["status"]["podIP"]
-        relay = subprocess.Popen([kubelet_suite.tools() / "socat", listen.format(local), f"TCP:{address}:{port},nodelay"])
-        try:
-            def connect():
-                raw = socket.create_connection(("127.0.0.1", local), timeout=60)
-                if not listen.startswith("OPENSSL"):
-                    return raw
-                context = ssl.create_default_context()
-                context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-                return context.wrap_socket(raw)
-            connection = wait("socat", 10, connect)
-            begin = time.monotonic()
-            total = self.receive(connection)
-            took = time.monotonic() - begin
-            connection.close()
-        finally:
-            relay.kill()
-            relay.wait()
-        return self.rate(total, took)
-
     def rate(self, total, took):
         if total != MIB << 20:
             raise Mismatch(f"{total} bytes of {MIB} MiB came")
         return MIB / took
 
-    def through_node(self, port):
-        session = WebSocket(self, f"/portForward/default/{kubelet_suite.POD}?port={port}", self.context)
+    def through_mbedtls(self):
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            raw = socket.create_connection(listener.getsockname(), timeout=60)
+            with listener.accept()[0] as accepted:
+                sender = subprocess.Popen([self.cluster.build / "tls-bench", str(MIB)], stdin=accepted, start_new_session=True)
+        try:
+            return self.download(WebSocket(secure(raw, self.context), "/")), cpu_ms(sender.pid)
+        finally:
+            sender.kill()
+            sender.wait()
+
+    def through_node(self, guest, port):
+        connection = guest.connect()
+        begin = guest.clocks()
+        guest.samples["rate"].append(self.download(WebSocket(connection, f"/portForward/default/{guest.pod}?port={port}")))
+        guest.note("forward", begin)
+
+    def download(self, session):
         begin, total = time.monotonic(), 0
         while (message := session.message()) is not None:
             if message[0] == 0:
@@ -187,32 +226,30 @@ class Bench(kubelet_suite.Suite):
     def test_forward(self):
         """A server in the guest sends so many bytes to each that connects."""
         port = 8100
-        server = self.guest_process(sys.executable, "-c", (
-            "import socket\ns = socket.create_server(('', %d))\nb = bytes(1 << 20)\nwhile True:\n c, _ = s.accept()\n"
-            " try:\n  for _ in range(%d): c.sendall(b)\n except OSError: pass\n c.close()") % (port, MIB))
-        certificate, key = (self.certificates.path(f"apiserver.{suffix}") for suffix in ("crt", "key"))
-        plain, secure = "TCP-LISTEN:{},bind=127.0.0.1,reuseaddr", ("OPENSSL-LISTEN:{},bind=127.0.0.1,reuseaddr,verify=0,"
-                                                                  f"cert={certificate},key={key}")
+        program = (f"import socket\ns = socket.create_server(('', {port}))\nb = bytes(1 << 20)\nwhile True:\n c, _ = s.accept()\n"
+                   f" try:\n  for _ in range({MIB}): c.sendall(b)\n except OSError: pass\n c.close()")
+        guests, alone = (self.before, self.after), []
+        servers = [subprocess.Popen(["nsenter", "-t", str(guest.vm["pid"]), "-n", sys.executable, "-c", program]) for guest in guests]
         try:
-            address = self.cluster.get("pod", kubelet_suite.POD)["status"]["podIP"]
-            wait("the server in the guest", 10, lambda: socket.create_connection((address, port), timeout=1).close() or True)
-            rates, cpu = {"socat": [], "socat with TLS": [], "node": []}, []
-            for _ in range(3):
-                rates["socat"].append(self.through_socat(port, plain))
-                rates["socat with TLS"].append(self.through_socat(port, secure))
-                used = cpu_seconds(self.node.vk.pid)
-                rates["node"].append(self.through_node(port))
-                cpu.append(cpu_seconds(self.node.vk.pid) - used)
-            best = {name: statistics.median(values) for name, values in rates.items()}
-            row(f"socat, {MIB} MiB from a guest", best["socat"], "MiB/s")
-            row("socat with TLS", best["socat with TLS"], "MiB/s")
-            row("port-forward at the node (WebSocket, TLS)", best["node"], "MiB/s")
-            row("  of socat with TLS", best["node"] / best["socat with TLS"], "")
-            row("  vk-cocoon's CPU for a GiB", statistics.median(cpu) * 1024 / MIB, "s", most=8)
+            wait("the servers in the guests", 10, lambda: [
+                socket.create_connection((guest.address, port), timeout=1).close() for guest in guests])
+            for guest in in_turns(FORWARD_ROUNDS, (*guests, None)):
+                if guest:
+                    self.through_node(guest, port)
+                else:
+                    alone.append(self.through_mbedtls())
+            rate, cpu = map(statistics.median, zip(*alone, strict=True))
+            row(f"mbedTLS alone, {MIB} MiB from memory", rate, "MiB/s")
+            row("  its CPU for a GiB", cpu * 1.024 / MIB, "s")
+            self.compare("port-forward at the node", lambda guest: guest.median("rate"), "MiB/s")
+            row("  of mbedTLS alone", self.after.median("rate") / rate, "ratio", least=0.8)
+            row("  vk-cocoon's CPU for a GiB: previous release", self.before.median("forward CPU") * 1.024 / MIB, "s")
+            row("  vk-cocoon's CPU for a GiB", self.after.median("forward CPU") * 1.024 / MIB, "s", most=8)
             row("port-forward by kubectl through kube-apiserver", self.through_kubectl(port), "MiB/s")
         finally:
-            server.kill()
-            server.wait()
+            for server in servers:
+                server.kill()
+                server.wait()
 
     # --- memory ---------------------------------------------------------------------------------------------------------
     def test_memory(self):
@@ -221,7 +258,7 @@ class Bench(kubelet_suite.Suite):
             return int(re.search(r"^VmRSS:\s+(\d+) kB", text, re.M).group(1))
 
         def open_all():
-            return [self.exec("guest", "sleep", "1000", more="&input=1") for _ in range(SESSIONS)]
+            return [self.after.exec(self.after.connect(), "guest", "sleep", "1000", more="&input=1") for _ in range(SESSIONS)]
         for session in open_all():  # what the allocator keeps is no session's
             session.close()
         time.sleep(3)
@@ -234,7 +271,6 @@ class Bench(kubelet_suite.Suite):
 
 
 if __name__ == "__main__":
-    kubelet_suite.tools()  # before the network is gone
     enter_namespace()
     status = kubelet_suite.run_suite(Bench)
     (REPO / "build").mkdir(exist_ok=True)

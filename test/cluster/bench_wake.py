@@ -1,6 +1,7 @@
-"""make bench, waking on a connection: the time to the first byte with a real node agent, and what 1,000 idle-suspended
-sets cost with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets."""
+"""make bench, waking on a connection: the time to the first byte beside the previous release, and what 1,000
+idle-suspended sets cost with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets."""
 import concurrent.futures
+import contextlib
 import hashlib
 import json
 import os
@@ -10,10 +11,10 @@ import time
 
 import bench
 from activators import SYSTEM, ActivatorCluster, endpoints_of, send_request, slices_path
-from bench import idle, memory, row
+from bench import idle, in_turns, memory, previous_release, row
 from bench_scale import SET_PATH, percentile
 from cases import cocoonset
-from cluster import REPO, Mismatch, enter_namespace, wait
+from cluster import REPO, Mismatch, Node, enter_namespace, wait
 from played_nodes import PODS, STARTED, PlayedNodes, follow
 
 WAKE_SETS = int(os.environ.get("BENCH_WAKE_SETS", "50"))
@@ -23,6 +24,29 @@ MODEL = "idle-model"
 
 class BenchCluster(ActivatorCluster):
     """Only the API server: no controller removes the pods of the played nodes."""
+
+    def __init__(self, number, release=None):
+        super().__init__(tempfile.mkdtemp(prefix="cocoon-wake-"))
+        self.number, self.activator_subnet = number, f"10.98.{number}"
+        self.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount")
+        if release:
+            programs = (release / "cocoon-operator", release / "vk-cocoon", self.build / "cocoon-sim")
+            self.crds, self.build = release / "crds", self.dir / "bin"
+            self.build.mkdir()
+            for program in programs:
+                (self.build / program.name).symlink_to(program)
+
+    @contextlib.contextmanager
+    def running(self):
+        try:
+            self.start_servers()
+            self.start_daemons()
+            yield self
+        except Mismatch:
+            print(self.logs_tail())
+            raise
+        finally:
+            self.stop()
 
     def install(self):
         super().install()
@@ -49,38 +73,66 @@ def create_idle_sets(cluster, names):
     wait(f"{len(names)} sets are suspended", 600, lambda: all(phases.get(name) == "Suspended" for name in names), 0.5)
 
 
-def first_bytes(cluster):
-    times, names = cluster.dir / "cli-times", [f"wake-{number}" for number in range(WAKE_SETS)]
-    node = cluster.add_node(COCOON_SIM_TIMES=str(times))
+class Wakes:
+    """Idle sets on one node, woken one after the other."""
 
-    def bind(kind, pod):
+    def __init__(self, cluster):
+        self.api, self.node, self.times = cluster.api, Node(cluster, cluster.number), cluster.dir / "cli-times"
+        self.totals, self.calls = [], []
+        self.node.vk.env["COCOON_SIM_TIMES"] = str(self.times)
+        cluster.nodes.append(self.node.start())
+        wait(f"node {self.node.name} Ready", 30, lambda: cluster.node_is_ready(self.node.name))
+        follow(self.api, PODS, self.bind)
+        create_idle_sets(cluster, [f"wake-{number}" for number in range(WAKE_SETS)])
+
+    def bind(self, kind, pod):
         if kind == "ADDED" and pod["metadata"]["name"].startswith("wake-"):
-            cluster.api.must("POST", f"{PODS}/{pod['metadata']['name']}/binding", {
-                "metadata": {"name": pod["metadata"]["name"]}, "target": {"kind": "Node", "name": node.name}})
-    follow(cluster.api, PODS, bind)
-    create_idle_sets(cluster, names)
-    totals = []
-    for name in names:
-        endpoint = endpoints_of(cluster.api.must("GET", f"{slices_path('default')}/{name}-cocoon"))[0]
+            self.api.must("POST", f"{PODS}/{pod['metadata']['name']}/binding", {
+                "metadata": {"name": pod["metadata"]["name"]}, "target": {"kind": "Node", "name": self.node.name}})
+
+    def wake_next(self):
+        name = f"wake-{len(self.totals)}"
+        endpoint = endpoints_of(self.api.must("GET", f"{slices_path('default')}/{name}-cocoon"))[0]
+        self.times.write_text("")
         begin = time.monotonic()
         with send_request(endpoint) as connection:
             if connection.recv(1) != b"H":
                 raise Mismatch(f"{name}: no response")
-            totals.append((time.monotonic() - begin) * 1000)
+            self.totals.append((time.monotonic() - begin) * 1000)
+            self.calls.append([line.split() for line in self.times.read_text().splitlines()])
+        if sum(verb == "vm.clone" for verb, _ in self.calls[-1]) != 1:
+            raise Mismatch(f"{name}: not one clone, but {self.calls[-1]}")
         # Or it would go idle again during a later measurement.
-        cluster.api.merge(f"{SET_PATH}/{name}", {"spec": {"idle": None}})
+        self.api.merge(f"{SET_PATH}/{name}", {"spec": {"idle": None}})
         time.sleep(0.15)
-    clones = [float(line.split()[1]) for line in times.read_text().splitlines() if line.startswith("vm.clone ")]
-    if len(clones) != len(totals):
-        raise Mismatch(f"{len(clones)} clones for {len(totals)} wakes")
-    own = [total - clone for total, clone in zip(totals, clones, strict=True)]
-    row(f"{len(own)} wakes from the local copy: load average meanwhile", os.getloadavg()[0], "")
-    row("  the CLI's clone: median", percentile(clones, 0.5), "ms")
-    row("  connection to first byte, without the clone: median", percentile(own, 0.5), "ms", 150)
-    row("  the same: p99", percentile(own, 0.99), "ms", 500)
-    cluster.api.must("DELETE", SET_PATH)
-    wait("the sets are gone", 120, lambda: not cluster.api.must("GET", SET_PATH)["items"], 0.5)
-    node.vk.stop()
+
+    def cli_ms(self, is_clone):
+        return [sum(float(ms) for verb, ms in calls if (verb == "vm.clone") == is_clone) for calls in self.calls]
+
+    def added_ms(self, share):
+        return percentile([total - clone for total, clone in zip(self.totals, self.cli_ms(True), strict=True)], share)
+
+    def remove(self):
+        self.api.must("DELETE", SET_PATH)
+        wait("the sets are gone", 120, lambda: not self.api.must("GET", SET_PATH)["items"], 0.5)
+        self.node.vk.stop()
+
+
+def first_bytes(cluster):
+    """The previous release has a cluster of its own, so that the two can alternate wake by wake."""
+    with BenchCluster(2, previous_release()).running() as previous, concurrent.futures.ThreadPoolExecutor() as pool:
+        before, after = pool.map(Wakes, (previous, cluster))
+        for wakes in in_turns(WAKE_SETS, (before, after)):
+            wakes.wake_next()
+    row(f"{WAKE_SETS} wakes from the local copy: load average meanwhile", os.getloadavg()[0], "")
+    for name, wakes, bars in (("previous release", before, (None, None)), ("this build", after, (150, 500))):
+        row(f"{name}: the CLI's clone: median", percentile(wakes.cli_ms(True), 0.5), "ms")
+        row("  connection to first byte, without the clone: median", wakes.added_ms(0.5), "ms", bars[0])
+        row("  the same: p99", wakes.added_ms(0.99), "ms", bars[1])
+        row("  of that in other calls of the CLI: median", percentile(wakes.cli_ms(False), 0.5), "ms")
+    row("time added to a wake, against the previous release", after.added_ms(0.5) / before.added_ms(0.5), "ratio", 0.4)
+    if IDLE_SETS:
+        after.remove()
 
 
 def vm_name(set_name):
@@ -124,19 +176,14 @@ def idle_sets(cluster):
 
 
 def main():
-    cluster = BenchCluster(tempfile.mkdtemp(prefix="cocoon-wake-"))
-    cluster.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount")
     try:
-        cluster.start_servers()
-        cluster.start_daemons()
-        if WAKE_SETS:
-            first_bytes(cluster)
-        if IDLE_SETS:
-            idle_sets(cluster)
+        with BenchCluster(1).running() as cluster:
+            if WAKE_SETS:
+                first_bytes(cluster)
+            if IDLE_SETS:
+                idle_sets(cluster)
     except Mismatch as mismatch:
-        sys.exit(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
-    finally:
-        cluster.stop()
+        sys.exit(f"MISMATCH: {mismatch}")
     (REPO / "build/bench_wake.json").write_text(json.dumps(bench.rows))
     print(f"bench_wake: {bench.missed} bars missed")
     sys.exit(int(bench.missed > 0))

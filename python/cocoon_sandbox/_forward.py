@@ -1,0 +1,90 @@
+"""A local TCP port that leads to a guest. Each connection has a thread and a session."""
+import contextlib
+import logging
+import selectors
+import socket
+import struct
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+from ._errors import Error, excerpt
+from ._session import CHUNK_BYTES, PING_SECONDS, Session
+
+CONNECTIONS_MAX = 64
+# The protocol cannot pass on a half-close. After one, the connection ends when the guest has been silent for so long.
+LINGER_SECONDS = 2
+DATA = 0
+log = logging.getLogger(__package__)
+
+
+def _relay(local: socket.socket, session: Session) -> None:
+    greeted: set[int] = set()
+    is_reading, last_use = True, time.monotonic()
+    while not session.has_ended and (is_reading or time.monotonic() < last_use + LINGER_SECONDS):
+        if session.wait(PING_SECONDS if is_reading else LINGER_SECONDS, local if is_reading and session.can_send else None):
+            if data := local.recv(CHUNK_BYTES):
+                session.send(data)
+            is_reading, last_use = bool(data), time.monotonic()
+        local.send(b"")  # fails after forward() has ended, also if the guest reads nothing
+        for channel, data in session.exchange():
+            if channel not in greeted:
+                greeted.add(channel)
+                data = data[2:]  # the port's number
+            if data and channel != DATA:
+                raise Error(excerpt(data))
+            local.sendall(data)
+            last_use = time.monotonic()
+
+
+class _Forwarder:
+    def __init__(self, connect: Callable[[], Session]) -> None:
+        self._connect = connect
+        self._connections: set[socket.socket] = set()
+
+    def accept(self, listener: socket.socket, stop: socket.socket) -> None:
+        """Until `stop` is readable. Then it ends the connections."""
+        listener.setblocking(False)
+        with selectors.DefaultSelector() as selector:
+            selector.register(listener, selectors.EVENT_READ)
+            selector.register(stop, selectors.EVENT_READ)
+            while all(key.fileobj is not stop for key, _ in selector.select()):
+                local = None
+                if len(self._connections) < CONNECTIONS_MAX:
+                    with contextlib.suppress(OSError):
+                        local = listener.accept()[0]
+                if local:
+                    self._connections.add(local)
+                    threading.Thread(target=self._serve, args=[local], daemon=True).start()
+                else:
+                    time.sleep(0.05)
+        for local in self._connections.copy():
+            with contextlib.suppress(OSError):
+                local.shutdown(socket.SHUT_RDWR)
+
+    def _serve(self, local: socket.socket) -> None:
+        with local, contextlib.suppress(OSError):
+            try:
+                local.setblocking(True)
+                local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                with contextlib.closing(self._connect()) as session:
+                    _relay(local, session)
+            except Error as error:
+                log.warning("%s", error)
+                # A reset, so that a truncated response does not look complete.
+                local.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            finally:
+                self._connections.discard(local)
+
+
+@contextlib.contextmanager
+def forward(connect: Callable[[], Session], local_port: int) -> Iterator[int]:
+    stop, stopper = socket.socketpair()
+    with stop, stopper, socket.create_server(("127.0.0.1", local_port)) as listener:
+        thread = threading.Thread(target=_Forwarder(connect).accept, args=[listener, stop], daemon=True)
+        thread.start()
+        try:
+            yield listener.getsockname()[1]
+        finally:
+            stopper.send(b"\0")
+            thread.join()

@@ -37,6 +37,8 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_restore(app, err);
     case KC_FORK:
         return kc_fork(app, err);
+    case KC_CLAIM:
+        return kc_claim(app, err);
     case KC_SNAPSHOTS:
         return kc_snapshots(app, err);
     case KC_DOCTOR:
@@ -62,7 +64,6 @@ int kc_run(struct kc_app *app, struct cc_err *err) {
 struct program {
     struct kc_app app;
     struct cc_fiber *main_fiber;
-    int exit_code;
 };
 
 CC_YIELDS static int connect_and_run(struct kc_app *app, struct cc_err *err) {
@@ -102,7 +103,7 @@ CC_YIELDS static void main_fiber(void *arg) {
     cc_fiber_join(signals);
     if (rc != 0) {
         fprintf(stderr, "%s\n", rc == CC_CANCELED ? "interrupted" : kc_error_text(&err, &program->app.arena));
-        program->exit_code = rc == CC_TIMEOUT && program->app.wait_timed_out ? KC_EXIT_TIMEOUT : KC_EXIT_FAILED;
+        program->app.exit_code = rc == CC_TIMEOUT && program->app.wait_timed_out ? KC_EXIT_TIMEOUT : KC_EXIT_FAILED;
     }
 }
 
@@ -154,5 +155,5 @@ int kc_main(int argc, char **argv) {
     cc_loop_free(program.app.loop);
     cc_work_shutdown();
     cc_arena_done(&program.app.arena);
-    return program.exit_code;
+    return program.app.exit_code;
 }

@@ -162,7 +162,9 @@ struct flag {
     const char *name;
     char letter;    /* 0 = none */
     bool is_switch; /* takes a value only after '=' */
-    size_t offset;  /* of the bool or string, unless there is a function */
+    bool is_list;   /* may be repeated */
+    bool is_pair;   /* of a list: KEY=VALUE */
+    size_t offset;  /* of the bool, string or kc_values, unless there is a function */
     int (*set)(struct kc_arguments *arguments, const char *value, struct cc_err *err);
 };
 
@@ -182,6 +184,12 @@ static const struct flag flags[] = {
     {"wake", .is_switch = true, .offset = AT(wake)},
     {"ttl", .set = set_ttl},
     {"node", .offset = AT(node)},
+    {"env", .is_list = true, .is_pair = true, .offset = AT(claim.env)},
+    {"pod-label", .is_list = true, .is_pair = true, .offset = AT(claim.pod_labels)},
+    {"secret", .is_list = true, .offset = AT(claim.secrets)},
+    {"configmap", .is_list = true, .offset = AT(claim.config_maps)},
+    {"stdin", 'i', .is_switch = true, .offset = AT(claim.has_stdin)},
+    {"tty", 't', .is_switch = true, .offset = AT(claim.has_tty)},
     {"registry", .offset = AT(registry)},
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
@@ -219,6 +227,17 @@ static bool has_control_character(const char *text) {
     return false;
 }
 
+static int add_value(const struct flag *flag, struct kc_values *values, const char *value, struct cc_err *err) {
+    if (values->count == KC_VALUES_MAX)
+        return cc_err_set(err, CC_INVALID, "--%s is given more than %d times", flag->name, KC_VALUES_MAX);
+    if (flag->is_pair && (*value == '=' || !strchr(value, '=') || !cc_utf8_is_valid(value, strlen(value))))
+        return cc_err_set(err, CC_INVALID, "--%s: expected KEY=VALUE in UTF-8", flag->name);
+    if (!flag->is_pair && !cc_name_is_dns1123_subdomain(value))
+        return cc_err_set(err, CC_INVALID, "--%s: expected the name of one object", flag->name);
+    values->items[values->count++] = value;
+    return 0;
+}
+
 /* value: what was attached to the flag, or NULL. A flag that needs one takes the next argument then. */
 static int set_flag(struct parser *parser, const struct flag *flag, const char *value, struct cc_err *err) {
     void *field = (char *)&parser->arguments + flag->offset;
@@ -231,6 +250,8 @@ static int set_flag(struct parser *parser, const struct flag *flag, const char *
         value = parser->argv[++parser->index];
     if (*value == '\0')
         return cc_err_set(err, CC_INVALID, "--%s needs a value", flag->name);
+    if (flag->is_list)
+        return add_value(flag, (struct kc_values *)field, value, err);
     /* Some values become HTTP headers. */
     if (has_control_character(value))
         return cc_err_set(err, CC_INVALID, "the value of --%s contains a control character", flag->name);
@@ -287,6 +308,7 @@ struct type {
 };
 static const struct type set_type = {"cocoonset", "cocoonsets", "cs", "cocoonset.cocoonstack.io"};
 static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "csnap", "cocoonset.cocoonstack.io"};
+static const struct type pool_type = {"cocoonpool", "cocoonpools", "cpool", "cocoonset.cocoonstack.io"};
 static const struct type pod_type = {"pod", "pods", "po", NULL};
 static const struct type node_type = {"node", "nodes", "no", NULL};
 
@@ -308,6 +330,7 @@ static const struct command {
     {"snapshot", KC_SNAPSHOT, 1, 2, &set_type, "SET [NAME] or pod/POD [NAME]", &snapshot_type},
     {"restore", KC_RESTORE, 2, 2, &set_type, "SET SNAPSHOT", &snapshot_type},
     {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET...", &set_type},
+    {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
     {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
     {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
     {"version", KC_VERSION, 0, 0, NULL, "no argument", NULL},
@@ -432,6 +455,19 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
     return check_connection(&arguments->connection, err);
 }
 
+static int check_claim(const struct kc_arguments *arguments, struct cc_err *err) {
+    const struct kc_claim_arguments *claim = &arguments->claim;
+
+    if (arguments->command != KC_CLAIM &&
+        claim->env.count + claim->secrets.count + claim->config_maps.count + claim->pod_labels.count > 0)
+        return cc_err_set(err, CC_INVALID, "--env, --secret, --configmap and --pod-label belong to claim");
+    if ((claim->command || claim->has_stdin || claim->has_tty) && claim->command_count == 0)
+        return cc_err_set(err, CC_INVALID, "a command is missing: claim POOL [-i] [-t] -- COMMAND...");
+    if (claim->command && arguments->output != KC_OUTPUT_TEXT)
+        return cc_err_set(err, CC_INVALID, "-o cannot be combined with a command");
+    return 0;
+}
+
 static int finish(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     arguments->command = command->command;
     if (arguments->watch && command->command != KC_STATUS) {
@@ -441,8 +477,10 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
     int rc = check_names(command, arguments, err);
     if (rc == 0)
         rc = check_flags(arguments, err);
+    if (rc == 0)
+        rc = check_claim(arguments, err);
     /* What is not stored never completes. */
-    arguments->wait = arguments->wait && !arguments->dry_run;
+    arguments->wait = (arguments->wait || command->command == KC_CLAIM) && !arguments->dry_run;
     return rc;
 }
 
@@ -462,6 +500,11 @@ int kc_arguments_parse(int argc, char *const *argv, struct kc_arguments *ret, st
             *ret =
                 (struct kc_arguments){.command = is_help ? KC_HELP : KC_VERSION, .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
             return 0;
+        }
+        if (command && command->command == KC_CLAIM && cc_text_equal(word, "--")) {
+            arguments->claim.command = argv + parser.index + 1;
+            arguments->claim.command_count = argc - parser.index - 1;
+            break;
         }
         if (is_flag && cc_text_equal(word, "--"))
             flags_ended = true;

@@ -9,6 +9,7 @@
 #include "base/error.h"
 
 #define KC_NAMES_MAX 256
+#define KC_VALUES_MAX 64
 #define KC_GROUPS_MAX 32
 #define KC_DEFAULT_TIMEOUT_MS INT64_C(600000)
 #define KC_TIMEOUT_MAX_MS (INT64_C(7) * 24 * 3600 * 1000)
@@ -22,6 +23,7 @@ enum kc_command {
     KC_SNAPSHOT,
     KC_RESTORE,
     KC_FORK,
+    KC_CLAIM,
     KC_SNAPSHOTS,
     KC_DOCTOR,
     KC_VERSION,
@@ -54,6 +56,20 @@ struct kc_connection {
     bool insecure;
 };
 
+/* Of a flag that may be repeated; valid UTF-8. */
+struct kc_values {
+    const char *items[KC_VALUES_MAX];
+    int count;
+};
+
+struct kc_claim_arguments {
+    struct kc_values env, pod_labels; /* each is KEY=VALUE */
+    struct kc_values secrets, config_maps;
+    char *const *command; /* the words after --; NULL = the claim is kept */
+    int command_count;
+    bool has_stdin, has_tty;
+};
+
 /* Strings are borrowed from argv; NULL = not given. */
 struct kc_arguments {
     enum kc_command command;
@@ -61,6 +77,7 @@ struct kc_arguments {
     int name_count;
     const char *namespace, *selector;
     struct kc_connection connection;
+    struct kc_claim_arguments claim;
     const char *registry;
     const char *node; /* fork --node */
     enum kc_output output;

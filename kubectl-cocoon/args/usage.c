@@ -15,6 +15,8 @@ const char *kc_usage(void) {
            "                     roll a set back; its present state is kept as a snapshot\n"
            "  fork SNAPSHOT NEWSET...\n"
            "                     create sets that start from a snapshot\n"
+           "  claim POOL [-- COMMAND...]\n"
+           "                     take a guest from a pool; with a command, run it and delete the guest\n"
            "  snapshots SET      list a set's tags in the registry, and its CocoonSnapshots\n"
            "  doctor             check the installation, and name the remedy for each failure\n"
            "  version, help\n"
@@ -35,6 +37,9 @@ const char *kc_usage(void) {
            "      --field-manager NAME owner of the fields that are written (default cocoon-plugin)\n"
            "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h (default: never)\n"
            "      --node NODE          fork: pin the main agent of each new set to this node\n"
+           "      --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
+           "                           claim: the guest's variables and labels; each may be repeated\n"
+           "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"
            "      --registry BASE      snapshots, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
            "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
            "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
@@ -45,5 +50,6 @@ const char *kc_usage(void) {
            "  --certificate-authority, --client-certificate, --client-key, --tls-server-name,\n"
            "  --insecure-skip-tls-verify, -v (from 6 on, requests are logged)\n"
            "\n"
-           "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out.\n";
+           "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out.\n"
+           "After the command of a claim, it is that of the command.\n";
 }

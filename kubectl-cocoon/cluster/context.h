@@ -22,6 +22,7 @@ struct kc_app {
     FILE *out, *progress; /* results; the progress of --wait */
     bool is_terminal;     /* of the progress */
     bool wait_timed_out;  /* --timeout has passed, as opposed to the limit of one request */
+    int exit_code;        /* of the program; an error replaces it */
 };
 
 #endif

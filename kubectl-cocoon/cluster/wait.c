@@ -56,10 +56,12 @@ CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, k
         if (rc == 0 && progress.is_done)
             return 0;
         int64_t left_ms = app->arguments.timeout_ms - cc_mono_diff_ms(cc_now_mono(), start);
-        rc = cc_sleep_ms(left_ms < KC_WAIT_POLL_MS ? left_ms : KC_WAIT_POLL_MS, err);
+        if (progress.poll_ms == 0 || progress.poll_ms > KC_WAIT_POLL_MS)
+            progress.poll_ms = KC_WAIT_POLL_MS;
+        rc = cc_sleep_ms(left_ms < progress.poll_ms ? left_ms : progress.poll_ms, err);
         if (rc != 0)
             return rc;
-        if (left_ms <= KC_WAIT_POLL_MS) {
+        if (left_ms <= progress.poll_ms) {
             app->wait_timed_out = true;
             return cc_err_set(err, CC_TIMEOUT, "timed out waiting for the condition: %s",
                               cc_text_or(last, failure.msg));

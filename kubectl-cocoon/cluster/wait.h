@@ -10,7 +10,8 @@
 
 struct kc_progress {
     bool is_done;
-    char text[400]; /* "demo: Suspending, 1/3 ready" */
+    int64_t poll_ms; /* until the next probe, which finds it here; 0 and the maximum are KC_WAIT_POLL_MS */
+    char text[400];  /* "demo: Suspending, 1/3 ready" */
 };
 /* Appends what the pod's node reports of a transfer of its snapshot, if anything. */
 void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod);

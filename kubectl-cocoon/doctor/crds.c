@@ -33,6 +33,8 @@ static const struct definition {
     {"cocoonsnapshots.cocoonset.cocoonstack.io",
      {{"spec", "source"}, {"status", "setSpec"}},
      "snapshot, restore, fork and checkpoints are off"},
+    {"cocoonpools.cocoonset.cocoonstack.io", {{"spec", "template"}}, "pools and claims are off"},
+    {"cocoonclaims.cocoonset.cocoonstack.io", {{"spec", "poolRef"}}, "pools and claims are off"},
 };
 
 static const json_t *find(const json_t *array, const char *key, const char *value) {
@@ -104,5 +106,6 @@ void kc_doctor_check_crds(struct kc_doctor *doctor) {
             all_ok = false;
     }
     if (all_ok)
-        kc_doctor_add(doctor, KC_CHECK_CRDS, KC_OK, NULL, "CocoonSet, CocoonHibernation and CocoonSnapshot are served");
+        kc_doctor_add(doctor, KC_CHECK_CRDS, KC_OK, NULL,
+                      "CocoonSet, CocoonHibernation and CocoonSnapshot are served, as are CocoonPool and CocoonClaim");
 }

@@ -31,6 +31,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fuzz_require((arguments.command != KC_MIGRATE && arguments.command != KC_RESTORE) || arguments.name_count == 2);
     fuzz_require(arguments.command != KC_SNAPSHOT || arguments.name_count == 1 || arguments.name_count == 2);
     fuzz_require(arguments.command != KC_FORK || arguments.name_count >= 2);
+    fuzz_require(arguments.command != KC_CLAIM || arguments.name_count == 1);
+    fuzz_require(!arguments.claim.command == (arguments.claim.command_count == 0));
+    for (int i = 0; i < arguments.claim.env.count; i++)
+        fuzz_require(strchr(arguments.claim.env.items[i], '='));
     /* Without a name these commands change every set of the namespace. */
     if (arguments.command == KC_SUSPEND || arguments.command == KC_WAKE)
         fuzz_require(arguments.name_count > 0 || arguments.all || arguments.selector);

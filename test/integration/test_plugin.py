@@ -346,6 +346,10 @@ class Suite:
         self.diagnosis("crds", "warning", "cocoonsnapshots.cocoonset.cocoonstack.io is not installed", "restart the operator")
         contains("snapshot", self.plugin("snapshot", "demo", code=1).stderr, "its CRD is not installed")
         contains("snapshots", json.loads(self.plugin("snapshots", "demo", "-ojson", "--registry", c.oci_registry).stdout), "snapshots")
+        for plural in ("cocoonpools", "cocoonclaims"):
+            c.api.must("DELETE", f"{CRDS}/{plural}.cocoonset.cocoonstack.io")
+            self.diagnosis("crds", "warning", f"{plural}.cocoonset.cocoonstack.io is not installed", "restart the operator")
+        contains("claim", self.plugin("claim", "pool", code=1).stderr, "the CRD is missing")
         c.api.must("DELETE", f"{CRDS}/cocoonhibernations.cocoonset.cocoonstack.io")
         self.diagnosis("crds", "failed", "cocoonhibernations.cocoonset.cocoonstack.io is not installed", "install the chart")
         c.kubectl("apply", "--server-side", "--force-conflicts", "-f", str(CHART / "crds"))

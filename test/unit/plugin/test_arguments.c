@@ -60,6 +60,37 @@ START_TEST(arguments__accepted) {
 }
 END_TEST
 
+START_TEST(arguments__claim) {
+    static const char *const refused[] = {"claim",
+                                          "claim p ls",
+                                          "claim p --",
+                                          "claim -- ls",
+                                          "claim p -i",
+                                          "claim p -ojson -- ls",
+                                          "claim cs/p",
+                                          "claim p --env A",
+                                          "claim p --env =a",
+                                          "claim p --env A=\xff",
+                                          "claim p --pod-label a",
+                                          "claim p --secret a,b",
+                                          "status --env A=b"};
+    struct kc_arguments a;
+
+    ck_assert_int_eq(parse("claim cpool/p -it --env A= --env=B==\n -- ls --help -- -n", &a, NULL), 0);
+    ck_assert(a.command == KC_CLAIM && a.wait && a.claim.has_stdin && a.claim.has_tty);
+    ck_assert_str_eq(a.claim.env.items[1], "B==\n");
+    ck_assert_int_eq(a.claim.command_count, 4);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(refused); i++)
+        ck_assert_msg(parse(refused[i], &a, NULL) == CC_INVALID, "%s", refused[i]);
+
+    char word[] = "claim", flag[] = "--secret=a", *argv[KC_VALUES_MAX + 4];
+    for (int i = 0; i < KC_VALUES_MAX + 4; i++)
+        argv[i] = i < 3 ? word : flag;
+    ck_assert_int_eq(kc_arguments_parse(KC_VALUES_MAX + 3, argv, &a, NULL), 0);
+    ck_assert_int_eq(kc_arguments_parse(KC_VALUES_MAX + 4, argv, &a, NULL), CC_INVALID);
+}
+END_TEST
+
 START_TEST(arguments__values) {
     struct kc_arguments a;
 
@@ -201,6 +232,7 @@ int main(void) {
 
     tcase_add_test(tests, arguments__accepted);
     tcase_add_test(tests, arguments__values);
+    tcase_add_test(tests, arguments__claim);
     tcase_add_test(tests, arguments__names_with_a_type);
     tcase_add_test(tests, arguments__durations);
     tcase_add_test(tests, arguments__flags_of_kubectl);

@@ -1,0 +1,10 @@
+# Keeps two guests ready for `kubectl cocoon claim ubuntu` and the Python client.
+apiVersion: cocoonset.cocoonstack.io/v1
+kind: CocoonPool
+metadata: {name: ubuntu}
+spec:
+  replicas: 2
+  maxClaimDuration: 24h       # then a claim and its guest are deleted, also if its client has died
+  template:
+    spec:
+      agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}

@@ -56,30 +56,36 @@ CC_YIELDS static int narrow_to_unused(struct collection *collection, struct cc_e
     return rc != 0 ? rc : list_due(collection, err);
 }
 
-CC_YIELDS static int delete_tags(const struct cc_registry *registry, const char *vm_name, struct cc_err *err) {
+CC_YIELDS static int delete_tags(const struct cc_registry *registry, const char *vm_name, const char *tag,
+                                 struct cc_err *err) {
     bool was_present = false;
-    int rc = op_collect_template(registry, vm_name, CC_TAG_LATEST, &was_present, NULL, err);
+    int rc = op_collect_template(registry, vm_name, tag, &was_present, NULL, err);
 
     if (rc == 0 && was_present)
-        cc_log_info("expired :latest deleted", CC_KV("vm", vm_name));
+        cc_log_info("expired tag deleted", CC_KV("vm", vm_name), CC_KV("tag", tag));
     return rc;
 }
 
 /* A tag with another digest was pushed since, and is not the record's to delete. */
 CC_YIELDS static int expire(const struct op_collector *collector, const struct op_retention_record *record,
                             struct cc_err *err) {
-    struct op_stored latest cc_cleanup(op_stored_done) = {0};
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
     bool is_hibernated = false;
     int rc = cc_registry_has_tag(collector->registry, record->vm_name, CC_TAG_HIBERNATE, &is_hibernated, err);
 
     if (rc != 0 || is_hibernated)
         return rc;
-    rc = op_stored_read(collector->registry, record->vm_name, CC_TAG_LATEST, &latest, err);
-    if (rc == 0 && latest.manifest && cc_text_equal(latest.digest, record->digest))
-        rc = delete_tags(collector->registry, record->vm_name, err);
-    else if (rc == 0 && !latest.manifest)
+    rc = op_stored_read(collector->registry, record->vm_name, record->tag, &stored, err);
+    if (rc == 0 && stored.manifest && cc_text_equal(stored.digest, record->digest))
+        rc = delete_tags(collector->registry, record->vm_name, record->tag, err);
+    else if (rc == 0 && !stored.manifest)
         rc = op_collect_base(&(struct op_collection){collector->registry, .vm_name = record->vm_name},
-                             CC_TAG_BASE_OF CC_TAG_LATEST, err);
+                             cc_arena_printf(&arena, CC_TAG_BASE_OF "%s", record->tag), err);
+    /* A node may have added some after the set was gone. Their time starts now. */
+    if (rc == 0 && cc_text_equal(record->tag, CC_TAG_LATEST))
+        rc = op_retention_record_kept(&collector->policy, collector->kube, collector->registry, record->set,
+                                      record->vm_name, err);
     if (rc != 0)
         return rc;
     struct cc_kube_ref ref = {&op_retention_record_resource, collector->policy.namespace, record->name, NULL};
@@ -96,7 +102,8 @@ CC_YIELDS static int expire_if_unused(struct collection *collection, const json_
     rc = expire(collection->collector, &record, err);
     if (rc == 0 || rc == CC_CANCELED)
         return rc;
-    cc_log_warn("expired :latest not deleted", CC_KV("vm", record.vm_name), CC_KV("error", err->msg));
+    cc_log_warn("expired tag not deleted", CC_KV("vm", record.vm_name), CC_KV("tag", record.tag),
+                CC_KV("error", err->msg));
     return 0;
 }
 

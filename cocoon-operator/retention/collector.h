@@ -1,4 +1,4 @@
-/* Deletes the recorded `:latest` tags whose time is up and that nothing needs. Unknown means keep. */
+/* Deletes the recorded tags whose time is up and that nothing needs. Unknown means keep. */
 #ifndef OP_RETENTION_COLLECTOR_H
 #define OP_RETENTION_COLLECTOR_H
 

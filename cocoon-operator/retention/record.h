@@ -1,5 +1,5 @@
-/* The record that a deleted set has left a `:latest`: a ConfigMap in a namespace of the administrator, where users can
- * neither forge nor remove it. Only a tag with such a record ever expires. */
+/* The record that a deleted set has left a `:latest` or a kept tag: a ConfigMap in a namespace of the administrator,
+ * where users can neither forge nor remove it. Only a tag with such a record ever expires. */
 #ifndef OP_RETENTION_RECORD_H
 #define OP_RETENTION_RECORD_H
 
@@ -18,16 +18,21 @@ struct op_retention_policy {
     const char *cluster_id; /* NULL = unknown, and nothing is recorded */
 };
 
-/* Records `<vm_name>:latest` if its manifest names this set and cluster as its owner. Idempotent. If the API server
- * refuses the record, that is logged and the tag stays. Other errors are those of the registry and of kube/client.h. */
+/* Records the tag if its manifest names this set ("namespace/name") and cluster as its owner. Idempotent. If the API
+ * server refuses the record, that is logged and the tag stays. Other errors are those of the registry and of
+ * kube/client.h. */
 CC_YIELDS CC_MUST_USE int op_retention_record(const struct op_retention_policy *policy, const struct cc_kube *kube,
-                                              const struct cc_registry *registry, const struct cc_cocoonset *set,
-                                              const char *vm_name, struct cc_err *err);
+                                              const struct cc_registry *registry, const char *set, const char *vm_name,
+                                              const char *tag, struct cc_err *err);
+/* The same for each tag of oci/kept_tags.h. Where tags cannot be listed, they stay. */
+CC_YIELDS CC_MUST_USE int op_retention_record_kept(const struct op_retention_policy *policy, const struct cc_kube *kube,
+                                                   const struct cc_registry *registry, const char *set,
+                                                   const char *vm_name, struct cc_err *err);
 
 struct op_retention_record {
     const char *name, *uid; /* of the ConfigMap */
     const char *set;        /* "namespace/name" */
-    const char *vm_name, *digest;
+    const char *vm_name, *tag, *digest;
     struct cc_wall deleted; /* by the operator's clock */
 };
 /* Strings are borrowed from json. False when it is malformed. */

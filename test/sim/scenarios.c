@@ -263,6 +263,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-first-create", "a first pod is created again after it has hibernated and gone", 2, story_late_first_create},
     {"late-create-local", "the same after a drain without a registry", 2, story_late_create_local},
     {"late-create-deleted", "the same after its set was deleted", 1, story_late_create_deleted},
+    {"late-create-latest", "the late pod boots, and is saved as :latest", 1, story_late_create_latest},
     {"late-release", "a hibernated pod's deletion arrives after it has resumed", 1, story_late_release},
     {"late-resume", "a request to resume reaches the pod after the next suspend", 1, story_late_resume},
     {"deleted-evicted-unseen", "a set is deleted whose sub-agent came and was evicted unseen", 1,

@@ -1,5 +1,6 @@
 /* Stories of a node that is cut off and given up: its Node is deleted, its pods go by force, and then it comes back. */
 #include "scenarios.h"
+#include "scenarios_node_writes.h"
 
 #define AWAY_MS 150000 /* longer than its pods need to go on elsewhere, also when a call hangs */
 
@@ -92,7 +93,9 @@ void story_late_latest(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "always"});
     const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
     struct sim_daemon *node = node_of_main(world);
+    uint64_t left_behind = vm->value;
 
+    world->destroys_orphans = false; /* the default: after a restart the VM stays */
     give_up(world, node);
     sim_user_delete_set(world, "a");
     sim_sleep(world, AWAY_MS);
@@ -101,6 +104,8 @@ void story_late_latest(struct sim_world *world) {
     come_back(world, node);
     if (sim_ledger_latest_value(world, vm->name) < kept)
         sim_violation(world, "c", "the guest of a pod that was deleted by force has replaced its successor's :latest");
+    if (sim_memory_on_hosts(world, vm->name) == 0)
+        story_expect_kept(world, vm->name, left_behind);
 }
 
 /* The pod that the stray is in the way of ends without a VM. Its final status does not make the stray its guest. */

@@ -7,6 +7,7 @@
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
 #include "scenarios.h"
+#include "scenarios_node_writes.h"
 
 #define WORK_MS 20000
 #define LATENCY_MS 100
@@ -87,6 +88,26 @@ void story_late_create_deleted(struct sim_world *world) {
     if (world->late_requests && world->options->crash_call == 0)
         sim_violation(world, "c", "a late create can boot a-0 again, and that guest would replace its :latest");
     story_delete_set(world);
+}
+
+/* As in a foreground deletion, it is not the operator that deletes the pod. The set waits for the late one. */
+void story_late_create_latest(struct sim_world *world) {
+    create_twice(world, &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "always"});
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+
+    sim_user_delete_set(world, "a");
+    sim_user_delete_pod(world, "a-0");
+    world->operators[0].is_cut_off = true;
+    sim_sleep(world, WORK_MS);
+    uint64_t saved = sim_ledger_latest_value(world, vm_name);
+
+    sim_sleep(world, SIM_LATE_MAX_MS);
+    world->operators[0].is_cut_off = false;
+    story_settle(world);
+    if (saved > 0)
+        story_expect_kept(world, vm_name, saved);
+    else if (world->options->crash_call == 0)
+        sim_violation(world, "f", "the first guest of this story was never saved");
 }
 
 void story_late_first_create(struct sim_world *world) {

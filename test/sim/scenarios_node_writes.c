@@ -1,5 +1,6 @@
 #include "scenarios_node_writes.h"
 
+#include "base/text.h"
 #include "late_requests.h"
 #include "oci/reference.h"
 #include "scenarios.h"
@@ -66,4 +67,16 @@ void story_edit_of_failed_boot(struct sim_world *world) {
     fake_host_clear_faults(world->hosts[0]);
     story_settle(world);
     story_delete_set(world);
+}
+
+void story_expect_kept(struct sim_world *world, const char *vm_name, uint64_t memory) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+
+    cc_memory_registry_tags(world->store, vm_name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        if ((cc_text_equal(tags.items[i], CC_TAG_LATEST) || cc_text_starts_with(tags.items[i], CC_TAG_PREVIOUS "-")) &&
+            sim_memory_includes(world, sim_ledger_value_at(world, vm_name, tags.items[i]), memory))
+            return;
+    sim_violation(world, "a", "no tag of %s keeps memory %llu", vm_name, (unsigned long long)memory);
 }

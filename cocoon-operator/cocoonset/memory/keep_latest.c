@@ -3,9 +3,12 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
+#include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
+#include "meta/pod_origin.h"
+#include "oci/kept_tags.h"
 #include "oci/media_types.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
@@ -106,6 +109,26 @@ CC_YIELDS static int put_tag(const struct cc_registry *registry, const char *vm_
     return op_point_tag_at(registry, vm_name, tag, source->id.digest, source->id.digest, err);
 }
 
+/* A :previous of an earlier release has no tag of its own yet. */
+CC_YIELDS static int keep_as_previous(struct op_pass *pass, const char *vm_name, const struct tagged *latest,
+                                      struct cc_err *err) {
+    const struct cc_registry *registry = op_pass_registry(pass);
+    const char *tag = NULL;
+    int rc = cc_snapshot_keep(registry, vm_name, CC_TAG_PREVIOUS, &pass->arena, &tag, err);
+    if (rc == 0)
+        rc = cc_snapshot_keep(registry, vm_name, latest->id.digest, &pass->arena, &tag, err);
+    if (rc != 0 || !tag)
+        return rc;
+    op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
+                  "the :latest that is replaced is kept as %s:%s; " CC_KEPT_TAG_ADVICE, vm_name, tag);
+    return put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err);
+}
+
+static bool is_of_late_pod(const struct tagged *hibernate, const struct tagged *latest) {
+    return hibernate->parsed && latest->parsed &&
+           cc_succession_of(&hibernate->parsed->annotations, &latest->parsed->annotations) == CC_SUCCESSION_LATE_POD;
+}
+
 /* `:latest` is what templates are made of, so 0.1.0 and the Go implementation must be able to read it. */
 CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const struct tagged *source,
                              struct cc_err *err) {
@@ -163,8 +186,8 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
     bool is_damaged = cc_snapshot_is_unusable(rc, err);
     if (is_damaged ? is_copy : rc != 0)
         return is_damaged ? 0 : rc;
-    rc = is_damaged || is_in_doubt || may_be_newer(latest, deleted)
-             ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err)
+    rc = is_damaged || is_in_doubt || may_be_newer(latest, deleted) || is_of_late_pod(hibernate, latest)
+             ? keep_as_previous(pass, vm_name, latest, err)
              : 0;
     if (rc != 0)
         return rc;

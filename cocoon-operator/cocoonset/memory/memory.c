@@ -7,6 +7,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
 #include "meta/pod_metadata.h"
+#include "meta/pod_origin.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
@@ -88,6 +89,9 @@ void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, bool has
     bool had_pod = (pass->guests.items && op_guests_find(&pass->guests, pod_name)) ||
                    op_loss_find(history->losses, history->loss_count, pod_name);
     put_number(pass, id.epoch.pod == 0 && had_pod ? 1 : id.epoch.pod, metadata);
+    if (pass->generation > 1)
+        cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_CREATED_FOR,
+                            cc_arena_printf(&pass->arena, "%lld", (long long)pass->generation));
     if (has_snapshot && *id.digest)
         put_snapshot(pass, &id, metadata);
 }

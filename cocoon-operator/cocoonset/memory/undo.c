@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
+#include "oci/kept_tags.h"
 #include "store/copies.h"
 
 static void announce(struct op_pass *pass, const char *pod_name, const char *name) {
@@ -42,7 +43,7 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     }
     if (rc != 0 || !stored.manifest)
         return rc;
-    *ret_note = cc_arena_printf(&pass->arena, "; it is kept as %s:%s until you delete that tag", member->vm_name, tag);
+    *ret_note = cc_arena_printf(&pass->arena, "; it is kept as %s:%s (" CC_KEPT_TAG_ADVICE ")", member->vm_name, tag);
     op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
                   "the discarded guest of pod %s gets no CocoonSnapshot%s: %s", member->pod_name, *ret_note, cause);
     return 0;

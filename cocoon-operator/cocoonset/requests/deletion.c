@@ -196,6 +196,15 @@ CC_YIELDS static int repair_tags(struct op_pass *pass, const struct cc_strlist *
     return rc;
 }
 
+CC_YIELDS static int start_retention(struct op_pass *pass, const char *vm_name, bool keeps_latest, struct cc_err *err) {
+    const struct op_retention_policy *policy = &pass->controller->options.retention;
+    const struct cc_kube *kube = pass->controller->options.kube;
+    const char *set = cc_object_key(&pass->set->base.meta, &pass->arena);
+    int rc =
+        keeps_latest ? op_retention_record(policy, kube, op_pass_registry(pass), set, vm_name, CC_TAG_LATEST, err) : 0;
+    return rc != 0 ? rc : op_retention_record_kept(policy, kube, op_pass_registry(pass), set, vm_name, err);
+}
+
 /* A tag that cannot be dropped keeps the finalizer and the stash; dropping `:latest` is best effort. */
 CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *names, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
@@ -215,9 +224,8 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
         bool keeps_latest = cc_should_keep_latest(pass->set, vm_name);
         struct op_collection of = op_garbage_of(pass, vm_name);
         int rc = drop_snapshot(pass, &of, keeps_latest, err);
-        if (rc == 0 && keeps_latest)
-            rc = op_retention_record(&pass->controller->options.retention, pass->controller->options.kube, registry,
-                                     pass->set, vm_name, err);
+        if (rc == 0)
+            rc = start_retention(pass, vm_name, keeps_latest, err);
         if (rc == 0 && !keeps_latest && op_collect_own_tag(&of, CC_TAG_LATEST, err) != 0) {
             cc_log_warn("latest tag not dropped", CC_KV("vm", vm_name), CC_KV("error", err->msg));
             rc = err->code == CC_CANCELED ? CC_CANCELED : 0;

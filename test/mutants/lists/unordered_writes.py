@@ -28,6 +28,18 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/pass/late_creates.c", "if (left_ms <= 0 ||", "if (left_ms != 0 ||")],
     },
     {
+        "name": "late-pod-replaces-latest",
+        "scenario": "late-create-latest",
+        "why": "the fresh guest of a late pod takes the place of what the policy has kept",
+        "edits": [("vk-cocoon/provider/ops/push_latest.c", "&& may_be_late_pod(", "&& !may_be_late_pod(")],
+    },
+    {
+        "name": "superseded-guest-without-own-tag",
+        "scenario": "late-latest",
+        "why": "a write of :previous that overlaps displaces the guest of a force-deleted pod",
+        "edits": [("vk-cocoon/provider/ops/push_latest.c", "keep(op, op->pushed,", "keep(op, CC_TAG_LATEST,")],
+    },
+    {
         "name": "saved-guest-given-up",
         "scenario": "discard-saved",
         "why": "a guest that is hibernated already is discarded to end its eviction",

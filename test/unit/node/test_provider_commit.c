@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "kept_tags.h"
 #include "meta/position.h"
 #include "meta/keys.h"
 #include "oci/media_types.h"
@@ -217,12 +218,21 @@ static void successor_with_a_slow_clock_keeps_latest(struct provider_bench *benc
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 22);
 }
 
-static void successor_keeps_previous(struct provider_bench *bench) {
+static void each_superseded_guest_has_its_tag(struct provider_bench *bench) {
     provider_bench_publish(bench, N, "previous", 33, NULL, NULL, false);
     rewrite(bench, "previous", CC_ANNOTATION_POSITION, "8.0 deleted 4000000000 next");
     force_delete_beside(bench, "9.0 deleted 4000000001 last", "1990-01-01T00:00:00Z");
-    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 33);
-    ck_assert(provider_bench_has_event(bench, "SnapshotSkipped"));
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 22);
+    ck_assert(is_kept(bench, 22) && is_kept(bench, 33));
+    ck_assert(provider_bench_has_event(bench, "SnapshotSuperseded"));
+    char *clone cc_cleanup(cc_free_p) =
+        cc_xasprintf(CC_KEY_VM_NAME "=vk-ns-back," CC_KEY_MANAGED "=true," CC_KEY_MODE "=clone," CC_KEY_IMAGE "=" N
+                                    ":previous-%.16s",
+                     cc_memory_registry_tag(bench->store, N, "previous") + sizeof "sha256");
+
+    provider_bench_make(bench, "back", clone);
+    provider_bench_sleep(2000);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-ns-back"), 22);
 }
 
 static void predecessor_with_a_fast_clock_does_not(struct provider_bench *bench) {
@@ -313,7 +323,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     undescribed_save_is_not_taken_for_an_import,
     import_of_a_deleted_tag_is_not_the_guest,
     successor_with_a_slow_clock_keeps_latest,
-    successor_keeps_previous,
+    each_superseded_guest_has_its_tag,
     predecessor_with_a_fast_clock_does_not,
     successor_that_is_being_saved_keeps_latest,
     next_save_waits_for_a_write_that_timed_out,

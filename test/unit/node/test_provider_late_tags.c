@@ -6,7 +6,9 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kept_tags.h"
 #include "meta/keys.h"
+#include "meta/pod_origin.h"
 #include "oci/late_write.h"
 #include "support/node/provider_bench.h"
 
@@ -185,10 +187,10 @@ static void displace_latest(struct provider_bench *bench, bool was_tagged_before
     provider_bench_sleep(GUARD_MS);
 }
 
-static void late_write_of_a_predecessor_becomes_previous(struct provider_bench *bench) {
+static void late_write_of_a_predecessor_is_kept(struct provider_bench *bench) {
     displace_latest(bench, false, false);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 2);
-    ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 1);
+    ck_assert(is_kept(bench, 1) && provider_bench_has_event(bench, "SnapshotSuperseded"));
 }
 
 static void user_may_set_latest_back(struct provider_bench *bench) {
@@ -221,6 +223,7 @@ static void previous_does_not_go_back(struct provider_bench *bench) {
     provider_bench_sleep(GUARD_MS);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 4);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "previous"), 3);
+    ck_assert(is_kept(bench, 1));
 }
 
 static void successor_keeps_latest(struct provider_bench *bench) {
@@ -231,12 +234,43 @@ static void successor_keeps_latest(struct provider_bench *bench) {
     ck_assert_ptr_null(tagged(bench, "previous"));
 }
 
+/* Each pod replaces the :latest of the row before it. The set "new" exists. */
+static void only_a_late_pod_keeps_what_it_replaces(struct provider_bench *bench) {
+    static const struct {
+        const char *set_uid;
+        int generation, number;
+        bool keeps;
+    } rows[] = {
+        {"old", 1, 1, false}, {"new", 1, 1, false}, {"new", 1, 1, true}, {"new", 1, 2, false},
+        {"new", 3, 1, false}, {"new", 1, 3, true},  {"old", 9, 9, true},
+    };
+
+    fake_kube_put_text(bench->server, "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
+                                      "'metadata':{'name':'demo','namespace':'ns','uid':'new'}}");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        char *patch cc_cleanup(cc_free_p) = cc_xasprintf(
+            "{'metadata':{'annotations':{'" CC_KEY_CREATED_FOR "':'%d'},'ownerReferences':[{'kind':'CocoonSet',"
+            "'apiVersion':'cocoonset.cocoonstack.io/v1','name':'demo','uid':'%s','controller':true}]}}",
+            rows[i].generation, rows[i].set_uid);
+
+        make(bench, rows[i].number);
+        fake_host_set_vm_memory(bench->host, N, i + 1);
+        ck_assert(fake_kube_touch(bench->server, "pods", "ns", "demo-0", patch));
+        ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+        fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+        provider_bench_sleep(GUARD_MS);
+        ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), i + 1);
+        ck_assert_msg(is_kept(bench, i) == rows[i].keeps, "row %zu", i);
+    }
+}
+
 static void (*const cases[])(struct provider_bench *) = {
+    only_a_late_pod_keeps_what_it_replaces,
     tag_that_stays_is_pushed_once,
     resume_does_not_wait,
     late_delete_is_outlasted,
     eviction_ends_beside_a_damaged_tag,
-    late_write_of_a_predecessor_becomes_previous,
+    late_write_of_a_predecessor_is_kept,
     user_may_set_latest_back,
     successor_keeps_latest,
     previous_does_not_go_back,

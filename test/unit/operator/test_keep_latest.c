@@ -198,6 +198,9 @@ static void unclear_order_keeps_both(void *arg) {
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), leftover);
     ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "previous"), saved);
+    char *own cc_cleanup(cc_free_p) = cc_xasprintf("previous-%.16s", saved + strlen("sha256:"));
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, own), saved);
+    ck_assert(op_has_event(&t, own));
     op_test_end(&t);
 }
 

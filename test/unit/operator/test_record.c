@@ -59,9 +59,11 @@ static void the_tag_wins_unless_it_is_older(void *arg) {
         struct cc_memory_id recorded = push(&t, "hibernate", "7.2", rows[i].owner);
         struct cc_memory_id written = push(&t, "hibernate", rows[i].tag_epoch, "demo");
         record(&t, SET_UID, recorded);
+        op_edit_spec(&t, 5, "{" AGENT "}");
         ck_assert_msg(op_pass(&t) == 0, "%s", t.err.msg);
         ck_assert_pstr_eq(tagged(&t), rows[i].is_repaired ? recorded.digest : written.digest);
         ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", CC_KEY_EPOCH), rows[i].pod_number);
+        ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", "vm.cocoonstack.io/created-for-generation"), "5");
         op_test_end(&t);
     }
 }

@@ -11,18 +11,22 @@
 
 static const struct op_retention_policy policy = {RETENTION_S, "system", "here"};
 
-/* cluster: the owner of its `:latest`, "" for none. */
-static void begin_deletion(struct op_test *t, const char *cluster) {
+/* cluster: its owner, "" for none. */
+static void put_owned(struct op_test *t, const char *tag, const char *cluster) {
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     char digest[CC_DIGEST_BYTES];
 
-    op_test_begin(t, true);
-    t->controller->options.retention = policy;
-    op_put_tag(t, VM_M, "latest", IMG);
-    ck_assert_int_eq(cc_snapshot_read_manifest(&t->registry, VM_M, "latest", &manifest, digest, &t->err), 0);
+    op_put_tag(t, VM_M, tag, IMG);
+    ck_assert_int_eq(cc_snapshot_read_manifest(&t->registry, VM_M, tag, &manifest, digest, &t->err), 0);
     cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = cluster, .namespace = "ns", .set = "demo"},
                             &manifest->annotations, &manifest->arena);
-    ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, "latest", digest, &t->err), 0);
+    ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, tag, digest, &t->err), 0);
+}
+
+static void begin_deletion(struct op_test *t, const char *cluster) {
+    op_test_begin(t, true);
+    t->controller->options.retention = policy;
+    put_owned(t, "latest", cluster);
     op_put_set(t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
     ck_assert_int_eq(fake_kube_request(t->api, "DELETE",
                                        "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
@@ -161,8 +165,34 @@ static void every_step_can_fail(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {expires_on_time, stays_while_it_is_needed, only_the_recorded_save_expires,
-                                    every_step_can_fail, a_base_that_is_written_meanwhile_goes_too};
+static void kept_tags_expire_too(void *arg CC_UNUSED) {
+    static const char *const kept[] = {"previous", "previous-0123456789abcdef", "discarded-0123456789"};
+    const char *foreign = "previous-ffffffffffffffff", *added = "previous-aaaaaaaaaaaaaaaa";
+    struct op_test t;
+
+    begin_deletion(&t, "here");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kept); i++)
+        put_owned(&t, kept[i], "here");
+    put_owned(&t, "previous-release", "here");
+    put_owned(&t, foreign, "there");
+    end_deletion(&t, RETENTION_S - 1);
+    put_owned(&t, added, "here");
+    collect(&t, true, 4);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), 0);
+    collect(&t, false, 1);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kept); i++)
+        ck_assert(!op_has_tag(&t, VM_M, kept[i]));
+    ck_assert(op_has_tag(&t, VM_M, added));
+    ck_assert_int_eq(cc_sleep_ms((int64_t)RETENTION_S * 1000, NULL), 0);
+    collect(&t, false, 0);
+    ck_assert(!op_has_tag(&t, VM_M, added) && op_has_tag(&t, VM_M, foreign) &&
+              op_has_tag(&t, VM_M, "previous-release"));
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {kept_tags_expire_too,     expires_on_time,
+                                    stays_while_it_is_needed, only_the_recorded_save_expires,
+                                    every_step_can_fail,      a_base_that_is_written_meanwhile_goes_too};
 
 START_TEST(retention__cases) {
     cc_test_run_virtual(cases[_i], NULL);

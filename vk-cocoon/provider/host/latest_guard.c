@@ -7,6 +7,7 @@
 #include "obs/log.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
+#include "provider/host/superseded.h"
 #include "provider/host/tag_writes.h"
 #include "provider/state/tasks.h"
 
@@ -19,7 +20,9 @@ struct saved {
 
 struct guard {
     struct vk_provider *provider;
-    char *vm_name, *digest;
+    struct cc_arena arena;
+    const char *vm_name, *digest;
+    struct cc_object_meta pod; /* only its namespace and name */
     struct cc_position replaced;
     struct saved own;
 };
@@ -34,8 +37,7 @@ static void guard_free(void *argument) {
     struct guard *guard = argument;
 
     saved_done(&guard->own);
-    free(guard->vm_name);
-    free(guard->digest);
+    cc_arena_done(&guard->arena);
     free(guard);
 }
 
@@ -48,11 +50,11 @@ CC_YIELDS static int fetch(const struct guard *guard, const char *reference, str
     return rc != 0 ? rc : cc_manifest_parse(ret->bytes.body.data, ret->bytes.body.len, &ret->manifest, err);
 }
 
-CC_YIELDS static int put(const struct guard *guard, const char *tag, const struct saved *saved, struct cc_err *err) {
+CC_YIELDS static int put_back(const struct guard *guard, struct cc_err *err) {
     const struct cc_registry *registry = vk_registry(guard->provider);
 
-    return registry->ops->put_manifest(registry->ctx, guard->vm_name, tag, CC_TYPE_OCI_MANIFEST, saved->bytes.body.data,
-                                       saved->bytes.body.len, err);
+    return registry->ops->put_manifest(registry->ctx, guard->vm_name, CC_TAG_LATEST, CC_TYPE_OCI_MANIFEST,
+                                       guard->own.bytes.body.data, guard->own.bytes.body.len, err);
 }
 
 static bool is_before(const struct cc_position *left, const struct cc_position *right) {
@@ -73,19 +75,6 @@ static bool is_late_write(const struct guard *guard, struct cc_manifest *tagged)
            !cc_snapshot_owner_refusal(&owner, &user, &tagged->arena);
 }
 
-/* Unless that tag has a later snapshot. */
-CC_YIELDS static int keep_as_previous(const struct guard *guard, const struct saved *late, struct cc_err *err) {
-    struct saved previous cc_cleanup(saved_done) = {0};
-    struct cc_position position = cc_position_of_manifest(&late->manifest->annotations), kept = {0};
-    int rc = fetch(guard, CC_TAG_PREVIOUS, &previous, err);
-
-    if (rc == 0)
-        kept = cc_position_of_manifest(&previous.manifest->annotations);
-    else if (rc != CC_NOT_FOUND)
-        return rc;
-    return is_before(&position, &kept) ? 0 : put(guard, CC_TAG_PREVIOUS, late, err);
-}
-
 CC_YIELDS static int repair(struct guard *guard, struct cc_err *err) {
     struct saved tagged cc_cleanup(saved_done) = {0};
     int rc = guard->own.manifest ? 0 : fetch(guard, guard->digest, &guard->own, err);
@@ -94,10 +83,9 @@ CC_YIELDS static int repair(struct guard *guard, struct cc_err *err) {
         rc = fetch(guard, CC_TAG_LATEST, &tagged, err);
     if (rc != 0 || !is_late_write(guard, tagged.manifest))
         return rc == CC_NOT_FOUND ? 0 : rc;
-    cc_log_warn("a late write has displaced :" CC_TAG_LATEST ", and is moved to :" CC_TAG_PREVIOUS,
-                CC_KV("vm", guard->vm_name), CC_KV("latest", guard->digest));
-    rc = keep_as_previous(guard, &tagged, err);
-    return rc != 0 && cc_code_is_transient(rc) ? rc : put(guard, CC_TAG_LATEST, &guard->own, err);
+    rc = vk_superseded_keep(guard->provider, &guard->pod, guard->vm_name, CC_TAG_LATEST,
+                            "the guest of an earlier pod has displaced :latest, and", err);
+    return rc != 0 && cc_code_is_transient(rc) ? rc : put_back(guard, err);
 }
 
 CC_YIELDS static void watch(struct guard *guard) {
@@ -123,36 +111,44 @@ CC_YIELDS static void run(void *argument) {
         vk_tag_writes_set_guard(guard->provider, guard->digest, NULL);
 }
 
-static void start(struct vk_provider *provider, const char *vm_name, const char *digest, struct cc_position replaced) {
-    struct guard *guard = CC_NEW(struct guard);
+static const char *copy_field(struct guard *guard, const json_t *record, const char *key) {
+    return cc_arena_strdup(&guard->arena, cc_text_or(cc_json_text(record, key), ""));
+}
 
-    *guard = (struct guard){
-        .provider = provider, .vm_name = cc_xstrdup(vm_name), .digest = cc_xstrdup(digest), .replaced = replaced};
+static void start(struct vk_provider *provider, const char *digest, const json_t *record) {
+    struct guard *guard = CC_NEW(struct guard);
+    struct cc_strmap position = {0};
+
+    guard->provider = provider;
+    guard->digest = cc_arena_strdup(&guard->arena, digest);
+    guard->vm_name = copy_field(guard, record, "vm");
+    guard->pod.namespace = copy_field(guard, record, "namespace");
+    guard->pod.name = copy_field(guard, record, "pod");
+    cc_strmap_set(&position, &guard->arena, CC_ANNOTATION_POSITION, copy_field(guard, record, "replaced"));
+    guard->replaced = cc_position_of_manifest(&position);
     vk_task_start(provider, "latest guard", run, guard, guard_free);
 }
 
-void vk_latest_guard_start(struct vk_provider *provider, const char *vm_name, const char *digest,
-                           const struct cc_position *replaced) {
+void vk_latest_guard_start(struct vk_provider *provider, const struct cc_object_meta *pod, const char *vm_name,
+                           const char *digest, const struct cc_position *replaced) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strmap position = {0};
 
     if (provider->options.late_write_ms == 0)
         return;
-    start(provider, vm_name, digest, *replaced);
     cc_position_apply(replaced, &position, &arena);
-    vk_tag_writes_set_guard(
-        provider, digest,
-        json_pack("{s:s, s:s}", "vm", vm_name, "replaced", cc_strmap_text(&position, CC_ANNOTATION_POSITION)));
+    json_t *record = json_pack("{s:s, s:s, s:s, s:s}", "vm", vm_name, "namespace", pod->namespace, "pod", pod->name,
+                               "replaced", cc_strmap_text(&position, CC_ANNOTATION_POSITION));
+
+    start(provider, digest, record);
+    vk_tag_writes_set_guard(provider, digest, record);
 }
 
 void vk_latest_guards_resume(struct vk_provider *provider) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     json_t *record, *records = vk_registry(provider) ? vk_tag_writes_guards(provider) : NULL;
-    struct cc_strmap position = {0};
     const char *digest;
 
     json_object_foreach (records, digest, record) {
-        cc_strmap_set(&position, &arena, CC_ANNOTATION_POSITION, cc_text_or(cc_json_text(record, "replaced"), ""));
-        start(provider, cc_text_or(cc_json_text(record, "vm"), ""), digest, cc_position_of_manifest(&position));
+        start(provider, digest, record);
     }
 }

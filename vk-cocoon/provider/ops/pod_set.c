@@ -63,17 +63,32 @@ int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err)
     return 0;
 }
 
+/* A set that was restored from a backup has the name, and never lists this pod. */
+static bool is_another_set(const struct vk_op *op, const json_t *set) {
+    const struct cc_owner_reference *owner = cc_object_controller(&op->pod->base.meta);
+
+    return owner && !cc_text_equal(cc_json_text(cc_json_member(set, "metadata"), "uid"), owner->uid);
+}
+
+bool vk_set_has_wanted_pod(struct vk_op *op) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_wall deleted;
+
+    if (read_set(op, &set, &(struct cc_err){0}) != 0 || is_another_set(op, set))
+        return false;
+    const char *deletion = cc_json_text(cc_json_member(set, "metadata"), "deletionTimestamp");
+
+    /* Both times are the API server's. */
+    return !deletion || (cc_rfc3339_parse(deletion, &deleted) && op->pod->base.meta.creation.ns < deleted.ns);
+}
+
 int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
     json_t *set cc_cleanup(cc_json_decref_p) = NULL;
     json_t *guest;
     size_t i;
     int rc = read_set(op, &set, err);
 
-    const struct cc_owner_reference *owner = cc_object_controller(&op->pod->base.meta);
-
-    /* A set that was restored from a backup has the name, and never lists this pod. */
-    *ret = rc == CC_NOT_FOUND ||
-           (rc == 0 && owner && !cc_text_equal(cc_json_text(cc_json_member(set, "metadata"), "uid"), owner->uid));
+    *ret = rc == CC_NOT_FOUND || (rc == 0 && is_another_set(op, set));
     json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
         *ret = *ret || cc_text_equal(cc_json_text(guest, "podName"), op->entry->name);
     }

@@ -1,13 +1,16 @@
 #include "provider/ops/push_latest.h"
 
 #include "base/text.h"
-#include "obs/log.h"
+#include "meta/pod_origin.h"
+#include "oci/kept_tags.h"
 #include "oci/reference.h"
 #include "provider/host/latest_guard.h"
+#include "provider/host/superseded.h"
 #include "provider/host/tag_writes.h"
+#include "provider/ops/commit.h"
 #include "provider/ops/live_pod.h"
+#include "provider/ops/pod_set.h"
 #include "provider/ops/tag.h"
-#include "provider/publish/events.h"
 #include "provider/publish/patch.h"
 
 struct push {
@@ -34,10 +37,35 @@ CC_YIELDS static int is_superseded(struct vk_op *op, struct vk_tag *latest, bool
     return *ret ? 0 : rc;
 }
 
+/* Its create may have taken effect late, or have come from a cache that lacked the set's deletion. No user asked for
+ * such a guest to replace :latest. */
+CC_YIELDS static bool may_be_late_pod(struct vk_op *op, const struct vk_tag *latest) {
+    struct cc_position position = vk_commit_position(op, CC_TAG_LATEST);
+    struct cc_strmap own = {0};
+
+    cc_position_apply(&position, &own, &op->arena);
+    cc_pod_origin_apply(op->pod, &own, &op->arena);
+    enum cc_succession succession = cc_succession_of(&own, &latest->annotations);
+
+    if (succession != CC_SUCCESSION_NEXT_POD)
+        return succession == CC_SUCCESSION_LATE_POD;
+    return !vk_set_has_wanted_pod(op);
+}
+
+CC_YIELDS static int keep(struct vk_op *op, const char *reference, const char *what, struct cc_err *err) {
+    return vk_superseded_keep(op->provider, &op->pod->base.meta, op->spec.vm_name, reference, what, err);
+}
+
 CC_YIELDS static int refuse_if_superseded(void *ctx, struct cc_err *err) {
     struct push *push = ctx;
     int rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
 
+    if (rc == 0 && !push->is_superseded && push->latest.is_present && may_be_late_pod(push->op, &push->latest)) {
+        rc = keep(push->op, CC_TAG_LATEST, "this pod may have been created late, so the :latest that it replaces", err);
+        /* That took time, and the write has to follow the check at once. */
+        if (rc == 0 || rc == CC_NOT_FOUND)
+            rc = is_superseded(push->op, &push->latest, &push->is_superseded, err);
+    }
     if (rc != 0)
         return rc;
     if (push->is_superseded)
@@ -52,21 +80,18 @@ CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
     return vk_tag_write_begin(push->op->provider, push->op->spec.vm_name, push->is_superseded ? NULL : &fence, err);
 }
 
-/* :previous ends up with the later of two superseded pods, in whichever order they are saved. */
+/* Another write can displace :previous at any time, so the VM stays until its snapshot has a tag of its own. What an
+ * earlier release has left there has none yet. */
 CC_YIELDS static int push_previous(struct push *push, struct cc_err *err) {
     struct vk_op *op = push->op;
-    struct vk_tag previous;
+    const char *tag = NULL;
+    int rc = cc_snapshot_keep(vk_registry(op->provider), op->spec.vm_name, CC_TAG_PREVIOUS, &op->arena, &tag, err);
 
-    if (vk_tag_look_up(op, CC_TAG_PREVIOUS, &previous, err) != 0)
-        return err->code;
-    if (previous.is_of_later_pod) {
-        vk_event_warn(op->provider, op->pod, "SnapshotSkipped",
-                      "the guest is not saved: later pods have replaced it, and :previous has one of them");
-        return 0;
-    }
-    cc_log_warn("a later pod has saved its guest, this one is saved as :" CC_TAG_PREVIOUS,
-                CC_KV("vm", op->spec.vm_name));
-    return vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, &(struct cc_push_fence){before_manifest, push}, err);
+    if (rc == 0)
+        rc = vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, &(struct cc_push_fence){before_manifest, push}, err);
+    if (rc == 0)
+        rc = keep(op, op->pushed, "a later pod has saved its guest, so the guest of this pod", err);
+    return rc == CC_NOT_FOUND ? cc_err_set(err, CC_UNAVAILABLE, "the snapshot was gone before it had its own tag") : rc;
 }
 
 int vk_latest_push(struct vk_op *op, struct cc_err *err) {
@@ -78,7 +103,7 @@ int vk_latest_push(struct vk_op *op, struct cc_err *err) {
         /* What this pod's earlier attempt has replaced is not known any more. */
         if (cc_text_equal(push.latest.position.pod_uid, op->pod->base.meta.uid))
             push.latest.position = (struct cc_position){0};
-        vk_latest_guard_start(op->provider, op->spec.vm_name, op->pushed, &push.latest.position);
+        vk_latest_guard_start(op->provider, &op->pod->base.meta, op->spec.vm_name, op->pushed, &push.latest.position);
     } else if (push.is_superseded) {
         rc = push_previous(&push, err);
     }

@@ -5,8 +5,9 @@
 
 #include "provider/ops/op.h"
 
-/* Pushes the VM's local snapshot as :latest, or as :previous if the pod was deleted by force and a successor has been
- * saved or is being saved. The caller holds a push slot, and no earlier write is pending (host/tag_writes.h). */
+/* Pushes the VM's local snapshot as :latest, or as :previous and under a tag of its own if the pod was deleted by force
+ * and a successor has been saved or is being saved. The caller holds a push slot, and no earlier write is pending
+ * (host/tag_writes.h). */
 CC_YIELDS CC_MUST_USE int vk_latest_push(struct vk_op *op, struct cc_err *err);
 
 #endif

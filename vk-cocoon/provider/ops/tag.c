@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/pod_origin.h"
 #include "obs/log.h"
 #include "oci/delete_tag.h"
 #include "oci/media_types.h"
@@ -58,6 +59,7 @@ int vk_tag_look_up(struct vk_op *op, const char *tag, struct vk_tag *ret, struct
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->refusal = vk_tag_judge_owner(op, tag, &owner);
     ret->is_of_eviction = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_EVICTED_POD), op->pod->base.meta.uid);
+    ret->annotations = annotations;
     ret->position = cc_position_of_manifest(&annotations);
     ret->is_of_later_pod = ret->is_present && is_of_later_pod(op, &annotations);
     return 0;
@@ -94,6 +96,7 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
     struct cc_position position = vk_commit_position(op, tag);
 
     cc_position_apply(&position, &annotations, &op->arena);
+    cc_pod_origin_apply(pod, &annotations, &op->arena);
     cc_snapshot_owner_of_pod(pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
     vk_guest_facts_export(op->entry, &annotations, &op->arena);

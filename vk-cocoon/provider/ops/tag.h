@@ -15,6 +15,7 @@ struct vk_tag {
     bool is_of_later_pod; /* a successor of this pod saved it */
     const char *refusal;  /* why it is not this pod's, with the remedy, in op->arena; NULL = it is, or it is absent */
     struct cc_position position;
+    struct cc_strmap annotations; /* in op->arena */
 };
 /* The refusal for a tag whose owner has been read already. */
 const char *vk_tag_judge_owner(struct vk_op *op, const char *tag, const struct cc_snapshot_owner *owner);

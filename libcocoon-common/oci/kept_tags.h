@@ -1,0 +1,21 @@
+/* Tags that keep a guest's memory which has no other place in its repository. */
+#ifndef CC_OCI_KEPT_TAGS_H
+#define CC_OCI_KEPT_TAGS_H
+
+#include "oci/registry.h"
+
+/* For messages that name such a tag. */
+#define CC_KEPT_TAG_ADVICE                                                                                             \
+    "a set in mode clone can start from that tag, which stays until you delete it or operator.latestRetention ends"
+
+/* `previous`, `previous-<16 hex digits>` or `discarded-<10 hex digits>`. */
+bool cc_is_kept_tag(const char *tag);
+
+/* Also tags that manifest `previous-<start of its digest>`, which no write of another one can displace, and reads it
+ * back. Idempotent. *ret_tag is in the arena; NULL if the reference is absent or a tombstone, or if the registry
+ * refuses the manifest because it has lost a blob. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_keep(const struct cc_registry *registry, const char *repository,
+                                           const char *reference, struct cc_arena *arena, const char **ret_tag,
+                                           struct cc_err *err);
+
+#endif

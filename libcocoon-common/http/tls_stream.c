@@ -14,6 +14,7 @@ struct tls_stream {
     mbedtls_ssl_context ssl;
     struct cc_tls_peer *peer;
     int fd;
+    bool has_more;  /* another record of the same write follows, and may share a packet with this one */
     bool is_broken; /* a record was sent in part and given up: nothing may follow it */
 };
 
@@ -75,7 +76,7 @@ static int socket_send(void *ctx, const unsigned char *bytes, size_t count) {
     const struct tls_stream *stream = ctx;
     ssize_t sent;
     do
-        sent = send(stream->fd, bytes, count, MSG_NOSIGNAL | MSG_DONTWAIT);
+        sent = send(stream->fd, bytes, count, MSG_NOSIGNAL | MSG_DONTWAIT | (stream->has_more ? MSG_MORE : 0));
     while (sent < 0 && errno == EINTR);
     if (sent >= 0)
         return (int)sent;
@@ -168,7 +169,9 @@ int cc_tls_stream_write(void *ctx, const void *bytes, size_t count, struct cc_er
     if (stream->is_broken)
         return cc_err_set(err, CC_UNAVAILABLE, "the TLS connection is broken");
     while (count > 0) {
+        stream->has_more = count > MBEDTLS_SSL_OUT_CONTENT_LEN;
         int sent = mbedtls_ssl_write(&stream->ssl, at, count);
+        stream->has_more = false;
         if (sent >= 0) {
             at += sent;
             count -= (size_t)sent;

@@ -183,6 +183,40 @@ START_TEST(tls__prefers_cheap_curve) {
 }
 END_TEST
 
+static size_t held_sends; /* that let the kernel wait for more */
+
+/* Replaces the C library's. */
+ssize_t send(int fd, const void *bytes, size_t count, int flags) {
+    ssize_t sent = sendto(fd, bytes, count, flags, NULL, 0);
+    held_sends += sent == (ssize_t)count && (flags & MSG_MORE);
+    return sent;
+}
+
+static void three_records(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
+                          struct cc_http_server_response *response) {
+    static const char bytes[3 * MBEDTLS_SSL_OUT_CONTENT_LEN];
+    struct cc_reader reader;
+    struct cc_writer writer;
+    ck_assert_int_eq(cc_http_server_upgrade(response, &reader, &writer, NULL), 0);
+    ck_assert_int_eq(writer.write(writer.ctx, bytes, sizeof bytes, NULL), 0);
+}
+
+static void joins_records(void *arg CC_UNUSED) {
+    struct scene scene;
+    open_scene(&scene, 0);
+    cc_http_server_route(scene.server, NULL, "/records", three_records, NULL);
+    char *address cc_cleanup(cc_free_p) = cc_xasprintf("127.0.0.1:%d", cc_http_server_port(scene.server));
+    const char *const argv[] = {"/usr/bin/openssl", "s_client", "-quiet", "-connect", address, NULL};
+    held_sends = 0;
+    free(run_program("GET /records HTTP/1.1\r\nHost: x\r\n\r\n", argv));
+    ck_assert_uint_eq(held_sends, 2); /* the last record must leave at once */
+    close_scene(&scene);
+}
+START_TEST(tls__joins_records_of_one_write) {
+    cc_test_run(joins_records, NULL);
+}
+END_TEST
+
 static char *read_text(const char *path) {
     struct cc_buf text;
     cc_buf_init(&text, 100000);
@@ -620,6 +654,7 @@ int main(void) {
     tcase_add_test(all, tls__endures_garbage);
     tcase_add_test(all, tls__replaces_pair);
     tcase_add_test(all, tls__prefers_cheap_curve);
+    tcase_add_test(all, tls__joins_records_of_one_write);
     tcase_add_test(all, tls__turns_away);
     tcase_add_test(all, tls__refuses_weak_offers);
     tcase_add_loop_test(all, tls__serves_each_version, 0, 2);

@@ -22,6 +22,7 @@ from bench import cpu_ms, in_turns, memory, previous_release, requests_by_verb, 
 from bench_burst import is_ready, manifest as bare_pod
 from cluster import IMAGE, REPO, Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
 from played_nodes import PODS, SET, PlayedNodes, follow
+from server_cost import GO_DEFAULTS, server_cost
 
 SETS_PATH = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 STEPS = ("create", "suspend", "unsuspend", "delete")
@@ -112,6 +113,7 @@ class Operators:
             dict(self.cluster.env, OCI_REGISTRY=self.cluster.oci_registry), self.cluster.dir / "cocoon-operator.log")
         self.cluster.metrics_port = metrics_port
         figures = {"start": start_cpu_ms(operator, health_port), "server": 0}
+        before = server_cost(self.cluster, self.api)
         for step in STEPS:
             sent, asked = sum(requests_by_verb(metrics_port).values()), self.registry_requests()
             with profiled(operator, folder, step):
@@ -121,6 +123,8 @@ class Operators:
                 figures["server"] += (cpu_ms(self.api_server) - server) / count
             figures[f"{step} requests"] = (sum(requests_by_verb(metrics_port).values()) - sent) / count
             figures[f"{step} registry"] = (self.registry_requests() - asked) / (count * VMS_OF_A_SET)
+        figures |= {key: (value - before[key]) / count for key, value in server_cost(self.cluster, self.api).items()}
+        figures["operator requests"] = sum(figures[f"{step} requests"] for step in STEPS)
         figures["operator"] = sum(figures[step] for step in STEPS)
         figures["memory"] = memory(operator.pid, "VmHWM")
         operator.stop()
@@ -208,19 +212,25 @@ def compare_nodes(nodes, previous):
 
 def compare_sizes(operators):
     figures = {size: operators.measure(THIS_BUILD, size) for size in SIZES}
+    small, large = SIZES[-2:]
+    # Before and after the large run, so that a change in the machine's load cancels out.
+    again = operators.measure(THIS_BUILD, small)
+    ratio(f"API server, CPU for a set, two runs of {small} sets", figures[small], again, "server", "ms")
+    figures[small] = {key: (value + again[key]) / 2 for key, value in figures[small].items()}
     lines = [f"{size},{cost['operator']:.2f},{cost['server']:.1f}\n" for size, cost in figures.items()]
     (REPO / "build/cost_by_size.csv").write_text("sets,operator,server\n" + "".join(lines))
-    small, large = SIZES[-2:]
     for key, who in (("operator", "operator"), ("server", "API server")):
         ratio(f"{who}, CPU for a set, {small} -> {large} sets", figures[small], figures[large], key, "ms", 1.3)
+    for key in ("operator requests", "requests", "allocated, MiB"):
+        ratio(f"  {key}", figures[small], figures[large], key, "", 1.3)
+    row(f"  objects read for lists (before: {figures[small]['objects read for lists']:.3g})", figures[large]["objects read for lists"], "")
 
 
 def main():
     previous = previous_release()
     cluster = Cluster(tempfile.mkdtemp(prefix="cocoon-cost-"))
     cluster.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount", COCOON_SIM_GUEST="idle")
-    # Go's defaults, as in a real cluster. Near the tests' memory limit the API server would collect garbage all the time.
-    cluster.env.update(GOGC="100", GOMEMLIMIT="off")
+    cluster.env.update(GO_DEFAULTS)
     try:
         cluster.start_servers()
         if "node" in PARTS:  # first, since the played nodes would take these pods too

@@ -26,7 +26,6 @@
 #include "base/json.h"
 #include "base/text.h"
 
-#define TICK_MS 20
 #define SEND_MS 2
 
 void guest_dir(char path[PATH_BYTES], const json_t *vm) {
@@ -217,13 +216,16 @@ int guest_main(const char *directory) {
     guest_sender_send(memory);
     console_start(directory, memory);
     struct pollfd sockets[] = {{.fd = listen_on(22), .events = POLLIN}, {.fd = listen_on(8080), .events = POLLIN}};
-    for (int64_t next = now_ms() + TICK_MS;;) {
+    int64_t tick_ms = 0;
+    if (!cc_parse_int64(env_or("COCOON_SIM_TICK_MS", "20"), 1, 60000, &tick_ms))
+        die("COCOON_SIM_TICK_MS: must be 1-60000");
+    for (int64_t next = now_ms() + tick_ms;;) {
         int64_t left = next - now_ms();
         if (guest_sender_send(memory) && left > SEND_MS)
             left = SEND_MS;
         if (left <= 0) {
             memory[0]++;
-            next = now_ms() + TICK_MS;
+            next = now_ms() + tick_ms;
         } else if (poll(sockets, CC_ARRAY_LENGTH(sockets), (int)left) > 0) {
             for (size_t i = 0; i < CC_ARRAY_LENGTH(sockets); i++)
                 if (sockets[i].revents)

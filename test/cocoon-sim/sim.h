@@ -11,6 +11,7 @@
  *   COCOON_SIM_LEASES     lease file (default <root>/net/leases.json)
  *   COCOON_SIM_CPUS       cores of the host: no VM may have more vCPUs (default 256)
  *   COCOON_SIM_MEMORY_MIB guest memory (default 4)
+ *   COCOON_SIM_TICK_MS    between two steps of a guest's counter (default 20)
  *   COCOON_SIM_GUEST      "qemu": Linux guests are real machines under emulation (qemu.c); else they are processes
  *                         "idle": they only sleep and have a lease but no network, so that a boot takes no time
  *   COCOON_SIM_QEMU_GUEST their kernel and initramfs: the folder that hack/qemu-guest prints

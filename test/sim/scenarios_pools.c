@@ -15,7 +15,10 @@ CC_YIELDS static void fill(struct sim_world *world, const char *spec) {
 }
 
 CC_YIELDS static void claim(struct sim_world *world, enum sim_brings brings) {
+    world->nodes[0].held = "pods"; /* or the node would always be faster than the claim's status */
     sim_user_claim(world, 0, brings);
+    sim_sleep(world, STEP_MS);
+    world->nodes[0].held = NULL;
     story_settle(world);
 }
 
@@ -67,6 +70,9 @@ void story_pool_empty(struct sim_world *world) {
 void story_pool_edit(struct sim_world *world) {
     fill(world, "'whenEmpty':'Wait'");
     sim_user_apply_pool(world, "'template':{'spec':{'agent':{'image':'r/y:2'}}}");
+    world->operators[0].is_read_only = true; /* so that the old set is still there */
+    sim_sleep(world, STEP_MS);
+    world->operators[0].is_read_only = false;
     claim(world, SIM_BRINGS_NOTHING);
     /* After a fault the operator may see the claim before the edit. */
     if (world->options->crash_call == 0 &&

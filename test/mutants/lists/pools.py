@@ -38,7 +38,7 @@ MUTANTS = [
         "name": "pool-collected-set-from-the-cache",
         "scenario": "pool-deleted",
         "why": "a claim is bound for ever to a set that is gone",
-        "edits": [(POOL + "claim.c", "*ret = live &&", "*ret = !live ? !is_younger_than(reconcile, OP_CLAIM_COLLECTOR_MS) :")],
+        "edits": [(POOL + "claim.c", "(&live->meta)", "(&reconcile->set->meta)")],
     },
     {
         "name": "pool-ready-before-the-variables",

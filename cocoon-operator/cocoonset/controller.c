@@ -54,7 +54,7 @@ static void on_status(struct op_cocoonset *controller, const struct cc_cocoonset
 
 static void forget(struct op_cocoonset *controller, const struct cc_object_meta *set) {
     json_object_del(controller->orphaned_sets, set->uid);
-    cc_metric_remove(controller->metrics.checkpoint_deadline, (const char *[]){set->namespace, set->name});
+    op_cocoonset_metrics_forget(&controller->metrics, set);
 }
 
 CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const struct cc_object *after, bool initial) {
@@ -138,6 +138,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     op_cocoonset_metrics_init(&controller->metrics, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonset", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
+    cc_work_queue_prune_by(controller->queue, options->sets);
     controller->pods_by_set = cc_cache_add_index(options->pods, index_pod_by_set);
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
     controller->marked_hibernations = cc_cache_add_index(options->hibernations, op_index_marked_by_namespace);

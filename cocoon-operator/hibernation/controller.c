@@ -95,6 +95,7 @@ struct op_hibernation *op_hibernation_new(struct cc_loop *loop, const struct op_
         op_hibernation_declare_metrics(controller, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonhibernation", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
+    cc_work_queue_prune_by(controller->queue, options->hibernations);
     controller->by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
     op_progress_watch(&controller->progress, options->pods);
     cc_cache_add_handler(options->hibernations, on_hibernation, controller);

@@ -159,6 +159,7 @@ struct op_service *op_service_new(struct cc_loop *loop, const struct op_service_
     controller->loop = loop;
     controller->queue =
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "service", .metrics = options->metrics});
+    cc_work_queue_prune_by(controller->queue, options->sets);
     context->options = *options;
     context->services = new_cache(controller, &op_service_resource, "", OP_KEY_SERVICE_OF, on_object);
     context->slices = new_cache(controller, &op_slice_resource, "", OP_KEY_SERVICE_OF, on_object);

@@ -194,6 +194,7 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
     controller->quiet_times = json_object();
     controller->queue =
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});
+    cc_work_queue_prune_by(controller->queue, options->snapshots);
     if (options->metrics)
         controller->finished = cc_metrics_counter(options->metrics, "cocoon_operator_snapshot_total",
                                                   "CocoonSnapshots that became ready or failed.", labels);

@@ -10,7 +10,9 @@
 #include "base/assert.h"
 #include "kube/work_queue_internal.h"
 #include "kube/lanes.h"
+#include "kube/watch_cache.h"
 
+#define PRUNE_SLACK 64
 #define BACKOFF_BASE_MS 5
 #define BACKOFF_CAP_MS 300000 /* decision 56 */
 
@@ -46,6 +48,8 @@ struct cc_work_queue {
     size_t ready_count[CC_LANE_PRIORITIES], processing_count;
     struct cc_event available; /* set while a key may start */
     struct queue_metrics metrics;
+    const struct cc_cache *prune_by; /* NULL = keep all keys */
+    size_t kept_count;               /* by the last pruning */
 };
 
 /* --- metrics (contract/04 B7) ------------------------------------------------------------------------------------- */
@@ -206,12 +210,43 @@ static void fire(struct cc_timer *timer) {
     make_ready(item->queue, item, NORMAL);
 }
 
+void cc_work_queue_prune_by(struct cc_work_queue *queue, const struct cc_cache *cache) {
+    queue->prune_by = cache;
+}
+
+static bool is_gone(const struct cc_cache *cache, const char *key) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *namespace, *name;
+
+    cc_object_key_split(key, &arena, &namespace, &name);
+    const struct cc_object *object = cc_cache_get(cache, namespace, name);
+    bool is_missing = *namespace && !object;
+
+    cc_object_unref(object);
+    return is_missing;
+}
+
+static void prune(struct cc_work_queue *queue) {
+    struct item *item, *next;
+
+    HASH_ITER (hh, queue->items, item, next) {
+        if (!is_gone(queue->prune_by, item->key))
+            continue;
+        if (item->ready)
+            unlink_ready(queue, item);
+        release(queue, item);
+    }
+    queue->kept_count = HASH_COUNT(queue->items);
+}
+
 static struct item *find_or_add(struct cc_work_queue *queue, const char *key) {
     struct item *item = find(queue, key);
     size_t length = strlen(key);
 
     if (item)
         return item;
+    if (queue->prune_by && HASH_COUNT(queue->items) >= 2 * queue->kept_count + PRUNE_SLACK)
+        prune(queue);
     item = cc_xcalloc(1, sizeof *item + length + 1);
     memcpy(item->key, key, length + 1);
     item->queue = queue;
@@ -311,6 +346,7 @@ size_t cc_work_queue_depth(const struct cc_work_queue *queue) {
 
 void cc_work_queue_set_workers(struct cc_work_queue *queue, size_t workers) {
     queue->lanes.workers = workers;
+    queue->prune_by = NULL;
     update_available(queue);
 }
 

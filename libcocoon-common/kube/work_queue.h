@@ -29,6 +29,12 @@ struct cc_work_queue *cc_work_queue_new(struct cc_loop *loop, const struct cc_wo
 /* No worker may be running. NULL is fine. */
 void cc_work_queue_free(struct cc_work_queue *queue);
 
+/* Until the queue has workers, which on a standby may be never, it drops the keys "namespace/name" that the cache
+ * lacks, each time that it has doubled. A process that started later would not have them either. The cache is borrowed.
+ */
+struct cc_cache;
+void cc_work_queue_prune_by(struct cc_work_queue *queue, const struct cc_cache *cache);
+
 /* Runs it as soon as a worker is free, even while it is backing off. low_priority: initial lists and resyncs. */
 void cc_work_queue_add(struct cc_work_queue *queue, const char *key, bool low_priority);
 /* For a change that others will follow: runs it window_ms after the first such call. Delayed adds wait for that time

@@ -3,6 +3,7 @@
 #include <stddef.h>
 
 #include "base/text.h"
+#include "meta/claim.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 
@@ -56,6 +57,19 @@ void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_
                                               "Idle sets that were resumed, by cause.", cause_labels);
     families->losses = cc_metrics_counter(metrics, "cocoon_operator_guest_state_lost_total",
                                           "Guests whose memory was lost in whole or in part, by cause.", cause_labels);
+}
+
+void op_cocoonset_metrics_forget(const struct op_cocoonset_metrics *families, const struct cc_object_meta *set) {
+    struct cc_metric *counters[] = {families->rebuilds, families->dead_letters, families->released_pods,
+                                    families->wakes_unschedulable, families->moves_unschedulable};
+    const char *labels[] = {set->namespace, set->name};
+    cc_metric_remove(families->checkpoint_deadline, labels);
+    if (!cc_is_pooled(set))
+        return;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(counters); i++)
+        cc_metric_remove(counters[i], labels);
+    cc_metric_remove(families->wakes, (const char *[]){set->namespace, set->name, "hint-node"});
+    cc_metric_remove(families->wakes, (const char *[]){set->namespace, set->name, "pool"});
 }
 
 const char *op_failure_reason(const struct cc_pod *pod) {

@@ -48,6 +48,8 @@ struct op_cocoonset_metrics {
 void op_count_loss(const struct op_cocoonset_metrics *families, const char *cause);
 /* Declares the families; metrics NULL = all members NULL. Once per registry. */
 void op_cocoonset_metrics_init(struct op_cocoonset_metrics *families, struct cc_metrics *metrics);
+/* The set is gone. Its counters stay, unless it is of a pool: such a name is never used again. */
+void op_cocoonset_metrics_forget(const struct op_cocoonset_metrics *families, const struct cc_object_meta *set);
 /* Event reason of a terminal main; NULL when it is not terminal. Pure. */
 const char *op_failure_reason(const struct cc_pod *pod);
 

@@ -10,4 +10,4 @@ NO_LOOK_AT_THE_SILENT = (VK + "monitor/probe.c", "if (is_due && !vk_inbox_expect
 # The write of the epoch fences a push too, so the read of the pod can only be missed without it.
 NO_EPOCH_BEFORE_THE_PUSH = (VK + "ops/tag.c", "rc = vk_commit_reserve(op, err);", "op->memory.epoch.pod = 0;")
 # The collector reads the pod itself, which hides a wrong decision to collect.
-NO_LIVE_READ_BEFORE_A_COLLECTION = (STORE + "collect.c", "of->is_needed = !is_awake;", "of->is_needed = false;")
+NO_LIVE_READ_BEFORE_A_COLLECTION = (STORE + "collect.c", "of->is_needed = !is_awake || ", "of->is_needed = ")

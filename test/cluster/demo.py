@@ -11,8 +11,9 @@ import tempfile
 import time
 
 from activators import SYSTEM
-from cluster import Cluster, Mismatch, enter_namespace
+from cluster import IMAGE, Cluster, Mismatch, enter_namespace
 from demo_idle import wake_on_connection
+from demo_pool import claim_from_pool, client_python
 from demo_sandbox import lock_down_sandbox
 from demo_secret import read_secret
 from real_guests import RealGuests, assets, kubelet_access
@@ -119,6 +120,8 @@ def main():
                     break
                 if name != "lose a host" or "--no-host-loss" not in sys.argv:
                     stage()
+        if not kept:
+            claim_from_pool(cluster, say, patience, {"image": IMAGE, "mode": "run"})
         for daemon in [cluster.operator] + [node.vk for node in cluster.nodes]:
             if not daemon.alive():
                 raise Mismatch(f"{daemon.name} ended by itself with status {daemon.process.returncode}")
@@ -160,6 +163,8 @@ if __name__ == "__main__":
         sys.exit(f"GUEST={guest}: must be process or qemu")
     if guest == "qemu" and "COCOON_SIM_GUEST" not in os.environ:
         os.environ.update(assets())  # here, where the package mirror can be reached
+    if not os.environ.get("KEEP"):
+        client_python()
     started = time.monotonic()
     enter_namespace()
     for number in (signal.SIGTERM, signal.SIGHUP):  # ends clean as Ctrl-C does

@@ -29,7 +29,8 @@ class ControlPlane(Cluster):
         helm = subprocess.check_output([REPO / "hack/kube", "helm"], text=True).strip()
         subprocess.check_output([helm, "install", "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--create-namespace",
                                  "--skip-crds", "--no-hooks", "--set",
-                                 f"registry.url={self.oci_registry},node.enabled=false,activator.enabled=true"], env=self.env)
+                                 f"registry.url={self.oci_registry},node.enabled=false,activator.enabled=true",
+                                 "--set", "node.environmentNamespaces={default}"], env=self.env)
         admin = self.env
         self.env = dict(admin, KUBECONFIG=str(self.kubeconfig_of("cocoon-operator")), ACTIVATOR_NAMESPACE=SYSTEM)
         try:

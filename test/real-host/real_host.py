@@ -24,6 +24,7 @@ import host_disk  # noqa: E402
 import manual  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace  # noqa: E402
 from control_plane import ControlPlane  # noqa: E402
+from demo_pool import client_python  # noqa: E402
 from vm_host import Host, create_link, has_nested_kvm  # noqa: E402
 from scenario import expect  # noqa: E402
 from session import Session, say  # noqa: E402
@@ -105,6 +106,7 @@ def run(state_file) -> bool:
         sys.exit("another run of this checkout is active: end it first")
     state_file.truncate(0)
     disk = host_disk.cached(manual.host_packages())  # needs the machine's own network
+    client_python()
     enter_namespace()
     create_link()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-real-host-"))

@@ -11,6 +11,7 @@ import guest_state
 import manual
 from activators import endpoints_of
 from cluster import REPO, Mismatch, wait
+from demo_pool import claim_from_pool
 from guest_egress import egress
 from node_agent import NODE
 from scenario import expect
@@ -219,6 +220,13 @@ def kill(s: Session) -> None:
     expect("new data in the guest's memory", s.in_guest(MAIN, "cksum /dev/shm/new; rm /dev/shm/new"), digest)
 
 
+def pool(s: Session) -> None:
+    """a template, a pool and a claim, from the Python client"""
+    claim_from_pool(s.cluster, say, 2 * PATIENCE, {
+        "mode": "run", "image": s.image, "resources": {"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}},
+        "guestAgentTimeoutSeconds": PATIENCE, "lockRootPassword": True})
+
+
 def delete(s: Session) -> None:
     """delete everything; nothing is left"""
     for kind in ("cocoonsets", "cocoonsnapshots"):
@@ -247,4 +255,4 @@ def compare(s: Session) -> None:
 
 
 STAGES = {stage.__name__: stage
-          for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, egress, kill, delete, compare)}
+          for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, egress, kill, pool, delete, compare)}

@@ -1,0 +1,74 @@
+"""What a user of the Python client does in the demo; see demo_pool.py. Arguments: the seconds to wait for each step, and
+the template's spec as JSON."""
+import json
+import secrets
+import subprocess
+import sys
+import time
+
+from cocoon_sandbox import Timeout, claim
+from scenario import expect
+
+NAME = "workers"
+PATIENCE, SPEC = int(sys.argv[1]), json.loads(sys.argv[2])
+
+
+def kubectl(*words, manifest=None):
+    return subprocess.check_output(["kubectl", *words], input=json.dumps(manifest), text=True)
+
+
+def apply_pool(replicas, **spec):
+    kubectl("apply", "-f", "-", manifest={
+        "apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonPool", "metadata": {"name": NAME},
+        "spec": {"replicas": replicas, "template": {"spec": {**SPEC, **spec}}}})
+
+
+def build_template():
+    print("building a template from Python: boot a guest, write a program into it, take a snapshot")
+    apply_pool(0)
+    with claim(NAME, timeout=PATIENCE) as box:
+        box.write("/root/greet", '#!/bin/sh\necho "hello $1, the key is $API_KEY" | tee /root/greeting\n', mode=0o755)
+        box.snapshot(NAME, timeout=PATIENCE)
+
+
+def use(box, key):
+    greeting = box.run(["/root/greet", "$(world)"], check=True)
+    expect("the program's output", greeting.text, f"hello $(world), the key is {key}\n")
+    print(f"  run: {greeting.text.strip()}")
+    data = secrets.token_bytes(4096)
+    box.write("/root/data", data)
+
+    def give_up(_):
+        raise Timeout("as if its time were over")
+    try:
+        box.run(["sh", "-c", "setsid sh -c 'echo $$ > /root/pid; echo started; exec sleep 999' & wait"], on_stdout=give_up)
+    except Timeout:
+        expect("the child of a cancelled command", box.run(["sh", "-c", "cat /proc/$(cat /root/pid)/cmdline"]).stdout, b"")
+        print("  a cancelled command has ended in the guest, with its detached child")
+    box.pause(timeout=PATIENCE)
+    expect("the phase", kubectl("get", "cocoonset", box.set_name, "-o=jsonpath={.status.phase}"), "Suspended")
+    print("  paused: the guest is in the registry")
+    box.resume(timeout=PATIENCE)
+    expect("the files after the resume", (box.read("/root/greeting"), box.read("/root/data")), (greeting.stdout, data))
+    expect("the key after the resume", box.run(["sh", "-c", 'printf %s "$API_KEY"']).text, key)
+    print("  resumed: the program's file and a binary file read back unchanged")
+
+
+def main():
+    build_template()
+    print(f"filling CocoonPool {NAME} from that snapshot")
+    apply_pool(1, fromSnapshot=NAME)
+    key = secrets.token_hex(4)
+    kubectl("create", "secret", "generic", NAME, f"--from-literal=API_KEY={key}")
+    kubectl("wait", "--for=jsonpath={.status.readyReplicas}=1", f"cocoonpool/{NAME}", f"--timeout={PATIENCE}s")
+    begun = time.monotonic()
+    with claim(NAME, secrets=[NAME], timeout=PATIENCE) as box:
+        print(f"  claimed {box.set_name} with a Secret in {(time.monotonic() - begun) * 1000:.0f} ms")
+        expect("status.warm", kubectl("get", "cocoonclaim", box.name, "-o=jsonpath={.status.warm}"), "true")
+        kubectl("scale", f"cocoonpool/{NAME}", "--replicas=0")
+        use(box, key)
+    kubectl("delete", "cocoonpool,cocoonsnapshot,secret", NAME, f"--timeout={PATIENCE}s")
+
+
+if __name__ == "__main__":
+    main()

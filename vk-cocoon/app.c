@@ -35,6 +35,7 @@
 #include "runtime/cocoon_cli.h"
 #include "runtime/macos_cli.h"
 #include "snapshots/peers.h"
+#include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
 
 struct app {
@@ -245,6 +246,12 @@ static int open_registry(struct app *app, struct cc_err *err) {
     return CC_OK;
 }
 
+static int serve_prefetch(void *ctx, const struct vk_prefetch_request *request, struct cc_err *err) {
+    struct app *app = ctx;
+    return app->snapshots ? vk_prefetch_serve(app->snapshots, &app->kube, request, err)
+                          : cc_err_set(err, CC_UNAVAILABLE, "the node is starting");
+}
+
 /* Bound before the first API write, as the others are. */
 static int open_peers(struct app *app, struct cc_err *err) {
     struct vk_peers_options options = {
@@ -253,6 +260,7 @@ static int open_peers(struct app *app, struct cc_err *err) {
         .store_directory = app->options.snapshot_directory,
         .port = app->options.peer_port,
         .allows_plaintext = app->options.peer_allows_plaintext,
+        .prefetch = {serve_prefetch, app},
     };
     int rc = vk_peers_new(app->loop, &options, &app->peers, err);
     if (rc)
@@ -374,6 +382,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .base_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.bases", options->root_directory)),
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
         .late_write_ms = options->late_write_s * 1000,
+        .pre_copy_ms = options->pre_copy_s * 1000,
         .copy_limit_bytes = options->local_copies_mib << 20,
     };
     app->provider = vk_provider_new(app->loop, &provider);
@@ -546,8 +555,8 @@ static void stop_parts(struct app *app) {
     vk_provider_free(app->provider);
     vk_node_controller_free(app->node);
     vk_guest_network_close(&app->guest_network);
+    vk_peers_free(app->peers); /* first, because its requests use the snapshots */
     vk_snapshots_free(app->snapshots);
-    vk_peers_free(app->peers);
     cc_event_recorder_free(app->pod_events);
     cc_event_recorder_free(app->provider_events);
     cc_http_server_free(app->server);

@@ -276,6 +276,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         {"SNAPSHOT_CACHE_MIB", VK_PACK_CACHE_MIB, VK_BUDGET_MIB_MAX, false, &options->cache_mib},
         {"VK_LOCAL_COPIES_MIB", 0, INT32_MAX, false, &options->local_copies_mib},
         {"VK_LATE_WRITE_SECONDS", CC_LATE_WRITE_MS / 1000, CC_LATE_WRITE_MS / 1000, false, &options->late_write_s},
+        {"VK_PRE_COPY_SECONDS", 120, VK_PREFETCH_MS_MAX / 1000, false, &options->pre_copy_s},
         {"SNAPSHOT_PUSH_CONCURRENCY", VK_PUSHES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pushes_at_once},
         {"SNAPSHOT_PULL_CONCURRENCY", VK_PULLS_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true, &options->pulls_at_once},
         {"SNAPSHOT_PEER_CONCURRENCY", VK_PEER_RESTORES_AT_ONCE, VK_TRANSFERS_AT_ONCE_MAX, true,

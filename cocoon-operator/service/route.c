@@ -5,6 +5,7 @@
 #include "api/conditions.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/move.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
 
@@ -45,12 +46,19 @@ static bool has_expired(const struct cc_cocoonset *set, struct cc_wall now) {
            (cc_wall_is_set(set->expiry.time) && set->expiry.time.ns <= now.ns);
 }
 
+/* A guest that moves keeps running during its pre-copy. Its node ends `ready` before it stops the guest. */
+static bool is_serving(const struct cc_pod *pod) {
+    if (!cc_pod_move_target(pod) && !cc_pod_is_drained(pod))
+        return op_pod_is_endpoint(pod) && op_pod_is_awake(pod);
+    return cc_pod_is_ready(pod) && op_address_is_routable(pod->pod_ip) &&
+           cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
+}
+
 enum op_route op_route_of(const struct cc_cocoonset *set, const struct cc_pod *main, struct cc_wall now) {
     if (set->suspend || has_expired(set, now) || cc_object_is_deleting(&set->base.meta))
         return OP_ROUTE_REFUSE;
     const struct cc_owner_reference *owner = main ? cc_object_controller(&main->base.meta) : NULL;
-    bool is_up = owner && cc_text_equal(owner->uid, set->base.meta.uid) && op_pod_is_endpoint(main) &&
-                 has_guest_address(main) && op_pod_is_awake(main);
+    bool is_up = owner && cc_text_equal(owner->uid, set->base.meta.uid) && is_serving(main) && has_guest_address(main);
     return is_up && !cc_cocoonset_is_suspended(set) ? OP_ROUTE_GUEST : OP_ROUTE_HOLD;
 }
 

@@ -14,6 +14,7 @@
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
 #include "provider/ops/capture.h"
+#include "provider/ops/pre_copy.h"
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
@@ -107,6 +108,8 @@ void vk_provider_start(struct vk_provider *provider) {
 
 void vk_provider_quiesce(struct vk_provider *provider) {
     provider->is_quiet = true;
+    for (struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        vk_pre_copy_end_if_unwanted(entry);
 }
 
 size_t vk_provider_hibernate_for_shutdown(struct vk_provider *provider) {
@@ -301,6 +304,7 @@ void vk_provider_observe(struct vk_provider *provider, const struct cc_pod *pod)
         vk_status_note_watched(entry, pod);
         vk_entry_attach_rules(entry);
         expedite_claim(entry, pod);
+        vk_pre_copy_end_if_unwanted(entry);
     }
     if (entry && vk_entry_is_hibernate_cancelled(entry))
         vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
@@ -316,6 +320,7 @@ void vk_provider_observe_gone(struct vk_provider *provider, const struct cc_pod 
     if (!entry)
         return;
     entry->has_left = true;
+    vk_pre_copy_end_if_unwanted(entry);
     vk_capture_end_if_unwanted(entry);
     vk_inbox_interrupt(entry, VK_INTERRUPT_PUSH);
     vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);

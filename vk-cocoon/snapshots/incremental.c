@@ -129,7 +129,7 @@ void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const
     struct cc_err err = {0};
 
     if (run(snapshots, &options, &(struct push){*content, true, take_pages}, &result, &err) != 0) {
-        warn(base, "shared base not pushed", &err);
+        warn(base, "base not pushed", &err);
         return;
     }
     release(snapshots, base);

@@ -402,8 +402,8 @@ static int restore(struct cc_http_client *client, const struct vk_peer_request *
 }
 
 /* Each transfer has its own connections, so none is reused after the peer's key has changed. */
-int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
-                           const char **ret_directory, struct cc_err *err) {
+static struct cc_http_client *http_client_for(const struct vk_peer_client *client,
+                                              const struct vk_peer_request *request) {
     struct cc_http_client_options options = {
         .tls = {.certificate_pem = client->pair->certificate,
                 .key_pem = client->pair->key,
@@ -412,7 +412,34 @@ int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_r
         .connect_timeout_ms = CONNECT_MS,
         .buffer_bytes = 64 * 1024,
     };
-    struct cc_http_client *http = cc_http_client_new(client->loop, &options);
+    return cc_http_client_new(client->loop, &options);
+}
+
+int vk_peer_client_prefetch(struct vk_peer_client *client, const struct vk_peer_request *peer,
+                            const struct vk_prefetch_request *request, struct cc_err *err) {
+    struct cc_http_client *http = http_client_for(client, peer);
+    struct cc_http_response *response = NULL;
+    struct url url;
+
+    url_init(&url, peer->base_url, VK_PREFETCH_PATH);
+    cc_url_add_query(&url.text, &url.first, "namespace", request->namespace);
+    cc_url_add_query(&url.text, &url.first, "pod", request->pod);
+    url_add_int(&url, "timeout-ms", request->timeout_ms);
+    int rc = cc_buf_check(&url.text, "peer URL", err);
+
+    if (rc == 0)
+        rc = cc_http_open(http, &(struct cc_http_request){.method = "POST", .url = url.text.data}, &response, err);
+    if (rc == 0 && cc_http_status(response) != 200)
+        rc = status_error(response, err);
+    cc_http_response_close_p(&response);
+    cc_buf_done(&url.text);
+    cc_http_client_free(http);
+    return rc;
+}
+
+int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_request *request, struct cc_arena *arena,
+                           const char **ret_directory, struct cc_err *err) {
+    struct cc_http_client *http = http_client_for(client, request);
     int rc = restore(http, request, arena, ret_directory, err);
 
     cc_http_client_free(http);

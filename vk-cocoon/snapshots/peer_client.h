@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "http/tls_server.h"
 #include "oci/snapshot_config.h"
+#include "snapshots/prefetch_request.h"
 
 #define VK_PEER_STREAMS_AT_ONCE 16 /* of a restore, over all files; contract/05 13.3 allows 32 */
 #define VK_PEER_BUFFER_BYTES ((size_t)1024 * 1024)
@@ -35,6 +36,9 @@ struct vk_peer_request {
 CC_YIELDS CC_MUST_USE int vk_peer_client_restore(struct vk_peer_client *client, const struct vk_peer_request *request,
                                                  struct cc_arena *arena, const char **ret_directory,
                                                  struct cc_err *err);
+/* Waits for the peer's download, within the caller's deadline. Uses base_url and server_key of `peer`. */
+CC_YIELDS CC_MUST_USE int vk_peer_client_prefetch(struct vk_peer_client *client, const struct vk_peer_request *peer,
+                                                  const struct vk_prefetch_request *request, struct cc_err *err);
 
 /* Writes at the offset, leaving out whole buffers' worth of MiBs that are zero: the file must have holes there. Blocks.
  * For tests too. */

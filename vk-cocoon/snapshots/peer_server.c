@@ -200,6 +200,25 @@ static void serve_slice(void *ctx, const struct cc_http_server_request *request,
     server->streams--;
 }
 
+/* --- prefetch ----------------------------------------------------------------------------------------------------- */
+
+static void serve_prefetch(void *ctx, const struct cc_http_server_request *request,
+                           struct cc_http_server_response *response) {
+    struct vk_peer_server *server = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_prefetch_request prefetch = {query(request, "namespace", &arena), query(request, "pod", &arena), 0};
+    struct cc_err err = {0};
+
+    if (!is_allowed(server, request, response))
+        return;
+    if (!request->client)
+        return answer(response, 403, "a prefetch needs TLS");
+    cc_ignore(cc_parse_int64(query(request, "timeout-ms", &arena), 1, INT64_MAX, &prefetch.timeout_ms), "0 is refused");
+    int rc = server->options.prefetch.serve(server->options.prefetch.ctx, &prefetch, &err);
+
+    answer(response, rc == 0 ? 200 : rc == CC_INVALID ? 400 : rc == CC_DENIED ? 403 : 503, rc == 0 ? "ok" : err.msg);
+}
+
 /* --- the server ----------------------------------------------------------------------------------------------------
  */
 
@@ -216,6 +235,8 @@ struct vk_peer_server *vk_peer_server_new(struct cc_loop *loop, const struct vk_
     cc_http_server_secure(server->http, &options->security);
     cc_http_server_route(server->http, NULL, "/v1/snapshot-plan", serve_plan, server);
     cc_http_server_route(server->http, NULL, "/v1/snapshot-slice", serve_slice, server);
+    if (options->prefetch.serve)
+        cc_http_server_route(server->http, "POST", VK_PREFETCH_PATH, serve_prefetch, server);
     return server;
 }
 

@@ -1,5 +1,5 @@
 /* Serves the raw files of local snapshots to other nodes, so that a wake elsewhere needs no blob of the registry:
- * contract/05 13.2, decision 26. Read only. */
+ * contract/05 13.2, decision 26. It changes no snapshot. */
 #ifndef VK_SNAPSHOTS_PEER_SERVER_H
 #define VK_SNAPSHOTS_PEER_SERVER_H
 
@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "http/server.h"
 #include "runtime/runtime.h"
+#include "snapshots/prefetch_request.h"
 
 #define VK_PEER_SERVED_AT_ONCE 128 /* slices; further ones get 503 */
 #define VK_PEER_TRAILER "X-Slice-Crc32c"
@@ -22,6 +23,7 @@ struct vk_peer_server_options {
     /* Whether the sender of a request may be served; others get 403. */
     CC_NO_YIELD bool (*allows)(void *ctx, const struct cc_http_server_request *request);
     void *ctx;
+    struct vk_prefetch_handler prefetch; /* zeroed = such requests get 404 */
 };
 struct vk_peer_server *vk_peer_server_new(struct cc_loop *loop, const struct vk_peer_server_options *options);
 /* As cc_http_server_listen. */

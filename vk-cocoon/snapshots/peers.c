@@ -63,6 +63,7 @@ int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options, s
         .store_directory = options->store_directory,
         .security = vk_peer_accept_port(peers->acceptor),
         .allows = allows_request,
+        .prefetch = options->prefetch,
         .ctx = peers,
     };
     peers->server = vk_peer_server_new(loop, &server);
@@ -115,8 +116,19 @@ static int fetch(void *ctx, const char *location, const char *vm_name, const str
     return rc != 0 ? rc : vk_peer_client_restore(peers->client, &request, arena, ret_directory, err);
 }
 
+static int prefetch(void *ctx, const char *node_name, const struct vk_prefetch_request *request, struct cc_err *err) {
+    const struct vk_peers *peers = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_peer_request peer = {0};
+    int rc = address_request(peers, node_name, &arena, &peer, err);
+
+    if (rc == CC_DENIED || (rc == 0 && !peer.server_key))
+        return cc_err_set(err, CC_UNSUPPORTED, "it publishes no peer key; upgrade it");
+    return rc != 0 ? rc : vk_peer_client_prefetch(peers->client, &peer, request, err);
+}
+
 struct vk_peer_port vk_peers_port(struct vk_peers *peers) {
-    return (struct vk_peer_port){.locate = locate, .fetch = fetch, .ctx = peers};
+    return (struct vk_peer_port){.locate = locate, .fetch = fetch, .prefetch = prefetch, .ctx = peers};
 }
 
 void vk_peers_free(struct vk_peers *peers) {

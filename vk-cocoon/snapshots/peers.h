@@ -10,6 +10,7 @@
 #include "kube/client.h"
 #include "oci/snapshot_config.h"
 #include "runtime/runtime.h"
+#include "snapshots/prefetch_request.h"
 
 /* The port to other nodes; a simulated cluster has its own. */
 struct vk_peer_port {
@@ -21,6 +22,9 @@ struct vk_peer_port {
                            const struct cc_snapshot_config *config, const char *staging_root, struct cc_arena *arena,
                            const char **ret_directory, struct cc_err *err);
     void *ctx;
+    /* vk_peer_client_prefetch; may be NULL. */
+    CC_YIELDS int (*prefetch)(void *ctx, const char *node_name, const struct vk_prefetch_request *request,
+                              struct cc_err *err);
 };
 
 struct vk_peers;
@@ -28,8 +32,9 @@ struct vk_peers_options {
     const struct cc_kube *kube;
     struct vk_runtime runtime;
     const char *store_directory;
-    int port;              /* of every peer */
-    bool allows_plaintext; /* with nodes that publish no key, in both directions */
+    int port;                            /* of every peer */
+    bool allows_plaintext;               /* with nodes that publish no key, in both directions */
+    struct vk_prefetch_handler prefetch; /* zeroed = such requests get 404 */
 };
 /* Generates this node's key, and watches the nodes from now on. Errors: those of cc_tls_pinned_new. */
 CC_MUST_USE int vk_peers_new(struct cc_loop *loop, const struct vk_peers_options *options, struct vk_peers **ret,

@@ -22,7 +22,7 @@ struct vk_snapshots {
     struct cc_transfer_knobs knobs;
     int64_t pull_budget_mib;
     struct vk_peer_port peers;
-    struct vk_gate push_gate, pull_gate, peer_gate;
+    struct vk_gate push_gate, pull_gate, peer_gate, prefetch_gate;
     struct vk_push_progress progress;
     bool writes_v3;
     enum cc_base_check base_check;

@@ -8,6 +8,7 @@
 #include "meta/built_from.h"
 #include "meta/claim.h"
 #include "meta/idle.h"
+#include "meta/move.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_network.h"
 
@@ -51,6 +52,15 @@ static void add_settings(const struct op_pass *pass, const struct op_owned_pod *
         cc_json_set_text(metadata, "resourceVersion", meta->resource_version);
 }
 
+/* A cancelled move keeps its target until the request to hibernate is gone, or its node would stop the guest at once.
+ */
+static void update_move(const struct op_pass *pass, const struct cc_pod *pod, json_t *metadata) {
+    bool has_ended = !cc_pod_is_hibernating(pod) || cc_cocoonset_is_suspended(pass->set);
+    if (*cc_pod_annotation(pod, CC_KEY_MOVE_TO) && (has_ended || op_is_off_target(pass->set, pod)))
+        cc_pod_metadata_put(metadata, &pod->base.meta, ANNOTATIONS, CC_KEY_MOVE_TO,
+                            has_ended ? CC_MOVE_ENDED : pass->set->node_name);
+}
+
 CC_YIELDS static int send(struct op_pass *pass, struct op_owned_pod *owned, json_t *take_metadata, const char *what,
                           struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = json_pack("{s:o}", "metadata", take_metadata);
@@ -82,6 +92,7 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
         cc_pod_metadata_disruption(pass->set, cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)), meta, metadata);
         op_owner_metadata(pass, meta, metadata);
         op_memory_annotate(pass, pod, metadata);
+        update_move(pass, pod, metadata);
     }
     /* The cache may not show an eviction that has saved the guest already. */
     if (cc_text_equal(cc_json_text(json_object_get(metadata, ANNOTATIONS), CC_KEY_DISRUPTION_POLICY),

@@ -5,6 +5,7 @@
 #include "cocoonset/pass/status_writes.h"
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
+#include "meta/move.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
@@ -53,6 +54,9 @@ int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, struc
     cc_patch_annotation(patch, annotation.key, annotation.value);
     if (evicts || (hibernates && cc_cocoonset_is_idle_suspended(pass->set)))
         cc_patch_annotation(patch, evicts ? CC_KEY_KEEP_SNAPSHOT : CC_KEY_HIBERNATE_IF_IDLE, "true");
+    if (hibernates && owned->kind == OP_POD_MAIN && !cc_cocoonset_is_suspended(pass->set) &&
+        op_is_off_target(pass->set, owned->pod))
+        cc_patch_annotation(patch, CC_KEY_MOVE_TO, pass->set->node_name);
     if (only_unchanged)
         cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", meta->resource_version);
     struct cc_mutex *lock =

@@ -90,6 +90,9 @@ END_TEST
     "'ownerReferences':[{'uid':'u','controller':true}]},'status':{'podIP':'10.0.0.9',"                                 \
     "'conditions':[{'type':'Ready','status':'True'}],'containerStatuses':[{'state':{'running':{}}}]}}"
 #define DELETING "{'metadata':{'deletionTimestamp':'" NOW_TEXT "'}}"
+#define MOVING(node, state)                                                                                            \
+    "{'metadata':{'annotations':{'vm.cocoonstack.io/hibernate':'true',"                                                \
+    "'vm.cocoonstack.io/move-to':'" node "','vm.cocoonstack.io/lifecycle-state':'" state "'}}}"
 #define IDLE "{'status':{'suspendReason':'Idle'}}"
 #define GUEST "10.0.0.9:8080 "
 #define HELD "10.1.0.1:20007 10.1.0.2:20007 "
@@ -137,6 +140,9 @@ static const struct {
     {"{}", "{'metadata':{'annotations':{'vm.cocoonstack.io/ip':'10.0.0.10'}}}", 2, 20007, GUEST},
     {"{}", "{'status':{'hostIP':'10.0.0.9'}}", 2, 20007, HELD},
     {"{}", "{'status':{'podIP':'127.0.0.1'}}", 2, 20007, HELD},
+    {"{}", MOVING("b", "ready"), 2, 20007, GUEST},
+    {"{}", MOVING("b", "hibernating"), 2, 20007, HELD},
+    {"{}", MOVING("-", "ready"), 2, 20007, HELD},
     {IDLE, "{}", 2, 20007, HELD},
     {IDLE, "{}", 0, 20007, ""},
     {IDLE, "{}", 2, 0, ""},

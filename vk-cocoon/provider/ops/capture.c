@@ -63,6 +63,8 @@ static bool is_requested(const struct vk_entry *entry, const struct cc_pod *pod,
 void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event) {
     bool has_request = entry->pod && vk_registry(entry->provider) && is_requested(entry, entry->pod, NULL);
 
+    if (!vk_entry_wants_hibernate(entry))
+        entry->capture.pre_copy_ends = (struct cc_mono){0};
     if (entry->vm && event == VK_ON_ADOPT)
         entry->capture.pause = VK_PAUSE_UNKNOWN;
     /* Also for a pod that is hibernating: that can be cancelled. */
@@ -211,7 +213,7 @@ static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
 }
 
 /* A push that is bound to fail is no reason to pause the guest. */
-static int prepare(struct vk_op *op, struct cc_err *err) {
+int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
     struct cc_quantity memory = {0};
 
     cc_ignore(cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL), "it stays zero");
@@ -220,7 +222,7 @@ static int prepare(struct vk_op *op, struct cc_err *err) {
     if (rc != 0)
         return rc;
     vk_push_base_prepare(op);
-    return confirm_request(op, err);
+    return 0;
 }
 
 /* Never interrupted: whatever comes next for this VM would have to wait for the save in any case. */
@@ -250,6 +252,21 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
     return rc;
 }
 
+const char *vk_capture_name(struct vk_op *op) {
+    return cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
+}
+
+int vk_capture_save(struct vk_op *op, struct cc_err *err) {
+    enum vk_pause before = op->entry->capture.pause;
+
+    op->entry->capture.pause = VK_PAUSE_SAVING;
+    op->entry->activity.skips_cpu = true;
+    int rc = save(op, vk_capture_name(op), err);
+
+    op->entry->capture.pause = before;
+    return rc;
+}
+
 static int push(struct vk_op *op, const char *name, const char *tag, struct cc_err *err) {
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
@@ -266,7 +283,8 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
                                       : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);
 }
 
-static void remove_local(struct vk_op *op, const char *name) {
+void vk_capture_remove(struct vk_op *op) {
+    const char *name = vk_capture_name(op);
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct cc_err err = {0};
     CC_SHIELD_MS(REMOVE_MS);
@@ -276,7 +294,7 @@ static void remove_local(struct vk_op *op, const char *name) {
 }
 
 /* `vm start` of a running VM ends a pause. */
-static int end_pause(struct vk_op *op, struct cc_err *err) {
+int vk_capture_end_pause(struct vk_op *op, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     int rc = vk_guest_inspect(op->provider, op->spec.vm_name, op->vm_id, &guest, err);
@@ -289,7 +307,7 @@ static int end_pause(struct vk_op *op, struct cc_err *err) {
 
 /* *ret_is_new false: the tag was complete already. */
 static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct cc_err *err) {
-    const char *name = cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
+    const char *name = vk_capture_name(op);
 
     if (allow_interrupts(op, err) != 0)
         return err->code;
@@ -298,21 +316,18 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
         return rc;
     op->may_be_published = rc == CC_PROTOCOL;
-    rc = prepare(op, err);
+    rc = vk_capture_prepare(op, err);
+    if (rc == 0)
+        rc = confirm_request(op, err);
     if (rc != 0)
         return rc;
-    enum vk_pause before = op->entry->capture.pause;
-
-    op->entry->capture.pause = VK_PAUSE_SAVING;
-    op->entry->activity.skips_cpu = true;
-    rc = save(op, name, err);
-    op->entry->capture.pause = before;
+    rc = vk_capture_save(op, err);
     if (rc == 0)
         rc = allow_interrupts(op, err);
     if (rc == 0)
         rc = push(op, name, tag, err);
     vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
-    remove_local(op, name);
+    vk_capture_remove(op);
     return rc;
 }
 
@@ -385,7 +400,7 @@ int vk_op_capture(struct vk_op *op, struct cc_err *err CC_UNUSED) {
         return 0;
     }
     if (state->pause == VK_PAUSE_UNKNOWN)
-        cc_ignore(end_pause(op, &(struct cc_err){0}), "the next capture tries again");
+        cc_ignore(vk_capture_end_pause(op, &(struct cc_err){0}), "the next capture tries again");
     if (cc_mono_is_before(cc_now_mono(), state->not_before)) {
         vk_timer_set(op->entry, VK_ON_CAPTURE, cc_mono_diff_ms(state->not_before, cc_now_mono()) + 1);
         return 0;

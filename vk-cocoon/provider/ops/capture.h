@@ -16,4 +16,14 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event);
 /* Interrupts the capture under way if its request is withdrawn or its pod is going. */
 void vk_capture_end_if_unwanted(struct vk_entry *entry);
 
+/* The steps that a pre-copy shares. The local snapshot's name is in op->arena. */
+const char *vk_capture_name(struct vk_op *op);
+/* Checks the spool's space, and opens the base. */
+CC_YIELDS CC_MUST_USE int vk_capture_prepare(struct vk_op *op, struct cc_err *err);
+/* Pauses the guest for a local snapshot, which the caller removes whatever the result. */
+CC_YIELDS CC_MUST_USE int vk_capture_save(struct vk_op *op, struct cc_err *err);
+CC_YIELDS void vk_capture_remove(struct vk_op *op);
+/* For VK_PAUSE_UNKNOWN. */
+CC_YIELDS CC_MUST_USE int vk_capture_end_pause(struct vk_op *op, struct cc_err *err);
+
 #endif

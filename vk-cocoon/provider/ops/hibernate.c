@@ -6,6 +6,7 @@
 #include "provider/monitor/activity.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/live_pod.h"
+#include "provider/ops/pre_copy.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
@@ -268,7 +269,7 @@ static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
 }
 
 int vk_op_hibernate(struct vk_op *op, struct cc_err *err) {
-    return hibernate(op, false, err);
+    return vk_pre_copy(op) ? hibernate(op, false, err) : 0;
 }
 
 int vk_hibernate_from_push(struct vk_op *op, struct cc_err *err) {

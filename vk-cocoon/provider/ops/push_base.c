@@ -204,6 +204,27 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
     return rc;
 }
 
+int vk_push_base_renew(struct vk_op *op, const char *snapshot, struct cc_err *err) {
+    const char *vm_name = op->spec.vm_name;
+    struct vk_base own cc_cleanup(vk_base_done) = {0};
+    struct cc_snapshot_owner user = user_of(op);
+    struct cc_strmap annotations = {0};
+    const struct cc_push_fence still_there = {confirm_pod, op};
+    const struct vk_base_content content = {
+        .snapshot = snapshot, .annotations = &annotations, .vm_name = vm_name, .fence = &still_there};
+
+    vk_base_read(snapshots_of(op), vm_name, CC_TAG_BASE, &own);
+    if (!is_own(op, &own))
+        return cc_err_set(err, CC_UNAVAILABLE, "%s:" CC_TAG_BASE " is unreadable or has another owner", vm_name);
+    cc_snapshot_owner_apply(&user, &annotations, &op->arena);
+    json_t *write = vk_base_write_begin(op->provider, op->pod, &own);
+
+    vk_base_replace(snapshots_of(op), &own, &content, cc_take(op->base));
+    vk_base_write_end(op->provider, write, op->entry->has_left);
+    op->base = own.is_fresh ? open_for(op, &own, vm_name) : NULL;
+    return op->base ? 0 : cc_err_set(err, CC_UNAVAILABLE, "%s:" CC_TAG_BASE " was not pushed", vm_name);
+}
+
 void vk_push_base_drop(struct vk_op *op) {
     struct vk_base own cc_cleanup(vk_base_done) = {0};
     struct cc_err err = {0};

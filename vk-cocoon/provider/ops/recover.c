@@ -6,6 +6,7 @@
 #include "provider/host/address.h"
 #include "provider/ops/check_vm.h"
 #include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/pre_copy.h"
 #include "provider/ops/ready.h"
 #include "provider/ops/save.h"
 #include "provider/publish/endpoint.h"
@@ -122,6 +123,7 @@ int vk_op_echo(struct vk_op *op, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
 
     cc_ignore(err, "a write that fails is repeated");
+    vk_pre_copy_recover(op);
     vk_lifecycle_echo(entry);
     if (op->event != VK_ON_RESTART)
         vk_count_lifecycle(op->provider, "update", "skipped", "noop");

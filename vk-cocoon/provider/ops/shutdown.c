@@ -74,6 +74,7 @@ static bool request_saves(struct vk_provider *provider) {
 
         vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
         vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
+        vk_inbox_interrupt(entry, VK_INTERRUPT_PRE_COPY);
         if (is_new && saving < VK_PARALLEL) {
             entry->shutdown = VK_SHUTDOWN_REQUESTED;
             vk_inbox_post(entry, VK_ON_SHUTDOWN);

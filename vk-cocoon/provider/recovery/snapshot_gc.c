@@ -202,7 +202,7 @@ void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char
         base[strlen(name) - strlen(CC_CAPTURE_SUFFIX)] = '\0';
         const struct vk_entry *entry = vk_entry_of_vm(provider, NULL, base);
 
-        if (!entry || entry->inbox.action != VK_ACTION_CAPTURE)
+        if (!entry || (entry->inbox.action != VK_ACTION_CAPTURE && !entry->capture.is_pre_copying))
             remove_one(provider, name);
         return;
     }

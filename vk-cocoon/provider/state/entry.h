@@ -32,9 +32,10 @@ struct vk_vm_check {
 /* What may cut the worker's present wait short. */
 enum vk_interrupt {
     VK_INTERRUPT_NEVER,
-    VK_INTERRUPT_SETUP, /* a request, or an exit of the VM */
-    VK_INTERRUPT_PUSH,  /* the hibernate is cancelled, or its pod has left the API server */
-    VK_INTERRUPT_PULL,  /* the pod is terminating, or has left the API server */
+    VK_INTERRUPT_SETUP,    /* a request, or an exit of the VM */
+    VK_INTERRUPT_PUSH,     /* the hibernate is cancelled, or its pod has left the API server */
+    VK_INTERRUPT_PULL,     /* the pod is terminating, or has left the API server */
+    VK_INTERRUPT_PRE_COPY, /* the pod no longer moves, or the daemon stops */
 };
 struct vk_inbox {
     struct vk_request *requests;     /* in order; the first may be running */
@@ -98,6 +99,8 @@ struct vk_capture {
     struct cc_mono waiting_since; /* for its turn; 0 = it does not */
     struct cc_mono not_before;    /* until then a manifest of an earlier capture may still arrive */
     enum vk_pause pause;
+    struct cc_mono pre_copy_ends; /* for the present hibernate (ops/pre_copy.h); 0 = none was considered */
+    bool is_pre_copying;
 };
 
 /* Whether the guest is in use (monitor/activity.h). */

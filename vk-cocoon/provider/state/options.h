@@ -53,6 +53,7 @@ struct vk_provider_options {
     struct vk_journal base_journal; /* zeroed: a restart forgets the bases that were written (host/base_writes.h) */
     struct vk_journal tag_journal;  /* likewise for the writes of tags (host/tag_writes.h) */
     int64_t late_write_ms;          /* for how long after its failure such a write may take effect */
+    int64_t pre_copy_ms;            /* by which a pre-copy may delay a hibernate; 0 = there are none */
     struct vk_grants grants;
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */

@@ -1,0 +1,148 @@
+#include "provider/ops/pre_copy.h"
+
+#include "meta/move.h"
+#include "obs/log.h"
+#include "provider/monitor/push_queue.h"
+#include "provider/ops/capture.h"
+#include "provider/ops/push_base.h"
+#include "provider/ops/tag.h"
+#include "provider/state/transition.h"
+#include "snapshots/prefetch.h"
+
+#define DEFAULT_GRACE_S 1 /* of a set's pods, which is no deadline */
+
+/* --- whether ------------------------------------------------------------------------------------------------------ */
+
+/* The hibernate may take as long again as a pre-copy that has timed out. */
+static bool has_short_deadline(const struct vk_entry *entry, const struct cc_pod *pod) {
+    int64_t grace_s = pod->base.meta.deletion_grace_s;
+
+    return grace_s != DEFAULT_GRACE_S && grace_s < 2 * entry->provider->options.pre_copy_ms / 1000;
+}
+
+static bool is_wanted(const struct vk_entry *entry) {
+    const struct cc_pod *pod = vk_entry_newest(entry, entry->pod);
+
+    if (entry->has_left || entry->provider->is_quiet)
+        return false;
+    return cc_pod_move_target(pod) ||
+           (cc_pod_is_drained(pod) && vk_pod_is_evicted(pod) && !has_short_deadline(entry, pod));
+}
+
+static bool is_possible(const struct vk_op *op) {
+    return op->entry->state.vm == VK_VM_UP && op->entry->state.phase == VK_PHASE_READY &&
+           op->type->control == VK_CONTROL_FULL && vk_registry(op->provider) && vk_push_is_incremental(op);
+}
+
+static int64_t left_ms(const struct vk_op *op) {
+    return cc_mono_diff_ms(op->entry->capture.pre_copy_ends, cc_now_mono());
+}
+
+void vk_pre_copy_end_if_unwanted(struct vk_entry *entry) {
+    if (entry->capture.is_pre_copying && !is_wanted(entry))
+        vk_inbox_interrupt(entry, VK_INTERRUPT_PRE_COPY);
+}
+
+/* The operator leaves its annotation on the pod of a cancelled move. */
+void vk_pre_copy_recover(struct vk_op *op) {
+    if (op->entry->capture.pause == VK_PAUSE_UNKNOWN && is_possible(op) &&
+        (op->entry->is_evicted || *cc_pod_annotation(op->pod, CC_KEY_MOVE_TO)))
+        cc_ignore(vk_capture_end_pause(op, &(struct cc_err){0}), "the pod's next update tries again");
+}
+
+/* --- the steps ---------------------------------------------------------------------------------------------------- */
+
+typedef CC_YIELDS int (*step_fn)(struct vk_op *op, struct cc_err *err);
+
+static int check_may_continue(const struct vk_op *op, struct cc_err *err) {
+    if (!is_wanted(op->entry))
+        return cc_err_set(err, CC_CANCELED, "it is no longer needed");
+    return left_ms(op) > 0 ? 0 : cc_err_set(err, CC_TIMEOUT, "VK_PRE_COPY_SECONDS have passed");
+}
+
+CC_YIELDS static int run_bounded(struct vk_op *op, step_fn step, struct cc_err *err) {
+    int rc = check_may_continue(op, err);
+
+    if (rc != 0)
+        return rc;
+    CC_DEADLINE_MS(left_ms(op));
+
+    vk_interrupts_allow(op->entry, VK_INTERRUPT_PRE_COPY);
+    rc = step(op, err);
+    vk_interrupts_end(op->entry);
+    return check_may_continue(op, err) != 0 ? err->code : rc;
+}
+
+CC_YIELDS static int prepare(struct vk_op *op, struct cc_err *err) {
+    int rc = vk_tag_check_owner(op, err);
+
+    op->owns_tag = false; /* the hibernate asks again, since this may be minutes old by then */
+    return rc != 0 ? rc : vk_capture_prepare(op, err);
+}
+
+CC_YIELDS static int upload(struct vk_op *op, struct cc_err *err) {
+    return vk_push_base_renew(op, vk_capture_name(op), err);
+}
+
+CC_YIELDS static int ask_target(struct vk_op *op, struct cc_err *err) {
+    const char *target = cc_pod_move_target(vk_entry_newest(op->entry, op->pod));
+    const struct vk_prefetch_request request = {op->entry->namespace, op->entry->name, left_ms(op)};
+
+    if (!target)
+        return 0;
+    return vk_prefetch_ask(op->provider->options.snapshots, cc_arena_strdup(&op->arena, target), &request, err);
+}
+
+CC_YIELDS static int copy(struct vk_op *op, struct cc_err *err) {
+    int rc = run_bounded(op, prepare, err);
+
+    if (rc != 0)
+        return rc;
+    rc = vk_capture_save(op, err);
+    if (rc == 0)
+        rc = run_bounded(op, upload, err);
+    vk_capture_remove(op);
+    return rc != 0 ? rc : run_bounded(op, ask_target, err);
+}
+
+CC_YIELDS static void attempt(struct vk_op *op) {
+    struct vk_capture *state = &op->entry->capture;
+    struct cc_err err = {0};
+
+    state->is_pre_copying = true;
+    int rc = copy(op, &err);
+
+    state->is_pre_copying = false;
+    state->pre_copy_ends = cc_now_mono();
+    op->has_looked_for_base = op->base != NULL;
+    vk_count2(op->provider->metrics.captures, "pre-copy",
+              rc == 0             ? "ok"
+              : rc == CC_CANCELED ? "interrupted"
+                                  : "failed");
+    if (rc != 0 && rc != CC_CANCELED)
+        cc_log_warn("pre-copy not completed, the guest is stopped for longer", CC_KV("pod", op->entry->key),
+                    CC_KV("error", err.msg));
+}
+
+bool vk_pre_copy(struct vk_op *op) {
+    struct vk_entry *entry = op->entry;
+
+    /* A daemon that died of this work must not begin it again. */
+    if (op->event == VK_ON_RESTART)
+        return true;
+    vk_pre_copy_recover(op);
+    if (!is_possible(op) || !is_wanted(entry))
+        return true;
+    /* The wait for a slot counts, so that one limit holds for all pods of a drain together. */
+    if (entry->capture.pre_copy_ends.ns == 0)
+        entry->capture.pre_copy_ends = cc_mono_add_ms(cc_now_mono(), op->provider->options.pre_copy_ms);
+    if (left_ms(op) <= 0)
+        return true;
+    if (!vk_push_slot_take_or_queue(entry))
+        return false;
+    attempt(op);
+    if (!vk_entry_is_hibernate_cancelled(entry))
+        return !op->provider->is_shutting_down;
+    vk_entry_annotate(entry, CC_KEY_HIBERNATE, NULL);
+    return false;
+}

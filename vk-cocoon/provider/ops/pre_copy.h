@@ -1,0 +1,19 @@
+/* Before a move or a drain stops a guest, the running guest becomes its VM's base, and the target of a move fetches
+ * that. The hibernate then transfers only the pages that have changed since.
+ *
+ * Nothing is restored from a base, and nothing is written to the pod, which stays `ready`. So to the operator and to
+ * the next process, a pre-copy looks like a node that has not yet seen the request. */
+#ifndef VK_PROVIDER_OPS_PRE_COPY_H
+#define VK_PROVIDER_OPS_PRE_COPY_H
+
+#include "provider/ops/op.h"
+
+/* At most one attempt for each request, within options.pre_copy_ms of it. True: the hibernate continues, whatever the
+ * outcome. False: the pod waits for a push slot, the hibernate was cancelled, or the host is shutting down. */
+CC_YIELDS bool vk_pre_copy(struct vk_op *op);
+/* Interrupts a pre-copy whose pod no longer moves, or whose daemon is stopping. */
+void vk_pre_copy_end_if_unwanted(struct vk_entry *entry);
+/* Unpauses a guest whose save for a pre-copy may have been killed with the last process. */
+CC_YIELDS void vk_pre_copy_recover(struct vk_op *op);
+
+#endif

@@ -1,0 +1,156 @@
+#include "snapshots/prefetch.h"
+
+#include "base/file.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/move.h"
+#include "meta/snapshot_owner.h"
+#include "meta/vm_spec.h"
+#include "oci/media_types.h"
+#include "oci/page_fetch.h"
+#include "oci/reference.h"
+#include "oci/scratch.h"
+#include "oci/spool.h"
+#include "snapshots/snapshots_internal.h"
+
+int vk_prefetch_ask(struct vk_snapshots *snapshots, const char *node_name, const struct vk_prefetch_request *request,
+                    struct cc_err *err) {
+    int rc = snapshots->peers.prefetch ? snapshots->peers.prefetch(snapshots->peers.ctx, node_name, request, err) : 0;
+
+    return rc == 0 ? 0 : cc_err_wrap(err, "ask node %.253s to prefetch", node_name);
+}
+
+/* --- downloading -------------------------------------------------------------------------------------------------- */
+
+struct download {
+    struct cc_page_source source;
+    const struct cc_manifest *base;
+    size_t next_pack; /* a layer, which follows its index */
+    int64_t bytes_left;
+};
+
+CC_YIELDS static int cache_blob(const struct cc_page_source *source, const char *origin,
+                                const struct cc_descriptor *blob, struct cc_err *err) {
+    int fd cc_cleanup(cc_fd_close_p) = cc_pack_cache_open(&source->cache, origin, blob->digest, blob->size);
+
+    if (fd >= 0)
+        return 0;
+    if (!cc_spool_has_space(source->spool_directory, CC_PAGE_FETCHES_AT_ONCE * blob->size))
+        return cc_err_set(err, CC_LIMIT, "no space left in %s", source->spool_directory);
+    int rc = cc_scratch_open(source->spool_directory, &fd, err);
+    struct cc_scratch_sink file = {fd, 0, blob->size};
+
+    if (rc == 0)
+        rc = cc_page_fetch_blob(source, blob->digest, blob->size, &(struct cc_writer){cc_scratch_sink_write, &file},
+                                err);
+    if (rc == 0)
+        cc_pack_cache_put(&source->cache, origin, blob->digest, fd);
+    return rc;
+}
+
+CC_YIELDS static int take_packs(void *argument, struct cc_err *err) {
+    struct download *download = argument;
+
+    while (download->next_pack < download->base->layer_count) {
+        const struct cc_descriptor *pack = &download->base->layers[download->next_pack];
+        const char *origin = cc_strmap_text(&pack->annotations, CC_ANNOTATION_PACK_ORIGIN);
+
+        download->next_pack += 2;
+        for (const struct cc_descriptor *blob = pack - 1; blob <= pack; blob++) {
+            if (!cc_digest_is_valid(blob->digest) || blob->size <= 0)
+                return cc_err_set(err, CC_PROTOCOL, "a layer of the base has a malformed digest or size");
+            if (blob->size > download->bytes_left)
+                return 0;
+            download->bytes_left -= blob->size;
+            int rc = cache_blob(&download->source, origin, blob, err);
+
+            if (rc != 0)
+                return rc;
+        }
+    }
+    return 0;
+}
+
+/* The other half of the cache is for the changed pages and for other guests. */
+CC_YIELDS static int download_base(struct vk_snapshots *snapshots, const char *vm_name, const struct cc_manifest *base,
+                                   struct cc_err *err) {
+    struct cc_pull_counts counts = {0};
+    struct download download = {.source = {.registry = &snapshots->registry,
+                                           .repository = vm_name,
+                                           .spool_directory = snapshots->spool_directory,
+                                           .cache = snapshots->cache,
+                                           .counts = &counts},
+                                .base = base,
+                                .next_pack = 2,
+                                .bytes_left = snapshots->cache.bytes_max / 2};
+    struct cc_group group;
+    int rc = 0;
+
+    if (base->layer_count / 2 > CC_PACKS_MAX)
+        return cc_err_set(err, CC_PROTOCOL, "the base has more than %u packs", CC_PACKS_MAX);
+    cc_group_init(&group, 0);
+    for (int i = 0; rc == 0 && i < CC_PAGE_FETCHES_AT_ONCE; i++)
+        rc = cc_group_go(&group, "prefetch", take_packs, &download, err);
+    int waited = cc_group_wait(&group, err);
+
+    cc_pack_cache_trim(&snapshots->cache);
+    vk_meter_count(snapshots->moved_bytes, "prefetched", counts.fetched_bytes);
+    return waited != 0 ? waited : rc;
+}
+
+/* --- who may ask for what ----------------------------------------------------------------------------------------- */
+
+/* Without the admission policies a pod's annotations can name any VM, but not another namespace. */
+static bool belongs_to(const struct cc_manifest *base, const struct cc_pod *pod) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_snapshot_owner owner, user;
+
+    cc_snapshot_owner_parse(&base->annotations, &owner);
+    cc_snapshot_owner_of_pod(pod, &user);
+    return cc_text_equal(owner.namespace, user.namespace) && !cc_snapshot_owner_refusal(&owner, &user, &arena);
+}
+
+CC_YIELDS static int fetch_for(struct vk_snapshots *snapshots, const struct cc_pod *pod, struct cc_err *err) {
+    const char *vm_name = cc_pod_annotation(pod, CC_KEY_VM_NAME), *namespace = pod->base.meta.namespace;
+    struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
+    int rc = vk_gate_enter(&snapshots->prefetch_gate, namespace, err);
+
+    if (rc != 0)
+        return rc;
+    if (cc_repository_is_valid(vm_name))
+        rc = cc_base_tag_read(&snapshots->registry, vm_name, CC_TAG_BASE, &base, err);
+    if (rc == 0)
+        rc = base.kind == CC_BASE_TAG_BASE && belongs_to(base.manifest, pod)
+                 ? download_base(snapshots, vm_name, base.manifest, err)
+                 : cc_err_set(err, CC_DENIED, "the pod's VM has no base of its own");
+    vk_gate_leave(&snapshots->prefetch_gate, namespace);
+    return rc;
+}
+
+int vk_prefetch_serve(struct vk_snapshots *snapshots, const struct cc_kube *kube,
+                      const struct vk_prefetch_request *request, struct cc_err *err) {
+    const struct cc_kube_ref ref = {&cc_pod_resource, request->namespace, request->pod, NULL};
+    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *pod = NULL;
+
+    if (!cc_name_is_dns1123_subdomain(request->namespace) || !cc_name_is_dns1123_subdomain(request->pod) ||
+        request->timeout_ms <= 0 || request->timeout_ms > VK_PREFETCH_MS_MAX)
+        return cc_err_set(err, CC_INVALID, "namespace and pod must be names, and timeout-ms at most an hour");
+    if (!snapshots->has_registry)
+        return cc_err_set(err, CC_UNSUPPORTED, "no registry is configured");
+    CC_DEADLINE_MS(request->timeout_ms);
+    int rc = cc_kube_get(kube, &ref, &response, err);
+
+    if (rc == 0)
+        rc = cc_pod_decode(response, &pod, err);
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
+    const char *target = pod ? cc_pod_move_target(cc_pod_of(pod)) : NULL;
+
+    rc = target && cc_text_equal(target, snapshots->node_name)
+             ? fetch_for(snapshots, cc_pod_of(pod), err)
+             : cc_err_set(err, CC_DENIED, "no such pod moves to this node");
+    cc_object_unref(pod);
+    return rc;
+}

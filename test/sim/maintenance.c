@@ -25,8 +25,8 @@ static bool discards(const json_t *set) {
 bool sim_user_evict_pod(struct sim_world *world, const char *name) {
     struct sim_vm *vm = sim_ledger_of_pod(world, name);
     json_t *pod cc_cleanup(cc_json_decref_p) = json_incref((json_t *)sim_pod(world, name));
-    json_t *condition cc_cleanup(cc_json_decref_p) =
-        sim_json("{'status':{'conditions':[{'type':'DisruptionTarget','status':'True'}]}}");
+    json_t *condition cc_cleanup(cc_json_decref_p) = sim_json(
+        "{'status':{'conditions':[{'type':'DisruptionTarget','status':'True','reason':'EvictionByEvictionAPI'}]}}");
     char path[128];
 
     snprintf(path, sizeof path, "/api/v1/namespaces/" SIM_NAMESPACE "/pods/%s/status", name);

@@ -10,8 +10,10 @@
 #include "oci/late_write.h"
 #include "pods/pod_controller.h"
 #include "pods/pod_list.h"
+#include "pre_copy.h"
 #include "provider/provider.h"
 #include "sim.h"
+#include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
 
 #define GIB (INT64_C(1) << 30)
@@ -30,6 +32,7 @@ struct sim_node_core {
     struct vk_node_controller *node;
     struct vk_pod_controller *pods;
     struct session *sessions;
+    struct cc_flights *prefetches;
 };
 
 struct session {
@@ -80,6 +83,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .spool_directory = daemon->spool,
         .peers = sim_peer_port(daemon),
         .writes_v3 = daemon->world->writes_v3,
+        .cache_mib = VK_PACK_CACHE_MIB, /* without a directory: a prefetch downloads, and every pull does so again */
     };
     return vk_snapshots_new(daemon->world->loop, &options, &core->snapshots, err);
 }
@@ -160,6 +164,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .base_journal = {load_journal, store_journal, daemon},
         .tag_journal = {load_tag_journal, store_tag_journal, daemon},
         .late_write_ms = CC_LATE_WRITE_MS,
+        .pre_copy_ms = SIM_PRE_COPY_MS,
         .orphan_policy = is_list_whole && daemon->world->destroys_orphans ? VK_ORPHAN_DESTROY : VK_ORPHAN_ALERT,
     };
     core->provider = vk_provider_new(loop, &options);
@@ -207,6 +212,7 @@ int sim_node_start(struct sim_daemon *daemon, struct cc_err *err) {
     snprintf(core->ip, sizeof core->ip, "10.0.0.%zu", daemon->index + 1);
     snprintf(core->seats, sizeof core->seats, "%d", SIM_SEATS);
     core->metrics = cc_metrics_new();
+    core->prefetches = cc_flights_new(daemon->world->loop);
     int rc = open_snapshots(core, err);
     if (rc == 0)
         rc = open_node(core, err);
@@ -255,6 +261,33 @@ bool sim_node_open_session(struct sim_daemon *daemon, const char *pod, int64_t m
     return true;
 }
 
+struct prefetch {
+    struct sim_node_core *core;
+    char namespace[64], pod[64];
+    int64_t timeout_ms;
+};
+
+CC_YIELDS static int serve_prefetch(void *arg, struct cc_err *err) {
+    const struct prefetch *prefetch = arg;
+    const struct vk_prefetch_request request = {prefetch->namespace, prefetch->pod, prefetch->timeout_ms};
+
+    sim_daemon_use_clock(prefetch->core->daemon);
+    return vk_prefetch_serve(prefetch->core->snapshots, &prefetch->core->daemon->kube, &request, err);
+}
+
+int sim_node_prefetch(struct sim_daemon *daemon, const struct vk_prefetch_request *request, struct cc_err *err) {
+    struct sim_node_core *core = daemon->node_core;
+
+    if (!core || !core->snapshots || daemon->is_dead)
+        return cc_err_set(err, CC_UNAVAILABLE, "connection refused");
+    struct prefetch *prefetch = CC_NEW(struct prefetch);
+
+    *prefetch = (struct prefetch){.core = core, .timeout_ms = request->timeout_ms};
+    snprintf(prefetch->namespace, sizeof prefetch->namespace, "%s", request->namespace);
+    snprintf(prefetch->pod, sizeof prefetch->pod, "%s", request->pod);
+    return cc_flights_do(core->prefetches, request->pod, 0, serve_prefetch, prefetch, free, err);
+}
+
 void sim_node_drain(struct sim_daemon *daemon) {
     if (daemon->node_core && daemon->node_core->provider)
         vk_provider_quiesce(daemon->node_core->provider);
@@ -281,6 +314,7 @@ void sim_node_free(struct sim_daemon *daemon) {
     vk_pod_controller_free(core->pods);
     vk_provider_free(core->provider);
     vk_node_controller_free(core->node);
+    cc_flights_free(core->prefetches);
     vk_snapshots_free(core->snapshots);
     cc_event_recorder_free(core->pod_events);
     cc_event_recorder_free(core->provider_events);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "pre_copy.h"
 #include "sim.h"
 #include "snapshots/peers.h"
 
@@ -68,6 +69,24 @@ static int fetch(void *ctx, const char *url, const char *vm_name, const struct c
     return rc == 0 && passage.way == SIM_WAY_LOST ? cc_err_set(err, CC_UNAVAILABLE, "connection reset") : rc;
 }
 
+static int prefetch(void *ctx, const char *node_name, const struct vk_prefetch_request *request, struct cc_err *err) {
+    struct sim_daemon *daemon = ctx, *target = find_peer(daemon->world, node_name);
+    int64_t *tally = daemon->world->result->tally.actions[SIM_PREFETCH];
+    struct sim_passage passage;
+    int rc = sim_port_enter(daemon, SIM_PORT_HOST, false, "peer prefetch", &passage, err);
+
+    if (rc != 0)
+        return rc;
+    tally[0]++;
+    if (passage.way == SIM_WAY_REFUSED)
+        return cc_err_set(err, CC_UNAVAILABLE, "the peer returned 404");
+    rc = target && !target->is_cut_off && !daemon->is_cut_off ? sim_node_prefetch(target, request, err)
+                                                              : cc_err_set(err, CC_UNAVAILABLE, "no route to host");
+    tally[1] += rc == 0;
+    rc = sim_port_leave(&passage, rc, err);
+    return rc == 0 && passage.way == SIM_WAY_LOST ? cc_err_set(err, CC_UNAVAILABLE, "connection reset") : rc;
+}
+
 struct vk_peer_port sim_peer_port(struct sim_daemon *daemon) {
-    return (struct vk_peer_port){.locate = locate, .fetch = fetch, .ctx = daemon};
+    return (struct vk_peer_port){.locate = locate, .fetch = fetch, .prefetch = prefetch, .ctx = daemon};
 }

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "pre_copy.h"
 #include "oci/reference.h"
 #include "pools.h"
 #include "scenarios.h"
@@ -432,6 +433,17 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-pin", "a pin arrives after the next hibernate", 1, story_late_pin},
     {"late-pin-restart", "and after a restart", 1, story_late_pin_restart},
     {"v3-late-base-lost", "a base arrives after the loss of the host that sent it", 1, story_late_base_host_lost},
+    {"v3-pre-copy-move", "a guest is uploaded and prefetched before it stops", 2, story_pre_copy_move},
+    {"v3-pre-copy-drain", "an evicted guest is uploaded before it stops", 2, story_pre_copy_drain},
+    {"v3-pre-copy-cancelled", "a move is cancelled during its upload, and requested again", 2,
+     story_pre_copy_cancelled},
+    {"v3-pre-copy-killed", "the node is killed during that upload, and the move cancelled", 2, story_pre_copy_killed},
+    {"v3-pre-copy-suspended", "the set is suspended during that upload", 2, story_pre_copy_suspended},
+    {"v3-pre-copy-deleted", "the set is deleted during that upload", 2, story_pre_copy_deleted},
+    {"v3-pre-copy-stalled", "that upload never ends", 2, story_pre_copy_stalled},
+    {"v3-pre-copy-shutdown", "the host shuts down during that upload", 2, story_pre_copy_shutdown},
+    {"v3-pre-copy-late", "its base arrives after the set's deletion", 2, story_pre_copy_late},
+    {"v3-prefetch-refused", "nodes are asked to prefetch what they must not", 2, story_prefetch_refused},
     {"v3-drain", "evicted guests resume on the other node from their packs", 2, story_drain},
     {"restore", "a set is captured while it runs, and rolled back", 1, story_restore_snapshot},
     {"v3-restore", "the same with packs", 1, story_restore_snapshot},

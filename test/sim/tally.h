@@ -110,6 +110,7 @@
     X(EDIT_POOL, "create, edit or delete a pool")                                                                      \
     X(CLAIM, "create a claim")                                                                                         \
     X(USE_CLAIM, "pause, limit or delete a claim or its set")                                                          \
+    X(PREFETCH, "move a guest whose target is asked to prefetch")                                                      \
     X(COLLECT_GARBAGE, "run the registry's garbage collection")                                                        \
     X(DAMAGE_BASE, "damage a blob of a base")
 

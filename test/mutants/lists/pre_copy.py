@@ -1,0 +1,43 @@
+"""Mutants of pre-copies and prefetches."""
+from edits import VK
+
+PRE_COPY, PREFETCH = VK + "ops/pre_copy.c", "vk-cocoon/snapshots/prefetch.c"
+
+MUTANTS = [
+    {
+        "name": "pre-copy-has-no-time-limit",
+        "scenario": "v3-pre-copy-stalled",
+        "why": "a stalled upload holds up a drain",
+        "edits": [(PRE_COPY, "    CC_DEADLINE_MS(left_ms(op));\n", "")],
+    },
+    {
+        "name": "pre-copy-is-not-interrupted",
+        "scenario": "v3-pre-copy-suspended",
+        "why": "a suspend or a deletion waits for an upload that it does not need",
+        "edits": [(PRE_COPY, "    vk_interrupts_allow(op->entry, VK_INTERRUPT_PRE_COPY);\n", "")],
+    },
+    {
+        "name": "pre-copy-keeps-its-snapshot",
+        "scenario": "v3-pre-copy-cancelled",
+        "why": "a drain fills the disk with a second copy of each guest",
+        "edits": [(PRE_COPY, "    vk_capture_remove(op);\n", "")],
+    },
+    {
+        "name": "killed-pre-copy-stays-paused",
+        "scenario": "v3-pre-copy-killed",
+        "why": "the guest of a cancelled move never runs again",
+        "edits": [(VK + "ops/recover.c", "    vk_pre_copy_recover(op);\n", "")],
+    },
+    {
+        "name": "any-node-prefetches",
+        "scenario": "v3-prefetch-refused",
+        "why": "a node can put a guest's memory on any host",
+        "edits": [(PREFETCH, "target && cc_text_equal(target, snapshots->node_name)", "target")],
+    },
+    {
+        "name": "prefetch-ignores-the-owner",
+        "scenario": "v3-prefetch-refused",
+        "why": "a pod's annotation brings another namespace's memory to a host",
+        "edits": [(PREFETCH, "CC_BASE_TAG_BASE && belongs_to(", "CC_BASE_TAG_BASE || belongs_to(")],
+    },
+]

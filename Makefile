@@ -333,7 +333,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_snapshots bench_peers bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_wake bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release

@@ -141,10 +141,10 @@ class Scenario:
             self.cluster.patch("cocoonset", SET, {"spec": spec}, NAMESPACE)
 
     @contextlib.contextmanager
-    def slow_push(self, node, seconds):
+    def slow_push(self, node, seconds, pushes=1):
         """The next push of the node takes that much longer. A guest that runs on meanwhile loses what it counts."""
         push = node.calls("snapshot.export") + 1
-        node.faults(f"snapshot.export {push} hang {int(seconds * 1000)}\n")
+        node.faults("".join(f"snapshot.export {push + later} hang {int(seconds * 1000)}\n" for later in range(pushes)))
         self.say(f"  the push is slowed by {seconds} s, and the guest's counter is read all the time")
         yield
         node.faults("")
@@ -217,7 +217,7 @@ class Scenario:
         wait("one pod and one VM are left", self.patience, lambda: len(self.cluster.pods(NAMESPACE)) == len(self.host_vms()) == 1)
         [vm] = self.check_running()
         self.say(f"spec.nodeName: {target.name} (the running main migrates to a second host)")
-        with self.slow_push(source, 1.5):
+        with self.slow_push(source, 1.5, pushes=2):  # with format v3 the first is the pre-copy
             self.patch(nodeName=target.name)
             wait(f"the main runs on {target.name}", self.patience, lambda: target.vms().get(vm, {}).get("state") == "running")
         self.check_running()

@@ -200,7 +200,8 @@ MUTANTS = [
         "name": "capture-is-left-on-the-host",
         "scenario": "restore",
         "why": "the local snapshot of a capture is left on the host",
-        "edits": [(VK + "ops/capture.c", "    remove_local(op, name);\n", "    remove_local(op, tag);\n"),
-                  (VK + "recovery/snapshot_gc.c", "if (!entry || entry->inbox.action != VK_ACTION_CAPTURE)", "if (!entry && !*name)")],
+        "edits": [(VK + "ops/capture.c", "    vk_capture_remove(op);\n", ""),
+                  (VK + "recovery/snapshot_gc.c", "if (!entry || (entry->inbox.action != VK_ACTION_CAPTURE && !entry->capture.is_pre_copying))",
+                   "if (!entry && !*name)")],
     },
 ]

@@ -302,6 +302,11 @@ static bool do_something(struct sim_world *world, const struct habits *habits, c
     /* A move is soon over. */
     if (habits->pin && is_moving(world, name) && draw(world, 3))
         return edit_pin(world, name, ret);
+    /* Only a guest that runs gets a pre-copy. */
+    if (habits->pin && world->writes_v3 &&
+        cc_text_equal(cc_json_text(cc_json_member(sim_set(world, name), "status"), "phase"), "Running") &&
+        draw(world, 2))
+        return edit_pin(world, name, ret);
     if (habits->maintain && draw(world, 3))
         return maintain(world, name, ret);
     switch (sim_random_below(&world->users_random, 25)) {

@@ -128,7 +128,7 @@ CC_NO_YIELD static uint32_t layer_limit(void *ctx) {
 
 void op_fence_init(struct op_fence *fence, const struct cc_registry *registry, struct op_tenant tenant,
                    const struct cc_cocoonset *set) {
-    *fence = (struct op_fence){.port = {&fence->ops, fence}, .tenant = tenant, .set = set, .registry = registry};
+    *fence = (struct op_fence){.port = {&fence->ops, fence, NULL}, .tenant = tenant, .set = set, .registry = registry};
     /* Without designators, so that the compiler reports an operation that is missing here. */
     fence->ops = (struct cc_registry_ops){
         has_manifest,

@@ -30,6 +30,7 @@
 #define CC_TYPE_WINDOWS_DISK_RAW "application/vnd.cocoonstack.windows.disk.raw"
 #define CC_TYPE_PART_SUFFIX ".part"
 #define CC_TYPE_OCTET_STREAM "application/octet-stream"
+#define CC_TYPE_ENCRYPTED_SUFFIX "+aes256gcm"
 #define CC_TYPE_ZSTD_SUFFIX "+zstd"
 
 #define CC_ANNOTATION_TITLE "org.opencontainers.image.title"

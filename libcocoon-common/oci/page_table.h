@@ -3,6 +3,7 @@
 #ifndef CC_OCI_PAGE_TABLE_H
 #define CC_OCI_PAGE_TABLE_H
 
+#include "oci/cipher.h"
 #include "oci/pack_cache.h"
 #include "oci/page_format.h"
 #include "oci/snapshot.h"
@@ -16,6 +17,8 @@ struct cc_pack {
     int64_t index_at;     /* in the table's file of indexes */
     uint32_t *frame_ends; /* in the table's arena */
     bool is_usable;       /* its index is loaded, and a push may refer to its pages */
+    bool is_encrypted;
+    struct cc_cipher_key key; /* of the pack and its index */
     /* Set by cc_page_table_read_map: */
     uint32_t live_pages; /* that the map refers to */
     int64_t live_bytes;  /* their share of pack and index */
@@ -31,6 +34,8 @@ struct cc_page_table {
     uint32_t file_count;
     int indexes, map; /* descriptors; map is -1 until there is one */
     int64_t index_bytes, map_bytes;
+    bool is_encrypted; /* the map, and packs that are added; those of a template may be plain */
+    struct cc_cipher_key map_key;
 };
 
 /* Empty. The caller frees it, also after any failure below. */
@@ -39,6 +44,10 @@ void cc_page_table_free(struct cc_page_table *table); /* NULL is fine */
 CC_DEFINE_CLEANUP(struct cc_page_table, cc_page_table_free)
 /* Adds a pack that is not usable yet, with room for its index. The pointer is valid until the next call. */
 struct cc_pack *cc_page_table_add(struct cc_page_table *table, uint32_t pages);
+/* The size of its index in the registry and in the cache. */
+static inline int64_t cc_pack_index_bytes(const struct cc_pack *pack) {
+    return cc_index_bytes(pack->pages) + (pack->is_encrypted ? (int64_t)CC_CIPHER_TAG_BYTES : 0);
+}
 static inline int64_t cc_pack_stored_bytes(const struct cc_pack *pack) {
     return pack->bytes + cc_index_bytes(pack->pages);
 }
@@ -46,6 +55,8 @@ static inline int64_t cc_pack_stored_bytes(const struct cc_pack *pack) {
 /* Adds the packs that the layers list. PROTOCOL, LIMIT. */
 CC_MUST_USE int cc_page_table_take_layers(struct cc_page_table *table, const struct cc_manifest *manifest,
                                           struct cc_err *err);
+/* After the layers, and before indexes and map are fetched. keys: layer_keys of the same manifest's config. */
+void cc_page_table_take_keys(struct cc_page_table *table, const struct cc_cipher_key *keys);
 /* Takes over a decompressed map and checks every extent. Blocks. PROTOCOL, LIMIT, IO. */
 CC_MUST_USE int cc_page_table_read_map(struct cc_page_table *table, int take_fd, int64_t bytes, struct cc_err *err);
 /* Checks the index at pack->index_at and makes the pack usable. Blocks. PROTOCOL, IO. */

@@ -63,12 +63,14 @@ struct cc_pages_push_options {
     struct cc_pack_cache cache;
     bool as_base;       /* the tag gets a base instead of a snapshot */
     int64_t pack_bytes; /* of a new pack, roughly; 0 = 16 MiB, and more for large guests */
+    /* Encrypts all that is uploaded; plain packs of the base stay plain. NULL: plain, without an encrypted base. */
+    const struct cc_snapshot_key *key;
 };
 /* Uploads what take_base (NULL = none) lacks, writes the manifest, then checks that the registry has every blob of it.
  * The archive is read a second time when too much of the base turns out to be outdated. Does not read the tag back.
  * It is also read again to merge packs that exceed the registry's layer limit. If even full packs would, the snapshot
- * is pushed as v2, and a base fails with LIMIT. err->reason is MANIFEST_BLOB_UNKNOWN when a blob is missing: the tag
- * may then be written, and the caller must push again without a base. */
+ * is pushed as v2, and a base or an encrypted one fails with LIMIT. err->reason is MANIFEST_BLOB_UNKNOWN when a blob is
+ * missing: the tag may then be written, and the caller must push again without a base. */
 CC_YIELDS CC_MUST_USE int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push_options *options,
                                         const struct cc_archive_source *archive, struct cc_page_table *take_base,
                                         struct cc_snapshot_push_result *ret, struct cc_err *err);

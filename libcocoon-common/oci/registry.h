@@ -76,6 +76,7 @@ struct cc_registry_ops {
 struct cc_registry {
     const struct cc_registry_ops *ops;
     void *ctx;
+    const struct cc_key_source *keys; /* for reading encrypted snapshots (oci/encryption.h); borrowed, NULL = none */
 };
 
 /* --- what callers use ------------------------------------------------------------------------------------------ */

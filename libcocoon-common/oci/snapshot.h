@@ -102,6 +102,7 @@ struct cc_snapshot_pull_options {
     struct cc_pack_cache cache;
     struct cc_pull_counts *counts; /* NULL = none */
     struct cc_semaphore *share;    /* taken before the gate, and held as long; NULL = none */
+    const char *namespace;         /* of the reader; a snapshot that is encrypted for any other is DENIED */
 };
 /* Validates the manifest (an index leads to its child for linux/amd64) and every layer before the first output byte,
  * then streams an import archive into sink; its order and bytes are the same whatever the options are. Any digest or

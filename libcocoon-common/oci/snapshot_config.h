@@ -47,6 +47,9 @@ struct cc_snapshot_config {
      * an envelope gets, with `name` replaced. Numbers keep their value as 64-bit integers or doubles. */
     const char *engine;
     struct cc_strlist listed_files; /* the envelope's only: an import fails when one of them is missing */
+    /* Of an encrypted snapshot (oci/encrypted_config.h): */
+    const char *encrypted;                  /* before it is decrypted */
+    const struct cc_cipher_key *layer_keys; /* afterwards: of the map, then of each pack; else NULL */
 };
 
 /* PROTOCOL when malformed, of another version than 1, or without an object `config`. LIMIT beyond

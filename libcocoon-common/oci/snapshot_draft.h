@@ -9,7 +9,8 @@
 struct cc_snapshot_draft {
     const struct cc_registry *registry;
     const struct cc_snapshot_push_options *options;
-    struct cc_arena arena; /* of all texts and lists below */
+    const struct cc_snapshot_key *key; /* set before cc_draft_seal, with config.layer_keys, to encrypt the config */
+    struct cc_arena arena;             /* of all texts and lists below */
     struct cc_snapshot_config config;
     struct cc_manifest manifest;
     size_t layer_capacity, file_capacity;

@@ -25,6 +25,10 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_fetch_manifest(const struct cc_registry *r
 CC_YIELDS CC_MUST_USE int cc_snapshot_fetch_config(const struct cc_registry *registry, const char *repository,
                                                    const struct cc_descriptor *descriptor, struct cc_arena *arena,
                                                    struct cc_snapshot_config *ret, struct cc_err *err);
+/* The same, and decrypted with the registry's keys if the manifest is encrypted. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_open_config(const struct cc_registry *registry, const char *repository,
+                                                  const struct cc_manifest *manifest, struct cc_arena *arena,
+                                                  struct cc_snapshot_config *ret, struct cc_err *err);
 /* cc_snapshot_check_blobs for a manifest at hand. */
 CC_YIELDS CC_MUST_USE int cc_manifest_check_blobs(const struct cc_registry *registry, const char *repository,
                                                   const struct cc_manifest *manifest, struct cc_err *err);

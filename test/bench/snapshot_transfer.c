@@ -13,6 +13,7 @@
 #include "aio/process.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "oci/encryption.h"
 #include "oci/http_registry.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
@@ -25,6 +26,7 @@ struct job {
     int64_t bytes;
     double stopped_s; /* the part of push-pages during which a guest would be stopped */
     struct cc_process *exporter;
+    struct cc_snapshot_key key;
     int rc;
 };
 
@@ -111,11 +113,17 @@ static int close_exporter(void *ctx, int rc, struct cc_err *err CC_UNUSED) {
     return rc;
 }
 
+static int get_key(void *job, const char *name CC_UNUSED, struct cc_snapshot_key *ret, struct cc_err *err CC_UNUSED) {
+    *ret = ((const struct job *)job)->key;
+    return 0;
+}
+
 /* The steps of a node: the check of the base while the guest runs, then the push and the new base. */
 static int push_pages(struct job *job, const struct cc_registry *registry, struct cc_err *err) {
     const char *repository = job->words[3];
     const struct cc_pages_push_options options = {
-        .snapshot = {.repository = repository, .tag = TAG, .spool_directory = job->words[4]}};
+        .snapshot = {.repository = repository, .tag = TAG, .spool_directory = job->words[4]},
+        .key = cc_text_starts_with(repository, "encrypted") ? &job->key : NULL};
     const struct cc_base_options check = {.repository = job->words[6],
                                           .target = repository,
                                           .spool_directory = job->words[4],
@@ -146,7 +154,7 @@ static int push_pages(struct job *job, const struct cc_registry *registry, struc
 static int pull(struct job *job, const struct cc_registry *registry, struct cc_err *err) {
     const struct cc_writer sink = {write_stdout, job};
     const struct cc_snapshot_pull_options options = {
-        .repository = job->words[3], .tag = TAG, .spool_directory = job->words[4]};
+        .repository = job->words[3], .tag = TAG, .spool_directory = job->words[4], .namespace = "bench"};
     int rc = cc_snapshot_pull_with(registry, &options, &sink, err);
     return rc ? rc : cc_work(sync_stdout, job, err);
 }
@@ -158,7 +166,9 @@ static void run(void *arg) {
     const struct cc_http_registry_options options = {.base = {job->words[2], ""}, .user_agent = "snapshot-bench"};
     job->rc = cc_http_registry_new(cc_loop_current(), &options, &registry, &err);
     if (job->rc == 0) {
-        const struct cc_registry port = cc_http_registry_port(registry);
+        struct cc_registry port = cc_http_registry_port(registry);
+        port.keys = &(struct cc_key_source){get_key, job};
+        job->key = cc_snapshot_key_make("bench", (struct cc_cipher_key){{0}});
         job->rc = job->transfer(job, &port, &err);
     }
     if (job->rc)
@@ -183,7 +193,8 @@ static double seconds(struct timeval time) {
 static int show_usage(void) {
     fputs("usage: snapshot-bench push HOST REPOSITORY SPOOL ZSTD CHUNK_MIB < ARCHIVE\n"
           "       snapshot-bench push-pages HOST REPOSITORY SPOOL ARCHIVE BASE_REPOSITORY content|size\n"
-          "       snapshot-bench pull HOST REPOSITORY SPOOL > ARCHIVE    (with fsync)\n",
+          "       snapshot-bench pull HOST REPOSITORY SPOOL > ARCHIVE    (with fsync)\n"
+          "push-pages encrypts if REPOSITORY begins with `encrypted`\n",
           stderr);
     return 2;
 }

@@ -1,6 +1,6 @@
 """make bench-snapshots, format v3: images of a real guest (test/bench/guest_images.py) go to a real registry over a link of
 1 Gbit/s, beside v1 and v2 with zstd 1. Bytes are counted at the registry. Peak memory is that of vk-cocoon itself, which
-hibernates and moves large guests. BENCH_RUNS: rounds of the timed rows; BENCH_PARTS: any of bytes,time,cycles,memory."""
+hibernates and moves large guests. BENCH_RUNS: rounds of the timed rows; BENCH_PARTS: any of bytes,time,encryption,cycles,memory."""
 import contextlib
 import io
 import json
@@ -28,7 +28,7 @@ import guest_images  # noqa: E402
 MIB = 1 << 20
 GUEST = guest_images.RAM_BYTES
 RUNS = int(os.environ.get("BENCH_RUNS", "5"))
-PARTS = os.environ.get("BENCH_PARTS", "bytes,time,cycles,memory").split(",")
+PARTS = os.environ.get("BENCH_PARTS", "bytes,time,encryption,cycles,memory").split(",")
 TOOL = REPO / "build/release/snapshot-bench"
 Cost = dict[str, float]
 
@@ -174,6 +174,21 @@ def measure_time(registry: Registry, archives: dict[str, pathlib.Path]) -> None:
             median(name, "cpu_s") / median("v1", "cpu_s"), "ratio", most)
 
 
+def measure_encryption(registry: Registry, archives: dict[str, pathlib.Path]) -> None:
+    costs: dict[tuple[str, str], list[Cost]] = {}
+    for run in range(RUNS):
+        registry.empty()
+        with gigabit_link():
+            for name in sorted(("encrypted", "plain"), reverse=run % 2 == 1):
+                for step, image in (("first hibernate", "warm"), ("second hibernate", "light")):
+                    costs.setdefault((name, step), []).append(registry.push_pages(name, archives[image]))
+                costs.setdefault((name, "cold wake"), []).append(registry.pull(name, archives["light"]))
+    for step, figure, most in (("second hibernate", "uploaded", 1.05), ("second hibernate", "wall_s", 1.15),
+                               ("second hibernate", "cpu_s", None), ("first hibernate", "wall_s", None), ("cold wake", "wall_s", None)):
+        encrypted, plain = (statistics.median(cost[figure] for cost in costs[name, step]) for name in ("encrypted", "plain"))
+        row(f"encrypted {step}, {figure}: {encrypted:.7g}, plain {plain:.7g}", encrypted / plain, "ratio", most)
+
+
 def measure_cycles(registry: Registry, images: pathlib.Path) -> None:
     image, archive = registry.directory / "cycle", registry.directory / "cycle.tar"
     shutil.copyfile(images / "light", image)
@@ -241,11 +256,13 @@ def main() -> None:
         registry = Registry(directory)
         try:
             archives = {image: pack(images / image, directory / f"{image}.tar")
-                        for image in ("warm", "idle", "light", "heavy", "fork") if {"bytes", "time"} & set(PARTS)}
+                        for image in ("warm", "idle", "light", "heavy", "fork") if {"bytes", "time", "encryption"} & set(PARTS)}
             if "bytes" in PARTS:
                 measure_bytes(registry, archives)
             if "time" in PARTS:
                 measure_time(registry, archives)
+            if "encryption" in PARTS:
+                measure_encryption(registry, archives)
             if "cycles" in PARTS:
                 measure_cycles(registry, images)
         finally:

@@ -298,5 +298,5 @@ void sim_registry_port(struct sim_daemon *daemon) {
         .stat_blob = stat_blob,
         .mount_blob = mount_blob,
     };
-    daemon->registry = (struct cc_registry){&ops, daemon};
+    daemon->registry = (struct cc_registry){&ops, daemon, NULL};
 }

@@ -452,7 +452,7 @@ void cc_memory_registry_free(struct cc_memory_registry *registry) {
 }
 
 struct cc_registry cc_memory_registry_port(struct cc_memory_registry *registry) {
-    return (struct cc_registry){&memory_ops, registry};
+    return (struct cc_registry){&memory_ops, registry, NULL};
 }
 
 struct cc_memory_registry_manner *cc_memory_registry_manner(struct cc_memory_registry *registry) {

@@ -185,3 +185,16 @@ bool paged_guest_equals(struct paged_guest *guest, const struct cc_buf *archive)
     return flatten(&guest->archive, &wanted) && flatten(archive, &found) && wanted.len == found.len &&
            memcmp(wanted.data, found.data, wanted.len) == 0;
 }
+
+const struct cc_snapshot_key *paged_key(void) {
+    static struct cc_snapshot_key key;
+    key = cc_snapshot_key_make(PAGED_NAMESPACE, (struct cc_cipher_key){{1, 2, 3}});
+    return &key;
+}
+
+static int get_key(void *ctx CC_UNUSED, const char *name, struct cc_snapshot_key *ret, struct cc_err *err) {
+    *ret = *paged_key();
+    return strcmp(name, ret->name) == 0 ? 0 : cc_err_set(err, CC_PROTOCOL, "the key is missing");
+}
+
+const struct cc_key_source paged_keys = {get_key, NULL};

@@ -3,6 +3,7 @@
 #ifndef CC_TEST_PAGED_GUEST_H
 #define CC_TEST_PAGED_GUEST_H
 
+#include "oci/encryption.h"
 #include "oci/pages.h"
 
 #define PAGED_FILES 4
@@ -36,6 +37,11 @@ void paged_guest_edit(struct paged_guest *guest);
 struct cc_archive_source paged_guest_source(struct paged_guest *guest);
 /* Whether an import archive has the present files, with the same names, modes, sparse maps and bytes. */
 bool paged_guest_equals(struct paged_guest *guest, const struct cc_buf *archive);
+
+/* A fixed key of that namespace, and a source that has no other. */
+#define PAGED_NAMESPACE "team"
+const struct cc_snapshot_key *paged_key(void);
+extern const struct cc_key_source paged_keys;
 
 /* A cc_writer's function that appends to the cc_buf `ctx`. */
 int paged_append(void *ctx, const void *bytes, size_t count, struct cc_err *err);

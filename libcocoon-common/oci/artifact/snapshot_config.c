@@ -372,6 +372,7 @@ int cc_snapshot_config_parse(const char *bytes, size_t count, struct cc_arena *a
     }
     config.schema_version = cc_json_text_dup(root, "schemaVersion", arena);
     config.created_at = cc_json_text_dup(root, "createdAt", arena);
+    config.encrypted = cc_json_text_dup(root, "encrypted", arena);
     *ret = config;
     return 0;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "oci/encrypted_config.h"
 #include "oci/media_types.h"
 #include "oci/snapshot_internal.h"
 #include "oci/tombstone.h"
@@ -81,6 +82,13 @@ int cc_snapshot_fetch_config(const struct cc_registry *registry, const char *rep
     return rc ? rc : cc_snapshot_config_parse(bytes.data, bytes.len, arena, ret, err);
 }
 
+int cc_snapshot_open_config(const struct cc_registry *registry, const char *repository,
+                            const struct cc_manifest *manifest, struct cc_arena *arena, struct cc_snapshot_config *ret,
+                            struct cc_err *err) {
+    int rc = cc_snapshot_fetch_config(registry, repository, &manifest->config, arena, ret, err);
+    return rc || !cc_manifest_key(manifest) ? rc : cc_config_decrypt(registry->keys, manifest, arena, ret, err);
+}
+
 int cc_snapshot_describe(const struct cc_registry *registry, const char *repository, const char *tag,
                          struct cc_arena *arena, struct cc_snapshot_identity *ret,
                          struct cc_snapshot_config *ret_config, struct cc_err *err) {
@@ -88,7 +96,7 @@ int cc_snapshot_describe(const struct cc_registry *registry, const char *reposit
     bool is_index = false;
     int rc = cc_snapshot_fetch_manifest(registry, repository, tag, &is_index, NULL, &manifest, err);
     if (rc == 0)
-        rc = cc_snapshot_fetch_config(registry, repository, &manifest->config, arena, ret_config, err);
+        rc = cc_snapshot_open_config(registry, repository, manifest, arena, ret_config, err);
     if (rc) {
         cc_err_wrap(err, "snapshot %s:%s", repository, tag);
         return rc;

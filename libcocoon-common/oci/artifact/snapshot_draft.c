@@ -4,6 +4,7 @@
 
 #include "aio/loop.h"
 #include "base/text.h"
+#include "oci/encrypted_config.h"
 #include "oci/media_types.h"
 
 #define DOCUMENT_BYTES_MAX ((size_t)64 * 1024 * 1024) /* config blob and manifest that we write */
@@ -143,6 +144,7 @@ static int make_config(struct cc_snapshot_draft *draft, const char *schema_versi
     char created[CC_RFC3339_BYTES], digest[CC_DIGEST_BYTES];
     struct cc_snapshot_file *files = draft->config.files;
     size_t file_count = draft->config.file_count;
+    const struct cc_cipher_key *layer_keys = draft->config.layer_keys;
     if (!draft->has_envelope)
         return cc_err_set(err, CC_PROTOCOL, CC_SNAPSHOT_ENVELOPE " not found in export stream");
     int rc = cc_snapshot_envelope_parse(draft->envelope.data, draft->envelope.len, &draft->arena, &draft->config, err);
@@ -150,10 +152,13 @@ static int make_config(struct cc_snapshot_draft *draft, const char *schema_versi
         return rc;
     draft->config.files = files;
     draft->config.file_count = file_count;
+    draft->config.layer_keys = layer_keys;
     draft->config.schema_version = schema_version;
     draft->config.created_at = cc_rfc3339_nanos(now, created);
     cc_snapshot_config_encode(&draft->config, into);
     rc = cc_buf_check(into, "snapshot config", err);
+    if (rc == 0 && draft->key)
+        rc = cc_config_encrypt(draft->key, &draft->manifest, &draft->config, into, err);
     cc_digest_of(into->data, into->len, digest);
     draft->manifest.config = (struct cc_descriptor){.media_type = CC_TYPE_SNAPSHOT_CONFIG,
                                                     .digest = cc_arena_strdup(&draft->arena, digest),
@@ -169,7 +174,10 @@ static int make_manifest(struct cc_snapshot_draft *draft, struct cc_wall now, st
     const struct cc_strmap *further = draft->options->annotations;
     for (size_t i = 0; further && i < further->count; i++)
         cc_strmap_set(annotations, &draft->arena, further->items[i].key, further->items[i].value);
-    if (!cc_text_is_empty(draft->options->base_image))
+    if (draft->key && !cc_text_is_empty(draft->options->base_image))
+        cc_strmap_set(annotations, &draft->arena, CC_ANNOTATION_IMAGE_HASH,
+                      cc_image_hash(draft->options->base_image, &draft->arena));
+    else if (!cc_text_is_empty(draft->options->base_image))
         cc_strmap_set(annotations, &draft->arena, CC_ANNOTATION_BASE_IMAGE, draft->options->base_image);
     if (!cc_text_is_empty(draft->options->from_node))
         cc_strmap_set(annotations, &draft->arena, CC_ANNOTATION_FROM_NODE, draft->options->from_node);

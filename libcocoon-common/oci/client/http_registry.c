@@ -328,5 +328,5 @@ void cc_http_registry_free(struct cc_http_registry *registry) {
 }
 
 struct cc_registry cc_http_registry_port(struct cc_http_registry *registry) {
-    return (struct cc_registry){&http_ops, registry};
+    return (struct cc_registry){&http_ops, registry, NULL};
 }

@@ -33,6 +33,8 @@ struct cc_pack_writer {
     struct cc_spool *pack; /* NULL between packs */
     struct cc_buf index;   /* of that pack, without the ends of its frames */
     uint32_t pages;
+    uint8_t header[CC_PAGE_HEADER_BYTES];
+    struct cc_cipher_key key;
     uint8_t frame_ends[4 * CC_PACK_FRAMES_MAX];
 };
 
@@ -45,7 +47,7 @@ struct cc_pack_writer *cc_pack_writer_new(const struct cc_pack_target *target) {
     writer->generation &= INT32_MAX;
     writer->lane_count = cc_page_job_lanes();
     writer->lanes = cc_xcalloc(writer->lane_count, sizeof *writer->lanes);
-    cc_buf_init(&writer->index, (size_t)cc_index_bytes(CC_PACK_PAGES_MAX));
+    cc_buf_init(&writer->index, (size_t)cc_index_bytes(CC_PACK_PAGES_MAX) + CC_CIPHER_TAG_BYTES);
     return writer;
 }
 
@@ -81,9 +83,11 @@ static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *er
     writer->pack = cc_spool_new();
     writer->pack->make_room = cc_outbox_make_room;
     writer->pack->make_room_ctx = writer->target.outbox;
-    cc_page_header_encode(CC_BLOB_PACK, salt_a, salt_b, header);
+    cc_page_header_encode(CC_BLOB_PACK, salt_a, salt_b, writer->header);
+    if (writer->target.table->is_encrypted)
+        writer->key = cc_cipher_key_random();
     int rc = cc_spool_open(writer->pack, writer->target.spool_directory, err);
-    return rc ? rc : append(writer->pack, header, sizeof header, err);
+    return rc ? rc : append(writer->pack, writer->header, sizeof writer->header, err);
 }
 
 static CC_YIELDS int upload(struct cc_pack_writer *writer, struct cc_spool *take_spool,
@@ -108,16 +112,29 @@ static int store_index(void *arg, struct cc_err *err) {
     return rc ? rc : cc_page_table_read_index(table, pack, err);
 }
 
+static int encrypt_index(void *arg, struct cc_err *err CC_UNUSED) {
+    struct cc_pack_writer *writer = arg;
+    const uint8_t tag[CC_CIPHER_TAG_BYTES] = {0};
+    size_t count = writer->index.len;
+    cc_assert(cc_buf_append(&writer->index, tag, sizeof tag) == 0);
+    cc_cipher_encrypt(&(struct cc_message){.key = &writer->key, .kind = CC_MESSAGE_INDEX}, writer->index.data, count);
+    return 0;
+}
+
 static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err) {
     struct cc_page_table *table = writer->target.table;
     struct cc_pack *pack = cc_page_table_add(table, writer->pages);
     pack->origin = cc_arena_strdup(&table->arena, writer->target.outbox->repository);
     pack->generation = writer->generation;
     pack->bytes = writer->pack->size;
+    pack->is_encrypted = table->is_encrypted;
+    pack->key = writer->key;
     cc_assert(cc_buf_append(&writer->index, writer->frame_ends, 4 * (size_t)cc_frames_of(writer->pages)) == 0);
     int rc = upload(writer, cc_take(writer->pack), pack->digest, err);
     if (rc == 0)
         rc = cc_work(store_index, writer, err);
+    if (rc == 0 && pack->is_encrypted)
+        rc = cc_work(encrypt_index, writer, err);
     if (rc)
         return rc;
     struct cc_spool *index = cc_spool_new();
@@ -137,8 +154,20 @@ static bool is_pack_full(const struct cc_pack_writer *writer) {
            writer->pack->size >= (writer->target.pack_bytes > 0 ? writer->target.pack_bytes : bytes);
 }
 
+/* Not together with the compression: a frame's pack and number depend on the sizes of the frames before it. */
+static int encrypt_frame(void *arg, struct cc_err *err CC_UNUSED) {
+    struct cc_pack_writer *writer = arg;
+    struct frame *frame = &writer->lanes[writer->lane];
+    const struct cc_message message = {&writer->key, CC_MESSAGE_FRAME, writer->pages / CC_FRAME_PAGES, writer->header,
+                                       sizeof writer->header};
+    frame->stored_bytes = cc_cipher_encrypt(&message, frame->stored, frame->stored_bytes);
+    return 0;
+}
+
 static CC_YIELDS int store_frame(struct cc_pack_writer *writer, const struct frame *frame, struct cc_err *err) {
     int rc = writer->pack ? 0 : begin_pack(writer, err);
+    if (rc == 0 && writer->target.table->is_encrypted)
+        rc = cc_work(encrypt_frame, writer, err);
     if (rc == 0)
         rc = append(writer->pack, frame->stored, frame->stored_bytes, err);
     if (rc)
@@ -158,8 +187,9 @@ static int compress(void *arg, struct cc_err *err) {
         frame->stored = cc_xmalloc(CC_FRAME_STORED_BYTES_MAX);
     }
     cc_assert(frame->context);
-    frame->stored_bytes = ZSTD_compressCCtx(frame->context, frame->stored, CC_FRAME_STORED_BYTES_MAX, frame->pages,
-                                            frame->count * CC_PAGE_BYTES, ZSTD_LEVEL);
+    frame->stored_bytes =
+        ZSTD_compressCCtx(frame->context, frame->stored, CC_FRAME_STORED_BYTES_MAX - CC_CIPHER_TAG_BYTES, frame->pages,
+                          frame->count * CC_PAGE_BYTES, ZSTD_LEVEL);
     if (ZSTD_isError(frame->stored_bytes))
         return cc_err_set(err, CC_IO, "compress pages: %s", ZSTD_getErrorName(frame->stored_bytes));
     return 0;

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/alloc.h"
-#include "base/text.h"
 #include "obs/log.h"
+#include "oci/encryption.h"
 #include "oci/manifest_use.h"
 #include "oci/media_types.h"
 #include "oci/page_fetch.h"
@@ -44,7 +44,7 @@ int cc_base_tag_write(const struct cc_registry *registry, const char *repository
     int rc = cc_snapshot_fetch_manifest(registry, repository, digest, &is_index, NULL, &manifest, err);
     if (rc)
         return rc;
-    if (!cc_text_equal(cc_strmap_text(&manifest->annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
+    if (!cc_annotations_are_v3(&manifest->annotations))
         return cc_err_set(err, CC_UNSUPPORTED, "the snapshot does not have format v3");
     manifest->artifact_type = CC_TYPE_BASE_V3;
     cc_snapshot_manifest_encode(manifest, &bytes);
@@ -101,7 +101,7 @@ static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *p
         rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
         if (rc == 0)
             rc = cc_registry_check_blob(target->registry, target->repository, pack->index_digest,
-                                        cc_index_bytes(pack->pages), err);
+                                        cc_pack_index_bytes(pack), err);
     }
     return rc ? rc : cc_page_fetch_index(target, opening->table, pack, err);
 }
@@ -122,6 +122,16 @@ static CC_YIELDS int take_pack(const void *ctx, struct cc_pack *pack, struct cc_
     return 0;
 }
 
+static CC_YIELDS int fetch_keys(const struct cc_page_source *source, const struct cc_manifest *manifest,
+                                struct cc_page_table *table, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_snapshot_config config;
+    int rc = cc_snapshot_open_config(source->registry, source->repository, manifest, &arena, &config, err);
+    if (rc == 0)
+        cc_page_table_take_keys(table, config.layer_keys);
+    return rc;
+}
+
 int cc_base_open(const struct cc_registry *registry, const struct cc_manifest *manifest,
                  const struct cc_base_options *options, struct cc_page_table **ret, uint32_t *ret_left_out,
                  struct cc_err *err) {
@@ -137,6 +147,8 @@ int cc_base_open(const struct cc_registry *registry, const struct cc_manifest *m
     opening.table = table;
     if (rc == 0)
         rc = cc_page_table_take_layers(table, manifest, err);
+    if (rc == 0 && table->is_encrypted)
+        rc = fetch_keys(&source, manifest, table, err);
     if (rc == 0)
         rc = cc_page_table_for_each(table, take_pack, &opening, err);
     if (rc == 0)

@@ -49,9 +49,12 @@ struct index_job {
 
 static int copy_index(void *arg, struct cc_err *err) {
     const struct index_job *job = arg;
-    size_t count = (size_t)cc_index_bytes(job->pack->pages);
+    size_t count = (size_t)cc_pack_index_bytes(job->pack);
     char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(count);
     int rc = cc_scratch_read(job->fd, 0, bytes, count, err);
+    if (rc == 0 && job->pack->is_encrypted)
+        rc = cc_cipher_decrypt(&(struct cc_message){.key = &job->pack->key, .kind = CC_MESSAGE_INDEX}, bytes, &count,
+                               err);
     if (rc == 0)
         rc = cc_scratch_write(job->table->indexes, job->pack->index_at, bytes, count, err);
     return rc ? rc : cc_page_table_read_index(job->table, job->pack, err);
@@ -60,7 +63,7 @@ static int copy_index(void *arg, struct cc_err *err) {
 static CC_YIELDS int download_index(const struct cc_page_source *source, const struct cc_pack *pack, int *ret_fd,
                                     struct cc_err *err) {
     int rc = cc_scratch_open(source->spool_directory, ret_fd, err);
-    struct cc_scratch_sink file = {*ret_fd, 0, cc_index_bytes(pack->pages)};
+    struct cc_scratch_sink file = {*ret_fd, 0, cc_pack_index_bytes(pack)};
     if (rc == 0)
         rc = cc_page_fetch_blob(source, pack->index_digest, file.end, &(struct cc_writer){cc_scratch_sink_write, &file},
                                 err);
@@ -71,7 +74,7 @@ static CC_YIELDS int download_index(const struct cc_page_source *source, const s
 
 int cc_page_fetch_index(const struct cc_page_source *source, const struct cc_page_table *table, struct cc_pack *pack,
                         struct cc_err *err) {
-    int64_t bytes = cc_index_bytes(pack->pages);
+    int64_t bytes = cc_pack_index_bytes(pack);
     int fd cc_cleanup(cc_fd_close_p) = cc_pack_cache_open(&source->cache, pack->origin, pack->index_digest, bytes);
     if (fd >= 0 && source->counts)
         source->counts->cached_bytes += bytes;
@@ -110,7 +113,12 @@ int cc_page_fetch_map(const struct cc_page_source *source, const struct cc_descr
     int rc = cc_scratch_open(source->spool_directory, &job.file.fd, err);
     if (rc)
         return rc;
-    rc = cc_page_fetch_blob(source, layer->digest, layer->size, &(struct cc_writer){decode_map, &job}, err);
+    struct cc_cipher_stream *stream cc_cleanup(cc_free_p) =
+        cc_cipher_stream_new(table->is_encrypted ? &table->map_key : NULL, false, (struct cc_writer){decode_map, &job});
+    rc = cc_page_fetch_blob(source, layer->digest, layer->size, &(struct cc_writer){cc_cipher_stream_write, stream},
+                            err);
+    if (rc == 0)
+        rc = cc_cipher_stream_flush(stream, err);
     if (rc == 0)
         rc = cc_zstd_decoder_finish(decoder, err);
     if (rc == 0)

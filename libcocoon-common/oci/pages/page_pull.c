@@ -58,6 +58,18 @@ struct cc_page_pull {
 
 /* --- frames ------------------------------------------------------------------------------------------------------- */
 
+static int decrypt(const struct frame *frame, const struct cc_pack *pack, void *bytes, size_t *count,
+                   struct cc_err *err) {
+    uint8_t header[CC_PAGE_HEADER_BYTES];
+    const struct cc_message message = {&pack->key, CC_MESSAGE_FRAME, frame->number, header, sizeof header};
+    int rc = cc_scratch_read(frame->fd, 0, header, sizeof header, err);
+    if (rc == 0)
+        rc = cc_cipher_decrypt(&message, bytes, count, err);
+    if (rc)
+        cc_err_wrap(err, "blob %s", pack->digest);
+    return rc;
+}
+
 static int decode(void *arg, struct cc_err *err) {
     struct frame *frame = arg;
     const struct cc_page_table *table = frame->pull->table;
@@ -68,6 +80,8 @@ static int decode(void *arg, struct cc_err *err) {
     char *stored cc_cleanup(cc_free_p) = cc_xmalloc(stored_bytes);
     uint8_t found[sizeof frame->hashes];
     int rc = cc_scratch_read(frame->fd, (int64_t)begin, stored, stored_bytes, err);
+    if (rc == 0 && pack->is_encrypted)
+        rc = decrypt(frame, pack, stored, &stored_bytes, err);
     if (rc == 0)
         rc = cc_scratch_read(table->indexes, pack->index_at + cc_index_hash_offset(frame->number * CC_FRAME_PAGES),
                              frame->hashes, hash_bytes, err);
@@ -306,8 +320,10 @@ int cc_page_pull_open(const struct cc_page_source *source, const struct cc_manif
     int rc = cc_page_table_new(source->spool_directory, &pull->table, err);
     if (rc == 0)
         rc = cc_page_table_take_layers(pull->table, manifest, err);
-    if (rc == 0)
-        rc = cc_page_table_for_each(pull->table, fetch_index, pull, err);
+    if (rc)
+        return rc;
+    cc_page_table_take_keys(pull->table, config->layer_keys);
+    rc = cc_page_table_for_each(pull->table, fetch_index, pull, err);
     if (rc == 0)
         rc = cc_page_fetch_map(&pull->source, &manifest->layers[0], pull->table, err);
     if (rc)

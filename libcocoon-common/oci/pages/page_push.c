@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "obs/log.h"
+#include "oci/encryption.h"
 #include "oci/layer_limit.h"
 #include "oci/media_types.h"
 #include "oci/pack_writer.h"
@@ -19,6 +20,7 @@
 #define READ_BYTES ((size_t)256 * 1024) /* stays in the CPU's cache while it is searched for zero pages */
 #define UPLOADS_AT_ONCE 4
 #define V2_CHUNK_MIB 256
+#define LAYER_TYPE(type, is_encrypted) ((is_encrypted) ? type CC_TYPE_ENCRYPTED_SUFFIX : (type))
 
 struct push {
     const struct cc_registry *registry;
@@ -194,7 +196,9 @@ static CC_YIELDS int write_spool(void *spool, const void *bytes, size_t count, s
 
 static CC_YIELDS int compress_map(const struct push *push, struct cc_spool *spool, struct cc_err *err) {
     struct cc_zstd_encoder *encoder cc_cleanup(cc_zstd_encoder_free_p) = cc_zstd_encoder_new(1);
-    const struct cc_writer into = {write_spool, spool};
+    struct cc_cipher_stream *stream cc_cleanup(cc_free_p) = cc_cipher_stream_new(
+        push->table->is_encrypted ? &push->table->map_key : NULL, true, (struct cc_writer){write_spool, spool});
+    const struct cc_writer into = {cc_cipher_stream_write, stream};
     int64_t bytes = push->table->map_bytes;
     int rc = cc_zstd_encoder_begin(encoder, bytes, err);
     for (struct map_piece piece = {push, 0, 0}; rc == 0 && piece.at < bytes; piece.at += (int64_t)piece.count) {
@@ -205,10 +209,14 @@ static CC_YIELDS int compress_map(const struct push *push, struct cc_spool *spoo
     }
     if (rc == 0)
         rc = cc_zstd_encoder_end(encoder, &into, err);
+    if (rc == 0)
+        rc = cc_cipher_stream_flush(stream, err);
     return rc ? rc : cc_spool_seal(spool, err);
 }
 
 static CC_YIELDS int send_map(struct push *push, struct cc_err *err) {
+    if (push->table->is_encrypted)
+        push->table->map_key = cc_cipher_key_random();
     struct cc_spool *spool = cc_spool_new();
     int rc = cc_spool_open(spool, push->options->snapshot.spool_directory, err);
     if (rc == 0)
@@ -217,7 +225,8 @@ static CC_YIELDS int send_map(struct push *push, struct cc_err *err) {
         cc_spool_let_go(spool);
         return rc;
     }
-    cc_draft_add_layer(&push->draft, CC_TYPE_PAGE_MAP, spool->digest, spool->size);
+    cc_draft_add_layer(&push->draft, LAYER_TYPE(CC_TYPE_PAGE_MAP, push->table->is_encrypted), spool->digest,
+                       spool->size);
     push->uploaded_bytes += spool->size;
     return cc_outbox_send(&push->outbox, spool, "of the page map", err);
 }
@@ -226,18 +235,36 @@ static void set_number(struct cc_strmap *annotations, struct cc_arena *arena, co
     cc_strmap_set(annotations, arena, key, cc_arena_printf(arena, "%" PRId64, value));
 }
 
+static void add_keys(struct push *push) {
+    struct cc_snapshot_draft *draft = &push->draft;
+    struct cc_cipher_key *keys =
+        CC_ARENA_ARRAY(&draft->arena, struct cc_cipher_key, (size_t)push->table->pack_count + 1);
+    keys[0] = push->table->map_key;
+    for (uint32_t i = 0; i < push->table->pack_count; i++)
+        keys[i + 1] = push->table->packs[i].key;
+    draft->config.layer_keys = keys;
+    draft->key = push->options->key;
+    cc_strmap_set(&draft->manifest.annotations, &draft->arena, CC_ANNOTATION_KEY, draft->key->name);
+}
+
 static int seal(struct push *push, struct cc_err *err) {
     struct cc_snapshot_draft *draft = &push->draft;
     struct cc_strmap *annotations = &draft->manifest.annotations;
     for (uint32_t i = 0; i < push->table->pack_count; i++) {
         const struct cc_pack *pack = &push->table->packs[i];
-        cc_draft_add_layer(draft, CC_TYPE_PACK_INDEX, pack->index_digest, cc_index_bytes(pack->pages));
-        struct cc_descriptor *layer = cc_draft_add_layer(draft, CC_TYPE_PACK, pack->digest, pack->bytes);
+        cc_draft_add_layer(draft, LAYER_TYPE(CC_TYPE_PACK_INDEX, pack->is_encrypted), pack->index_digest,
+                           cc_pack_index_bytes(pack));
+        struct cc_descriptor *layer =
+            cc_draft_add_layer(draft, LAYER_TYPE(CC_TYPE_PACK, pack->is_encrypted), pack->digest, pack->bytes);
         set_number(&layer->annotations, &draft->arena, CC_ANNOTATION_PACK_GENERATION, pack->generation);
         cc_strmap_set(&layer->annotations, &draft->arena, CC_ANNOTATION_PACK_ORIGIN, pack->origin);
     }
-    cc_strmap_set(annotations, &draft->arena, CC_ANNOTATION_FORMAT, CC_FORMAT_V3);
-    set_number(annotations, &draft->arena, CC_ANNOTATION_LOGICAL_BYTES, push->logical_bytes);
+    cc_strmap_set(annotations, &draft->arena, CC_ANNOTATION_FORMAT,
+                  push->options->key ? CC_FORMAT_ENCRYPTED : CC_FORMAT_V3);
+    if (push->options->key)
+        add_keys(push);
+    else
+        set_number(annotations, &draft->arena, CC_ANNOTATION_LOGICAL_BYTES, push->logical_bytes);
     set_number(annotations, &draft->arena, CC_ANNOTATION_UPLOADED_BYTES, push->uploaded_bytes);
     return cc_draft_seal(draft, CC_FORMAT_V3, push->options->as_base ? CC_TYPE_BASE_V3 : CC_TYPE_SNAPSHOT_V3, err);
 }
@@ -323,8 +350,11 @@ int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push
     cc_draft_init(&push.draft, registry, snapshot);
     /* No registry has a blob that begins with fresh random bytes, so it is not asked. */
     cc_outbox_init(&push.outbox, registry, snapshot->repository, true, UPLOADS_AT_ONCE);
+    if (push.table && push.table->is_encrypted && !options->key)
+        cc_page_table_free(cc_take(push.table));
     int rc = push.table ? 0 : cc_page_table_new(snapshot->spool_directory, &push.table, err);
     if (rc == 0) {
+        push.table->is_encrypted = options->key != NULL;
         ret->repacked += cc_repack_choose(push.table);
         rc = run_pass(&push, archive, err);
     }
@@ -338,7 +368,7 @@ int cc_pages_push(const struct cc_registry *registry, const struct cc_pages_push
         push.pack_bytes = INT64_MAX;
         rc = run_pass(&push, archive, err);
     }
-    if (is_too_large(&push) && !options->as_base)
+    if (is_too_large(&push) && !options->as_base && !options->key)
         return push_as_v2(&push, archive, ret, err);
     if (rc == 0)
         rc = commit(&push, ret, err);

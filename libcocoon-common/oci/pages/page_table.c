@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "oci/encryption.h"
 #include "oci/media_types.h"
 #include "oci/scratch.h"
 #include "oci/snapshot_config.h"
@@ -54,11 +55,19 @@ const struct cc_paged_file *cc_page_table_file(const struct cc_page_table *table
 
 /* --- layers and indexes ------------------------------------------------------------------------------------------- */
 
+static bool is_encrypted(const struct cc_descriptor *layer) {
+    return cc_text_ends_with(layer->media_type, CC_TYPE_ENCRYPTED_SUFFIX);
+}
+
 static int check_layer(const struct cc_manifest *manifest, size_t i, struct cc_err *err) {
     const struct cc_descriptor *layer = &manifest->layers[i];
     const char *wanted = i == 0 ? CC_TYPE_PAGE_MAP : i % 2 == 1 ? CC_TYPE_PACK_INDEX : CC_TYPE_PACK;
-    if (strcmp(layer->media_type, wanted) != 0)
-        return cc_err_set(err, CC_PROTOCOL, "layer %zu has mediaType \"%.100s\", not %s", i, layer->media_type, wanted);
+    /* An index is encrypted if its pack is. */
+    bool has_suffix = cc_manifest_key(manifest) && (i == 0 || is_encrypted(&manifest->layers[i + i % 2]));
+    const char *suffix = has_suffix ? CC_TYPE_ENCRYPTED_SUFFIX : "";
+    if (!cc_text_starts_with(layer->media_type, wanted) || strcmp(layer->media_type + strlen(wanted), suffix) != 0)
+        return cc_err_set(err, CC_PROTOCOL, "layer %zu has mediaType \"%.100s\", not %s%s", i, layer->media_type,
+                          wanted, suffix);
     if (!cc_digest_is_valid(layer->digest) || layer->size <= 0)
         return cc_err_set(err, CC_PROTOCOL, "layer %zu has a malformed digest or size", i);
     return 0;
@@ -66,7 +75,7 @@ static int check_layer(const struct cc_manifest *manifest, size_t i, struct cc_e
 
 static int take_pack(struct cc_page_table *table, const struct cc_descriptor *index, const struct cc_descriptor *layer,
                      struct cc_err *err) {
-    uint32_t pages = cc_index_pages(index->size);
+    uint32_t pages = cc_index_pages(index->size - (is_encrypted(index) ? (int64_t)CC_CIPHER_TAG_BYTES : 0));
     int32_t generation = 0;
     if (pages == 0)
         return cc_err_set(err, CC_PROTOCOL, "blob %s has a size that no index has", index->digest);
@@ -80,11 +89,13 @@ static int take_pack(struct cc_page_table *table, const struct cc_descriptor *in
     pack->origin = cc_arena_strdup(&table->arena, cc_strmap_text(&layer->annotations, CC_ANNOTATION_PACK_ORIGIN));
     pack->generation = (uint32_t)generation;
     pack->bytes = layer->size;
+    pack->is_encrypted = is_encrypted(layer);
     return 0;
 }
 
 int cc_page_table_take_layers(struct cc_page_table *table, const struct cc_manifest *manifest, struct cc_err *err) {
     int rc = 0;
+    table->is_encrypted = cc_manifest_key(manifest) != NULL;
     if (manifest->layer_count % 2 == 0)
         return cc_err_set(err, CC_PROTOCOL, "the layers are not a page map followed by pairs of index and pack");
     if (manifest->layer_count / 2 > CC_PACKS_MAX)
@@ -94,6 +105,14 @@ int cc_page_table_take_layers(struct cc_page_table *table, const struct cc_manif
     for (size_t i = 1; rc == 0 && i < manifest->layer_count; i += 2)
         rc = take_pack(table, &manifest->layers[i], &manifest->layers[i + 1], err);
     return rc;
+}
+
+void cc_page_table_take_keys(struct cc_page_table *table, const struct cc_cipher_key *keys) {
+    if (!keys)
+        return;
+    table->map_key = keys[0];
+    for (uint32_t i = 0; i < table->pack_count; i++)
+        table->packs[i].key = keys[i + 1];
 }
 
 int cc_page_table_read_index(const struct cc_page_table *table, struct cc_pack *pack, struct cc_err *err) {

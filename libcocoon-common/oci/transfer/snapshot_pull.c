@@ -6,6 +6,7 @@
 #include "aio/loop.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "oci/encryption.h"
 #include "oci/media_types.h"
 #include "oci/page_pull.h"
 #include "oci/snapshot.h"
@@ -219,8 +220,10 @@ static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *man
 static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *manifest, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_snapshot_config config;
-    int rc =
-        cc_snapshot_fetch_config(pull->registry, pull->options->repository, &manifest->config, &arena, &config, err);
+    const char *key = cc_manifest_key(manifest);
+    if (key && !cc_snapshot_key_belongs_to(key, pull->options->namespace))
+        return cc_err_set(err, CC_DENIED, "it is encrypted for another namespace, and cannot be shared");
+    int rc = cc_snapshot_open_config(pull->registry, pull->options->repository, manifest, &arena, &config, err);
     if (rc == 0 && strcmp(manifest->artifact_type, CC_TYPE_SNAPSHOT_V3) == 0)
         rc = open_pages(pull, manifest, &config, &arena, err);
     else if (rc == 0)

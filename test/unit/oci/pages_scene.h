@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/file.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
 #include "support/fiber_test.h"
@@ -32,6 +33,7 @@ struct scene {
     char spool[64], cache_directory[80];
     struct cc_pack_cache cache; /* zeroed until a test wants one */
     enum cc_base_check check;
+    const struct cc_snapshot_key *key;
     struct cc_snapshot_push_result pushed;
     struct cc_pull_counts counts; /* of the last wake */
     uint32_t left_out;
@@ -77,6 +79,7 @@ static inline int push(struct scene *scene, const char *repository, struct cc_pa
     const struct cc_pages_push_options options = {
         .snapshot = {.repository = repository, .tag = CC_TAG_HIBERNATE, .spool_directory = scene->spool},
         .cache = scene->cache,
+        .key = scene->key,
         .pack_bytes = SMALL_PACK_BYTES};
     const struct cc_archive_source source = paged_guest_source(&scene->guest);
     return cc_pages_push(&scene->port, &options, &source, take_base, &scene->pushed, err);
@@ -100,7 +103,8 @@ static inline int wake(struct scene *scene, const char *repository, const char *
                                                      .tag = tag,
                                                      .spool_directory = scene->spool,
                                                      .cache = scene->cache,
-                                                     .counts = &scene->counts};
+                                                     .counts = &scene->counts,
+                                                     .namespace = PAGED_NAMESPACE};
     struct cc_buf archive cc_cleanup(cc_buf_done);
     cc_buf_init(&archive, (size_t)256 << 20);
     scene->counts = (struct cc_pull_counts){0};
@@ -115,6 +119,26 @@ static inline struct cc_manifest *manifest_of(struct scene *scene, const char *t
     CHECK_OK(cc_base_tag_read(&scene->port, VM, tag, &found, &err));
     ck_assert_ptr_nonnull(found.manifest);
     return found.manifest;
+}
+
+static inline void read_golden(const char *artifact, const char *name, struct cc_buf *into) {
+    char *path cc_cleanup(cc_free_p) = cc_xasprintf("test/unit/oci/golden/%s/%s", artifact, name);
+    cc_buf_init(into, (size_t)1 << 20);
+    CHECK_OK(cc_file_read(path, into, &err));
+}
+
+static inline void load_golden(struct scene *scene, const char *artifact) {
+    struct cc_buf text cc_cleanup(cc_buf_done);
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    read_golden(artifact, "manifest.json", &text);
+    CHECK_OK(cc_manifest_parse(text.data, text.len, &manifest, &err));
+    cc_memory_registry_put_tag(scene->store, VM, CC_TAG_HIBERNATE, text.data);
+    for (size_t i = 0; i <= manifest->layer_count; i++) {
+        const struct cc_descriptor *layer = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
+        struct cc_buf blob cc_cleanup(cc_buf_done);
+        read_golden(artifact, layer->digest + strlen("sha256:"), &blob);
+        cc_memory_registry_put_blob(scene->store, VM, blob.data, blob.len);
+    }
 }
 
 static inline int run_suite(const char *name, TCase *tests) {

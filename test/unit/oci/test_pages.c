@@ -12,8 +12,6 @@
 #include "oci/snapshot_config.h"
 #include "support/snapshot_fixture.h"
 
-#define GOLDEN "test/unit/oci/golden/snapshot-v3"
-
 static size_t generations(struct scene *scene) {
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = manifest_of(scene, CC_TAG_HIBERNATE);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -204,29 +202,13 @@ static void cache(void *arg CC_UNUSED) {
 
 /* --- what a release has stored ------------------------------------------------------------------------------------ */
 
-static void read_golden(const char *name, struct cc_buf *into) {
-    char *path cc_cleanup(cc_free_p) = cc_xasprintf(GOLDEN "/%s", name);
-    cc_buf_init(into, (size_t)1 << 20);
-    CHECK_OK(cc_file_read(path, into, &err));
-}
-
 /* The artifact has three generations, a pack of two frames with dead pages, a sparse file and an empty one. */
 static void golden(void *arg CC_UNUSED) {
     struct scene scene;
-    struct cc_buf text cc_cleanup(cc_buf_done);
-    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     scene_open(&scene, 8, 320);
     paged_guest_touch(&scene.guest, 2, 3, 40);
     paged_guest_touch(&scene.guest, 19, 2, 1);
-    read_golden("manifest.json", &text);
-    CHECK_OK(cc_manifest_parse(text.data, text.len, &manifest, &err));
-    cc_memory_registry_put_tag(scene.store, VM, CC_TAG_HIBERNATE, text.data);
-    for (size_t i = 0; i <= manifest->layer_count; i++) {
-        const struct cc_descriptor *layer = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
-        struct cc_buf blob cc_cleanup(cc_buf_done);
-        read_golden(layer->digest + strlen("sha256:"), &blob);
-        cc_memory_registry_put_blob(scene.store, VM, blob.data, blob.len);
-    }
+    load_golden(&scene, "snapshot-v3");
     CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
     CHECK_OK(cc_base_tag_write(&scene.port, VM, CC_TAG_BASE, CC_TAG_HIBERNATE, &err));
     hibernate(&scene);

@@ -190,7 +190,7 @@ static void real_collection(void *arg CC_UNUSED) {
     ops.put_blob = put_blob;
     ops.put_manifest = put_manifest;
     only = &port;
-    scene.port = (struct cc_registry){&ops, port.inner.ctx};
+    scene.port = (struct cc_registry){&ops, port.inner.ctx, NULL};
     hibernate(&scene);
     collect_at_every_write(&scene, &port);
     port.writes_left = -1;

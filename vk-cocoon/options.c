@@ -334,6 +334,22 @@ static const char *variable_of(const void *environment, const char *name) {
     return vk_environment_text(environment, name);
 }
 
+static int read_encryption(const struct reader *reader, struct cc_err *err) {
+    struct vk_options *options = reader->options;
+    options->key_namespace = text_of(reader, "SNAPSHOT_KEY_NAMESPACE", "cocoon-keys");
+    int rc = cc_encryption_mode_parse(text_of(reader, "SNAPSHOT_ENCRYPTION", ""), &options->encryption, err);
+    if (rc || options->encryption == CC_ENCRYPTION_OFF)
+        return rc;
+    if (!cc_name_is_dns1123_subdomain(options->key_namespace))
+        return cc_err_set(err, CC_INVALID, "SNAPSHOT_KEY_NAMESPACE=\"%s\": must be the name of a namespace",
+                          options->key_namespace);
+    if (options->registry_less)
+        return cc_err_set(err, CC_INVALID, "SNAPSHOT_ENCRYPTION needs a registry: local snapshots are not encrypted");
+    if (options->encryption == CC_ENCRYPTION_ENCRYPT && options->peer_allows_plaintext)
+        return cc_err_set(err, CC_INVALID, "SNAPSHOT_ENCRYPTION=Encrypt excludes VK_PEER_ALLOW_PLAINTEXT; unset one");
+    return CC_OK;
+}
+
 int vk_options_read_rest(const struct vk_environment *environment, struct vk_options *options, struct cc_err *err) {
     struct reader reader = {environment, options};
     int rc = read_rate(&reader, "COCOON_K8S_QPS", 50, &options->k8s_qps, err);
@@ -359,7 +375,7 @@ int vk_options_read_rest(const struct vk_environment *environment, struct vk_opt
         read_paths(&reader);
         rc = check_staging(options, err);
     }
-    return rc;
+    return rc ? rc : read_encryption(&reader, err);
 }
 
 void vk_options_done(struct vk_options *options) {

@@ -14,6 +14,7 @@
 #include "base/arena.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "meta/encryption_mode.h"
 #include "network/guest_options.h"
 #include "oci/reference.h"
 #include "provider/provider.h"
@@ -79,8 +80,10 @@ struct vk_options {
     const char *control_socket;  /* NULL = off (decision 73) */
     bool host_namespaces;        /* decision 77 */
     bool hibernates_on_shutdown; /* VK_HIBERNATE_ON_SHUTDOWN */
-    bool peer_allows_plaintext;  /* VK_PEER_ALLOW_PLAINTEXT */
-    bool serving_request;        /* VK_SERVING_CSR: ask the cluster for the serving certificate */
+    enum cc_encryption_mode encryption;
+    const char *key_namespace;
+    bool peer_allows_plaintext; /* VK_PEER_ALLOW_PLAINTEXT */
+    bool serving_request;       /* VK_SERVING_CSR: ask the cluster for the serving certificate */
 };
 
 /* Up to and including the texts of the node's identity. options: zeroed. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/alloc.h"
+#include "encryption.h"
 #include "isolation.h"
 #include "kube/event_recorder.h"
 #include "node/node_controller.h"
@@ -82,6 +83,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .node_name = daemon->name,
         .spool_directory = daemon->spool,
         .peers = sim_peer_port(daemon),
+        .keys = {daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &daemon->kube, SIM_KEY_NAMESPACE},
         .writes_v3 = daemon->world->writes_v3,
         .cache_mib = VK_PACK_CACHE_MIB, /* without a directory: a prefetch downloads, and every pull does so again */
     };
@@ -103,6 +105,7 @@ static int open_node(struct sim_node_core *core, struct cc_err *err) {
                      .cpu_class = "",
                      .provider_id = "",
                      .version = "sim",
+                     .encryption = daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF,
                      .kubelet_port = 10250},
         .capacity = capacity,
         .storage = read_storage,

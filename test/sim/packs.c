@@ -6,6 +6,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "encryption.h"
+#include "meta/encryption_mode.h"
 #include "meta/keys.h"
 #include "oci/media_types.h"
 #include "oci/pages.h"
@@ -56,6 +58,19 @@ static const uint8_t *first_extent_of_memory(const uint8_t *map) {
     return NULL;
 }
 
+static bool unpack(const struct sim_world *world, const char *repository, const struct cc_manifest *manifest,
+                   size_t index, void *ret, size_t capacity) {
+    const struct cc_descriptor *layer = &manifest->layers[index];
+    size_t count = (size_t)layer->size;
+    uint8_t *bytes cc_cleanup(cc_free_p) = cc_xmalloc(count);
+
+    memcpy(bytes, cc_memory_registry_blob(world->store, repository, layer->digest, NULL), count);
+    if (cc_text_ends_with(layer->media_type, CC_TYPE_ENCRYPTED_SUFFIX) &&
+        !sim_decrypt_layer(world, repository, manifest, index, bytes, &count))
+        return false;
+    return !ZSTD_isError(ZSTD_decompress(ret, capacity, bytes, count));
+}
+
 bool sim_packs_read(const struct sim_world *world, const char *repository, const char *digest, char *ret,
                     size_t bytes) {
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = manifest_of(world, repository, digest);
@@ -68,14 +83,11 @@ bool sim_packs_read(const struct sim_world *world, const char *repository, const
     for (size_t i = 0; i <= manifest->layer_count; i++)
         if (!intact(world, repository, i < manifest->layer_count ? &manifest->layers[i] : &manifest->config))
             return true;
-    const struct cc_descriptor *layer = &manifest->layers[0];
-
-    if (ZSTD_isError(ZSTD_decompress(map, sizeof map, intact(world, repository, layer), (size_t)layer->size)))
+    if (!unpack(world, repository, manifest, 0, map, sizeof map))
         return true;
     struct cc_extent extent = cc_extent_parse(first_extent_of_memory(map));
 
-    layer = &manifest->layers[2 + 2 * (size_t)extent.pack];
-    if (!ZSTD_isError(ZSTD_decompress(pages, sizeof pages, intact(world, repository, layer), (size_t)layer->size)))
+    if (unpack(world, repository, manifest, 2 + 2 * (size_t)extent.pack, pages, sizeof pages))
         snprintf(ret, bytes, "%.40s", pages + extent.slot * CC_PAGE_BYTES);
     return true;
 }
@@ -83,8 +95,11 @@ bool sim_packs_read(const struct sim_world *world, const char *repository, const
 /* --- invariant (i), and (d) for bases ----------------------------------------------------------------------------- */
 
 void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text) {
-    if (strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0 && !sim_is_pin(reference) &&
-        !cc_text_starts_with(reference, "discarded-") && !cc_text_starts_with(reference, CC_TAG_SNAPSHOT_PREFIX) &&
+    if (daemon->world->encrypts && strstr(text, CC_TYPE_SNAPSHOT_CONFIG) && !strstr(text, CC_TYPE_ENCRYPTED_SUFFIX))
+        sim_violation(daemon->world, "i", "%s writes %s:%s in plain text", daemon->name, repository, reference);
+    if (!daemon->world->encrypts && strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0 &&
+        !sim_is_pin(reference) && !cc_text_starts_with(reference, "discarded-") &&
+        !cc_text_starts_with(reference, CC_TAG_SNAPSHOT_PREFIX) &&
         !cc_text_starts_with(reference, CC_TAG_CHECKPOINT_PREFIX))
         sim_violation(daemon->world, "i", "%s writes %s:%s in a format that older readers refuse", daemon->name,
                       repository, reference);
@@ -95,7 +110,8 @@ void sim_check_new_pod(struct sim_daemon *daemon, const json_t *pod) {
 
     if (*sim_annotation(pod, CC_KEY_RESTORE) &&
         has_type(daemon->world, vm_name, CC_TAG_HIBERNATE, CC_TYPE_SNAPSHOT_V3) &&
-        !cc_json_path(pod, "spec", "nodeSelector", CC_KEY_SNAPSHOT_V3, NULL))
+        !cc_json_path(pod, "spec", "nodeSelector",
+                      daemon->world->encrypts ? CC_KEY_SNAPSHOT_ENCRYPTION : CC_KEY_SNAPSHOT_V3, NULL))
         sim_violation(daemon->world, "i", "%s lets any node take the pod of %s, whose snapshot is v3", daemon->name,
                       vm_name);
 }

@@ -4,6 +4,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "encryption.h"
 #include "meta/keys.h"
 #include "pre_copy.h"
 #include "oci/reference.h"
@@ -420,6 +421,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-collected", "a garbage collection takes new packs just before their manifest", 1, story_v3_collected},
     {"v3-unchecked", "a restarted node finds a tag whose blobs it has not checked", 1, story_v3_unchecked},
     {"v3-shared", "a clone and its fork refer to shared bases", 1, story_v3_shared},
+    {"v3-encrypted", "a key is created and rotated, and a guest is saved with each", 1, story_encrypted},
+    {"v3-encrypted-key-lost", "the key is deleted during the push of a hibernate", 1, story_encrypted_key_lost},
     {"v3-late-base", "a set is deleted by force while its node prepares the base of its forks", 1, story_v3_late_base},
     {"late-capture-copied", "a guest hibernates while its capture is on its way", 1, story_late_capture_copied},
     {"late-capture-resumed", "and resumes, after a restart of both daemons", 1, story_late_capture_resumed},

@@ -385,7 +385,7 @@ struct sim_world {
 
     struct fake_kube *api;
     struct cc_memory_registry *store;
-    bool has_registry, destroys_orphans, has_clones, writes_v3;
+    bool has_registry, destroys_orphans, has_clones, writes_v3, encrypts;
     bool collects_garbage;     /* the registry does, at any moment */
     bool has_no_undo;          /* the operators keep no discarded snapshots */
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */

@@ -99,6 +99,7 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->named_random, seed, "named");
     sim_random_init(&world->idle_random, seed, "idle");
     world->writes_v3 = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
+    world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
     world->has_no_undo = scenario && strncmp(scenario->name, "no-undo-", strlen("no-undo-")) == 0;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;

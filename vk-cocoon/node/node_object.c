@@ -47,6 +47,8 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     if (identity->firewall && cc_text_equal(identity->firewall->status, "True"))
         cc_json_set_text(labels, CC_KEY_GUEST_FIREWALL, "true");
+    if (identity->encryption != CC_ENCRYPTION_OFF)
+        cc_json_set_text(labels, CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     return labels;
 }
 
@@ -66,6 +68,9 @@ static json_t *difference_of_annotations(const struct vk_node_identity *identity
     json_t *patch = json_object();
     add_versioned(patch, have, CC_KEY_HOST_NODE, identity->host_node, CC_KEY_HOST_NODE_AGENT, identity->version);
     add_versioned(patch, have, CC_KEY_PEER_KEY, identity->peer_key, CC_KEY_PEER_KEY_AGENT, identity->version);
+    const char *encrypting = identity->encryption == CC_ENCRYPTION_ENCRYPT ? identity->version : NULL;
+    if (!cc_text_equal(cc_json_text(have, CC_KEY_ENCRYPTING_AGENT), encrypting))
+        cc_json_set_text(patch, CC_KEY_ENCRYPTING_AGENT, encrypting);
     if (json_object_size(patch))
         return patch;
     json_decref(patch);
@@ -235,6 +240,8 @@ static json_t *difference_of_labels(const struct vk_node_identity *identity, con
         cc_json_set_text(patch, CC_KEY_SNAPSHOT_CPU_CLASS, NULL);
     if (!cc_json_member(wanted, CC_KEY_GUEST_FIREWALL) && cc_json_member(have, CC_KEY_GUEST_FIREWALL))
         cc_json_set_text(patch, CC_KEY_GUEST_FIREWALL, NULL);
+    if (identity->encryption == CC_ENCRYPTION_OFF && cc_json_member(have, CC_KEY_SNAPSHOT_ENCRYPTION))
+        cc_json_set_text(patch, CC_KEY_SNAPSHOT_ENCRYPTION, NULL);
     if (json_object_size(patch))
         return patch;
     json_decref(patch);

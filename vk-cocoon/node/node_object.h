@@ -10,6 +10,7 @@
 #include <stdbool.h>
 
 #include "base/time.h"
+#include "meta/encryption_mode.h"
 #include "node/capacity.h"
 
 #define VK_NODE_PROBLEM_BYTES 1024
@@ -37,6 +38,7 @@ struct vk_node_identity {
     const char *peer_key;    /* vk_peers_key; NULL = none */
     const char *version;     /* nodeInfo.kubeletVersion */
     int kubelet_port;
+    enum cc_encryption_mode encryption;
     const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */
     /* Condition GuestFirewallReady, and a label while it is True. Borrowed likewise; NULL or no status = neither. */
     const struct vk_node_condition *firewall;

@@ -42,6 +42,10 @@ void vk_base_done(struct vk_base *base) {
     cc_base_tag_done(&base->found);
 }
 
+const char *vk_base_key(const struct vk_base *base) {
+    return base->found.manifest ? cc_manifest_key(base->found.manifest) : NULL;
+}
+
 struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base, const char *target,
                                    const char *vm_name) {
     struct vk_meter meter = vk_meter_begin(snapshots, vm_name, "checking the base", true);
@@ -55,7 +59,7 @@ struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct 
     struct cc_err err = {0};
     uint32_t left_out = 0;
 
-    if (base->found.kind != CC_BASE_TAG_BASE)
+    if (base->found.kind != CC_BASE_TAG_BASE && !vk_base_key(base))
         return NULL;
     if (cc_base_open(&snapshots->registry, base->found.manifest, &options, &pages, &left_out, &err) != 0)
         warn(base, "base cannot be used, all pages are uploaded", &err);
@@ -78,13 +82,16 @@ struct push {
     struct vk_base_content content;
     bool as_base;
     struct cc_page_table *pages; /* for the first attempt */
+    struct cc_snapshot_key key;  /* without a name: not encrypted */
 };
 
 static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *snapshot, void *ctx,
                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
     struct push *push = ctx;
-    const struct cc_pages_push_options options = {
-        .snapshot = *snapshot, .cache = snapshots->cache, .as_base = push->as_base};
+    const struct cc_pages_push_options options = {.snapshot = *snapshot,
+                                                  .cache = snapshots->cache,
+                                                  .as_base = push->as_base,
+                                                  .key = *push->key.name ? &push->key : NULL};
     const char *activity = push->as_base ? "uploading a shared base" : "comparing and uploading";
     struct vk_export export = {.snapshot = push->content.snapshot,
                                .meter = vk_meter_begin(snapshots, push->content.vm_name, activity, true)};
@@ -103,14 +110,29 @@ static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_pu
     return rc;
 }
 
+/* A snapshot is durable only together with its key, which may have been deleted during the upload. */
+static int push_encrypted(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, struct push *push,
+                          struct cc_snapshot_push_result *ret, struct cc_err *err) {
+    struct cc_snapshot_key stored;
+    int rc = vk_keys_current(&snapshots->keys, push->content.namespace, &push->key, err);
+
+    if (rc == 0)
+        rc = vk_push_verified(snapshots, options, push_once, push, ret, err);
+    cc_page_table_free(cc_take(push->pages));
+    return rc != 0 ? rc : vk_keys_get_durable(&snapshots->keys, push->key.name, &stored, err);
+}
+
 static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, struct push *push,
                struct cc_snapshot_push_result *ret, struct cc_err *err) {
     char bytes[32], uploaded[32];
+    /* The base of a plain template shows nothing that the template does not, and serves all namespaces. */
+    bool is_encrypted = snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT && push->content.snapshot;
 
     options->from_node = snapshots->node_name;
     options->spool_directory = snapshots->spool_directory;
     options->annotations = push->content.annotations;
-    int rc = vk_push_verified(snapshots, options, push_once, push, ret, err);
+    int rc = is_encrypted ? push_encrypted(snapshots, options, push, ret, err)
+                          : vk_push_verified(snapshots, options, push_once, push, ret, err);
 
     if (rc != 0)
         return rc;
@@ -128,7 +150,8 @@ void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const
     struct cc_snapshot_push_result result = {0};
     struct cc_err err = {0};
 
-    if (run(snapshots, &options, &(struct push){*content, true, take_pages}, &result, &err) != 0) {
+    if (run(snapshots, &options, &(struct push){.content = *content, .as_base = true, .pages = take_pages}, &result,
+            &err) != 0) {
         warn(base, "base not pushed", &err);
         return;
     }
@@ -143,8 +166,11 @@ int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push
     const char *vm_name = target->vm_name;
     struct cc_snapshot_push_options options = {
         .repository = vm_name, .tag = target->tag, .base_image = target->base_image, .fence = target->fence};
-    struct push push = {
-        {.snapshot = target->snapshot, .annotations = target->annotations, .vm_name = vm_name}, false, take_pages};
+    struct push push = {.content = {.snapshot = target->snapshot,
+                                    .annotations = target->annotations,
+                                    .vm_name = vm_name,
+                                    .namespace = target->namespace},
+                        .pages = take_pages};
     struct cc_snapshot_push_result result = {0};
     struct cc_err why = {0};
     int rc = run(snapshots, &options, &push, &result, err);

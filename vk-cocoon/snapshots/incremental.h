@@ -19,8 +19,10 @@ struct vk_base {
 CC_YIELDS void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag,
                             struct vk_base *ret);
 void vk_base_done(struct vk_base *base);
-/* Checks its packs for a push to repository `target`. NULL when it is no base, or of no use. vm_name: whose pod hears
- * of the progress. */
+/* The name of its key, borrowed; NULL when it is absent or plain. */
+const char *vk_base_key(const struct vk_base *base);
+/* Checks its packs for a push to repository `target`. NULL when it is of no use, or neither a base nor encrypted.
+ * vm_name: whose pod hears of the progress. */
 CC_YIELDS struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base,
                                              const char *target, const char *vm_name);
 
@@ -31,6 +33,7 @@ struct vk_base_content {
     const struct cc_strmap *annotations;
     const char *vm_name;               /* whose pod hears of the progress */
     const struct cc_push_fence *fence; /* NULL = none */
+    const char *namespace;             /* whose key encrypts a local snapshot */
 };
 CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base,
                                const struct vk_base_content *content, struct cc_page_table *take_pages);

@@ -5,6 +5,7 @@
 
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "snapshots/incremental.h"
 #include "snapshots/snapshots_internal.h"
 
 #define READ_BACK_FIRST_PAUSE_MS 500
@@ -156,15 +157,16 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
 int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
                               const char *base_image, const struct cc_push_fence *fence,
                               const struct cc_strmap *annotations, struct cc_err *err) {
-    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations, NULL};
+    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations, NULL, NULL};
 
     return vk_snapshots_push_counted(snapshots, &target, err);
 }
 
 int vk_snapshots_push_counted(struct vk_snapshots *snapshots, const struct vk_push_target *target, struct cc_err *err) {
     int rc = vk_snapshots_push_as(snapshots, target, err);
+    bool is_counted = snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT && strcmp(target->tag, CC_TAG_HIBERNATE) == 0;
 
-    snapshots->progress.pushes += rc == 0;
+    snapshots->progress.pushes += rc == 0 && !is_counted;
     return rc;
 }
 
@@ -202,6 +204,8 @@ int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_ta
 
     if (!snapshots->has_registry)
         return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
+    if (snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT)
+        return vk_snapshots_push_pages(snapshots, target, NULL, NULL, err);
     int rc = vk_push_verified(snapshots, &options, push_whole, &source, &result, err);
     if (rc == 0)
         rc = check_blobs(snapshots, &options, err);

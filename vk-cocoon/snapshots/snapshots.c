@@ -34,13 +34,17 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->has_registry = options->registry != NULL;
     if (options->registry)
         snapshots->registry = *options->registry;
+    snapshots->keys = options->keys;
+    snapshots->key_source = (struct cc_key_source){vk_keys_get, &snapshots->keys};
+    if (options->keys.mode != CC_ENCRYPTION_OFF)
+        snapshots->registry.keys = &snapshots->key_source;
     snapshots->node_name = cc_xstrdup(cc_text_or(options->node_name, ""));
     snapshots->spool_directory = cc_xstrdup(options->spool_directory);
     snapshots->staging_directory = cc_xstrdup(cc_text_or(options->staging_directory, ""));
     snapshots->knobs = options->knobs;
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
     snapshots->peers = options->peers;
-    snapshots->writes_v3 = options->writes_v3;
+    snapshots->writes_v3 = options->writes_v3 || options->keys.mode == CC_ENCRYPTION_ENCRYPT;
     snapshots->base_check = options->base_check;
     snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
     snapshots->cache = (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20};
@@ -72,6 +76,10 @@ void vk_snapshots_free(struct vk_snapshots *snapshots) {
 
 const struct cc_registry *vk_snapshots_registry(const struct vk_snapshots *snapshots) {
     return snapshots->has_registry ? &snapshots->registry : NULL;
+}
+
+const struct vk_keys *vk_snapshots_keys(const struct vk_snapshots *snapshots) {
+    return &snapshots->keys;
 }
 
 int vk_snapshots_check_space(const struct vk_snapshots *snapshots, int64_t bytes, struct cc_err *err) {
@@ -139,6 +147,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .ret_digest = pull->digest,
         .cache = pull->snapshots->cache,
         .counts = &meter.counts,
+        .namespace = pull->namespace,
     };
     int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
     vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);

@@ -10,6 +10,7 @@
 #include "oci/registry.h"
 #include "oci/snapshot.h"
 #include "runtime/runtime.h"
+#include "snapshots/keys.h"
 #include "snapshots/peers.h"
 
 struct vk_snapshots;
@@ -29,6 +30,7 @@ struct vk_snapshots_options {
     const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
     int64_t cache_mib;
     struct cc_metrics *metrics; /* NULL = none */
+    struct vk_keys keys;        /* zeroed = no encryption */
 };
 #define VK_PUSHES_AT_ONCE 1
 #define VK_PULLS_AT_ONCE 2 /* of v2 and v3 artifacts; those of plain v1 do not wait */
@@ -39,6 +41,7 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_new(struct cc_loop *loop, const struct vk
                                            struct vk_snapshots **ret, struct cc_err *err);
 CC_YIELDS void vk_snapshots_free(struct vk_snapshots *snapshots);
 const struct cc_registry *vk_snapshots_registry(const struct vk_snapshots *snapshots); /* NULL when registry-less */
+const struct vk_keys *vk_snapshots_keys(const struct vk_snapshots *snapshots);
 
 /* LIMIT, naming directory and bytes, when the spool's file system has less than `bytes` free. The cache of packs is
  * emptied first if that is so. */
@@ -51,6 +54,7 @@ struct vk_push_target {
     const struct cc_push_fence *fence;   /* NULL = none */
     const struct cc_strmap *annotations; /* further ones of the manifest; NULL = none */
     char *ret_digest;                    /* of the manifest, once it is durable; CC_DIGEST_BYTES, or NULL */
+    const char *namespace;               /* whose key encrypts it */
 };
 
 /* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with

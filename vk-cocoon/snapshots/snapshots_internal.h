@@ -18,6 +18,8 @@ struct vk_snapshots {
     struct vk_runtime runtime;
     struct cc_registry registry;
     bool has_registry;
+    struct vk_keys keys;
+    struct cc_key_source key_source;
     char *node_name, *spool_directory, *staging_directory;
     struct cc_transfer_knobs knobs;
     int64_t pull_budget_mib;

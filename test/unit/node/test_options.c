@@ -297,6 +297,11 @@ START_TEST(options__incremental_snapshots_are_off_and_check_content_by_default) 
     vk_options_done(&options);
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "v4"), "must be auto or v3");
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "off"), "must be content or size");
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "r.example", "SNAPSHOT_ENCRYPTION", "true"), "must be Off, Encrypt or");
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_ENCRYPTION", "Encrypt"), "needs a registry");
+    expect_rest_error(
+        VARIABLES("OCI_REGISTRY", "r.example", "SNAPSHOT_ENCRYPTION", "Encrypt", "VK_PEER_ALLOW_PLAINTEXT", "true"),
+        "excludes");
 }
 END_TEST
 

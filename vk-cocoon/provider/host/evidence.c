@@ -17,7 +17,7 @@ void vk_evidence_read(const struct cc_registry *registry, const char *vm_name, c
         return;
     }
     cc_memory_id_of_manifest(&annotations, &ret->id);
-    ret->image = cc_strmap_text(&annotations, CC_ANNOTATION_BASE_IMAGE);
+    ret->image = cc_recorded_image(&annotations);
     cc_snapshot_owner_parse(&annotations, &ret->owner);
     ret->lacks_agent = cc_flag_is_set(&annotations, VK_ANNOTATION_NO_AGENT);
     ret->kind = is_found ? VK_EVIDENCE_FOUND : VK_EVIDENCE_NONE;
@@ -61,7 +61,7 @@ enum vk_verdict vk_evidence_judge(bool is_marked, enum vk_evidence_kind kind, bo
     if (!is_marked && has_explicit_source)
         return VK_VERDICT_SOURCE_CONFLICT;
     /* By reference, byte for byte: another ref says that another image is wanted. */
-    if (!cc_text_is_empty(recorded_image) && !cc_text_equal(recorded_image, pod_image))
+    if (!cc_text_is_empty(recorded_image) && !cc_image_matches(recorded_image, pod_image))
         return VK_VERDICT_IMAGE_CONFLICT;
     return is_marked ? VK_VERDICT_RESTORE_MARKED : VK_VERDICT_RESTORE_FOUND;
 }

@@ -15,6 +15,7 @@
 #include "provider/ops/environment.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_key.h"
 #include "provider/ops/save_time.h"
 #include "provider/publish/events.h"
 #include "provider/publish/patch.h"
@@ -219,6 +220,8 @@ int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
     cc_ignore(cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL), "it stays zero");
     int rc = vk_snapshots_check_space(op->provider->options.snapshots, cc_quantity_units(&memory), err);
 
+    if (rc == 0)
+        rc = vk_push_check_key(op, err);
     if (rc != 0)
         return rc;
     vk_push_base_prepare(op);
@@ -271,7 +274,8 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
     const struct cc_push_fence fence = {before_manifest, op};
-    const struct vk_push_target target = {name, op->spec.vm_name, tag, op->spec.image, &fence, &annotations, NULL};
+    const struct vk_push_target target = {name,   op->spec.vm_name, tag,  op->spec.image,
+                                          &fence, &annotations,     NULL, op->entry->namespace};
 
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);

@@ -7,6 +7,7 @@
 #include "meta/vm_name_hash.h"
 #include "oci/reference.h"
 #include "provider/host/name_owner.h"
+#include "provider/ops/push_key.h"
 #include "provider/state/access.h"
 #include "provider/publish/pull_events.h"
 
@@ -23,6 +24,11 @@ struct source {
 
 /* The same for what is absent and for what is not shared, so that it tells nothing about another namespace. */
 static int refuse(const struct vk_op *op, struct cc_err *err) {
+    if (vk_push_is_encrypted(op))
+        return cc_err_set(err, CC_DENIED,
+                          "image %.160s: no snapshot of that name belongs to namespace %s or is shared with it; "
+                          "encrypted snapshots cannot be shared with another namespace",
+                          op->spec.image, op->entry->namespace);
     return cc_err_set(err, CC_DENIED,
                       "image %.160s: no snapshot of that name belongs to namespace %s or is shared with it; an owner "
                       "shares later snapshots by annotating its CocoonSet with " CC_KEY_SHARE_SNAPSHOTS "=%s",
@@ -62,6 +68,11 @@ static int read_manifest(struct vk_op *op, struct source *source, struct cc_err 
     cc_digest_of(bytes.body.data, bytes.body.len, source->digest);
     cc_strmap_copy(&annotations, &op->arena, &manifest->annotations);
     cc_snapshot_owner_parse(&annotations, &source->owner);
+    /* The host may have a decrypted copy, for which no key is needed. */
+    if (cc_manifest_key(manifest)) {
+        source->owner.namespace = cc_snapshot_key_namespace(cc_manifest_key(manifest), &op->arena);
+        source->owner.shared_with = "";
+    }
     return 0;
 }
 
@@ -140,6 +151,8 @@ static int check_local_guest(struct vk_op *op, const struct vk_snapshot_record *
         cc_snapshot_owner_of_pod(vk_entry_newest(holder, holder->pod), &tag.owner);
     else if (vk_registry(op->provider) && read_manifest(op, &tag, err) == CC_CANCELED)
         return CC_CANCELED;
+    if (vk_push_is_encrypted(op))
+        tag.owner.shared_with = "";
     return judge(op, &tag.owner, is_own, err);
 }
 

@@ -90,7 +90,7 @@ static const char *verdict_name(enum vk_verdict verdict) {
  * could not: its snapshot and its fork source would contradict each other (decision 48). */
 static bool is_hibernated(struct vk_op *op, const struct vk_evidence *evidence) {
     return evidence->kind == VK_EVIDENCE_FOUND && vk_entry_wants_hibernate(op->entry) && !vk_pod_has_id(op->pod) &&
-           (cc_text_is_empty(evidence->image) || cc_text_equal(evidence->image, op->spec.image));
+           (cc_text_is_empty(evidence->image) || cc_image_matches(evidence->image, op->spec.image));
 }
 
 /* A wake that a restart interrupted has no VM and no id any more. An absent tag must not turn it into a fresh boot

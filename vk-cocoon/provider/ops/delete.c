@@ -15,6 +15,7 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_key.h"
 #include "provider/ops/push_latest.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
@@ -103,7 +104,7 @@ static int find_targets(struct vk_op *op, bool *ret_latest, bool *ret_any, struc
                       latest.refusal);
     *ret_latest = !latest.refusal;
     *ret_any = *ret_latest || (leftover.is_present && !leftover.refusal);
-    return 0;
+    return *ret_any ? vk_push_check_key(op, err) : 0;
 }
 
 /* As in a hibernate, the guest is stopped only when its push can begin, and runs again when the push fails. is_saved:

@@ -8,6 +8,7 @@
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pre_copy.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_key.h"
 #include "provider/ops/save.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
@@ -226,6 +227,8 @@ static int check_push_can_start(struct vk_op *op, struct cc_err *err) {
         return cc_err_wrap(err, "no space left to push vm %s", op->spec.vm_name);
     int rc = vk_tag_check_owner(op, err);
 
+    if (rc == 0)
+        rc = vk_push_check_key(op, err);
     if (rc != 0)
         return rc;
     /* Whatever interrupts it shows in the pod that is read next. */

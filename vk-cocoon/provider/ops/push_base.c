@@ -9,6 +9,7 @@
 #include "oci/reference.h"
 #include "provider/host/base_writes.h"
 #include "provider/ops/live_pod.h"
+#include "provider/ops/push_key.h"
 #include "snapshots/incremental.h"
 #include "provider/state/access.h"
 #include "provider/host/name_owner.h"
@@ -47,8 +48,15 @@ static bool is_made_from(const struct vk_base *base, const char *source) {
            cc_text_equal(cc_strmap_get(&base->found.manifest->annotations, CC_ANNOTATION_MADE_FROM), source);
 }
 
+/* A plain base would keep a guest's pages readable after encryption was turned on. */
+static bool has_same_encryption(const struct vk_op *op, const struct vk_base *base) {
+    const char *key = vk_base_key(base);
+
+    return vk_push_is_encrypted(op) ? key && cc_snapshot_key_belongs_to(key, op->entry->namespace) : !key;
+}
+
 static struct cc_page_table *open_for(struct vk_op *op, const struct vk_base *base, const char *target) {
-    return vk_base_open(snapshots_of(op), base, target, op->spec.vm_name);
+    return has_same_encryption(op, base) ? vk_base_open(snapshots_of(op), base, target, op->spec.vm_name) : NULL;
 }
 
 static struct cc_page_table *open_own(struct vk_op *op, const char *repository, const char *target) {
@@ -106,13 +114,17 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
     vk_base_read(snapshots_of(op), repository, tag, &template);
     if (!may_share(op, &template))
         return NULL;
+    /* It consists of packs already, so it is its own base. */
+    if (vk_base_key(&template))
+        return open_for(op, &template, target);
     vk_base_read(snapshots_of(op), repository, base_tag, &base);
     if (base.is_known && base.found.kind != CC_BASE_TAG_OTHER && !is_made_from(&base, template.found.digest)) {
         struct cc_strmap annotations = {0};
         struct cc_snapshot_owner owner;
         struct template_tag source = {vk_registry(op->provider), repository, tag};
         const struct cc_push_fence fence = {confirm_template, &source};
-        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name, &fence};
+        const struct vk_base_content content = {NULL, template.found.digest, &annotations, op->spec.vm_name, &fence,
+                                                NULL};
 
         cc_snapshot_owner_parse(&template.found.manifest->annotations, &owner);
         cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
@@ -123,7 +135,9 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
         vk_base_replace(snapshots_of(op), &base, &content, NULL);
         vk_base_write_end(op->provider, record, true);
     }
-    return is_made_from(&base, template.found.digest) ? open_for(op, &base, target) : NULL;
+    return is_made_from(&base, template.found.digest) && !vk_base_key(&base)
+               ? vk_base_open(snapshots_of(op), &base, target, op->spec.vm_name)
+               : NULL;
 }
 
 /* --- forks -------------------------------------------------------------------------------------------------------- */
@@ -137,7 +151,8 @@ static void push_baseline(struct vk_op *op, struct vk_base *base, const struct v
     struct cc_snapshot_owner user = user_of(op);
     struct cc_strmap annotations = {0};
     const struct cc_push_fence fence = {confirm_pod, op};
-    const struct vk_base_content content = {baseline->name, NULL, &annotations, op->spec.vm_name, &fence};
+    const struct vk_base_content content = {baseline->name,   NULL,   &annotations,
+                                            op->spec.vm_name, &fence, op->entry->namespace};
     struct cc_page_table *pages = open_own(op, base->repository, base->repository);
 
     if (!pages)
@@ -172,7 +187,7 @@ static struct cc_page_table *open_baseline(struct vk_op *op) {
     if (!baseline && !is_fork)
         return NULL;
     vk_base_read(snapshots_of(op), main, CC_TAG_FORK_BASE, &base);
-    if (is_own(op, &base) && baseline && !is_made_from(&base, baseline->id))
+    if (is_own(op, &base) && baseline && !(is_made_from(&base, baseline->id) && has_same_encryption(op, &base)))
         push_baseline(op, &base, baseline);
     return is_own(op, &base) ? open_for(op, &base, op->spec.vm_name) : NULL;
 }

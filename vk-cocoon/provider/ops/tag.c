@@ -13,6 +13,7 @@
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_key.h"
 #include "provider/ops/save_time.h"
 #include "provider/publish/patch.h"
 #include "provider/state/guest_facts.h"
@@ -95,6 +96,8 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
     struct cc_snapshot_owner owner;
     struct cc_position position = vk_commit_position(op, tag);
 
+    if (vk_push_check_mode(op, err) != 0)
+        return err->code;
     cc_position_apply(&position, &annotations, &op->arena);
     cc_pod_origin_apply(pod, &annotations, &op->arena);
     cc_snapshot_owner_of_pod(pod, &owner);
@@ -108,8 +111,8 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
     vk_save_time_annotate(op, op->spec.vm_name, &annotations);
-    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name, tag, op->spec.image, fence,
-                                    &annotations,     op->pushed};
+    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name,    tag, op->spec.image, fence, &annotations,
+                                    op->pushed,       op->entry->namespace};
 
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0)
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_EPOCH, cc_memory_id_encode(&op->memory, &op->arena));

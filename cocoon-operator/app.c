@@ -248,6 +248,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .snapshots = app->snapshots,
         .discard_retention_s = op_options_discard_retention_s(app->options),
         .endpoints_delay_s = op_options_endpoints_delay_s(app->options),
+        .requires_encryption = app->options->requires_encryption,
         .requires_firewall = app->options->requires_firewall,
         .retention = retention_of(app),
         .spool_directory = cc_text_or(getenv("TMPDIR"), "/tmp"),

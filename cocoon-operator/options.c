@@ -34,6 +34,7 @@ static const struct flag flags[] = {
     {"endpoints-delay", "ENDPOINTS_DELAY", FLAG_DURATION, FIELD(endpoints_delay)},
     {"late-write-wait", "LATE_WRITE_WAIT", FLAG_DURATION, FIELD(late_write_wait)},
     {"require-guest-firewall", "REQUIRE_GUEST_FIREWALL", FLAG_BOOL, FIELD(requires_firewall)},
+    {"require-encryption", "REQUIRE_ENCRYPTION", FLAG_BOOL, FIELD(requires_encryption)},
     {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
     {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
     {"retention-namespace", "RETENTION_NAMESPACE", FLAG_NAMESPACE, FIELD(retention_namespace)},
@@ -60,6 +61,7 @@ const char *op_options_usage(void) {
            "  --endpoints-delay DURATION           before an idle guest hibernates (ENDPOINTS_DELAY, default 15s)\n"
            "  --late-write-wait DURATION           for a request that timed out (LATE_WRITE_WAIT, default 60s)\n"
            "  --require-guest-firewall[=BOOL]      new pods need a node with nftables (REQUIRE_GUEST_FIREWALL)\n"
+           "  --require-encryption[=BOOL]          new pods need a node with snapshot keys (REQUIRE_ENCRYPTION)\n"
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
            "  --retention-namespace NAME           of the ConfigMaps that record those tags (RETENTION_NAMESPACE)\n"

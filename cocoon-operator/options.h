@@ -17,6 +17,7 @@ struct op_options {
     const char *health_address;  /* "" = off */
     bool leader_elect;
     bool requires_firewall;
+    bool requires_encryption;
     const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */
     int64_t hibernation_concurrency;

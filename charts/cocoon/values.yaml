@@ -17,6 +17,12 @@ registry:
 # "" = the UID of the namespace kube-system. Do not change it while guests are hibernated.
 clusterId: ""
 
+# docs/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
+encryption:
+  # Encrypt: with a key for each namespace, and in format v3. DecryptOnly: new snapshots are plain. "Off": no access to keys.
+  mode: "Off"
+  keyNamespace: cocoon-keys   # created for the keys alone, and never deleted
+
 imagePullSecrets: []          # [{name: ...}], for both images
 
 crds:

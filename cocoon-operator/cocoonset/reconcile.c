@@ -15,6 +15,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/memory/recovery.h"
+#include "cocoonset/pass/encryption_warning.h"
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
@@ -127,6 +128,7 @@ CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, 
         ret->requeue_after_ms = rc == 0 ? OP_REQUEUE_WRITE_MS : 0;
         return rc;
     }
+    op_warn_of_plain_nodes(pass);
     rc = handle_requests(pass, &ends, err);
     if (rc != 0 || op_pass_is_overtaken(pass))
         return rc;

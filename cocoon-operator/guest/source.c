@@ -1,9 +1,10 @@
 #include "guest/source.h"
 
 #include "base/text.h"
+#include "oci/encryption.h"
 
 bool op_image_conflicts(const char *recorded_image, const char *pod_image) {
-    return !cc_text_is_empty(recorded_image) && !cc_text_equal(recorded_image, pod_image);
+    return !cc_text_is_empty(recorded_image) && !cc_image_matches(recorded_image, pod_image);
 }
 
 static struct op_choice found(enum op_source source, const struct op_tag *stored) {

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "guest/record.h"
 #include "meta/vm_spec.h"
+#include "oci/encryption.h"
 #include "oci/reference.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
@@ -107,8 +108,8 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
         return rc;
     member->state = CC_SNAPSHOT_READY;
     member->digest = cc_arena_strdup(arena, stored->digest);
-    member->image =
-        cc_arena_strdup(arena, cc_text_or(op_stored_annotation(stored, CC_ANNOTATION_BASE_IMAGE), member->image));
+    const char *image = cc_recorded_image(&stored->manifest->annotations);
+    member->image = cc_arena_strdup(arena, !*image || cc_image_matches(image, member->image) ? member->image : image);
     member->backend = cc_arena_strdup(arena, cc_text_or(facts.hypervisor, member->backend));
     member->stored_bytes = facts.stored_bytes;
     member->uploaded_bytes = facts.uploaded_bytes;

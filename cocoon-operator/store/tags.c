@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/encryption.h"
 #include "oci/reference.h"
 #include "store/pins.h"
 #include "store/vm_names.h"
@@ -17,11 +18,12 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     cc_snapshot_owner_parse(&annotations, &owner);
     ret->has_owner = !cc_text_is_empty(owner.set);
     ret->is_incremental = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_FORMAT), CC_FORMAT_V3);
+    ret->is_encrypted = cc_strmap_has(&annotations, CC_ANNOTATION_KEY);
     cc_memory_id_of_manifest(&annotations, &ret->id);
     ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);
     ret->position = cc_position_of_manifest(&annotations);
-    ret->image = cc_strmap_text(&annotations, CC_ANNOTATION_BASE_IMAGE);
+    ret->image = cc_recorded_image(&annotations);
     ret->evicted_pod = cc_strmap_text(&annotations, CC_ANNOTATION_EVICTED_POD);
     ret->state_loss = cc_strmap_text(&annotations, CC_ANNOTATION_STATE_LOSS);
     ret->refusal = cc_snapshot_owner_refusal(&owner, user, arena);

@@ -8,8 +8,8 @@
 #define DIGITS "0123456789"
 
 const char *kc_check_name(enum kc_check check) {
-    static const char *const names[KC_CHECK_COUNT] = {"crds",    "operator", "nodes",   "cli",
-                                                      "kubelet", "registry", "network", "back-to-go"};
+    static const char *const names[KC_CHECK_COUNT] = {"crds",     "operator", "nodes",      "cli", "kubelet",
+                                                      "registry", "network",  "back-to-go", "keys"};
 
     return names[check];
 }
@@ -193,6 +193,7 @@ static const struct flag flags[] = {
     {"registry", .offset = AT(registry)},
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
+    {"keys", .offset = AT(keys)},
     {"back-to-go", .is_switch = true, .offset = AT(back_to_go)},
     {"client", .is_switch = true, .offset = AT(client)},
     {"kubeconfig", .offset = AT(connection.kubeconfig)},
@@ -448,6 +449,9 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         return cc_err_set(err, CC_INVALID, "snapshots does not wait or watch");
     if ((skips || arguments->direct_kubelet) && command != KC_DOCTOR)
         return cc_err_set(err, CC_INVALID, "--skip and --direct-kubelet belong to doctor");
+    if (arguments->keys &&
+        (command != KC_DOCTOR || arguments->skip[KC_CHECK_REGISTRY] || !cc_name_is_dns1123_subdomain(arguments->keys)))
+        return cc_err_set(err, CC_INVALID, "--keys belongs to doctor, takes a namespace and needs the check registry");
     if (arguments->back_to_go && command != KC_DOCTOR)
         return cc_err_set(err, CC_INVALID, "--back-to-go belongs to doctor");
     if (arguments->dry_run && command == KC_DOCTOR)

@@ -42,8 +42,9 @@ enum kc_check {
     KC_CHECK_REGISTRY,
     KC_CHECK_NETWORK,    /* not without KC_CHECK_NODES */
     KC_CHECK_BACK_TO_GO, /* only with --back-to-go */
+    KC_CHECK_KEYS,       /* only with --keys */
 };
-#define KC_CHECK_COUNT (KC_CHECK_BACK_TO_GO + 1)
+#define KC_CHECK_COUNT (KC_CHECK_KEYS + 1)
 const char *kc_check_name(enum kc_check check);
 
 /* kubectl's flags that override the kubeconfig. */
@@ -87,6 +88,7 @@ struct kc_arguments {
     bool wake;                 /* hibernate --wake */
     bool source_is_pod;        /* snapshot: the first name is that of a pod */
     bool direct_kubelet;       /* doctor */
+    const char *keys;          /* doctor: their namespace; NULL = not checked */
     bool back_to_go;           /* doctor */
     bool client;               /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];

@@ -43,6 +43,7 @@ const char *kc_usage(void) {
            "      --registry BASE      snapshots, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
            "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
            "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
+           "      --keys NAMESPACE     doctor: also name the snapshots that are plain, or need an old or missing key\n"
            "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"
            "\n"
            "As in kubectl:\n"

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
+#include "oci/encryption.h"
 
 static const json_t *find_toolbox(const json_t *spec, const char *set, const char *pod_name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -37,7 +38,8 @@ static void make_main(json_t *spec, const char *source_set, const struct cc_snap
     json_object_del(spec, "toolboxes");
     json_t *agent = cc_json_member(spec, "agent");
     cc_json_set_int(agent, "replicas", 0);
-    cc_json_set_text_nonempty(agent, "image", member->image);
+    if (!cc_text_starts_with(member->image, CC_IMAGE_HASH_PREFIX))
+        cc_json_set_text_nonempty(agent, "image", member->image);
     cc_json_set_text_nonempty(agent, "os", member->os);
     cc_json_set_text_nonempty(agent, "backend", member->backend);
     cc_json_set_text_nonempty(spec, "snapshotCompatibilityClass", member->snapshot_class);

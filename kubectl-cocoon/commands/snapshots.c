@@ -19,6 +19,7 @@
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
+#include "oci/encryption.h"
 #include "oci/media_types.h"
 #include "oci/pages.h"
 #include "oci/snapshot_config.h"
@@ -84,6 +85,7 @@ CC_YIELDS static void add_sizes(json_t *row, const struct cc_registry *registry,
     if (!cc_parse_int64(cc_strmap_text(annotations, CC_ANNOTATION_UPLOADED_BYTES), 0, INT64_MAX, &uploaded))
         uploaded = -1;
     cc_json_set_text(row, "format", format_of(manifest));
+    cc_json_set_text_nonempty(row, "key", cc_manifest_key(manifest));
     set_size(row, "logicalBytes", logical);
     set_size(row, "storedBytes", (int64_t)stored);
     set_size(row, "uploadedBytes", uploaded);

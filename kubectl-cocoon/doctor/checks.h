@@ -17,6 +17,7 @@ CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);
 /* One failure for each CocoonSet, of any namespace, whose guests the Go operator may not find. */
 CC_YIELDS void kc_doctor_check_back_to_go(struct kc_doctor *doctor);
+CC_YIELDS void kc_doctor_check_keys(struct kc_doctor *doctor, const struct cc_registry *registry);
 
 /* OCI_REGISTRY of the operator's Deployment, in the app's arena; NULL when it cannot be read. */
 CC_YIELDS const char *kc_doctor_operator_registry(struct kc_doctor *doctor);

@@ -9,6 +9,7 @@
 #include "cluster/cluster.h"
 #include "http/client.h"
 #include "http/url.h"
+#include "meta/encryption_mode.h"
 #include "meta/keys.h"
 
 #define PROBES_AT_ONCE 32
@@ -18,7 +19,7 @@ struct node {
     struct survey *survey;
     const char *name, *address; /* address: "" when it has no InternalIP */
     int port;
-    bool is_cordoned;
+    bool is_cordoned, encrypts;
     struct cc_condition ready, hibernate, features; /* all strings "" when absent */
     /* The result of the kubelet probe. */
     int rc;
@@ -70,6 +71,8 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     node->address = cc_json_text_dup(find_type(cc_json_member(status, "addresses"), "InternalIP"), "address", arena);
     node->port = port > 0 && port <= UINT16_MAX ? (int)port : 0;
     node->is_cordoned = cc_json_bool(cc_json_member(json, "spec"), "unschedulable");
+    const char *agent = cc_json_text(cc_json_path(json, "metadata", "annotations", NULL), CC_KEY_ENCRYPTING_AGENT);
+    node->encrypts = agent && cc_text_equal(agent, cc_json_text(cc_json_member(status, "nodeInfo"), "kubeletVersion"));
     node->ready = read_condition(status, "Ready", arena);
     node->hibernate = read_condition(status, "VMHibernateAvailable", arena);
     node->features = read_condition(status, "CLIFeaturesAvailable", arena);
@@ -282,6 +285,19 @@ static void check_each(struct survey *survey, enum kc_check check,
         kc_doctor_add(survey->doctor, check, KC_OK, NULL, "%d of %d virtual Nodes: %s", passed, survey->count, success);
 }
 
+static void check_encryption(const struct survey *survey) {
+    bool is_expected = survey->doctor->app->arguments.keys != NULL;
+
+    for (const struct node *node = survey->first; node; node = node->next)
+        is_expected |= node->encrypts;
+    for (const struct node *node = survey->first; node && is_expected; node = node->next) {
+        if (!node->encrypts)
+            kc_doctor_add(survey->doctor, KC_CHECK_NODES, KC_WARNING,
+                          "run release 0.3.0 or later there, with SNAPSHOT_ENCRYPTION=Encrypt",
+                          "%s saves snapshots in plain text", node->name);
+    }
+}
+
 /* The first check that is not skipped carries the failure. why: NULL when the list is empty. */
 static void report_no_nodes(struct kc_doctor *doctor, const struct cc_err *why) {
     bool is_reported = false;
@@ -315,6 +331,8 @@ void kc_doctor_check_nodes(struct kc_doctor *doctor) {
         if (!arguments->skip[KC_CHECK_KUBELET])
             probe_kubelets(&survey);
         check_each(&survey, KC_CHECK_NODES, check_ready, "Ready and schedulable");
+        if (!arguments->skip[KC_CHECK_NODES])
+            check_encryption(&survey);
         check_each(&survey, KC_CHECK_CLI, check_cli, "the cocoon CLI has every feature that is used");
         check_each(&survey, KC_CHECK_KUBELET, check_kubelet,
                    arguments->direct_kubelet ? "the kubelet port is served"

@@ -219,6 +219,8 @@ void kc_doctor_check_registry(struct kc_doctor *doctor) {
     } else {
         struct cc_registry port = cc_http_registry_port(registry);
         kc_doctor_probe_registry(doctor, &port, base);
+        if (doctor->app->arguments.keys)
+            kc_doctor_check_keys(doctor, &port);
         cc_http_registry_free(registry);
     }
 }

@@ -164,6 +164,18 @@ class Suite:
         expect("changed", present("clusterId=a", *(f"node.{name}=false" for name in names)),
                ["VK_SNAPSHOT_OWNER_CHECK", "CLUSTER_ID"])
 
+    def test_one_value_turns_encryption_on(self):
+        def rendered(setting):
+            text = helm("template", "c", CHART, "--set=registry.url=x.example", f"--set=encryption{setting}").stdout
+            return dict(re.findall(r'name: (\w+_ENCRYPTION), value: "?(\w+)', text)), "cocoon-keys" in text
+        for off in ("=null", ".mode=Off", ".mode=false"):
+            expect(off, rendered(off), ({}, False))
+        expect("Encrypt", rendered(".mode=Encrypt"), ({"SNAPSHOT_ENCRYPTION": "Encrypt", "REQUIRE_ENCRYPTION": "true"}, True))
+        expect("DecryptOnly", rendered(".mode=DecryptOnly"), ({"SNAPSHOT_ENCRYPTION": "DecryptOnly"}, True))
+        for bad in ("registry.url=none", "node.peerAllowPlaintext=true", "encryption.keyNamespace=cocoon-node", "encryption.mode=on"):
+            done = helm("template", "c", CHART, "--set=registry.url=x.example,encryption.mode=Encrypt", f"--set={bad}", check=False)
+            expect(f"{bad} is refused", done.returncode != 0 and "encryption" in done.stderr, True)
+
     def test_the_guest_network_values_reach_all_three_programs(self):
         def rendered(*settings):
             text = helm("template", "c", CHART, "--set=registry.url=none,activator.enabled=true",
@@ -497,7 +509,7 @@ class Suite:
 
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
-OFFLINE = ("test_the_threat_model_names_existing_tests",
+OFFLINE = ("test_the_threat_model_names_existing_tests", "test_one_value_turns_encryption_on",
            "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
            "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
            "test_values_turn_the_handling_of_hosts_off", "test_the_guest_network_values_reach_all_three_programs",

@@ -10,7 +10,8 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, Case, SharedCluster, all_roles, cocoonset, expect, expect_in, run_suite
 from cluster import REPO, Node, enter_namespace, wait
-from tenants import SYSTEM, TenantCluster, User, helm_program
+from encryption import ENCRYPT, ClusterWithKeys
+from tenants import SYSTEM, User, helm_program
 from test_named_snapshots import V2, V3, await_snapshot, steps, tags, take, work
 
 SETS = ("demo", "released", "fork")
@@ -76,18 +77,26 @@ def restore(case, backup, guests, newer=()):
     expect("a fork of the restored snapshot", (case.boot_ids()["late-0"], steps(case, "late")), (guests["released-0"], {"late-0": 0}))
 
 
-def new_cluster(case):
-    case.add_node(**V3)
-    backup = case.cluster.dir / "backup to move"
+def new_cluster(case, settings=V3, number=100):
+    case.add_node(**settings)
+    backup = case.cluster.dir / f"backup of {case.namespace}"
     _, guests = back_up(case, backup)
-    with another_cluster(case, TenantCluster) as cluster:
+    with another_cluster(case, ClusterWithKeys) as cluster:
+        if settings == ENCRYPT:
+            expect("manifests are encrypted", {"+aes256gcm" in path.read_text() for path in backup.glob("*/manifest.json")}, {True})
+            for heading, where in (("Back up the keys", case.cluster), ("Restore the keys", cluster), ("Restore the keys", case.cluster)):
+                bash(block("encryption.md", heading), case.cluster.dir, dict(where.env, KEYS="keys.json"))
         cluster.start_daemons()
-        node = Node(cluster, 100)  # both clusters' bridges are in one network namespace
-        node.vk.env.update(V3, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
+        node = Node(cluster, number)  # both clusters' bridges are in one network namespace
+        node.vk.env.update(settings, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
         cluster.nodes.append(node.start())
         with Case(cluster, case.namespace) as moved:
             moved.nodes.append(node)
             restore(moved, backup, guests)
+
+
+def new_cluster_encrypted(case):
+    new_cluster(case, ENCRYPT, 101)
 
 
 def deleted_namespace(case):
@@ -160,4 +169,4 @@ def helm_upgrade(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([new_cluster, deleted_namespace, template, helm_upgrade], cluster_class=TenantCluster))
+    sys.exit(run_suite([new_cluster, new_cluster_encrypted, deleted_namespace, template, helm_upgrade], cluster_class=ClusterWithKeys))

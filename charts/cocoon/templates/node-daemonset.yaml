@@ -86,6 +86,10 @@ spec:
         {{- if eq ($n.snapshotFormat | default "auto") "v3" }}
         - {name: SNAPSHOT_FORMAT, value: v3}
         {{- end }}
+        {{- with include "cocoon.encryption.mode" . }}
+        - {name: SNAPSHOT_ENCRYPTION, value: {{ . }}}
+        - {name: SNAPSHOT_KEY_NAMESPACE, value: {{ include "cocoon.encryption.namespace" $ | quote }}}
+        {{- end }}
         {{- with $n.cloudImagePassword }}
         - {name: VK_CLOUD_IMAGE_PASSWORD, value: {{ . | quote }}}
         {{- end }}

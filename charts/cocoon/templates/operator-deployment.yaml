@@ -71,6 +71,9 @@ spec:
         {{- if eq (include "cocoon.guestNetwork.mode" .) "Enforce" }}
         - {name: REQUIRE_GUEST_FIREWALL, value: "true"}
         {{- end }}
+        {{- if eq (include "cocoon.encryption.mode" .) "Encrypt" }}
+        - {name: REQUIRE_ENCRYPTION, value: "true"}
+        {{- end }}
         {{- with $o.discardRetention }}
         - {name: DISCARD_RETENTION, value: {{ . | quote }}}
         {{- end }}

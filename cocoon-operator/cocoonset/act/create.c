@@ -10,6 +10,7 @@
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
+#include "meta/encryption_mode.h"
 #include "meta/pod_factory.h"
 #include "meta/pod_network.h"
 #include "meta/vm_spec.h"
@@ -63,10 +64,13 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
                *last_node = op_pass_set_annotation(pass, CC_KEY_HIBERNATED_ON_NODE);
     bool needs_v3 = job->snapshot && job->snapshot->is_incremental;
     bool reads_v3 = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_V3);
+    bool needs_keys = job->snapshot && job->snapshot->is_encrypted;
+    bool has_keys = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_ENCRYPTION);
 
     if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
         cc_pod_place(job->pod, NULL, last_node);
-    else if (bound && job->snapshot && (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3)))
+    else if (bound && job->snapshot &&
+             (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3) || (needs_keys && !has_keys)))
         cc_pod_place(job->pod, NULL, cc_arena_strdup(&pass->arena, bound));
     else if (!op_pass_registry(pass) && !is_main(job) && guest && guest->hibernated &&
              !cc_text_is_empty(guest->node_name) && !cc_text_equal(guest->node_name, bound) &&
@@ -76,6 +80,8 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_json_set_new(spec, "nodeSelector", json_object());
     if (needs_v3)
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_V3, "true");
+    if (needs_keys || pass->controller->options.requires_encryption)
+        cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     if (pass->controller->options.requires_firewall)
         cc_pod_require_firewall(job->pod);
 }

@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/encryption_warning.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "guest/reclaim.h"
 #include "meta/built_from.h"
@@ -19,6 +20,7 @@ void op_owner_metadata(struct op_pass *pass, const struct cc_object_meta *presen
     /* An operator that cannot learn the cluster's id does not take it from the pods. */
     if (*owner.cluster)
         cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_CLUSTER, owner.cluster);
+    op_warn_of_sharing(pass, present);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_SHARE_SNAPSHOTS, owner.shared_with);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_ADOPT_SNAPSHOTS, owner.adopts);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_IDLE_POLICY,

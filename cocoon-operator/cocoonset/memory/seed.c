@@ -9,6 +9,7 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "obs/log.h"
+#include "oci/encryption.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "store/copies.h"
@@ -26,7 +27,7 @@ const char *op_seed_mismatch(struct op_pass *pass, const struct cc_snapshot_memb
         {"OSMismatch", "os", member->os, wanted.os},
         {"BackendMismatch", "backend", member->backend, wanted.backend},
         {"CPUClassMismatch", "snapshotCompatibilityClass", member->snapshot_class, wanted.snapshot_class},
-        {"ImageMismatch", "image", member->image, wanted.image},
+        {"ImageMismatch", "image", cc_image_matches(member->image, wanted.image) ? "" : member->image, wanted.image},
     };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fields); i++) {
         if (cc_text_is_empty(fields[i].has) || cc_text_equal(fields[i].has, fields[i].wants))
@@ -121,7 +122,7 @@ static void take_over(struct op_pass *pass, struct cc_manifest *manifest, const 
 CC_YIELDS static void give_base(struct op_pass *pass, const char *vm_name, const struct op_stored *copy) {
     struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
     struct cc_err failure = {0};
-    if (!cc_text_equal(op_stored_annotation(copy, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
+    if (!cc_annotations_are_v3(&copy->manifest->annotations))
         return;
     int rc = cc_base_tag_read(op_pass_registry(pass), vm_name, CC_TAG_BASE, &base, &failure);
     if (rc == 0 && base.kind == CC_BASE_TAG_ABSENT)

@@ -2,6 +2,7 @@
 
 #include "api/node.h"
 #include "base/text.h"
+#include "meta/encryption_mode.h"
 #include "meta/guest_network.h"
 #include "meta/keys.h"
 #include "pods/live.h"
@@ -15,11 +16,13 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
         return rc;
     const struct cc_node *node = cc_node_of(object);
     const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
+    const char *agent = cc_strmap_text(&object->meta.annotations, CC_KEY_ENCRYPTING_AGENT);
     long long since_s = ready ? ready->last_transition.ns / CC_NS_PER_S : 0;
     *ret = (struct op_node_state){.exists = true,
                                   .is_ready = ready && cc_text_equal(ready->status, "True"),
                                   .is_out_of_service = node->is_out_of_service,
                                   .has_firewall = cc_strmap_has(&object->meta.labels, CC_KEY_GUEST_FIREWALL),
+                                  .encrypts = *agent && cc_text_equal(agent, node->kubelet_version),
                                   .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),
                                   .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
                                   .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};

@@ -29,6 +29,7 @@ struct op_cocoonset_options {
     const struct cc_registry *registry;          /* NULL = registry-less (decision 52) */
     struct op_vm_locks *vm_locks;                /* one for both controllers */
     struct op_retention_policy retention;
+    bool requires_encryption;
     bool requires_firewall; /* of the node of every new pod, since a policy may select it at any time */
     struct cc_event_recorder *events;
     struct cc_metrics *metrics;

@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""No guest is lost to a missing or wrong key, a changed byte or an older release. Words on the command line choose cases."""
+import base64
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, cocoonset, expect, expect_in, run_suite
+from cluster import REPO, enter_namespace, wait
+from encryption import KEYS, EncryptingCluster
+from test_encryption import await_message, doctor, is_in_registry, restart
+from test_incremental import (damaged_base_is_not_used, damaged_snapshot_is_kept, expect_data, listed,
+                              peer_stands_in_for_a_damaged_snapshot, resume, start_with_data)
+from test_named_snapshots import take
+
+
+def break_key(case, is_wrong=False):
+    """Returns a function that restores the current key."""
+    name = case.api.must("GET", f"{KEYS}/configmaps/{case.namespace}")["data"]["current"]
+    right = case.api.must("GET", f"{KEYS}/secrets/{name}")["data"]
+
+    def replace(data):
+        case.api.call("DELETE", f"{KEYS}/secrets/{name}")
+        if data:
+            case.api.must("POST", f"{KEYS}/secrets", {"metadata": {"name": name}, "data": data})
+    replace({"key": base64.b64encode(bytes(32)).decode()} if is_wrong else None)
+    return lambda: replace(right)
+
+
+def hibernate_and_resume_wait(case, is_wrong, message):
+    home, away = case.add_node(), case.add_node()
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
+    take(case, "first")
+    repair = break_key(case, is_wrong)
+    case.edit(suspend=True)
+    expect_in("the Warning", message, case.await_warning("HibernatePushFailed"))
+    expect("stops, and the tag", (home.calls("vm.hibernate"), case.snapshot_digest()), (0, None))
+    repair()
+    case.suspend()
+    digest, repair = case.snapshot_digest(), break_key(case, is_wrong)
+    expect_in("doctor", f":hibernate needs the key {listed(case)['key']}, which is missing", doctor(case))
+    case.edit(suspend=False, nodeName=away.name)
+    expect_in("the Warning", message, case.await_warning("CreateBringUpFailed"))
+    expect("VMs, and the tag", (away.vms(), case.snapshot_digest()), ({}, digest))
+    repair()
+    case.await_running_on(away)
+    case.expect_kept(guests)
+    expect_data(case, data)
+
+
+def missing_key(case):
+    hibernate_and_resume_wait(case, False, "is missing; restore it")
+
+
+def wrong_key(case):
+    hibernate_and_resume_wait(case, True, "holds the wrong key")
+
+
+def deletion_waits_for_the_key(case):
+    node = case.add_node()
+    case.start(cocoonset(snapshotPolicy="always"))
+    take(case, "first")
+    repair = break_key(case)
+    case.kubectl("delete", "cocoonset", "demo", "--wait=false")
+    await_message(case, "is missing; restore it")
+    expect("stops and VMs", (node.calls("vm.hibernate"), list(node.vms())), (0, [case.vm_name()]))
+    repair()
+    case.await_deleted()
+    assert case.snapshot_digest(tag="latest")
+
+
+def turning_it_off(case):
+    node = case.add_node()
+    guests, data = start_with_data(case, cocoonset(hibernatePolicy="release"))
+    take(case, "first")
+    restart(node, SNAPSHOT_ENCRYPTION="Off")
+    case.edit(suspend=True)
+    await_message(case, "encryption is off on its node")
+    expect("stops, and plain pages", (node.calls("vm.hibernate"), is_in_registry(case, data)), (0, False))
+    restart(node, SNAPSHOT_ENCRYPTION="DecryptOnly", SNAPSHOT_FORMAT="v3")
+    case.suspend()
+    expect("key, and plain pages", (listed(case).get("key"), is_in_registry(case, data)), (None, True))
+    resume(case, node)
+    case.expect_kept(guests)
+    case.start(cocoonset("fork", fromSnapshot="first"))
+    expect_data(case, data, "fork-0")
+
+
+def roll_back_to(case, version):
+    """Both daemons. One guest has its pod and its local copy, and the other has neither."""
+    built = subprocess.run([REPO / "hack/previous-release", version], stdout=subprocess.PIPE, text=True, check=False)
+    if built.returncode == 77:
+        print(f"skipped: the history lacks {version}")
+        return
+    built.check_returncode()
+    old, cluster, node = pathlib.Path(built.stdout.strip()), case.cluster, case.add_node()
+    names = ("demo", "released")
+    guests = case.start(cocoonset(), cocoonset("released", hibernatePolicy="release"))
+    for name in names:
+        case.suspend(name)
+    node.cocoon("snapshot", "rm", case.vm_name("released-0"))
+
+    def state():
+        return [case.snapshot_digest(f"{name}-0") for name in names], node.calls("vm.run"), node.vms(), list(node.snapshots())
+
+    def run(folder):
+        restart(node, folder / "vk-cocoon")
+        with cluster.operator_stopped():
+            cluster.operator.argv[0] = str(folder / "cocoon-operator")
+
+    before = state()
+    run(old)
+    try:
+        for name in names:
+            case.edit(name, suspend=False)
+        for name in names:
+            wait(f"{version} refuses {name}", PATIENCE, lambda vm=case.vm_name(f"{name}-0"): any(
+                vm in text and ("+aes256gcm" in text or "not a snapshot" in text)
+                for text in case.warnings("WakePullFailed") + case.warnings("CreateBringUpFailed")), 0.3)
+        expect("tags, boots, VMs and local copies", state(), before)
+    finally:
+        run(cluster.build)
+    for name in names:
+        case.await_running(name)
+    case.expect_kept(guests)
+
+
+def release_0_1(case):
+    roll_back_to(case, "0.1.0")
+
+
+def release_0_2(case):
+    roll_back_to(case, "0.2.0")
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([missing_key, wrong_key, deletion_waits_for_the_key, turning_it_off, damaged_base_is_not_used,
+                        damaged_snapshot_is_kept, peer_stands_in_for_a_damaged_snapshot], alone=[release_0_2, release_0_1],
+                       cluster_class=EncryptingCluster))

@@ -12,7 +12,8 @@ from encryption import KEYS, EncryptingCluster
 from test_encryption import await_message, doctor, is_in_registry, restart
 from test_incremental import (damaged_base_is_not_used, damaged_snapshot_is_kept, expect_data, listed,
                               peer_stands_in_for_a_damaged_snapshot, resume, start_with_data)
-from test_named_snapshots import take
+from test_named_snapshots import failover, take
+from test_pools import from_a_snapshot
 
 
 def break_key(case, is_wrong=False):
@@ -114,8 +115,8 @@ def roll_back_to(case, version):
     try:
         for name in names:
             case.edit(name, suspend=False)
-        for name in names:
-            wait(f"{version} refuses {name}", PATIENCE, lambda vm=case.vm_name(f"{name}-0"): any(
+        for vm in (case.vm_name(f"{name}-0") for name in names):
+            wait(f"{version} refuses {vm}", PATIENCE, lambda vm=vm: any(
                 vm in text and ("+aes256gcm" in text or "not a snapshot" in text)
                 for text in case.warnings("WakePullFailed") + case.warnings("CreateBringUpFailed")), 0.3)
         expect("tags, boots, VMs and local copies", state(), before)
@@ -137,5 +138,5 @@ def release_0_2(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([missing_key, wrong_key, deletion_waits_for_the_key, turning_it_off, damaged_base_is_not_used,
-                        damaged_snapshot_is_kept, peer_stands_in_for_a_damaged_snapshot], alone=[release_0_2, release_0_1],
-                       cluster_class=EncryptingCluster))
+                        damaged_snapshot_is_kept, peer_stands_in_for_a_damaged_snapshot, failover, from_a_snapshot],
+                       alone=[release_0_2, release_0_1], cluster_class=EncryptingCluster))

@@ -9,21 +9,19 @@
 #include "oci/reference.h"
 #include "scenarios.h"
 
-static CC_NO_YIELD int get_key(void *api, const char *name, struct cc_snapshot_key *ret, struct cc_err *err) {
-    return cc_snapshot_key_decode(name, fake_kube_text(api, "secrets", SIM_KEY_NAMESPACE, name, "data/key"), ret)
-               ? 0
-               : cc_err_set(err, CC_PROTOCOL, "no key");
-}
-
 bool sim_decrypt_layer(const struct sim_world *world, const char *repository, const struct cc_manifest *manifest,
                        size_t layer, uint8_t *bytes, size_t *count) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_snapshot_config config;
+    struct cc_snapshot_key key;
+    const char *name = cc_strmap_text(&manifest->annotations, CC_ANNOTATION_KEY);
     size_t size = 0, header = layer > 0 ? CC_PAGE_HEADER_BYTES : 0;
     const char *blob = cc_memory_registry_blob(world->store, repository, manifest->config.digest, &size);
 
-    if (cc_snapshot_config_parse(blob, size, &arena, &config, NULL) != 0 ||
-        cc_config_decrypt(&(struct cc_key_source){get_key, world->api}, manifest, &arena, &config, NULL) != 0)
+    if (!cc_snapshot_key_decode(name, fake_kube_text(world->api, "secrets", SIM_KEY_NAMESPACE, name, "data/key"),
+                                &key) ||
+        cc_snapshot_config_parse(blob, size, &arena, &config, NULL) != 0 ||
+        cc_config_decrypt(&key, manifest, &arena, &config, NULL) != 0)
         return false;
     const struct cc_message message = {&config.layer_keys[layer / 2], layer > 0 ? CC_MESSAGE_FRAME : CC_MESSAGE_MAP, 0,
                                        bytes, header};

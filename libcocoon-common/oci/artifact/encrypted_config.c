@@ -49,8 +49,8 @@ int cc_config_encrypt(const struct cc_snapshot_key *key, const struct cc_manifes
     return cc_buf_check(blob, "encrypted snapshot config", err);
 }
 
-static int decrypt(const struct cc_snapshot_key *key, const struct cc_manifest *manifest, struct cc_arena *arena,
-                   struct cc_snapshot_config *config, struct cc_err *err) {
+int cc_config_decrypt(const struct cc_snapshot_key *key, const struct cc_manifest *manifest, struct cc_arena *arena,
+                      struct cc_snapshot_config *config, struct cc_err *err) {
     uint8_t *bytes cc_cleanup(cc_free_p) = NULL;
     size_t count = 0, key_bytes = layer_key_bytes(manifest);
     struct cc_cipher_key salt;
@@ -69,24 +69,5 @@ static int decrypt(const struct cc_snapshot_key *key, const struct cc_manifest *
         rc = cc_snapshot_config_parse((const char *)body + key_bytes, count - key_bytes, arena, config, err);
     if (rc == 0)
         config->layer_keys = memcpy(cc_arena_alloc(arena, key_bytes), body, key_bytes);
-    return rc;
-}
-
-int cc_config_decrypt(const struct cc_key_source *keys, const struct cc_manifest *manifest, struct cc_arena *arena,
-                      struct cc_snapshot_config *config, struct cc_err *err) {
-    const char *name = cc_strmap_text(&manifest->annotations, CC_ANNOTATION_KEY);
-    struct cc_snapshot_key key;
-
-    if (!*cc_snapshot_key_namespace(name, arena))
-        return cc_err_set(err, CC_PROTOCOL, "the annotation " CC_ANNOTATION_KEY " is not the name of a key");
-    if (!keys)
-        return cc_err_set(err, CC_PROTOCOL,
-                          "it is encrypted, and encryption is off here; set the chart value encryption.mode");
-    int rc = keys->get(keys->ctx, name, &key, err);
-    if (rc)
-        return rc;
-    rc = decrypt(&key, manifest, arena, config, err);
-    if (rc)
-        cc_err_wrap(err, "the manifest or its config blob %s", manifest->config.digest);
     return rc;
 }

@@ -82,11 +82,30 @@ int cc_snapshot_fetch_config(const struct cc_registry *registry, const char *rep
     return rc ? rc : cc_snapshot_config_parse(bytes.data, bytes.len, arena, ret, err);
 }
 
+static CC_YIELDS int decrypt_config(const struct cc_key_source *keys, const struct cc_manifest *manifest,
+                                    struct cc_arena *arena, struct cc_snapshot_config *config, struct cc_err *err) {
+    const char *name = cc_strmap_text(&manifest->annotations, CC_ANNOTATION_KEY);
+    struct cc_snapshot_key key;
+
+    if (!*cc_snapshot_key_namespace(name, arena))
+        return cc_err_set(err, CC_PROTOCOL, "the annotation " CC_ANNOTATION_KEY " is not the name of a key");
+    if (!keys)
+        return cc_err_set(err, CC_PROTOCOL,
+                          "it is encrypted, and encryption is off here; set the chart value encryption.mode");
+    int rc = keys->get(keys->ctx, name, &key, err);
+    if (rc)
+        return rc;
+    rc = cc_config_decrypt(&key, manifest, arena, config, err);
+    if (rc)
+        cc_err_wrap(err, "the manifest or its config blob %s", manifest->config.digest);
+    return rc;
+}
+
 int cc_snapshot_open_config(const struct cc_registry *registry, const char *repository,
                             const struct cc_manifest *manifest, struct cc_arena *arena, struct cc_snapshot_config *ret,
                             struct cc_err *err) {
     int rc = cc_snapshot_fetch_config(registry, repository, &manifest->config, arena, ret, err);
-    return rc || !cc_manifest_key(manifest) ? rc : cc_config_decrypt(registry->keys, manifest, arena, ret, err);
+    return rc || !cc_manifest_key(manifest) ? rc : decrypt_config(registry->keys, manifest, arena, ret, err);
 }
 
 int cc_snapshot_describe(const struct cc_registry *registry, const char *repository, const char *tag,

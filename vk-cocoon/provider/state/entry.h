@@ -8,6 +8,7 @@
 
 #include "kube/ordered_patch.h"
 #include "meta/pod_reason.h"
+#include "provider/state/captures.h"
 #include "provider/state/checks.h"
 #include "provider/state/context.h"
 #include "provider/state/pods.h"
@@ -83,24 +84,6 @@ struct vk_published {
     bool status_failed;
     bool may_be_overwritten; /* by a write that has failed, or by one of the last process (publish/overwritten.h) */
     struct cc_mono last_recheck, status_deferred_until;
-};
-
-enum vk_pause {
-    VK_PAUSE_NONE,
-    VK_PAUSE_SAVING,
-    VK_PAUSE_UNKNOWN, /* a save that was killed with the last process leaves the guest paused */
-};
-/* Snapshots of the running guest (ops/capture.h). */
-struct vk_capture {
-    json_t *next_tries;           /* by tag, monotonic nanoseconds; NULL = none has been tried */
-    int64_t delay_ms;             /* after the last failure; 0 = none */
-    const char *tag;              /* that is being captured; borrowed from the operation; NULL = none */
-    bool is_checkpoint;           /* that one, or the one that waits */
-    struct cc_mono waiting_since; /* for its turn; 0 = it does not */
-    struct cc_mono not_before;    /* until then a manifest of an earlier capture may still arrive */
-    enum vk_pause pause;
-    struct cc_mono pre_copy_ends; /* for the present hibernate (ops/pre_copy.h); 0 = none was considered */
-    bool is_pre_copying;
 };
 
 /* Whether the guest is in use (monitor/activity.h). */

@@ -78,6 +78,7 @@ def move_once(case: Case, images: pathlib.Path, snapshot_format: str, is_drain: 
     for node in (home, away):
         case.nodes.remove(node)
         node.vk.stop()
+        subprocess.run(["ip", "link", "del", node.bridge], check=True)  # the next cluster uses the same names
         shutil.rmtree(node.root / "snapshot", ignore_errors=True)
     return result
 
@@ -99,6 +100,8 @@ def measure(images: pathlib.Path, release: pathlib.Path | None, formats: list[st
             for (name, kind), results in runs.items():
                 with Case(cluster, f"{kind}-{name}-{number}", interval=0.02) as case:
                     results.append(move_once(case, images, name, kind == "drain"))
+                print(f"  {kind} in format {name}: silent for {results[-1].silence:.2f} s,"
+                      f" {results[-1].without_cli:.2f} s without the CLI", flush=True)
     finally:
         cluster.stop()
     return {key: Seconds(*map(statistics.median, zip(*results, strict=True))) for key, results in runs.items()}

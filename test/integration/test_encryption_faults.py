@@ -9,11 +9,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, cocoonset, expect, expect_in, run_suite
 from cluster import REPO, enter_namespace, wait
 from encryption import KEYS, EncryptingCluster
-from test_encryption import await_message, doctor, is_in_registry, restart
-from test_incremental import (damaged_base_is_not_used, damaged_snapshot_is_kept, expect_data, listed,
+from test_encryption import await_message, doctor, expect_hidden, is_in_registry, restart
+from test_incremental import (DATA, DELTA, damaged_base_is_not_used, damaged_snapshot_is_kept, expect_data, listed, moved,
                               peer_stands_in_for_a_damaged_snapshot, resume, start_with_data)
 from test_named_snapshots import failover, take
 from test_pools import from_a_snapshot
+from test_pre_copy import Move
 
 
 def break_key(case, is_wrong=False):
@@ -69,6 +70,41 @@ def deletion_waits_for_the_key(case):
     repair()
     case.await_deleted()
     assert case.snapshot_digest(tag="latest")
+
+
+def pre_copy_needs_the_key(case):
+    move = Move(case)
+    move.request()
+    move.expect_guest_on(move.away)
+    move.await_result("ok")
+    assert move.uploaded_while_stopped() < DELTA and moved(case, move.away, "downloaded") < DELTA
+    assert moved(case, move.away, "prefetched") > DATA
+    wait("the tag is reclaimed", PATIENCE, lambda: not case.snapshot_digest())
+    expect_hidden(case, move.data)
+    repair = break_key(case)
+    case.edit(nodeName=move.home.name)
+    await_message(case, "is missing; restore it")
+    expect("pauses and stops", (move.away.calls("snapshot.save"), move.away.calls("vm.hibernate")), (0, 0))
+    repair()
+    move.expect_guest_on(move.home)
+
+
+def superseded_guest(case):
+    """Its node saves it only after a later pod has written :latest."""
+    home = case.add_node()
+    _, data = start_with_data(case, cocoonset(snapshotPolicy="always"))
+    away = case.add_node()
+    case.watch.prefix = "none"  # it would report the second guest
+    case.kubectl("cordon", home.name)
+    with home.vk.held():
+        case.kubectl("delete", "pod", "demo-0", "--force", "--grace-period=0")
+        case.await_running_on(away)
+        case.delete()
+    [tag] = wait("the kept tag", PATIENCE, lambda: [tag for tag in case.cluster.tags()[case.vm_name()] if tag.startswith("previous-")], 1)
+    expect_hidden(case, data)
+    case.apply(cocoonset("clone", agent={"mode": "clone", "image": f"{case.vm_name()}:{tag}"}))
+    case.await_running_on(away, "clone")
+    expect_data(case, data, "clone-0")
 
 
 def turning_it_off(case):
@@ -138,5 +174,5 @@ def release_0_2(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([missing_key, wrong_key, deletion_waits_for_the_key, turning_it_off, damaged_base_is_not_used,
-                        damaged_snapshot_is_kept, peer_stands_in_for_a_damaged_snapshot, failover, from_a_snapshot],
-                       alone=[release_0_2, release_0_1], cluster_class=EncryptingCluster))
+                        damaged_snapshot_is_kept, peer_stands_in_for_a_damaged_snapshot, failover, from_a_snapshot,
+                        pre_copy_needs_the_key, superseded_guest], alone=[release_0_2, release_0_1], cluster_class=EncryptingCluster))

@@ -225,8 +225,11 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, struct cc_err *er
     struct cc_snapshot_owner user = user_of(op);
     struct cc_strmap annotations = {0};
     const struct cc_push_fence still_there = {confirm_pod, op};
-    const struct vk_base_content content = {
-        .snapshot = snapshot, .annotations = &annotations, .vm_name = vm_name, .fence = &still_there};
+    const struct vk_base_content content = {.snapshot = snapshot,
+                                            .annotations = &annotations,
+                                            .vm_name = vm_name,
+                                            .fence = &still_there,
+                                            .namespace = op->entry->namespace};
 
     vk_base_read(snapshots_of(op), vm_name, CC_TAG_BASE, &own);
     if (!is_own(op, &own))

@@ -92,6 +92,12 @@ void kc_doctor_check_crds(struct kc_doctor *doctor) {
         struct cc_err why = {0};
         int rc = cc_kube_get(&doctor->app->kube, &ref, &crd, &why);
 
+        /* A role that was written for an earlier release may list the CRDs by name. */
+        if (rc == CC_DENIED && definitions[i].without_it) {
+            kc_doctor_add(doctor, KC_CHECK_CRDS, KC_WARNING, "add that CRD to your role", "not checked: %s", why.msg);
+            all_ok = false;
+            continue;
+        }
         if (rc != 0 && rc != CC_NOT_FOUND) {
             kc_doctor_add_unreadable(doctor, KC_CHECK_CRDS, &why);
             return;

@@ -333,6 +333,12 @@ class Suite:
         self.diagnosis("back-to-go", "ok", "every guest has a pod", "", flag)
         self.diagnosis("back-to-go", "failed", "not checked", "may list pods", flag, "--as=jane")
 
+    def test_doctor_with_a_role_that_lists_only_the_older_crds(self):
+        names = [f"--resource-name=cocoon{kind}.cocoonset.cocoonstack.io" for kind in ("sets", "hibernations", "snapshots")]
+        self.cluster.kubectl("create", "clusterrole", "older-crds", "--verb=get", "--resource=customresourcedefinitions", *names)
+        self.cluster.kubectl("create", "clusterrolebinding", "older-crds", "--clusterrole=older-crds", "--user=older-role")
+        self.diagnosis("crds", "warning", "cocoonpools", "add that CRD", "--as=older-role")
+
     # Last, because the operator's watches do not survive it.
     def test_doctor_with_an_old_and_a_missing_crd(self):
         c = self.cluster

@@ -1,7 +1,11 @@
 """Pools and claims in the namespace of a Case (cases.py)."""
+import types
+
 from cases import PATIENCE, SET, cocoonset, expect_in
 from cluster import wait
 from scenario import expect
+
+DEFAULT = types.SimpleNamespace(namespace="default", pool="default")  # in place of a Case, for paths and manifests
 
 
 def pools_of(case):
@@ -20,6 +24,10 @@ def cocoonpool(case, name="pool", template=None, **spec):
 
 def cocoonclaim(name, pool="pool", **spec):
     return {"apiVersion": SET + "v1", "kind": "CocoonClaim", "metadata": {"name": name}, "spec": {"poolRef": {"name": pool}, **spec}}
+
+
+def is_claim_ready(claim):
+    return any(c["type"] == "Ready" and c["status"] == "True" for c in claim.get("status", {}).get("conditions", []))
 
 
 def fill_pool(case, pool):

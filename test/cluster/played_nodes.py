@@ -112,7 +112,7 @@ class PlayedNodes:
         self.report(pod, "creating")
         self.annotate(pod, id=f"{number:013d}{int(pod['metadata']['resourceVersion']):013d}", ip=address)
         self.write_status(pod, address)
-        self.report(pod, "ready")
+        self.report(pod, "ready", **({"identity": "confirmed"} if SET + "pooled" in pod["metadata"]["annotations"] else {}))
 
     def hibernate(self, pod):
         annotations = pod["metadata"]["annotations"]

@@ -333,13 +333,18 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
 	@hack/kube build > /dev/null
 	@bad=; for name in $(BENCHES); do python3 test/cluster/$$name.py || bad="$$bad $$name"; done; \
 		[ -z "$$bad" ] || { echo "missed or failed:$$bad"; exit 1; }
+.PHONY: bench-claims
+bench-claims: deps ## from a claim to Ready, beside the same API writes; BENCH_CLAIM_ROUNDS, BENCH_WARM_SETS
+	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
+	@hack/kube build > /dev/null
+	@python3 test/cluster/bench_claims.py
 .PHONY: bench-kubelet
 bench-kubelet: deps ## exec, port-forward and idle sessions of the kubelet API; BENCH_EXECS, BENCH_FORWARD_MIB
 	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/tls-bench VARIANT=release

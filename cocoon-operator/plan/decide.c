@@ -256,6 +256,13 @@ struct op_decision op_decide(const struct op_view *view, const struct op_guest *
 
 /* --- what does not wait for the spec ------------------------------------------------------------------------------ */
 
+/* A node clears the id after the save, and may be cut off before it can report `hibernated`. */
+static bool has_left_its_vm(const struct op_view *view, const struct cc_pod *pod) {
+    const struct cc_guest_status *listed =
+        view->guests && view->guests->count > 0 ? op_guests_find(view->guests, pod->base.meta.name) : NULL;
+    return listed && op_guest_is_in(listed, pod) && !op_pod_may_have_run(pod) && !op_pod_reports_vm_gone(pod);
+}
+
 /* The node hibernates an evicted guest, and waits until it is recorded: with a registry for a limited time, because the
  * tag alone is enough to resume from. Without one, a guest that was recorded and then not saved would keep its next pod
  * waiting for a snapshot. */
@@ -264,7 +271,8 @@ static struct op_decision evict(const struct op_view *view, const struct op_gues
     bool is_discarded = cc_pod_is_discarded_by_eviction(pod),
          is_saved = !is_discarded && op_pod_reports_hibernated(pod);
     bool is_to_record = !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED) && *guest->vm_name &&
-                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) && (view->has_registry || is_saved);
+                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) &&
+                        (view->has_registry || is_saved || has_left_its_vm(view, pod));
 
     if (!is_discarded && !cc_pod_is_hibernated_by_eviction(pod))
         return NOTHING;

@@ -153,15 +153,14 @@ static void edit_right_after_a_migration_replaces_the_pod(void *arg) {
     op_test_end(&t);
 }
 
-static void eviction_without_a_registry_returns_to_the_node(void *arg) {
+static void expect_return_to_the_node(const char *last_state) {
     struct op_test t;
     char *text cc_cleanup(cc_free_p) = NULL;
-    (void)arg;
     begin_running(&t, false, SPEC(""));
     evict(&t, "demo-0");
     op_passes(&t, 3);
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
-    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_STATE, CC_STATE_HIBERNATED);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_STATE, last_state);
     op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, NULL);
     op_passes(&t, 3);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
@@ -172,6 +171,13 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     ck_assert_ptr_nonnull(strstr(text, "node-a"));
     ck_assert(!op_has_event(&t, "GuestStateLost"));
     op_test_end(&t);
+}
+
+static void eviction_without_a_registry_returns_to_the_node(void *arg) {
+    (void)arg;
+    expect_return_to_the_node(CC_STATE_HIBERNATED);
+    expect_return_to_the_node(CC_STATE_HIBERNATING);
+    expect_return_to_the_node(CC_STATE_FAILED);
 }
 
 static void eviction_of_an_unseen_replacement_does_not_hide_the_loss(void *arg) {

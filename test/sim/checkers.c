@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "encryption.h"
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "oci/reference.h"
@@ -278,8 +279,7 @@ static bool is_image_other(struct sim_world *world, const json_t *set, const str
 
     if (!text || cc_json_parse(text, bytes, MANIFEST_BYTES_MAX, &manifest, NULL) != 0)
         return false;
-    const char *image = cc_json_text(cc_json_member(manifest, "annotations"), CC_ANNOTATION_BASE_IMAGE);
-    return !cc_text_is_empty(image) && !cc_text_equal(image, sim_wanted_image(set, vm));
+    return sim_names_other_image(manifest, sim_wanted_image(set, vm));
 }
 
 bool sim_is_recorded(const json_t *set, const struct sim_vm *vm) {

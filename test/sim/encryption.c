@@ -4,7 +4,9 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "base/text.h"
 #include "oci/encrypted_config.h"
+#include "oci/media_types.h"
 #include "oci/page_format.h"
 #include "oci/reference.h"
 #include "scenarios.h"
@@ -29,6 +31,14 @@ bool sim_decrypt_layer(const struct sim_world *world, const char *repository, co
     size = *count - header;
     *count -= CC_CIPHER_TAG_BYTES;
     return cc_cipher_decrypt(&message, bytes + header, &size, NULL) == 0;
+}
+
+bool sim_names_other_image(const json_t *manifest, const char *image) {
+    const json_t *annotations = cc_json_member(manifest, "annotations");
+    const char *named = cc_text_or(cc_json_text(annotations, CC_ANNOTATION_BASE_IMAGE),
+                                   cc_json_text(annotations, CC_ANNOTATION_IMAGE_HASH));
+
+    return !cc_text_is_empty(named) && !cc_image_matches(named, image);
 }
 
 static void rotate(struct sim_world *world) {

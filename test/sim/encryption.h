@@ -1,4 +1,4 @@
-/* Encrypted snapshots. Nodes encrypt in every story whose name begins with "v3-encrypted". */
+/* Encrypted snapshots. Nodes encrypt in every story whose name begins with "v3-encrypted", and in some seeds. */
 #ifndef SIM_ENCRYPTION_H
 #define SIM_ENCRYPTION_H
 
@@ -14,5 +14,7 @@ bool sim_decrypt_layer(const struct sim_world *world, const char *repository, co
 
 CC_YIELDS void story_encrypted(struct sim_world *world);
 CC_YIELDS void story_encrypted_key_lost(struct sim_world *world);
+/* Whether a manifest names another image, by its name or its hash. */
+bool sim_names_other_image(const json_t *manifest, const char *image);
 
 #endif

@@ -11,6 +11,7 @@
 #include "api/cocoonsnapshot.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "encryption.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "oci/snapshot.h"
@@ -166,9 +167,8 @@ static void note_checkpoint(struct sim_daemon *daemon, struct sim_vm *vm, const 
 
 static bool is_of_wanted_image(const struct sim_world *world, const struct sim_vm *vm, const char *text) {
     json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
-    const char *image = cc_json_text(cc_json_member(manifest, "annotations"), CC_ANNOTATION_BASE_IMAGE);
 
-    return !image || cc_text_equal(image, sim_wanted_image(sim_set(world, vm->set), vm));
+    return !sim_names_other_image(manifest, sim_wanted_image(sim_set(world, vm->set), vm));
 }
 
 void sim_named_after_put(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text) {

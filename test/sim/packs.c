@@ -95,7 +95,11 @@ bool sim_packs_read(const struct sim_world *world, const char *repository, const
 /* --- invariant (i), and (d) for bases ----------------------------------------------------------------------------- */
 
 void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const char *reference, const char *text) {
-    if (daemon->world->encrypts && strstr(text, CC_TYPE_SNAPSHOT_CONFIG) && !strstr(text, CC_TYPE_ENCRYPTED_SUFFIX))
+    /* The base of a plain template has no guest's memory. */
+    bool is_of_guest = sim_ledger_vm(daemon->world, repository) || !cc_text_starts_with(reference, CC_TAG_BASE_OF);
+
+    if (daemon->world->encrypts && is_of_guest && strstr(text, CC_TYPE_SNAPSHOT_CONFIG) &&
+        !strstr(text, CC_TYPE_ENCRYPTED_SUFFIX))
         sim_violation(daemon->world, "i", "%s writes %s:%s in plain text", daemon->name, repository, reference);
     if (!daemon->world->encrypts && strstr(text, CC_TYPE_SNAPSHOT_V3) && strcmp(reference, CC_TAG_HIBERNATE) != 0 &&
         !sim_is_pin(reference) && !cc_text_starts_with(reference, "discarded-") &&

@@ -54,6 +54,7 @@ static void draw_manners(struct sim_world *world) {
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
+    world->encrypts = world->writes_v3 && world->options->seed % 4 == 0;
     world->collects_garbage =
         world->writes_v3 || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
     world->has_named =

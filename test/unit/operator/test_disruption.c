@@ -1,6 +1,7 @@
 /* Evictions and edits keep the guest: decisions 83 and 84. */
 #include "op_restart.h"
 
+#include "oci/late_write.h"
 #include "oci/snapshot.h"
 
 #define SPEC(more) "{'agent':{'image':'" IMG "','replicas':1" more "}}"
@@ -178,6 +179,31 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     expect_return_to_the_node(CC_STATE_HIBERNATED);
     expect_return_to_the_node(CC_STATE_HIBERNATING);
     expect_return_to_the_node(CC_STATE_FAILED);
+}
+
+static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {
+    struct op_test t;
+    (void)arg;
+    op_test_begin(&t, false);
+    t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
+    op_put_set(&t, 1, SPEC(""), NULL);
+    fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                    .method = "POST",
+                                                    .path = "/pods",
+                                                    .count = 1,
+                                                    .status = 504,
+                                                    .reason = "Timeout"});
+    ck_assert_int_eq(op_pass(&t), CC_OUTCOME_UNKNOWN);
+    ck_assert_int_eq(fake_kube_request(t.api, "DELETE",
+                                       "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
+                                       NULL),
+                     200);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 1);
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 0);
+    op_test_end(&t);
 }
 
 static void eviction_of_an_unseen_replacement_does_not_hide_the_loss(void *arg) {
@@ -398,6 +424,7 @@ static void (*const CASES[])(void *) = {
     field_removed_by_another_leader_is_not_taken_for_an_old_crd,
     edit_right_after_a_migration_replaces_the_pod,
     eviction_without_a_registry_returns_to_the_node,
+    deletion_without_a_registry_outlasts_a_late_create,
     eviction_of_an_unseen_replacement_does_not_hide_the_loss,
     discard_reaches_a_pod_that_is_being_evicted,
     harmless_edits_are_patched_in_place,

@@ -19,6 +19,7 @@ static struct {
     struct cc_kube kube;
     struct cc_cache *caches[5];
     struct cc_event_recorder *events;
+    struct cc_metrics *metrics;
     struct op_pool *controller;
     struct cc_fiber *fiber;
     struct cc_arena arena;
@@ -41,8 +42,9 @@ static void start(void) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++)
         t.caches[i] = cc_cache_new(
             t.loop, &(struct cc_cache_options){.kube = &t.kube, .selection = {.resource = kinds[i], .namespace = ""}});
+    t.metrics = cc_metrics_new();
     t.controller = op_pool_new(t.loop, &(struct op_pool_options){&t.kube, NULL, t.caches[0], t.caches[1], t.caches[2],
-                                                                 t.caches[3], t.caches[4], t.events, NULL});
+                                                                 t.caches[3], t.caches[4], t.events, t.metrics});
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++)
         cc_cache_start(t.caches[i]);
     pass_ms(1);
@@ -55,6 +57,8 @@ static void stop(void) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(t.caches); i++)
         cc_cache_free(t.caches[i]);
     op_pool_free(t.controller);
+    cc_observed_metrics("operator", t.metrics);
+    cc_metrics_free(t.metrics);
 }
 
 static const char *field(const char *plural, const char *name, const char *path) {
@@ -307,6 +311,22 @@ static void oldest_first_after_a_restart(void) {
     ck_assert_str_eq(reason_of(CLAIMS, "a"), "PoolEmpty");
 }
 
+static double gauge(const char *name) {
+    return cc_metric_value(cc_metrics_find(t.metrics, TEXT("cocoon_operator_pool_%s", name)),
+                           (const char *[]){"ns", "pool"});
+}
+
+static void gauges_show_a_pool_that_runs_empty(void) {
+    fill(2, ",'whenEmpty':'Wait'");
+    ck_assert_double_eq(gauge("ready_sets"), 2);
+    for (int i = 0; i < 3; i++)
+        claim(TEXT("c%d", i), "");
+    pass_ms(5000);
+    ck_assert_double_eq(gauge("desired_sets"), 2);
+    ck_assert_double_eq(gauge("ready_sets"), 0);
+    ck_assert_double_eq(gauge("waiting_claims"), 1);
+}
+
 static void refused_claims_back_off(void) {
     fill(5, "");
     fake_kube_set_latency(t.api, 10);
@@ -369,6 +389,7 @@ static void (*const cases[])(void) = {
     restore_in_both_orders,
     expiry_needs_the_present_time_and_a_readable_one,
     oldest_first_after_a_restart,
+    gauges_show_a_pool_that_runs_empty,
     refused_claims_back_off,
     unfit_sets_are_replaced_and_not_handed_out,
     new_template_rolls_even_with_a_full_quota,

@@ -1153,7 +1153,7 @@ static void failed_clone_drops_the_directory(struct provider_bench *bench) {
 
 START_TEST(wake__from_a_peer) {
     struct peer peer = {0};
-    struct provider_bench_options options = {.peers = {peer_locate, peer_fetch, &peer}};
+    struct provider_bench_options options = {.peers = {peer_locate, peer_fetch, &peer, NULL}};
     provider_bench_run(&options, wakes_from_a_peer);
     peer = (struct peer){0};
     provider_bench_run(&options, failed_clone_drops_the_directory);
@@ -1176,7 +1176,7 @@ START_TEST(wake__without_a_usable_peer_pulls) {
     static const struct peer cases[] = {{.is_down = true}, {.has_other_id = true}, {0}};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(cases); i++) {
         struct peer peer = cases[i];
-        struct provider_bench_options options = {.peers = {peer_locate, peer_fetch, &peer}};
+        struct provider_bench_options options = {.peers = {peer_locate, peer_fetch, &peer, NULL}};
         provider_bench_run(&options, falls_through_to_the_pull);
     }
     CC_VECTOR("07-W5");

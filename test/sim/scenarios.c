@@ -443,7 +443,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-pre-copy-killed", "the node is killed during that upload, and the move cancelled", 2, story_pre_copy_killed},
     {"v3-pre-copy-suspended", "the set is suspended during that upload", 2, story_pre_copy_suspended},
     {"v3-pre-copy-deleted", "the set is deleted during that upload", 2, story_pre_copy_deleted},
-    {"v3-pre-copy-stalled", "that upload never ends", 2, story_pre_copy_stalled},
+    {"v3-pre-copy-stalled", "that upload outlasts its time limit", 2, story_pre_copy_stalled},
     {"v3-pre-copy-shutdown", "the host shuts down during that upload", 2, story_pre_copy_shutdown},
     {"v3-pre-copy-late", "its base arrives after the set's deletion", 2, story_pre_copy_late},
     {"v3-prefetch-refused", "nodes are asked to prefetch what they must not", 2, story_prefetch_refused},

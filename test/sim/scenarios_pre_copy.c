@@ -12,7 +12,9 @@
 #include "scenarios.h"
 
 #define SOON_MS 10000
-#define STALL_MS 3600000
+/* Well beyond the limit of a pre-copy. It must end, since it hits the hibernate when a crash point skips the pre-copy.
+ */
+#define STALL_MS 600000
 
 /* For what holds only when no call is made to fail. */
 static void expect(struct sim_world *world, bool holds, const char *what) {

@@ -11,7 +11,7 @@
 #include "store/tags.h"
 
 static bool is_set_deleting(const struct op_collection *of) {
-    const char *name = of->sets ? cc_owner_set(&of->pod->base.meta) : NULL;
+    const char *name = of->sets && of->pod ? cc_owner_set(&of->pod->base.meta) : NULL;
     const struct cc_object *set = name ? cc_cache_get(of->sets, of->pod->base.meta.namespace, name) : NULL;
     bool is_deleting = set && cc_object_is_deleting(&set->meta);
     cc_object_unref(set);

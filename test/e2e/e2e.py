@@ -247,7 +247,7 @@ class Walk:
             p["status"].get("phase") == "Running" for n in ("cocoon-system", "cocoon-node") for p in m.pods(n).values()), 0.5)
         self.end_of_rights.append(time.time())
         expect("set", m.cocoonset("demo")["metadata"].get("deletionTimestamp"), None)
-        expect("definitions", len([c for c in m.get("crd")["items"] if "cocoonstack" in c["metadata"]["name"]]), 3)
+        expect("definitions", len([c for c in m.get("crd")["items"] if "cocoonstack" in c["metadata"]["name"]]), 5)
         expect("VMs", self.pids(), before)
         for name in before:
             m.nodes[0].counter(name)

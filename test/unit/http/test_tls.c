@@ -194,7 +194,8 @@ ssize_t send(int fd, const void *bytes, size_t count, int flags) {
 
 static void three_records(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
                           struct cc_http_server_response *response) {
-    static const char bytes[3 * MBEDTLS_SSL_OUT_CONTENT_LEN];
+    /* The third is half full, since a record of TLS 1.3 holds a little less. */
+    static const char bytes[5 * MBEDTLS_SSL_OUT_CONTENT_LEN / 2];
     struct cc_reader reader;
     struct cc_writer writer;
     ck_assert_int_eq(cc_http_server_upgrade(response, &reader, &writer, NULL), 0);

@@ -125,6 +125,8 @@ CC_YIELDS static int stall_downloads(void *ctx, enum cc_registry_op op, const ch
 
 void story_wake_stalled(struct sim_world *world) {
     create_suspended(world, false);
+    sim_daemon_kill(&world->nodes[0], "so that it must verify its local copy");
+    sim_sleep(world, STEP_MS);
     cc_memory_registry_set_hook(world->store, stall_downloads, NULL);
     story_suspend(world, false);
     sim_sleep(world, STEP_MS / 4);

@@ -224,7 +224,7 @@ MUTANTS = [
     },
     {
         "name": "sleeper-taken-for-an-exit",
-        "scenario": "exit-amid-push",
+        "scenario": "late-rollback",
         "why": "a pod is given up because its VM was removed for its sleep",
         "edits": [(VK + "state/machine.c",
                    "return desired.goal == VK_GOAL_HIBERNATE ? VK_ACTION_NONE : VK_ACTION_CHECK_VM;",

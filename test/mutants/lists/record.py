@@ -16,8 +16,8 @@ MUTANTS = [
     },
     {
         "name": "record-tag-not-repaired",
-        "scenario": "late-write-deleted",
-        "why": "a deleted set leaves older memory as :latest",
+        "scenario": "late-tombstone",
+        "why": "the tag of a hibernated guest stays without its recorded snapshot",
         "edits": [(OP + "memory/memory.c", "ret->found == OP_SOURCE_RECORDED)) {",
                    "ret->found == OP_SOURCE_READ_TAG)) {")],
     },

@@ -105,6 +105,22 @@ static void restart_and_resume_keep_the_program(struct provider_bench *b) {
     ck_assert_uint_eq(guest.starts, 1);
 }
 
+static void stopped_vm_is_not_ready_before_its_command(struct provider_bench *b) {
+    make(b, RUN_POD);
+    change(COMMAND);
+    expect_after(1000, CC_READY_PROGRAM, "");
+    fake_host_set_latency(bench->host, "vm start", 2000);
+    guest.id = 0;
+    fake_host_set_vm_state(bench->host, N, "stopped", true);
+    provider_bench_sleep(500);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    ck_assert(!cc_pod_is_ready(pod));
+    cc_pod_unref(pod);
+    expect_after(20000, CC_READY_PROGRAM, "");
+    ck_assert_uint_eq(guest.starts, 2);
+}
+
 static void hanging_guest_delays_nothing(struct provider_bench *b) {
     make(b, RUN_POD);
     change(COMMAND);
@@ -182,11 +198,14 @@ static void node_that_ignores_it_is_seen(struct provider_bench *b) {
     cc_pod_unref(pod);
 }
 
-static void (*const STORIES[])(struct provider_bench *) = {
-    delay_and_thresholds,         restart_and_resume_keep_the_program,
-    hanging_guest_delays_nothing, guest_cannot_flood_deliveries,
-    exec_probes_are_paced,        only_other_work_is_use,
-    node_that_ignores_it_is_seen};
+static void (*const STORIES[])(struct provider_bench *) = {stopped_vm_is_not_ready_before_its_command,
+                                                           delay_and_thresholds,
+                                                           restart_and_resume_keep_the_program,
+                                                           hanging_guest_delays_nothing,
+                                                           guest_cannot_flood_deliveries,
+                                                           exec_probes_are_paced,
+                                                           only_other_work_is_use,
+                                                           node_that_ignores_it_is_seen};
 
 START_TEST(command__stories) {
     provider_bench_run(NULL, STORIES[_i]);

@@ -11,6 +11,7 @@
 #include "provider/publish/loss.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
+#include "provider/state/program.h"
 #include "provider/state/backoff.h"
 #include "provider/state/transition.h"
 
@@ -191,6 +192,9 @@ static void start(struct vk_op *op, const struct vk_vm *stopped) {
 static void restart(struct vk_op *op, const struct vk_vm *stopped) {
     struct vk_entry *entry = op->entry;
 
+    vk_program_forget(entry);
+    if (vk_program_judge(entry).blocks_ready)
+        vk_refresh(entry);
     vk_loss_report_stop(entry, stopped);
     if (is_stopping(op) || vk_inbox_has_delete(entry))
         return;

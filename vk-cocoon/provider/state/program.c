@@ -87,3 +87,8 @@ void vk_program_inherit(struct vk_entry *entry) {
     entry->readiness_probe.subject = vk_readiness_probe_subject(entry);
     entry->readiness_probe.passes = true;
 }
+
+void vk_program_forget(struct vk_entry *entry) {
+    entry->command.subject = 0;
+    entry->readiness_probe.passes = false;
+}

@@ -25,5 +25,7 @@ struct vk_program_verdict {
 struct vk_program_verdict vk_program_judge(const struct vk_entry *entry);
 /* After the VM of an earlier process was bound: a Ready pod stays so until a check says otherwise. */
 void vk_program_inherit(struct vk_entry *entry);
+/* For a VM that has stopped: the pod is not Ready until its command and probe have been checked again. */
+void vk_program_forget(struct vk_entry *entry);
 
 #endif

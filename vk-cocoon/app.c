@@ -290,6 +290,7 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .base_check = app->options.checks_base_size ? CC_BASE_CHECK_SIZE : CC_BASE_CHECK_CONTENT,
         .cache_directory = cc_arena_printf(&app->arena, "%s/packs", app->options.staging_directory),
         .cache_mib = app->options.cache_mib,
+        .cache_free_percent = app->options.cache_free_percent,
         .metrics = app->metrics,
     };
     int rc = vk_snapshots_new(app->loop, &options, &app->snapshots, err);

@@ -274,6 +274,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         {"SNAPSHOT_MEMORY_BUDGET_MIB", 9216, VK_BUDGET_MIB_MAX, true, &options->memory_budget_mib},
         {"SNAPSHOT_PULL_BUDGET_MIB", 2048, VK_BUDGET_MIB_MAX, true, &options->pull_budget_mib},
         {"SNAPSHOT_CACHE_MIB", VK_PACK_CACHE_MIB, VK_BUDGET_MIB_MAX, false, &options->cache_mib},
+        {"SNAPSHOT_CACHE_FREE_PERCENT", CC_PACK_CACHE_FREE_PERCENT, 100, true, &options->cache_free_percent},
         {"VK_LOCAL_COPIES_MIB", 0, INT32_MAX, false, &options->local_copies_mib},
         {"VK_LATE_WRITE_SECONDS", CC_LATE_WRITE_MS / 1000, CC_LATE_WRITE_MS / 1000, false, &options->late_write_s},
         {"VK_PRE_COPY_SECONDS", 120, VK_PREFETCH_MS_MAX / 1000, false, &options->pre_copy_s},

@@ -9,11 +9,14 @@
 
 /* Packs are guest memory, which must not stay for long on a host that the guest has left. */
 #define CC_PACK_CACHE_UNUSED_S_MAX INT64_C(86400)
+/* By default a kubelet evicts pods when less than 15 % of its disk is free. */
+#define CC_PACK_CACHE_FREE_PERCENT 20
 
 /* Zeroed: there is no cache. */
 struct cc_pack_cache {
     const char *directory; /* borrowed; 0700, on the spool's file system; made on first use */
     int64_t bytes_max;
+    int64_t free_percent_min; /* of the file system; 0 = CC_PACK_CACHE_FREE_PERCENT */
 };
 
 /* origin: the repository that the blob was first pushed to. */
@@ -24,8 +27,10 @@ CC_YIELDS int cc_pack_cache_open(const struct cc_pack_cache *cache, const char *
 /* Gives a name in the cache to the file of cc_scratch_open, which must not change any more. */
 CC_YIELDS void cc_pack_cache_put(const struct cc_pack_cache *cache, const char *origin, const char *digest, int fd);
 /* Removes what was not used for CC_PACK_CACHE_UNUSED_S_MAX, then the least recently used blobs until the cache is
- * within its limit and a fifth of the file system is free. */
+ * within both of its limits. */
 CC_YIELDS void cc_pack_cache_trim(const struct cc_pack_cache *cache);
+/* How many bytes the cache can hold now, those that it has included. */
+CC_YIELDS int64_t cc_pack_cache_capacity(const struct cc_pack_cache *cache);
 /* Removes the blobs of that origin; NULL = all. */
 CC_YIELDS void cc_pack_cache_forget(const struct cc_pack_cache *cache, const char *origin);
 

@@ -117,8 +117,16 @@ def prefetch_stays_within_the_cache(case):
     assert 0 < moved(case, move.away, "prefetched") <= 1 << 20
 
 
+def full_disk_caches_nothing(case):
+    move = Move(case, SNAPSHOT_CACHE_FREE_PERCENT="100")
+    move.request()
+    move.expect_guest_on(move.away)
+    expect("prefetched", moved(case, move.away, "prefetched"), 0)
+    assert moved(case, move.away, "downloaded") > DATA
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([move_stops_only_for_changes, drain_uploads_first, drain_with_a_deadline_does_not,
                         cancelled_move_never_stops_the_guest, failed_upload_falls_back, killed_node_completes_the_move,
-                        target_that_is_down_costs_only_the_prefetch, prefetch_stays_within_the_cache]))
+                        target_that_is_down_costs_only_the_prefetch, prefetch_stays_within_the_cache, full_disk_caches_nothing]))

@@ -83,7 +83,7 @@ CC_YIELDS static int download_base(struct vk_snapshots *snapshots, const char *v
                                            .counts = &counts},
                                 .base = base,
                                 .next_pack = 2,
-                                .bytes_left = snapshots->cache.bytes_max / 2};
+                                .bytes_left = cc_pack_cache_capacity(&snapshots->cache) / 2};
     struct cc_group group;
     int rc = 0;
 

@@ -47,7 +47,8 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->writes_v3 = options->writes_v3 || options->keys.mode == CC_ENCRYPTION_ENCRYPT;
     snapshots->base_check = options->base_check;
     snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
-    snapshots->cache = (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20};
+    snapshots->cache =
+        (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20, options->cache_free_percent};
     if (options->metrics)
         vk_meter_declare_metrics(snapshots, options->metrics);
     vk_gate_init(&snapshots->pull_gate, options->pulls_at_once > 0 ? options->pulls_at_once : VK_PULLS_AT_ONCE);

@@ -28,7 +28,7 @@ struct vk_snapshots_options {
     bool writes_v3;                 /* for hibernates (snapshots/incremental.h) */
     enum cc_base_check base_check;
     const char *cache_directory; /* of packs, on the spool's file system; NULL = none */
-    int64_t cache_mib;
+    int64_t cache_mib, cache_free_percent;
     struct cc_metrics *metrics; /* NULL = none */
     struct vk_keys keys;        /* zeroed = no encryption */
 };

@@ -23,8 +23,6 @@
 #define CHARGED_BYTES_MIN INT64_C(65536)
 /* A long transfer trims as it goes; the directory is not read for each small blob. */
 #define TRIM_AFTER_BYTES INT64_C(1048576)
-/* A kubelet evicts pods when less than 15 % of its disk is free. */
-#define FREE_SHARE 5
 
 struct job {
     const struct cc_pack_cache *cache;
@@ -83,24 +81,31 @@ static int by_last_use(const void *a, const void *b) {
     return (x->tv_nsec > y->tv_nsec) - (x->tv_nsec < y->tv_nsec);
 }
 
-static int64_t missing_free_bytes(DIR *directory) {
+static int64_t capacity_of(const struct cc_pack_cache *cache, DIR *directory, int64_t cached_bytes) {
     struct statvfs disk;
     if (fstatvfs(dirfd(directory), &disk) != 0)
+        return cache->bytes_max;
+    int64_t percent = cache->free_percent_min > 0 ? cache->free_percent_min : CC_PACK_CACHE_FREE_PERCENT;
+    int64_t spare_blocks = (int64_t)disk.f_bavail - (int64_t)disk.f_blocks * percent / 100;
+    int64_t bytes = cached_bytes + spare_blocks * (int64_t)disk.f_frsize;
+    if (bytes < 0)
         return 0;
-    return ((int64_t)disk.f_blocks / FREE_SHARE - (int64_t)disk.f_bavail) * (int64_t)disk.f_frsize;
+    return bytes < cache->bytes_max ? bytes : cache->bytes_max;
 }
 
+/* Sets job->bytes to the capacity. */
 static int trim(void *arg, struct cc_err *err CC_UNUSED) {
-    const struct job *job = arg;
+    struct job *job = arg;
     DIR *directory = opendir(job->cache->directory);
     struct cached *files = NULL;
     if (!directory)
         return 0;
     size_t count = list(directory, &files);
-    int64_t excess = -job->cache->bytes_max, missing = missing_free_bytes(directory);
+    int64_t cached_bytes = 0;
     for (size_t i = 0; i < count; i++)
-        excess += files[i].bytes;
-    excess = missing > excess ? missing : excess;
+        cached_bytes += files[i].bytes;
+    job->bytes = capacity_of(job->cache, directory, cached_bytes);
+    int64_t excess = cached_bytes - job->bytes;
     if (count > 0)
         qsort(files, count, sizeof *files, by_last_use);
     /* The clock that stamps the files, not the loop's. */
@@ -116,6 +121,18 @@ static int trim(void *arg, struct cc_err *err CC_UNUSED) {
 
 void cc_pack_cache_trim(const struct cc_pack_cache *cache) {
     run(trim, &(struct job){.cache = cache});
+}
+
+static int create_and_trim(void *arg, struct cc_err *err) {
+    const struct job *job = arg;
+    mkdir(job->cache->directory, 0700);
+    return trim(arg, err);
+}
+
+int64_t cc_pack_cache_capacity(const struct cc_pack_cache *cache) {
+    struct job job = {.cache = cache, .bytes = cache->bytes_max};
+    run(create_and_trim, &job);
+    return job.bytes;
 }
 
 static int forget(void *arg, struct cc_err *err CC_UNUSED) {

@@ -288,6 +288,7 @@ START_TEST(options__incremental_snapshots_are_off_and_check_content_by_default) 
     struct cc_err err;
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
     ck_assert(!options.writes_v3 && !options.checks_base_size && options.cache_mib == 4096);
+    ck_assert_int_eq(options.cache_free_percent, 20);
     vk_options_done(&options);
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "V3", "SNAPSHOT_BASE_CHECK", "size",
                                          "SNAPSHOT_CACHE_MIB", "0"),

@@ -55,7 +55,7 @@ static inline void scene_open(struct scene *scene, uint64_t seed, size_t pages) 
 }
 
 static inline void scene_close(struct scene *scene) {
-    cc_pack_cache_forget(&(struct cc_pack_cache){scene->cache_directory, 0}, NULL);
+    cc_pack_cache_forget(&(struct cc_pack_cache){scene->cache_directory, 0, 0}, NULL);
     rmdir(scene->cache_directory);
     ck_assert_int_eq(rmdir(scene->spool), 0);
     paged_guest_done(&scene->guest);

@@ -31,7 +31,7 @@ static void history(void *arg CC_UNUSED) {
     open_encrypted(&scene, 1, 600);
     for (int round = 0; round < 16; round++) {
         scene.check = round % 2 ? CC_BASE_CHECK_SIZE : CC_BASE_CHECK_CONTENT;
-        scene.cache = (struct cc_pack_cache){round % 3 ? scene.cache_directory : NULL, round % 3 ? 1 << 26 : 0};
+        scene.cache = (struct cc_pack_cache){round % 3 ? scene.cache_directory : NULL, round % 3 ? 1 << 26 : 0, 1};
         hibernate(&scene);
         ck_assert_uint_eq(scene.left_out, 0);
         cc_memory_registry_collect(scene.store);

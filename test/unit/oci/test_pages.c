@@ -173,7 +173,7 @@ static size_t visit_cache(const struct scene *scene, time_t age_s, bool damages)
 static void cache(void *arg CC_UNUSED) {
     struct scene scene;
     scene_open(&scene, 7, 600);
-    const struct cc_pack_cache here = {scene.cache_directory, INT64_C(1) << 30};
+    const struct cc_pack_cache here = {scene.cache_directory, INT64_C(1) << 30, 1};
     scene.cache = here;
     hibernate(&scene);
     scene.cache = (struct cc_pack_cache){0}; /* the guest works on another node */
@@ -188,8 +188,11 @@ static void cache(void *arg CC_UNUSED) {
     ck_assert_int_eq(scene.counts.cached_bytes, 0);
     cc_pack_cache_forget(&here, "another");
     ck_assert_uint_eq(visit_cache(&scene, 0, false), files);
-    cc_pack_cache_trim(&(struct cc_pack_cache){scene.cache_directory, SMALL_PACK_BYTES});
+    cc_pack_cache_trim(&(struct cc_pack_cache){scene.cache_directory, SMALL_PACK_BYTES, 1});
     ck_assert_uint_lt(visit_cache(&scene, 0, false), files);
+    CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
+    ck_assert_int_eq(cc_pack_cache_capacity(&(struct cc_pack_cache){here.directory, here.bytes_max, 100}), 0);
+    ck_assert_uint_eq(visit_cache(&scene, 0, false), 0);
     CHECK_OK(wake(&scene, VM, CC_TAG_HIBERNATE, &err));
     cc_pack_cache_forget(&here, VM);
     ck_assert_uint_eq(visit_cache(&scene, 0, false), 0);

@@ -55,6 +55,16 @@ def move_stops_only_for_changes(case):
     expect("tags", case.cluster.tags().get(case.vm_name()), None)
 
 
+def image_is_pulled_while_the_guest_runs(case):
+    move = Move(case)
+    move.away.faults("image.pull 1 hang 600000\n")
+    move.request()
+    wait("the pull begins", PATIENCE, lambda: move.away.calls("image.pull"))
+    expect("hibernates", move.home.calls("vm.hibernate"), 0)
+    case.edit(nodeName=None)
+    move.expect_guest_on(move.home)
+
+
 def drain_uploads_first(case):
     move = Move(case)
     case.drain(move.home)
@@ -129,4 +139,5 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([move_stops_only_for_changes, drain_uploads_first, drain_with_a_deadline_does_not,
                         cancelled_move_never_stops_the_guest, failed_upload_falls_back, killed_node_completes_the_move,
-                        target_that_is_down_costs_only_the_prefetch, prefetch_stays_within_the_cache, full_disk_caches_nothing]))
+                        target_that_is_down_costs_only_the_prefetch, prefetch_stays_within_the_cache, full_disk_caches_nothing,
+                        image_is_pulled_while_the_guest_runs]))

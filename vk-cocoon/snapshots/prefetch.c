@@ -11,6 +11,7 @@
 #include "oci/page_fetch.h"
 #include "oci/reference.h"
 #include "oci/scratch.h"
+#include "oci/snapshot_internal.h"
 #include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -99,6 +100,18 @@ CC_YIELDS static int download_base(struct vk_snapshots *snapshots, const char *v
     return waited != 0 ? waited : rc;
 }
 
+/* The resume would pull it while the guest is stopped. */
+CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *vm_name, struct cc_manifest *base,
+                                    struct cc_err *err) {
+    struct cc_snapshot_config config;
+    int rc = cc_snapshot_open_config(&snapshots->registry, vm_name, base, &base->arena, &config, err);
+
+    if (rc != 0)
+        return rc;
+    return vk_snapshots_ensure_base_image(
+        snapshots, &(struct vk_snapshot_record){.image = config.image, .image_digest = config.image_digest}, err);
+}
+
 /* --- who may ask for what ----------------------------------------------------------------------------------------- */
 
 /* Without the admission policies a pod's annotations can name any VM, but not another namespace. */
@@ -108,6 +121,8 @@ static bool belongs_to(const struct cc_manifest *base, const struct cc_pod *pod)
 
     cc_snapshot_owner_parse(&base->annotations, &owner);
     cc_snapshot_owner_of_pod(pod, &user);
+    if (cc_manifest_key(base) && !cc_snapshot_key_belongs_to(cc_manifest_key(base), user.namespace))
+        return false;
     return cc_text_equal(owner.namespace, user.namespace) && !cc_snapshot_owner_refusal(&owner, &user, &arena);
 }
 
@@ -125,7 +140,7 @@ CC_YIELDS static int fetch_for(struct vk_snapshots *snapshots, const struct cc_p
                  ? download_base(snapshots, vm_name, base.manifest, err)
                  : cc_err_set(err, CC_DENIED, "the pod's VM has no base of its own");
     vk_gate_leave(&snapshots->prefetch_gate, namespace);
-    return rc;
+    return rc != 0 ? rc : download_image(snapshots, vm_name, base.manifest, err);
 }
 
 int vk_prefetch_serve(struct vk_snapshots *snapshots, const struct cc_kube *kube,

@@ -1,4 +1,4 @@
-/* The target of a move downloads the guest's base into its cache of packs, while the guest still runs on its old node.
+/* The target of a move downloads the guest's base and its image, while the guest still runs on its old node.
  * A request names only a pod. The API server says whether that pod moves here, and the response has no content. */
 #ifndef VK_SNAPSHOTS_PREFETCH_H
 #define VK_SNAPSHOTS_PREFETCH_H

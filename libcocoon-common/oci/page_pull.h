@@ -15,6 +15,9 @@ CC_YIELDS CC_MUST_USE int cc_page_pull_open(const struct cc_page_source *source,
                                             struct cc_err *err);
 CC_YIELDS void cc_page_pull_free(struct cc_page_pull *pull); /* NULL is fine */
 CC_DEFINE_CLEANUP(struct cc_page_pull, cc_page_pull_free)
+/* cc_page_holes_find for each file of the plan. Before the first body. */
+CC_YIELDS CC_MUST_USE int cc_page_pull_omit_zeros(const struct cc_page_pull *pull, struct cc_pull_plan *plan,
+                                                  struct cc_arena *arena, struct cc_err *err);
 /* Writes the body of the file's tar entry. Each file of the plan once, in order, and none after an error. */
 CC_YIELDS CC_MUST_USE int cc_page_pull_body(struct cc_page_pull *pull, const struct cc_pull_file *file,
                                             const struct cc_writer *sink, struct cc_err *err);

@@ -103,9 +103,10 @@ struct cc_snapshot_pull_options {
     struct cc_pull_counts *counts; /* NULL = none */
     struct cc_semaphore *share;    /* taken before the gate, and held as long; NULL = none */
     const char *namespace;         /* of the reader; a snapshot that is encrypted for any other is DENIED */
+    bool omits_zeros;              /* the zero pages of a v3 file may become the holes of a sparse entry */
 };
 /* Validates the manifest (an index leads to its child for linux/amd64) and every layer before the first output byte,
- * then streams an import archive into sink; its order and bytes are the same whatever the options are. Any digest or
+ * then streams an import archive into sink; no option but omits_zeros changes its order or bytes. Any digest or
  * size that does not match fails (PROTOCOL). NOT_FOUND: the tag is absent. */
 CC_YIELDS CC_MUST_USE int cc_snapshot_pull_with(const struct cc_registry *registry,
                                                 const struct cc_snapshot_pull_options *options,

@@ -149,6 +149,7 @@ static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
         .cache = pull->snapshots->cache,
         .counts = &meter.counts,
         .namespace = pull->namespace,
+        .omits_zeros = true,
     };
     int rc = cc_snapshot_pull_with(&pull->snapshots->registry, &options, &sink, err);
     vk_gate_share_unref(&pull->snapshots->pull_gate, pull->namespace);

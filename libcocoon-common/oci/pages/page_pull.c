@@ -9,12 +9,14 @@
 #include "aio/loop.h"
 #include "base/alloc.h"
 #include "oci/pack_downloads.h"
+#include "oci/page_holes.h"
 #include "oci/page_job.h"
 #include "oci/repack.h"
 #include "oci/scratch.h"
 
 #define STEPS_MAX 1024
 #define FRAMES_KEPT (CC_GENERATIONS_MAX + 2) /* a second pass adds a generation */
+#define FILES_WITH_HOLES_MAX 16              /* bounds the memory of their maps; a guest has fewer files */
 #define OUTPUT_BYTES ((size_t)256 * 1024)
 
 struct frame {
@@ -336,6 +338,14 @@ int cc_page_pull_open(const struct cc_page_source *source, const struct cc_manif
     pull->output = cc_xmalloc(OUTPUT_BYTES);
     *ret = cc_take(pull);
     return 0;
+}
+
+int cc_page_pull_omit_zeros(const struct cc_page_pull *pull, struct cc_pull_plan *plan, struct cc_arena *arena,
+                            struct cc_err *err) {
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < plan->file_count && i < FILES_WITH_HOLES_MAX; i++)
+        rc = cc_page_holes_find(pull->table, &plan->files[i], arena, err);
+    return rc;
 }
 
 void cc_page_pull_free(struct cc_page_pull *pull) {

@@ -214,7 +214,12 @@ static CC_YIELDS int open_pages(struct pull *pull, const struct cc_manifest *man
     const char *directory = cc_text_or(options->spool_directory, cc_text_or(getenv("TMPDIR"), "/tmp"));
     const struct cc_page_source source = {pull->registry, options->repository, directory, options->cache,
                                           options->counts};
-    return cc_page_pull_open(&source, manifest, config, arena, &pull->plan, &pull->pages, err);
+    int rc = cc_page_pull_open(&source, manifest, config, arena, &pull->plan, &pull->pages, err);
+    if (rc == 0 && options->omits_zeros)
+        rc = cc_page_pull_omit_zeros(pull->pages, &pull->plan, arena, err);
+    if (rc)
+        cc_page_pull_free(cc_take(pull->pages));
+    return rc;
 }
 
 static CC_YIELDS int pull_manifest(struct pull *pull, const struct cc_manifest *manifest, struct cc_err *err) {

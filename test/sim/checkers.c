@@ -254,6 +254,13 @@ uint64_t sim_memory_on_hosts(const struct sim_world *world, const char *vm_name)
     return newest;
 }
 
+uint64_t sim_memory_not_needed_in_tag(struct sim_world *world, const char *vm_name) {
+    const struct sim_vm *vm = sim_ledger_vm(world, vm_name);
+    bool is_lost = vm && vm->may_lose && !vm->is_asleep && !sim_is_deleting(sim_set(world, vm->set));
+
+    return is_lost ? sim_ledger_tag_value(world, vm_name) : sim_memory_on_hosts(world, vm_name);
+}
+
 static bool is_vm_as_new(const struct sim_world *world, const char *vm_name, uint64_t value) {
     return sim_memory_on_hosts(world, vm_name) >= value;
 }

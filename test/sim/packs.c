@@ -136,6 +136,14 @@ void sim_registry_collect(struct sim_world *world) {
     sim_ledger_forget_tags(world);
 }
 
+/* An encrypted :latest stays in format v3. Damage to its blobs is that of a snapshot, which no format survives. */
+static bool is_part_of_latest(const struct sim_world *world, const char *vm_name, const struct cc_descriptor *layer) {
+    const char *digest = cc_memory_registry_tag(world->store, vm_name, CC_TAG_LATEST);
+    const char *text = digest ? cc_memory_registry_manifest(world->store, vm_name, digest, NULL) : NULL;
+
+    return text && strstr(text, layer->digest);
+}
+
 bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choice) {
     struct cc_manifest *base cc_cleanup(cc_manifest_free_p) =
         manifest_of(world, vm_name, cc_memory_registry_tag(world->store, vm_name, CC_TAG_BASE));
@@ -144,7 +152,7 @@ bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choi
     json_t *named cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
 
     if (!layer || !intact(world, vm_name, layer) || cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE) ||
-        world->has_named || json_array_size(named) > 0)
+        world->has_named || json_array_size(named) > 0 || is_part_of_latest(world, vm_name, layer))
         return false;
     sim_trace(world, "registry", "blob %s of %s:%s is damaged", layer->digest, vm_name, CC_TAG_BASE);
     cc_memory_registry_damage_blob(world->store, vm_name, layer->digest, (size_t)layer->size - 1);

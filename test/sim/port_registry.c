@@ -171,7 +171,7 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
     struct sim_daemon *daemon = ctx;
     struct sim_call call;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    uint64_t held = sim_memory_on_hosts(daemon->world, repository);
+    uint64_t held = sim_memory_not_needed_in_tag(daemon->world, repository);
     int rc = enter_write(daemon, "PUT", repository, reference, &call, err);
 
     if (rc != 0)
@@ -194,7 +194,7 @@ static int delete_manifest(void *ctx, const char *repository, const char *refere
     struct sim_daemon *daemon = ctx;
     struct sim_call call;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS);
-    uint64_t held = sim_memory_on_hosts(daemon->world, repository);
+    uint64_t held = sim_memory_not_needed_in_tag(daemon->world, repository);
     int rc = enter_write(daemon, "DELETE", repository, reference, &call, err);
 
     if (rc != 0)
@@ -215,7 +215,10 @@ static int list_tags(void *ctx, const char *repository, struct cc_arena *arena, 
     if (rc != 0)
         return rc;
     rc = call.server.ops->list_tags(call.server.ctx, repository, arena, ret, err);
-    return leave(&call, rc, err);
+    rc = leave(&call, rc, err);
+    if (rc == 0 && cc_strlist_has(ret, CC_TAG_HIBERNATE))
+        note_tag(ctx, repository, CC_TAG_HIBERNATE, 0);
+    return rc;
 }
 
 static int has_blob(void *ctx, const char *repository, const char *digest, bool *ret_present, struct cc_err *err) {

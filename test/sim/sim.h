@@ -320,7 +320,9 @@ bool sim_is_apart_from_main(const struct sim_world *world, const struct sim_vm *
 bool sim_is_recorded(const json_t *set, const struct sim_vm *vm);                    /* in the set's reclaim record */
 bool sim_is_stashed(const json_t *set, const struct sim_vm *vm); /* in the names that its deletion collects */
 uint64_t sim_memory_on_hosts(const struct sim_world *world, const char *vm_name); /* the newest that a VM has */
-/* held: sim_memory_on_hosts when the request was sent. Nobody can take back a request that is under way. */
+/* The newest that a VM has, or that was lost while its set was not being deleted. */
+uint64_t sim_memory_not_needed_in_tag(struct sim_world *world, const char *vm_name);
+/* held: that memory when the request was sent. Nobody can take back a request that is under way. */
 void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, const char *reference, uint64_t held);
 void sim_check_vm_remove(struct sim_daemon *daemon, const char *vm_name);
 void sim_check_save(struct sim_daemon *daemon, const char *vm_name);

@@ -9,7 +9,7 @@
 CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_name, struct cc_reconcile_result *ret,
                               struct cc_err *err) {
     struct op_collection of = {op_hibernation_registry(pass), .vm_name = vm_name, .pod = pass->pod,
-                               .kube = pass->controller->options.kube};
+                               .kube = pass->controller->options.kube, .pods = pass->controller->options.pods};
     if (!op_hibernation_owns_vm(pass, pass->pod->base.meta.name, pass->pod, vm_name)) {
         cc_log_warn("snapshot kept: the VM of that name is not known to be this pod's", CC_KV("vm", vm_name));
         return 0;

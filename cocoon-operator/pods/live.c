@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/state.h"
 #include "meta/vm_spec.h"
 
 bool op_pod_is_awake(const struct cc_pod *pod) {
@@ -60,14 +61,18 @@ int op_list_live(const struct cc_kube *kube, const struct cc_kube_selection *sel
     return cc_kube_list(kube, selection, add_item, start_again, &(struct listing){selection->resource, ret}, NULL, err);
 }
 
+/* The node of a terminating pod may be about to write the tag. */
+bool op_pod_still_runs(const struct cc_pod *pod, const struct cc_pod *now) {
+    return now && cc_text_equal(now->base.meta.uid, pod->base.meta.uid) && op_pod_is_awake(now) &&
+           !cc_object_is_deleting(&now->base.meta) && !op_pod_has_id_of_lost_vm(now);
+}
+
 int op_confirm_awake(const struct cc_kube *kube, const struct cc_pod *pod, bool *ret, struct cc_err *err) {
     const struct cc_pod *live = NULL;
     int rc = op_read_live_pod(kube, pod->base.meta.namespace, pod->base.meta.name, &live, err);
     if (rc != 0)
         return rc;
-    /* The node of a terminating pod may be about to write the tag. */
-    *ret = live && cc_text_equal(live->base.meta.uid, pod->base.meta.uid) && op_pod_is_awake(live) &&
-           !cc_object_is_deleting(&live->base.meta);
+    *ret = op_pod_still_runs(pod, live);
     cc_pod_unref(live);
     return 0;
 }

@@ -7,6 +7,8 @@
 
 /* The VM runs, is not being hibernated and has not failed: it no longer needs its tag. Pure. */
 bool op_pod_is_awake(const struct cc_pod *pod);
+/* now: whatever has the pod's name, or NULL. */
+bool op_pod_still_runs(const struct cc_pod *pod, const struct cc_pod *now);
 /* The caller calls cc_object_list_done, also after an error. A malformed item is left out, but a pod may have a guest,
  * so it fails the list. */
 CC_YIELDS CC_MUST_USE int op_list_live(const struct cc_kube *kube, const struct cc_kube_selection *selection,

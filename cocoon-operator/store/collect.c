@@ -18,6 +18,15 @@ static bool is_set_deleting(const struct op_collection *of) {
     return is_deleting;
 }
 
+/* Costs no request. */
+static bool seems_to_run(const struct op_collection *of) {
+    const struct cc_object_meta *meta = &of->pod->base.meta;
+    const struct cc_object *cached = of->pods ? cc_cache_get(of->pods, meta->namespace, meta->name) : NULL;
+    bool runs = op_pod_still_runs(of->pod, cc_pod_of(cached));
+    cc_object_unref(cached);
+    return runs && !is_set_deleting(of);
+}
+
 CC_YIELDS static int check_pod(struct op_collection *of, struct cc_err *err) {
     bool is_awake = !of->pod;
     int rc = of->pod && !of->is_needed ? op_confirm_awake(of->kube, of->pod, &is_awake, err) : 0;
@@ -177,8 +186,8 @@ CC_YIELDS static bool delete_both_by_digest(struct op_collection *of, const stru
            (cc_text_equal(tag, cc_pin_tag(pin.pinned, &arena)) ||
             op_pin_read(registry, &of->user, of->vm_name, tag, &pin, &unused) == 0) &&
            check_pod(&trial, &unused) == 0 && !trial.is_needed &&
-           registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.digest, &unused) == 0 &&
-           !is_set_deleting(of) && registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.pinned, &unused) == 0;
+           registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.digest, &unused) == 0 && seems_to_run(of) &&
+           registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.pinned, &unused) == 0;
 }
 
 /* The pins go first, since a pin without the tag reads as a tag that a user has deleted. */
@@ -197,6 +206,12 @@ int op_collect_guest(struct op_collection *of, struct cc_err *err) {
     enum op_tag_state state = OP_TAG_FOREIGN;
     if (rc == 0 && !is_tag_gone)
         rc = delete_if_own(of, CC_TAG_HIBERNATE, &state, err);
+    /* A deletion by digest misses a late write that has just moved the tag, and no next hibernate may replace that. */
+    bool is_back = false;
+    if (rc == 0 && state == OP_TAG_OWN && !of->pod)
+        rc = op_has_snapshot(of->registry, of->vm_name, &is_back, err);
+    if (rc == 0 && is_back)
+        return cc_err_set(err, CC_UNAVAILABLE, "another write has moved the tag; it is retried");
     bool has_tombstone = state == OP_TAG_ABSENT && cc_strlist_has(&tags, CC_TAG_HIBERNATE);
     return rc == 0 && has_tombstone ? delete_tombstone(of, CC_TAG_HIBERNATE, false, err) : rc;
 }

@@ -37,6 +37,7 @@ int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret
     if (rc != 0)
         return rc;
     of.pod = pod;
+    of.pods = pass->controller->options.pods;
     of.sets = cc_object_is_deleting(&pass->set->base.meta) ? NULL : pass->controller->options.sets;
     of.known_pin = op_notes_take_pin(&pass->controller->notes, pass->set, of.vm_name);
     rc = op_collect_guest(&of, err);

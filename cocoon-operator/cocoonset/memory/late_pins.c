@@ -18,6 +18,10 @@ static void postpone(struct op_pass *pass, struct cc_mono due) {
         notes->pin_sweep_due = due;
 }
 
+void op_late_pins_expect(struct op_pass *pass) {
+    postpone(pass, cc_mono_add_ms(cc_now_mono(), pass->controller->options.late_write_ms));
+}
+
 void op_late_pins_schedule(struct op_pass *pass) {
     const struct op_cocoonset *controller = pass->controller;
     const struct op_set_notes *notes = op_notes_find(&controller->notes, pass->set);
@@ -26,7 +30,7 @@ void op_late_pins_schedule(struct op_pass *pass) {
     if (!op_memory_is_on(pass) || json_object_size(pass->memories.entries) == 0)
         return;
     if (pass->fence.guard.has_late_write)
-        postpone(pass, cc_mono_add_ms(now, controller->options.late_write_ms));
+        op_late_pins_expect(pass);
     else if (cc_mono_is_before(now, controller->takeover_ends) && !(notes && notes->is_new))
         postpone(pass, controller->takeover_ends);
     notes = op_notes_find(&controller->notes, pass->set);

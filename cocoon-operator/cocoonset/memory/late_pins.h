@@ -10,5 +10,7 @@ void op_late_pins_schedule(struct op_pass *pass);
 /* Once the records are stored. If the sweep is due, deletes the pins of guests that run, or that are hibernated on
  * another pinned snapshot. A failure is logged and retried. */
 CC_YIELDS void op_late_pins_sweep(struct op_pass *pass);
+/* Schedules a sweep for when a write that has just timed out can no longer arrive. */
+void op_late_pins_expect(struct op_pass *pass);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "cocoonset/memory/garbage.h"
+#include "cocoonset/memory/late_pins.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/set_writes.h"
@@ -220,6 +221,7 @@ int op_step_recovery(struct op_pass *pass, struct cc_err *err) {
     /* No pod of this set may ever reach the generation of the earlier one. */
     if (pass->record.generation > pass->generation)
         op_pass_record_resume(pass, false);
+    op_late_pins_expect(pass); /* of the earlier set */
     pass->memories.uid = pass->set->base.meta.uid;
     pass->memories.is_changed = true;
     rc = op_memory_observe(pass, err);

@@ -307,9 +307,12 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
 
     op_pass_list_pods(pass, true);
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
-    /* A backup does not know the guests that were hibernated after it. */
+    /* A backup does not know the guests that were hibernated after it. A slot that has left the spec may be
+     * known only to the record. */
     if (op_memory_is_on(pass) && op_memory_is_restored(pass))
         op_managed_slots(pass->set, &pass->arena, &slots);
+    else if (op_memory_is_on(pass))
+        op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count && slots.count <= OP_RECORD_ENTRIES_MAX; i++)
         add_name(&names, &pass->arena, op_pass_vm_name(pass, slots.items[i]));
     /* Before the first pod goes: what the pods know about their VMs goes with them. */

@@ -63,6 +63,12 @@ static const char *hibernate(const char *spec) {
     return digest;
 }
 
+static void delete_set(void) {
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
+    op_put(&t, set);
+}
+
 static void resume(void) {
     op_passes(&t, 3);
     op_set_state(&t, "demo-0", P_RUNS, 2);
@@ -195,9 +201,7 @@ static void a_tag_without_an_epoch_wins_and_the_pin_is_kept(void) {
 
 static void a_deletion_waits_for_the_copy_of_a_pin(void) {
     const char *pin = pin_of(hibernate(RELEASE ",'snapshotPolicy':'always'")), *written = push("hibernate", "", "demo");
-    json_t *set = op_copy(&t, "cocoonsets", "demo");
-    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
-    op_put(&t, set);
+    delete_set();
     op_passes(&t, 3);
     restart();
     op_passes(&t, 3);
@@ -218,9 +222,7 @@ static int write_late_at_latest(void *ctx, enum cc_registry_op op CC_UNUSED, con
 
 static void a_late_write_during_a_deletion_does_not_become_latest(void) {
     const char *digest = hibernate(RELEASE ",'snapshotPolicy':'always'"), *written = NULL;
-    json_t *set = op_copy(&t, "cocoonsets", "demo");
-    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
-    op_put(&t, set);
+    delete_set();
     cc_memory_registry_set_hook(t.store, write_late_at_latest, (void *)&written);
     ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
     cc_memory_registry_heal(t.store);
@@ -393,9 +395,7 @@ static int delete_set_at_first_delete(void *ctx, enum cc_registry_op op, const c
     (void)err;
     if (op != CC_REGISTRY_DELETE_MANIFEST)
         return 0;
-    json_t *set = op_copy(&t, "cocoonsets", "demo");
-    cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
-    op_put(&t, set);
+    delete_set();
     cc_memory_registry_heal(t.store);
     return cc_sleep_ms(1000, NULL);
 }
@@ -410,6 +410,74 @@ static void a_deletion_stops_the_clean_up_of_a_resume(void) {
     op_drop_pod(&t, "demo-0");
     op_passes(&t, 2);
     ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), digest);
+}
+
+static int lose_pod_at_first_delete(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                    const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
+    if (op != CC_REGISTRY_DELETE_MANIFEST)
+        return 0;
+    op_drop_pod(&t, "demo-0");
+    cc_memory_registry_heal(t.store);
+    return cc_sleep_ms(1000, NULL);
+}
+
+static void a_lost_pod_stops_the_clean_up_of_a_resume(void) {
+    const char *digest = hibernate(RELEASE);
+    cc_memory_registry_set_hook(t.store, lose_pod_at_first_delete, NULL);
+    resume();
+    ck_assert_pstr_eq(digest_of("hibernate"), digest);
+}
+
+static int write_late_at_delete(void *digest, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                const char *reference, struct cc_err *err CC_UNUSED) {
+    if (op == CC_REGISTRY_DELETE_MANIFEST && cc_text_equal(reference, digest))
+        push("hibernate", "1.1", "demo");
+    return 0;
+}
+
+static void a_late_write_does_not_outlive_its_set(void) {
+    cc_memory_registry_set_hook(t.store, write_late_at_delete, (void *)hibernate(RELEASE ",'snapshotPolicy':'never'"));
+    delete_set();
+    ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
+    op_passes(&t, 2);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+}
+
+/* uid: of the set that the record is from; NULL = this one. */
+static void record_sub_agent(const char *uid, const char *digest) {
+    const char *own = fake_kube_text(t.api, "cocoonsets", "ns", "demo", "metadata/uid");
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_SNAPSHOTS,
+                cc_arena_printf(&arena, "{\"uid\":\"%s\",\"guests\":{\"1\":\"1.1 %s\"}}", uid ? uid : own, digest));
+}
+
+static void a_slot_that_only_the_record_knows_goes_with_its_set(void) {
+    op_put_set(&t, 1, "{" RETAIN ",'snapshotPolicy':'always'}", "{'phase':'Pending'}");
+    op_put_tag(&t, VM_S1, "hibernate", IMG);
+    record_sub_agent(NULL, cc_memory_registry_tag(t.store, VM_S1, "hibernate"));
+    delete_set();
+    op_passes(&t, 3);
+    ck_assert(!cc_memory_registry_tag(t.store, VM_S1, "hibernate") && cc_memory_registry_tag(t.store, VM_S1, "latest"));
+}
+
+static void a_restored_slot_that_only_the_record_knows_is_missed(void) {
+    const char *digest = hibernate(RELEASE);
+    op_edit_spec(&t, 3, "{'agent':{'image':'" IMG "','replicas':1}}");
+    record_sub_agent("earlier", digest);
+    op_passes(&t, 2);
+    ck_assert_pstr_eq(loss("podName"), "demo-1");
+    ck_assert_pstr_eq(loss("cause"), "SnapshotGone");
+}
+
+static void a_restored_set_deletes_a_late_pin_of_its_predecessor(void) {
+    const char *digest = hibernate(RELEASE);
+    const char *pin = cc_arena_strdup(&arena, cc_memory_registry_manifest(t.store, VM_M, pin_of(digest), NULL));
+    t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
+    record_sub_agent("earlier", digest);
+    resume();
+    cc_memory_registry_put_tag(t.store, VM_M, cc_pin_tag(digest, &arena), pin);
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 1);
+    ck_assert(!pin_of(digest));
 }
 
 static void a_refused_create_is_no_resume(void) {
@@ -526,6 +594,11 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_lost_pod_stops_the_clean_up_of_a_resume,
+    a_late_write_does_not_outlive_its_set,
+    a_slot_that_only_the_record_knows_goes_with_its_set,
+    a_restored_slot_that_only_the_record_knows_is_missed,
+    a_restored_set_deletes_a_late_pin_of_its_predecessor,
     a_deletion_stops_the_clean_up_of_a_resume,
     a_discarded_snapshot_keeps_no_earlier_pin,
     a_late_pin_of_a_running_guest_is_deleted,

@@ -266,6 +266,7 @@ void sim_disasters_run(void *arg) {
         if (cc_sleep_ms(sim_random_between(&world->faults_random, 0, 2 * DISASTER_MEAN_MS), NULL) != 0)
             return;
         enum sim_fault fault = menu[sim_random_below(&world->faults_random, CC_ARRAY_LENGTH(menu))];
+        sim_ledger_observe(world); /* a call that still hangs may have started a VM */
         if (world->faults_on && world->rates[fault] > 0)
             strike(world, fault);
     }

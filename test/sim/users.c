@@ -278,10 +278,10 @@ void sim_user_remove_strays(struct sim_world *world) {
 }
 
 /* The registry lost blobs of a push, and the guest was lost before its node could push again. */
-static bool has_only_a_damaged_snapshot(struct sim_world *world, const struct sim_vm *vm) {
+static bool has_only_a_damaged_snapshot(struct sim_world *world, const struct sim_vm *vm, const char *tag) {
     return vm->may_lose && sim_ledger_tag_value(world, vm->name) == 0 && *vm->damaged &&
            !sim_ledger_is_live(world, vm->name) &&
-           cc_text_equal(vm->damaged, cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE));
+           cc_text_equal(vm->damaged, cc_memory_registry_tag(world->store, vm->name, tag));
 }
 
 void sim_user_discard_stranded(struct sim_world *world) {
@@ -292,8 +292,13 @@ void sim_user_discard_stranded(struct sim_world *world) {
 
         if (!vm->is_sub_agent && !vm->may_lose)
             continue;
-        bool is_damaged = has_only_a_damaged_snapshot(world, vm);
+        bool is_damaged = has_only_a_damaged_snapshot(world, vm, CC_TAG_HIBERNATE);
 
+        /* The remedy that a set from a backup names. */
+        if (has_only_a_damaged_snapshot(world, vm, CC_TAG_LATEST) &&
+            strstr(cc_text_or(sim_condition(sim_set(world, vm->set), "Progressing", "message"), ""),
+                   "delete it in the registry"))
+            cc_memory_registry_drop_tag(world->store, vm->name, CC_TAG_LATEST);
         if (is_damaged && !pod && sim_is_deleting(sim_set(world, vm->set)))
             sim_user_patch_set(world, vm->set, "{'spec':{'snapshotPolicy':'never'}}");
         if (!strstr(sim_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE),

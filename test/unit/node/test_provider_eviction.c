@@ -62,6 +62,20 @@ static void expect_plain_delete(struct provider_bench *bench) {
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 77);
 }
 
+static void local_hibernate_keeps_the_vm_until_it_is_published(struct provider_bench *bench) {
+    make(bench);
+    provider_bench_evict(bench, "demo-0");
+    fake_kube_fail(bench->server,
+                   &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS, .method = "PATCH", .count = -1, .status = 503});
+    provider_bench_drive(bench, 60000);
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 77);
+    ck_assert_uint_eq(fake_host_vm_count(bench->host), 1);
+    fake_kube_heal(bench->server);
+    provider_bench_drive(bench, 120000);
+    ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+}
+
 static void set_policy_to_discard(struct provider_bench *bench) {
     provider_bench_own(bench, "demo-0");
     ck_assert(fake_kube_touch(bench->server, "cocoonsets", "ns", "demo", "{'spec':{'disruptionPolicy':'discard'}}"));
@@ -418,6 +432,7 @@ static const struct {
     {.body = pod_does_not_leave_with_its_id},
     {.body = windows_drops_its_nic},
     {local_hibernate_waits_for_the_operator, {.no_registry = true}},
+    {local_hibernate_keeps_the_vm_until_it_is_published, {.no_registry = true}},
     {local_hibernate_ends_with_its_set, {.no_registry = true}},
     {macos_keeps_running, {.macos = true}},
     {.body = drain_costs_the_same_for_each_pod},

@@ -1,6 +1,8 @@
 #include "provider/ops/hibernate.h"
 
 #include "base/quantity.h"
+#include "base/text.h"
+#include "meta/vm_name.h"
 #include "obs/log.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/activity.h"
@@ -147,8 +149,12 @@ static int judge_failed_remove(struct vk_op *op, struct cc_err *err) {
 }
 
 static int remove_and_report(struct vk_op *op, bool was_cleared, struct cc_err *err) {
-    /* Without the commit, nothing would tell this snapshot from an older one whose write arrives late. */
-    if (!was_cleared && vk_commit_is_staged(op) && !vk_endpoint_clear(op->entry)) {
+    /* Without the commit, nothing would tell this snapshot from an older one whose write arrives late. Without a
+     * registry, the operator learns from it on which node an evicted guest has to resume. */
+    bool needs_commit =
+        vk_registry(op->provider) ? vk_commit_is_staged(op) : !cc_text_is_empty(cc_owner_set(&op->pod->base.meta));
+
+    if (!was_cleared && needs_commit && !vk_endpoint_clear(op->entry)) {
         vk_entry_set_vm_state(op->entry, VK_VM_REMOVING);
         return vk_op_fail(
             op, "HibernateRemoveFailed",

@@ -298,13 +298,35 @@ static void remember(struct op_pass *pass, struct cc_restore_status *status) {
     status->done = done;
 }
 
+/* A pod fails on a copy that has lost a blob, and is not hibernated until that is repaired. */
+CC_YIELDS static int repair_copies(struct op_pass *pass, const struct op_seeds *seeds, const struct op_offer *offer,
+                                   struct cc_err *err) {
+    int rc = 0;
+    for (const struct op_seed *seed = seeds->items; seed < seeds->items + seeds->count && rc == 0; seed++) {
+        const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
+        struct op_choice choice;
+        if (!owned || op_pod_has_vm(owned->pod) || !cc_pod_is_lifecycle_failed(owned->pod))
+            continue;
+        rc = op_memory_look_up(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, &choice,
+                               err);
+        if (rc == 0 && choice.source == OP_SOURCE_OFFER_COPIED)
+            rc = op_seed_ensure(pass, seeds->snapshot, seed, offer, true, err);
+    }
+    return rc;
+}
+
 CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
                              struct cc_err *err) {
     struct op_offer offer = {OP_OFFER_ROLLBACK,
                              .mark = op_seed_mark(pass, seeds->snapshot, progress->status.request.request_id)};
     struct work work;
     bool may_go_on = false;
-    int rc = are_hibernated(pass, seeds, &may_go_on, err);
+    int rc = is_in(progress, CC_RESTORE_REPLACING) ? repair_copies(pass, seeds, &offer, err) : 0;
+    if (cc_snapshot_is_unusable(rc, err))
+        return advance(pass, progress, CC_RESTORE_FAILED, "SnapshotDamaged", describe_kept(pass, progress, err->msg),
+                       err);
+    if (rc == 0)
+        rc = are_hibernated(pass, seeds, &may_go_on, err);
     if (rc == 0 && may_go_on)
         rc = read_tags(pass, seeds, &offer, &work, err);
     if (rc == 0 && may_go_on)

@@ -15,6 +15,9 @@
 #define CC_LOSS_VM_GONE "VMGone"               /* the VM vanished unsaved */
 #define CC_LOSS_OLDER_SNAPSHOT "OlderSnapshot" /* the VM went down unsaved; an earlier snapshot stands in for it */
 #define CC_LOSS_SNAPSHOT_GONE "SnapshotGone"   /* the guest was hibernated, and its snapshot was not found */
+/* The operator finds these itself. */
+#define CC_LOSS_POD_REPLACED "PodReplaced" /* the pod went away while its VM ran, and the next one boots fresh */
+#define CC_LOSS_CHECKPOINT "ResumedFromCheckpoint" /* the VM was lost, and its newest checkpoint stands in for it */
 
 struct cc_state_loss {
     struct cc_wall time; /* on the node's clock; identifies the loss */

@@ -87,6 +87,7 @@ CC_YIELDS void story_v3_late_base(struct sim_world *world);
 /* scenarios_named.c */
 CC_YIELDS void story_restore_snapshot(struct sim_world *world);
 CC_YIELDS void story_snapshot_from_backup(struct sim_world *world);
+CC_YIELDS void story_rollback_loses_blobs(struct sim_world *world);
 CC_YIELDS void story_fork_from_snapshot(struct sim_world *world);
 CC_YIELDS void story_snapshot_withdrawn(struct sim_world *world);
 CC_YIELDS void story_undo(struct sim_world *world);

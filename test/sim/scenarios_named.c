@@ -90,6 +90,29 @@ void story_fork_from_snapshot(struct sim_world *world) {
     end(world);
 }
 
+/* A pod that has never booted finds the incomplete copy before the operator has checked it. */
+void story_rollback_loses_blobs(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    take_snapshot(world, "CocoonSet", "a");
+    story_delete_set(world);
+    sim_ledger_add_set(world, "b");
+    sim_user_cordon(world, "node-0", true);
+    sim_user_create_set(world, "b",
+                        &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'suspend':true,"});
+    story_settle(world);
+    sim_user_cordon(world, "node-0", false);
+    story_settle(world);
+    world->blob_losses = 1;
+    cc_memory_registry_fail(world->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_OUTCOME_UNKNOWN, 0, NULL, true);
+    world->operators[0].slow_write_ms = 5000;
+    sim_user_restore(world, "b", "s");
+    sim_sleep(world, 1000);
+    sim_user_patch_set(world, "b", "{'spec':{'snapshotPolicy':'main-only'}}");
+    expect_restored(world, "b", "restore");
+    sim_user_delete_set(world, "b");
+    end(world);
+}
+
 static const char *tag_of(const json_t *snapshot) {
     return cc_text_or(cc_json_text(cc_json_member(snapshot, "status"), "tag"), "");
 }

@@ -55,6 +55,37 @@ void story_late_latest_restart(struct sim_world *world) {
     expect_latest_to_stay(world, sim_ledger_of_pod(world, "a-0")->name);
 }
 
+/* A pod is deleted by force while its write of :latest is under way, and its successor on the other node is saved at
+ * once. Garbage is collected when that write has arrived. */
+CC_YIELDS static void force_amid_latest(struct sim_world *world, bool hibernates) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    sim_user_cordon(world, world->nodes[story_index_of(world, "a-0")].name, true);
+    sim_user_delete_pod(world, "a-0");
+    await_late_write(world, CC_TAG_LATEST);
+    sim_user_force_pod(world, "a-0");
+    sim_sleep(world, WORK_MS);
+    story_suspend(world, hibernates);
+    sim_sleep(world, WORK_MS);
+    uint64_t memory = vm->may_lose ? 0 : vm->value;
+
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, 2 * (int64_t)WORK_MS);
+    sim_registry_collect(world);
+    story_settle(world);
+    if (memory > 0 && !sim_memory_includes(world, sim_ledger_latest_value(world, vm->name), memory))
+        sim_violation(world, "a", "a late write has replaced the newer :latest of %s", vm->name);
+}
+
+void story_forced_latest(struct sim_world *world) {
+    force_amid_latest(world, false);
+}
+
+void story_forced_latest_hibernated(struct sim_world *world) {
+    force_amid_latest(world, true);
+}
+
 /* The set is edited while the node cannot tell what its failed boot has left. */
 void story_edit_of_failed_boot(struct sim_world *world) {
     fake_host_fail_nth(world->hosts[0], "vm run", 1, (struct fake_fault){.kind = FAKE_FAIL_AFTER});

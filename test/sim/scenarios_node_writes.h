@@ -6,6 +6,8 @@
 
 CC_YIELDS void story_late_write_unpinned(struct sim_world *world);
 CC_YIELDS void story_late_latest_restart(struct sim_world *world);
+CC_YIELDS void story_forced_latest(struct sim_world *world);
+CC_YIELDS void story_forced_latest_hibernated(struct sim_world *world);
 CC_YIELDS void story_edit_of_failed_boot(struct sim_world *world);
 CC_YIELDS void story_late_create_latest(struct sim_world *world);
 

@@ -10,6 +10,7 @@
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "guest/reclaim.h"
+#include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "store/tags.h"
@@ -127,7 +128,7 @@ CC_YIELDS static int report(struct op_pass *pass, struct cc_guest_status *guest,
                             const struct cc_cocoonsnapshot *checkpoint, struct cc_err *err) {
     struct cc_wall taken = checkpoint->status.members[0].time;
     char text[CC_RFC3339_BYTES];
-    op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_CHECKPOINT,
+    op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_CHECKPOINT,
                    "its VM on node %s was lost; it resumes from checkpoint %s of %s, which was %lld seconds old",
                    guest->node_name, checkpoint->base.meta.name, cc_rfc3339_seconds(taken, text),
                    (long long)(cc_now_wall().ns / CC_NS_PER_S - taken.ns / CC_NS_PER_S));

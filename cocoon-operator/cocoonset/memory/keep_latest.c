@@ -7,6 +7,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
+#include "meta/pending_save.h"
 #include "meta/pod_origin.h"
 #include "oci/kept_tags.h"
 #include "oci/media_types.h"
@@ -159,6 +160,24 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     return rc != 0 ? rc : cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, result.digest, err);
 }
 
+static int await_pending_save(struct op_pass *pass, const char *vm_name, const struct tagged *latest,
+                              struct cc_err *err) {
+    int64_t wait_ms = cc_pending_save_ms(pass->controller->options.late_write_ms);
+    if (!cc_save_may_be_pending(cc_abandoned_vm(&pass->set->status, vm_name),
+                                latest->parsed ? &latest->parsed->annotations : NULL))
+        return 0;
+    struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
+    if (notes && notes->latest_free_at.ns == 0)
+        notes->latest_free_at = cc_mono_add_ms(cc_now_mono(), wait_ms);
+    int64_t left_ms = notes ? cc_mono_diff_ms(notes->latest_free_at, cc_now_mono()) : wait_ms;
+    if (left_ms <= 0)
+        return 0;
+    op_pass_recheck_after(pass, left_ms);
+    return cc_err_set(err, CC_UNAVAILABLE,
+                      "the node of an earlier pod may still be writing that tag; the deletion waits up to %d seconds",
+                      (int)(wait_ms / 1000));
+}
+
 CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                                     const struct tagged *latest, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
@@ -178,6 +197,8 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
         if (!cc_snapshot_is_unusable(checked, err) && (checked != CC_PROTOCOL || seems_newer))
             return checked;
     }
+    if (await_pending_save(pass, vm_name, latest, err) != 0)
+        return err->code;
     /* Its writer may have ended before it had checked the blobs. A copy that is incomplete has no memory of its own. */
     bool is_copy = *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM);
     int rc = is_copy || (latest->is_present && hibernate->position.stage != CC_STAGE_NONE)

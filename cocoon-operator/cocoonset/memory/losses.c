@@ -170,14 +170,14 @@ static bool left_hibernated(const struct cc_pod *pod) {
 static bool is_superseded(struct op_pass *pass, const struct cc_loss_status *report) {
     const struct cc_loss_status *known = latest_loss(pass, report->pod_name);
     return known && !cc_text_is_empty(report->vm_id) && cc_text_equal(known->vm_id, report->vm_id) &&
-           cc_text_equal(known->cause, OP_LOSS_POD_REPLACED);
+           cc_text_equal(known->cause, CC_LOSS_POD_REPLACED);
 }
 
 /* Its pod went during the reconcile that wrote the checkpoint to its tag, so that pod's last version is no news. */
 static bool has_failed_over(struct op_pass *pass, const struct cc_guest_status *guest) {
     const struct cc_loss_status *known = latest_loss(pass, guest->pod_name);
     return known && guest->hibernated && cc_text_equal(known->vm_id, guest->vm_id) &&
-           cc_text_equal(known->cause, OP_LOSS_CHECKPOINT);
+           cc_text_equal(known->cause, CC_LOSS_CHECKPOINT);
 }
 
 /* A pod may go right after its node's last annotation. True when that changes its guest, which must then be stored: the
@@ -263,7 +263,7 @@ void op_loss_record_tag_gone(struct op_pass *pass, const char *pod_name, const c
 static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
     const char *node = last_node_of(pass, guest);
     if (!guest->hibernated)
-        op_loss_record(pass, guest->pod_name, vm_name, OP_LOSS_POD_REPLACED,
+        op_loss_record(pass, guest->pod_name, vm_name, CC_LOSS_POD_REPLACED,
                        "its pod was deleted, evicted or rebuilt while the VM ran on %s; the new pod boots fresh", node);
     else if (op_pass_registry(pass))
         op_loss_record_tag_gone(pass, guest->pod_name, vm_name, "");

@@ -25,10 +25,8 @@
 #define OP_EVENT_STATE_LOST "GuestStateLost"
 
 /* Causes of a loss that the operator finds; those of the node are in meta/state_loss.h. */
-#define OP_LOSS_POD_REPLACED "PodReplaced"   /* the pod went away while its VM ran, and the next one boots fresh */
 #define OP_LOSS_IMAGE_CHANGED "ImageChanged" /* the snapshot was deleted because the spec names another image */
 #define OP_LOSS_SNAPSHOT_DISCARDED "SnapshotDiscarded" /* a user asked for the snapshot to be deleted */
-#define OP_LOSS_CHECKPOINT "ResumedFromCheckpoint"     /* the VM was lost, and its newest checkpoint stands in for it */
 
 /* NULL members count nowhere. */
 struct op_cocoonset_metrics {

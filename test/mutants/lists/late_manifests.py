@@ -26,4 +26,22 @@ MUTANTS = [
         "why": "a late write brings the tag of a deleted CocoonSnapshot back",
         "edits": [("cocoon-operator/snapshot/deletion.c", "requeue_after_ms = OP_SNAPSHOT_POLL_MS", "requeue_after_ms = 0")],
     },
+    {
+        "name": "node-ignores-a-pending-save",
+        "scenario": "forced-latest",
+        "why": "a force-deleted pod's write and a garbage collection destroy its successor's :latest",
+        "edits": [(VK + "ops/push_latest.c", "cc_now_mono(), wait_ms)", "cc_now_mono(), 0)")],
+    },
+    {
+        "name": "operator-ignores-a-pending-save",
+        "scenario": "forced-latest-hibernated",
+        "why": "a force-deleted pod's write replaces the :latest of its hibernated successor",
+        "edits": [("cocoon-operator/cocoonset/memory/keep_latest.c", "cc_now_mono(), wait_ms)", "cc_now_mono(), 0)")],
+    },
+    {
+        "name": "rollback-leaves-a-damaged-copy",
+        "scenario": "rollback-loses-blobs",
+        "why": "a rollback waits for ever for a pod that has failed on its incomplete copy",
+        "edits": [("cocoon-operator/cocoonset/requests/restore.c", "|| op_pod_has_vm(owned->pod)", "|| !op_pod_has_vm(owned->pod)")],
+    },
 ]

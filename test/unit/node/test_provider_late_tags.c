@@ -264,10 +264,24 @@ static void only_a_late_pod_keeps_what_it_replaces(struct provider_bench *bench)
     }
 }
 
+static void pod_that_never_started_does_not_hibernate_a_stray(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    provider_bench_stop(bench);
+    cc_memory_registry_drop_tag(bench->store, N, "hibernate");
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_sleep(GUARD_MS);
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_HIBERNATE "=true");
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert(!tagged(bench, "hibernate"));
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 7);
+}
+
 static void (*const cases[])(struct provider_bench *) = {
     only_a_late_pod_keeps_what_it_replaces,
     tag_that_stays_is_pushed_once,
     resume_does_not_wait,
+    pod_that_never_started_does_not_hibernate_a_stray,
     late_delete_is_outlasted,
     eviction_ends_beside_a_damaged_tag,
     late_write_of_a_predecessor_is_kept,

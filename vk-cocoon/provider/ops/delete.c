@@ -139,7 +139,8 @@ static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
     const struct cc_vm_spec *spec = &op->spec;
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
     bool is_wanted = cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name));
-    bool is_hibernating = cc_pod_is_hibernating(op->pod);
+    /* The VM of an earlier pod, perhaps of another image, must not become the snapshot of one that never started. */
+    bool is_hibernating = cc_pod_is_hibernating(op->pod) && (op->entry->pod || !vk_pod_is_untouched(op->pod));
     int rc = 0;
 
     if (is_hibernating && op->entry->state.vm == VK_VM_REMOVING &&
@@ -153,6 +154,8 @@ static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
      * the pushes. */
     bool is_saved = vk_guest_is_saved(&guest) && op->entry->state.deletion != VK_DELETION_VM;
 
+    if (is_wanted && (is_saved ? !is_hibernating : guest.is_running) && vk_latest_await_earlier_save(op, err) != 0)
+        return err->code;
     /* Its next pod resumes from the tag, so an interrupted hibernate is completed first. */
     if (is_saved && is_hibernating)
         rc = push_hibernate_tag(op, err);

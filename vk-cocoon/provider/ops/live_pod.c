@@ -15,19 +15,21 @@ static int read_by_name(struct vk_op *op, struct cc_object **ret, struct cc_err 
     return rc != 0 ? rc : cc_pod_decode(response, ret, err);
 }
 
-bool vk_successor_is_being_saved(struct vk_op *op) {
+int vk_successor_is_being_saved(struct vk_op *op, bool *ret, struct cc_err *err) {
     struct cc_object *live = NULL;
+    int rc = read_by_name(op, &live, err);
 
-    if (read_by_name(op, &live, &(struct cc_err){0}) != 0)
-        return false;
+    *ret = false;
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "look for a successor of pod %s", op->entry->key);
     const struct cc_pod *pod = cc_pod_of(live);
-    bool is_saved =
-        !cc_text_equal(live->meta.uid, op->pod->base.meta.uid) && cc_object_is_deleting(&live->meta) &&
-        vk_pod_has_id(pod) &&
-        cc_should_snapshot(cc_pod_annotation(pod, CC_KEY_SNAPSHOT_POLICY), cc_role_of_pod(pod, op->spec.vm_name));
+
+    *ret = !cc_text_equal(live->meta.uid, op->pod->base.meta.uid) && cc_object_is_deleting(&live->meta) &&
+           vk_pod_has_id(pod) &&
+           cc_should_snapshot(cc_pod_annotation(pod, CC_KEY_SNAPSHOT_POLICY), cc_role_of_pod(pod, op->spec.vm_name));
 
     cc_object_unref(live);
-    return is_saved;
+    return 0;
 }
 
 int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {

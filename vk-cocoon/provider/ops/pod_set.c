@@ -94,3 +94,15 @@ int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
     }
     return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the CocoonSet of pod %s", op->entry->key);
 }
+
+int vk_set_read(struct vk_op *op, struct cc_object **ret, struct cc_err *err) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = read_set(op, &set, err);
+
+    *ret = NULL;
+    if (rc == 0)
+        rc = cc_cocoonset_decode(set, ret, err);
+    return rc == CC_CANCELED || cc_code_is_transient(rc)
+               ? cc_err_wrap(err, "read the CocoonSet of pod %s", op->entry->key)
+               : 0;
+}

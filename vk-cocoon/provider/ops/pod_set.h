@@ -14,5 +14,8 @@ CC_YIELDS CC_MUST_USE int vk_set_knows_guest(struct vk_op *op, bool *ret, struct
 /* Asks the API server; the pod must have a set. True: that exists, and was not being deleted when the pod was created.
  * False also when that is unknown. */
 CC_YIELDS bool vk_set_has_wanted_pod(struct vk_op *op);
+/* Asks the API server; the pod must have a set. *ret: a reference; NULL if the set is gone or cannot be read for good.
+ */
+CC_YIELDS CC_MUST_USE int vk_set_read(struct vk_op *op, struct cc_object **ret, struct cc_err *err);
 
 #endif

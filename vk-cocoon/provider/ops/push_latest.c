@@ -1,7 +1,9 @@
 #include "provider/ops/push_latest.h"
 
 #include "base/text.h"
+#include "meta/pending_save.h"
 #include "meta/pod_origin.h"
+#include "meta/vm_name.h"
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
 #include "provider/host/latest_guard.h"
@@ -12,6 +14,7 @@
 #include "provider/ops/pod_set.h"
 #include "provider/ops/tag.h"
 #include "provider/publish/patch.h"
+#include "provider/state/busy.h"
 
 struct push {
     struct vk_op *op;
@@ -22,12 +25,11 @@ struct push {
 /* The pod is read first: a successor that has left the API server has written its tag by then. */
 CC_YIELDS static int is_superseded(struct vk_op *op, struct vk_tag *latest, bool *ret, struct cc_err *err) {
     struct vk_tag hibernate;
+    int rc = vk_successor_is_being_saved(op, ret, err);
 
-    *ret = vk_successor_is_being_saved(op);
-    if (*ret)
-        return 0;
-    int rc = vk_tag_look_up(op, CC_TAG_HIBERNATE, &hibernate, err);
-
+    if (rc != 0 || *ret)
+        return rc;
+    rc = vk_tag_look_up(op, CC_TAG_HIBERNATE, &hibernate, err);
     if (rc == 0)
         rc = vk_tag_look_up(op, CC_TAG_LATEST, latest, err);
     if (rc != 0 || !(latest->is_of_later_pod || hibernate.is_of_later_pod))
@@ -113,4 +115,42 @@ int vk_latest_push(struct vk_op *op, struct cc_err *err) {
         return cc_err_wrap(err, "push snapshot of vm %s before delete", op->spec.vm_name);
     vk_observe_since(op->provider->metrics.push_seconds, start, op->entry->namespace);
     return 0;
+}
+
+CC_YIELDS static int is_earlier_save_pending(struct vk_op *op, bool *ret, struct cc_err *err) {
+    struct cc_object *set = NULL;
+    struct vk_tag latest = {0};
+    int rc = vk_set_read(op, &set, err);
+    const struct cc_loss_status *abandoned =
+        set ? cc_abandoned_vm(&cc_cocoonset_of(set)->status, op->spec.vm_name) : NULL;
+
+    if (abandoned)
+        rc = vk_tag_look_up(op, CC_TAG_LATEST, &latest, err);
+    *ret = cc_save_may_be_pending(abandoned, latest.is_present ? &latest.annotations : NULL) &&
+           !cc_text_equal(latest.position.pod_uid, op->pod->base.meta.uid);
+    cc_object_unref(set);
+    return rc;
+}
+
+int vk_latest_await_earlier_save(struct vk_op *op, struct cc_err *err) {
+    struct vk_entry *entry = op->entry;
+    int64_t wait_ms = cc_pending_save_ms(op->provider->options.late_write_ms);
+    bool is_pending = false;
+
+    /* A pod that is gone itself holds back no other node. */
+    if (cc_pod_number(op->pod) <= 1 || cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || !entry->pod ||
+        entry->has_left)
+        return 0;
+    if (entry->latest_free_at.ns == 0)
+        entry->latest_free_at = cc_mono_add_ms(cc_now_mono(), wait_ms);
+    int rc =
+        cc_mono_is_before(cc_now_mono(), entry->latest_free_at) ? is_earlier_save_pending(op, &is_pending, err) : 0;
+
+    if (rc != 0 || !is_pending)
+        return rc;
+    return vk_busy(
+        err,
+        cc_err_set(err, CC_UNAVAILABLE,
+                   "delete vm %s: the node of an earlier pod may still be writing :latest; this waits up to %d seconds",
+                   op->spec.vm_name, (int)(wait_ms / 1000)));
 }

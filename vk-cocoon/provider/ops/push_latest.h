@@ -9,5 +9,8 @@
  * and a successor has been saved or is being saved. The caller holds a push slot, and no earlier write is pending
  * (host/tag_writes.h). */
 CC_YIELDS CC_MUST_USE int vk_latest_push(struct vk_op *op, struct cc_err *err);
+/* Before a deleted pod's guest is stopped. UNAVAILABLE, as a busy pod, while a write of an earlier pod could replace
+ * its :latest (meta/pending_save.h). */
+CC_YIELDS CC_MUST_USE int vk_latest_await_earlier_save(struct vk_op *op, struct cc_err *err);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/pending_save.h"
 #include "meta/pod_origin.h"
 #include "obs/log.h"
 #include "oci/delete_tag.h"
@@ -100,6 +101,8 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
         return err->code;
     cc_position_apply(&position, &annotations, &op->arena);
     cc_pod_origin_apply(pod, &annotations, &op->arena);
+    if (position.stage == CC_STAGE_DELETED)
+        cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_VM_ID, op->vm_id);
     cc_snapshot_owner_of_pod(pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
     vk_guest_facts_export(op->entry, &annotations, &op->arena);

@@ -126,10 +126,11 @@ struct vk_entry {
     /* Notes of the worker's operations. */
     struct vk_readiness readiness;
     struct vk_vm_check check;
-    int64_t retry_delay_ms;    /* after the last failure; 0 = none */
-    struct cc_mono held_until; /* requests are refused while a resumed setup is `creating`, at most until then */
-    bool stopped_at_save;      /* the VM, gone or not, is known not to have run since its save */
-    int vnc_port;              /* claimed for this name, 0 = none; outlives a failed create */
+    int64_t retry_delay_ms;        /* after the last failure; 0 = none */
+    struct cc_mono held_until;     /* requests are refused while a resumed setup is `creating`, at most until then */
+    bool stopped_at_save;          /* the VM, gone or not, is known not to have run since its save */
+    int vnc_port;                  /* claimed for this name, 0 = none; outlives a failed create */
+    struct cc_mono latest_free_at; /* of a deleted pod (ops/push_latest.c); 0 = the wait has not begun */
     struct cc_mono operator_wait_ends;    /* of an evicted pod (ops/eviction.c); 0 = it has not begun */
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
     char *pushed_manifest, *pushed_copy;  /* digest and snapshot id of the last hibernate; NULL = unknown */

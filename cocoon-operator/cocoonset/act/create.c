@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "cocoonset/act/pod_sync.h"
 #include "cocoonset/memory/garbage.h"
+#include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/late_creates.h"
@@ -123,9 +124,14 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     const char *pod_name = job->item->pod_name;
     struct op_source_facts facts = {.image = cc_text_or(cc_json_text(annotations_of(job->pod), CC_KEY_IMAGE), "")};
     struct op_choice choice;
+    /* The copy for a failover or rollback that has since been given up may still become its tag. */
+    bool may_get_tag = op_reclaim_has(&pass->record, job->vm_name) && op_late_writes_are_pending(pass);
     int rc = op_memory_choose(pass, pod_name, job->vm_name, facts, &choice, err);
     if (rc != 0)
         return cc_err_wrap(err, "read the snapshot of %s", job->vm_name);
+    if (may_get_tag && !choice.stored->is_present)
+        return cc_err_set(err, CC_UNAVAILABLE, "a write to %s:hibernate may still reach the registry; it is retried",
+                          job->vm_name);
     job->is_prepared = !op_report_foreign_tag(pass, pod_name, job->vm_name, choice.stored);
     if (!job->is_prepared)
         return 0;

@@ -480,6 +480,20 @@ static void a_restored_set_deletes_a_late_pin_of_its_predecessor(void) {
     ck_assert(!pin_of(digest));
 }
 
+static void no_guest_boots_fresh_while_its_tag_may_arrive(void) {
+    t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
+    cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_OUTCOME_UNKNOWN, 504, NULL, false);
+    hibernate(RELEASE);
+    cc_memory_registry_heal(t.store);
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    cc_memory_registry_collect(t.store);
+    ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
+    ck_assert(!op_has_pod(&t, "demo-0"));
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+}
+
 static void a_refused_create_is_no_resume(void) {
     hibernate(RELEASE);
     op_exhaust_quota(&t);
@@ -594,6 +608,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    no_guest_boots_fresh_while_its_tag_may_arrive,
     a_lost_pod_stops_the_clean_up_of_a_resume,
     a_late_write_does_not_outlive_its_set,
     a_slot_that_only_the_record_knows_goes_with_its_set,

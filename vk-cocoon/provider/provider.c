@@ -332,7 +332,7 @@ void vk_provider_recheck_status(struct vk_provider *provider, const struct cc_po
 
     if (!entry)
         return;
-    vk_entry_observe(entry, pod);
+    vk_entry_observe_unless_older(entry, pod);
     /* Another writer that never gives way must not turn this into a race; the drift pass comes anyway. */
     if (entry->published.last_recheck.ns != 0 &&
         cc_mono_diff_ms(now, entry->published.last_recheck) < STATUS_RECHECK_PAUSE_MS)

@@ -633,6 +633,21 @@ static void another_writer(struct provider_bench *bench) {
 }
 BENCH_TEST(status__compares_with_the_servers_object, another_writer)
 
+static void overtaken_update(struct provider_bench *bench) {
+    make(bench, RUN_POD);
+    const struct cc_pod *older = provider_bench_pod(bench, "demo-0");
+    fake_kube_touch(bench->server, "pods", "ns", "demo-0",
+                    "{'status':{'conditions':[{'type':'Ready','status':'False'}]}}");
+    const struct cc_pod *newer = provider_bench_pod(bench, "demo-0");
+    vk_provider_observe(bench->provider, newer);
+    ck_assert_int_eq(vk_provider_update(bench->provider, older, NULL), 0);
+    cc_pod_unref(older);
+    cc_pod_unref(newer);
+    provider_bench_sleep(31000);
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), "True");
+}
+BENCH_TEST(status__is_repaired_after_an_overtaken_update, overtaken_update)
+
 static void foreign_host_ip(struct provider_bench *bench) {
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
     fake_kube_touch(bench->server, "pods", "ns", "demo-0",
@@ -829,6 +844,7 @@ int main(void) {
     tcase_add_test(tcase, status__times_move_only_with_their_value);
     tcase_add_test(tcase, status__body_is_uid_and_status);
     tcase_add_test(tcase, status__compares_with_the_servers_object);
+    tcase_add_test(tcase, status__is_repaired_after_an_overtaken_update);
     tcase_add_test(tcase, status__replaces_a_foreign_host_ip);
     tcase_add_test(tcase, status__late_write_of_a_predecessor_does_not_land);
     tcase_add_test(tcase, probe__debounces);

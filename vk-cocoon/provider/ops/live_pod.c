@@ -42,7 +42,7 @@ int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err)
     bool is_same = rc == 0 && cc_text_equal(live->meta.uid, meta->uid);
 
     if (is_same)
-        vk_entry_observe(op->entry, cc_pod_of(live));
+        vk_entry_observe_unless_older(op->entry, cc_pod_of(live));
     if (is_same && ret)
         *ret = vk_binding_apply(cc_pod_of(live), op->pod);
     cc_object_unref(live);

@@ -59,7 +59,7 @@ static void note_response(struct vk_entry *entry, const struct cc_pod *pod) {
         return;
     cc_pod_unref(entry->published.unwatched);
     entry->published.unwatched = cc_pod_ref(pod);
-    vk_entry_observe(entry, pod);
+    vk_entry_observe_unless_older(entry, pod);
 }
 
 static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err) {

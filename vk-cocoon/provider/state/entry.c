@@ -133,3 +133,9 @@ void vk_entry_observe(struct vk_entry *entry, const struct cc_pod *pod) {
     entry->observed = cc_pod_ref(pod);
     cc_patch_order_observe(&entry->published.order, pod->base.meta.resource_version);
 }
+
+void vk_entry_observe_unless_older(struct vk_entry *entry, const struct cc_pod *pod) {
+    if (!entry->observed || !vk_entry_is(entry, entry->observed->base.meta.uid) ||
+        !cc_resource_version_is_newer(entry->observed->base.meta.resource_version, pod->base.meta.resource_version))
+        vk_entry_observe(entry, pod);
+}

@@ -179,6 +179,8 @@ enum vk_goal vk_entry_goal(const struct vk_entry *entry);
 bool vk_entry_is_hibernate_cancelled(const struct vk_entry *entry);
 /* Ignores a pod that is not the tracked one. */
 void vk_entry_observe(struct vk_entry *entry, const struct cc_pod *pod);
+/* For a version that the watch may have overtaken, which would not deliver the newer one again. */
+void vk_entry_observe_unless_older(struct vk_entry *entry, const struct cc_pod *pod);
 /* Frees *text and stores a copy of value, which may be NULL or point into *text. */
 void vk_text_replace(char **text, const char *value);
 

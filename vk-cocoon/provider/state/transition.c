@@ -96,7 +96,7 @@ void vk_entry_track(struct vk_entry *entry, const struct cc_pod *pod) {
     if (entry->intent.uid)
         apply_intent(entry, copy);
     replace_pod(entry, copy);
-    vk_entry_observe(entry, pod);
+    vk_entry_observe_unless_older(entry, pod);
 }
 
 void vk_entry_untrack(struct vk_entry *entry) {

@@ -494,6 +494,16 @@ static void no_guest_boots_fresh_while_its_tag_may_arrive(void) {
     ck_assert(op_has_pod(&t, "demo-0"));
 }
 
+static void a_fresh_boot_is_reported_with_its_create(void) {
+    cc_memory_registry_drop_tag(t.store, VM_M, cc_pin_tag(hibernate(RELEASE), &arena));
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert_pstr_eq(loss("cause"), "SnapshotGone");
+    op_passes(&t, 3);
+    ck_assert_int_eq(op_count_events(&t, "Warning " OP_EVENT_STATE_LOST), 1);
+}
+
 static void a_refused_create_is_no_resume(void) {
     hibernate(RELEASE);
     op_exhaust_quota(&t);
@@ -608,6 +618,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_fresh_boot_is_reported_with_its_create,
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_lost_pod_stops_the_clean_up_of_a_resume,
     a_late_write_does_not_outlive_its_set,

@@ -179,6 +179,16 @@ static void guest_stays_stopped_once_the_tag_may_be_there(struct provider_bench 
     expect_hibernated(bench, 77);
 }
 
+static void guest_stays_stopped_when_its_eviction_becomes_a_discard(struct provider_bench *bench) {
+    make(bench);
+    cc_memory_registry_set_hook(bench->store, fail_after_the_manifest, bench);
+    evict(bench);
+    set_policy_to_discard(bench);
+    provider_bench_drive(bench, 90000);
+    ck_assert(has_tag(bench, "hibernate"));
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm restore"), 0);
+}
+
 static void manifest_repeats_a_loss(struct provider_bench *bench) {
     make(bench);
     fake_host_set_vm_state(bench->host, N, "stopped", false);
@@ -416,6 +426,7 @@ static const struct {
     {.body = newest_version_counts},
     {.body = failed_push_is_retried},
     {.body = guest_stays_stopped_once_the_tag_may_be_there},
+    {.body = guest_stays_stopped_when_its_eviction_becomes_a_discard},
     {.body = manifest_repeats_a_loss},
     {.body = discard_ends_the_hold},
     {.body = pod_of_an_unlisted_guest_waits_for_the_operator},

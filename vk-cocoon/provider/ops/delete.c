@@ -128,7 +128,9 @@ static int save_and_push(struct vk_op *op, bool is_saved, struct cc_err *err) {
     if (rc == 0 && pushes)
         rc = update_leftover_tag(op, err);
     vk_push_slot_release(entry);
-    if (rc != 0 && may_be_stopped && entry->state.vm != VK_VM_REMOVING && vk_save_roll_back(op, &why) != 0)
+    op->may_be_published |= is_saved;
+    if (rc != 0 && may_be_stopped && entry->state.vm != VK_VM_REMOVING && !vk_tag_may_end_eviction(op) &&
+        vk_save_roll_back(op, &why) != 0)
         cc_log_error("vm not resumed after a failed save, its snapshot is kept", CC_KV("vm", op->spec.vm_name),
                      CC_KV("error", why.msg));
     return rc;

@@ -85,7 +85,9 @@ bool vk_tag_may_end_eviction(struct vk_op *op) {
     struct vk_tag tag;
     struct cc_err err = {0};
 
-    if (!vk_registry(op->provider) || !op->may_be_published || !is_evicted(op))
+    /* The tag still says so after disruptionPolicy has been changed to discard. */
+    if (!vk_registry(op->provider) || !op->may_be_published ||
+        !(is_evicted(op) || cc_pod_is_discarded_by_eviction(vk_entry_newest(op->entry, op->pod))))
         return false;
     return vk_tag_writes_pending_ms(op->provider, op->spec.vm_name) > 0 ||
            vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, &err) != 0 || tag.is_of_eviction;

@@ -68,6 +68,25 @@ static const char *tagged(struct provider_bench *bench, const char *tag) {
     return cc_memory_registry_tag(bench->store, N, tag);
 }
 
+static void observe_only(struct provider_bench *bench, const char *text) {
+    provider_bench_annotate(bench, "demo-0", text);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    vk_provider_observe(bench->provider, pod);
+    cc_pod_unref(pod);
+    provider_bench_sleep(SLOW_MS);
+}
+
+static void request_outlasts_a_hibernate_that_the_worker_missed(struct provider_bench *bench) {
+    make(bench);
+    fake_host_fail_nth(bench->host, "snapshot export", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    request(bench, TAG);
+    observe_only(bench, HIBERNATE);
+    ck_assert(!tagged(bench, TAG));
+    observe_only(bench, CC_KEY_HIBERNATE);
+    ck_assert(tagged(bench, TAG));
+}
+
 static struct provider_bench *hooked;
 
 /* What the base belongs to is deleted while its manifest is on its way. */
@@ -482,6 +501,7 @@ static const struct {
     {.body = failure_is_published_and_retried},
     {.body = guest_is_not_paused_while_the_registry_is_down},
     {.body = leftover_is_not_pushed_for_a_save_that_did_nothing},
+    {.body = request_outlasts_a_hibernate_that_the_worker_missed},
     {.body = restart_ends_a_pause},
     {.body = rollback_wins_over_the_later_local_copy},
     {.body = cloned_windows_guest_keeps_its_nic_and_is_set_up},

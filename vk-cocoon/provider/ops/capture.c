@@ -104,6 +104,9 @@ static const char *choose(struct vk_op *op) {
             chosen = tag;
         next_ns = due_ns < next_ns ? due_ns : next_ns;
     }
+    /* A hibernate that is cancelled before the worker has heard of it causes no update. */
+    if (is_requested(entry, op->pod, NULL) && cc_pod_is_hibernating(vk_entry_newest(entry, op->pod)))
+        next_ns = now_ns + TURN_RECHECK_MS * CC_NS_PER_MS;
     if (!chosen && next_ns != INT64_MAX)
         vk_timer_set(entry, VK_ON_CAPTURE, (next_ns - now_ns) / CC_NS_PER_MS + 1);
     return chosen;

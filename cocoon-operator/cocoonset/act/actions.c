@@ -164,8 +164,7 @@ int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_gue
     if (next->action == OP_DO_FORGET_NODE)
         return forget_node(pass, guest, next->record, err);
     /* With a registry, a move or an eviction takes the name again at once. */
-    bool frees_name = view->has_registry ? next->action == OP_DO_RELEASE && pass->was_suspended
-                                         : next->action == OP_DO_RELEASE || next->action == OP_DO_ALLOW_EVICTION;
+    bool frees_name = next->action == OP_DO_RELEASE && (!view->has_registry || pass->was_suspended);
     if (frees_name && op_late_create_keeps_pod(pass, owned->pod))
         return 0;
     int rc = next->guards & OP_IF_SET_UNCHANGED ? op_pass_confirm_set(pass, err) : 0;
@@ -185,7 +184,7 @@ int op_carry_out(struct op_pass *pass, const struct op_view *view, struct op_gue
     case OP_DO_ALLOW_EVICTION:
         /* Without a registry status.guests is the only place that names the node of a sub-agent or toolbox. */
         rc = view->has_registry ? 0 : op_losses_store_evicted(pass, owned, err);
-        return rc != 0
+        return rc != 0 || (!view->has_registry && op_late_create_keeps_pod(pass, owned->pod))
                    ? rc
                    : op_pass_annotate_pod(pass, owned, (struct cc_pair){CC_KEY_EVICTION_RECORDED, "true"}, false, err);
     case OP_DO_RELEASE:

@@ -1,4 +1,5 @@
 /* Evictions and edits keep the guest: decisions 83 and 84. */
+#include "cocoonset/pass/late_creates.h"
 #include "op_restart.h"
 
 #include "oci/late_write.h"
@@ -174,11 +175,29 @@ static void expect_return_to_the_node(const char *last_state) {
     op_test_end(&t);
 }
 
+static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
+    struct op_test t;
+    begin_running(&t, false, SPEC(""));
+    t.controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    op_annotate(&t, "pods", "demo-0", OP_KEY_MAY_BE_REPEATED, "true");
+    evict(&t, "demo-0");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_STATE, CC_STATE_HIBERNATED);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, NULL);
+    op_passes(&t, 3);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE), "node-a");
+    size_t writes = fake_kube_requests(t.api, "PATCH", "/cocoonsets/");
+    op_passes(&t, 2);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/"), writes);
+    op_test_end(&t);
+}
+
 static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     (void)arg;
     expect_return_to_the_node(CC_STATE_HIBERNATED);
     expect_return_to_the_node(CC_STATE_HIBERNATING);
     expect_return_to_the_node(CC_STATE_FAILED);
+    expect_node_to_be_recorded_while_the_pod_is_kept();
 }
 
 static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {

@@ -77,8 +77,11 @@ static void give_up_checkpoints(struct sim_world *world, const char *set) {
 
 bool sim_user_delete_snapshot(struct sim_world *world, const char *name) {
     char *path cc_cleanup(cc_free_p) = cc_xasprintf(SNAPSHOTS_PATH "/%s", name);
-    char set[] = {*name, '\0'};
+    const json_t *labels = cc_json_path(sim_snapshot(world, name), "metadata", "labels", NULL);
+    char *set cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(cc_json_text(labels, CC_KEY_SET_NAME), ""));
     bool is_checkpoint = strstr(name, "-checkpoint-");
+
+    sim_named_check(world); /* it may have become ready in a call that has not returned yet */
     bool done = sim_user_send(world, "DELETE", path, NULL, NULL);
 
     if (done && is_checkpoint)

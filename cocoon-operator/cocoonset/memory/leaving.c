@@ -93,6 +93,11 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
     /* A lost guest may have left a base. */
     for (size_t i = 0; i < set->status.loss_count; i++)
         add_former_slot(pass, names, set->status.losses[i].pod_name);
+    struct cc_strlist recorded = {0};
+    if (op_memory_is_on(pass) && !op_memory_is_restored(pass))
+        op_record_add_former_slots(&pass->memories, &pass->arena, &recorded);
+    for (size_t i = 0; i < recorded.count; i++)
+        add_former_slot(pass, names, recorded.items[i]);
 }
 
 /* Of pods that are there: being woken, and the record does not know. */

@@ -504,6 +504,12 @@ static void a_fresh_boot_is_reported_with_its_create(void) {
     ck_assert_int_eq(op_count_events(&t, "Warning " OP_EVENT_STATE_LOST), 1);
 }
 
+static void a_slot_that_only_the_record_knows_is_remembered(void) {
+    record_sub_agent(NULL, hibernate(RETAIN));
+    op_passes(&t, 1);
+    ck_assert(strstr(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1));
+}
+
 static void a_refused_create_is_no_resume(void) {
     hibernate(RELEASE);
     op_exhaust_quota(&t);
@@ -618,6 +624,7 @@ static void (*const cases[])(void) = {
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
+    a_slot_that_only_the_record_knows_is_remembered,
     a_fresh_boot_is_reported_with_its_create,
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_lost_pod_stops_the_clean_up_of_a_resume,

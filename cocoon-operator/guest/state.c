@@ -43,17 +43,9 @@ bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
     return is_gone;
 }
 
-bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_state_loss loss;
-    return cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
-           cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && *loss.vm_id &&
-           cc_text_equal(loss.vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
-}
-
 bool op_pod_has_lost_guest(const struct cc_pod *pod) {
     return !cc_pod_is_hibernating(pod) &&
-           (op_pod_has_id_of_lost_vm(pod) || (op_pod_reports_vm_gone(pod) && !op_pod_has_vm(pod)));
+           (cc_pod_has_id_of_lost_vm(pod) || (op_pod_reports_vm_gone(pod) && !op_pod_has_vm(pod)));
 }
 
 /* A pod whose lifecycle state alone is `failed` may still have a VM. */

@@ -24,8 +24,6 @@ bool op_pod_is_marked_for_restore(const struct cc_pod *pod);
 bool op_pod_reports_hibernated(const struct cc_pod *pod);
 /* Its node has reported that a VM of this pod vanished unsaved. The pod may have another one by now. Pure. */
 bool op_pod_reports_vm_gone(const struct cc_pod *pod);
-/* That report is of the VM whose id the pod still has, as after a restart of a node that has lost it. */
-bool op_pod_has_id_of_lost_vm(const struct cc_pod *pod);
 /* The pod has had no VM since that report. */
 bool op_pod_has_lost_guest(const struct cc_pod *pod);
 

@@ -4,6 +4,7 @@
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
 #include "meta/program.h"
+#include "meta/state_loss.h"
 #include "plan/status.h"
 #include "plan/transit.h"
 
@@ -90,7 +91,7 @@ static struct op_decision carry_over(const struct op_view *view, const struct op
     if (has_vanished && cc_pod_is_hibernating(pod) && !guest->hold.hibernates)
         next.action = OP_DO_RESUME;
     /* The node's attempt ends in a guest or in a failure. */
-    if (has_vanished || is_boot_unknown || !cc_pod_may_hold_guest(pod) || op_pod_has_id_of_lost_vm(pod))
+    if (has_vanished || is_boot_unknown || !cc_pod_may_hold_guest(pod) || cc_pod_has_id_of_lost_vm(pod))
         return next;
     next.record = OP_VM_ON_POD_GONE;
     if (op_guest_state_of(pod) != OP_GUEST_HIBERNATED) {

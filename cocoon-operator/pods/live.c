@@ -3,7 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "guest/state.h"
+#include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 
 bool op_pod_is_awake(const struct cc_pod *pod) {
@@ -64,7 +64,7 @@ int op_list_live(const struct cc_kube *kube, const struct cc_kube_selection *sel
 /* The node of a terminating pod may be about to write the tag. */
 bool op_pod_still_runs(const struct cc_pod *pod, const struct cc_pod *now) {
     return now && cc_text_equal(now->base.meta.uid, pod->base.meta.uid) && op_pod_is_awake(now) &&
-           !cc_object_is_deleting(&now->base.meta) && !op_pod_has_id_of_lost_vm(now);
+           !cc_object_is_deleting(&now->base.meta) && !cc_pod_has_id_of_lost_vm(now);
 }
 
 int op_confirm_awake(const struct cc_kube *kube, const struct cc_pod *pod, bool *ret, struct cc_err *err) {

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 
 #define CAUSE_BYTES_MAX 64
 #define VM_ID_BYTES_MAX 128
@@ -59,4 +60,12 @@ bool cc_state_loss_is_vm_gone(const char *cause, const char *message, const char
 
     return !cc_text_is_empty(vm_id) && cc_text_equal(cause, CC_LOSS_VM_GONE) &&
            cc_text_equal(vm_id_of_older_node(message, &arena), vm_id);
+}
+
+bool cc_pod_has_id_of_lost_vm(const struct cc_pod *pod) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_state_loss loss;
+    return cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
+           cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && *loss.vm_id &&
+           cc_text_equal(loss.vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID));
 }

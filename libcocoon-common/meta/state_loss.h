@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "api/pod.h"
 #include "base/arena.h"
 #include "base/time.h"
 
@@ -34,5 +35,7 @@ bool cc_state_loss_parse(const char *text, struct cc_arena *arena, struct cc_sta
 /* True for a report with cause VMGone that is of this very VM. For reports that were stored without their
  * vmID. */
 bool cc_state_loss_is_vm_gone(const char *cause, const char *message, const char *vm_id);
+/* The pod reports VMGone of the VM whose id it still has, as after a restart of a node that has lost it. */
+bool cc_pod_has_id_of_lost_vm(const struct cc_pod *pod);
 
 #endif

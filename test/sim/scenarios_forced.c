@@ -98,7 +98,7 @@ void story_late_latest(struct sim_world *world) {
     world->destroys_orphans = false; /* the default: after a restart the VM stays */
     give_up(world, node);
     sim_user_delete_set(world, "a");
-    sim_sleep(world, AWAY_MS);
+    sim_sleep(world, 2 * (int64_t)AWAY_MS); /* the successor first waits for that node's save */
     uint64_t kept = sim_ledger_latest_value(world, vm->name);
 
     come_back(world, node);

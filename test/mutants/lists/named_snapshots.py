@@ -16,8 +16,8 @@ MUTANTS = [
         "name": "rollback-of-a-running-guest",
         "scenario": "restore",
         "why": "the tag is overwritten while the guest runs, and its hibernate then undoes the rollback",
-        "edits": [(OP + "requests/restore.c", "    int rc = are_hibernated(pass, seeds, &may_go_on, err);\n",
-                   "    int rc = are_hibernated(pass, seeds, &may_go_on, err);\n    may_go_on = true;\n")],
+        "edits": [(OP + "requests/restore.c", "rc = are_hibernated(pass, seeds, &may_go_on, err);\n",
+                   "rc = are_hibernated(pass, seeds, &may_go_on, err);\n    may_go_on = true;\n")],
     },
     {
         "name": "copy-names-its-node",

@@ -22,3 +22,15 @@ bool cc_save_may_be_pending(const struct cc_loss_status *abandoned, const struct
     return cc_strmap_has(latest, CC_ANNOTATION_POSITION) &&
            !cc_text_equal(cc_strmap_get(latest, CC_ANNOTATION_VM_ID), abandoned->vm_id);
 }
+
+bool cc_save_is_unexpected(const struct cc_cocoonset_status *status, const struct cc_object_meta *pod,
+                           const char *vm_name, const char *vm_id, const struct cc_strmap *latest) {
+    const struct cc_loss_status *abandoned = cc_abandoned_vm(status, vm_name);
+
+    if (abandoned && cc_text_equal(abandoned->vm_id, vm_id) && cc_save_may_be_pending(abandoned, latest))
+        return false;
+    for (size_t i = 0; i < status->guest_count; i++)
+        if (cc_text_equal(status->guests[i].pod_name, pod->name))
+            return !cc_text_equal(status->guests[i].pod_uid, pod->uid);
+    return false;
+}

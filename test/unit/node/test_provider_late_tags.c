@@ -277,8 +277,49 @@ static void pod_that_never_started_does_not_hibernate_a_stray(struct provider_be
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 7);
 }
 
+/* NULL stands for the force-deleted pod's own UID or VM id. */
+static void force_deleted_pod_writes_latest_only_if_awaited(struct provider_bench *bench) {
+    static const struct {
+        const char *listed_pod, *lost_vm, *cause;
+        bool is_repeated, is_kept;
+    } rows[] = {
+        {NULL, "other", "PodReplaced", false, false},  {"next", NULL, "PodReplaced", false, false},
+        {"next", "other", "PodReplaced", false, true}, {"next", NULL, "ImageChanged", false, true},
+        {"next", NULL, "PodReplaced", true, true},
+    };
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        cc_memory_registry_drop_tag(bench->store, N, "latest");
+        make(bench, 1);
+        fake_host_set_vm_memory(bench->host, N, i + 1);
+        provider_bench_own(bench, "demo-0");
+        const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+        char *set cc_cleanup(cc_free_p) =
+            cc_xasprintf("{'apiVersion':'cocoonset.cocoonstack.io/"
+                         "v1','kind':'CocoonSet','metadata':{'name':'demo','namespace':'ns'},"
+                         "'status':{'guests':[{'podName':'demo-0','podUID':'%s'}],"
+                         "'stateLosses':[{'podName':'demo-0','vmName':'" N "','vmID':'%s','cause':'%s'}]}}",
+                         cc_text_or(rows[i].listed_pod, pod->base.meta.uid),
+                         cc_text_or(rows[i].lost_vm, cc_pod_annotation(pod, CC_KEY_VM_ID)), rows[i].cause);
+
+        fake_kube_put_text(bench->server, set);
+        fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+        if (rows[i].is_repeated) {
+            cc_memory_registry_fail(bench->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_UNAVAILABLE, 504, NULL, true);
+            ck_assert_int_ne(vk_provider_delete(bench->provider, pod, NULL), 0);
+            provider_bench_sleep(GUARD_MS);
+        }
+        ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
+        cc_pod_unref(pod);
+        provider_bench_sleep(GUARD_MS);
+        ck_assert_msg(is_kept(bench, i + 1) == rows[i].is_kept, "row %zu", i);
+        ck_assert_msg(!tagged(bench, "latest") == (rows[i].is_kept && !rows[i].is_repeated), "row %zu", i);
+    }
+}
+
 static void (*const cases[])(struct provider_bench *) = {
     only_a_late_pod_keeps_what_it_replaces,
+    force_deleted_pod_writes_latest_only_if_awaited,
     tag_that_stays_is_pushed_once,
     resume_does_not_wait,
     pod_that_never_started_does_not_hibernate_a_stray,

@@ -15,19 +15,20 @@ static int read_by_name(struct vk_op *op, struct cc_object **ret, struct cc_err 
     return rc != 0 ? rc : cc_pod_decode(response, ret, err);
 }
 
-int vk_successor_is_being_saved(struct vk_op *op, bool *ret, struct cc_err *err) {
+int vk_pod_read_presence(struct vk_op *op, enum vk_pod_presence *ret, struct cc_err *err) {
     struct cc_object *live = NULL;
     int rc = read_by_name(op, &live, err);
 
-    *ret = false;
+    *ret = VK_POD_IS_GONE;
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "look for a successor of pod %s", op->entry->key);
     const struct cc_pod *pod = cc_pod_of(live);
 
-    *ret = !cc_text_equal(live->meta.uid, op->pod->base.meta.uid) && cc_object_is_deleting(&live->meta) &&
-           vk_pod_has_id(pod) &&
-           cc_should_snapshot(cc_pod_annotation(pod, CC_KEY_SNAPSHOT_POLICY), cc_role_of_pod(pod, op->spec.vm_name));
-
+    if (cc_text_equal(live->meta.uid, op->pod->base.meta.uid))
+        *ret = VK_POD_EXISTS;
+    else if (cc_object_is_deleting(&live->meta) && vk_pod_has_id(pod) &&
+             cc_should_snapshot(cc_pod_annotation(pod, CC_KEY_SNAPSHOT_POLICY), cc_role_of_pod(pod, op->spec.vm_name)))
+        *ret = VK_POD_SUCCESSOR_IS_BEING_SAVED;
     cc_object_unref(live);
     return 0;
 }

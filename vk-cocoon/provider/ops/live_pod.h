@@ -9,7 +9,13 @@
 CC_YIELDS CC_MUST_USE int vk_pod_confirm(struct vk_op *op, int attempts, struct cc_err *err);
 /* One such attempt. *ret is a reference; ret may be NULL. */
 CC_YIELDS CC_MUST_USE int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err);
-/* *ret: another pod has its name, and is terminating with a VM that its policy saves. An error means unknown. */
-CC_YIELDS CC_MUST_USE int vk_successor_is_being_saved(struct vk_op *op, bool *ret, struct cc_err *err);
+
+enum vk_pod_presence {
+    VK_POD_EXISTS,
+    VK_POD_IS_GONE,
+    VK_POD_SUCCESSOR_IS_BEING_SAVED, /* another pod has its name, and is terminating with a VM that its policy saves */
+};
+/* An error means unknown. */
+CC_YIELDS CC_MUST_USE int vk_pod_read_presence(struct vk_op *op, enum vk_pod_presence *ret, struct cc_err *err);
 
 #endif

@@ -22,17 +22,31 @@ struct push {
     bool is_superseded;
 };
 
+CC_YIELDS static int is_unexpected(struct vk_op *op, const struct vk_tag *latest, bool *ret, struct cc_err *err) {
+    struct cc_object *set = NULL;
+    int rc = cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) ? 0 : vk_set_read(op, &set, err);
+
+    *ret = set && cc_save_is_unexpected(&cc_cocoonset_of(set)->status, &op->pod->base.meta, op->spec.vm_name, op->vm_id,
+                                        latest->is_present ? &latest->annotations : NULL);
+    cc_object_unref(set);
+    return rc;
+}
+
 /* The pod is read first: a successor that has left the API server has written its tag by then. */
 CC_YIELDS static int is_superseded(struct vk_op *op, struct vk_tag *latest, bool *ret, struct cc_err *err) {
     struct vk_tag hibernate;
-    int rc = vk_successor_is_being_saved(op, ret, err);
+    enum vk_pod_presence presence;
+    int rc = vk_pod_read_presence(op, &presence, err);
 
+    *ret = presence == VK_POD_SUCCESSOR_IS_BEING_SAVED;
     if (rc != 0 || *ret)
         return rc;
     rc = vk_tag_look_up(op, CC_TAG_HIBERNATE, &hibernate, err);
     if (rc == 0)
         rc = vk_tag_look_up(op, CC_TAG_LATEST, latest, err);
-    if (rc != 0 || !(latest->is_of_later_pod || hibernate.is_of_later_pod))
+    if (rc == 0 && presence == VK_POD_IS_GONE)
+        rc = is_unexpected(op, latest, ret, err);
+    if (rc != 0 || *ret || !(latest->is_of_later_pod || hibernate.is_of_later_pod))
         return rc;
     rc = vk_pod_confirm(op, VK_WRITE_ATTEMPTS, err);
     *ret = rc == CC_CONFLICT;
@@ -71,7 +85,7 @@ CC_YIELDS static int refuse_if_superseded(void *ctx, struct cc_err *err) {
     if (rc != 0)
         return rc;
     if (push->is_superseded)
-        return cc_err_set(err, CC_CONFLICT, "a later pod has saved its guest");
+        return cc_err_set(err, CC_CONFLICT, ":latest belongs to a later pod");
     return 0;
 }
 
@@ -92,7 +106,7 @@ CC_YIELDS static int push_previous(struct push *push, struct cc_err *err) {
     if (rc == 0)
         rc = vk_tag_push_in_slot(op, CC_TAG_PREVIOUS, &(struct cc_push_fence){before_manifest, push}, err);
     if (rc == 0)
-        rc = keep(op, op->pushed, "a later pod has saved its guest, so the guest of this pod", err);
+        rc = keep(op, op->pushed, ":latest belongs to a later pod, so the guest of this pod", err);
     return rc == CC_NOT_FOUND ? cc_err_set(err, CC_UNAVAILABLE, "the snapshot was gone before it had its own tag") : rc;
 }
 

@@ -6,8 +6,8 @@
 #include "provider/ops/op.h"
 
 /* Pushes the VM's local snapshot as :latest, or as :previous and under a tag of its own if the pod was deleted by force
- * and a successor has been saved or is being saved. The caller holds a push slot, and no earlier write is pending
- * (host/tag_writes.h). */
+ * and a successor has been saved, is being saved, or would not wait for this write. The caller holds a push slot, and
+ * no earlier write is pending (host/tag_writes.h). */
 CC_YIELDS CC_MUST_USE int vk_latest_push(struct vk_op *op, struct cc_err *err);
 /* Before a deleted pod's guest is stopped. UNAVAILABLE, as a busy pod, while a write of an earlier pod could replace
  * its :latest (meta/pending_save.h). */

@@ -248,10 +248,9 @@ int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *
         rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &latest, err);
     if (rc == 0 && hibernate.is_present)
         rc = replace_latest(pass, vm_name, &hibernate, &latest, err);
-    if (rc != 0)
-        return cc_err_wrap(err, "tag it :%s first (this needs push access; spec.snapshotPolicy: never discards it)",
-                           CC_TAG_LATEST);
-    return 0;
+    return rc == 0 ? 0
+                   : cc_err_wrap(err, "tag it :%s first (%sspec.snapshotPolicy: never discards it)", CC_TAG_LATEST,
+                                 rc == CC_DENIED ? "this needs push access; " : "");
 }
 
 /* --- checkpoints -------------------------------------------------------------------------------------------------- */

@@ -127,7 +127,7 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     struct op_source_facts facts = {.image = cc_text_or(cc_json_text(annotations_of(job->pod), CC_KEY_IMAGE), "")};
     struct op_choice choice;
     /* The copy for a failover or rollback that has since been given up may still become its tag. */
-    bool may_get_tag = op_reclaim_has(&pass->record, job->vm_name) && op_late_writes_are_pending(pass);
+    bool may_get_tag = op_reclaim_has(&pass->record, job->vm_name) && op_late_copies_are_pending(pass);
     int rc = op_memory_choose(pass, pod_name, job->vm_name, facts, &choice, err);
     if (rc != 0)
         return cc_err_wrap(err, "read the snapshot of %s", job->vm_name);
@@ -226,13 +226,17 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
     if (!job->is_prepared)
         return 0;
     op_notes_forget_witness(&pass->controller->notes, pass->set);
-    int rc = cc_kube_create(pass->controller->options.kube, &ref, job->pod, NULL, err);
+    /* Without a registry, a needless create that arrives late could boot the guest fresh on another node. */
+    const struct cc_pod *existing = NULL;
+    if (!op_pass_registry(pass) && op_pass_find_pod(pass, ref.name, false, &existing, err) != 0)
+        return name_guest(job, err);
+    int rc = existing ? CC_EXISTS : cc_kube_create(pass->controller->options.kube, &ref, job->pod, NULL, err);
     if (rc == 0) {
         job->item->is_created = true;
         cc_log_info("pod created", CC_KV("pod", ref.name),
                     CC_KV("restore", cc_json_text(annotations_of(job->pod), CC_KEY_RESTORE)));
     }
-    if (rc == CC_TIMEOUT || (rc != 0 && err->status == 504))
+    if (rc == CC_TIMEOUT || (rc != 0 && rc != CC_EXISTS && err->status == 504))
         op_late_create_note_timeout(pass, job->vm_name);
     if (rc == CC_EXISTS)
         job->failure.code = check_existing(job, &job->failure);

@@ -9,6 +9,7 @@
 #include "obs/log.h"
 #include "pods/live.h"
 #include "store/copies.h"
+#include "cocoonset/pass/late_creates.h"
 
 #define RETRY_MS 300000
 
@@ -24,16 +25,15 @@ void op_late_pins_expect(struct op_pass *pass) {
 
 void op_late_pins_schedule(struct op_pass *pass) {
     const struct op_cocoonset *controller = pass->controller;
-    const struct op_set_notes *notes = op_notes_find(&controller->notes, pass->set);
     struct cc_mono now = cc_now_mono();
 
     if (!op_memory_is_on(pass) || json_object_size(pass->memories.entries) == 0)
         return;
     if (pass->fence.guard.has_late_write)
         op_late_pins_expect(pass);
-    else if (cc_mono_is_before(now, controller->takeover_ends) && !(notes && notes->is_new))
+    else if (op_is_in_takeover(pass))
         postpone(pass, controller->takeover_ends);
-    notes = op_notes_find(&controller->notes, pass->set);
+    const struct op_set_notes *notes = op_notes_find(&controller->notes, pass->set);
     if (notes && cc_mono_is_before(now, notes->pin_sweep_due))
         op_pass_recheck_after(pass, cc_mono_diff_ms(notes->pin_sweep_due, now) + 1);
 }

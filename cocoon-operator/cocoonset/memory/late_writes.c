@@ -6,6 +6,8 @@
 #include "cocoonset/pass/set_writes.h"
 #include "kube/patch.h"
 #include "store/copies.h"
+#include "cocoonset/pass/late_creates.h"
+#include "base/text.h"
 
 static bool is_marked(const struct op_pass *pass) {
     return *op_pass_set_annotation(pass, OP_KEY_PENDING_TAG_WRITE);
@@ -60,6 +62,17 @@ bool op_late_writes_are_pending(struct op_pass *pass) {
     return op_memory_is_on(pass) &&
            (pass->fence.guard.has_late_write ? is_recent(pass, cc_now_mono())
                                              : notes && is_recent(pass, notes->write_timed_out));
+}
+
+bool op_late_copies_are_pending(struct op_pass *pass) {
+    const struct cc_cocoonset *set = pass->set;
+    bool uses_snapshots = !cc_text_is_empty(set->from_snapshot) || !cc_text_is_empty(set->restore_status.phase) ||
+                          set->checkpoints.interval_s > 0 || pass->snapshots.count > 0;
+
+    if (!op_memory_is_on(pass) || !uses_snapshots || !op_is_in_takeover(pass))
+        return op_late_writes_are_pending(pass);
+    op_pass_recheck_after(pass, cc_mono_diff_ms(pass->controller->takeover_ends, cc_now_mono()) + 1);
+    return true;
 }
 
 /* An eviction, or an annotation of its pod, hibernates a guest whatever the set waits for. The tag is needed from

@@ -18,6 +18,11 @@ void op_late_create_note_new_set(struct op_pass *pass) {
         notes->is_new = true;
 }
 
+bool op_is_in_takeover(const struct op_pass *pass) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    return takeover_left_ms(pass) > 0 && !(notes && notes->is_new);
+}
+
 void op_late_create_note_timeout(struct op_pass *pass, const char *vm_name) {
     cc_json_set_int(pass->controller->late_creates, vm_name,
                     cc_mono_add_ms(cc_now_mono(), pass->controller->options.late_write_ms).ns);
@@ -55,23 +60,24 @@ bool op_late_create_keeps_set(struct op_pass *pass) {
 
 /* A late pod that is to resume from the registry never boots fresh, and epochs order its saves. */
 void op_late_create_annotate(struct op_pass *pass, json_t *annotations) {
-    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     bool resumes = op_pass_registry(pass) && json_object_get(annotations, CC_KEY_RESTORE);
-    if (takeover_left_ms(pass) > 0 && !(notes && notes->is_new) && !resumes)
+    if (op_is_in_takeover(pass) && !resumes)
         cc_json_set_text(annotations, OP_KEY_MAY_BE_REPEATED, "true");
 }
 
 /* With a registry the late pod finds :hibernate. It could only replace the :latest that a deletion leaves. */
 bool op_late_create_keeps_pod(struct op_pass *pass, const struct cc_pod *pod) {
-    int64_t left_ms = takeover_left_ms(pass);
+    const json_t *until = json_object_get(pass->controller->late_creates, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+    int64_t left_ms = until ? cc_mono_diff_ms((struct cc_mono){json_integer_value(until)}, cc_now_mono())
+                      : *cc_pod_annotation(pod, OP_KEY_MAY_BE_REPEATED) ? takeover_left_ms(pass)
+                                                                        : 0;
     bool is_at_risk = op_pass_registry(pass) ? cc_should_keep_latest(pass->set, cc_pod_annotation(pod, CC_KEY_VM_NAME))
                                              : !cc_object_is_deleting(&pass->set->base.meta);
-    if (left_ms <= 0 || !is_at_risk || !*cc_pod_annotation(pod, OP_KEY_MAY_BE_REPEATED))
+    if (left_ms <= 0 || !is_at_risk)
         return false;
     op_pass_recheck_after(pass, left_ms);
     op_pass_wait_for(pass, "CreateTimedOut",
-                     "pod %s stays until the operator has run for %d seconds, since a request of the previous operator "
-                     "to create it may still take effect",
+                     "pod %s stays for up to %d seconds, since another request to create it may still take effect",
                      pod->base.meta.name, wait_s(pass));
     return true;
 }

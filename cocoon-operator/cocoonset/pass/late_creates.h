@@ -11,6 +11,8 @@
 
 /* Before a set gets its finalizer: no earlier leader has created a pod for it. */
 void op_late_create_note_new_set(struct op_pass *pass);
+/* A request of an earlier leader for this set may still arrive. */
+bool op_is_in_takeover(const struct op_pass *pass);
 void op_late_create_note_timeout(struct op_pass *pass, const char *vm_name);
 /* True: the pod must not be created yet, and the status says so. */
 bool op_late_create_is_pending(struct op_pass *pass, const char *pod_name, const char *vm_name);

@@ -344,7 +344,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
     for (size_t i = 0; i < ownerless_vms.count; i++)
         cc_strlist_remove(&names, ownerless_vms.items[i]); /* also a pod that the cache lacks keeps its snapshots */
-    bool is_final = !may_get_pod && !op_late_writes_are_pending(pass);
+    bool is_final = !may_get_pod && !op_late_copies_are_pending(pass);
     rc = repair_tags(pass, &names, err);
     /* Only a guest that has been hibernated has a pin. */
     if (rc == 0 && op_snapshots_are_on(pass) && json_object_size(pass->memories.entries) > 0)

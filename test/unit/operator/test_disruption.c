@@ -225,6 +225,34 @@ static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {
     op_test_end(&t);
 }
 
+static void create_is_not_repeated_without_a_registry(void *arg) {
+    struct op_test t;
+    (void)arg;
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, SPEC(""), NULL);
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "POST", "/pods"), 1);
+    op_test_end(&t);
+}
+
+static void evicted_pod_outlasts_a_create_that_has_timed_out(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin_running(&t, false, SPEC(""));
+    cc_json_set_int(t.controller->late_creates, VM_M, cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS).ns);
+    op_set_state(&t, "demo-0", P_STATE_HIBERNATED, 1);
+    evict(&t, "demo-0");
+    op_passes(&t, 3);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
+    op_test_end(&t);
+}
+
 static void eviction_of_an_unseen_replacement_does_not_hide_the_loss(void *arg) {
     struct op_test t;
     (void)arg;
@@ -444,6 +472,8 @@ static void (*const CASES[])(void *) = {
     edit_right_after_a_migration_replaces_the_pod,
     eviction_without_a_registry_returns_to_the_node,
     deletion_without_a_registry_outlasts_a_late_create,
+    create_is_not_repeated_without_a_registry,
+    evicted_pod_outlasts_a_create_that_has_timed_out,
     eviction_of_an_unseen_replacement_does_not_hide_the_loss,
     discard_reaches_a_pod_that_is_being_evicted,
     harmless_edits_are_patched_in_place,

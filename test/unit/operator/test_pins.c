@@ -510,6 +510,40 @@ static void a_slot_that_only_the_record_knows_is_remembered(void) {
     ck_assert(strstr(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_S1));
 }
 
+static void take_over_a_set_with_checkpoints(void) {
+    hibernate(RELEASE ",'snapshotPolicy':'never','checkpoints':{'interval':'1h'}");
+    restart();
+    t.controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+}
+
+static void a_fresh_boot_outlasts_the_copy_of_an_earlier_leader(void) {
+    cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_DENIED, 403, NULL, false);
+    take_over_a_set_with_checkpoints();
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    op_passes(&t, 3);
+    ck_assert(!op_has_pod(&t, "demo-0"));
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+}
+
+static void a_resume_does_not_wait_for_an_earlier_leader(void) {
+    take_over_a_set_with_checkpoints();
+    op_passes(&t, 3);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+}
+
+static void a_deletion_outlasts_the_copy_of_an_earlier_leader(void) {
+    take_over_a_set_with_checkpoints();
+    delete_set();
+    op_passes(&t, 3);
+    push("hibernate", "1.3", "demo");
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 0);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+}
+
 static void a_refused_create_is_no_resume(void) {
     hibernate(RELEASE);
     op_exhaust_quota(&t);
@@ -627,6 +661,9 @@ static void (*const cases[])(void) = {
     a_slot_that_only_the_record_knows_is_remembered,
     a_fresh_boot_is_reported_with_its_create,
     no_guest_boots_fresh_while_its_tag_may_arrive,
+    a_fresh_boot_outlasts_the_copy_of_an_earlier_leader,
+    a_resume_does_not_wait_for_an_earlier_leader,
+    a_deletion_outlasts_the_copy_of_an_earlier_leader,
     a_lost_pod_stops_the_clean_up_of_a_resume,
     a_late_write_does_not_outlive_its_set,
     a_slot_that_only_the_record_knows_goes_with_its_set,

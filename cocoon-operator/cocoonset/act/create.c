@@ -27,7 +27,6 @@ struct job {
     const struct op_tag *snapshot; /* that it resumes; NULL = none, or no registry */
     enum op_memory_stage stage;    /* before this */
     bool is_prepared;
-    bool lacks_snapshot; /* the registry has none, although this reconcile has discarded none */
     struct cc_err failure;
 };
 
@@ -121,6 +120,18 @@ static void mark(struct job *job) {
 
 /* --- its memory --------------------------------------------------------------------------------------------------- */
 
+/* A pod that the cache lacks may have resumed from it. */
+CC_YIELDS static int note_missing_snapshot(const struct job *job, struct cc_err *err) {
+    const struct cc_guest_status *guest = op_guests_find(&job->pass->guests, job->item->pod_name);
+    const struct cc_pod *pod = NULL;
+    if (!guest || !guest->hibernated)
+        return 0;
+    int rc = op_pass_find_pod(job->pass, job->item->pod_name, false, &pod, err);
+    if (rc == 0 && !pod)
+        op_loss_record_tag_gone(job->pass, job->item->pod_name, job->vm_name, "");
+    return rc;
+}
+
 CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     struct op_pass *pass = job->pass;
     const char *pod_name = job->item->pod_name;
@@ -144,7 +155,8 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     else if (op_memory_is_on(pass) && op_reclaim_has(&pass->record, job->vm_name)) /* its node has deleted the tag */
         rc = op_collect_earlier_pins(pass, pod_name, job->vm_name, op_record_get(&pass->memories, pod_name).id.digest,
                                      err);
-    job->lacks_snapshot = choice.source < OP_SOURCE_TAG_DELETED && !job->snapshot;
+    if (rc == 0 && choice.source < OP_SOURCE_TAG_DELETED && !job->snapshot)
+        rc = note_missing_snapshot(job, err);
     job->is_prepared &= rc == 0;
     /* Should the tag turn up again, it is not this new guest that may have it deleted. */
     if (job->is_prepared && !job->snapshot) {
@@ -265,13 +277,6 @@ CC_YIELDS static int store(struct op_pass *pass, const struct job *first, bool w
     return rc == 0 && first->is_prepared && phase ? op_pass_confirm_set(pass, err) : rc;
 }
 
-/* By the time that the cache shows the pod, its new guest may have a snapshot, and would pass for the old one. */
-static void report_fresh_boot(const struct job *job) {
-    const struct cc_guest_status *guest = op_guests_find(&job->pass->guests, job->item->pod_name);
-    if (job->item->is_created && job->lacks_snapshot && guest && guest->hibernated)
-        op_loss_record_tag_gone(job->pass, job->item->pod_name, job->vm_name, "");
-}
-
 int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count, struct cc_err *err) {
     struct job *jobs cc_cleanup(cc_free_p) = cc_xcalloc(count, sizeof *jobs);
     bool was_in_transit = items[0].phase != NULL;
@@ -284,11 +289,13 @@ int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count
         rc = for_each(jobs, count, prepare, err);
     if (rc == 0)
         rc = store(pass, jobs, was_in_transit, err);
+    /* By the time that the cache shows the pod, its new guest may have a snapshot, and would pass for the lost one. */
+    if (rc == 0)
+        rc = op_losses_flush(pass, err);
     if (rc == 0)
         rc = for_each(jobs, count, post, err);
     for (struct job *job = jobs; job < jobs + count; job++) {
         json_decref(job->pod);
-        report_fresh_boot(job);
         if (job->snapshot)
             op_record_set_stage(&pass->memories, job->item->pod_name, job->stage);
         if (rc == 0 && job->failure.code != 0) {

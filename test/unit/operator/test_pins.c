@@ -494,9 +494,14 @@ static void no_guest_boots_fresh_while_its_tag_may_arrive(void) {
     ck_assert(op_has_pod(&t, "demo-0"));
 }
 
-static void a_fresh_boot_is_reported_with_its_create(void) {
+static void a_fresh_boot_is_reported_before_its_create(void) {
     cc_memory_registry_drop_tag(t.store, VM_M, cc_pin_tag(hibernate(RELEASE), &arena));
     cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    fake_kube_fail(t.api,
+                   &(struct fake_kube_fault){
+                       .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "/status", .count = 1, .status = 403});
+    ck_assert_int_eq(op_pass(&t), CC_DENIED);
+    ck_assert(!op_has_pod(&t, "demo-0"));
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert(op_has_pod(&t, "demo-0"));
     ck_assert_pstr_eq(loss("cause"), "SnapshotGone");
@@ -659,7 +664,7 @@ static void (*const cases[])(void) = {
     a_wake_that_the_set_did_not_see_is_reported,
     a_refused_create_is_no_resume,
     a_slot_that_only_the_record_knows_is_remembered,
-    a_fresh_boot_is_reported_with_its_create,
+    a_fresh_boot_is_reported_before_its_create,
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_fresh_boot_outlasts_the_copy_of_an_earlier_leader,
     a_resume_does_not_wait_for_an_earlier_leader,

@@ -10,6 +10,7 @@
 #include "snapshot/deletion.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
+#include "guest/checkpoint.h"
 
 #define WORKERS 4
 #define IN_USE_RECHECK_MS 2000
@@ -21,10 +22,18 @@ struct op_snapshot {
     struct op_failures *failures;
     json_t *quiet_times;        /* by key, as in op_snapshot_reconcile, in nanoseconds */
     struct cc_metric *finished; /* kind, result */
-    size_t by_awaited_pod, sets_by_snapshot;
+    size_t by_awaited_pod, checkpoints_by_vm, sets_by_snapshot;
 };
 
 /* --- watches ------------------------------------------------------------------------------------------------------ */
+
+CC_NO_YIELD static const char *index_checkpoints_by_vm(const struct cc_object *object, struct cc_arena *arena) {
+    const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
+    if (!op_snapshot_is_kind(snapshot, CC_KIND_CHECKPOINT))
+        return NULL;
+    return cc_arena_printf(arena, "%s/%s/%s", object->meta.namespace, snapshot->planned[0].pod_uid,
+                           snapshot->planned[0].vm_id);
+}
 
 CC_NO_YIELD static const char *index_by_awaited_pod(const struct cc_object *object, struct cc_arena *arena) {
     const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
@@ -93,6 +102,23 @@ static bool is_in_use(const struct op_snapshot *controller, const char *key) {
     return is_found;
 }
 
+/* A create that arrives late, or comes from a cache that lags, can take a number that has become free again. That
+ * checkpoint would have the newest memory and count as an older one. The watch has shown its predecessors by now. */
+static bool is_out_of_order(const struct op_snapshot *controller, struct op_snapshot_reconcile *reconcile) {
+    const struct cc_cocoonsnapshot *snapshot = reconcile->first;
+    const char *vm = index_checkpoints_by_vm(&snapshot->base, &reconcile->arena);
+    struct cc_object_list others cc_cleanup(cc_object_list_done) = {0};
+    if (!vm || !cc_text_is_empty(snapshot->status.phase))
+        return false;
+    const char *pod_name = snapshot->planned[0].pod_name;
+    cc_cache_by_index(controller->options.snapshots, controller->checkpoints_by_vm, vm, &others);
+    for (size_t i = 0; i < others.count; i++)
+        if (op_checkpoint_number(cc_cocoonsnapshot_of(others.items[i]), pod_name) >
+            op_checkpoint_number(snapshot, pod_name))
+            return true;
+    return false;
+}
+
 static void announce(const struct op_snapshot *controller, struct op_snapshot_reconcile *reconcile) {
     const struct cc_cocoonsnapshot *snapshot = reconcile->snapshot;
     bool is_checkpoint =
@@ -133,7 +159,7 @@ CC_YIELDS static int run_steps(const struct op_snapshot *controller, struct op_s
     }
     if (cc_object_is_deleting(meta))
         return op_snapshot_delete(reconcile, err);
-    if (op_snapshot_is_stray_checkpoint(reconcile))
+    if (op_snapshot_is_stray_checkpoint(reconcile) || is_out_of_order(controller, reconcile))
         return op_snapshot_discard(reconcile, err);
     int rc = op_snapshot_patch(reconcile, cc_patch_add_finalizer(meta, CC_FINALIZER_SNAPSHOT), err);
     if (rc != 0)
@@ -199,6 +225,7 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
         controller->finished = cc_metrics_counter(options->metrics, "cocoon_operator_snapshot_total",
                                                   "CocoonSnapshots that became ready or failed.", labels);
     controller->by_awaited_pod = cc_cache_add_index(options->snapshots, index_by_awaited_pod);
+    controller->checkpoints_by_vm = cc_cache_add_index(options->snapshots, index_checkpoints_by_vm);
     controller->sets_by_snapshot = cc_cache_add_index(options->sets, op_index_by_awaited_snapshot);
     cc_cache_add_handler(options->snapshots, on_snapshot, controller);
     cc_cache_add_handler(options->pods, on_pod, controller);

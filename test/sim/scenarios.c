@@ -433,6 +433,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-late-fork-base", "so does the base of the forks", 1, story_late_fork_base},
     {"v3-late-template-base", "a base arrives after its CocoonSnapshot's deletion", 1, story_late_template_base},
     {"late-checkpoint", "a checkpoint is created after its set's deletion", 1, story_late_checkpoint},
+    {"late-number", "a checkpoint is created again after it was pruned", 1, story_late_checkpoint_number},
     {"stale-tag-removed", "a toolbox leaves the spec before its clean-up, and returns", 1, story_stale_tag_removed},
     {"stale-tag-deleted", "and a user deletes its pod", 1, story_stale_tag_deleted},
     {"late-pin", "a pin arrives after the next hibernate", 1, story_late_pin},

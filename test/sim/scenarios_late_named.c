@@ -108,6 +108,19 @@ void story_late_checkpoint(struct sim_world *world) {
     story_delete_set(world);
 }
 
+void story_late_checkpoint_number(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_SNAPSHOT_KIND};
+    sim_user_checkpoints(world, "a", 10, 1);
+    sim_sleep(world, 2 * (int64_t)STEP_MS);
+    expect_held_write(world);
+    sim_user_patch_set(world, "a", "{'spec':{'checkpoints':{'interval':'720h','keep':2}}}");
+    story_settle(world);
+    if (world->options->crash_call == 0 && sim_snapshot(world, "a-0-checkpoint-1"))
+        sim_violation(world, "j", "the newest checkpoint has the lowest number");
+    story_delete_set(world);
+}
+
 /* The pin that has timed out delays the clean-up, so the tag of the toolbox falls behind its checkpoints. */
 CC_YIELDS static void remove_toolbox_with_stale_tag(struct sim_world *world, bool deletes_pod) {
     story_create(world, &(struct sim_set_spec){.has_toolbox = true, .policy = "never"});

@@ -11,6 +11,7 @@ CC_YIELDS void story_late_own_base(struct sim_world *world);
 CC_YIELDS void story_late_fork_base(struct sim_world *world);
 CC_YIELDS void story_late_template_base(struct sim_world *world);
 CC_YIELDS void story_late_checkpoint(struct sim_world *world);
+CC_YIELDS void story_late_checkpoint_number(struct sim_world *world);
 CC_YIELDS void story_stale_tag_removed(struct sim_world *world);
 CC_YIELDS void story_stale_tag_deleted(struct sim_world *world);
 CC_YIELDS void story_late_pin(struct sim_world *world);

@@ -1,7 +1,5 @@
 #include "cocoonset/memory/checkpoints.h"
 
-#include <string.h>
-
 #include "base/text.h"
 #include "cocoonset/memory/keep_latest.h"
 #include "cocoonset/memory/memory.h"
@@ -20,19 +18,9 @@
 #include "store/copies.h"
 #include "store/tags.h"
 
-#define INFIX "-" CC_KIND_CHECKPOINT "-"
 #define EVENT_FAILED "CheckpointFailed"
 #define FIRST_RETRY_S 60    /* for a VM that has no checkpoint yet */
 #define OVERDUE_MARGIN_S 60 /* beyond two intervals, for the push */
-
-int64_t op_checkpoint_number(const struct cc_cocoonsnapshot *snapshot, const char *pod_name) {
-    const char *name = snapshot->base.meta.name;
-    int64_t number = 0;
-    if (op_snapshot_is_kind(snapshot, CC_KIND_CHECKPOINT) && !cc_object_is_deleting(&snapshot->base.meta) &&
-        cc_text_starts_with(name, pod_name) && cc_text_starts_with(name + strlen(pod_name), INFIX))
-        cc_ignore(cc_parse_int64(name + strlen(pod_name) + strlen(INFIX), 1, INT32_MAX, &number), "it stays 0");
-    return number;
-}
 
 static const struct cc_cocoonsnapshot *snapshot_at(const struct op_pass *pass, size_t index) {
     return cc_cocoonsnapshot_of(pass->snapshots.items[index]);
@@ -85,7 +73,7 @@ static int64_t due_s(const struct cc_cocoonsnapshot *last, int64_t interval_s) {
 /* A cache that lacks the last checkpoint gives the same name again, and so no second one. */
 static const char *free_name(struct op_pass *pass, const char *pod_name, int64_t last_number) {
     for (int64_t number = last_number + 1;; number++) {
-        const char *name = cc_arena_printf(&pass->arena, "%s" INFIX "%lld", pod_name, (long long)number);
+        const char *name = cc_arena_printf(&pass->arena, "%s" OP_CHECKPOINT_INFIX "%lld", pod_name, (long long)number);
         const struct cc_cocoonsnapshot *taken cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, name);
         if (!taken || op_checkpoint_number(taken, pod_name) > 0)
             return name;

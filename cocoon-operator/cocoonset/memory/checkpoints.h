@@ -9,8 +9,6 @@
 #include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
 
-/* The number of a checkpoint of that pod name that is not being deleted; 0 for any other snapshot. */
-int64_t op_checkpoint_number(const struct cc_cocoonsnapshot *snapshot, const char *pod_name);
 /* Until it has one, the snapshot that the pod has resumed stays. */
 bool op_lacks_first_checkpoint(const struct op_pass *pass, const struct cc_pod *pod);
 /* Creates the checkpoints that are due and deletes those that are no longer kept. A failure

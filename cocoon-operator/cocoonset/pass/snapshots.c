@@ -100,11 +100,6 @@ void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot) {
     *snapshot = NULL;
 }
 
-bool op_snapshot_is_kind(const struct cc_cocoonsnapshot *snapshot, const char *kind) {
-    return cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), kind) &&
-           snapshot->planned_count > 0;
-}
-
 int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan, struct cc_err *err) {
     const struct cc_kube_resource *resource = &cc_cocoonsnapshot_resource;
     json_t *members cc_cleanup(cc_json_decref_p) = cc_snapshot_members_encode(plan->members, plan->count);

@@ -5,6 +5,7 @@
 #include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
 #include "meta/position.h"
+#include "guest/checkpoint.h"
 
 /* Adds the indexes and the watch handler, before the caches start. */
 void op_snapshots_watch(struct op_cocoonset *controller);
@@ -22,7 +23,6 @@ CC_YIELDS CC_MUST_USE int op_snapshots_exists(struct op_pass *pass, const char *
 /* A reference from the cache; NULL when absent. */
 const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name);
 void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot);
-bool op_snapshot_is_kind(const struct cc_cocoonsnapshot *snapshot, const char *kind);
 
 struct op_snapshot_plan {
     const char *name, *kind;

@@ -27,6 +27,13 @@ MUTANTS = [
         "edits": [("cocoon-operator/snapshot/deletion.c", "requeue_after_ms = OP_SNAPSHOT_POLL_MS", "requeue_after_ms = 0")],
     },
     {
+        "name": "checkpoint-takes-a-lower-number",
+        "scenario": "late-number",
+        "why": "the newest checkpoint is pruned first, and a failover resumes from an older one",
+        "edits": [("cocoon-operator/snapshot/controller.c", "|| is_out_of_order(controller, reconcile)",
+                   "|| (is_out_of_order(controller, reconcile) && false)")],
+    },
+    {
         "name": "node-ignores-a-pending-save",
         "scenario": "forced-latest",
         "why": "a force-deleted pod's write and a garbage collection destroy its successor's :latest",

@@ -384,7 +384,7 @@ void sim_users_run(void *arg) {
         is_hasty = draw(world, 3);
         int64_t ms = is_hasty ? sim_random_between(&world->users_random, 0, 3000)
                               : sim_random_between(&world->users_random, 0, 2 * ACTION_MEAN_MS);
-        if (cc_sleep_ms(ms, NULL) != 0)
+        if (cc_sleep_ms(world->options->is_dense ? ms / 2 : ms, NULL) != 0)
             return;
     }
 }

@@ -66,6 +66,12 @@ static void draw_manners(struct sim_world *world) {
     world->latency_max_ms = latencies[sim_random_below(draw, CC_ARRAY_LENGTH(latencies))];
     world->has_force = sim_random_below(draw, 4) == 0;
     world->slow_write_max_ms = sim_random_below(&world->latency_random, 4) == 0 ? SLOW_WRITE_MS : 0;
+    if (!world->options->is_dense)
+        return;
+    /* Most races need a cache that lags, or a request that takes time. */
+    world->lag_max_ms = lags[CC_ARRAY_LENGTH(lags) - 1 - sim_random_below(draw, 2)];
+    world->latency_max_ms = latencies[CC_ARRAY_LENGTH(latencies) - 1 - sim_random_below(draw, 2)];
+    world->has_force = sim_random_below(draw, 2) == 0;
 }
 
 /* Between two steps of the loop, so also inside of a call. */

@@ -22,6 +22,10 @@ bool op_pod_has_vm(const struct cc_pod *pod) {
     return *cc_pod_annotation(pod, CC_KEY_VM_ID) != '\0';
 }
 
+bool op_pod_still_has_vm(const struct cc_pod *pod) {
+    return op_pod_has_vm(pod) && !cc_pod_has_id_of_lost_vm(pod);
+}
+
 bool op_pod_may_have_run(const struct cc_pod *pod) {
     return op_pod_has_vm(pod) || cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
 }

@@ -17,6 +17,8 @@ enum op_guest_state {
 enum op_guest_state op_guest_state_of(const struct cc_pod *pod); /* pod may be NULL */
 
 bool op_pod_has_vm(const struct cc_pod *pod);
+/* The same, and its node has not reported that VM gone. */
+bool op_pod_still_has_vm(const struct cc_pod *pod);
 /* Since its last snapshot. A commit that arrives late clears the id of a VM that runs. */
 bool op_pod_may_have_run(const struct cc_pod *pod);
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod);

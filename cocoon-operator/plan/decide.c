@@ -299,7 +299,7 @@ static struct op_decision discard(const struct cc_pod *pod) {
     struct op_decision next = annotate(CC_KEY_DISCARD_SNAPSHOT, NULL);
     next.guards = OP_IF_POD_AGREES;
     next.notice = OP_NOTICE_DISCARD_IGNORED;
-    if (op_pod_has_vm(pod))
+    if (op_pod_still_has_vm(pod))
         return next;
     return (struct op_decision){
         .action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED, .record = OP_VM_ON_DISCARD};

@@ -208,6 +208,22 @@ static void discard_too_late(void *arg) {
     op_test_end(&t);
 }
 
+/* Goal: the id of a VM that is gone does not refuse the discard of a snapshot that cannot be restored. */
+static void discard_after_a_lost_vm(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_failed_wake(&t, true, &members[1]);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_VM_ID, "id-1");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_STATE_LOSS,
+                "{\"time\":\"2026-08-30T12:06:03Z\",\"cause\":\"VMGone\",\"message\":\"gone\",\"vmID\":\"id-1\"}");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_DISCARD_SNAPSHOT, "true");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(pod_deletes(&t), 1);
+    ck_assert(!op_has_event(&t, "DiscardIgnored"));
+    op_test_end(&t);
+}
+
 /* Goal: a decision whose pod was not deleted after all does not outlive the annotation. */
 static void discard_cancelled(void *arg) {
     struct op_test t;
@@ -243,6 +259,11 @@ static void scaled_away(void *arg) {
     ck_assert(op_has_pod(&t, "demo-1") && !op_is_flagged(&t, "demo-1", CC_KEY_RESTORE));
     op_test_end(&t);
 }
+
+START_TEST(discard__after_a_lost_vm) {
+    cc_test_run_virtual(discard_after_a_lost_vm, NULL);
+}
+END_TEST
 
 START_TEST(discard__too_late) {
     cc_test_run_virtual(discard_too_late, NULL);
@@ -376,5 +397,6 @@ END_TEST
 
 OP_SUITE_MAIN("keep_guests", keep__vanished_pods_over_a_restart, keep__a_wake_that_fails_for_an_hour,
               keep__a_failed_wake_is_recreated_for_restore, keep__a_failed_wake_without_a_tag, discard__on_request,
-              discard__too_late, discard__cancelled, discard__scaled_away, keep__a_failed_pod_that_has_a_guest,
-              keep__not_what_is_reported_gone, keep__a_failed_pod_beside_a_deleted_cr)
+              discard__too_late, discard__after_a_lost_vm, discard__cancelled, discard__scaled_away,
+              keep__a_failed_pod_that_has_a_guest, keep__not_what_is_reported_gone,
+              keep__a_failed_pod_beside_a_deleted_cr)

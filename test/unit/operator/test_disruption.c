@@ -155,7 +155,7 @@ static void edit_right_after_a_migration_replaces_the_pod(void *arg) {
     op_test_end(&t);
 }
 
-static void expect_return_to_the_node(const char *last_state) {
+static void expect_return_to_the_node(const char *last_state, bool is_forced) {
     struct op_test t;
     char *text cc_cleanup(cc_free_p) = NULL;
     begin_running(&t, false, SPEC(""));
@@ -164,10 +164,13 @@ static void expect_return_to_the_node(const char *last_state) {
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
     op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_STATE, last_state);
     op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, NULL);
-    op_passes(&t, 3);
-    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
+    if (!is_forced) {
+        op_passes(&t, 3);
+        ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_EVICTION_RECORDED));
+    }
     op_drop_pod(&t, "demo-0");
-    op_restart_sets(&t);
+    if (!is_forced)
+        op_restart_sets(&t);
     op_passes(&t, 3);
     ck_assert_ptr_nonnull(strstr(affinity(&t, "demo-0", &text), "required"));
     ck_assert_ptr_nonnull(strstr(text, "node-a"));
@@ -194,9 +197,11 @@ static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
 
 static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     (void)arg;
-    expect_return_to_the_node(CC_STATE_HIBERNATED);
-    expect_return_to_the_node(CC_STATE_HIBERNATING);
-    expect_return_to_the_node(CC_STATE_FAILED);
+    for (int is_forced = 0; is_forced < 2; is_forced++) {
+        expect_return_to_the_node(CC_STATE_HIBERNATED, is_forced);
+        expect_return_to_the_node(CC_STATE_HIBERNATING, is_forced);
+        expect_return_to_the_node(CC_STATE_FAILED, is_forced);
+    }
     expect_node_to_be_recorded_while_the_pod_is_kept();
 }
 

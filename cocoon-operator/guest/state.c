@@ -42,7 +42,11 @@ bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
     struct cc_arena arena = {0};
     struct cc_state_loss loss;
     bool is_gone = cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
-                   cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && loss.time.ns >= pod->start_time.ns;
+                   cc_text_equal(loss.cause, CC_LOSS_VM_GONE);
+    /* The node's clock may have been set back, so times decide only where an id is missing. */
+    if (is_gone)
+        is_gone =
+            *loss.vm_id && op_pod_has_vm(pod) ? cc_pod_has_id_of_lost_vm(pod) : loss.time.ns >= pod->start_time.ns;
     cc_arena_done(&arena);
     return is_gone;
 }

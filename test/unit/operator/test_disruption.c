@@ -400,6 +400,27 @@ static void vm_that_vanishes_during_an_edit_is_not_waited_for(void *arg) {
     op_test_end(&t);
 }
 
+static void vanished_vm_is_known_by_its_id_and_not_the_clock(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin_running(&t, true, SPEC(""));
+    op_edit_spec(&t, 2, EDITED);
+    op_passes(&t, 3);
+    json_t *pod = op_copy(&t, "pods", "demo-0");
+    cc_json_set_text(json_object_get(pod, "status"), "startTime", "2026-01-01T00:00:00Z");
+    op_put(&t, pod);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_STATE, CC_STATE_FAILED);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
+                "{\"time\":\"2099-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"message\":\"gone\",\"vmID\":\"id-0\"}");
+    op_passes(&t, 3);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
+                "{\"time\":\"2001-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"message\":\"gone\",\"vmID\":\"id-1\"}");
+    op_passes(&t, 3);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    op_test_end(&t);
+}
+
 static void guest_that_cannot_move_keeps_its_pod(void *arg) {
     struct op_test t;
     (void)arg;
@@ -487,6 +508,7 @@ static void (*const CASES[])(void *) = {
     pod_goes_only_after_its_snapshot_is_durable,
     reverted_edit_resumes_in_place,
     vm_that_vanishes_during_an_edit_is_not_waited_for,
+    vanished_vm_is_known_by_its_id_and_not_the_clock,
     guest_that_cannot_move_keeps_its_pod,
     loss_in_a_suspended_set_does_not_wait_for_the_next_pod,
     pod_that_is_bound_while_it_is_replaced_stays,

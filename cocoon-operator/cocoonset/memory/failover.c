@@ -44,9 +44,11 @@ CC_YIELDS static int release_if_out_of_service(struct op_pass *pass, const struc
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
-/* Its node has come back without the VM and refuses to boot a fresh one. Only a new pod resumes from a checkpoint. */
+/* Its node has come back without the VM and refuses to boot a fresh one. Only a new pod resumes from a checkpoint.
+ * For a pod without the mark, the node may have started a VM that it could not report yet. */
 CC_YIELDS static int release_if_vm_is_lost(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    if (cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) || !cc_pod_has_id_of_lost_vm(pod) ||
+    if (!cc_pod_is_checkpointed(pod) || cc_object_is_deleting(&pod->base.meta) || !cc_pod_is_lifecycle_failed(pod) ||
+        !cc_pod_has_id_of_lost_vm(pod) ||
         !op_loss_is_reported_gone(pass, op_guests_find(&pass->guests, pod->base.meta.name)))
         return 0;
     int rc = op_pass_delete_pod(pass, pod, true, err);

@@ -127,8 +127,32 @@ static void a_late_one_of_another_vm_displaces_none(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-static void (*const cases[])(void *) = {a_lower_number_never_follows, the_newest_outlives_an_unsaved_guest,
-                                        a_late_one_of_another_vm_displaces_none};
+static void only_a_marked_pod_is_replaced_for_its_lost_vm(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    op_stop_operator(&t);
+    t.has_snapshots = true;
+    op_start_operator(&t);
+    op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_passes(&t, 3);
+    op_set_state(&t, "demo-0", P_STATE_FAILED, 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-1");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
+                "{\"time\":\"2026-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"vmID\":\"id-1\","
+                "\"message\":\"vm id-1 vanished from node node-a without a snapshot\"}");
+    op_edit_spec(&t, 2, SPEC);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_CHECKPOINTED, "true");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 1);
+    op_test_end(&t);
+}
+
+static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm, a_lower_number_never_follows,
+                                        the_newest_outlives_an_unsaved_guest, a_late_one_of_another_vm_displaces_none};
 
 START_TEST(checkpoints__cases) {
     cc_test_run_virtual(cases[_i], NULL);

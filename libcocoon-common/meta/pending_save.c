@@ -31,6 +31,6 @@ bool cc_save_is_unexpected(const struct cc_cocoonset_status *status, const struc
         return false;
     for (size_t i = 0; i < status->guest_count; i++)
         if (cc_text_equal(status->guests[i].pod_name, pod->name))
-            return !cc_text_equal(status->guests[i].pod_uid, pod->uid);
+            return !cc_text_is_empty(status->guests[i].pod_uid) && !cc_text_equal(status->guests[i].pod_uid, pod->uid);
     return false;
 }

@@ -149,6 +149,40 @@ static void delete_before_the_remove_pushes_a_lost_tag(struct provider_bench *be
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), 7);
 }
 
+static int refuse_latest(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                         const char *reference, struct cc_err *err) {
+    return op == CC_REGISTRY_PUT_MANIFEST && cc_text_equal(reference, "latest") ? cc_err_set(err, CC_DENIED, "denied")
+                                                                                : 0;
+}
+
+static void committed_guest_stays_stopped_over_a_restart(struct provider_bench *bench) {
+    lose_tag_before_remove(bench);
+    provider_bench_stop(bench);
+    ck_assert_int_eq(fake_kube_request(bench->server, "DELETE", "/api/v1/namespaces/ns/pods/demo-0", NULL, NULL, NULL),
+                     200);
+    cc_memory_registry_set_hook(bench->store, refuse_latest, NULL);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), CC_DENIED);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm restore"), 0);
+    cc_memory_registry_set_hook(bench->store, NULL, NULL);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 7);
+}
+
+static void committed_guest_does_not_run_without_its_id(struct provider_bench *bench) {
+    lose_tag_before_remove(bench);
+    provider_bench_stop(bench);
+    fake_kube_fail(bench->server,
+                   &(struct fake_kube_fault){
+                       .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "/pods/", .count = -1, .status = 503});
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_sleep(120000);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm restore"), 0);
+    fake_kube_heal(bench->server);
+    provider_bench_sleep(600000);
+    expect_committed(bench);
+}
+
 static int expect_record(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository,
                          const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
     ck_assert(op != CC_REGISTRY_PUT_MANIFEST || json_object_get(journal, repository));
@@ -331,6 +365,8 @@ static void (*const cases[])(struct provider_bench *) = {
     previous_does_not_go_back,
     retried_remove_pushes_a_lost_tag,
     delete_before_the_remove_pushes_a_lost_tag,
+    committed_guest_stays_stopped_over_a_restart,
+    committed_guest_does_not_run_without_its_id,
     journal_precedes_the_write,
     second_read_outlives_a_restart,
     user_may_set_latest_back_before_a_restart,

@@ -129,8 +129,10 @@ static int save_and_push(struct vk_op *op, bool is_saved, struct cc_err *err) {
         rc = update_leftover_tag(op, err);
     vk_push_slot_release(entry);
     op->may_be_published |= is_saved;
-    if (rc != 0 && may_be_stopped && entry->state.vm != VK_VM_REMOVING && !vk_tag_may_end_eviction(op) &&
-        vk_save_roll_back(op, &why) != 0)
+    /* A pod without an id says that its guest is in its snapshot, so a later loss would not be reported. */
+    bool is_committed = entry->state.vm == VK_VM_REMOVING || (is_saved && !vk_pod_has_id(op->pod));
+
+    if (rc != 0 && may_be_stopped && !is_committed && !vk_tag_may_end_eviction(op) && vk_save_roll_back(op, &why) != 0)
         cc_log_error("vm not resumed after a failed save, its snapshot is kept", CC_KV("vm", op->spec.vm_name),
                      CC_KV("error", why.msg));
     return rc;

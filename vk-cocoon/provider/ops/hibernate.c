@@ -83,8 +83,11 @@ static bool must_stay_stopped(struct vk_op *op) {
 /* For a caller that has an error of its own to report. Its retry restores a guest that is still stopped. */
 static void try_roll_back(struct vk_op *op) {
     struct cc_err err = {0};
+    /* A pod without an id says that its guest is in its snapshot, so a later loss would not be reported. */
+    bool seems_committed = op->entry->state.vm == VK_VM_SAVED && cc_text_is_empty(op->entry->published.endpoint) &&
+                           op->entry->observed && !vk_pod_has_id(op->entry->observed);
 
-    if (must_stay_stopped(op))
+    if (seems_committed || must_stay_stopped(op))
         return;
     if (roll_back(op, &err) != 0)
         cc_log_error("vm not resumed after a failed hibernate, its snapshot is kept", CC_KV("vm", op->spec.vm_name),

@@ -62,6 +62,40 @@ static void expect_plain_delete(struct provider_bench *bench) {
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 77);
 }
 
+static void expect_release_by_a_restored_set(struct provider_bench *bench) {
+    evict(bench);
+    ck_assert(has_pod(bench));
+    fake_kube_drop(bench->server, "cocoonsets", "ns", "demo");
+    fake_kube_put_text(bench->server, "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
+                                      "'metadata':{'name':'demo','namespace':'ns'},'spec':{}}");
+    provider_bench_drive(bench, 120000);
+    ck_assert(!has_pod(bench));
+}
+
+static void discard_does_not_wait_for_a_restored_set(struct provider_bench *bench) {
+    make_as(bench, RUN_POD "," DISCARD, true);
+    expect_release_by_a_restored_set(bench);
+    expect_plain_delete(bench);
+}
+
+static void local_guest_does_not_wait_for_a_restored_set(struct provider_bench *bench) {
+    make(bench);
+    expect_release_by_a_restored_set(bench);
+    expect_hibernated(bench, 77);
+}
+
+static void force_deleted_pod_keeps_its_hibernated_copy(struct provider_bench *bench) {
+    make(bench);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    vk_provider_observe_gone(bench->provider, pod);
+    ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
+    cc_pod_unref(pod);
+    expect_hibernated(bench, 77);
+}
+
 static void local_hibernate_keeps_the_vm_until_it_is_published(struct provider_bench *bench) {
     make(bench);
     provider_bench_evict(bench, "demo-0");
@@ -420,6 +454,9 @@ static const struct {
     void (*body)(struct provider_bench *bench);
     struct provider_bench_options options;
 } cases[] = {
+    {.body = discard_does_not_wait_for_a_restored_set},
+    {.body = local_guest_does_not_wait_for_a_restored_set, .options = {.no_registry = true}},
+    {.body = force_deleted_pod_keeps_its_hibernated_copy},
     {.body = overwrites_a_leftover_tag},
     {.body = waits_for_the_operator_for_a_limited_time},
     {.body = needs_the_annotation},

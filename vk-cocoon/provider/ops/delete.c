@@ -190,8 +190,10 @@ static bool is_only_copy(struct vk_op *op, bool has_vm) {
     /* A resume that never got a VM may have failed for want of the tag. */
     if (!is_hibernated)
         return is_not_resumed && !vk_set_is_going(op);
-    /* A hibernate that never reported may have saved without a push; the snapshot GC judges by the tag later. */
-    return phase != VK_PHASE_HIBERNATED;
+    /* A hibernate that never reported may have saved without a push, and a pod that was deleted by force could not be
+     * told to keep its copy. The snapshot GC judges by the tag later. */
+    return phase != VK_PHASE_HIBERNATED ||
+           (op->entry->has_left && !cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) && !vk_set_is_going(op));
 }
 
 /* A VM is there, and yet the guest may be in its local snapshot: a hibernate was interrupted, or ended in a remove with

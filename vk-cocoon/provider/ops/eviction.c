@@ -206,9 +206,9 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
     if (!is_published(entry))
         return cc_err_set(err, CC_UNAVAILABLE, "the state of evicted pod %s could not be written", entry->key);
     if (!vk_registry(op->provider) && entry->state.phase == VK_PHASE_HIBERNATED && has_set(op) &&
-        !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT))
+        !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT) && !vk_set_is_replaced(op))
         return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
-    if (may_resume_from_checkpoint(op))
+    if (may_resume_from_checkpoint(op) && !vk_set_is_replaced(op))
         return hold(op, "the operator has not yet recorded the eviction of a guest that is lost", err);
     return wait_until_known(op, err);
 }

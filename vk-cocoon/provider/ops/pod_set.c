@@ -48,6 +48,19 @@ bool vk_set_is_going(struct vk_op *op) {
     return rc == 0 && is_going(set);
 }
 
+/* A set that was restored from a backup has the name, and never lists this pod. */
+static bool is_another_set(const struct vk_op *op, const json_t *set) {
+    const struct cc_owner_reference *owner = cc_object_controller(&op->pod->base.meta);
+
+    return owner && !cc_text_equal(cc_json_text(cc_json_member(set, "metadata"), "uid"), owner->uid);
+}
+
+bool vk_set_is_replaced(struct vk_op *op) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+
+    return read_set(op, &set, &(struct cc_err){0}) == 0 && is_another_set(op, set);
+}
+
 int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err) {
     json_t *set cc_cleanup(cc_json_decref_p) = NULL;
 
@@ -58,16 +71,9 @@ int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err)
 
     if (rc != 0)
         return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the disruptionPolicy of pod %s", op->entry->key);
-    *ret = !is_going(set) &&
+    *ret = !is_going(set) && !is_another_set(op, set) &&
            !cc_text_equal(cc_json_text(cc_json_member(set, "spec"), "disruptionPolicy"), CC_DISRUPTION_DISCARD);
     return 0;
-}
-
-/* A set that was restored from a backup has the name, and never lists this pod. */
-static bool is_another_set(const struct vk_op *op, const json_t *set) {
-    const struct cc_owner_reference *owner = cc_object_controller(&op->pod->base.meta);
-
-    return owner && !cc_text_equal(cc_json_text(cc_json_member(set, "metadata"), "uid"), owner->uid);
 }
 
 bool vk_set_has_wanted_pod(struct vk_op *op) {

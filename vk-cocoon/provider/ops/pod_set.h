@@ -7,6 +7,9 @@
 /* Asks the API server. True: the set is gone, or is being deleted together with its pods. False also when the pod has
  * no set, and when that is unknown. */
 CC_YIELDS bool vk_set_is_going(struct vk_op *op);
+/* Asks the API server; the pod must have a set. True: another one has its name, so no operator writes to this pod any
+ * more. False also when that is unknown. */
+CC_YIELDS bool vk_set_is_replaced(struct vk_op *op);
 /* Asks the API server. *ret: the set stays, and its spec.disruptionPolicy is not `discard`. An error means unknown. */
 CC_YIELDS CC_MUST_USE int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err);
 /* Asks the API server; the pod must have a set. *ret: its status lists the pod's guest, or the set is gone. */

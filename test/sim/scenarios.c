@@ -274,6 +274,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-write-scaled-away", "a slot leaves the spec after a late write, and its set is deleted", 1,
      story_late_write_scaled_away},
     {"quota-rollback", "a rollback cannot keep the present state", 1, story_quota_at_rollback},
+    {"quota-replacing", "the kept state is deleted amid a rollback, under a full quota", 1, story_quota_amid_rollback},
     {"quota-checkpoints", "`keep` is lowered when checkpoints have filled the quota", 1, story_quota_of_checkpoints},
     {"quota-discard", "an image edit cannot keep the hibernated guest", 1, story_quota_at_discard},
     {"quota-damaged", "a damaged snapshot is discarded under a full quota", 1, story_quota_at_damaged_discard},

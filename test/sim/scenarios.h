@@ -244,6 +244,7 @@ CC_YIELDS void story_quota_at_damaged_discard(struct sim_world *world);
 CC_YIELDS void story_quota_at_discard(struct sim_world *world);
 CC_YIELDS void story_quota_of_checkpoints(struct sim_world *world);
 CC_YIELDS void story_quota_at_rollback(struct sim_world *world);
+CC_YIELDS void story_quota_amid_rollback(struct sim_world *world);
 CC_YIELDS void story_quota_of_pods(struct sim_world *world);
 
 /* scenarios_late.c */

@@ -3,6 +3,8 @@
 #include "base/json.h"
 #include "quotas.h"
 #include "scenarios.h"
+#include "base/text.h"
+#include "oci/reference.h"
 
 #define WAIT_MS 120000
 #define INTERVAL_S 30
@@ -25,6 +27,33 @@ void story_quota_at_rollback(struct sim_world *world) {
     story_settle(world);
     sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
     sim_user_restore(world, "a", "s");
+    story_settle(world);
+    story_delete_set(world);
+}
+
+static int refuse_hibernate_tag(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                const char *reference, struct cc_err *err) {
+    return op == CC_REGISTRY_PUT_MANIFEST && cc_text_equal(reference, CC_TAG_HIBERNATE)
+               ? cc_err_set(err, CC_UNAVAILABLE, "refused")
+               : 0;
+}
+
+void story_quota_amid_rollback(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_suspend(world, true);
+    story_settle(world);
+    cc_memory_registry_set_hook(world->store, refuse_hibernate_tag, NULL);
+    sim_user_restore(world, "a", "s");
+    sim_sleep(world, 10000);
+    char *kept cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(
+        cc_json_text(cc_json_path(sim_set(world, "a"), "status", "restore", NULL), "replacedSnapshotName"), "none"));
+
+    world->quotas[SIM_QUOTA_SNAPSHOTS] = (struct sim_quota){.is_set = true};
+    sim_user_delete_snapshot(world, kept);
+    sim_sleep(world, 1000);
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    story_suspend(world, false);
     story_settle(world);
     story_delete_set(world);
 }

@@ -13,6 +13,7 @@
 #include "oci/snapshot.h"
 #include "plan/status.h"
 #include "store/tags.h"
+#include "cocoonset/memory/late_writes.h"
 
 #define MESSAGE_BYTES_MAX 1024
 #define REASON_CANCELLED "Cancelled"
@@ -249,12 +250,13 @@ static bool has_copies(struct op_pass *pass, const char *name, const struct work
 CC_YIELDS static int create_replaced(struct op_pass *pass, struct progress *progress,
                                      const struct op_snapshot_plan *plan, struct cc_err *err) {
     int rc = op_snapshots_create(pass, plan, err);
-    if (rc == 0 || (err->status != 403 && rc != CC_INVALID) || is_in(progress, CC_RESTORE_REPLACING))
+    bool has_begun = is_in(progress, CC_RESTORE_REPLACING);
+    if (rc == 0 || (err->status != 403 && rc != CC_INVALID) || (has_begun && op_late_copies_are_pending(pass)))
         return rc;
     const char *message = cc_arena_printf(&pass->arena,
-                                          "the present state cannot be kept, so nothing was replaced; correct the "
+                                          "the present state cannot be kept, so %s replaced; correct the "
                                           "cause and change spec.restore.requestID: %s",
-                                          err->msg);
+                                          has_begun ? "no further guest is" : "nothing was", err->msg);
     /* A full quota also refuses a second create of the snapshot that has filled it. */
     bool exists = false;
     rc = plan->is_dry_run ? 0 : op_snapshots_exists(pass, plan->name, &exists, err);

@@ -7,6 +7,7 @@
 #include "meta/state_loss.h"
 #include "plan/status.h"
 #include "plan/transit.h"
+#include "meta/idle.h"
 
 static const struct op_decision NOTHING;
 
@@ -147,8 +148,10 @@ static struct op_decision run(const struct op_view *view, const struct op_guest 
     const struct cc_pod *pod = guest->owned->pod;
     const struct cc_toolbox_spec *toolbox;
     enum cc_drift drift = pending_drift(view, guest);
-    /* If a move has failed to hibernate it, a resume would let the node lift the failure and the move start over. */
-    bool is_stuck = is_main && cc_pod_is_terminal(pod) && view->has_registry && op_is_off_target(view->set, pod);
+    /* If a move has failed to hibernate it, a resume would let the node lift the failure and the move start over.
+     * The request of an idle suspend is no move's, and its node refuses it while the guest is in use. */
+    bool is_stuck = is_main && cc_pod_is_terminal(pod) && view->has_registry && op_is_off_target(view->set, pod) &&
+                    !cc_pod_hibernates_if_idle(pod);
     bool is_to_resume = cc_pod_is_hibernating(pod) && !guest->hold.hibernates && !is_stuck;
     struct op_decision next = NOTHING;
 

@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "meta/vm_spec.h"
 #include "plan/status.h"
+#include "meta/idle.h"
 
 enum op_wake_state op_wake_state_of(const char *phase, const char *hint, const struct cc_pod *main) {
     bool has_hint = !cc_text_is_empty(hint);
@@ -60,7 +61,8 @@ static bool leave_node(const struct op_view *view, const struct op_guest *main, 
         ret->action = OP_DO_RELEASE;
         ret->guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED;
     }
-    return ret->action != OP_DO_NOTHING || (state == OP_GUEST_HIBERNATING && is_migrating);
+    return ret->action != OP_DO_NOTHING ||
+           (state == OP_GUEST_HIBERNATING && is_migrating && !cc_pod_hibernates_if_idle(pod));
 }
 
 static bool move(const struct op_view *view, const struct op_guest *main, struct op_decision *ret) {

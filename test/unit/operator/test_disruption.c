@@ -4,6 +4,7 @@
 
 #include "oci/late_write.h"
 #include "oci/snapshot.h"
+#include "meta/idle.h"
 
 #define SPEC(more) "{'agent':{'image':'" IMG "','replicas':1" more "}}"
 #define EDITED SPEC(",'serviceAccountName':'agent'")
@@ -421,6 +422,23 @@ static void vanished_vm_is_known_by_its_id_and_not_the_clock(void *arg) {
     op_test_end(&t);
 }
 
+static void move_does_not_wait_for_the_request_of_an_idle_suspend(void *arg) {
+    (void)arg;
+    for (int has_failed = 0; has_failed < 2; has_failed++) {
+        struct op_test t;
+        op_test_begin(&t, true);
+        op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", "{'phase':'Migrating'}");
+        op_put_agent(&t, 0, P_LIVE | P_HIBERNATE | (has_failed ? P_STATE_FAILED : P_STATE_READY));
+        op_put_tag(&t, VM_M, "hibernate", IMG);
+        op_annotate(&t, "pods", "demo-0", CC_KEY_HIBERNATE_IF_IDLE, "true");
+        op_edit_spec(&t, 2, "{'nodeName':'node-b','agent':{'image':'" IMG "'}}");
+        op_passes(&t, 3);
+        ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE_IF_IDLE));
+        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
+        op_test_end(&t);
+    }
+}
+
 static void guest_that_cannot_move_keeps_its_pod(void *arg) {
     struct op_test t;
     (void)arg;
@@ -509,6 +527,7 @@ static void (*const CASES[])(void *) = {
     reverted_edit_resumes_in_place,
     vm_that_vanishes_during_an_edit_is_not_waited_for,
     vanished_vm_is_known_by_its_id_and_not_the_clock,
+    move_does_not_wait_for_the_request_of_an_idle_suspend,
     guest_that_cannot_move_keeps_its_pod,
     loss_in_a_suspended_set_does_not_wait_for_the_next_pod,
     pod_that_is_bound_while_it_is_replaced_stays,

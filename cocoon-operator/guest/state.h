@@ -24,7 +24,8 @@ bool op_pod_may_have_run(const struct cc_pod *pod);
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod);
 /* Whether or not hibernation is still requested: a node restores nothing before it has written another state. */
 bool op_pod_reports_hibernated(const struct cc_pod *pod);
-/* Its node has reported that the pod's VM vanished unsaved. With an older node, that may have been an earlier VM. Pure.
+/* Its node has reported that the pod's VM vanished unsaved. Where an id is missing, that may have been an earlier VM.
+ * Pure.
  */
 bool op_pod_reports_vm_gone(const struct cc_pod *pod);
 /* The pod has had no VM since that report. */

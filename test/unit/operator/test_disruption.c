@@ -439,6 +439,21 @@ static void move_does_not_wait_for_the_request_of_an_idle_suspend(void *arg) {
     }
 }
 
+static void failed_resume_is_not_rebuilt_for_the_loss_of_an_earlier_vm(void *arg) {
+    (void)arg;
+    for (int lost = 0; lost < 2; lost++) {
+        struct op_test t;
+        char *loss cc_cleanup(cc_free_p) = cc_xasprintf(
+            "{\"time\":\"2099-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"message\":\"gone\",\"vmID\":\"id-%d\"}", lost);
+        begin_running(&t, false, SPEC(""));
+        op_annotate(&t, "pods", "demo-1", CC_KEY_STATE_LOSS, loss);
+        op_set_state(&t, "demo-1", P_STATE_FAILED, 1);
+        ck_assert_int_eq(op_pass(&t), 0);
+        ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), lost == 1);
+        op_test_end(&t);
+    }
+}
+
 static void guest_that_cannot_move_keeps_its_pod(void *arg) {
     struct op_test t;
     (void)arg;
@@ -528,6 +543,7 @@ static void (*const CASES[])(void *) = {
     vm_that_vanishes_during_an_edit_is_not_waited_for,
     vanished_vm_is_known_by_its_id_and_not_the_clock,
     move_does_not_wait_for_the_request_of_an_idle_suspend,
+    failed_resume_is_not_rebuilt_for_the_loss_of_an_earlier_vm,
     guest_that_cannot_move_keeps_its_pod,
     loss_in_a_suspended_set_does_not_wait_for_the_next_pod,
     pod_that_is_bound_while_it_is_replaced_stays,

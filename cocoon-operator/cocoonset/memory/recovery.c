@@ -46,15 +46,33 @@ CC_YIELDS static int import_released_main(struct op_pass *pass, struct cc_err *e
     return op_pass_store(pass, err);
 }
 
-/* A backup from an older release shows only until the first status is written. */
-static bool is_older_backup(const struct op_pass *pass) {
-    return !pass->memories.uid && pass->record.vms.count > 0 && pass->pods.count == 0 &&
-           cc_text_is_empty(pass->set->status.phase) && cc_text_is_empty(pass->set->origin_status.phase);
+static bool is_first_seen(const struct op_pass *pass) {
+    return !pass->memories.uid && pass->pods.count == 0 && cc_text_is_empty(pass->set->status.phase) &&
+           cc_text_is_empty(pass->set->origin_status.phase);
 }
 
+/* A backup from before the first guest looks like a new set. If that is released, no pod would find the snapshot of
+ * the set that it replaces, and its own backups would not know of it. */
+CC_YIELDS static int import_unrecorded_main(struct op_pass *pass, struct cc_err *err) {
+    struct op_view view = op_pass_view(pass);
+    struct cc_snapshot_owner user = op_pass_owner(pass);
+    enum op_tag_state state = OP_TAG_ABSENT;
+    if (pass->record.vms.count > 0 || !pass->was_suspended || !op_view_releases(&view))
+        return 0;
+    const char *vm_name = op_pass_vm_name(pass, cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena));
+    int rc = op_tag_probe(op_pass_registry(pass), &user, vm_name, CC_TAG_HIBERNATE, &state, err);
+    if (rc == 0 && state == OP_TAG_OWN)
+        op_pass_record(pass, vm_name, OP_VM_ON_SUSPEND);
+    return rc;
+}
+
+/* A backup without a record of snapshots shows only until the first status is written. */
 int op_recovery_import(struct op_pass *pass, struct cc_err *err) {
     int rc = op_pass_registry(pass) ? import_released_main(pass, err) : 0;
-    if (rc != 0 || !op_memory_is_on(pass) || !is_older_backup(pass))
+    if (rc != 0 || !op_memory_is_on(pass) || !is_first_seen(pass))
+        return rc;
+    rc = import_unrecorded_main(pass, err);
+    if (rc != 0 || pass->record.vms.count == 0)
         return rc;
     pass->memories.uid = "";
     return op_pass_annotate_set(pass, CC_KEY_SNAPSHOTS, OP_RECORD_OF_UNKNOWN_SET, err);

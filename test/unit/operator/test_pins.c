@@ -549,6 +549,24 @@ static void a_deletion_outlasts_the_copy_of_an_earlier_leader(void) {
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
 }
 
+static void a_released_set_without_a_record_finds_its_guest(void) {
+    const char *digest = push("hibernate", "2.2", "demo");
+    op_put_set(&t, 1, "{'suspend':true," RELEASE "}", NULL);
+    op_passes(&t, 3);
+    ck_assert_str_eq(op_phase(&t), "Suspended");
+    ck_assert(cc_text_contains(op_set_annotation(&t, CC_KEY_SNAPSHOTS), digest));
+    ck_assert(cc_text_contains(op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM), VM_M));
+    ck_assert(!op_has_event(&t, "Warning"));
+}
+
+static void a_released_set_records_no_snapshot_of_another(void) {
+    push("hibernate", "2.2", "other");
+    op_put_set(&t, 1, "{'suspend':true," RELEASE "}", NULL);
+    op_passes(&t, 3);
+    ck_assert_str_eq(op_phase(&t), "Suspended");
+    ck_assert(!op_set_annotation(&t, CC_KEY_SNAPSHOTS) && !op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM));
+}
+
 static void a_refused_create_is_no_resume(void) {
     hibernate(RELEASE);
     op_exhaust_quota(&t);
@@ -662,6 +680,8 @@ static void (*const cases[])(void) = {
     a_deleted_set_outlasts_a_create_that_timed_out,
     a_pod_that_no_operator_saw_is_reported,
     a_wake_that_the_set_did_not_see_is_reported,
+    a_released_set_without_a_record_finds_its_guest,
+    a_released_set_records_no_snapshot_of_another,
     a_refused_create_is_no_resume,
     a_slot_that_only_the_record_knows_is_remembered,
     a_fresh_boot_is_reported_before_its_create,

@@ -7,6 +7,7 @@
 #include "plan/environment.h"
 #include "plan/network.h"
 #include "plan/waiting.h"
+#include "base/json.h"
 
 const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_main) {
     if (!has_main)
@@ -288,6 +289,15 @@ unsigned op_status_members(const struct cc_cocoonset_status *status) {
         members |= OP_STATUS_LOSSES;
     if (!cc_text_is_empty(status->selector))
         members |= OP_STATUS_SCALE;
+    return members;
+}
+
+unsigned op_status_members_of_patch(const json_t *patch) {
+    unsigned members = 0;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(member_names); i++)
+        if (cc_json_path(patch, "status", member_names[i].member == OP_STATUS_SCALE ? "selector" : member_names[i].name,
+                         NULL))
+            members |= (unsigned)member_names[i].member;
     return members;
 }
 

@@ -49,6 +49,7 @@ enum op_status_member {
 };
 /* Bits of enum op_status_member: those that are neither zero nor empty. */
 unsigned op_status_members(const struct cc_cocoonset_status *status);
+unsigned op_status_members_of_patch(const json_t *patch); /* those that it sets */
 /* "toolboxes, conditions" in the arena. */
 const char *op_status_member_names(unsigned members, struct cc_arena *arena);
 /* Equality that overlooks the given members. */

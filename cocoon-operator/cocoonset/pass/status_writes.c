@@ -16,10 +16,9 @@
 
 /* An API server whose CRD is older than this program drops members that it does not know. Say so once and do not send
  * the same status again and again (F28). */
-static void note_dropped_members(struct op_pass *pass, const struct cc_cocoonset_status *sent) {
+static void note_dropped_members(struct op_pass *pass, unsigned dropped) {
     struct op_cocoonset *controller = pass->controller;
     unsigned answered = op_status_members(&pass->set->status);
-    unsigned dropped = op_status_members(sent) & ~answered;
     unsigned news = dropped & ~controller->dropped_status_members;
     controller->dropped_status_members = (controller->dropped_status_members | dropped) & ~answered;
     if (news != 0)
@@ -37,8 +36,7 @@ const struct cc_cocoonset_status *op_pass_history(struct op_pass *pass) {
 }
 
 /* Without this copy every reconcile against an older CRD would find the same loss again, and report it. */
-static void remember_pruned_history(struct op_pass *pass, const struct cc_cocoonset_status *sent) {
-    unsigned dropped = op_status_members(sent) & ~op_status_members(&pass->set->status) & HISTORY_MEMBERS;
+static void remember_pruned_history(struct op_pass *pass, const struct cc_cocoonset_status *sent, bool dropped) {
     struct op_notes *all = &pass->controller->notes;
     struct op_set_notes *notes = dropped ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
     if (!notes)
@@ -73,13 +71,10 @@ CC_YIELDS static int send_status(struct op_pass *pass, const json_t *patch, cons
     pass->written.has_status_failed = pass->set == before;
     if (!pass->written.has_status_failed) {
         /* A field that the patch did not carry may be absent because the previous leader has just removed it. */
-        struct cc_cocoonset_status sent = *wanted;
-        if (!cc_json_path(patch, "status", "guests", NULL))
-            sent.guest_count = 0;
-        if (!cc_json_path(patch, "status", "stateLosses", NULL))
-            sent.loss_count = 0;
-        note_dropped_members(pass, &sent);
-        remember_pruned_history(pass, &sent);
+        unsigned dropped =
+            op_status_members(wanted) & op_status_members_of_patch(patch) & ~op_status_members(&pass->set->status);
+        note_dropped_members(pass, dropped);
+        remember_pruned_history(pass, wanted, dropped & HISTORY_MEMBERS);
     }
     return rc == 0 ? 0 : cc_err_wrap(err, "write status");
 }

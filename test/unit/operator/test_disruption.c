@@ -130,6 +130,7 @@ static void field_removed_by_another_leader_is_not_taken_for_an_old_crd(void *ar
     fake_kube_hold_watches(t.api, true);
     json_t *set = op_copy(&t, "cocoonsets", "demo");
     json_object_del(cc_json_path(set, "status", NULL), "guests");
+    json_object_del(cc_json_path(set, "status", NULL), "agents");
     op_put(&t, set);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_uint_eq(fake_kube_requests(t.api, "PATCH", "/cocoonsets/demo/status"), 2); /* one conflict */

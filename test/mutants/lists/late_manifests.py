@@ -49,6 +49,6 @@ MUTANTS = [
         "name": "rollback-leaves-a-damaged-copy",
         "scenario": "rollback-loses-blobs",
         "why": "a rollback waits for ever for a pod that has failed on its incomplete copy",
-        "edits": [("cocoon-operator/cocoonset/requests/restore.c", "|| op_pod_has_vm(owned->pod)", "|| !op_pod_has_vm(owned->pod)")],
+        "edits": [("cocoon-operator/cocoonset/requests/restore.c", "|| op_pod_still_has_vm(", "|| !op_pod_still_has_vm(")],
     },
 ]

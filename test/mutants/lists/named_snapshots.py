@@ -169,7 +169,7 @@ MUTANTS = [
         "name": "lost-guest-is-evicted-unrecorded",
         "scenario": "lost-evicted",
         "why": "the eviction of a lost guest passes for the deletion of its pod, and it boots fresh",
-        "edits": [(VK + "ops/eviction.c", "    if (may_resume_from_checkpoint(op))", "    if (may_resume_from_checkpoint(op) && vm)")],
+        "edits": [(VK + "ops/eviction.c", "if (may_resume_from_checkpoint(op) &&", "if (may_resume_from_checkpoint(op) && vm &&")],
     },
     {
         "name": "tag-of-a-dead-host-is-dropped",

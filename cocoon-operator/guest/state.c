@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
+#include "meta/pod_reason.h"
 
 enum op_guest_state op_guest_state_of(const struct cc_pod *pod) {
     if (!pod)
@@ -52,7 +53,7 @@ bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
 }
 
 bool op_pod_has_lost_guest(const struct cc_pod *pod) {
-    return !cc_pod_is_hibernating(pod) &&
+    return !cc_pod_is_hibernating(pod) && cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN &&
            (cc_pod_has_id_of_lost_vm(pod) || (op_pod_reports_vm_gone(pod) && !op_pod_has_vm(pod)));
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "support/node/provider_bench.h"
+#include "meta/pod_reason.h"
 
 static bool may_hold_guest_after(struct provider_bench *bench, enum fake_fault_kind fault) {
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
@@ -19,6 +20,16 @@ static bool may_hold_guest_after(struct provider_bench *bench, enum fake_fault_k
 
 static void vm_that_runs_is_shown(struct provider_bench *bench) {
     ck_assert(may_hold_guest_after(bench, FAKE_FAIL_AFTER));
+}
+
+static void vm_that_follows_a_vanished_one_is_shown(struct provider_bench *bench) {
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_VM_ID "=gone");
+    fake_host_fail_nth(bench->host, "vm run", 1, (struct fake_fault){.kind = FAKE_FAIL_AFTER});
+    ck_assert_int_ne(provider_bench_create(bench, "demo-0", NULL), 0);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    ck_assert_int_eq(cc_pod_reason(pod), CC_POD_REASON_VM_UNKNOWN);
+    cc_pod_unref(pod);
 }
 
 static void unknown_vm_is_shown(struct provider_bench *bench) {
@@ -50,10 +61,8 @@ static void macos_guest_that_runs_is_shown(struct provider_bench *bench) {
 }
 
 static void (*const cases[])(struct provider_bench *) = {
-    vm_that_runs_is_shown,
-    unknown_vm_is_shown,
-    macos_guest_that_runs_is_shown,
-    retry_boots_only_once_the_failure_is_replaced,
+    vm_that_runs_is_shown,          vm_that_follows_a_vanished_one_is_shown,       unknown_vm_is_shown,
+    macos_guest_that_runs_is_shown, retry_boots_only_once_the_failure_is_replaced,
 };
 
 START_TEST(failed_boot__hides_no_vm) {

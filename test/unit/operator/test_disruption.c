@@ -455,6 +455,22 @@ static void failed_resume_is_not_rebuilt_for_the_loss_of_an_earlier_vm(void *arg
     }
 }
 
+static void pod_of_a_vanished_vm_stays_while_another_may_run(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin_running(&t, true, SPEC(""));
+    op_set_state(&t, "demo-1", P_LIVE | P_STATE_FAILED, 1);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_STATE_LOSS,
+                "{\"time\":\"2099-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"message\":\"gone\",\"vmID\":\"id-1\"}");
+    op_annotate(&t, "pods", "demo-1", CC_KEY_LIFECYCLE_MESSAGE, CC_MESSAGE_VM_UNKNOWN);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_LIFECYCLE_MESSAGE, "no space");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 1);
+    op_test_end(&t);
+}
+
 static void guest_that_cannot_move_keeps_its_pod(void *arg) {
     struct op_test t;
     (void)arg;
@@ -545,6 +561,7 @@ static void (*const CASES[])(void *) = {
     vanished_vm_is_known_by_its_id_and_not_the_clock,
     move_does_not_wait_for_the_request_of_an_idle_suspend,
     failed_resume_is_not_rebuilt_for_the_loss_of_an_earlier_vm,
+    pod_of_a_vanished_vm_stays_while_another_may_run,
     guest_that_cannot_move_keeps_its_pod,
     loss_in_a_suspended_set_does_not_wait_for_the_next_pod,
     pod_that_is_bound_while_it_is_replaced_stays,

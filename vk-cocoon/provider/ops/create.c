@@ -28,7 +28,7 @@
 #include "provider/state/transition.h"
 
 /* A first boot that reported an error may have worked, and the next attempt then adopts its VM. Nothing else on the pod
- * keeps the operator from replacing it meanwhile. */
+ * keeps the operator from replacing it meanwhile, not even the id of a VM that has vanished. */
 CC_YIELDS static bool may_have_booted(const struct vk_op *op) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const char *name = op->spec.vm_name;
@@ -36,7 +36,7 @@ CC_YIELDS static bool may_have_booted(const struct vk_op *op) {
 
     if (op->type->may_run)
         return !vk_pod_has_id(op->pod) && !cc_text_is_empty(op->spec.image) && op->type->may_run(op->provider, name);
-    if (op->type->control != VK_CONTROL_FULL || vk_pod_has_id(op->pod) || !vk_named_find(op->provider, name, false) ||
+    if (op->type->control != VK_CONTROL_FULL || !vk_named_find(op->provider, name, false) ||
         vk_entry_of_vm(op->provider, NULL, name))
         return false;
     int rc = runtime->ops->inspect(runtime->ctx, name, &vm, &(struct cc_err){0});

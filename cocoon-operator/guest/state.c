@@ -1,9 +1,9 @@
 #include "guest/state.h"
 
 #include "base/text.h"
+#include "meta/pod_reason.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
-#include "meta/pod_reason.h"
 
 enum op_guest_state op_guest_state_of(const struct cc_pod *pod) {
     if (!pod)

@@ -1,13 +1,13 @@
 #include "plan/decide.h"
 
 #include "base/text.h"
+#include "meta/idle.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_reason.h"
 #include "meta/program.h"
 #include "meta/state_loss.h"
 #include "plan/status.h"
 #include "plan/transit.h"
-#include "meta/idle.h"
 
 static const struct op_decision NOTHING;
 

@@ -1,13 +1,13 @@
 #include "plan/status.h"
 
 #include "api/conditions.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
 #include "plan/network.h"
 #include "plan/waiting.h"
-#include "base/json.h"
 
 const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_main) {
     if (!has_main)

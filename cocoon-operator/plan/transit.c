@@ -1,9 +1,9 @@
 #include "plan/transit.h"
 
 #include "base/text.h"
+#include "meta/idle.h"
 #include "meta/vm_spec.h"
 #include "plan/status.h"
-#include "meta/idle.h"
 
 enum op_wake_state op_wake_state_of(const char *phase, const char *hint, const struct cc_pod *main) {
     bool has_hint = !cc_text_is_empty(hint);

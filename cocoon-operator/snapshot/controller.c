@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/checkpoint.h"
 #include "kube/patch.h"
 #include "meta/vm_spec.h"
 #include "pods/failures.h"
@@ -10,7 +11,6 @@
 #include "snapshot/deletion.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
-#include "guest/checkpoint.h"
 
 #define WORKERS 4
 #define IN_USE_RECHECK_MS 2000

@@ -1,10 +1,10 @@
 /* Stories of namespaces whose quota is used up. */
 #include "base/alloc.h"
 #include "base/json.h"
-#include "quotas.h"
-#include "scenarios.h"
 #include "base/text.h"
 #include "oci/reference.h"
+#include "quotas.h"
+#include "scenarios.h"
 
 #define WAIT_MS 120000
 #define INTERVAL_S 30

@@ -4,12 +4,12 @@
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/undo.h"
+#include "cocoonset/pass/late_creates.h"
 #include "guest/reclaim.h"
 #include "kube/work_queue.h"
 #include "obs/log.h"
 #include "pods/live.h"
 #include "store/copies.h"
-#include "cocoonset/pass/late_creates.h"
 
 #define RETRY_MS 300000
 

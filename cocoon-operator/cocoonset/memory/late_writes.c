@@ -2,12 +2,12 @@
 
 #include "api/cocoonhibernation.h"
 #include "base/json.h"
+#include "base/text.h"
 #include "cocoonset/memory/memory.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
 #include "kube/patch.h"
 #include "store/copies.h"
-#include "cocoonset/pass/late_creates.h"
-#include "base/text.h"
 
 static bool is_marked(const struct op_pass *pass) {
     return *op_pass_set_annotation(pass, OP_KEY_PENDING_TAG_WRITE);

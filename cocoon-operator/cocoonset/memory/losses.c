@@ -12,8 +12,8 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "store/tags.h"
 #include "plan/decide.h"
+#include "store/tags.h"
 
 #define FLUSH_RETRIES 2
 

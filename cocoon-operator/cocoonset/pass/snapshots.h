@@ -4,8 +4,8 @@
 
 #include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
-#include "meta/position.h"
 #include "guest/checkpoint.h"
+#include "meta/position.h"
 
 /* Adds the indexes and the watch handler, before the caches start. */
 void op_snapshots_watch(struct op_cocoonset *controller);

@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/pass/set_writes.h"
@@ -13,7 +14,6 @@
 #include "oci/snapshot.h"
 #include "plan/status.h"
 #include "store/tags.h"
-#include "cocoonset/memory/late_writes.h"
 
 #define MESSAGE_BYTES_MAX 1024
 #define REASON_CANCELLED "Cancelled"

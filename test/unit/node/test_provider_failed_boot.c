@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/alloc.h"
-#include "support/node/provider_bench.h"
 #include "meta/pod_reason.h"
+#include "support/node/provider_bench.h"
 
 static bool may_hold_guest_after(struct provider_bench *bench, enum fake_fault_kind fault) {
     fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);

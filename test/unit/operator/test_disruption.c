@@ -2,9 +2,9 @@
 #include "cocoonset/pass/late_creates.h"
 #include "op_restart.h"
 
+#include "meta/idle.h"
 #include "oci/late_write.h"
 #include "oci/snapshot.h"
-#include "meta/idle.h"
 
 #define SPEC(more) "{'agent':{'image':'" IMG "','replicas':1" more "}}"
 #define EDITED SPEC(",'serviceAccountName':'agent'")

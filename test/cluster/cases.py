@@ -15,7 +15,7 @@ import time
 import traceback
 
 from api import ApiCluster
-from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, wait
+from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, as_documents, wait
 from guest_watch import GuestWatch
 from scenario import expect
 
@@ -164,7 +164,7 @@ class Case:
     def apply(self, *manifests):
         items = [{**m, "spec": {"nodePool": self.pool, **m["spec"]}} if m["kind"] == "CocoonSet" else m
                  for m in manifests]
-        self.kubectl("apply", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+        self.kubectl("apply", "-f", "-", input=as_documents(items))
 
     def edit(self, name="demo", **spec):
         self.kubectl("patch", "cocoonset", name, "--type=merge", "-p", json.dumps({"spec": spec}))

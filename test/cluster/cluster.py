@@ -95,6 +95,12 @@ def free_ports(count):
     return [s.getsockname()[1] for s in held]
 
 
+def as_documents(manifests):
+    """Input for kubectl. For a List it would download the server's whole OpenAPI v2 schema, which a busy server
+    cannot build within kubectl's timeout. Single objects are validated by the server."""
+    return "\n".join(manifest if isinstance(manifest, str) else json.dumps(manifest) for manifest in manifests)
+
+
 def http_get(url, timeout=30):
     with urllib.request.urlopen(url, timeout=timeout) as answer:
         return answer.read().decode()
@@ -475,8 +481,8 @@ class Cluster:
     def get(self, *words):
         return json.loads(self.kubectl("get", *words, "-o", "json"))
 
-    def apply(self, manifest):
-        self.kubectl("apply", "-f", "-", input=manifest if isinstance(manifest, str) else json.dumps(manifest))
+    def apply(self, *manifests):
+        self.kubectl("apply", "-f", "-", input=as_documents(manifests))
 
     def patch(self, kind, name, patch, namespace="default"):
         self.kubectl("-n", namespace, "patch", kind, name, "--type=merge", "-p", json.dumps(patch))

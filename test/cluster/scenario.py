@@ -302,9 +302,9 @@ class Scenario:
         names = ["fork-a", "fork-b", "fork-c"]
         self.say(f"applying three sets with spec.fromSnapshot: {SNAPSHOT}, spec.nodeName: {other.name}")
         agent = {**self.cluster.cocoonset(SET, NAMESPACE)["spec"]["agent"], "replicas": 0}
-        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": [
+        self.cluster.apply(*[
             {"apiVersion": API_VERSION, "kind": "CocoonSet", "metadata": {"name": name, "namespace": NAMESPACE},
-             "spec": {"fromSnapshot": SNAPSHOT, "nodeName": other.name, "snapshotPolicy": "never", "agent": agent}} for name in names]})
+             "spec": {"fromSnapshot": SNAPSHOT, "nodeName": other.name, "snapshotPolicy": "never", "agent": agent}} for name in names])
         for name in names:
             status = wait(f"{name} runs", self.patience, lambda name=name: (
                 found := self.cluster.cocoonset(name, NAMESPACE).get("status", {})).get("phase") == "Running" and found, 0.2)

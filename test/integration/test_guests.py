@@ -284,7 +284,7 @@ class Test:
         hibernations = [o for o in objects if o["kind"] == "CocoonHibernation"]
         expect("manifests", len(sets) + len(hibernations), len(texts))
         self.prepare_for(sets)
-        self.cluster.apply({"apiVersion": "v1", "kind": "List", "items": sets})
+        self.cluster.apply(*sets)
         for found in sets:
             self.await_phase(found["metadata"]["name"], "Running")
         networks = {vm["config"]["network"] for node in self.cluster.nodes for vm in node.vms().values()}

@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, Case, all_roles, cocoonset, expect, run_suite  # noqa: E402
-from cluster import enter_namespace, wait  # noqa: E402
+from cluster import as_documents, enter_namespace, wait  # noqa: E402
 
 RELEASING = cocoonset(hibernatePolicy="release")
 
@@ -37,7 +37,7 @@ def back_up(case):
 
 
 def restore(case, backup):
-    case.kubectl("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": backup}))
+    case.kubectl("create", "-f", "-", input=as_documents(backup))
 
 
 def lose_objects(case):

@@ -120,18 +120,6 @@ static void mark(struct job *job) {
 
 /* --- its memory --------------------------------------------------------------------------------------------------- */
 
-/* A pod that the cache lacks may have resumed from it. */
-CC_YIELDS static int note_missing_snapshot(const struct job *job, struct cc_err *err) {
-    const struct cc_guest_status *guest = op_guests_find(&job->pass->guests, job->item->pod_name);
-    const struct cc_pod *pod = NULL;
-    if (!guest || !guest->hibernated)
-        return 0;
-    int rc = op_pass_find_pod(job->pass, job->item->pod_name, false, &pod, err);
-    if (rc == 0 && !pod)
-        op_loss_record_tag_gone(job->pass, job->item->pod_name, job->vm_name, "");
-    return rc;
-}
-
 CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
     struct op_pass *pass = job->pass;
     const char *pod_name = job->item->pod_name;
@@ -156,7 +144,7 @@ CC_YIELDS static int choose_source(struct job *job, struct cc_err *err) {
         rc = op_collect_earlier_pins(pass, pod_name, job->vm_name, op_record_get(&pass->memories, pod_name).id.digest,
                                      err);
     if (rc == 0 && choice.source < OP_SOURCE_TAG_DELETED && !job->snapshot)
-        rc = note_missing_snapshot(job, err);
+        rc = op_loss_expect_fresh_boot(pass, pod_name, job->vm_name, err);
     job->is_prepared &= rc == 0;
     /* Should the tag turn up again, it is not this new guest that may have it deleted. */
     if (job->is_prepared && !job->snapshot) {
@@ -292,6 +280,8 @@ int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count
     /* By the time that the cache shows the pod, its new guest may have a snapshot, and would pass for the lost one. */
     if (rc == 0)
         rc = op_losses_flush(pass, err);
+    if (rc == 0 && op_pass_is_overtaken(pass))
+        rc = cc_err_set(err, CC_CONFLICT, "the spec was edited meanwhile");
     if (rc == 0)
         rc = for_each(jobs, count, post, err);
     for (struct job *job = jobs; job < jobs + count; job++) {

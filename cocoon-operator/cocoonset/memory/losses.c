@@ -298,6 +298,17 @@ static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status
                        node);
 }
 
+int op_loss_expect_fresh_boot(struct op_pass *pass, const char *pod_name, const char *vm_name, struct cc_err *err) {
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+    const struct cc_pod *pod = NULL;
+    if (!guest || op_loss_is_reported_gone(pass, guest))
+        return 0;
+    int rc = op_pass_find_pod(pass, pod_name, false, &pod, err);
+    if (rc == 0 && !pod)
+        report_fresh_boot(pass, guest, vm_name);
+    return rc;
+}
+
 static void report_older_snapshot(struct op_pass *pass, const struct cc_guest_status *guest, const char *vm_name) {
     op_loss_record(
         pass, guest->pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,

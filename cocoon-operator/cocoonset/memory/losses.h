@@ -32,6 +32,9 @@ void op_loss_record(struct op_pass *pass, const char *pod_name, const char *vm_n
                     const char *format, ...) CC_PRINTF(5, 6);
 /* The same for SnapshotGone. note: of op_undo_keep, or "". */
 void op_loss_record_tag_gone(struct op_pass *pass, const char *pod_name, const char *vm_name, const char *note);
+/* The same for a listed guest whose next pod has no snapshot, unless a live read finds a pod that the cache lacks. */
+CC_YIELDS CC_MUST_USE int op_loss_expect_fresh_boot(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                                                    struct cc_err *err);
 /* Stores and announces what op_loss_record noted. If that fails, the reconcile must create no pod. */
 CC_YIELDS CC_MUST_USE int op_losses_flush(struct op_pass *pass, struct cc_err *err);
 

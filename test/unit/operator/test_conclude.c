@@ -80,7 +80,8 @@ static void a_quota_is_named(void *arg) {
     ck_assert_str_eq(op_set_text(t, READY "status"), "False");
     ck_assert(cc_text_contains(op_set_text(t, READY "message"), "exceeded quota: no-pods"));
     ck_assert_str_eq(op_set_text(t, PROGRESSING "reason"), "ReconcileFailed");
-    ck_assert_uint_eq(fake_kube_requests(t->api, "PATCH", "/status"), 1);
+    ck_assert_str_eq(op_set_text(t, "status/stateLosses/0/cause"), "PodReplaced");
+    ck_assert_uint_eq(fake_kube_requests(t->api, "PATCH", "/status"), 2); /* the loss, and the failure */
     fake_kube_heal(t->api);
     wait_s(600);
     ck_assert(op_has_pod(t, "demo-0"));

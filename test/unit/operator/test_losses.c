@@ -132,10 +132,10 @@ static void a_failed_write_is_repeated(void *arg) {
     (void)arg;
     begin_running(&t, true);
     op_drop_pod(&t, "demo-0");
-    reconcile(&t, 1);
     fake_kube_fail(t.api, &(struct fake_kube_fault){
                               .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "/status", .status = 400});
     ck_assert_int_ne(op_pass(&t), 0);
+    ck_assert(!op_has_pod(&t, "demo-0"));
     ck_assert_int_eq(op_count_events(&t, LOST), 0);
     reconcile(&t, 2);
     expect_one_loss(&t, "PodReplaced");
@@ -589,7 +589,39 @@ static void a_stale_spec_hides_no_loss(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
+/* The next pod may boot and be evicted before any reconcile lists it. */
+static void a_loss_is_stored_before_the_next_pod_is_seen(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_running(&t, true);
+    op_drop_pod(&t, "demo-0");
+    reconcile(&t, 1);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    expect_one_loss(&t, "PodReplaced");
+    op_test_end(&t);
+}
+
+static void a_spec_that_comes_with_a_stored_loss_ends_the_reconcile(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    op_put_set(&t, 1, "{'agent':{'image':'" IMG "','replicas':1}}", NULL);
+    op_put_agent(&t, 0, P_RUNS);
+    op_put_agent(&t, 1, P_RUNS);
+    reconcile(&t, 1);
+    op_drop_pod(&t, "demo-0");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_edit_spec(&t, 2, "{'agent':{'image':'" IMG "','replicas':1},'suspend':true}");
+    reconcile(&t, 1);
+    expect_one_loss(&t, "PodReplaced");
+    ck_assert(!op_is_flagged(&t, "demo-1", CC_KEY_HIBERNATE));
+    op_test_end(&t);
+}
+
 static void (*const cases[])(void *) = {
+    a_loss_is_stored_before_the_next_pod_is_seen,
+    a_spec_that_comes_with_a_stored_loss_ends_the_reconcile,
     a_stale_spec_hides_no_loss,
     a_deleted_pod_of_any_role,
     a_restart_after_every_reconcile,

@@ -5,6 +5,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
+#include "store/copies.h"
 
 static void add(struct op_pass *pass, struct cc_strlist *names, const char *vm_name) {
     if (!cc_text_is_empty(vm_name) && !op_reclaim_has(&pass->record, vm_name))
@@ -93,11 +94,16 @@ static void add_unwanted(struct op_pass *pass, struct cc_strlist *names) {
     /* A lost guest may have left a base. */
     for (size_t i = 0; i < set->status.loss_count; i++)
         add_former_slot(pass, names, set->status.losses[i].pod_name);
-    struct cc_strlist recorded = {0};
-    if (op_memory_is_on(pass) && !op_memory_is_restored(pass))
+    struct cc_strlist recorded = {0}, restored = {0};
+    if (op_memory_is_on(pass) && op_memory_is_restored(pass))
+        op_managed_slots(set, &pass->arena, &restored);
+    else if (op_memory_is_on(pass))
         op_record_add_former_slots(&pass->memories, &pass->arena, &recorded);
     for (size_t i = 0; i < recorded.count; i++)
         add_former_slot(pass, names, recorded.items[i]);
+    /* A guest that the backup does not know may leave the spec before the registry has shown its snapshot. */
+    for (size_t i = 0; i < restored.count && restored.count <= OP_RECORD_ENTRIES_MAX; i++)
+        add(pass, names, op_pass_vm_name(pass, restored.items[i]));
 }
 
 /* Of pods that are there: being woken, and the record does not know. */

@@ -205,7 +205,18 @@ static void full_annotations_stop_no_guest(void *arg) {
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {the_tag_wins_unless_it_is_older,
+static void a_restored_set_names_its_vms_before_it_reads_the_registry(void *arg CC_UNUSED) {
+    struct op_test t;
+    begin(&t, "{" AGENT ",'toolboxes':[{'name':'tb','image':'" IMG "'}]}", NULL);
+    record(&t, "old", push(&t, "hibernate", "7.2", "demo"));
+    op_registry_down(&t);
+    ck_assert_int_ne(op_pass(&t), 0);
+    ck_assert(cc_text_contains(op_set_annotation(&t, CC_KEY_DELETE_VM_NAMES), VM_TB));
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {a_restored_set_names_its_vms_before_it_reads_the_registry,
+                                    the_tag_wins_unless_it_is_older,
                                     a_copy_has_no_epoch,
                                     without_a_tag_only_a_restored_set_uses_latest,
                                     a_backup_does_not_displace_the_guest_of_a_later_set,

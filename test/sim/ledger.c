@@ -189,6 +189,8 @@ static uint64_t tag_value(struct sim_world *world, struct sim_vm *vm) {
 
     if (vm->tag_seen != changes) {
         const char *digest = cc_memory_registry_tag(world->store, vm->name, CC_TAG_HIBERNATE);
+        if (!digest)
+            vm->late.digest[0] = '\0'; /* a later fork of the same snapshot writes that manifest on purpose */
         /* A late write takes no memory out of the registry: the guest must still resume from what it displaced. */
         if (digest && cc_text_equal(digest, vm->late.digest))
             digest = cc_text_or(displaced_digest(world, vm), digest);

@@ -104,6 +104,7 @@ CC_YIELDS void story_earlier_checkpoint(struct sim_world *world);
 CC_YIELDS void story_failover_clock_back(struct sim_world *world);
 CC_YIELDS void story_host_replaced(struct sim_world *world);
 CC_YIELDS void story_deleted_after_loss(struct sim_world *world);
+CC_YIELDS void story_rollback_repeats_its_copy(struct sim_world *world);
 CC_YIELDS void story_lost_beside_copy(struct sim_world *world);
 CC_YIELDS void story_lost_and_evicted(struct sim_world *world);
 
@@ -218,6 +219,7 @@ CC_YIELDS void story_stranded(struct sim_world *world);
 
 /* scenarios_backups.c */
 CC_YIELDS void story_backup_deleted(struct sim_world *world);
+CC_YIELDS void story_backup_displaced_deleted(struct sim_world *world);
 CC_YIELDS void story_backup_captured(struct sim_world *world);
 CC_YIELDS void story_backup_evicted(struct sim_world *world);
 CC_YIELDS void story_backup_displaced(struct sim_world *world);

@@ -119,3 +119,18 @@ void story_backup_deleted(struct sim_world *world) {
     sim_sleep(world, 2000);
     story_delete_set(world);
 }
+
+void story_backup_displaced_deleted(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "always"});
+    json_t *backup cc_cleanup(cc_json_decref_p) = suspend_and_back_up(world);
+
+    for (int late_writes = 1; late_writes >= 0; late_writes--) {
+        story_suspend(world, false);
+        story_settle(world);
+        world->late_writes = late_writes;
+        json_decref(suspend_and_back_up(world));
+    }
+    sim_late_write_deliver(world, sim_ledger_of_pod(world, "a-0"));
+    sim_backup_restore(world, backup, false);
+    story_delete_set(world);
+}

@@ -472,3 +472,23 @@ void story_deleted_after_loss(struct sim_world *world) {
     sim_host_replace(world, 0);
     story_settle(world);
 }
+
+void story_rollback_repeats_its_copy(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    take_snapshot(world, "CocoonSet", "a");
+    story_delete_set(world);
+    sim_ledger_add_set(world, "b");
+    sim_user_create_set(
+        world, "b",
+        &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .releases = true, .more = "'suspend':true,"});
+    story_settle(world);
+    world->blob_losses = 1;
+    sim_user_restore(world, "b", "s");
+    expect_restored(world, "b", "restore");
+    if (world->options->crash_call == 0 &&
+        !cc_text_contains(sim_annotation(sim_set(world, "b"), CC_KEY_SNAPSHOTS), "3.1 "))
+        sim_violation(world, "j",
+                      "the repeated copy has a new epoch, and would outrank later saves if it arrived late");
+    sim_user_delete_set(world, "b");
+    end(world);
+}

@@ -226,9 +226,8 @@ CC_YIELDS static int refuse_outdated(struct op_pass *pass, const char *vm_name, 
                                     .tag =
                                         &(struct op_tag){.is_present = true, .id = hibernate->id, .copied_from = ""}};
     struct op_choice choice;
-    bool needs_pins = op_memory_is_restored(pass)
-                          ? !cc_text_equal(hibernate->id.digest, facts.recorded.digest)
-                          : !*facts.recorded.digest && cc_tag_is_outdated(&hibernate->id, &facts.recorded);
+    bool needs_pins =
+        op_memory_is_restored(pass) || (!*facts.recorded.digest && cc_tag_is_outdated(&hibernate->id, &facts.recorded));
     int rc = needs_pins ? op_newest_pinned(of, &pass->arena, &facts.recorded, err) : 0;
     if (rc == 0)
         rc = op_look_up_source(of.registry, &of.user, vm_name, &facts, &pass->arena, &choice, err);

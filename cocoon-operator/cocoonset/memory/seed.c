@@ -149,8 +149,9 @@ static struct cc_epoch replaced_epoch(struct op_pass *pass, const char *pod_name
                  : (struct cc_epoch){(epoch.pod > 0 ? epoch.pod : 1) + 2, 1};
 }
 
-int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
-                  const struct op_offer *offer, struct cc_err *err) {
+CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                const struct op_seed *seed, const struct op_offer *offer, struct cc_epoch replaced,
+                                struct cc_err *err) {
     const char *source = seed->member->vm_name, *tag = snapshot->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_owner user = {.namespace = op_pass_namespace(pass)};
@@ -176,7 +177,6 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
         rc = op_pass_confirm_set(pass, err);
     if (rc != 0)
         return rc;
-    struct cc_epoch replaced = replaced_epoch(pass, seed->pod_name, offer);
     cc_epoch_mark_copy(replaced, offer->mark, &stored.manifest->annotations, &stored.manifest->arena);
     take_over(pass, stored.manifest, seed);
     rc = op_stored_copy(op_pass_registry(pass), source, &stored, seed->vm_name, CC_TAG_HIBERNATE,
@@ -192,6 +192,23 @@ int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot
     return rc;
 }
 
+int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
+                  const struct op_offer *offer, struct cc_err *err) {
+    return write_copy(pass, snapshot, seed, offer, replaced_epoch(pass, seed->pod_name, offer), err);
+}
+
+/* The blobs alone make the first copy whole, so the guest may resume before this manifest arrives. Under a new epoch it
+ * would then outrank the guest's next saves. */
+CC_YIELDS static int repeat_copy(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                 const struct op_seed *seed, const struct op_offer *offer, struct cc_err *err) {
+    struct op_choice first;
+    int rc =
+        op_memory_look_up(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, &first, err);
+    if (rc == 0 && first.source != OP_SOURCE_OFFER_COPIED)
+        return cc_err_set(err, CC_UNAVAILABLE, "another write has moved %s:hibernate", seed->vm_name);
+    return rc != 0 ? rc : write_copy(pass, snapshot, seed, offer, op_as_recorded(first.stored->id).epoch, err);
+}
+
 int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
                    const struct op_offer *offer, bool is_copied, struct cc_err *err) {
     int rc = is_copied ? 0 : op_seed_write(pass, snapshot, seed, offer, err);
@@ -200,7 +217,7 @@ int op_seed_ensure(struct op_pass *pass, const struct cc_cocoonsnapshot *snapsho
     rc = cc_snapshot_check_blobs(op_pass_registry(pass), seed->vm_name, CC_TAG_HIBERNATE, err);
     if (rc != CC_PROTOCOL)
         return rc;
-    rc = op_seed_write(pass, snapshot, seed, offer, err);
+    rc = repeat_copy(pass, snapshot, seed, offer, err);
     return rc != 0 ? rc
                    : cc_err_set(err, CC_UNAVAILABLE, "the registry lost a blob of %s:hibernate, so it was copied again",
                                 seed->vm_name);

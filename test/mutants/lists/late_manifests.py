@@ -51,4 +51,18 @@ MUTANTS = [
         "why": "a rollback waits for ever for a pod that has failed on its incomplete copy",
         "edits": [("cocoon-operator/cocoonset/requests/restore.c", "|| op_pod_still_has_vm(", "|| !op_pod_still_has_vm(")],
     },
+    {
+        "name": "repeated-copy-gets-a-new-epoch",
+        "scenario": "rollback-repeats-its-copy",
+        "why": "its late arrival would displace the guest's next snapshot",
+        "edits": [("cocoon-operator/cocoonset/memory/seed.c",
+                   "op_as_recorded(first.stored->id).epoch", "replaced_epoch(pass, seed->pod_name, offer)")],
+    },
+    {
+        "name": "restored-set-ignores-its-pins",
+        "scenario": "backup-displaced-deleted",
+        "why": "its deletion keeps an outdated tag as :latest",
+        "edits": [("cocoon-operator/cocoonset/memory/keep_latest.c",
+                   "op_memory_is_restored(pass) || (", "false || (")],
+    },
 ]

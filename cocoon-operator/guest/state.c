@@ -23,10 +23,6 @@ bool op_pod_has_vm(const struct cc_pod *pod) {
     return *cc_pod_annotation(pod, CC_KEY_VM_ID) != '\0';
 }
 
-bool op_pod_still_has_vm(const struct cc_pod *pod) {
-    return op_pod_has_vm(pod) && !cc_pod_has_id_of_lost_vm(pod);
-}
-
 bool op_pod_may_have_run(const struct cc_pod *pod) {
     return op_pod_has_vm(pod) || cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
 }
@@ -39,22 +35,24 @@ bool op_pod_reports_hibernated(const struct cc_pod *pod) {
     return cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED);
 }
 
-bool op_pod_reports_vm_gone(const struct cc_pod *pod) {
-    struct cc_arena arena = {0};
+enum op_last_vm op_last_vm_of(const struct cc_pod *pod, const char *listed_id) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_state_loss loss;
-    bool is_gone = cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) &&
-                   cc_text_equal(loss.cause, CC_LOSS_VM_GONE);
-    /* The node's clock may have been set back, so times decide only where an id is missing. */
-    if (is_gone)
-        is_gone =
-            *loss.vm_id && op_pod_has_vm(pod) ? cc_pod_has_id_of_lost_vm(pod) : loss.time.ns >= pod->start_time.ns;
-    cc_arena_done(&arena);
-    return is_gone;
+
+    if (op_pod_has_vm(pod))
+        return cc_pod_has_id_of_lost_vm(pod) ? OP_LAST_VM_VANISHED : OP_LAST_VM_PRESENT;
+    if (!cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss))
+        return OP_LAST_VM_NONE;
+    if (*loss.vm_id && !cc_text_is_empty(listed_id) && !cc_text_equal(loss.vm_id, listed_id))
+        return OP_LAST_VM_SAVED;
+    /* Both times are of the node's clock. */
+    return cc_text_equal(loss.cause, CC_LOSS_VM_GONE) && loss.time.ns >= pod->start_time.ns ? OP_LAST_VM_VANISHED
+                                                                                            : OP_LAST_VM_NONE;
 }
 
 bool op_pod_has_lost_guest(const struct cc_pod *pod) {
     return !cc_pod_is_hibernating(pod) && cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN &&
-           (cc_pod_has_id_of_lost_vm(pod) || (op_pod_reports_vm_gone(pod) && !op_pod_has_vm(pod)));
+           op_last_vm_of(pod, NULL) == OP_LAST_VM_VANISHED;
 }
 
 /* A pod whose lifecycle state alone is `failed` may still have a VM. */

@@ -17,18 +17,22 @@ enum op_guest_state {
 enum op_guest_state op_guest_state_of(const struct cc_pod *pod); /* pod may be NULL */
 
 bool op_pod_has_vm(const struct cc_pod *pod);
-/* The same, and its node has not reported that VM gone. */
-bool op_pod_still_has_vm(const struct cc_pod *pod);
 /* Since its last snapshot. A commit that arrives late clears the id of a VM that runs. */
 bool op_pod_may_have_run(const struct cc_pod *pod);
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod);
 /* Whether or not hibernation is still requested: a node restores nothing before it has written another state. */
 bool op_pod_reports_hibernated(const struct cc_pod *pod);
-/* Its node has reported that the pod's VM vanished unsaved. Where an id is missing, that may have been an earlier VM.
- * Pure.
- */
-bool op_pod_reports_vm_gone(const struct cc_pod *pod);
-/* The pod has had no VM since that report. */
+
+/* What has become of a pod's last VM. The report of a loss stays on the pod, also after a later VM has run there. */
+enum op_last_vm {
+    OP_LAST_VM_NONE, /* no id, and no report that applies: it is not created yet, or hibernated */
+    OP_LAST_VM_PRESENT,
+    OP_LAST_VM_VANISHED, /* unsaved */
+    OP_LAST_VM_SAVED,    /* no id, and the report is of an earlier VM */
+};
+/* listed_id: of this pod in status.guests. With NULL, a SAVED one may pass for NONE or VANISHED. */
+enum op_last_vm op_last_vm_of(const struct cc_pod *pod, const char *listed_id);
+/* VANISHED, and its node may be neither saving nor booting another. */
 bool op_pod_has_lost_guest(const struct cc_pod *pod);
 
 enum op_save_state {

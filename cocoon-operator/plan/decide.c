@@ -24,18 +24,9 @@ static const struct cc_guest_status *listed_guest(const struct op_view *view, co
     return listed && op_guest_is_in(listed, pod) ? listed : NULL;
 }
 
-/* The report of a vanished VM stays on its pod, also after a later VM has run there and been saved. */
-static bool has_outlived_its_loss(const struct op_view *view, const struct cc_pod *pod) {
+static enum op_last_vm last_vm_of(const struct op_view *view, const struct cc_pod *pod) {
     const struct cc_guest_status *listed = listed_guest(view, pod);
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_state_loss loss;
-    return listed && !cc_text_is_empty(listed->vm_id) && !op_pod_has_vm(pod) &&
-           cc_state_loss_parse(cc_pod_annotation(pod, CC_KEY_STATE_LOSS), &arena, &loss) && *loss.vm_id &&
-           !cc_text_equal(loss.vm_id, listed->vm_id);
-}
-
-static bool is_last_vm_gone(const struct op_view *view, const struct cc_pod *pod) {
-    return op_pod_reports_vm_gone(pod) && !has_outlived_its_loss(view, pod);
+    return op_last_vm_of(pod, listed ? listed->vm_id : NULL);
 }
 
 static bool has_no_guest(const struct cc_pod *pod) {
@@ -95,7 +86,7 @@ static struct op_decision recover(const struct op_view *view, const struct op_gu
     }
     if (next.action != OP_DO_REBUILD || cc_pod_is_failed(pod) || !cc_pod_is_managed(pod) || !*guest->vm_name)
         return next;
-    if (has_outlived_its_loss(view, pod))
+    if (last_vm_of(view, pod) == OP_LAST_VM_SAVED)
         return NOTHING;
     if (!view->has_registry)
         return op_reclaim_has(view->record, guest->vm_name) && !op_pod_has_lost_guest(pod) ? NOTHING : next;
@@ -108,7 +99,7 @@ static struct op_decision recover(const struct op_view *view, const struct op_gu
 static struct op_decision carry_over(const struct op_view *view, const struct op_guest *guest) {
     const struct cc_pod *pod = guest->owned->pod;
     struct op_decision next = {.wait_ms = OP_REQUEUE_WAIT_MS, .notice = OP_NOTICE_REPLACING_POD};
-    bool has_vanished = cc_pod_is_lifecycle_failed(pod) && is_last_vm_gone(view, pod);
+    bool has_vanished = cc_pod_is_lifecycle_failed(pod) && last_vm_of(view, pod) == OP_LAST_VM_VANISHED;
     bool is_boot_unknown = cc_pod_reason(pod) == CC_POD_REASON_VM_UNKNOWN && !op_pod_has_vm(pod);
 
     /* A VM that has vanished never reports `hibernated`. Without the request its node starts what is left of it. */
@@ -285,7 +276,7 @@ struct op_decision op_decide(const struct op_view *view, const struct op_guest *
 
 /* A node clears the id after the save, and may be cut off before it can report `hibernated`. */
 static bool has_left_its_vm(const struct op_view *view, const struct cc_pod *pod) {
-    return listed_guest(view, pod) && !op_pod_may_have_run(pod) && !is_last_vm_gone(view, pod);
+    return listed_guest(view, pod) && !op_pod_may_have_run(pod) && last_vm_of(view, pod) != OP_LAST_VM_VANISHED;
 }
 
 /* The node hibernates an evicted guest, and waits until it is recorded: with a registry for a limited time, because the
@@ -323,7 +314,7 @@ static struct op_decision discard(const struct cc_pod *pod) {
     struct op_decision next = annotate(CC_KEY_DISCARD_SNAPSHOT, NULL);
     next.guards = OP_IF_POD_AGREES;
     next.notice = OP_NOTICE_DISCARD_IGNORED;
-    if (op_pod_still_has_vm(pod))
+    if (op_last_vm_of(pod, NULL) == OP_LAST_VM_PRESENT)
         return next;
     return (struct op_decision){
         .action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED, .record = OP_VM_ON_DISCARD};

@@ -307,7 +307,7 @@ CC_YIELDS static int repair_copies(struct op_pass *pass, const struct op_seeds *
     for (const struct op_seed *seed = seeds->items; seed < seeds->items + seeds->count && rc == 0; seed++) {
         const struct op_owned_pod *owned = op_pods_find(&pass->pods, seed->pod_name);
         struct op_choice choice;
-        if (!owned || op_pod_still_has_vm(owned->pod) || !cc_pod_is_lifecycle_failed(owned->pod))
+        if (!owned || op_last_vm_of(owned->pod, NULL) == OP_LAST_VM_PRESENT || !cc_pod_is_lifecycle_failed(owned->pod))
             continue;
         rc = op_memory_look_up(pass, seed->pod_name, seed->vm_name, (struct op_source_facts){.offer = *offer}, &choice,
                                err);

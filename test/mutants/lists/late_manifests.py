@@ -49,7 +49,7 @@ MUTANTS = [
         "name": "rollback-leaves-a-damaged-copy",
         "scenario": "rollback-loses-blobs",
         "why": "a rollback waits for ever for a pod that has failed on its incomplete copy",
-        "edits": [("cocoon-operator/cocoonset/requests/restore.c", "|| op_pod_still_has_vm(", "|| !op_pod_still_has_vm(")],
+        "edits": [("cocoon-operator/cocoonset/requests/restore.c", "== OP_LAST_VM_PRESENT", "!= OP_LAST_VM_PRESENT")],
     },
     {
         "name": "repeated-copy-gets-a-new-epoch",

@@ -392,10 +392,11 @@ static void vm_that_vanishes_during_an_edit_is_not_waited_for(void *arg) {
     op_passes(&t, 3);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
     op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
-                "{\"time\":\"2099-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"message\":\"vanished\"}");
+                "{\"time\":\"2099-01-01T00:00:00Z\",\"cause\":\"VMGone\",\"message\":\"vm id-1 vanished\"}");
     op_passes(&t, 3);
     ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
     op_set_state(&t, "demo-0", P_RUNS, 2);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, "id-2");
     op_passes(&t, 3);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
     ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", NULL), 0);

@@ -691,12 +691,24 @@ static void resume_waits_for_its_report(struct provider_bench *bench) {
 }
 BENCH_TEST(create__resume_waits_for_its_report, resume_waits_for_its_report)
 
+static void first_boot_waits_for_its_report(struct provider_bench *bench) {
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD);
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_REFUSE, .method = "PATCH", .count = -1});
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), CC_UNAVAILABLE);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    fake_kube_heal(bench->server);
+    ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+    ck_assert(fake_host_has_vm(bench->host, N));
+}
+BENCH_TEST(create__first_boot_waits_for_its_report, first_boot_waits_for_its_report)
+
 int main(void) {
     Suite *suite = suite_create("provider create");
     TCase *tcase = tcase_create("create");
 
     tcase_add_test(tcase, create__runs_a_vm);
     tcase_add_test(tcase, create__needs_a_name);
+    tcase_add_test(tcase, create__first_boot_waits_for_its_report);
     tcase_add_test(tcase, create__snapshot_cpu_class);
     tcase_add_test(tcase, create__adopts_by_name);
     tcase_add_test(tcase, create__stale_index_is_not_adopted);

@@ -2,7 +2,7 @@
  * 5.2 adopts them. But the guest may have gone on elsewhere and be hibernated by now: the adopted VM would be called
  * ready, and the operator would drop the guest's tag for it. So both are kept until somebody decides.
  *
- * No clock can tell a stray from the pod's own VM; the order of two steps does. Nothing is restored for a pod before
+ * No clock can tell a stray from the pod's own VM; the order of two steps does. No VM is started for a pod before
  * it has a lifecycle state at the API server, and it gets none while a stray is in its way. */
 #ifndef VK_PROVIDER_HOST_STRAYS_H
 #define VK_PROVIDER_HOST_STRAYS_H

@@ -243,10 +243,6 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
     if (account_for_vanished(op, err) != 0 || decide_restore(op, &work.is_restore, &is_hibernated, err) != 0)
         return fail(op, "HibernateEvidenceFailed", cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_RESTORE),
                     err);
-    /* The next process would take the VM for a stray. */
-    if ((is_hibernated || work.is_restore) && vk_pod_is_untouched(op->pod) && vk_lifecycle_is_pending(op->entry))
-        return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not restored before its pod's lifecycle state is written",
-                          op->spec.vm_name);
     if (is_hibernated)
         return stay_hibernated(op, err);
     if (!work.is_restore && check_boot_is_wanted(op, err) != 0)
@@ -356,7 +352,6 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     entry->published.may_be_overwritten |= *cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_STATE) != '\0';
     if (had_vm)
         return succeed(op, true);
-    bool has_failed = vk_phase_is_failed(entry->state.phase) || vk_phase_is_failed(vk_pod_phase(op->pod));
     enum vk_write written = vk_phase_publish_for(entry, VK_PHASE_CREATING, reason_of_last_attempt(entry), "");
     int rc = 0;
 
@@ -365,9 +360,9 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
         rc = cc_err_set(err, CC_CONFLICT, "pod %s is no longer there", entry->key);
     else if (written == VK_WRITE_FAILED && vk_pod_phase(op->pod) == VK_PHASE_HIBERNATED)
         rc = vk_wake_unreported(entry, err); /* it was asked for while no vk-cocoon ran */
-    else if (written == VK_WRITE_FAILED && has_failed && !cc_pod_may_hold_guest(op->pod))
-        rc = cc_err_set(err, CC_UNAVAILABLE,
-                        "vm %s is not booted while its pod shows a failure and may be replaced; it is retried",
+    /* The operator may replace a pod that shows no attempt, and the next process would take its VM for a stray. */
+    else if (written == VK_WRITE_FAILED && (vk_pod_is_untouched(op->pod) || !cc_pod_may_hold_guest(op->pod)))
+        rc = cc_err_set(err, CC_UNAVAILABLE, "vm %s is not started before its pod's lifecycle state is written",
                         op->spec.vm_name);
     else
         rc = get_vm(op, err);

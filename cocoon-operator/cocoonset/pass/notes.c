@@ -138,7 +138,9 @@ CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const 
     if (!set_name || !cc_pod_is_managed(pod))
         return;
     const struct cc_object *set = cc_cache_get(notes->sets, before->meta.namespace, set_name);
-    if (set && !cc_object_is_deleting(&set->meta) && op_pod_is_owned(cc_cocoonset_of(set), pod))
+    /* A deletion records the pods that it deletes itself. */
+    if (set && (!cc_object_is_deleting(&set->meta) || cc_pod_is_hibernated_by_eviction(pod)) &&
+        op_pod_is_owned(cc_cocoonset_of(set), pod))
         add_departed(op_notes_put(notes, cc_cocoonset_of(set)), pod);
     cc_object_unref(set);
 }

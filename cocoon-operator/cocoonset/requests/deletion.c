@@ -306,6 +306,7 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     bool may_get_pod = op_late_create_keeps_set(pass);
 
     op_pass_list_pods(pass, true);
+    int rc = op_memory_observe(pass, err);
     op_deletion_names(pass->set, &pass->record, &pass->pods, &pass->arena, &names);
     /* A backup does not know the guests that were hibernated after it. A slot that has left the spec may be
      * known only to the record. */
@@ -316,7 +317,6 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     for (size_t i = 0; i < slots.count && slots.count <= OP_RECORD_ENTRIES_MAX; i++)
         add_name(&names, &pass->arena, op_pass_vm_name(pass, slots.items[i]));
     /* Before the first pod goes: what the pods know about their VMs goes with them. */
-    int rc = op_memory_observe(pass, err);
     if (rc == 0)
         rc = op_pass_stash(pass, &names, err);
     if (rc == 0)

@@ -215,7 +215,29 @@ static void a_restored_set_names_its_vms_before_it_reads_the_registry(void *arg 
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {a_restored_set_names_its_vms_before_it_reads_the_registry,
+static void a_deletion_finds_an_evicted_guest_that_no_status_listed(void *arg CC_UNUSED) {
+    struct op_test t;
+    begin(&t, "{'snapshotPolicy':'always'," AGENT "}", "{'phase':'Running'}");
+    op_put_tag(&t, VM_S1, "hibernate", IMG);
+    char *saved cc_cleanup(cc_free_p) = cc_xasprintf("1.1 %s", cc_memory_registry_tag(t.store, VM_S1, "hibernate"));
+    op_put_agent(&t, 1, P_STATE_HIBERNATED);
+    op_annotate(&t, "pods", "demo-1", CC_KEY_SNAPSHOT, saved);
+    ck_assert(fake_kube_touch(t.api, "pods", "ns", "demo-1",
+                              "{'status':{'conditions':[{'type':'DisruptionTarget','status':'True',"
+                              "'reason':'EvictionByEvictionAPI'}]}}"));
+    ck_assert_int_eq(fake_kube_request(t.api, "DELETE", "/api/v1/namespaces/ns/pods/demo-1", NULL, NULL, NULL), 200);
+    ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo",
+                              "{'metadata':{'deletionTimestamp':'2026-08-30T12:00:00Z'}}"));
+    op_settle();
+    op_drop_pod(&t, "demo-1");
+    op_passes(&t, 3);
+    ck_assert(op_has_tag(&t, VM_S1, "latest"));
+    ck_assert(!op_has_tag(&t, VM_S1, "hibernate"));
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {a_deletion_finds_an_evicted_guest_that_no_status_listed,
+                                    a_restored_set_names_its_vms_before_it_reads_the_registry,
                                     the_tag_wins_unless_it_is_older,
                                     a_copy_has_no_epoch,
                                     without_a_tag_only_a_restored_set_uses_latest,

@@ -175,12 +175,14 @@ void sim_macos_settle(struct sim_world *world) {
 /* --- what must hold --------------------------------------------------------------------------------------------------
  */
 
+/* A stray becomes the pod's guest when the pod adopts it. */
 static bool has_guest(const struct sim_world *world, const json_t *pod) {
     const char *bound = cc_json_text(cc_json_member(pod, "spec"), "nodeName");
 
     for (size_t i = 0; i < world->node_count; i++)
         if (cc_text_equal(bound, world->nodes[i].name))
-            return fake_macos_has_guest(world->macos[i], sim_annotation(pod, CC_KEY_VM_NAME));
+            return fake_macos_has_guest(world->macos[i], sim_annotation(pod, CC_KEY_VM_NAME)) &&
+                   (!sim_was_forced_on(&world->nodes[i], POD) || *sim_annotation(pod, CC_KEY_VM_ID));
     return false;
 }
 

@@ -605,12 +605,25 @@ START_TEST(macos__crashes) {
 }
 END_TEST
 
+static void deferred_boot(struct provider_bench *bench) {
+    fake_macos_add_image(bench->macos, "m:1");
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL,
+                      MAC_POD "," CC_KEY_HIBERNATE "=true," CC_KEY_DEFER_BOOT "=true");
+    provider_bench_drive(bench, 60000);
+    ck_assert_uint_eq(fake_macos_launches(bench->macos), 0);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    provider_bench_drive(bench, 10000);
+    ck_assert_uint_eq(fake_macos_launches(bench->macos), 1);
+}
+MACOS_TEST(macos__deferred_boot_waits_for_the_resume, deferred_boot)
+
 int main(void) {
     Suite *suite = suite_create("provider macos");
     TCase *tcase = tcase_create("macos");
 
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, macos__first_boot);
+    tcase_add_test(tcase, macos__deferred_boot_waits_for_the_resume);
     tcase_add_test(tcase, macos__pulls_an_absent_image);
     tcase_add_test(tcase, macos__takes_what_is_there);
     tcase_add_test(tcase, macos__unknown_is_not_run);

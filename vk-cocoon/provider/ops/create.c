@@ -316,6 +316,8 @@ static int get_vm(struct vk_op *op, struct cc_err *err) {
     const struct vk_vm *vm = NULL;
     bool is_adopted = true;
 
+    if (op->type->control == VK_CONTROL_RUN_ONLY && check_boot_is_wanted(op, err) != 0)
+        return err->code;
     if ((op->type->start ? op->type->start(entry, &vm, &is_adopted, err) : find_adoptable(op, &vm, err)) != 0)
         return fail(op, "CreateBringUpFailed", false, err);
     if (!vm)

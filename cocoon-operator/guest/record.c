@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/state.h"
 #include "meta/records.h"
 
 static const char *const STAGES[] = {"", "pinned ", "creating ", "resuming "};
@@ -112,7 +113,8 @@ static struct cc_epoch epoch_before_vm(const struct cc_pod *pod) {
 struct op_memory op_memory_after(struct op_memory memory, const struct cc_pod *pod, enum op_pod_activity activity) {
     struct cc_memory_id shown = cc_pod_memory(pod);
     int order = cc_epoch_compare(shown.epoch, memory.id.epoch);
-    bool is_new_pod = cc_pod_number(pod) > memory.id.epoch.pod;
+    /* The first pod of a fork has no entry once it runs, so only its VM tells that it has left its snapshot. */
+    bool is_new_pod = cc_pod_number(pod) > memory.id.epoch.pod && !op_pod_has_vm(pod);
     if (activity == OP_POD_RUNS && cc_epoch_compare(epoch_before_vm(pod), memory.id.epoch) >= 0)
         return (struct op_memory){.id.epoch = epoch_before_vm(pod)};
     if (*shown.digest && (order > 0 || (order == 0 && is_new_pod && !*memory.id.digest)))

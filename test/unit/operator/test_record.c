@@ -236,7 +236,23 @@ static void a_deletion_finds_an_evicted_guest_that_no_status_listed(void *arg CC
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {a_deletion_finds_an_evicted_guest_that_no_status_listed,
+static void a_fork_that_fails_later_does_not_record_its_origin_again(void *arg CC_UNUSED) {
+    struct op_test t;
+    begin(&t, "{" AGENT "}", "{'phase':'Running'}");
+    struct cc_memory_id origin = push(&t, "latest", "", "demo");
+    char *text cc_cleanup(cc_free_p) = cc_xasprintf("0.0 %s", origin.digest);
+    op_put_agent(&t, 0, P_RUNS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_EPOCH, "1");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_RESUME_FROM, text);
+    op_passes(&t, 3);
+    op_set_state(&t, "demo-0", P_LIVE | P_STATE_FAILED, 1);
+    op_passes(&t, 3);
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_SNAPSHOTS), NULL);
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {a_fork_that_fails_later_does_not_record_its_origin_again,
+                                    a_deletion_finds_an_evicted_guest_that_no_status_listed,
                                     a_restored_set_names_its_vms_before_it_reads_the_registry,
                                     the_tag_wins_unless_it_is_older,
                                     a_copy_has_no_epoch,

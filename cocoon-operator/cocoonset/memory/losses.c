@@ -181,6 +181,16 @@ static bool has_failed_over(struct op_pass *pass, const struct cc_guest_status *
            cc_text_equal(known->cause, CC_LOSS_CHECKPOINT);
 }
 
+/* A resume gives a new VM id, so this version is from before the hibernate, unless that was undone. Without a registry,
+ * believing it would send the next pod to another node than the snapshot's. */
+static bool may_predate_local_save(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct cc_guest_status *guest =
+        op_pass_registry(pass) ? NULL : op_guests_find(&pass->guests, pod->base.meta.name);
+    return guest && guest->hibernated && op_guest_is_in(guest, pod) && op_pod_has_vm(pod) &&
+           cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID)) &&
+           op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
+}
+
 /* A pod may go right after its node's last annotation. True when that changes its guest, which must then be stored: the
  * last state of such a pod is known in memory only. */
 static bool read_departed(struct op_pass *pass) {
@@ -195,7 +205,7 @@ static bool read_departed(struct op_pass *pass) {
         /* After a relist the last version that the cache had may be older than what the status was made from. */
         bool is_outdated =
             cc_generation_of(&pod->base.meta.annotations, CC_KEY_GENERATION) < pass->set->status.observed_generation;
-        bool has_vm = op_pod_may_have_run(pod);
+        bool has_vm = op_pod_may_have_run(pod) && !may_predate_local_save(pass, pod);
         if (guest && op_guest_is_in(guest, pod) && guest->hibernated != left_hibernated(pod) &&
             (has_vm || (!guest->hibernated && !is_outdated)) && !has_failed_over(pass, guest)) {
             guest->hibernated = left_hibernated(pod);
@@ -392,9 +402,11 @@ CC_YIELDS static int record_pushed_snapshot(struct op_pass *pass, const struct c
 CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_store,
                                  struct cc_err *err) {
     struct cc_loss_status loss;
-    bool present = true;
-    if (judge(pass, owned) == VERDICT_BOOTS_FRESH || read_report(pass, owned->pod, &loss)) {
+    bool present = true, may_be_stale = may_predate_local_save(pass, owned->pod);
+    if (may_be_stale || judge(pass, owned) == VERDICT_BOOTS_FRESH || read_report(pass, owned->pod, &loss)) {
         int rc = op_pass_read_pod(pass, owned, &present, err);
+        if (rc == 0 && !present && may_be_stale)
+            return cc_err_set(err, CC_CONFLICT, "the cache still shows pod %s", owned->pod->base.meta.name);
         if (rc != 0 || !present)
             return rc;
     }

@@ -619,7 +619,28 @@ static void a_spec_that_comes_with_a_stored_loss_ends_the_reconcile(void *arg CC
     op_test_end(&t);
 }
 
+/* The leader before has recorded an eviction, of which this cache sees nothing but the end. */
+static void a_stale_pod_does_not_hide_a_local_snapshot(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_running(&t, false);
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_new(json_array_get(cc_json_path(set, "status", "guests", NULL), 0), "hibernated", json_true());
+    op_put(&t, set);
+    op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, "{\"generation\":0,\"vms\":[\"" VM_M "\"]}");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), CC_CONFLICT);
+    fake_kube_hold_watches(t.api, false);
+    reconcile(&t, 3);
+    ck_assert_str_eq(expects_snapshot(&t), "node-a");
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    op_test_end(&t);
+}
+
 static void (*const cases[])(void *) = {
+    a_stale_pod_does_not_hide_a_local_snapshot,
     a_loss_is_stored_before_the_next_pod_is_seen,
     a_spec_that_comes_with_a_stored_loss_ends_the_reconcile,
     a_stale_spec_hides_no_loss,

@@ -268,6 +268,8 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
                              "waiting for node %s to capture pod %s%s", step->pod->node_name, member->pod_name,
                              is_older_than(reconcile, PATIENCE_S) ? "; vk-cocoon 0.1.0 and the Go one never do" : "");
     int rc = op_snapshot_write(reconcile, err);
+    if (rc == 0 && !is_there)
+        rc = op_snapshot_confirm(reconcile, err);
     return rc != 0 || is_there ? rc
                                : op_snapshot_request(reconcile, member, step->pod->base.meta.resource_version, err);
 }

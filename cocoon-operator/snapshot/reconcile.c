@@ -91,6 +91,19 @@ int op_snapshot_write(struct op_snapshot_reconcile *reconcile, struct cc_err *er
     return rc == 0 ? 0 : cc_err_wrap(err, "write status");
 }
 
+int op_snapshot_confirm(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
+    const struct cc_object_meta *meta = &reconcile->first->base.meta;
+    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
+    const struct cc_object *live = NULL;
+    if (reconcile->snapshot != reconcile->first)
+        return 0;
+    int rc = op_read_live(reconcile->options->kube, &ref, &live, err);
+    if (rc == 0 && (!live || !cc_text_equal(live->meta.resource_version, meta->resource_version)))
+        rc = cc_err_set(err, CC_CONFLICT, "the snapshot was changed meanwhile");
+    cc_object_unref(live);
+    return rc;
+}
+
 int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patch, struct cc_err *err) {
     json_t *patch cc_cleanup(cc_json_decref_p) = take_patch;
     return patch ? send(reconcile, NULL, patch, err) : 0;

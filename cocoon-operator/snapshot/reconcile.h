@@ -42,6 +42,8 @@ void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *p
                           const char *format, ...) CC_PRINTF(4, 5);
 /* Writes the status if it has changed. CONFLICT when the object has changed since it was read. */
 CC_YIELDS CC_MUST_USE int op_snapshot_write(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
+/* CONFLICT if the cache's version is outdated. Reads it live unless this reconcile has written it. */
+CC_YIELDS CC_MUST_USE int op_snapshot_confirm(struct op_snapshot_reconcile *reconcile, struct cc_err *err);
 /* A merge patch of the object itself; NULL sends nothing. */
 CC_YIELDS CC_MUST_USE int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patch,
                                             struct cc_err *err);

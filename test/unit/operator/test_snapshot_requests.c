@@ -1,0 +1,62 @@
+/* Goal: a node is asked to capture a guest only for a CocoonSnapshot that still wants it. */
+#include "op_harness.h"
+#include "snapshot/capture.h"
+
+#define REQUEST CC_KEY_CAPTURE_PREFIX "snapshot-u"
+
+static int capture(struct op_test *t) {
+    const struct op_snapshot_options options = {.kube = &t->kube, .sets = t->sets, .pods = t->pods, .snapshots = t->snapshots, .registry = &t->registry};
+    struct op_snapshot_reconcile reconcile;
+
+    op_settle();
+    op_snapshot_begin(&reconcile, &options, cc_cocoonsnapshot_of(cc_cache_get(t->snapshots, "ns", "s")));
+    int rc = op_capture_members(&reconcile, &t->err);
+    op_snapshot_end(&reconcile);
+    return rc;
+}
+
+/* The status says Requested, and the pod has no request. */
+static void begin(struct op_test *t) {
+    op_test_begin(t, true);
+    op_stop_operator(t);
+    t->has_snapshots = true;
+    op_start_operator(t);
+    op_put_set(t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
+    op_put_agent(t, 0, P_RUNS);
+    op_put(t, api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot',"
+                       "'metadata':{'name':'s','namespace':'ns','uid':'u'},"
+                       "'spec':{'source':{'kind':'Pod','name':'demo-0'}},'status':{'tag':'snapshot-u',"
+                       "'members':[{'podName':'demo-0','vmName':'" VM_M "','state':'Pending'}]}}"));
+    ck_assert_int_eq(capture(t), 0);
+    op_annotate(t, "pods", "demo-0", REQUEST, NULL);
+    op_settle();
+}
+
+static void a_missing_request_is_repeated(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t);
+    ck_assert_int_eq(capture(&t), 0);
+    ck_assert_pstr_eq(op_annotation(&t, "pods", "demo-0", REQUEST), "id-1");
+    op_test_end(&t);
+}
+
+static void a_snapshot_that_only_the_cache_has_requests_nothing(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin(&t);
+    fake_kube_hold_watches(t.api, true);
+    ck_assert(fake_kube_drop(t.api, "cocoonsnapshots", "ns", "s"));
+    ck_assert_int_eq(capture(&t), CC_CONFLICT);
+    ck_assert_ptr_null(op_annotation(&t, "pods", "demo-0", REQUEST));
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {a_missing_request_is_repeated, a_snapshot_that_only_the_cache_has_requests_nothing};
+
+START_TEST(snapshot_requests__cases) {
+    cc_test_run_virtual(cases[_i], NULL);
+}
+END_TEST
+
+OP_LOOP_MAIN("snapshot requests", snapshot_requests__cases, cases)

@@ -5,7 +5,8 @@
 #define REQUEST CC_KEY_CAPTURE_PREFIX "snapshot-u"
 
 static int capture(struct op_test *t) {
-    const struct op_snapshot_options options = {.kube = &t->kube, .sets = t->sets, .pods = t->pods, .snapshots = t->snapshots, .registry = &t->registry};
+    const struct op_snapshot_options options = {
+        .kube = &t->kube, .sets = t->sets, .pods = t->pods, .snapshots = t->snapshots, .registry = &t->registry};
     struct op_snapshot_reconcile reconcile;
 
     op_settle();

@@ -363,7 +363,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"discarded-unpinned", "a snapshot is discarded before it could be pinned", 1, story_discarded_unpinned},
     {"list-unauthorized", "the search for earlier pins gets a 401 once", 1, story_list_unauthorized},
     {"late-write-old-image", "a new pod finds a late write of an earlier image", 1, story_late_write_of_old_image},
-    {"unwritten", "a VM is made while nothing of it can be written", 1, story_unwritten},
+    {"unwritten", "a node restarts before it could write to a new pod", 1, story_unwritten},
     {"own-copy", "a VM vanishes when it is saved, beside the tag of an earlier sleep", 1, story_own_copy},
     {"exit-unanswered", "VMs stop, and what is done about it is not answered", 1, story_exit_unanswered},
     {"reclaimed", "the snapshots of sleepers without a tag stay", 1, story_reclaimed},

@@ -383,8 +383,7 @@ void story_slow_delete(struct sim_world *world) {
     story_delete_set(world);
 }
 
-/* The API server takes nothing from the node while it makes the VM, and then the daemon ends: its pod says nothing of
- * itself, and is about to run all the same. */
+/* The API server refuses the node's writes to a new pod, and then the daemon ends. Only the next one starts its VM. */
 void story_unwritten(struct sim_world *world) {
     struct fake_kube_fault refused = {
         .kind = FAKE_KUBE_STATUS, .method = "PATCH", .path = "/pods/a-0", .count = -1, .status = 500};
@@ -394,7 +393,9 @@ void story_unwritten(struct sim_world *world) {
     sim_ledger_add_set(world, "a");
     sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE});
     sim_sleep(world, 5000);
-    sim_daemon_kill(&world->nodes[0], "before it could say what it did");
+    if (fake_host_vm_count(world->hosts[0]) > 0)
+        sim_violation(world, "c", "a VM was started for a pod that has no lifecycle state");
+    sim_daemon_kill(&world->nodes[0], "before it could write to the pod");
     fake_kube_heal(world->api);
     story_settle(world);
     story_delete_set(world);

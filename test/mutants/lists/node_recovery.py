@@ -288,7 +288,7 @@ MUTANTS = [
     },
     {
         "name": "vm-without-a-state-left",
-        "scenario": "unwritten",
+        "scenario": "orphans",
         "why": "a VM that was adopted by name is never called ready",
         "edits": [(VK + "state/machine.c",
                    "    /* A `ready` beside",

@@ -136,12 +136,21 @@ void sim_registry_collect(struct sim_world *world) {
     sim_ledger_forget_tags(world);
 }
 
-/* An encrypted :latest stays in format v3. Damage to its blobs is that of a snapshot, which no format survives. */
-static bool is_part_of_latest(const struct sim_world *world, const char *vm_name, const struct cc_descriptor *layer) {
-    const char *digest = cc_memory_registry_tag(world->store, vm_name, CC_TAG_LATEST);
-    const char *text = digest ? cc_memory_registry_manifest(world->store, vm_name, digest, NULL) : NULL;
+/* Damage to the blobs of a pin, or of an encrypted :latest, is that of a snapshot, which no format survives. */
+static bool is_part_of_snapshot(const struct sim_world *world, const char *vm_name, const struct cc_descriptor *layer) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
 
-    return text && strstr(text, layer->digest);
+    cc_memory_registry_tags(world->store, vm_name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++) {
+        const char *digest = cc_memory_registry_tag(world->store, vm_name, tags.items[i]);
+        const char *text = digest ? cc_memory_registry_manifest(world->store, vm_name, digest, NULL) : NULL;
+
+        if ((sim_is_pin(tags.items[i]) || cc_text_equal(tags.items[i], CC_TAG_LATEST)) && text &&
+            strstr(text, layer->digest))
+            return true;
+    }
+    return false;
 }
 
 bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choice) {
@@ -152,7 +161,7 @@ bool sim_damage_base(struct sim_world *world, const char *vm_name, uint64_t choi
     json_t *named cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
 
     if (!layer || !intact(world, vm_name, layer) || cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE) ||
-        world->has_named || json_array_size(named) > 0 || is_part_of_latest(world, vm_name, layer))
+        world->has_named || json_array_size(named) > 0 || is_part_of_snapshot(world, vm_name, layer))
         return false;
     sim_trace(world, "registry", "blob %s of %s:%s is damaged", layer->digest, vm_name, CC_TAG_BASE);
     cc_memory_registry_damage_blob(world->store, vm_name, layer->digest, (size_t)layer->size - 1);

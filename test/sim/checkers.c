@@ -178,6 +178,7 @@ void sim_check_snapshot_remove(struct sim_daemon *daemon, const char *snapshot) 
 
     if (vm && pod && !vm->is_stray[daemon->index] && !is_pod_deleting(daemon->world, vm) &&
         daemon->world->has_registry && !vm->may_lose && !vm_on_host(daemon, snapshot) &&
+        !sim_ledger_is_live(daemon->world, vm->name) &&
         fake_host_has_snapshot(daemon->world->hosts[daemon->index], snapshot) && is_tag_in_doubt(daemon, vm->name))
         sim_violation(daemon->world, "h", "%s removes the local snapshot %s after an inconclusive look at its tag",
                       daemon->name, snapshot);

@@ -285,10 +285,9 @@ static bool has_left_its_vm(const struct op_view *view, const struct cc_pod *pod
 static struct op_decision evict(const struct op_view *view, const struct op_guest *guest) {
     const struct cc_pod *pod = guest->owned->pod;
     bool is_discarded = cc_pod_is_discarded_by_eviction(pod),
-         is_saved = !is_discarded && op_pod_reports_hibernated(pod);
+         is_saved = !is_discarded && (op_pod_reports_hibernated(pod) || has_left_its_vm(view, pod));
     bool is_to_record = !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED) && *guest->vm_name &&
-                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) &&
-                        (view->has_registry || is_saved || has_left_its_vm(view, pod));
+                        cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)) && (view->has_registry || is_saved);
 
     if (!is_discarded && !cc_pod_is_hibernated_by_eviction(pod))
         return NOTHING;

@@ -412,6 +412,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"discard-saved", "evicted guests are given up when a stale cache hides their save", 2, story_discard_saved},
     {"drain-local", "without a registry evicted guests wait for their node", 2, story_drain_local},
     {"discard-late", "the policy changes after an eviction has saved the guest", 2, story_discard_after_save},
+    {"discard-unremoved", "the policy changes while the VM of a saved guest cannot be removed", 2,
+     story_discard_unremoved},
     {"drain-unseen", "a guest is evicted while no operator runs", 2, story_drain_unseen},
     {"shutdown", "an orderly shutdown of the host keeps its guests", 1, story_shutdown},
     {"carried", "edits that do not concern the VM keep the guests, under a webhook", 1, story_carried},

@@ -254,3 +254,20 @@ void story_discard_after_save(struct sim_world *world) {
     sim_user_cordon(world, node, false);
     finish(world);
 }
+
+void story_discard_unremoved(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_lose_registry(world);
+    story_create(world, &(struct sim_set_spec){0});
+    stop_operator(world, 60000);
+    world->half_removes = UINT32_MAX;
+    drain_node_of(world, "a-0", node);
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    sim_user_set_disruption_policy(world, "a", CC_DISRUPTION_DISCARD);
+    sim_sleep(world, 120000);
+    world->half_removes = 0;
+    sim_sleep(world, 120000);
+    sim_user_cordon(world, node, false);
+    finish(world);
+}

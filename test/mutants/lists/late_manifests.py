@@ -65,4 +65,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/memory/keep_latest.c",
                    "op_memory_is_restored(pass) || (", "false || (")],
     },
+    {
+        "name": "discards-unremoved-guest",
+        "scenario": "discard-unremoved",
+        "why": "a saved guest is given up because its pod does not say hibernated yet",
+        "edits": [("cocoon-operator/plan/decide.c",
+                   "!(is_saved && is_to_record)", "!(is_saved && op_pod_reports_hibernated(pod) && is_to_record)")],
+    },
 ]

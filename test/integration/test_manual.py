@@ -119,6 +119,24 @@ def deleted_namespace(case):
         restore(again, backup, guests, newer=["released-0"])
 
 
+def overwritten_tag(case):
+    """The restore replaces a tag that is newer than the backup. That memory can still be forked."""
+    case.add_node(**V3)
+    guests = case.start(cocoonset("released", hibernatePolicy="release"))
+    shell = user_shell(case, case.cluster.dir / "older backup")
+    shell(block("backup.md", "Back up"))
+    shell("kubectl cocoon wake --all --wait")
+    case.await_running("released")
+    work(case, "released")
+    case.suspend("released")
+    shell("kubectl delete cocoonset released --cascade=orphan")
+    shell(block("backup.md", "Restore"))
+    [kept] = shell("kubectl get cocoonsnapshots -o jsonpath={.items[*].metadata.name}").split()
+    await_snapshot(case, kept)
+    case.start(cocoonset("newer", fromSnapshot=kept))
+    expect("a fork of the kept snapshot", (case.boot_ids()["newer-0"], steps(case, "newer")), (guests["released-0"], {"newer-0": 1}))
+
+
 def template(case):
     case.add_node(**V3)
     guests = case.start(cocoonset("builder"))
@@ -169,4 +187,5 @@ def helm_upgrade(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([new_cluster, new_cluster_encrypted, deleted_namespace, template, helm_upgrade], cluster_class=ClusterWithKeys))
+    sys.exit(run_suite([new_cluster, new_cluster_encrypted, deleted_namespace, overwritten_tag, template, helm_upgrade],
+                       cluster_class=ClusterWithKeys))

@@ -484,6 +484,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"lost-and-deleted", "a set is deleted before the death of its host has shown", 1, story_deleted_after_loss},
     {"rollback-repeats-its-copy", "a rollback's copy is written again after the loss of a blob", 1,
      story_rollback_repeats_its_copy},
+    {"backup-overwrites", "a backup is restored with its tag, over a newer snapshot", 1, story_backup_overwrites},
     {"lost-beside-copy", "a VM vanishes beside a local snapshot that is older than its checkpoint", 1,
      story_lost_beside_copy},
     {"idle", "a set falls idle, and a connection wakes it", 1, story_idle},

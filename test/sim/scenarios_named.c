@@ -6,6 +6,8 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
+#include "backups.h"
+#include "base/alloc.h"
 
 #define PATIENCE_MS 900000
 #define QUIET_INTERVAL_S (720 * 3600)
@@ -490,5 +492,32 @@ void story_rollback_repeats_its_copy(struct sim_world *world) {
         sim_violation(world, "j",
                       "the repeated copy has a new epoch, and would outrank later saves if it arrived late");
     sim_user_delete_set(world, "b");
+    end(world);
+}
+
+void story_backup_overwrites(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+    json_t *backup cc_cleanup(cc_json_decref_p) = sim_backup_take(world, "a");
+    char *manifest cc_cleanup(cc_free_p) = cc_xstrdup(cc_memory_registry_manifest(
+        world->store, vm_name, cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE), NULL));
+
+    story_suspend(world, false);
+    story_settle(world);
+    story_suspend(world, true);
+    story_settle(world);
+    uint64_t memory = sim_ledger_tag_value(world, vm_name);
+
+    sim_ledger_permit_set(world, "a", "its user has overwritten its tag");
+    cc_memory_registry_put_tag(world->store, vm_name, CC_TAG_HIBERNATE, manifest);
+    sim_backup_restore(world, backup, true);
+    story_settle(world);
+    const char *name = find_ready(world, CC_KIND_DISCARDED);
+    const char *tag = name ? cc_json_text(cc_json_member(sim_snapshot(world, name), "status"), "tag") : NULL;
+
+    if (!tag || sim_ledger_value_at(world, vm_name, tag) != memory)
+        sim_violation(world, "j", "the newer guest is not kept");
     end(world);
 }

@@ -237,20 +237,6 @@ CC_YIELDS static int repair(struct op_pass *pass, const char *vm_name, const cha
     return rc;
 }
 
-/* The resume does not wait for the copy, and a quota that refuses it stops nothing. */
-CC_YIELDS static int keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
-                                    const struct op_tag *displaced, struct cc_err *err) {
-    const char *note = NULL;
-    int rc = op_undo_keep(pass, pod_name, vm_name, displaced, &note, err);
-    if (rc != 0 && cc_code_is_transient(rc))
-        return rc;
-    op_pass_event(
-        pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
-        "%s:hibernate no longer names the snapshot that the set recorded, which may be the newer one and is %s%s",
-        vm_name, rc != 0 || (note && !*note) ? "not kept. " : "kept as a discarded snapshot", rc != 0 ? err->msg : "");
-    return 0;
-}
-
 int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_name, struct op_source_facts facts,
                      struct op_choice *ret, struct cc_err *err) {
     int rc = op_memory_look_up(pass, pod_name, vm_name, facts, ret, err);
@@ -271,7 +257,7 @@ int op_memory_choose(struct op_pass *pass, const char *pod_name, const char *vm_
         op_collect_earlier_pins(pass, pod_name, vm_name, id.digest, &(struct cc_err){0}) != 0)
         op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     if (rc == 0 && ret->displaced)
-        rc = keep_displaced(pass, pod_name, vm_name, ret->displaced, err);
+        rc = op_undo_keep_displaced(pass, pod_name, vm_name, ret->displaced, err);
     if (rc != 0 || !op_memory_is_on(pass))
         return rc;
     if (ret->found == OP_SOURCE_TAG)

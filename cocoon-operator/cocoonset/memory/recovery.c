@@ -16,6 +16,7 @@
 #include "store/newest_pin.h"
 #include "store/pins.h"
 #include "store/tags.h"
+#include "cocoonset/memory/undo.h"
 
 /* --- records of other operators ----------------------------------------------------------------------------------- */
 
@@ -114,6 +115,20 @@ CC_YIELDS static int record_pins(struct op_pass *pass, const char *pod_name, con
     return rc;
 }
 
+/* A tag that the backup records was restored with it on purpose, or a late write has brought it back. The guest resumes
+ * from it, and what the lost set had pinned since is kept. */
+CC_YIELDS static int keep_newer_pin(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                                    const struct cc_memory_id *recorded, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    struct cc_memory_id newest;
+    struct op_tag pin;
+    int rc = op_newest_pinned(of, &pass->arena, &newest, err);
+    if (rc != 0 || cc_epoch_compare(newest.epoch, recorded->epoch) <= 0)
+        return rc;
+    rc = op_tag_read(of.registry, &of.user, vm_name, cc_pin_tag(newest.digest, &pass->arena), &pass->arena, &pin, err);
+    return rc != 0 || !pin.is_present ? rc : op_undo_keep_displaced(pass, pod_name, vm_name, &pin, err);
+}
+
 /* Writes :latest to :hibernate, and sets *id to that tag. The save of a deleted pod has no epoch and is given one, or
  * a late arrival of this write would displace the guest's next snapshot. A damaged one is left for its node to report.
  */
@@ -152,9 +167,10 @@ CC_YIELDS static int recover(struct op_pass *pass, const char *pod_name, struct 
         op_record_put(&pass->memories, pod_name, (struct op_memory){.id.epoch.pod = memory.id.epoch.pod});
         return 0;
     }
-    /* A tag that the backup records may have been restored with it, on purpose. */
-    if (rc == 0 && (found.source == OP_SOURCE_TAG || found.source == OP_SOURCE_OLDER_TAG) &&
-        !cc_text_equal(found.stored->id.digest, memory.id.digest)) {
+    bool has_tag = rc == 0 && (found.source == OP_SOURCE_TAG || found.source == OP_SOURCE_OLDER_TAG);
+    if (has_tag && cc_text_equal(found.stored->id.digest, memory.id.digest)) {
+        rc = keep_newer_pin(pass, pod_name, vm_name, &memory.id, err);
+    } else if (has_tag) {
         rc = record_pins(pass, pod_name, vm_name, err);
         if (rc == 0)
             rc = op_memory_look_up(pass, pod_name, vm_name, (struct op_source_facts){0}, &found, err);

@@ -81,6 +81,19 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
     return 0;
 }
 
+int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                           const struct op_tag *displaced, struct cc_err *err) {
+    const char *note = NULL;
+    int rc = op_undo_keep(pass, pod_name, vm_name, displaced, &note, err);
+    if (rc != 0 && cc_code_is_transient(rc))
+        return rc;
+    op_pass_event(
+        pass, CC_EVENT_WARNING, OP_EVENT_TAG_OUTDATED,
+        "%s:hibernate no longer names the snapshot that the set recorded, which may be the newer one and is %s%s",
+        vm_name, rc != 0 || (note && !*note) ? "not kept. " : "kept as a discarded snapshot", rc != 0 ? err->msg : "");
+    return 0;
+}
+
 bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name) {
     for (size_t i = 0; i < snapshots->count; i++) {
         const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(snapshots->items[i]);

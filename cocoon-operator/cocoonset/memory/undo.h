@@ -14,6 +14,10 @@
  * "; it is kept as ..." for the message of a loss, or "" if it cannot be kept or the undo is off. */
 CC_YIELDS CC_MUST_USE int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                        const struct op_tag *stored, const char **ret_note, struct cc_err *err);
+/* The same, with a Warning, for a pin that may be newer than :hibernate. The resume does not wait for the copy, and
+ * only a transient error is returned. */
+CC_YIELDS CC_MUST_USE int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
+                                                 const struct op_tag *displaced, struct cc_err *err);
 /* Such a copy is pending. */
 bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name);
 /* Turns a ready checkpoint of a guest that will not resume into a discarded snapshot, or deletes it if the undo is off.

@@ -72,4 +72,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/plan/decide.c",
                    "!(is_saved && is_to_record)", "!(is_saved && op_pod_reports_hibernated(pod) && is_to_record)")],
     },
+    {
+        "name": "backup-drops-newer-pin",
+        "scenario": "backup-overwrites",
+        "why": "a restored set deletes a pin that is newer than its backup",
+        "edits": [("cocoon-operator/cocoonset/memory/recovery.c",
+                   "cc_epoch_compare(newest.epoch, recorded->epoch) <= 0", "cc_epoch_compare(newest.epoch, recorded->epoch) >= 0")],
+    },
 ]

@@ -273,6 +273,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-wake-untag", "a CocoonHibernation's removal of the tag arrives after a suspend", 1, story_late_wake_untag},
     {"late-write-scaled-away", "a slot leaves the spec after a late write, and its set is deleted", 1,
      story_late_write_scaled_away},
+    {"late-create-unseen", "a late pod resumes the guest while the operator verifies its snapshot", 1,
+     story_late_create_unseen},
     {"quota-rollback", "a rollback cannot keep the present state", 1, story_quota_at_rollback},
     {"quota-replacing", "the kept state is deleted amid a rollback, under a full quota", 1, story_quota_amid_rollback},
     {"quota-checkpoints", "`keep` is lowered when checkpoints have filled the quota", 1, story_quota_of_checkpoints},

@@ -233,6 +233,7 @@ CC_YIELDS void story_backup_older(struct sim_world *world);
 
 /* scenarios_lifecycle.c */
 CC_YIELDS void story_late_write_scaled_away(struct sim_world *world);
+CC_YIELDS void story_late_create_unseen(struct sim_world *world);
 CC_YIELDS void story_late_wake_untag(struct sim_world *world);
 CC_YIELDS void story_deleted_evicted_unseen(struct sim_world *world);
 CC_YIELDS void story_late_resume(struct sim_world *world);

@@ -220,3 +220,22 @@ void story_late_write_scaled_away(struct sim_world *world) {
     sim_user_delete_hibernation(world, "a-1");
     story_delete_set(world);
 }
+
+void story_late_create_unseen(struct sim_world *world) {
+    struct sim_daemon *leader = &world->operators[0];
+
+    create_twice(world, &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    sim_sleep(world, SIM_LATE_MAX_MS - WORK_MS);
+    leader->slow_registry_ms = WORK_MS;
+    story_suspend(world, true);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATED);
+    sim_sleep(world, 10 * LATENCY_MS);
+    leader->held = "/pods";
+    leader->slow_registry_ms = 0;
+    sim_user_delete_pod(world, "a-0");
+    sim_sleep(world, 2 * WORK_MS);
+    leader->held = NULL;
+    story_settle(world);
+    suspend(world, false);
+    story_delete_set(world);
+}

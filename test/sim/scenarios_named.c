@@ -1,13 +1,13 @@
 /* Stories of CocoonSnapshots: snapshot, rollback, fork, checkpoints, failover and the undo for discards. */
 #include <string.h>
 
+#include "backups.h"
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
-#include "backups.h"
-#include "base/alloc.h"
 
 #define PATIENCE_MS 900000
 #define QUIET_INTERVAL_S (720 * 3600)

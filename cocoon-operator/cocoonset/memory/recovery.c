@@ -7,6 +7,7 @@
 #include "cocoonset/memory/late_pins.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
+#include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
@@ -16,7 +17,6 @@
 #include "store/newest_pin.h"
 #include "store/pins.h"
 #include "store/tags.h"
-#include "cocoonset/memory/undo.h"
 
 /* --- records of other operators ----------------------------------------------------------------------------------- */
 

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/status_writes.h"
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
@@ -10,6 +11,14 @@
 #include "obs/log.h"
 #include "pods/live.h"
 #include "pods/versioned.h"
+
+/* A late create may follow the change that a witness shows, so there is none while one may arrive. */
+static void set_witness(struct op_pass *pass, const struct cc_pod *pod, bool is_deleted) {
+    if (op_is_in_takeover(pass) || op_late_create_keeps_set(pass))
+        op_notes_forget_witness(&pass->controller->notes, pass->set);
+    else
+        op_notes_set_witness(&pass->controller->notes, pass->set, pod, is_deleted);
+}
 
 /* The next reconcile must not go back to an older version: it would repeat the write, or list a guest that has resumed
  * as hibernated. */
@@ -66,7 +75,7 @@ int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, struc
         return rc;
     rc = op_pass_patch_pod(pass, owned, patch, cc_arena_printf(&pass->arena, "annotation %s", annotation.key), err);
     if (rc == 0 && hibernates)
-        op_notes_set_witness(&pass->controller->notes, pass->set, owned->pod, false);
+        set_witness(pass, owned->pod, false);
     if (hibernates || evicts)
         cc_mutex_unlock(lock);
     return rc;
@@ -111,7 +120,7 @@ int op_pass_delete_pod(struct op_pass *pass, const struct cc_pod *pod, bool only
     if (rc != 0 && (is_changed || !cc_kube_is_superseded(err)))
         return cc_err_wrap(err, "delete pod %s/%s", meta->namespace, meta->name);
     if (rc == 0 && cc_object_is_deleting(&pass->set->base.meta))
-        op_notes_set_witness(&pass->controller->notes, pass->set, pod, true);
+        set_witness(pass, pod, true);
     pass->written.has_deleted_pod = true;
     cc_log_info("pod deleted", CC_KV("pod", meta->name));
     return 0;

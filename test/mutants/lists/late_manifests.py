@@ -79,4 +79,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/memory/recovery.c",
                    "cc_epoch_compare(newest.epoch, recorded->epoch) <= 0", "cc_epoch_compare(newest.epoch, recorded->epoch) >= 0")],
     },
+    {
+        "name": "witness-amid-takeover",
+        "scenario": "late-create-unseen",
+        "why": "the cache is trusted while a create may arrive late",
+        "edits": [("cocoon-operator/cocoonset/pass/pod_writes.c",
+                   "op_is_in_takeover(pass) || op_late", "op_late")],
+    },
 ]

@@ -387,6 +387,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"pool-late-delete", "a pool's delete arrives when the set is claimed", 1, story_pool_late_delete},
     {"pool-deleted", "a set is claimed while the garbage collector deletes it", 1, story_pool_deleted},
     {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
+    {"leftover-unpushed", "the VM of a resume that seemed to fail cannot be pushed", 1, story_leftover_unpushed},
     {"old-cli-half-done", "without vm hibernate, a remove stops half-way", 1, story_old_cli_half_done},
     {"old-cli-half-twice", "without vm hibernate, a remove stops half-way, and so does the next daemon", 1,
      story_old_cli_half_twice},

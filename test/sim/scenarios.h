@@ -43,6 +43,7 @@ CC_YIELDS void story_push_queue(struct sim_world *world);
 CC_YIELDS void story_save_outlives(struct sim_world *world);
 CC_YIELDS void story_push_stuck(struct sim_world *world);
 CC_YIELDS void story_old_cli_remove(struct sim_world *world);
+CC_YIELDS void story_leftover_unpushed(struct sim_world *world);
 
 /* scenarios_outdated_tag.c */
 CC_YIELDS void story_late_write_of_old_image(struct sim_world *world);

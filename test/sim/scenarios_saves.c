@@ -216,3 +216,24 @@ void story_old_cli_remove(struct sim_world *world) {
     story_settle(world);
     resume_and_end(world, memory);
 }
+
+void story_leftover_unpushed(struct sim_world *world) {
+    struct fake_host *host = world->hosts[0];
+
+    story_create(world, &(struct sim_set_spec){.replicas = 0});
+    uint64_t memory = story_memory(world, "a-0");
+
+    story_suspend(world, true);
+    story_settle(world);
+    fake_host_fail_nth(host, "vm clone", 1, (struct fake_fault){.kind = FAKE_FAIL_AFTER});
+    world->nodes[0].is_unpushed = true;
+    story_suspend(world, false);
+    story_await_call(world, host, "vm clone", 0);
+    story_suspend(world, true);
+    sim_sleep(world, 10000);
+    if (is_plain(world) && !sim_ledger_has_published_vm(world, sim_ledger_of_pod(world, "a-0"), sim_pod(world, "a-0")))
+        sim_violation(world, "a", "pod a-0 does not show that its guest has run since its snapshot");
+    world->nodes[0].is_unpushed = false;
+    story_settle(world);
+    resume_and_end(world, memory);
+}

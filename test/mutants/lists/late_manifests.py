@@ -86,4 +86,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/pass/pod_writes.c",
                    "op_is_in_takeover(pass) || op_late", "op_late")],
     },
+    {
+        "name": "leftover-without-id",
+        "scenario": "leftover-unpushed",
+        "why": "a guest that has run is saved while its pod shows no VM",
+        "edits": [("vk-cocoon/provider/ops/hibernate.c",
+                   "if (!vk_pod_has_id(op->entry->pod) && vk_vm", "if (vk_pod_has_id(op->entry->pod) && vk_vm")],
+    },
 ]

@@ -281,6 +281,9 @@ static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
 }
 
 int vk_op_hibernate(struct vk_op *op, struct cc_err *err) {
+    /* It was found by its name. Without the id, its pod says that the guest is still in the previous snapshot. */
+    if (!vk_pod_has_id(op->entry->pod) && vk_vm_is_running(op->entry->vm))
+        vk_endpoint_show(op->entry);
     return vk_pre_copy(op) ? hibernate(op, false, err) : 0;
 }
 

@@ -55,6 +55,7 @@ CC_YIELDS static int put_manifest(void *ctx, const char *repository, const char 
                   : fence->registry->ops->delete_manifest(fence->registry->ctx, repository, reference, &failure);
         bool is_late = rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(&failure));
         guard->has_late_write |= is_late && (bytes || is_guarded);
+        guard->has_late_delete |= is_late && !bytes;
         guard->has_late_unordered |= is_late && is_guarded;
     }
     if (rc != 0 && err)

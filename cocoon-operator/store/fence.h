@@ -15,6 +15,7 @@ struct op_write_guard {
     CC_YIELDS int (*before_unordered)(void *ctx, struct cc_err *err); /* its error refuses the write; may be NULL */
     void *ctx;
     bool has_late_write, has_late_unordered; /* results: a write to a tag has failed, and may still take effect */
+    bool has_late_delete;                    /* the same of a DELETE */
 };
 
 /* Borrows everything, and must not be moved after op_fence_init. */

@@ -43,6 +43,10 @@ int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret
     rc = op_collect_guest(&of, err);
     cc_mutex_unlock(lock);
     op_garbage_report(pass, &of);
+    struct op_set_notes *notes =
+        pass->fence.guard.has_late_delete ? op_notes_put(&pass->controller->notes, pass->set) : NULL;
+    if (notes)
+        notes->delete_timed_out = cc_now_mono();
     *ret_is_gone = rc == 0 && !of.is_needed;
     return rc == 0 ? 0 : cc_err_wrap(err, "drop the snapshot of %s", of.vm_name);
 }

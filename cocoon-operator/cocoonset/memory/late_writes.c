@@ -91,6 +91,32 @@ CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
+CC_YIELDS static int put_back_all(struct op_pass *pass, struct cc_err *err) {
+    struct cc_strlist slots = {0};
+    int rc = 0;
+    if (op_memory_is_on(pass) && !op_memory_is_restored(pass))
+        op_managed_slots(pass->set, &pass->arena, &slots);
+    for (size_t i = 0; i < slots.count && rc == 0; i++)
+        rc = put_back(pass, slots.items[i], err);
+    return rc;
+}
+
+/* A DELETE by digest spares the next snapshot, so nothing waits for it. It does take :hibernate with it if a late write
+ * has pointed that at the old manifest again, which must not pass for a user's discard. */
+CC_YIELDS static void check_late_delete(struct op_pass *pass) {
+    struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    if (!notes || notes->delete_timed_out.ns == 0)
+        return;
+    bool may_arrive = is_recent(pass, notes->delete_timed_out);
+    int rc = put_back_all(pass, &(struct cc_err){0});
+
+    notes = op_notes_find(&pass->controller->notes, pass->set);
+    if (rc != 0)
+        op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    else if (notes && !may_arrive)
+        notes->delete_timed_out = (struct cc_mono){0};
+}
+
 const char *op_index_marked_by_namespace(const struct cc_object *object, struct cc_arena *arena) {
     return *cc_strmap_text(&object->meta.annotations, OP_KEY_PENDING_TAG_WRITE)
                ? cc_arena_strdup(arena, object->meta.namespace)
@@ -125,8 +151,6 @@ CC_YIELDS static int take_over_marks(struct op_pass *pass, struct cc_err *err) {
 CC_YIELDS static int await_mark(struct op_pass *pass, struct cc_err *err) {
     struct op_notes *all = &pass->controller->notes;
     struct op_set_notes *notes = is_marked(pass) ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
-    struct cc_strlist slots = {0};
-    int rc = 0;
 
     if (notes && (!is_marked(pass) || notes->marked_since.ns == 0))
         notes->marked_since = is_marked(pass) ? cc_now_mono() : (struct cc_mono){0};
@@ -139,10 +163,7 @@ CC_YIELDS static int await_mark(struct op_pass *pass, struct cc_err *err) {
                           "seconds later",
                           (int)(pass->controller->options.late_write_ms / 1000));
     }
-    if (op_memory_is_on(pass) && !op_memory_is_restored(pass))
-        op_managed_slots(pass->set, &pass->arena, &slots);
-    for (size_t i = 0; i < slots.count && rc == 0; i++)
-        rc = put_back(pass, slots.items[i], err);
+    int rc = put_back_all(pass, err);
     if (rc == 0)
         rc = write_mark(pass, NULL, err);
     notes = rc == 0 ? op_notes_find(all, pass->set) : NULL;
@@ -155,5 +176,7 @@ int op_late_writes_await(struct op_pass *pass, struct cc_err *err) {
     int rc = await_mark(pass, err);
     if (rc == 0)
         rc = take_over_marks(pass, err);
+    if (rc == 0 && !is_marked(pass))
+        check_late_delete(pass);
     return rc == 0 && is_marked(pass) ? await_mark(pass, err) : rc;
 }

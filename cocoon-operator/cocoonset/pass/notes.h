@@ -32,6 +32,7 @@ struct op_set_notes {
     struct cc_mono failure_shown;    /* when the status last got another error message */
     struct cc_mono resume_requested; /* since when a hibernated pod waits for its node; 0 = none does */
     struct cc_mono write_timed_out;  /* when a write to one of its tags last did; 0 = none has */
+    struct cc_mono delete_timed_out; /* the same of the clean-up after a resume, until its effect is checked */
     struct cc_mono marked_since;     /* when a reconcile first began with OP_KEY_PENDING_TAG_WRITE; 0 = it is absent */
     struct cc_mono latest_free_at;   /* when the wait of meta/pending_save.h ends; 0 = it has not begun */
     struct cc_mono pin_sweep_due;    /* see late_pins.h; 0 = none is pending */

@@ -480,6 +480,30 @@ static void a_restored_set_deletes_a_late_pin_of_its_predecessor(void) {
     ck_assert(!pin_of(digest));
 }
 
+static void a_late_delete_does_not_discard_the_next_snapshot(void) {
+    t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
+    hibernate(RETAIN);
+    cc_memory_registry_fail(t.store, CC_REGISTRY_DELETE_MANIFEST, 1, 1, CC_OUTCOME_UNKNOWN, 504, NULL, false);
+    op_passes(&t, 3);
+    op_set_state(&t, "demo-0", P_RUNS, 2);
+    for (int i = 0; i < 4; i++)
+        cc_ignore(op_pass(&t), "the one that deletes times out");
+    op_edit_spec(&t, 3, "{'suspend':true," RETAIN "}");
+    op_passes(&t, 1);
+    const char *digest = push("hibernate", "1.3", "demo");
+    op_set_state(&t, "demo-0", P_SLEEPS, 3);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SNAPSHOT, cc_arena_printf(&arena, "1.3 %s", digest));
+    op_passes(&t, 3);
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 1);
+    ck_assert_pstr_eq(digest_of("hibernate"), digest);
+    /* From now on only a user can have deleted it. */
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    op_passes(&t, 1);
+    ck_assert(!digest_of("hibernate"));
+}
+
 static void no_guest_boots_fresh_while_its_tag_may_arrive(void) {
     t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
     cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_OUTCOME_UNKNOWN, 504, NULL, false);
@@ -685,6 +709,7 @@ static void (*const cases[])(void) = {
     a_refused_create_is_no_resume,
     a_slot_that_only_the_record_knows_is_remembered,
     a_fresh_boot_is_reported_before_its_create,
+    a_late_delete_does_not_discard_the_next_snapshot,
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_fresh_boot_outlasts_the_copy_of_an_earlier_leader,
     a_resume_does_not_wait_for_an_earlier_leader,

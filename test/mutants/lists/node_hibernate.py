@@ -112,7 +112,7 @@ MUTANTS = [
         "name": "id-of-a-spared-guest-hidden",
         "scenario": "old-cli-remove",
         "why": "a guest that runs on is not found under its pod",
-        "edits": [(VK + "ops/hibernate.c", "    vk_endpoint_show(op->entry);\n", "")],
+        "edits": [(VK + "ops/hibernate.c", "    vk_endpoint_show(op->entry);\n}", "}")],
     },
     {
         "name": "save-believed",

@@ -31,6 +31,8 @@
 #define CC_ANNOTATION_KEPT_AS "cocoonstack.snapshot.kept-as"
 /* Of a :hibernate manifest that the operator has copied from a CocoonSnapshot: identifies that request. */
 #define CC_ANNOTATION_COPIED_FROM "cocoonstack.snapshot.copied-from"
+/* Of the same: the set's UID. So a late DELETE for an earlier set of that name cannot hit this set's copy. */
+#define CC_ANNOTATION_COPIED_FOR "cocoonstack.snapshot.copied-for"
 
 enum cc_artifact_kind {
     CC_ARTIFACT_UNKNOWN,

@@ -8,6 +8,7 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
+#include "late_requests.h"
 
 #define PATIENCE_MS 900000
 #define QUIET_INTERVAL_S (720 * 3600)
@@ -519,5 +520,29 @@ void story_backup_overwrites(struct sim_world *world) {
 
     if (!tag || sim_ledger_value_at(world, vm_name, tag) != memory)
         sim_violation(world, "j", "the newer guest is not kept");
+    end(world);
+}
+
+void story_fork_again(struct sim_world *world) {
+    const struct sim_set_spec fork = {
+        .image = STORY_IMAGE, .releases = true, .policy = "never", .more = "'fromSnapshot':'s','suspend':true,"};
+
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    take_snapshot(world, "CocoonSet", "a");
+    story_delete_set(world);
+    sim_ledger_add_set(world, "b");
+    sim_user_create_set(world, "b", &fork);
+    story_settle(world);
+    world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_DELETE, "DELETE", ""};
+    sim_user_delete_set(world, "b");
+    for (int ms = 0; ms < STORY_SETTLE_MS && sim_set(world, "b"); ms += 1000)
+        sim_sleep(world, 1000);
+    sim_user_create_set(world, "b", &fork);
+    sim_sleep(world, 2 * SIM_LATE_MAX_MS);
+    sim_user_patch_set(world, "b", "{'spec':{'suspend':false}}");
+    story_settle(world);
+    if (sim_ledger_of_pod(world, "b-0")->lineage.is_fresh)
+        sim_violation(world, "j", "the second fork has booted a new guest");
+    sim_user_delete_set(world, "b");
     end(world);
 }

@@ -311,6 +311,13 @@ static void report_fresh_boot(struct op_pass *pass, const struct cc_guest_status
 int op_loss_expect_fresh_boot(struct op_pass *pass, const char *pod_name, const char *vm_name, struct cc_err *err) {
     const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
     const struct cc_pod *pod = NULL;
+    /* No status lists a fork before its first VM. Its memory is not lost: the CocoonSnapshot had all of it. */
+    if (!guest && !cc_text_is_empty(pass->set->from_snapshot) && op_reclaim_needs_restore(&pass->record, vm_name) &&
+        op_record_get(&pass->memories, pod_name).id.epoch.pod == 0)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_FORK_COPY_MISSING,
+                      "%s:hibernate is missing, so pod %s does not start from CocoonSnapshot %s; name that in "
+                      "spec.restore to get its guest",
+                      vm_name, pod_name, pass->set->from_snapshot);
     if (!guest || op_loss_is_reported_gone(pass, guest))
         return 0;
     int rc = op_pass_find_pod(pass, pod_name, false, &pod, err);

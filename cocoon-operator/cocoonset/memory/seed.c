@@ -116,6 +116,7 @@ static void take_over(struct op_pass *pass, struct cc_manifest *manifest, const 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(keys); i++)
         cc_strmap_remove(&manifest->annotations, keys[i]);
     cc_snapshot_owner_apply(&owner, &manifest->annotations, &manifest->arena);
+    cc_strmap_set(&manifest->annotations, &manifest->arena, CC_ANNOTATION_COPIED_FOR, pass->set->base.meta.uid);
 }
 
 /* Without it the first hibernate of a fork would upload the whole guest. */

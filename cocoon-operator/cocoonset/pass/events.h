@@ -17,6 +17,7 @@
 #define OP_EVENT_WAKE_NO_CAPACITY "WakeNoCapacity"
 #define OP_EVENT_MIGRATE_NO_CAPACITY "MigrateNoCapacity"
 #define OP_EVENT_STORAGE_NOT_FREED "SnapshotStorageNotFreed"
+#define OP_EVENT_FORK_COPY_MISSING "ForkCopyMissing"
 #define OP_EVENT_TAG_OUTDATED "SnapshotTagOutdated"
 #define OP_EVENT_RESUMING_ELSEWHERE "ResumingElsewhere"
 #define OP_EVENT_RESUME_REPEATED "ResumeRepeated"

@@ -93,4 +93,11 @@ MUTANTS = [
         "edits": [("vk-cocoon/provider/ops/hibernate.c",
                    "if (!vk_pod_has_id(op->entry->pod) && vk_vm", "if (vk_pod_has_id(op->entry->pod) && vk_vm")],
     },
+    {
+        "name": "forks-share-a-digest",
+        "scenario": "fork-again",
+        "why": "a late DELETE hits the copy of the next set",
+        "edits": [("cocoon-operator/cocoonset/memory/seed.c",
+                   "COPIED_FOR, pass->set->base.meta.uid", "COPIED_FOR, pass->set->base.meta.name")],
+    },
 ]

@@ -504,6 +504,16 @@ static void a_late_delete_does_not_discard_the_next_snapshot(void) {
     ck_assert(!digest_of("hibernate"));
 }
 
+static void a_fork_without_its_copy_says_so(void) {
+    op_put_set(&t, 1, "{'fromSnapshot':'s'," RETAIN "}",
+               "{'phase':'Pending','fromSnapshot':{'snapshotName':'s','phase':'" CC_RESTORE_COMPLETED "'}}");
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_HIBERNATE_RECLAIM,
+                "{\"generation\":0,\"vms\":[\"" VM_M "\"],\"restore\":[\"" VM_M "\"]}");
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert(op_has_event(&t, "Warning ForkCopyMissing"));
+}
+
 static void no_guest_boots_fresh_while_its_tag_may_arrive(void) {
     t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
     cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_OUTCOME_UNKNOWN, 504, NULL, false);
@@ -710,6 +720,7 @@ static void (*const cases[])(void) = {
     a_slot_that_only_the_record_knows_is_remembered,
     a_fresh_boot_is_reported_before_its_create,
     a_late_delete_does_not_discard_the_next_snapshot,
+    a_fork_without_its_copy_says_so,
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_fresh_boot_outlasts_the_copy_of_an_earlier_leader,
     a_resume_does_not_wait_for_an_earlier_leader,

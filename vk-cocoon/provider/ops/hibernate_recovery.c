@@ -53,9 +53,11 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
         return rc;
     rc = cc_snapshot_identify(registry, op->spec.vm_name, CC_TAG_HIBERNATE, &op->arena, &identity, err);
     struct vk_committed committed = {.reference = CC_TAG_HIBERNATE};
+    bool names_local = rc == 0 && local && cc_text_equal(local->id, identity.snapshot_id);
 
-    /* A late write may name blobs that were collected meanwhile. */
-    if (rc == CC_PROTOCOL && !op->entry->vm && !vk_pod_has_id(op->pod)) {
+    /* A late write may name blobs that were collected meanwhile, or an old copy on this host, which a push would make
+     * the newest. */
+    if ((rc == CC_PROTOCOL || names_local) && !op->entry->vm && !vk_pod_has_id(op->pod)) {
         rc = vk_commit_find(op, &committed, err);
         if (rc == 0)
             rc = cc_snapshot_identify(registry, op->spec.vm_name, committed.reference, &op->arena, &identity, err);

@@ -312,6 +312,52 @@ static void late_patches_are_repaired(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), id);
 }
 
+static void old_copy_under_a_late_write_is_not_pushed(struct provider_bench *bench) {
+    provider_bench_publish(bench, N, "newer", 22, NULL, NULL, false);
+    rewrite(bench, "newer", CC_ANNOTATION_FROM_NODE, "n2");
+    make(bench);
+    request(bench, true);
+    json_t *old cc_cleanup(cc_json_decref_p) =
+        json_loads(cc_memory_registry_manifest(bench->store, N, tagged(bench), NULL), 0, NULL);
+    const char *newer = cc_memory_registry_tag(bench->store, N, "newer");
+    const json_t *layers = json_object_get(old, "layers");
+    char *next cc_cleanup(cc_free_p) =
+        cc_xasprintf(RUN_POD "," CC_KEY_EPOCH "=9," CC_KEY_HIBERNATE "=true," CC_KEY_RESUME_FROM "=8.1 %s", newer);
+
+    for (size_t i = 0; i < json_array_size(layers); i++) {
+        const char *digest = cc_json_text(json_array_get(layers, i), "digest");
+
+        if (!strstr(cc_memory_registry_manifest(bench->store, N, newer, NULL), digest))
+            cc_memory_registry_drop_blob(bench->store, N, digest);
+    }
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    provider_bench_restart(bench);
+    provider_bench_make(bench, "demo-0", next);
+    provider_bench_sleep(5000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "hibernated");
+    request(bench, false);
+    ck_assert_msg(fake_host_vm_memory(bench->host, N) == 22, "%s", bench->events.data);
+}
+
+/* Whichever write fails, the process may end as soon as the pod shows the new VM. */
+static void next_vm_is_not_published_without_the_loss(struct provider_bench *bench) {
+    make(bench);
+    for (int skip = 0; skip < 4; skip++) {
+        char *lost cc_cleanup(cc_free_p) = cc_xstrdup(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID));
+
+        fake_host_lose_vm(bench->host, N, false);
+        provider_bench_restart(bench);
+        fake_kube_fail(
+            bench->server,
+            &(struct fake_kube_fault){
+                .kind = FAKE_KUBE_STATUS, .status = 503, .method = "PATCH", .path = "/pods/demo-0", .skip = skip});
+        ck_assert_int_eq(provider_bench_create(bench, "demo-0", NULL), 0);
+        ck_assert_str_ne(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), lost);
+        ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), lost));
+        provider_bench_sleep(60000);
+    }
+}
+
 static void (*const cases[])(struct provider_bench *bench) = {
     nothing_is_pushed_without_its_epoch,
     vm_stays_until_the_commit,
@@ -329,6 +375,8 @@ static void (*const cases[])(struct provider_bench *bench) = {
     next_save_waits_for_a_write_that_timed_out,
     every_push_has_its_position,
     late_patches_are_repaired,
+    old_copy_under_a_late_write_is_not_pushed,
+    next_vm_is_not_published_without_the_loss,
 };
 
 START_TEST(commit__holds) {

@@ -45,6 +45,9 @@ void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch) {
         if (*vk_entry_annotation(entry, keys[i]))
             cc_patch_annotation(patch, keys[i], vk_entry_annotation(entry, keys[i]));
     }
+    /* Once the pod shows the next VM or state, a restarted process could not find that loss again. */
+    if (entry->published.pending_reports & VK_REPORT_LOSS)
+        cc_patch_annotation(patch, CC_KEY_STATE_LOSS, vk_entry_annotation(entry, CC_KEY_STATE_LOSS));
 }
 
 void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annotations, struct cc_arena *arena) {

@@ -329,6 +329,11 @@ int op_converge_urgent(struct op_pass *pass, struct cc_err *err) {
 
     op_pass_all_pods(pass, &all);
     for (size_t i = 0; i < all.count; i++) {
+        const struct cc_object_meta *meta = &all.items[i].pod->base.meta;
+        /* It was evicted during this reconcile, whose status writes would list its guest as running. Another follows.
+         */
+        if (cc_object_is_deleting(meta) && op_pods_find(&pass->pods, meta->name))
+            continue;
         struct machine it = machine_of(&all.items[i]);
         advance(&run, &it);
     }

@@ -197,6 +197,32 @@ static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
     op_test_end(&t);
 }
 
+static void evict_and_save(void *ctx, const char *method CC_UNUSED, const char *path) {
+    struct op_test *t = ctx;
+    if (!strstr(path, "/demo/status"))
+        return;
+    fake_kube_on_request(t->api, NULL, NULL);
+    evict(t, "demo-1");
+    op_annotate(t, "pods", "demo-1", CC_KEY_LIFECYCLE_STATE, CC_STATE_HIBERNATED);
+    op_annotate(t, "pods", "demo-1", CC_KEY_VM_ID, NULL);
+    ck_assert_int_eq(cc_sleep_ms(100, NULL), 0);
+}
+
+/* The main's loss makes the reconcile write the status between its two reads of the cache. */
+static void expect_eviction_amid_a_reconcile_to_be_stored(void) {
+    struct op_test t;
+    begin_running(&t, false, SPEC(""));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS,
+                "{\"time\":\"2026-08-30T12:03:03Z\",\"cause\":\"VMStopped\",\"message\":\"it stopped\"}");
+    fake_kube_on_request(t.api, evict_and_save, &t);
+    for (int i = 0; i < 3 && !op_is_flagged(&t, "demo-1", CC_KEY_EVICTION_RECORDED); i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(op_is_flagged(&t, "demo-1", CC_KEY_EVICTION_RECORDED));
+    const json_t *guests = cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "guests", NULL);
+    ck_assert(cc_json_bool(json_array_get(guests, 1), "hibernated"));
+    op_test_end(&t);
+}
+
 static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     (void)arg;
     for (int is_forced = 0; is_forced < 2; is_forced++) {
@@ -205,6 +231,7 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
         expect_return_to_the_node(CC_STATE_FAILED, is_forced);
     }
     expect_node_to_be_recorded_while_the_pod_is_kept();
+    expect_eviction_amid_a_reconcile_to_be_stored();
 }
 
 static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {

@@ -339,6 +339,18 @@ static void old_copy_under_a_late_write_is_not_pushed(struct provider_bench *ben
     ck_assert_msg(fake_host_vm_memory(bench->host, N) == 22, "%s", bench->events.data);
 }
 
+static void earlier_guests_copy_with_a_later_time_is_not_pushed(struct provider_bench *bench) {
+    make(bench);
+    fake_host_add_snapshot(
+        bench->host,
+        &(struct fake_snapshot_spec){.name = N, .memory = 5, .created_unix_s = cc_now_wall().ns / CC_NS_PER_S + 60});
+    fake_host_lose_vm(bench->host, N, false);
+    cc_ignore(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), "the pod tells");
+    provider_bench_sleep(20000);
+    ck_assert_ptr_null(tagged(bench));
+    ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "VMGone"));
+}
+
 /* Whichever write fails, the process may end as soon as the pod shows the new VM. */
 static void next_vm_is_not_published_without_the_loss(struct provider_bench *bench) {
     make(bench);
@@ -375,6 +387,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     next_save_waits_for_a_write_that_timed_out,
     every_push_has_its_position,
     late_patches_are_repaired,
+    earlier_guests_copy_with_a_later_time_is_not_pushed,
     old_copy_under_a_late_write_is_not_pushed,
     next_vm_is_not_published_without_the_loss,
 };

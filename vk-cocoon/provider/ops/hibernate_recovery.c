@@ -26,9 +26,13 @@ static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot
     const struct cc_object_meta *meta = &op->pod->base.meta;
     /* The start time is by the same clock as the copy's. */
     struct cc_wall began = cc_wall_is_set(op->pod->start_time) ? op->pod->start_time : meta->creation;
+    /* That clock may have been set back. A pod with number 1 may have hibernated before an upgrade gave it one. */
+    struct cc_memory_id memory = cc_pod_memory(op->pod);
+    bool was_never_saved = cc_pod_number(op->pod) > 1 && !*cc_pod_annotation(op->pod, CC_KEY_RESUME_FROM) &&
+                           !*memory.digest && memory.epoch.save <= 1;
 
     return save == VK_SAVE_NONE && vk_pod_has_id(op->pod) && !cc_flag_is_set(&meta->annotations, CC_KEY_RESTORE) &&
-           local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S;
+           (was_never_saved || (local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S));
 }
 
 CC_YIELDS static bool is_tag_unusable(const struct vk_op *op) {

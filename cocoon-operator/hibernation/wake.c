@@ -14,12 +14,13 @@ CC_YIELDS static int drop_tag(struct op_hibernation_pass *pass, const char *vm_n
         cc_log_warn("snapshot kept: the VM of that name is not known to be this pod's", CC_KV("vm", vm_name));
         return 0;
     }
+    of.sets = pass->controller->options.sets;
     cc_snapshot_owner_of_pod(pass->pod, &of.user);
     bool waits;
     int rc = op_hibernation_collect(pass, &of, &waits, err);
     ret->requeue_after_ms = waits ? OP_HIBERNATION_POLL_MS : 0;
     if (rc == 0 && of.is_needed)
-        cc_log_info("snapshot kept: the pod is not awake any more", CC_KV("vm", vm_name));
+        cc_log_info("snapshot kept: the pod is not awake any more, or its set is being deleted", CC_KV("vm", vm_name));
     return rc == 0 ? 0 : cc_err_wrap(err, "delete hibernation snapshot %s", vm_name);
 }
 

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
+#include "meta/vm_spec.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "oci/tombstone.h"
@@ -10,12 +11,33 @@
 #include "store/pins.h"
 #include "store/tags.h"
 
-static bool is_set_deleting(const struct op_collection *of) {
+/* A new reference, or NULL. */
+static const struct cc_object *cached_set(const struct op_collection *of) {
     const char *name = of->sets && of->pod ? cc_owner_set(&of->pod->base.meta) : NULL;
-    const struct cc_object *set = name ? cc_cache_get(of->sets, of->pod->base.meta.namespace, name) : NULL;
+    return name ? cc_cache_get(of->sets, of->pod->base.meta.namespace, name) : NULL;
+}
+
+static bool is_set_deleting(const struct op_collection *of) {
+    const struct cc_object *set = cached_set(of);
     bool is_deleting = set && cc_object_is_deleting(&set->meta);
     cc_object_unref(set);
     return is_deleting;
+}
+
+/* The cache may lag behind a deletion. */
+CC_YIELDS static int refresh_set(struct op_collection *of, struct cc_err *err) {
+    const struct cc_object *set = of->has_read_set ? NULL : cached_set(of), *live = NULL;
+    int rc = 0;
+    if (set && cc_should_keep_latest(cc_cocoonset_of(set), of->vm_name)) {
+        struct cc_kube_ref ref = {&cc_cocoonset_resource, set->meta.namespace, set->meta.name, NULL};
+        rc = op_read_live(of->kube, &ref, &live, err);
+        of->has_read_set = rc == 0;
+    }
+    if (live)
+        cc_cache_observe(of->sets, live);
+    cc_object_unref(live);
+    cc_object_unref(set);
+    return rc;
 }
 
 /* Costs no request. */
@@ -29,7 +51,9 @@ static bool seems_to_run(const struct op_collection *of) {
 
 CC_YIELDS static int check_pod(struct op_collection *of, struct cc_err *err) {
     bool is_awake = !of->pod;
-    int rc = of->pod && !of->is_needed ? op_confirm_awake(of->kube, of->pod, &is_awake, err) : 0;
+    int rc = refresh_set(of, err);
+    if (rc == 0 && of->pod && !of->is_needed)
+        rc = op_confirm_awake(of->kube, of->pod, &is_awake, err);
     of->is_needed = !is_awake || is_set_deleting(of);
     return rc;
 }
@@ -178,12 +202,13 @@ CC_YIELDS static const char *find_sole_pin(const struct op_collection *of, const
 CC_YIELDS static bool delete_both_by_digest(struct op_collection *of, const struct cc_strlist *tags) {
     const struct cc_registry *registry = of->registry;
     const char *tag = of->pod ? find_sole_pin(of, tags) : NULL;
-    struct op_collection trial = *of;
     struct cc_err unused;
+    if (!tag || refresh_set(of, &unused) != 0)
+        return false;
+    struct op_collection trial = *of;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct op_pin pin = of->known_pin;
-    return tag &&
-           (cc_text_equal(tag, cc_pin_tag(pin.pinned, &arena)) ||
+    return (cc_text_equal(tag, cc_pin_tag(pin.pinned, &arena)) ||
             op_pin_read(registry, &of->user, of->vm_name, tag, &pin, &unused) == 0) &&
            check_pod(&trial, &unused) == 0 && !trial.is_needed &&
            registry->ops->delete_manifest(registry->ctx, of->vm_name, pin.digest, &unused) == 0 && seems_to_run(of) &&

@@ -18,6 +18,7 @@ struct op_collection {
     const struct cc_kube *kube;
     /* Or NULL. Once it shows that the pod's set is being deleted, the tag may be all that :latest can get. */
     struct cc_cache *sets;
+    bool has_read_set;       /* also a result: the set was read from the server, which once in a reconcile is enough */
     struct cc_cache *pods;   /* or NULL, which costs more requests */
     struct op_pin known_pin; /* one that this process has written, which saves a request; all zero = none */
 

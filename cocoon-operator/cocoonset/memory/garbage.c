@@ -40,7 +40,9 @@ int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret
     of.pods = pass->controller->options.pods;
     of.sets = cc_object_is_deleting(&pass->set->base.meta) ? NULL : pass->controller->options.sets;
     of.known_pin = op_notes_take_pin(&pass->controller->notes, pass->set, of.vm_name);
+    of.has_read_set = pass->has_collector_read_set;
     rc = op_collect_guest(&of, err);
+    pass->has_collector_read_set = of.has_read_set;
     cc_mutex_unlock(lock);
     op_garbage_report(pass, &of);
     struct op_set_notes *notes =

@@ -95,6 +95,8 @@ struct op_pass {
     const char *failure;
     bool is_past_wake; /* the main is known to be neither migrating nor waking */
 
+    bool has_collector_read_set; /* see struct op_collection */
+
     /* What was written. Only the modules *_writes.c change it. */
     struct {
         const char *record, *memories; /* the annotations, as last read or written */

@@ -95,7 +95,7 @@ static void three_pods_cost_seven_requests_to_suspend_and_ten_to_resume(void *ar
     ck_assert_str_eq(op_phase(&t), "Running");
     ck_assert(!op_has_tag(&t, VM_M, "hibernate") && !op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM));
     sleep_ms(10000);
-    ck_assert_uint_eq(take_request_count(&t), 10);
+    ck_assert_uint_eq(take_request_count(&t), 11);
     cc_fiber_join_p(&controller);
     op_test_end(&t);
 }

@@ -72,7 +72,7 @@ static void delete_set(struct op_test *t) {
     ck_assert_int_eq(fake_kube_request(t->api, "DELETE", path, NULL, NULL, NULL), 200);
 }
 
-static void three_pods_cost_seven_requests_to_suspend_and_ten_to_resume(void *arg) {
+static void three_pods_cost_seven_requests_to_suspend_and_eleven_to_resume(void *arg) {
     struct op_test t;
     (void)arg;
     begin_running(&t);
@@ -231,7 +231,7 @@ static void a_pod_that_stays_hibernated_gets_the_generation_too(void *arg) {
 }
 
 static const cc_fiber_fn cases[] = {
-    three_pods_cost_seven_requests_to_suspend_and_ten_to_resume,
+    three_pods_cost_seven_requests_to_suspend_and_eleven_to_resume,
     progress_shows_within_the_window_and_a_failure_at_once,
     a_new_operator_lists_before_it_says_suspended,
     responses_do_not_stand_in_for_the_watch,

@@ -737,6 +737,32 @@ static void a_slow_delete_spares_the_next_sleep(void *arg) {
     }
 }
 
+/* If its host is lost, the tag is all that :latest can get. */
+static void the_tag_of_a_deleted_set_is_left_to_it(void *arg CC_UNUSED) {
+    static const cc_group_fn drops[] = {wake_pass, set_pass};
+    struct op_test t;
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(drops); i++) {
+        op_test_begin(&t, true);
+        op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", "{'phase':'Running'}");
+        op_put_agent(&t, 0, P_RUNS);
+        op_passes(&t, 2);
+        op_put_tag(&t, VM_M, "hibernate", IMG);
+        put_cr_of(&t, "demo-0", "demo-0", "Wake", 1, 1, i == 0 ? "Waking" : "Active", VM_M, 2);
+        if (drops[i] == set_pass)
+            op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, "{\"generation\":1,\"vms\":[\"" VM_M "\"]}");
+        op_settle();
+        fake_kube_hold_watches(t.api, true);
+        json_t *set = op_copy(&t, "cocoonsets", "demo");
+        cc_json_set_text(json_object_get(set, "metadata"), "deletionTimestamp", "2026-09-02T12:00:00Z");
+        op_put(&t, set);
+        cc_ignore(drops[i](&t, &t.err), "a write of the set meets the deletion");
+        ck_assert_msg(op_has_tag(&t, VM_M, "hibernate"), "%zu: the tag was deleted", i);
+        fake_kube_hold_watches(t.api, false);
+        op_test_end(&t);
+    }
+}
+
 /* --- deletion ----------------------------------------------------------------------------------------------------- */
 
 static void deletion_drops_the_tag_of_a_running_vm(void *arg) {
@@ -1221,6 +1247,7 @@ static const cc_fiber_fn cases[] = {
     nothing_is_announced_without_a_clock,
     a_stale_pod_drops_no_tag,
     a_slow_delete_spares_the_next_sleep,
+    the_tag_of_a_deleted_set_is_left_to_it,
     deletion_drops_the_tag_of_a_running_vm,
     deletion_keeps_the_tag_of_a_sleeping_vm,
     the_last_holder_drops_the_tag,

@@ -231,16 +231,12 @@ static struct op_decision finish_suspend(const struct op_view *view, const struc
 
 /* --- the decision ------------------------------------------------------------------------------------------------- */
 
-/* From here on a rollback cannot be cancelled, so it must not wait for a pod that may never find a node. */
-static bool is_being_replaced(const struct op_view *view) {
-    return cc_text_equal(view->set->restore_status.phase, CC_RESTORE_REPLACING);
-}
-
 static struct op_decision create(const struct op_view *view, const struct op_guest *guest, bool is_main) {
     const struct cc_object_meta *set = &view->set->base.meta;
     bool is_suspended = cc_cocoonset_is_suspended(view->set);
 
-    if (is_suspended ? !is_main || op_view_releases(view) || is_being_replaced(view) : !is_main && !view->is_main_ready)
+    if (is_suspended ? !is_main || op_view_releases(view) || op_view_is_replacing(view)
+                     : !is_main && !view->is_main_ready)
         return NOTHING;
     /* A set that is created from the output of `kubectl get` brings the history of the one before. */
     if (op_rebuild_entry_blocks(guest->rebuilds, set->generation) &&
@@ -349,7 +345,7 @@ struct op_decision op_decide_urgent(const struct op_view *view, const struct op_
         return NOTHING;
     if (cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DISCARD_SNAPSHOT) && *guest->vm_name)
         return discard(pod);
-    if (state == OP_GUEST_UNSCHEDULED && is_being_replaced(view) && cc_pod_is_managed(pod))
+    if (state == OP_GUEST_UNSCHEDULED && op_view_is_replacing(view) && cc_pod_is_managed(pod))
         return (struct op_decision){.action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED};
     /* The budget is new with each edit. It bounds the deletes when an admission webhook changes every new pod. */
     if (state == OP_GUEST_UNSCHEDULED && would_be_placed_otherwise(view, guest->owned))

@@ -49,16 +49,24 @@ bool op_is_pinned_elsewhere(const struct cc_cocoonset *set, const struct cc_pod 
     return false;
 }
 
+bool op_view_is_replacing(const struct op_view *view) {
+    return cc_text_equal(view->set->restore_status.phase, CC_RESTORE_REPLACING);
+}
+
 bool op_has_trace_of_guest(const struct op_view *view, const struct cc_pod *pod) {
     const struct cc_strmap *annotations = &pod->base.meta.annotations;
     /* The node that last had the guest looks for its snapshot before it fetches anything. */
     bool may_be_elsewhere =
         op_classify_one(pod).kind == OP_POD_MAIN && *view->last_node && !cc_text_equal(view->last_node, pod->node_name);
 
-    return op_pod_has_vm(pod) || cc_wall_is_set(pod->start_time) || cc_strmap_has(annotations, CC_KEY_RESTORE) ||
-           cc_strmap_has(annotations, CC_KEY_EXPECTS_SNAPSHOT) || may_be_elsewhere ||
-           op_reclaim_needs_restore(view->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) || !view->guests->items ||
-           op_guests_find(view->guests, pod->base.meta.name);
+    if (op_pod_has_vm(pod) || cc_wall_is_set(pod->start_time))
+        return true;
+    /* A rollback records a guest before it writes the tag, and the pod must not boot in between. */
+    if (op_view_is_replacing(view) && cc_pod_defers_boot(pod))
+        return false;
+    return cc_strmap_has(annotations, CC_KEY_RESTORE) || cc_strmap_has(annotations, CC_KEY_EXPECTS_SNAPSHOT) ||
+           may_be_elsewhere || op_reclaim_needs_restore(view->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ||
+           !view->guests->items || op_guests_find(view->guests, pod->base.meta.name);
 }
 
 bool op_vm_was_never_created(const struct op_view *view, const struct cc_pod *pod) {

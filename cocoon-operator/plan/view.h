@@ -42,6 +42,8 @@ struct op_guest {
 bool op_view_phase_is(const struct op_view *view, const char *phase);
 /* The set asks for hibernatePolicy release, and has the registry for it. */
 bool op_view_releases(const struct op_view *view);
+/* A rollback is writing the tags. It cannot be cancelled, so it must not wait for a pod that may never find a node. */
+bool op_view_is_replacing(const struct op_view *view);
 /* The main runs on another node than the spec's. */
 bool op_is_off_target(const struct cc_cocoonset *set, const struct cc_pod *main);
 /* It has no node yet, and its required affinity is not (any more) the one that the spec asks for. */

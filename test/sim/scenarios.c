@@ -489,6 +489,8 @@ const struct sim_scenario sim_scenarios[] = {
      story_rollback_repeats_its_copy},
     {"backup-overwrites", "a backup is restored with its tag, over a newer snapshot", 1, story_backup_overwrites},
     {"fork-again", "a set is forked again before the DELETE of its first copy arrives", 1, story_fork_again},
+    {"rollback-before-first-boot", "the first copy fails, for a pod whose boot is deferred", 1,
+     story_rollback_before_first_boot},
     {"lost-beside-copy", "a VM vanishes beside a local snapshot that is older than its checkpoint", 1,
      story_lost_beside_copy},
     {"idle", "a set falls idle, and a connection wakes it", 1, story_idle},

@@ -109,6 +109,7 @@ CC_YIELDS void story_deleted_after_loss(struct sim_world *world);
 CC_YIELDS void story_rollback_repeats_its_copy(struct sim_world *world);
 CC_YIELDS void story_backup_overwrites(struct sim_world *world);
 CC_YIELDS void story_fork_again(struct sim_world *world);
+CC_YIELDS void story_rollback_before_first_boot(struct sim_world *world);
 CC_YIELDS void story_lost_beside_copy(struct sim_world *world);
 CC_YIELDS void story_lost_and_evicted(struct sim_world *world);
 

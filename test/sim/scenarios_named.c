@@ -546,3 +546,24 @@ void story_fork_again(struct sim_world *world) {
     sim_user_delete_set(world, "b");
     end(world);
 }
+
+void story_rollback_before_first_boot(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    take_snapshot(world, "CocoonSet", "a");
+    story_delete_set(world);
+    sim_ledger_add_set(world, "b");
+    sim_user_cordon(world, "node-0", true);
+    sim_user_create_set(world, "b",
+                        &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'suspend':true,"});
+    story_settle(world);
+    sim_user_cordon(world, "node-0", false);
+    story_settle(world);
+    cc_memory_registry_fail(world->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_UNAVAILABLE, 503, NULL, false);
+    sim_user_restore(world, "b", "s");
+    expect_restored(world, "b", "restore");
+    if (world->options->crash_call == 0 &&
+        cc_json_path(sim_set(world, "b"), "status", "restore", "replacedSnapshotName", NULL))
+        sim_violation(world, "j", "a guest has booted in the middle of the rollback");
+    sim_user_delete_set(world, "b");
+    end(world);
+}

@@ -100,4 +100,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/memory/seed.c",
                    "COPIED_FOR, pass->set->base.meta.uid", "COPIED_FOR, pass->set->base.meta.name")],
     },
+    {
+        "name": "boot-amid-a-rollback",
+        "scenario": "rollback-before-first-boot",
+        "why": "a guest boots while the rollback's write of its tag may still arrive",
+        "edits": [("cocoon-operator/plan/view.c",
+                   "op_view_is_replacing(view) && cc_pod_defers_boot(pod)", "!view")],
+    },
 ]

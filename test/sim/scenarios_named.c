@@ -103,14 +103,20 @@ void story_rollback_loses_blobs(struct sim_world *world) {
     sim_user_create_set(world, "b",
                         &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'suspend':true,"});
     story_settle(world);
+    /* The node first sees the pod when the incomplete copy is there and no operator runs. */
+    world->nodes[0].restart_ms = 20000;
+    sim_daemon_kill(&world->nodes[0], "for a while");
     sim_user_cordon(world, "node-0", false);
-    story_settle(world);
+    sim_sleep(world, 2000);
     world->blob_losses = 1;
-    cc_memory_registry_fail(world->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_OUTCOME_UNKNOWN, 0, NULL, true);
-    world->operators[0].slow_write_ms = 5000;
+    world->operators[0].slow_write_ms = 1000;
     sim_user_restore(world, "b", "s");
-    sim_sleep(world, 1000);
-    sim_user_patch_set(world, "b", "{'spec':{'snapshotPolicy':'main-only'}}");
+    const char *vm_name = sim_ledger_of_pod(world, "b-0")->name;
+    for (int i = 0; i < 150 && !cc_memory_registry_tag(world->store, vm_name, CC_TAG_HIBERNATE); i++)
+        sim_sleep(world, 100);
+    world->operators[0].restart_ms = 30000;
+    sim_daemon_kill(&world->operators[0], "for a while");
+    sim_sleep(world, 30000);
     expect_restored(world, "b", "restore");
     sim_user_delete_set(world, "b");
     end(world);

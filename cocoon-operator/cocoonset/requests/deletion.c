@@ -270,6 +270,13 @@ CC_YIELDS static int drop_tags_of_empty_slots(struct op_pass *pass, const struct
     return rc != 0 ? rc : drop_tags(pass, &evicted, err);
 }
 
+/* The records of a backup may be older than the guest. */
+static bool may_have_snapshot_of(struct op_pass *pass, const struct cc_pod *pod) {
+    return op_reclaim_has(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) ||
+           *op_record_get(&pass->memories, pod->base.meta.name).id.digest ||
+           (op_memory_is_restored(pass) && cc_pod_is_hibernating(pod));
+}
+
 /* The set has replaced one of the same name. That one's pods would pass for other owners of the snapshots. */
 static bool has_pod_of_earlier_set(struct op_pass *pass) {
     struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
@@ -277,7 +284,7 @@ static bool has_pod_of_earlier_set(struct op_pass *pass) {
                       cc_object_key(&pass->set->base.meta, &pass->arena), &pods);
     for (size_t i = 0; i < pods.count; i++)
         if (cc_text_equal(cc_owner_set(&pods.items[i]->meta), op_pass_set_name(pass)) &&
-            op_reclaim_has(&pass->record, cc_pod_annotation(cc_pod_of(pods.items[i]), CC_KEY_VM_NAME)))
+            may_have_snapshot_of(pass, cc_pod_of(pods.items[i])))
             return true;
     return false;
 }

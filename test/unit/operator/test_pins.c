@@ -412,6 +412,21 @@ static void a_deletion_stops_the_clean_up_of_a_resume(void) {
     ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), digest);
 }
 
+/* The backup's list of VMs is older than the guest. */
+static void a_deletion_waits_for_the_pod_of_a_lost_set(void) {
+    const char *digest = hibernate(RETAIN);
+    json_t *pod = op_copy(&t, "pods", "demo-0");
+    cc_json_set_text(json_array_get(cc_json_path(pod, "metadata", "ownerReferences", NULL), 0), "uid", "lost");
+    op_put(&t, pod);
+    op_annotate_set(&t, CC_KEY_HIBERNATE_RECLAIM, NULL);
+    delete_set();
+    op_passes(&t, 2);
+    op_drop_pod(&t, "demo-0");
+    op_passes(&t, 2);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_M, "latest"), digest);
+    ck_assert(!op_has_tag(&t, VM_M, "hibernate"));
+}
+
 static int lose_pod_at_first_delete(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
                                     const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
     if (op != CC_REGISTRY_DELETE_MANIFEST)
@@ -731,6 +746,7 @@ static void (*const cases[])(void) = {
     a_restored_slot_that_only_the_record_knows_is_missed,
     a_restored_set_deletes_a_late_pin_of_its_predecessor,
     a_deletion_stops_the_clean_up_of_a_resume,
+    a_deletion_waits_for_the_pod_of_a_lost_set,
     a_discarded_snapshot_keeps_no_earlier_pin,
     a_late_pin_of_a_running_guest_is_deleted,
     a_lost_guest_that_leaves_the_spec_is_remembered,

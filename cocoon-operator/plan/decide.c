@@ -222,7 +222,7 @@ static struct op_decision finish_suspend(const struct op_view *view, const struc
     if (op_view_releases(view) && op_guest_state_of(pod) != OP_GUEST_FAILED && save != OP_SAVE_PENDING)
         return (struct op_decision){.action = OP_DO_RELEASE};
     /* Its node is to stop trying. A node writes to the pod before each attempt, so a conflict shows one under way. */
-    if (save == OP_SAVE_NO_VM && !cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_DEFER_BOOT)) {
+    if (save == OP_SAVE_NO_VM && !cc_pod_defers_boot(pod)) {
         next = annotate(CC_KEY_DEFER_BOOT, "true");
         next.guards = OP_IF_POD_UNCHANGED;
     }

@@ -417,6 +417,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"discard-late", "the policy changes after an eviction has saved the guest", 2, story_discard_after_save},
     {"discard-unremoved", "the policy changes while the VM of a saved guest cannot be removed", 2,
      story_discard_unremoved},
+    {"local-boot-deferred", "without a registry, the main of a suspended set finds a node", 1,
+     story_local_boot_deferred},
     {"drain-unseen", "a guest is evicted while no operator runs", 2, story_drain_unseen},
     {"shutdown", "an orderly shutdown of the host keeps its guests", 1, story_shutdown},
     {"carried", "edits that do not concern the VM keep the guests, under a webhook", 1, story_carried},

@@ -271,3 +271,19 @@ void story_discard_unremoved(struct sim_world *world) {
     sim_user_cordon(world, node, false);
     finish(world);
 }
+
+void story_local_boot_deferred(struct sim_world *world) {
+    story_lose_registry(world);
+    sim_user_cordon(world, "node-0", true);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a",
+                        &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never", .more = "'suspend':true,"});
+    bool is_suspended = story_await_phase(world, "Suspended", 120000);
+
+    sim_user_cordon(world, "node-0", false);
+    sim_sleep(world, 30000);
+    if (is_plain(world) && (!is_suspended || story_memory(world, "a-0") > 0))
+        sim_violation(world, "c", "the set is not suspended, or its guest has booted meanwhile");
+    story_suspend(world, false);
+    finish(world);
+}

@@ -107,4 +107,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/plan/view.c",
                    "op_view_is_replacing(view) && cc_pod_defers_boot(pod)", "!view")],
     },
+    {
+        "name": "boot-deferred-without-a-request",
+        "scenario": "local-boot-deferred",
+        "why": "a guest boots in a set that is called Suspended",
+        "edits": [("cocoon-operator/cocoonset/pass/pod_writes.c",
+                   "annotation.value && !cc_pod_is_hibernating(owned->pod)", "!pass")],
+    },
 ]

@@ -9,6 +9,7 @@
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "pods/live.h"
+#include "pods/pending_copies.h"
 #include "store/pins.h"
 
 struct op_collection op_garbage_of(struct op_pass *pass, const char *vm_name) {
@@ -24,6 +25,18 @@ void op_garbage_report(struct op_pass *pass, const struct op_collection *done) {
         op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_STORAGE_NOT_FREED, "%s", done->deletion.message);
 }
 
+CC_YIELDS static int is_copying_displaced_pin(struct op_pass *pass, const char *vm_name, bool *ret,
+                                              struct cc_err *err) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    struct cc_strlist names = {0};
+
+    *ret = false;
+    if (!notes || !notes->has_displaced_pin || !op_snapshots_are_on(pass))
+        return 0;
+    cc_strlist_add(&names, &pass->arena, vm_name);
+    return op_has_pending_copy(pass->controller->options.kube, op_pass_namespace(pass), &names, ret, err);
+}
+
 int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret_is_gone, struct cc_err *err) {
     struct op_collection of = op_garbage_of(pass, cc_pod_annotation(pod, CC_KEY_VM_NAME));
     struct cc_mutex *lock = op_vm_lock_of(pass->controller->options.vm_locks, of.vm_name);
@@ -33,7 +46,11 @@ int op_collect_resumed(struct op_pass *pass, const struct cc_pod *pod, bool *ret
         return op_confirm_awake(of.kube, pod, ret_is_gone, err);
     /* So that no other set waits for this clean-up. */
     cc_work_queue_move_to_background(pass->controller->queue, cc_object_key(&pass->set->base.meta, &pass->arena));
-    int rc = cc_mutex_lock(lock, err);
+    bool is_copying;
+    int rc = is_copying_displaced_pin(pass, of.vm_name, &is_copying, err);
+    if (rc != 0 || is_copying)
+        return rc;
+    rc = cc_mutex_lock(lock, err);
     if (rc != 0)
         return rc;
     of.pod = pod;
@@ -85,7 +102,10 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
         rc = op_pass_find_pod(pass, pod_name, false, &pod, err);
     if (rc == 0 && !pod)
         rc = op_undo_keep(pass, pod_name, of.vm_name, choice->stored, &note, err);
-    if (op_undo_is_pending(&pass->snapshots, pod_name))
+    bool is_copying = op_undo_is_pending(&pass->snapshots, pod_name);
+    if (rc == 0 && note && !is_copying)
+        rc = is_copying_displaced_pin(pass, of.vm_name, &is_copying, err);
+    if (is_copying)
         note = NULL; /* a displaced pin is still being copied */
     if (rc == 0 && note)
         rc = choice->found == OP_SOURCE_TAG_DELETED || !choice->stored->is_present ? op_collect_pins(&of, err)

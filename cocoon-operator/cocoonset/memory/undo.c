@@ -83,7 +83,10 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
 
 int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
                            const struct op_tag *displaced, struct cc_err *err) {
+    struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
     const char *note = NULL;
+    if (notes)
+        notes->has_displaced_pin = true;
     int rc = op_undo_keep(pass, pod_name, vm_name, displaced, &note, err);
     if (rc != 0 && cc_code_is_transient(rc))
         return rc;

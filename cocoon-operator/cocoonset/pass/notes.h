@@ -37,6 +37,7 @@ struct op_set_notes {
     struct cc_mono latest_free_at;   /* when the wait of meta/pending_save.h ends; 0 = it has not begun */
     struct cc_mono pin_sweep_due;    /* see late_pins.h; 0 = none is pending */
     bool is_new;                     /* this process has added its finalizer; noted only before takeover_ends */
+    bool has_displaced_pin;          /* this process has requested a copy of one, which the cache may lack */
     bool knows_checkpoints;          /* the cache has once agreed with the server about them */
 };
 

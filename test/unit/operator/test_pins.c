@@ -75,11 +75,15 @@ static void resume(void) {
     op_passes(&t, 4);
 }
 
-/* Does the work of the CocoonSnapshot controller for the copy of that manifest. */
-static const char *finish_copy(const char *digest) {
+static const char *name_of_copy(const char *digest) {
     char hash[CC_DIGEST_BYTES];
     cc_digest_of(digest, strlen(digest), hash);
-    const char *name = cc_arena_printf(&arena, "demo-0-discarded-%.10s", hash + strlen("sha256:"));
+    return cc_arena_printf(&arena, "demo-0-discarded-%.10s", hash + strlen("sha256:"));
+}
+
+/* Does the work of the CocoonSnapshot controller for the copy of that manifest. */
+static const char *finish_copy(const char *digest) {
+    const char *name = name_of_copy(digest);
     json_t *copy = op_copy(&t, "cocoonsnapshots", name);
     const char *members = op_annotation(&t, "cocoonsnapshots", name, CC_KEY_SNAPSHOT_MEMBERS);
     ck_assert(strstr(members, digest));
@@ -194,6 +198,23 @@ static void a_tag_without_an_epoch_wins_and_the_pin_is_kept(void) {
     ck_assert(strstr(op_annotation(&t, "pods", "demo-0", CC_KEY_RESUME_FROM), written));
     ck_assert(op_has_event(&t, "Warning SnapshotTagOutdated"));
     ck_assert_str_eq(op_phase(&t), "Running");
+    finish_copy(pin);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+}
+
+static void a_copy_that_the_cache_lacks_keeps_its_pin(void) {
+    const char *digest = hibernate(RELEASE), *pin = pin_of(digest);
+    push("hibernate", "", "demo");
+    resume();
+    json_t *copy = op_copy(&t, "cocoonsnapshots", name_of_copy(pin));
+    fake_kube_drop(t.api, "cocoonsnapshots", "ns", name_of_copy(pin));
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_put(&t, copy);
+    op_passes(&t, 2);
+    ck_assert_pstr_eq(pin_of(digest), pin);
+    fake_kube_hold_watches(t.api, false);
     finish_copy(pin);
     op_passes(&t, 3);
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
@@ -722,6 +743,7 @@ static void (*const cases[])(void) = {
     a_users_tag_on_the_pin_stays,
     the_pin_of_another_owner_stays,
     a_tag_without_an_epoch_wins_and_the_pin_is_kept,
+    a_copy_that_the_cache_lacks_keeps_its_pin,
     a_deletion_waits_for_the_copy_of_a_pin,
     a_wake_waits_for_the_copy_of_a_pin,
     a_deleted_hibernation_waits_for_the_copy_of_a_pin,

@@ -62,7 +62,8 @@ CC_YIELDS static int delete_tag(struct op_collection *of, const char *tag, struc
     struct cc_tag_deletion deletion = {0};
     int rc = check_pod(of, err);
     if (rc == 0 && !of->is_needed)
-        rc = cc_registry_delete_tag_reporting(of->registry, of->vm_name, tag, &deletion, err);
+        rc = cc_registry_delete_tag_at(of->registry, of->vm_name, tag,
+                                       cc_text_equal(tag, CC_TAG_HIBERNATE) ? of->only_digest : NULL, &deletion, err);
     if (deletion.storage_kept)
         of->deletion = deletion;
     of->deletion.is_unsupported |= deletion.is_unsupported;

@@ -21,6 +21,7 @@ struct op_collection {
     bool has_read_set;       /* also a result: the set was read from the server, which once in a reconcile is enough */
     struct cc_cache *pods;   /* or NULL, which costs more requests */
     struct op_pin known_pin; /* one that this process has written, which saves a request; all zero = none */
+    const char *only_digest; /* UNAVAILABLE if :hibernate names another manifest; NULL = any may go */
 
     bool is_needed;                  /* result: it did not, so the rest stays */
     struct cc_tag_deletion deletion; /* result: of a tag whose storage was not freed */

@@ -18,5 +18,9 @@ struct cc_tag_deletion {
 CC_YIELDS CC_MUST_USE int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const char *repository,
                                                            const char *tag, struct cc_tag_deletion *ret,
                                                            struct cc_err *err);
+/* The same, but UNAVAILABLE if the tag names another manifest than `digest`. NULL = any. */
+CC_YIELDS CC_MUST_USE int cc_registry_delete_tag_at(const struct cc_registry *registry, const char *repository,
+                                                    const char *tag, const char *digest, struct cc_tag_deletion *ret,
+                                                    struct cc_err *err);
 
 #endif

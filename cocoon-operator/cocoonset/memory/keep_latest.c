@@ -237,10 +237,11 @@ CC_YIELDS static int refuse_outdated(struct op_pass *pass, const char *vm_name, 
     return rc != 0 ? rc : cc_err_set(err, CC_UNAVAILABLE, "the tag named an older snapshot, and was set back");
 }
 
-int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
+int op_keep_as_latest(struct op_pass *pass, const char *vm_name, const char **ret_digest, struct cc_err *err) {
     struct tagged hibernate cc_cleanup(tagged_done) = {0};
     struct tagged latest cc_cleanup(tagged_done) = {0};
     int rc = read_tag(op_pass_registry(pass), vm_name, CC_TAG_HIBERNATE, &hibernate, err);
+    *ret_digest = cc_arena_strdup(&pass->arena, hibernate.id.digest);
     if (rc == 0 && hibernate.is_present && op_memory_is_on(pass))
         rc = refuse_outdated(pass, vm_name, &hibernate, err);
     if (rc == 0 && hibernate.is_present)

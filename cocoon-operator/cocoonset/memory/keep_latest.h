@@ -12,9 +12,10 @@
  * format v3 a conversion to v2, which takes as long as a download and an upload. Writes nothing when `:hibernate` is
  * absent or an incomplete copy, or when `:latest` has it already or is clearly a later save made for this deletion.
  *
- * After 0, `:hibernate` may be deleted; after an error it must stay. CONFLICT: the set changed during the wait for a
- * conversion. Idempotent. */
-CC_YIELDS CC_MUST_USE int op_keep_as_latest(struct op_pass *pass, const char *vm_name, struct cc_err *err);
+ * After 0, `:hibernate` may be deleted while it names *ret_digest, which is in the pass's arena; after an error it must
+ * stay. CONFLICT: the set changed during the wait for a conversion. Idempotent. */
+CC_YIELDS CC_MUST_USE int op_keep_as_latest(struct op_pass *pass, const char *vm_name, const char **ret_digest,
+                                            struct cc_err *err);
 /* For the newest ready checkpoint of a VM whose pod has gone for good. Unless `:latest` or `:hibernate` is at least as
  * new, makes it an ordinary CocoonSnapshot and says so in a Warning. After 0 without *ret_is_kept it may be deleted. */
 CC_YIELDS CC_MUST_USE int op_keep_unsaved_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,

@@ -157,7 +157,7 @@ CC_YIELDS static int drop_snapshot(struct op_pass *pass, struct op_collection *o
         rc = op_tag_probe(of->registry, &of->user, of->vm_name, CC_TAG_LATEST, &latest, err);
     bool drops_tag = hibernate == OP_TAG_OWN && latest != OP_TAG_FOREIGN;
     if (rc == 0 && drops_tag && keeps_latest)
-        rc = op_keep_as_latest(pass, of->vm_name, err);
+        rc = op_keep_as_latest(pass, of->vm_name, &of->only_digest, err);
     if (rc == 0)
         rc = drops_tag ? op_collect_guest(of, err) : op_collect_pins(of, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "drop %s:hibernate", of->vm_name);

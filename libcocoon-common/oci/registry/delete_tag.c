@@ -267,14 +267,30 @@ static void report_kept_storage(const struct deletion *deletion, struct cc_tag_d
     snprintf(ret->message, sizeof ret->message, "%s", warning.msg);
 }
 
-int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const char *repository, const char *tag,
-                                     struct cc_tag_deletion *ret, struct cc_err *err) {
+/* A registry may name the same manifest by another algorithm, so its bytes decide. */
+static CC_YIELDS int check_unmoved(const struct deletion *deletion, const char *expected, struct cc_err *err) {
+    const struct cc_registry *registry = deletion->registry;
+    struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
+    char digest[CC_DIGEST_BYTES] = "";
+    if (!expected || cc_text_equal(deletion->digest, expected))
+        return 0;
+    if (registry->ops->get_manifest(registry->ctx, deletion->repository, deletion->digest, &manifest, NULL) == 0)
+        cc_digest_of(manifest.body.data, manifest.body.len, digest);
+    return *digest && cc_text_equal(digest, expected)
+               ? 0
+               : cc_err_set(err, CC_UNAVAILABLE, "another write has moved the tag");
+}
+
+int cc_registry_delete_tag_at(const struct cc_registry *registry, const char *repository, const char *tag,
+                              const char *digest, struct cc_tag_deletion *ret, struct cc_err *err) {
     struct deletion deletion = {.registry = registry, .repository = repository, .tag = tag};
     *ret = (struct cc_tag_deletion){0};
     int rc = digest_of_tag(&deletion, deletion.digest, err);
     /* A replica that lags may not show a tag that was just pushed. */
     if (rc == 0 && !*deletion.digest)
         rc = digest_of_tag(&deletion, deletion.digest, err);
+    if (rc == 0 && *deletion.digest)
+        rc = check_unmoved(&deletion, digest, err);
     if (rc == 0 && *deletion.digest)
         rc = delete_present(&deletion, err);
     if (rc)
@@ -284,6 +300,11 @@ int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const c
     ret->may_arrive_late = rc != 0 && deletion.is_by_name && (!err || cc_write_may_arrive_late(err));
     ret->is_unsupported = rc == 0 && (deletion.has_tombstone || deletion.not_freed.code == CC_UNSUPPORTED);
     return rc;
+}
+
+int cc_registry_delete_tag_reporting(const struct cc_registry *registry, const char *repository, const char *tag,
+                                     struct cc_tag_deletion *ret, struct cc_err *err) {
+    return cc_registry_delete_tag_at(registry, repository, tag, NULL, ret, err);
 }
 
 int cc_registry_delete_tag(const struct cc_registry *registry, const char *repository, const char *tag,

@@ -103,7 +103,7 @@ MUTANTS = [
         "name": "hibernate-dropped-without-latest",
         "scenario": "kept-latest",
         "why": "a hibernated VM leaves no :latest behind, whatever its snapshotPolicy says",
-        "edits": [(OP + "requests/deletion.c", "rc = op_keep_as_latest(pass, of->vm_name, err);", "(void)pass;")],
+        "edits": [(OP + "requests/deletion.c", "rc = op_keep_as_latest(pass, of->vm_name, &of->only_digest, err);", "(void)pass;")],
     },
     {
         "name": "latest-failure-ignored",

@@ -251,6 +251,27 @@ static void a_late_write_during_a_deletion_does_not_become_latest(void) {
     ck_assert_pstr_eq(digest_of("latest"), digest);
 }
 
+static int save_at_first_delete(void *ctx, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                const char *reference CC_UNUSED, struct cc_err *err CC_UNUSED) {
+    const char **written = ctx;
+    if (!*written && op == CC_REGISTRY_DELETE_MANIFEST)
+        *written = push("hibernate", "2.1", "demo");
+    return 0;
+}
+
+/* The node of a pod that was deleted by force may still be writing. */
+static void a_deletion_drops_only_the_snapshot_that_it_has_kept(void) {
+    const char *written = NULL;
+    hibernate(RELEASE ",'snapshotPolicy':'always'");
+    delete_set();
+    cc_memory_registry_set_hook(t.store, save_at_first_delete, (void *)&written);
+    ck_assert_int_eq(op_pass(&t), CC_UNAVAILABLE);
+    cc_memory_registry_heal(t.store);
+    op_passes(&t, 3);
+    ck_assert_pstr_eq(digest_of("latest"), written);
+    ck_assert_ptr_null(digest_of("hibernate"));
+}
+
 static void expect_hibernation_to_wait(bool is_deleted) {
     const char *pin = pin_of(hibernate(RELEASE));
     push("hibernate", "", "demo");
@@ -744,6 +765,7 @@ static void (*const cases[])(void) = {
     the_pin_of_another_owner_stays,
     a_tag_without_an_epoch_wins_and_the_pin_is_kept,
     a_copy_that_the_cache_lacks_keeps_its_pin,
+    a_deletion_drops_only_the_snapshot_that_it_has_kept,
     a_deletion_waits_for_the_copy_of_a_pin,
     a_wake_waits_for_the_copy_of_a_pin,
     a_deleted_hibernation_waits_for_the_copy_of_a_pin,

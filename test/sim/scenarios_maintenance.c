@@ -287,3 +287,19 @@ void story_local_boot_deferred(struct sim_world *world) {
     story_suspend(world, false);
     finish(world);
 }
+
+void story_local_eviction_forced(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_lose_registry(world);
+    story_create(world, &(struct sim_set_spec){.replicas = 1});
+    stop_operator(world, 120000);
+    drain_node_of(world, "a-0", node);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATED);
+    sim_sleep(world, 60000);
+    sim_user_force_pod(world, "a-0");
+    sim_user_force_pod(world, "a-1");
+    sim_sleep(world, 120000);
+    sim_user_cordon(world, node, false);
+    finish(world);
+}

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/forced_evictions.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
@@ -12,7 +13,6 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "plan/decide.h"
 #include "store/tags.h"
 
 #define FLUSH_RETRIES 2
@@ -222,29 +222,6 @@ static bool read_departed(struct op_pass *pass) {
     return is_changed;
 }
 
-/* Without a registry an evicted pod waits until the node of its snapshot is recorded, unless it is deleted by force. */
-CC_YIELDS static int record_forced_evictions(struct op_pass *pass, bool *ret_store, struct cc_err *err) {
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && !op_pass_registry(pass); i++) {
-        const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
-        if (!notes || i >= notes->departed_count)
-            break;
-        struct op_owned_pod owned = op_classify_one(notes->departed[i].pod);
-        struct op_guest evicted = {.pod_name = owned.pod->base.meta.name,
-                                   .vm_name = cc_pod_annotation(owned.pod, CC_KEY_VM_NAME),
-                                   .owned = &owned};
-        struct cc_guest_status *guest = op_guests_find(&pass->guests, evicted.pod_name);
-        struct op_view view = op_pass_view(pass);
-        if (!guest || !op_guest_is_in(guest, owned.pod) || op_pods_find(&pass->pods, evicted.pod_name) ||
-            op_decide_urgent(&view, &evicted).action != OP_DO_ALLOW_EVICTION)
-            continue;
-        op_pass_retire(pass, cc_object_ref(&owned.pod->base));
-        guest->hibernated = *ret_store = true;
-        rc = op_pass_store_guest(pass, &owned, OP_VM_ON_POD_GONE, err);
-    }
-    return rc;
-}
-
 /* --- what a new pod shows ----------------------------------------------------------------------------------------- */
 
 enum verdict {
@@ -440,7 +417,7 @@ int op_losses_observe(struct op_pass *pass, struct cc_err *err) {
     /* What an older operator's status tells of a missing pod is gone once that pod has been created. */
     bool must_store = pass->guests.count > history->guest_count && !cc_cocoonset_is_suspended(pass->set);
     must_store |= read_departed(pass);
-    int rc = record_forced_evictions(pass, &must_store, err);
+    int rc = op_record_forced_evictions(pass, &must_store, err);
     for (size_t i = 0; i < pass->pods.count && rc == 0; i++)
         if (cc_pod_is_managed(pass->pods.items[i].pod))
             rc = observe_pod(pass, &pass->pods.items[i], &must_store, err);

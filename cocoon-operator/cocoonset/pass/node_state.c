@@ -5,11 +5,12 @@
 #include "meta/encryption_mode.h"
 #include "meta/guest_network.h"
 #include "meta/keys.h"
+#include "meta/saved_pods.h"
 #include "pods/live.h"
 
 int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret, struct cc_err *err) {
     const struct cc_object *object;
-    *ret = (struct op_node_state){.host = "", .epoch = ""};
+    *ret = (struct op_node_state){.host = "", .saved_pods = "", .epoch = ""};
     int rc = op_read_live(pass->controller->options.kube,
                           &(struct cc_kube_ref){.resource = &cc_node_resource, .name = name}, &object, err);
     if (!object)
@@ -17,6 +18,7 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
     const struct cc_node *node = cc_node_of(object);
     const struct cc_condition *ready = cc_condition_find(node->conditions, node->condition_count, "Ready");
     const char *agent = cc_strmap_text(&object->meta.annotations, CC_KEY_ENCRYPTING_AGENT);
+    const char *saved_pods = cc_strmap_text(&object->meta.annotations, CC_KEY_SAVED_PODS);
     long long since_s = ready ? ready->last_transition.ns / CC_NS_PER_S : 0;
     *ret = (struct op_node_state){.exists = true,
                                   .is_ready = ready && cc_text_equal(ready->status, "True"),
@@ -25,6 +27,7 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
                                   .encrypts = *agent && cc_text_equal(agent, node->kubelet_version),
                                   .updates_leftover_tag = cc_strmap_has(&object->meta.labels, CC_KEY_SNAPSHOT_V3),
                                   .host = cc_arena_strdup(&pass->arena, cc_node_host(node)),
+                                  .saved_pods = cc_arena_strdup(&pass->arena, saved_pods),
                                   .epoch = cc_arena_printf(&pass->arena, "%s/%lld", object->meta.uid, since_s)};
     cc_object_unref(object);
     return 0;

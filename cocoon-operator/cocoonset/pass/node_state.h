@@ -9,6 +9,7 @@ struct op_node_state {
     bool exists, is_ready, is_out_of_service, has_firewall, encrypts;
     bool updates_leftover_tag; /* when it saves a guest for its pod's deletion; 0.1.0 and the Go node do not */
     const char *host;
+    const char *saved_pods; /* meta/saved_pods.h */
     /* Changes when the Node is registered again or its readiness changes. It is compared for equality only, so a clock
      * that is set back hides neither. */
     const char *epoch;

@@ -114,4 +114,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/pass/pod_writes.c",
                    "annotation.value && !cc_pod_is_hibernating(owned->pod)", "!pass")],
     },
+    {
+        "name": "saved-pods-not-read",
+        "scenario": "local-eviction-forced",
+        "why": "a saved guest boots fresh on another node",
+        "edits": [("cocoon-operator/cocoonset/memory/forced_evictions.c",
+                   "if (!may_be_saved(pass, guest))", "if (may_be_saved(pass, guest) || pass)")],
+    },
 ]

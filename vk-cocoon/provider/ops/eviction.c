@@ -13,6 +13,7 @@
 #include "provider/publish/events.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/loss.h"
+#include "provider/publish/saved_pod.h"
 #include "provider/state/busy.h"
 #include "provider/state/transition.h"
 
@@ -178,6 +179,14 @@ static int wait_until_known(struct vk_op *op, struct cc_err *err) {
     return is_known ? 0 : hold(op, "the operator has not yet recorded the guest", err);
 }
 
+/* The pod may be deleted by force during the wait. */
+static int wait_for_record_of_node(struct vk_op *op, struct cc_err *err) {
+    if (!op->entry->is_listed_as_saved)
+        op->entry->is_listed_as_saved =
+            vk_saved_pod_publish(op->provider->options.kube, op->provider->options.node_name, op->pod->base.meta.uid);
+    return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
+}
+
 /* Only its record of the eviction tells the operator later that the guest was lost with its host, and not deleted. */
 static bool may_resume_from_checkpoint(const struct vk_op *op) {
     const struct cc_strmap *annotations = &op->pod->base.meta.annotations;
@@ -207,7 +216,7 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
         return cc_err_set(err, CC_UNAVAILABLE, "the state of evicted pod %s could not be written", entry->key);
     if (!vk_registry(op->provider) && entry->state.phase == VK_PHASE_HIBERNATED && has_set(op) &&
         !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT) && !vk_set_is_replaced(op))
-        return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
+        return wait_for_record_of_node(op, err);
     if (may_resume_from_checkpoint(op) && !vk_set_is_replaced(op))
         return hold(op, "the operator has not yet recorded the eviction of a guest that is lost", err);
     return wait_until_known(op, err);

@@ -132,6 +132,7 @@ struct vk_entry {
     int vnc_port;                  /* claimed for this name, 0 = none; outlives a failed create */
     struct cc_mono latest_free_at; /* of a deleted pod (ops/push_latest.c); 0 = the wait has not begun */
     struct cc_mono operator_wait_ends;    /* of an evicted pod (ops/eviction.c); 0 = it has not begun */
+    bool is_listed_as_saved;              /* on the Node: meta/saved_pods.h */
     struct cc_mono next_eviction_warning; /* of a guest that cannot be hibernated */
     char *pushed_manifest, *pushed_copy;  /* digest and snapshot id of the last hibernate; NULL = unknown */
     char *pulled_source;                  /* the local snapshot that a pull by digest gave this pod; NULL = none */

@@ -109,6 +109,7 @@ void vk_entry_untrack(struct vk_entry *entry) {
     entry->retry_delay_ms = 0;
     entry->stopped_at_save = false;
     entry->is_evicted = entry->has_left = false;
+    entry->is_listed_as_saved = false;
     entry->next_eviction_warning = entry->operator_wait_ends = entry->latest_free_at = (struct cc_mono){0};
     vk_text_replace(&entry->pulled_source, NULL);
     json_decref(entry->capture.next_tries);

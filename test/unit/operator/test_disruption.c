@@ -3,6 +3,7 @@
 #include "op_restart.h"
 
 #include "meta/idle.h"
+#include "meta/saved_pods.h"
 #include "oci/late_write.h"
 #include "oci/snapshot.h"
 
@@ -180,6 +181,26 @@ static void expect_return_to_the_node(const char *last_state, bool is_forced) {
     op_test_end(&t);
 }
 
+/* status: of the reads of the Node; 0 = they succeed. */
+static void expect_list_of_saved_pods(const char *node, int status, bool has_pod, bool returns) {
+    struct op_test t;
+    begin_running(&t, false, SPEC(""));
+    const char *uid = cc_json_text(cc_json_member(fake_kube_get(t.api, "pods", "ns", "demo-0"), "metadata"), "uid");
+    op_put(&t, json_pack("{s:s, s:s, s:{s:s, s:{s:s}}}", "apiVersion", "v1", "kind", "Node", "metadata", "name", node,
+                         "annotations", CC_KEY_SAVED_PODS, uid));
+    op_drop_pod(&t, "demo-0");
+    op_restart_sets(&t);
+    if (status != 0)
+        fake_kube_fail(t.api,
+                       &(struct fake_kube_fault){.method = "GET", .path = "/nodes/", .count = -1, .status = status});
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(op_pass(&t) == 0, has_pod);
+    ck_assert_int_eq(op_has_pod(&t, "demo-0"), has_pod);
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE), returns ? "node-a" : NULL);
+    ck_assert_int_eq(op_has_event(&t, "GuestStateLost"), has_pod && !returns);
+    op_test_end(&t);
+}
+
 static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
     struct op_test t;
     begin_running(&t, false, SPEC(""));
@@ -232,6 +253,10 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     }
     expect_node_to_be_recorded_while_the_pod_is_kept();
     expect_eviction_amid_a_reconcile_to_be_stored();
+    expect_list_of_saved_pods("node-a", 0, true, true);
+    expect_list_of_saved_pods("node-b", 0, true, false);
+    expect_list_of_saved_pods("node-a", 403, true, false);
+    expect_list_of_saved_pods("node-a", 500, false, false);
 }
 
 static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {

@@ -1,0 +1,34 @@
+/* A Node's list of saved pods. */
+#include <check.h>
+
+#include "meta/saved_pods.h"
+
+static const char *uid_of(int number, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "00000000-0000-4000-8000-%012d", number);
+}
+
+START_TEST(saved_pods__keeps_the_newest_256) {
+    struct cc_arena arena = {0};
+    const char *list = "";
+
+    for (int i = 0; i < 300; i++)
+        list = cc_saved_pods_add(list, uid_of(i, &arena), &arena);
+    for (int i = 0; i < 300; i++)
+        ck_assert_int_eq(cc_saved_pods_have(list, uid_of(i, &arena)), i >= 300 - 256);
+    ck_assert(!cc_saved_pods_have(list, "00000000") && !cc_saved_pods_have(list, ""));
+    cc_arena_done(&arena);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("meta saved pods");
+    TCase *tests = tcase_create("all");
+
+    tcase_add_test(tests, saved_pods__keeps_the_newest_256);
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? 0 : 1;
+}

@@ -97,6 +97,9 @@ static bool may_be_stray(struct startup *startup, const struct cc_pod *pod) {
     int64_t left_ms = cc_mono_diff_ms(startup->stray_checks_end, cc_now_mono());
     CC_DEADLINE_MS(left_ms > 0 ? left_ms : 1);
 
+    /* Its delete finds the VM by its name, and does not take it for this pod's guest. */
+    if (cc_object_is_deleting(&pod->base.meta) && vk_pod_is_untouched(pod))
+        return true;
     if (vk_stray_check(startup->provider, pod, &why) == 0)
         return false;
     cc_log_warn("vm is not adopted by its name", CC_KV("pod", pod->base.meta.name), CC_KV("error", why.msg));

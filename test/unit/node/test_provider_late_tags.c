@@ -311,6 +311,22 @@ static void pod_that_never_started_does_not_hibernate_a_stray(struct provider_be
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 7);
 }
 
+static void terminating_pod_does_not_adopt_a_stray_at_a_start(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    provider_bench_stop(bench);
+    cc_memory_registry_drop_tag(bench->store, N, "hibernate");
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    fake_kube_put_pod(bench->server, "ns", "demo-0", "n1", NULL, RUN_POD "," CC_KEY_HIBERNATE "=true");
+    ck_assert_int_eq(fake_kube_request(bench->server, "DELETE", "/api/v1/namespaces/ns/pods/demo-0", NULL, NULL, NULL),
+                     200);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    ck_assert_ptr_null(vk_provider_get(bench->provider, "ns", "demo-0"));
+    provider_bench_sleep(GUARD_MS);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    ck_assert(!tagged(bench, "hibernate"));
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "latest"), 7);
+}
+
 /* NULL stands for the force-deleted pod's own UID or VM id. */
 static void force_deleted_pod_writes_latest_only_if_awaited(struct provider_bench *bench) {
     static const struct {
@@ -357,6 +373,7 @@ static void (*const cases[])(struct provider_bench *) = {
     tag_that_stays_is_pushed_once,
     resume_does_not_wait,
     pod_that_never_started_does_not_hibernate_a_stray,
+    terminating_pod_does_not_adopt_a_stray_at_a_start,
     late_delete_is_outlasted,
     eviction_ends_beside_a_damaged_tag,
     late_write_of_a_predecessor_is_kept,

@@ -279,6 +279,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"quota-replacing", "the kept state is deleted amid a rollback, under a full quota", 1, story_quota_amid_rollback},
     {"quota-checkpoints", "`keep` is lowered when checkpoints have filled the quota", 1, story_quota_of_checkpoints},
     {"quota-discard", "an image edit cannot keep the hibernated guest", 1, story_quota_at_discard},
+    {"rollback-to-the-kept-state", "the source has the present state, and is deleted amid the rollback", 1,
+     story_rollback_to_the_kept_state},
     {"quota-damaged", "a damaged snapshot is discarded under a full quota", 1, story_quota_at_damaged_discard},
     {"late-untag", "a DELETE of the tag by its name outlives its operator", 1, story_late_untag},
     {"late-tombstone", "a tombstone arrives after a user has hibernated the pod", 1, story_late_tombstone},

@@ -252,6 +252,7 @@ CC_YIELDS void story_latest_of_earlier_set(struct sim_world *world);
 /* scenarios_quotas.c */
 CC_YIELDS void story_quota_at_damaged_discard(struct sim_world *world);
 CC_YIELDS void story_quota_at_discard(struct sim_world *world);
+CC_YIELDS void story_rollback_to_the_kept_state(struct sim_world *world);
 CC_YIELDS void story_quota_of_checkpoints(struct sim_world *world);
 CC_YIELDS void story_quota_at_rollback(struct sim_world *world);
 CC_YIELDS void story_quota_amid_rollback(struct sim_world *world);

@@ -117,3 +117,39 @@ void story_quota_at_discard(struct sim_world *world) {
         sim_violation(world, "a", "a full quota has cost the discarded guest");
     story_delete_set(world);
 }
+
+/* The caller frees it. NULL = there is none. */
+static char *name_of_replaced(const struct sim_world *world) {
+    json_t *all cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const char *name = cc_json_text(cc_json_member(json_array_get(all, i), "metadata"), "name");
+        if (cc_text_contains(name, "-replaced-"))
+            return cc_xstrdup(name);
+    }
+    return NULL;
+}
+
+void story_rollback_to_the_kept_state(struct sim_world *world) {
+    char *kept cc_cleanup(cc_free_p) = NULL;
+
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_suspend(world, true);
+    story_settle(world);
+    cc_memory_registry_set_hook(world->store, refuse_hibernate_tag, NULL);
+    world->operators[0].slow_write_ms = 1000;
+    sim_user_restore(world, "a", "s");
+    for (int i = 0; i < 100 && !kept; i++) {
+        sim_sleep(world, 100);
+        kept = name_of_replaced(world);
+    }
+    sim_user_restore(world, "a", kept);
+    sim_sleep(world, 20000);
+    sim_user_delete_snapshot(world, cc_text_or(kept, "none"));
+    sim_sleep(world, 2000);
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    story_suspend(world, false);
+    story_settle(world);
+    story_delete_set(world);
+}

@@ -121,4 +121,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/memory/forced_evictions.c",
                    "if (!may_be_saved(pass, guest))", "if (may_be_saved(pass, guest) || pass)")],
     },
+    {
+        "name": "rollback-keeps-in-its-source",
+        "scenario": "rollback-to-the-kept-state",
+        "why": "a rollback and the deletion of its source wait for each other",
+        "edits": [("cocoon-operator/cocoonset/requests/restore.c",
+                   "\"%s-2\"", "\"%s\"")],
+    },
 ]

@@ -366,6 +366,19 @@ static void sub_agent_not_resumed_registry_less(struct provider_bench *bench) {
     ck_assert(fake_host_has_snapshot(bench->host, "vk-ns-demo-1-d239dc"));
 }
 
+/* The request is withdrawn after the save, and the delete is the first to see that. */
+static void sub_agent_not_removed_registry_less(struct provider_bench *bench) {
+    provider_bench_make(bench, "demo-1", RUN_POD "," CC_KEY_VM_NAME "=vk-ns-demo-1-d239dc");
+    provider_bench_own(bench, "demo-1");
+    fake_host_fail_nth(bench->host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    fake_host_fail_nth(bench->host, "vm inspect", 2, (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert_int_eq(provider_bench_change(bench, "demo-1", CC_KEY_HIBERNATE "=true", NULL), 0);
+    ck_assert(vk_entry_find(bench->provider, "ns", "demo-1")->state.vm == VK_VM_REMOVING);
+    provider_bench_annotate(bench, "demo-1", CC_KEY_HIBERNATE);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-1", NULL), 0);
+    ck_assert(fake_host_has_snapshot(bench->host, "vk-ns-demo-1-d239dc"));
+}
+
 /* Its remove after a hibernate is still owed: the guest is in the local snapshot, and nowhere else (seed 60630). */
 static void remove_owed_registry_less(struct provider_bench *bench) {
     make(bench, RUN_POD);
@@ -464,6 +477,7 @@ START_TEST(delete__asleep_registry_less) {
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, awake_registry_less);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, not_yet_awake_registry_less);
     provider_bench_run(&(struct provider_bench_options){.no_registry = true}, sub_agent_not_resumed_registry_less);
+    provider_bench_run(&(struct provider_bench_options){.no_registry = true}, sub_agent_not_removed_registry_less);
 }
 END_TEST
 

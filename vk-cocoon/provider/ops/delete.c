@@ -182,10 +182,13 @@ static bool is_only_copy(struct vk_op *op, bool has_vm) {
         return false;
     bool is_not_resumed =
         !has_vm && !vk_pod_has_id(op->pod) && (phase == VK_PHASE_CREATING || vk_phase_is_failed(phase));
+    /* The id is cleared after the save, and the request may have been withdrawn since. */
+    bool is_saved = !vk_pod_has_id(op->pod) && (phase == VK_PHASE_HIBERNATING || vk_phase_is_failed(phase));
 
     /* A sub-agent that has run since is forked again, and its old snapshot would stand in the way. */
     if (!vk_registry(op->provider))
-        return (is_hibernated || is_not_resumed || cc_role_of_pod(op->pod, op->spec.vm_name) != CC_ROLE_IS_SUB_AGENT) &&
+        return (is_hibernated || is_not_resumed || cc_role_of_pod(op->pod, op->spec.vm_name) != CC_ROLE_IS_SUB_AGENT ||
+                is_saved) &&
                !vk_set_is_going(op);
     /* A resume that never got a VM may have failed for want of the tag. */
     if (!is_hibernated)

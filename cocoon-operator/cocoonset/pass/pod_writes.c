@@ -61,7 +61,7 @@ int op_pass_annotate_pod(struct op_pass *pass, struct op_owned_pod *owned, struc
         if (cc_text_equal(annotation.key, CC_KEY_HIBERNATE) && cc_strmap_has(&meta->annotations, parts_of_request[i]))
             cc_patch_annotation(patch, parts_of_request[i], NULL);
     cc_patch_annotation(patch, annotation.key, annotation.value);
-    /* It counts only as part of a request, and without a registry a main that has no node has got none. */
+    /* A node defers only a pod that is asked to hibernate. Without a registry, an unscheduled main is not yet. */
     if (cc_text_equal(annotation.key, CC_KEY_DEFER_BOOT) && annotation.value && !cc_pod_is_hibernating(owned->pod))
         cc_patch_annotation(patch, CC_KEY_HIBERNATE, "true");
     if (evicts || (hibernates && cc_cocoonset_is_idle_suspended(pass->set)))

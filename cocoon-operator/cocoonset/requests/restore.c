@@ -271,8 +271,7 @@ CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, c
         return 0;
     struct op_snapshot_plan plan = {.kind = CC_KIND_REPLACED, .members = work->old, .count = work->old_count};
     plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
-    /* A cancelled rollback has kept the same state, and this one restores that. Its deletion would wait for this one.
-     */
+    /* The source cannot also be the copy: if a user deleted it, deletion and rollback would wait for each other. */
     if (cc_text_equal(plan.name, progress->status.request.snapshot_name))
         plan.name = cc_arena_printf(&pass->arena, "%s-2", plan.name);
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);

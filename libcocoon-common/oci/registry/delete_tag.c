@@ -274,7 +274,10 @@ static CC_YIELDS int check_unmoved(const struct deletion *deletion, const char *
     char digest[CC_DIGEST_BYTES] = "";
     if (!expected || cc_text_equal(deletion->digest, expected))
         return 0;
-    if (registry->ops->get_manifest(registry->ctx, deletion->repository, deletion->digest, &manifest, NULL) == 0)
+    int rc = registry->ops->get_manifest(registry->ctx, deletion->repository, deletion->digest, &manifest, err);
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
+    if (rc == 0)
         cc_digest_of(manifest.body.data, manifest.body.len, digest);
     return *digest && cc_text_equal(digest, expected)
                ? 0

@@ -390,6 +390,23 @@ static bool run_race(int of_kind, bool shared, struct race *race) {
     return race->happened;
 }
 
+static int deny_get(void *ctx CC_UNUSED, const char *repository CC_UNUSED, const char *reference CC_UNUSED,
+                    struct cc_manifest_bytes *ret CC_UNUSED, struct cc_err *err) {
+    return cc_err_set(err, CC_DENIED, "403");
+}
+
+FIBER_TEST(delete_tag__at_another_digest_keeps_the_tag_and_names_the_cause) {
+    struct cc_tag_deletion result;
+    char digest[CC_DIGEST_BYTES];
+    put("hibernate", "older");
+    note_digest("hibernate", digest);
+    put("hibernate", "newer");
+    ck_assert_int_eq(cc_registry_delete_tag_at(&port, REPO, "hibernate", digest, &result, NULL), CC_UNAVAILABLE);
+    ops.get_manifest = deny_get;
+    ck_assert_int_eq(cc_registry_delete_tag_at(&port, REPO, "hibernate", digest, &result, NULL), CC_DENIED);
+    ck_assert(has("hibernate"));
+}
+
 /* A push that moves the tag holds the newest state of the VM. No registry compares and swaps, so nothing protects it
  * right before a write to the tag itself; a DELETE by digest cannot hit it. */
 FIBER_TEST(delete_tag__a_push_meanwhile_stays) {
@@ -478,6 +495,7 @@ int main(void) {
     tcase_add_test(tests, delete_tag__fails_when_neither_delete_nor_push_works);
     tcase_add_test(tests, delete_tag__an_incomplete_view_deletes_no_manifest);
     tcase_add_test(tests, delete_tag__keeps_what_an_unlisted_latest_or_an_index_needs);
+    tcase_add_test(tests, delete_tag__at_another_digest_keeps_the_tag_and_names_the_cause);
     tcase_add_test(tests, delete_tag__a_push_meanwhile_stays);
     tcase_add_test(tests, delete_tag__a_tag_written_meanwhile_keeps_its_manifest);
     tcase_add_test(tests, delete_tag__every_single_fault_is_safe);

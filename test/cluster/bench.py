@@ -111,7 +111,7 @@ def measure(cluster):
     before = [cpu_seconds(d.pid) for d in daemons]
     requests = [requests_by_verb(p) for p in ports]
     begin = time.monotonic()
-    cluster.apply({"apiVersion": "v1", "kind": "List", "items": [manifest(i) for i in range(SETS)]})
+    cluster.apply(*(manifest(i) for i in range(SETS)))
     applied = time.monotonic() - begin
 
     def running():

@@ -25,7 +25,8 @@ def block(page, heading, language="sh"):
 def bash(script, directory, environment, status=0):
     done = subprocess.run(["bash", "-ec", script], cwd=directory, env=environment, capture_output=True, text=True,
                           timeout=10 * PATIENCE, check=False)
-    expect(f"exit status of\n{script}\n{done.stdout}{done.stderr}", done.returncode, status)
+    cause = done.stderr.strip().rpartition("\n")[2]  # the summary of .ci/run shows only the first lines of a failure
+    expect(f"{cause}\nexit status of\n{script}\n{done.stdout}{done.stderr}", done.returncode, status)
     return done.stderr if status else done.stdout
 
 

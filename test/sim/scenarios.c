@@ -286,6 +286,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-tombstone", "a tombstone arrives after a user has hibernated the pod", 1, story_late_tombstone},
     {"two-rollbacks", "the write of a rollback arrives after the next rollback", 1, story_two_rollbacks},
     {"two-rollbacks-released", "the same without a pod", 1, story_two_rollbacks_released},
+    {"edit-after-late-delete", "an image edit discards a snapshot while an earlier DELETE may still arrive", 1,
+     story_edit_after_late_delete},
     {"late-create", "the pod of a resume is created after the next suspend", 1, story_late_create},
     {"late-delete", "the snapshot of a resume is deleted after the next suspend", 1, story_late_delete},
     {"late-seed", "a rollback's write of the tag takes effect after its timeout", 1, story_late_seed},

@@ -139,6 +139,7 @@ CC_YIELDS void story_late_untag(struct sim_world *world);
 CC_YIELDS void story_late_tombstone(struct sim_world *world);
 CC_YIELDS void story_two_rollbacks(struct sim_world *world);
 CC_YIELDS void story_two_rollbacks_released(struct sim_world *world);
+CC_YIELDS void story_edit_after_late_delete(struct sim_world *world);
 
 /* scenarios_moves.c */
 CC_YIELDS void story_release(struct sim_world *world);

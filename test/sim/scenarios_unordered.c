@@ -74,3 +74,26 @@ void story_two_rollbacks(struct sim_world *world) {
 void story_two_rollbacks_released(struct sim_world *world) {
     roll_back_twice(world, true);
 }
+
+void story_edit_after_late_delete(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    world->late_order = (struct sim_late_order){SIM_REGISTRY_LATE_DELETE, "DELETE", ""};
+    story_suspend(world, false);
+    sim_sleep(world, WORK_MS);
+    story_suspend(world, true);
+    sim_sleep(world, WORK_MS);
+    const char *vm_name = sim_ledger_of_pod(world, "a-0")->name;
+    char *manifest cc_cleanup(cc_free_p) = story_tagged_manifest(world, vm_name);
+
+    /* So that the manifest outlasts the discard. */
+    if (manifest)
+        cc_memory_registry_put_tag(world->store, vm_name, "mine", manifest);
+    sim_user_cordon(world, "node-0", true);
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_sleep(world, WORK_MS);
+    sim_user_cordon(world, "node-0", false);
+    resume_and_end(world);
+}

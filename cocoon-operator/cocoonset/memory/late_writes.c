@@ -75,14 +75,22 @@ bool op_late_copies_are_pending(struct op_pass *pass) {
     return true;
 }
 
+/* A discarded snapshot stays recorded until the next pod runs. Its tag would block that pod, or be resumed by it. */
+static bool was_created_without(const struct cc_pod *pod, const struct cc_memory_id *recorded) {
+    return cc_pod_number(pod) > recorded->epoch.pod && !*cc_pod_memory(pod).digest &&
+           !op_pod_is_marked_for_restore(pod) && !op_pod_reports_hibernated(pod);
+}
+
 /* An eviction, or an annotation of its pod, hibernates a guest whatever the set waits for. The tag is needed from
  * the commit on, which clears the VM id and may come long before the report `hibernated`. */
 CC_YIELDS static int put_back(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
     const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
     const char *vm_name = op_pass_vm_name(pass, pod_name);
     enum op_vm_state state = op_reclaim_state(&pass->record, vm_name);
-    if (!*op_record_get(&pass->memories, pod_name).id.digest || state == OP_VM_DISCARD ||
-        (owned ? op_pod_may_have_run(owned->pod) : state == OP_VM_UNRECORDED))
+    struct cc_memory_id recorded = op_record_get(&pass->memories, pod_name).id;
+    if (!*recorded.digest || state == OP_VM_DISCARD ||
+        (owned ? op_pod_may_have_run(owned->pod) || was_created_without(owned->pod, &recorded)
+               : state == OP_VM_UNRECORDED))
         return 0;
     int rc = op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){.may_be_removed_late = true},
                               &(struct op_choice){0}, err);

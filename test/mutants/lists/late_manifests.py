@@ -128,4 +128,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/requests/restore.c",
                    "\"%s-2\"", "\"%s\"")],
     },
+    {
+        "name": "discard-put-back",
+        "scenario": "edit-after-late-delete",
+        "why": "the repair after a late DELETE restores a tag that was discarded",
+        "edits": [("cocoon-operator/cocoonset/memory/late_writes.c",
+                   "cc_pod_number(pod) > recorded->epoch.pod &&", "cc_pod_number(pod) < recorded->epoch.pod &&")],
+    },
 ]

@@ -298,6 +298,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"backup-deleted", "a restored set is deleted before the old pod has gone", 1, story_backup_deleted},
     {"backup-displaced-deleted", "a restored set whose tag is outdated is deleted at once", 1,
      story_backup_displaced_deleted},
+    {"suspended-pod-replaced", "the next pod of a suspended set does not resume its guest", 1,
+     story_suspended_pod_replaced},
     {"late-copy", "a CocoonSnapshot is deleted after its copy has timed out", 1, story_late_copy},
     {"late-write-collected", "garbage is collected after a late write", 1, story_late_write_collected},
     {"latest-ahead", "a set is deleted whose older :latest has a later time", 2, story_latest_ahead},

@@ -228,6 +228,7 @@ CC_YIELDS void story_stranded(struct sim_world *world);
 /* scenarios_backups.c */
 CC_YIELDS void story_backup_deleted(struct sim_world *world);
 CC_YIELDS void story_backup_displaced_deleted(struct sim_world *world);
+CC_YIELDS void story_suspended_pod_replaced(struct sim_world *world);
 CC_YIELDS void story_backup_captured(struct sim_world *world);
 CC_YIELDS void story_backup_evicted(struct sim_world *world);
 CC_YIELDS void story_backup_displaced(struct sim_world *world);

@@ -2,6 +2,8 @@
 #include "backups.h"
 #include "base/json.h"
 #include "scenarios.h"
+#include "late_requests.h"
+#include "meta/keys.h"
 
 CC_YIELDS static json_t *suspend_and_back_up(struct sim_world *world) {
     story_suspend(world, true);
@@ -132,5 +134,22 @@ void story_backup_displaced_deleted(struct sim_world *world) {
     }
     sim_late_write_deliver(world, sim_ledger_of_pod(world, "a-0"));
     sim_backup_restore(world, backup, false);
+    story_delete_set(world);
+}
+
+void story_suspended_pod_replaced(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    json_t *backup cc_cleanup(cc_json_decref_p) = suspend_and_back_up(world);
+
+    /* The pod reaches its node before the operator sees it. */
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_RESTORE};
+    sim_user_delete_pod(world, "a-0");
+    sim_sleep(world, 5000);
+    world->operators[0].held = "/pods";
+    sim_sleep(world, SIM_LATE_MAX_MS);
+    if (!sim_ledger_of_pod(world, "a-0")->is_asleep)
+        sim_violation(world, "f", "the guest of a suspended set has resumed");
+    world->operators[0].held = NULL;
+    restore(world, backup);
     story_delete_set(world);
 }

@@ -88,6 +88,18 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_pod_require_firewall(job->pod);
 }
 
+/* A later request could come after the node has resumed the guest. A snapshot without an epoch may be of the Go node,
+ * which acts on the request only when a pod is updated. */
+static void keep_hibernated(const struct job *job) {
+    const struct cc_cocoonset *set = job->pass->set;
+
+    if (!cc_cocoonset_is_suspended(set) || !job->snapshot || job->snapshot->id.epoch.pod == 0)
+        return;
+    cc_json_set_text(annotations_of(job->pod), CC_KEY_HIBERNATE, "true");
+    if (cc_cocoonset_is_idle_suspended(set))
+        cc_json_set_text(annotations_of(job->pod), CC_KEY_HIBERNATE_IF_IDLE, "true");
+}
+
 /* A node restores an unmarked main or toolbox if it finds a snapshot, but boots it fresh should the registry deny the
  * tag for a moment; and it refuses to fork over one. Only the node sees whether an unmarked pod finds its snapshot. */
 static void mark(struct job *job) {
@@ -109,6 +121,7 @@ static void mark(struct job *job) {
     /* So that the snapshot is deleted later, also if its CocoonHibernation goes meanwhile. */
     if (job->snapshot && !is_recorded)
         op_pass_record(pass, job->vm_name, forks ? OP_VM_ON_POD_GONE : OP_VM_ON_SNAPSHOT);
+    keep_hibernated(job);
     place(job, guest);
     op_late_create_annotate(pass, annotations);
     op_owner_metadata(pass, NULL, json_object_get(job->pod, "metadata"));

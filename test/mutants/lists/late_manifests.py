@@ -135,4 +135,11 @@ MUTANTS = [
         "edits": [("cocoon-operator/cocoonset/memory/late_writes.c",
                    "cc_pod_number(pod) > recorded->epoch.pod &&", "cc_pod_number(pod) < recorded->epoch.pod &&")],
     },
+    {
+        "name": "suspended-guest-resumes",
+        "scenario": "suspended-pod-replaced",
+        "why": "the next pod of a suspended set is created without the hibernate request",
+        "edits": [("cocoon-operator/cocoonset/act/create.c",
+                   "job->snapshot->id.epoch.pod == 0", "job->snapshot->id.epoch.pod > 0")],
+    },
 ]

@@ -9,6 +9,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/status_writes.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "meta/vm_name.h"
@@ -95,12 +96,17 @@ CC_YIELDS static int report(struct op_pass *pass, const char *pod_name, const ch
     if (found->stored->is_present && !found->stored->refusal && !op_guests_find(&pass->guests, pod_name))
         op_guests_put_hibernated(&pass->guests, pod_name, NULL, &pass->arena);
     if (found->source == OP_SOURCE_OLDER_TAG || found->source == OP_SOURCE_OTHER_LATEST) {
-        op_loss_record(pass, pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT,
-                       "the set was restored from a backup that records %s; the guest resumes from :%s (%s), which may "
-                       "be older or newer",
-                       cc_text_or(memory.id.digest, "no digest"),
-                       found->source == OP_SOURCE_OLDER_TAG ? CC_TAG_HIBERNATE : CC_TAG_LATEST,
-                       found->stored->id.digest);
+        const struct cc_cocoonset_status *history = op_pass_history(pass);
+        const struct cc_loss_status *stored = op_loss_find(history->losses, history->loss_count, pod_name);
+        const char *message = cc_arena_printf(
+            &pass->arena,
+            "the set was restored from a backup that records %s; the guest resumes from :%s (%s), which may "
+            "be older or newer",
+            cc_text_or(memory.id.digest, "no digest"),
+            found->source == OP_SOURCE_OLDER_TAG ? CC_TAG_HIBERNATE : CC_TAG_LATEST, found->stored->id.digest);
+        /* The write of the tag that follows may fail many times. */
+        if (!stored || !cc_text_equal(stored->message, message))
+            op_loss_record(pass, pod_name, vm_name, CC_LOSS_OLDER_SNAPSHOT, "%s", message);
         return op_losses_store(pass, err);
     }
     return 0;

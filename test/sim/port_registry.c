@@ -153,6 +153,8 @@ int sim_registry_store(struct sim_daemon *daemon, const char *repository, const 
 
         if (vm && daemon->kind == SIM_NODE && strcmp(reference, CC_TAG_HIBERNATE) == 0)
             cc_digest_of(text, bytes, vm->damaged);
+        if (vm && daemon->kind == SIM_NODE && strcmp(reference, CC_TAG_LATEST) == 0)
+            cc_digest_of(text, bytes, vm->damaged_latest);
         sim_registry_collect(world);
         manner->accept_dangling = true;
     }

@@ -1,9 +1,9 @@
 /* Stories of sets that are restored from a backup. */
 #include "backups.h"
 #include "base/json.h"
-#include "scenarios.h"
 #include "late_requests.h"
 #include "meta/keys.h"
+#include "scenarios.h"
 
 CC_YIELDS static json_t *suspend_and_back_up(struct sim_world *world) {
     story_suspend(world, true);

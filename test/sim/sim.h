@@ -247,10 +247,11 @@ struct sim_vm {
     char kept_uid[40];            /* of the pod that was flagged to keep its snapshot before it was deleted */
     bool is_stray[SIM_NODES_MAX]; /* its pod on that host was forced away: a VM there is not the guest, until adopted */
     int64_t forced_ms[SIM_NODES_MAX];
-    bool has_late_tag;                /* that was on its way then: nobody has recorded it, and it stays */
-    char ids[SIM_NODES_MAX][32];      /* of its VM on each host, "" = none */
-    char last_ids[SIM_NODES_MAX][32]; /* the same, also of one that has gone */
-    char damaged[CC_DIGEST_BYTES];    /* a node's last :hibernate manifest whose blobs the registry has lost */
+    bool has_late_tag;                    /* that was on its way then: nobody has recorded it, and it stays */
+    char ids[SIM_NODES_MAX][32];          /* of its VM on each host, "" = none */
+    char last_ids[SIM_NODES_MAX][32];     /* the same, also of one that has gone */
+    char damaged[CC_DIGEST_BYTES];        /* a node's last :hibernate manifest whose blobs the registry has lost */
+    char damaged_latest[CC_DIGEST_BYTES]; /* the same for :latest */
     struct sim_late_write late;
     struct sim_loss loss;
     struct sim_lineage lineage;

@@ -279,9 +279,10 @@ void sim_user_remove_strays(struct sim_world *world) {
 
 /* The registry lost blobs of a push, and the guest was lost before its node could push again. */
 static bool has_only_a_damaged_snapshot(struct sim_world *world, const struct sim_vm *vm, const char *tag) {
-    return vm->may_lose && sim_ledger_tag_value(world, vm->name) == 0 && *vm->damaged &&
-           !sim_ledger_is_live(world, vm->name) &&
-           cc_text_equal(vm->damaged, cc_memory_registry_tag(world->store, vm->name, tag));
+    const char *digest = cc_memory_registry_tag(world->store, vm->name, tag);
+
+    return vm->may_lose && sim_ledger_tag_value(world, vm->name) == 0 && !sim_ledger_is_live(world, vm->name) &&
+           digest && (cc_text_equal(digest, vm->damaged) || cc_text_equal(digest, vm->damaged_latest));
 }
 
 void sim_user_discard_stranded(struct sim_world *world) {

@@ -113,6 +113,22 @@ static void without_a_tag_only_a_restored_set_uses_latest(void *arg) {
     }
 }
 
+static void a_latest_that_cannot_be_tagged_is_reported_once(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin(&t, "{" AGENT "}", NULL);
+    record(&t, "old", push(&t, "latest", "7.2", "demo"));
+    push(&t, "latest", "", "demo");
+    cc_memory_registry_fail(t.store, CC_REGISTRY_PUT_MANIFEST, 1, -1, CC_DENIED, 403, NULL, false);
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_ne(op_pass(&t), 0);
+    cc_memory_registry_heal(t.store);
+    op_passes(&t, 4);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
+    ck_assert_int_eq(op_count_events(&t, "GuestStateLost"), 1);
+    op_test_end(&t);
+}
+
 static void a_backup_does_not_displace_the_guest_of_a_later_set(void *arg) {
     struct op_test t;
     (void)arg;
@@ -257,6 +273,7 @@ static const cc_fiber_fn cases[] = {a_fork_that_fails_later_does_not_record_its_
                                     the_tag_wins_unless_it_is_older,
                                     a_copy_has_no_epoch,
                                     without_a_tag_only_a_restored_set_uses_latest,
+                                    a_latest_that_cannot_be_tagged_is_reported_once,
                                     a_backup_does_not_displace_the_guest_of_a_later_set,
                                     a_record_cannot_outrank_the_live_pod,
                                     a_resume_whose_pod_goes_unseen_is_reported,

@@ -27,8 +27,8 @@
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 
-/* A first boot that reported an error may have worked, and the next attempt then adopts its VM. Nothing else on the pod
- * keeps the operator from replacing it meanwhile, not even the id of a VM that has vanished. */
+/* A boot or restore that reported an error may have worked, and the next attempt adopts its VM. The operator would
+ * replace an unmarked pod meanwhile, even one that has the id of a VM that has vanished. */
 CC_YIELDS static bool may_have_booted(const struct vk_op *op) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     const char *name = op->spec.vm_name;
@@ -52,7 +52,7 @@ static int fail(struct vk_op *op, const char *reason, bool is_restore, const str
         return err->code;
     if (is_restore)
         vk_count1(op->provider->metrics.wake, "failed");
-    else if (op->pod_reason != CC_POD_REASON_SOURCE_CONFLICT && may_have_booted(op))
+    if (op->pod_reason != CC_POD_REASON_SOURCE_CONFLICT && may_have_booted(op))
         op->pod_reason = CC_POD_REASON_VM_UNKNOWN;
     vk_count_lifecycle(op->provider, "create", "failed", "");
     vk_event_warn(op->provider, op->pod, reason, "create: %s", err->msg);

@@ -32,6 +32,16 @@ static void vm_that_follows_a_vanished_one_is_shown(struct provider_bench *bench
     cc_pod_unref(pod);
 }
 
+static void restored_vm_of_an_unmarked_pod_is_shown(struct provider_bench *bench) {
+    provider_bench_make(bench, "demo-0", RUN_POD);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    fake_host_fail_nth(bench->host, "vm clone", 1, (struct fake_fault){.kind = FAKE_FAIL_AFTER});
+    ck_assert(may_hold_guest_after(bench, FAKE_FAIL));
+    ck_assert(fake_host_has_vm(bench->host, N));
+}
+
 static void unknown_vm_is_shown(struct provider_bench *bench) {
     fake_host_fail_always(bench->host, "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
     ck_assert(may_hold_guest_after(bench, FAKE_FAIL));
@@ -61,8 +71,12 @@ static void macos_guest_that_runs_is_shown(struct provider_bench *bench) {
 }
 
 static void (*const cases[])(struct provider_bench *) = {
-    vm_that_runs_is_shown,          vm_that_follows_a_vanished_one_is_shown,       unknown_vm_is_shown,
-    macos_guest_that_runs_is_shown, retry_boots_only_once_the_failure_is_replaced,
+    vm_that_runs_is_shown,
+    vm_that_follows_a_vanished_one_is_shown,
+    unknown_vm_is_shown,
+    macos_guest_that_runs_is_shown,
+    retry_boots_only_once_the_failure_is_replaced,
+    restored_vm_of_an_unmarked_pod_is_shown,
 };
 
 START_TEST(failed_boot__hides_no_vm) {

@@ -96,6 +96,25 @@ static void force_deleted_pod_keeps_its_hibernated_copy(struct provider_bench *b
     expect_hibernated(bench, 77);
 }
 
+static void vm_that_started_after_the_delete_is_evicted(struct provider_bench *bench) {
+    make(bench);
+    /* This version of the pod is from before its VM, and is the last that the watch delivers. */
+    provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID "=");
+    ck_assert_int_eq(fake_kube_request(bench->server, "DELETE", "/api/v1/namespaces/ns/pods/demo-0", NULL, NULL, NULL),
+                     200);
+    const struct cc_pod *deleted = provider_bench_pod(bench, "demo-0");
+
+    provider_bench_evict(bench, "demo-0");
+    fake_kube_fail(bench->server, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS, .count = -1, .status = 503});
+    ck_assert_int_ne(vk_provider_delete(bench->provider, deleted, NULL), 0);
+    expect_held_running(bench);
+    fake_kube_heal(bench->server);
+    ck_assert_int_eq(vk_provider_delete(bench->provider, deleted, NULL), CC_UNAVAILABLE);
+    cc_pod_unref(deleted);
+    provider_bench_drive(bench, 120000);
+    expect_hibernated(bench, 77);
+}
+
 static void local_hibernate_keeps_the_vm_until_it_is_published(struct provider_bench *bench) {
     make(bench);
     provider_bench_evict(bench, "demo-0");
@@ -457,6 +476,7 @@ static const struct {
     {.body = discard_does_not_wait_for_a_restored_set},
     {.body = local_guest_does_not_wait_for_a_restored_set, .options = {.no_registry = true}},
     {.body = force_deleted_pod_keeps_its_hibernated_copy},
+    {.body = vm_that_started_after_the_delete_is_evicted},
     {.body = overwrites_a_leftover_tag},
     {.body = waits_for_the_operator_for_a_limited_time},
     {.body = needs_the_annotation},

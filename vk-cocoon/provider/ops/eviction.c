@@ -15,6 +15,7 @@
 #include "provider/publish/loss.h"
 #include "provider/publish/saved_pod.h"
 #include "provider/state/busy.h"
+#include "provider/state/names.h"
 #include "provider/state/transition.h"
 
 #define WARNING_PAUSE_MS 600000 /* events expire after an hour */
@@ -84,9 +85,21 @@ static bool is_disrupted(const struct cc_pod *pod) {
     return vk_pod_is_evicted(pod) || cc_pod_is_discarded_by_eviction(pod);
 }
 
+/* A plain delete gives up the VM that the pod shows. Another one may have started since, and after an eviction that the
+ * watch has not delivered. */
+static bool may_have_newer_vm(const struct vk_op *op) {
+    const struct vk_vm *vm = op->entry->vm;
+
+    if (!cc_text_equal(cc_pod_annotation(op->pod, CC_KEY_DISRUPTION_POLICY), CC_DISRUPTION_HIBERNATE))
+        return false;
+    return vm ? !cc_text_equal(vm->id, cc_pod_annotation(op->pod, CC_KEY_VM_ID))
+              : vk_named_find(op->provider, op->spec.vm_name, false) != NULL;
+}
+
 int vk_eviction_decide(struct vk_op *op, bool *ret, struct cc_err *err) {
     struct vk_entry *entry = op->entry;
-    bool may_be = entry->is_evicted || is_disrupted(op->pod) || is_disrupted(vk_entry_newest(entry, op->pod));
+    bool may_be = entry->is_evicted || is_disrupted(op->pod) || is_disrupted(vk_entry_newest(entry, op->pod)) ||
+                  may_have_newer_vm(op);
 
     *ret = false;
     if (!may_be || entry->state.deletion != VK_DELETION_NONE || cc_text_is_empty(op->spec.vm_name))

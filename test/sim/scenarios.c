@@ -509,6 +509,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"idle-exec", "a session wakes a retained pod", 1, story_idle_exec},
     {"idle-stale-report", "a suspend follows a wake that the node has not seen", 1, story_idle_stale_report},
     {"idle-slow-reclaim", "a woken guest is idle again before its tag is deleted", 1, story_idle_slow_reclaim},
+    {"idle-pod-replaced", "the next pod of an idle set stays hibernated until a session opens", 1,
+     story_idle_pod_replaced},
     {"expiry", "a set expires, is extended, and is deleted", 1, story_expiry},
     {"old-running", "taken over from an older operator: running", 2, story_takeover_running},
     {"old-suspending", "taken over on the way to sleep, without a record", 2, story_takeover_suspending},

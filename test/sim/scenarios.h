@@ -122,6 +122,7 @@ CC_YIELDS void story_idle_late_session(struct sim_world *world);
 CC_YIELDS void story_idle_exec(struct sim_world *world);
 CC_YIELDS void story_idle_stale_report(struct sim_world *world);
 CC_YIELDS void story_idle_slow_reclaim(struct sim_world *world);
+CC_YIELDS void story_idle_pod_replaced(struct sim_world *world);
 CC_YIELDS void story_expiry(struct sim_world *world);
 
 /* scenarios_command.c */

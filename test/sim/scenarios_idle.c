@@ -71,12 +71,9 @@ void story_idle_late_session(struct sim_world *world) {
 }
 
 /* A session that its daemon's death cuts off is opened again. */
-void story_idle_exec(struct sim_world *world) {
-    story_create(world, &(struct sim_set_spec){.policy = "never"});
+CC_YIELDS static void resume_by_session(struct sim_world *world) {
     const struct sim_use *use = &sim_ledger_of_pod(world, "a-0")->use;
 
-    sim_user_patch_set(world, "a", IDLE);
-    fall_idle(world, "a-0");
     for (int64_t ms = 0; use->sessions[0] == 0 && !world->is_failed; ms += 1000) {
         if (ms % 200000 == 0)
             sim_user_session(world, "a-0", 30000);
@@ -85,6 +82,13 @@ void story_idle_exec(struct sim_world *world) {
         sim_sleep(world, 1000);
     }
     sim_sleep(world, 30000);
+}
+
+void story_idle_exec(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_patch_set(world, "a", IDLE);
+    fall_idle(world, "a-0");
+    resume_by_session(world);
     fall_idle(world, "a-0");
     story_delete_set(world);
 }
@@ -134,4 +138,21 @@ void story_expiry(struct sim_world *world) {
     story_settle(world);
     if (sim_set(world, "a"))
         sim_violation(world, "k", "the expired set is not deleted");
+}
+
+void story_idle_pod_replaced(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    const struct sim_vm *vm = sim_ledger_of_pod(world, "a-0");
+
+    sim_user_patch_set(world, "a", IDLE);
+    fall_idle(world, "a-0");
+    uint64_t memory = vm->value;
+
+    sim_user_delete_pod(world, "a-0");
+    fall_idle(world, "a-0");
+    if (vm->value != memory)
+        sim_violation(world, "k", "the guest of an idle set has resumed without a request");
+    resume_by_session(world);
+    story_expect_memory(world, "a-0", memory);
+    story_delete_set(world);
 }

@@ -69,4 +69,10 @@ MUTANTS = [
         "edits": [(OP + "requests/idle.c", "*ret_ends = op_expiry_deletes(pass->set) && has_expired(pass);",
                    "*ret_ends = has_expired(pass);")],
     },
+    {
+        "name": "idle-pod-ignores-sessions",
+        "scenario": "idle-pod-replaced",
+        "why": "a session cannot resume the guest in the next pod of an idle set",
+        "edits": [("cocoon-operator/cocoonset/act/create.c", "if (cc_cocoonset_is_idle_suspended(set))", "if (false)")],
+    },
 ]

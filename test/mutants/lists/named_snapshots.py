@@ -192,7 +192,7 @@ MUTANTS = [
     },
     {
         "name": "saved-guest-is-discarded",
-        "scenario": "discard-late",
+        "scenario": "discard-unremoved",
         "why": "the next pod of a guest that is saved on its node boots fresh elsewhere",
         "edits": [(PLAN + "decide.c", " && !(is_saved && is_to_record))", ")")],
     },

@@ -225,6 +225,7 @@ MUTANTS = [
     {
         "name": "sleeper-taken-for-an-exit",
         "scenario": "late-rollback",
+        "fault": ("node-1 PATCH .*/pods/a-0$", "killed before"),
         "why": "a pod is given up because its VM was removed for its sleep",
         "edits": [(VK + "state/machine.c",
                    "return desired.goal == VK_GOAL_HIBERNATE ? VK_ACTION_NONE : VK_ACTION_CHECK_VM;",

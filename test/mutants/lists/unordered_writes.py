@@ -42,6 +42,7 @@ MUTANTS = [
     {
         "name": "saved-guest-given-up",
         "scenario": "discard-saved",
+        "fault": ("node-1 GET /api/v1/nodes/", "done, answer lost"),
         "why": "a guest that is hibernated already is discarded to end its eviction",
         "edits": [("cocoon-operator/plan/decide.c", "OP_IF_POD_UNCHANGED;\n        return is_disc", "0;\n        return is_disc")],
     },

@@ -106,22 +106,82 @@ static void late_delete_is_outlasted(struct provider_bench *bench) {
     expect_committed(bench);
 }
 
-static void eviction_ends_beside_a_damaged_tag(struct provider_bench *bench) {
-    push_after_a_timeout(bench);
+static void stop_and_lose_config(struct provider_bench *bench) {
     char *text cc_cleanup(cc_free_p) = manifest_of(bench, "hibernate");
     json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
 
     provider_bench_stop(bench);
     cc_memory_registry_drop_blob(bench->store, N, cc_json_text(cc_json_member(manifest, "config"), "digest"));
-    fake_host_lose_vm(bench->host, N, false);
-    provider_bench_drop_local(bench, N);
+}
+
+static void start_and_evict(struct provider_bench *bench) {
     provider_bench_own(bench, "demo-0");
     provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=hibernate");
     provider_bench_evict(bench, "demo-0");
     ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
     provider_bench_sleep(CC_LATE_WRITE_MS);
     ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
+}
+
+static void eviction_ends_beside_a_damaged_tag(struct provider_bench *bench) {
+    push_after_a_timeout(bench);
+    stop_and_lose_config(bench);
+    fake_host_lose_vm(bench->host, N, false);
+    provider_bench_drop_local(bench, N);
+    start_and_evict(bench);
     ck_assert(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "vanished"));
+}
+
+/* The process has ended between the VM's removal and its report. */
+static void lose_config_after_remove(struct provider_bench *bench) {
+    make(bench, 7);
+    request(bench, true);
+    expect_committed(bench);
+    stop_and_lose_config(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=hibernating");
+}
+
+static void removed_guest_is_pushed_again(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    start_and_evict(bench);
+    ck_assert_int_eq(cc_snapshot_check_blobs(&bench->registry, N, "hibernate", NULL), 0);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), 7);
+}
+
+static void eviction_ends_with_nothing_to_push(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    provider_bench_drop_local(bench, N);
+    start_and_evict(bench);
+    ck_assert(tagged(bench, "hibernate"));
+}
+
+static void start_and_resume(struct provider_bench *bench) {
+    provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=hibernated");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_HIBERNATE);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_drive(bench, 20000);
+}
+
+static void own_copy_resumes_beside_a_damaged_tag(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    start_and_resume(bench);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
+}
+
+static void copy_does_not_replace_the_damaged_tag_of_another_node(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    char *text cc_cleanup(cc_free_p) = manifest_of(bench, "hibernate");
+    json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
+
+    cc_json_set_text(json_object_get(manifest, "annotations"), CC_ANNOTATION_FROM_NODE, "n2");
+    cc_json_set_text(json_object_get(manifest, "annotations"), CC_ANNOTATION_EPOCH, "7.2");
+    char *newer cc_cleanup(cc_free_p) = json_dumps(manifest, 0);
+
+    cc_memory_registry_put_tag(bench->store, N, "hibernate", newer);
+    start_and_resume(bench);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    ck_assert(!fake_host_has_vm(bench->host, N) && fake_host_has_snapshot(bench->host, N));
 }
 
 static void lose_tag_before_remove(struct provider_bench *bench) {
@@ -376,6 +436,10 @@ static void (*const cases[])(struct provider_bench *) = {
     terminating_pod_does_not_adopt_a_stray_at_a_start,
     late_delete_is_outlasted,
     eviction_ends_beside_a_damaged_tag,
+    removed_guest_is_pushed_again,
+    eviction_ends_with_nothing_to_push,
+    own_copy_resumes_beside_a_damaged_tag,
+    copy_does_not_replace_the_damaged_tag_of_another_node,
     late_write_of_a_predecessor_is_kept,
     user_may_set_latest_back,
     successor_keeps_latest,

@@ -5,6 +5,39 @@
 #include "oci/snapshot_config.h"
 #include "provider/host/vms.h"
 
+bool vk_manifest_is_unusable(struct vk_provider *provider, const char *vm_name, const char *reference) {
+    struct cc_err why = {0};
+    int rc = cc_snapshot_check_blobs(vk_registry(provider), vm_name, reference, &why);
+
+    return cc_snapshot_is_unusable(rc, &why);
+}
+
+CC_YIELDS static bool was_pushed_here(struct vk_provider *provider, const char *vm_name, const char *reference) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strmap annotations = {0};
+    char digest[CC_DIGEST_BYTES];
+    bool is_present = false;
+    int rc = cc_registry_describe(vk_registry(provider), vm_name, reference, &arena, &is_present, &annotations, digest,
+                                  &(struct cc_err){0});
+
+    return rc == 0 && is_present &&
+           cc_text_equal(cc_strmap_text(&annotations, CC_ANNOTATION_FROM_NODE), provider->options.node_name);
+}
+
+/* Every save replaces the copy, so that is no older than anything this node has pushed. */
+int vk_committed_identify(struct vk_provider *provider, const char *vm_name, const struct vk_committed *committed,
+                          const struct vk_snapshot_record *copy, struct cc_arena *arena,
+                          struct cc_snapshot_identity *ret, struct cc_err *err) {
+    int rc = cc_snapshot_identify(vk_registry(provider), vm_name, committed->reference, arena, ret, err);
+
+    if (rc != CC_PROTOCOL || !copy || !committed->has_saved ||
+        !was_pushed_here(provider, vm_name, committed->reference) ||
+        !vk_manifest_is_unusable(provider, vm_name, committed->reference))
+        return rc;
+    *ret = (struct cc_snapshot_identity){.snapshot_id = copy->id};
+    return 0;
+}
+
 /* One clock made both times. What another node has pushed is the guest's latest save, whatever the clocks say. */
 bool vk_tag_is_behind(const struct vk_provider *provider, const struct cc_snapshot_identity *tag,
                       int64_t copy_created_unix_s) {

@@ -28,7 +28,7 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
     /* A digest fixes the manifest and its config, so the registry could only repeat what was pushed. */
     bool is_pushed = committed->copy_id && cc_text_equal(committed->copy_id, local->id);
 
-    rc = is_pushed ? 0 : cc_snapshot_identify(registry, vm_name, committed->reference, arena, &identity, err);
+    rc = is_pushed ? 0 : vk_committed_identify(provider, vm_name, committed, local, arena, &identity, err);
     if (is_pushed || (rc == 0 && cc_text_equal(identity.snapshot_id, local->id))) {
         vk_count1(provider->metrics.snapshot_verify, "ok");
         *ret = LOCAL_USE;

@@ -1,4 +1,3 @@
-/* A restore that has failed until the retry delay is this long is given up for a push and a clone. */
 #include "provider/ops/hibernate_recovery.h"
 
 #include "base/text.h"
@@ -17,6 +16,7 @@
 #include "provider/publish/loss.h"
 #include "provider/state/transition.h"
 
+/* A restore that has failed until the retry delay is this long is given up for a push and a clone. */
 #define RESTORE_PATIENCE_MS 60000
 
 enum durable { DURABLE_NO, DURABLE_TAG_ONLY, DURABLE_LOCAL_ONLY, DURABLE_BOTH, DURABLE_DIFFERENT };
@@ -33,13 +33,6 @@ static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot
 
     return save == VK_SAVE_NONE && vk_pod_has_id(op->pod) && !cc_flag_is_set(&meta->annotations, CC_KEY_RESTORE) &&
            (was_never_saved || (local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S));
-}
-
-CC_YIELDS static bool is_tag_unusable(const struct vk_op *op) {
-    struct cc_err why = {0};
-    int rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, CC_TAG_HIBERNATE, &why);
-
-    return cc_snapshot_is_unusable(rc, &why);
 }
 
 /* Where the snapshot of this VM name is. BOTH: the tag names the local one; DIFFERENT: another one. *ret_save: what the
@@ -64,11 +57,12 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
     if ((rc == CC_PROTOCOL || names_local) && !op->entry->vm && !vk_pod_has_id(op->pod)) {
         rc = vk_commit_find(op, &committed, err);
         if (rc == 0)
-            rc = cc_snapshot_identify(registry, op->spec.vm_name, committed.reference, &op->arena, &identity, err);
+            rc = vk_committed_identify(op->provider, op->spec.vm_name, &committed, local, &op->arena, &identity, err);
     }
-    /* The VM was lost after a push that the registry did not keep whole. No retry brings that snapshot back. */
-    if (rc == CC_PROTOCOL && !op->entry->vm && vk_pod_has_id(op->pod) && is_tag_unusable(op))
-        rc = CC_NOT_FOUND;
+    /* No retry brings back what the registry did not keep whole. After the commit, a resume reports the damage. */
+    if (rc == CC_PROTOCOL && !op->entry->vm && (vk_pod_has_id(op->pod) || !local) &&
+        vk_manifest_is_unusable(op->provider, op->spec.vm_name, committed.reference))
+        rc = vk_pod_has_id(op->pod) ? CC_NOT_FOUND : 0;
     if (rc == CC_NOT_FOUND && local && is_of_earlier_guest(op, local, *ret_save))
         *ret = DURABLE_NO;
     /* A tag that has lost its config is pushed again from the VM's own save, like one that names another snapshot. */

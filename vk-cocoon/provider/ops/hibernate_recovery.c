@@ -59,8 +59,8 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
         if (rc == 0)
             rc = vk_committed_identify(op->provider, op->spec.vm_name, &committed, local, &op->arena, &identity, err);
     }
-    /* No retry brings back what the registry did not keep whole. After the commit, a resume reports the damage. */
-    if (rc == CC_PROTOCOL && !op->entry->vm && (vk_pod_has_id(op->pod) || !local) &&
+    /* No retry brings back what the registry did not keep whole. An evicted pod leaves the report to the next one. */
+    if (rc == CC_PROTOCOL && !op->entry->vm && (vk_pod_has_id(op->pod) || (!local && op->entry->is_evicted)) &&
         vk_manifest_is_unusable(op->provider, op->spec.vm_name, committed.reference))
         rc = vk_pod_has_id(op->pod) ? CC_NOT_FOUND : 0;
     if (rc == CC_NOT_FOUND && local && is_of_earlier_guest(op, local, *ret_save))

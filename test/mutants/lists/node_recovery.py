@@ -175,7 +175,7 @@ MUTANTS = [
         "name": "lone-baseline-trusted",
         "scenario": "stray",
         "why": "sub-agents are forked from what a forced deletion has left of an earlier main",
-        "edits": [(VK + "host/wake_source.c", "if (cc_text_is_empty(identity.from_node) &&", "if (registry &&")],
+        "edits": [(VK + "host/wake_source.c", "return vk_baseline_remove(provider, vm_name, err);", "return 0;")],
     },
     {
         "name": "stray-adopted-over-a-tag",

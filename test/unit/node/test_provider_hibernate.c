@@ -923,6 +923,38 @@ static void keeps_the_baseline_of_its_own_sleep(struct provider_bench *bench) {
 }
 BENCH_TEST(wake__keeps_the_baseline_of_its_own_sleep, keeps_the_baseline_of_its_own_sleep)
 
+static void expect_resume_without_baseline(struct provider_bench *bench) {
+    provider_bench_drop_local(bench, N);
+    fake_host_add_snapshot(
+        bench->host,
+        &(struct fake_snapshot_spec){.name = "fork-" N, .memory = 1, .created_unix_s = cc_now_wall().ns / CC_NS_PER_S});
+    ask_awake(bench);
+    is_awake(bench);
+    ck_assert(!fake_host_has_snapshot(bench->host, "fork-" N));
+}
+
+static void drops_a_later_baseline(struct provider_bench *bench) {
+    make_asleep(bench, RUN_POD);
+    provider_bench_sleep(5000);
+    expect_resume_without_baseline(bench);
+}
+BENCH_TEST(wake__drops_a_later_baseline, drops_a_later_baseline)
+
+/* As the operator's copy of :latest for a set from a backup. */
+static void drops_the_baseline_if_no_node_is_named(struct provider_bench *bench) {
+    make_asleep(bench, RUN_POD);
+    const char *digest = cc_memory_registry_tag(bench->store, N, "hibernate");
+    json_t *manifest cc_cleanup(cc_json_decref_p) =
+        json_loads(cc_memory_registry_manifest(bench->store, N, digest, NULL), 0, NULL);
+
+    ck_assert_int_eq(json_object_del(json_object_get(manifest, "annotations"), CC_ANNOTATION_FROM_NODE), 0);
+    char *text cc_cleanup(cc_free_p) = json_dumps(manifest, 0);
+
+    cc_memory_registry_put_tag(bench->store, N, "hibernate", text);
+    expect_resume_without_baseline(bench);
+}
+BENCH_TEST(wake__drops_the_baseline_if_no_node_is_named, drops_the_baseline_if_no_node_is_named)
+
 static void stale_copy_goes(struct provider_bench *bench) {
     make_asleep(bench, RUN_POD);
     provider_bench_drop_local(bench, N);
@@ -1350,6 +1382,8 @@ static TCase *make_case(void) {
     tcase_add_test(tcase, wake__from_the_local_copy);
     tcase_add_test(tcase, wake__from_the_registry);
     tcase_add_test(tcase, wake__keeps_the_baseline_of_its_own_sleep);
+    tcase_add_test(tcase, wake__drops_a_later_baseline);
+    tcase_add_test(tcase, wake__drops_the_baseline_if_no_node_is_named);
     tcase_add_test(tcase, wake__local_copy_that_is_not_the_tags);
     tcase_add_test(tcase, hibernate__registry_that_shows_a_push_later);
     tcase_add_test(tcase, wake__registry_that_shows_the_sleep_before);

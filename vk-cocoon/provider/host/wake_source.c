@@ -59,8 +59,8 @@ static int judge_local(struct vk_provider *provider, const char *vm_name, const 
     return cc_err_wrap(err, "verify local snapshot %s", vm_name);
 }
 
-/* Without a copy beside it, as a pod that was deleted by force leaves it. A restore keeps the baseline of its lineage,
- * but of a guest that fell asleep on another node nothing here is known to be that. */
+/* Without a copy beside it, as a pod that was deleted by force leaves it. It may be of another guest of that name,
+ * unless this node pushed the snapshot after it had saved the baseline. */
 static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name, const char *reference,
                                struct cc_arena *arena, struct cc_err *err) {
     const struct cc_registry *registry = vk_registry(provider);
@@ -73,13 +73,14 @@ static int judge_lone_baseline(struct vk_provider *provider, const char *vm_name
         return 0;
     int rc = runtime->ops->snapshot_inspect(runtime->ctx, name, &baseline, err);
 
+    if (rc == CC_NOT_FOUND)
+        return 0;
     if (rc == 0)
         rc = cc_snapshot_identify(registry, vm_name, reference, arena, &identity, err);
     if (rc != 0)
-        return rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "verify fork baseline %s", name);
-    if (cc_text_is_empty(identity.from_node) && !identity.is_copy)
-        return 0;
-    if (cc_text_equal(identity.from_node, provider->options.node_name))
+        return cc_err_wrap(err, "verify fork baseline %s", name);
+    if (cc_text_equal(identity.from_node, provider->options.node_name) &&
+        !vk_tag_is_behind(provider, &identity, baseline->created_unix_s))
         return 0;
     return vk_baseline_remove(provider, vm_name, err);
 }

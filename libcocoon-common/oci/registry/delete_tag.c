@@ -179,8 +179,10 @@ static CC_YIELDS int delete_through_tombstone(const struct deletion *deletion, s
     rc = delete_verified(deletion, tombstone, tombstone, &failure);
     if (rc == CC_UNSUPPORTED)
         return leave_tombstone(deletion, tombstone, err);
-    /* After a transient failure the tombstone stays: it reads as absent, and its next reader deletes it. */
-    if (rc && !cc_code_is_transient(rc) && tag_names(deletion, tombstone, &remains, NULL) == 0 && remains)
+    /* After a transient failure the tombstone stays: it reads as absent, and its next reader deletes it. A 401 is one,
+     * since the DELETE by name has just passed with the same login. */
+    bool is_transient = cc_code_is_transient(rc) || (rc == CC_DENIED && failure.status == 401);
+    if (rc && !is_transient && tag_names(deletion, tombstone, &remains, NULL) == 0 && remains)
         put_back(deletion, &original, &failure);
     return pass_on(rc, &failure, err);
 }

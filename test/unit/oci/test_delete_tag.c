@@ -299,6 +299,17 @@ FIBER_TEST(delete_tag__a_refused_tombstone_is_taken_off_again) {
     ck_assert_str_eq(cc_memory_registry_tag(memory, REPO, "hibernate"), cc_memory_registry_tag(memory, REPO, "latest"));
 }
 
+FIBER_TEST(delete_tag__an_expired_login_puts_no_old_snapshot_back) {
+    struct cc_err err = {0};
+    start_empty(DELETES_DIGESTS);
+    put("hibernate", "A");
+    put("latest", "A");
+    cc_memory_registry_fail(memory, CC_REGISTRY_DELETE_MANIFEST, 2, 1, CC_DENIED, 401, NULL, false);
+    ck_assert_int_eq(delete_tag("hibernate", &err), CC_DENIED);
+    ck_assert(!reads_as_present("hibernate") && reads_as_present("latest"));
+    ck_assert_ptr_null(cc_memory_registry_tag(memory, REPO, "hibernate"));
+}
+
 FIBER_TEST(delete_tag__fails_when_neither_delete_nor_push_works) {
     struct cc_err err = {0};
     start_empty(DELETES_NOTHING);
@@ -492,6 +503,7 @@ int main(void) {
     tcase_add_test(tests, delete_tag__every_kind_of_registry);
     tcase_add_test(tests, delete_tag__a_missing_permission_fails_and_changes_nothing);
     tcase_add_test(tests, delete_tag__a_refused_tombstone_is_taken_off_again);
+    tcase_add_test(tests, delete_tag__an_expired_login_puts_no_old_snapshot_back);
     tcase_add_test(tests, delete_tag__fails_when_neither_delete_nor_push_works);
     tcase_add_test(tests, delete_tag__an_incomplete_view_deletes_no_manifest);
     tcase_add_test(tests, delete_tag__keeps_what_an_unlisted_latest_or_an_index_needs);

@@ -303,5 +303,10 @@ int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm
     int rc = op_memory_choose(pass, pod_name, vm_name, (struct op_source_facts){0}, &choice, err);
     *ret = rc == 0 && choice.stored->is_present && choice.found != OP_SOURCE_TAG_DELETED &&
            !would_release_only_copy(pass, pod_name, &choice);
+    if (!*ret || !needs_pin(pass, pod_name))
+        return rc;
+    /* A pin that failed may have taken until its timeout, and the caller deletes pods on this result. */
+    rc = op_has_snapshot(registry, vm_name, ret, err);
+    *ret &= rc == 0;
     return rc;
 }

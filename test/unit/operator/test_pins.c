@@ -114,6 +114,30 @@ static void a_refused_pin_stops_nothing(void) {
     ck_assert_str_eq(op_phase(&t), "Running");
 }
 
+/* The registry fails from the second pin on, which follows the reading of the tag. */
+static int fail_from_the_second_pin(void *ctx, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                    const char *reference CC_UNUSED, struct cc_err *err) {
+    int *pins = ctx;
+    *pins += op == CC_REGISTRY_PUT_MANIFEST;
+    return op == CC_REGISTRY_PUT_MANIFEST || *pins > 1 ? cc_err_set(err, CC_TIMEOUT, "no response") : 0;
+}
+
+static void an_outage_during_the_pin_releases_no_pod(void) {
+    int pins = 0;
+    op_put_set(&t, 1, "{'suspend':true," RELEASE "}", "{'phase':'Suspending'}");
+    const char *digest = push("hibernate", "1.2", "demo");
+    op_put_agent(&t, 0, P_SLEEPS);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_EPOCH, "1");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SNAPSHOT, cc_arena_printf(&arena, "1.2 %s", digest));
+    cc_memory_registry_set_hook(t.store, fail_from_the_second_pin, &pins);
+    op_pass(&t);
+    ck_assert_int_eq(pins, 2);
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_KEEP_SNAPSHOT));
+    cc_memory_registry_heal(t.store);
+    op_passes(&t, 3);
+    ck_assert(pin_of(digest) && op_is_flagged(&t, "demo-0", CC_KEY_KEEP_SNAPSHOT));
+}
+
 static void a_collected_manifest_returns_from_its_pin(void) {
     const char *digest = hibernate(RELEASE);
     push("hibernate", "1.1", "demo");
@@ -757,6 +781,7 @@ static void a_new_pod_takes_one_more(void) {
 static void (*const cases[])(void) = {
     a_snapshot_is_pinned_until_its_guest_runs,
     a_refused_pin_stops_nothing,
+    an_outage_during_the_pin_releases_no_pod,
     a_collected_manifest_returns_from_its_pin,
     a_pod_with_the_only_copy_is_not_released,
     a_deleted_tag_is_kept_across_crashes,

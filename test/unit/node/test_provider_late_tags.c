@@ -169,19 +169,66 @@ static void own_copy_resumes_beside_a_damaged_tag(struct provider_bench *bench) 
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
 }
 
-static void copy_does_not_replace_the_damaged_tag_of_another_node(struct provider_bench *bench) {
-    lose_config_after_remove(bench);
+static void expect_no_resume(struct provider_bench *bench) {
+    start_and_resume(bench);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    ck_assert(!fake_host_has_vm(bench->host, N) && fake_host_has_snapshot(bench->host, N));
+}
+
+static void annotate_tag(struct provider_bench *bench, const char *key, const char *value) {
     char *text cc_cleanup(cc_free_p) = manifest_of(bench, "hibernate");
     json_t *manifest cc_cleanup(cc_json_decref_p) = json_loads(text, 0, NULL);
 
-    cc_json_set_text(json_object_get(manifest, "annotations"), CC_ANNOTATION_FROM_NODE, "n2");
+    cc_json_set_text(json_object_get(manifest, "annotations"), key, value);
     cc_json_set_text(json_object_get(manifest, "annotations"), CC_ANNOTATION_EPOCH, "7.2");
     char *newer cc_cleanup(cc_free_p) = json_dumps(manifest, 0);
 
     cc_memory_registry_put_tag(bench->store, N, "hibernate", newer);
-    start_and_resume(bench);
-    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
-    ck_assert(!fake_host_has_vm(bench->host, N) && fake_host_has_snapshot(bench->host, N));
+}
+
+static void copy_does_not_replace_the_damaged_tag_of_another_node(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    annotate_tag(bench, CC_ANNOTATION_FROM_NODE, "n2");
+    expect_no_resume(bench);
+}
+
+static void copy_does_not_undo_a_damaged_rollback(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    annotate_tag(bench, CC_ANNOTATION_COPIED_FROM, "rollback-1");
+    expect_no_resume(bench);
+}
+
+static void replace_copy(struct provider_bench *bench, int64_t offset_s) {
+    provider_bench_drop_local(bench, N);
+    fake_host_add_snapshot(bench->host,
+                           &(struct fake_snapshot_spec){
+                               .name = N, .memory = 3, .created_unix_s = cc_now_wall().ns / CC_NS_PER_S + offset_s});
+}
+
+/* 0.2.0 imports :latest under the VM's name. */
+static void import_does_not_replace_a_damaged_tag(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    replace_copy(bench, 60);
+    expect_no_resume(bench);
+}
+
+static void forged_save_does_not_resume_the_copy_of_an_earlier_guest(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    replace_copy(bench, -3600);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_SNAPSHOT "=9.9");
+    expect_no_resume(bench);
+}
+
+static void next_pod_resumes_the_copy_beside_a_damaged_tag(struct provider_bench *bench) {
+    lose_config_after_remove(bench);
+    char *annotations cc_cleanup(cc_free_p) =
+        cc_xasprintf(RUN_POD "," CC_KEY_EPOCH "=8," CC_KEY_RESTORE "=true," CC_KEY_RESUME_FROM "=%s",
+                     provider_bench_annotation(bench, "demo-0", CC_KEY_SNAPSHOT));
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_make(bench, "demo-0", annotations);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
 }
 
 static void lose_tag_before_remove(struct provider_bench *bench) {
@@ -440,6 +487,10 @@ static void (*const cases[])(struct provider_bench *) = {
     eviction_ends_with_nothing_to_push,
     own_copy_resumes_beside_a_damaged_tag,
     copy_does_not_replace_the_damaged_tag_of_another_node,
+    copy_does_not_undo_a_damaged_rollback,
+    import_does_not_replace_a_damaged_tag,
+    forged_save_does_not_resume_the_copy_of_an_earlier_guest,
+    next_pod_resumes_the_copy_beside_a_damaged_tag,
     late_write_of_a_predecessor_is_kept,
     user_may_set_latest_back,
     successor_keeps_latest,

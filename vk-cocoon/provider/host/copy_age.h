@@ -9,14 +9,13 @@ struct vk_committed {
     const char *reference; /* a digest, or the tag */
     bool is_older;         /* the committed snapshot is gone, and the tag names an older one */
     bool was_saved_here;   /* with is_older: the committed snapshot was a save of this pod */
-    bool has_saved;        /* the pod has saved its guest at some time */
     const char *copy_id;   /* of the local snapshot from which this process pushed that manifest; NULL = unknown */
 };
 
 /* The registry has said that it lacks a blob of that manifest. False if that is unknown. */
 CC_YIELDS bool vk_manifest_is_unusable(struct vk_provider *provider, const char *vm_name, const char *reference);
-/* As cc_snapshot_identify for committed->reference. If the registry has lost the config of the pod's own push, *ret has
- * only the id of the copy, borrowed from it. copy may be NULL. */
+/* As cc_snapshot_identify for committed->reference. If the registry has lost the config, and the copy is that snapshot
+ * or the committed one, *ret has only the id of the copy, borrowed from it. copy may be NULL. */
 CC_YIELDS CC_MUST_USE int vk_committed_identify(struct vk_provider *provider, const char *vm_name,
                                                 const struct vk_committed *committed,
                                                 const struct vk_snapshot_record *copy, struct cc_arena *arena,

@@ -112,11 +112,10 @@ CC_YIELDS static int continue_from(struct vk_op *op, struct cc_memory_id tag, st
 
 int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *err) {
     struct cc_memory_id committed = cc_pod_memory(tracked_pod(op));
-    struct cc_memory_id saved = cc_memory_id_parse(cc_pod_annotation(tracked_pod(op), CC_KEY_SNAPSHOT));
     struct manifest tag = {0}, found = {0};
     bool is_new = cc_pod_number(tracked_pod(op)) > 0 && committed.epoch.pod == 0;
 
-    *ret = (struct vk_committed){.reference = CC_TAG_HIBERNATE, .has_saved = saved.epoch.save > 0};
+    *ret = (struct vk_committed){.reference = CC_TAG_HIBERNATE};
     if (!vk_registry(op->provider) || (!*committed.digest && !is_new))
         return 0;
     int rc = read_manifest(op, CC_TAG_HIBERNATE, &tag, err);
@@ -132,6 +131,8 @@ int vk_commit_find(struct vk_op *op, struct vk_committed *ret, struct cc_err *er
     /* A garbage collection has removed it, since it had no tag. */
     if (rc == 0 && !found.is_present)
         rc = read_manifest(op, cc_pin_tag(committed.digest, &op->arena), &found, err);
+    struct cc_memory_id saved = cc_memory_id_parse(cc_pod_annotation(tracked_pod(op), CC_KEY_SNAPSHOT));
+
     ret->was_saved_here = cc_text_equal(saved.digest, committed.digest);
     ret->is_older = !found.is_present;
     if (rc != 0 || !found.is_present)

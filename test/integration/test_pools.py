@@ -111,7 +111,9 @@ def oldest_first(case):
     edit_pool(case, replicas=1)
     served = [await_claim(case, name)["setName"] for name in "cba"]
     created = wait("the watch", PATIENCE, lambda: set(served) <= set(case.set_history.latest) and list(case.set_history.frames))
-    expect("the order", served, [frame["object"]["metadata"]["name"] for frame in created if frame["type"] == "ADDED"][:3])
+    names = {kind: [frame["object"]["metadata"]["name"] for frame in created if frame["type"] == kind] for kind in ("ADDED", "DELETED")}
+    # A pool replaces an unclaimed set whose node does not respond in time.
+    expect("the order", served, [name for name in names["ADDED"] if name not in names["DELETED"]][:3])
 
 
 def template_changes(case):

@@ -49,6 +49,11 @@ else
 $(error VARIANT=$(VARIANT): use release, asan, debug, valgrind, callgraph or fuzz)
 endif
 
+# Their reports need lines, not variables, and those take a quarter of the compiler's time.
+ifneq ($(filter asan valgrind fuzz callgraph,$(VARIANT)),)
+CFLAGS  += -g1
+endif
+
 # The call graph is a second output of the compiler, which ccache does not keep.
 LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(shell command -v ccache))
 
@@ -121,6 +126,8 @@ $(BUILD)/obj/test/unit/operator/%.o: EXTRA_CFLAGS = -Itest -Icocoon-operator
 $(BUILD)/obj/test/unit/node/%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon
 $(BUILD)/obj/test/unit/plugin/%.o: EXTRA_CFLAGS = -Itest -Ikubectl-cocoon
 $(BUILD)/obj/test/unit/%.o: EXTRA_CFLAGS ?= -Itest
+# Optimising a unit test takes longer than running it.
+$(BUILD)/obj/test/unit/%.o: CFLAGS += -O0 -U_FORTIFY_SOURCE
 $(BUILD)/obj/test/fuzz/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/obj/test/fuzz/fuzz_node_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon
 $(BUILD)/obj/test/fuzz/fuzz_plugin_%.o: EXTRA_CFLAGS = -Itest -Ikubectl-cocoon
@@ -330,8 +337,10 @@ lint: ## gcc and clang without warnings, clang-tidy, format, spelling, ruff, myp
 	@hack/deps lint
 	@hack/lint
 valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by BASE=seed
-	@$(MAKE) --no-print-directory -j$(shell nproc) unit-build VARIANT=valgrind
+	@$(MAKE) --no-print-directory -j$(shell nproc) valgrind-build VARIANT=valgrind
 	@hack/run-valgrind build/valgrind
+valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
+.PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
 BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it

@@ -2,20 +2,54 @@
 
 #include <string.h>
 
+#include "base/text.h"
+
 bool cc_saved_pods_have(const char *list, const char *uid) {
     for (list += strspn(list, ","); *list; list += strspn(list, ",")) {
-        size_t length = strcspn(list, ",");
-        if (length == strlen(uid) && strncmp(list, uid, length) == 0)
+        size_t length = strcspn(list, ",/");
+        if (length > 0 && length == strlen(uid) && strncmp(list, uid, length) == 0)
             return true;
-        list += length;
+        list += strcspn(list, ",");
     }
     return false;
 }
 
-const char *cc_saved_pods_add(const char *list, const char *uid, struct cc_arena *arena) {
-    size_t length = strnlen(list, CC_SAVED_PODS_BYTES_MAX), taken = strlen(uid) + 1;
+static const char *namespace_of(const char *entry) {
+    return entry + strcspn(entry, "/");
+}
 
-    while (length > 0 && (taken + length > CC_SAVED_PODS_BYTES_MAX || (list[length] && list[length] != ',')))
-        length--;
-    return cc_arena_printf(arena, "%s%s%.*s", uid, length > 0 ? "," : "", (int)length, list);
+static size_t oldest_of_largest_namespace(const char *const *entries, size_t count) {
+    size_t oldest = 0, most = 0;
+
+    for (size_t i = count; i-- > 0;) {
+        size_t same = 0;
+        for (size_t k = 0; k <= i; k++)
+            same += cc_text_equal(namespace_of(entries[k]), namespace_of(entries[i]));
+        if (same > most) {
+            most = same;
+            oldest = i;
+        }
+    }
+    return oldest;
+}
+
+const char *cc_saved_pods_add(const char *list, const char *uid, const char *namespace, struct cc_arena *arena) {
+    const char *entries[CC_SAVED_PODS_MAX + 1] = {cc_arena_printf(arena, "%s/%s", uid, namespace)};
+    size_t count = 1, bytes = strlen(entries[0]) + 1;
+
+    for (list += strspn(list, ","); *list && count <= CC_SAVED_PODS_MAX; list += strspn(list, ",")) {
+        size_t length = strcspn(list, ",");
+        if (length <= CC_SAVED_POD_BYTES_MAX) {
+            entries[count++] = cc_arena_printf(arena, "%.*s", (int)length, list);
+            bytes += length + 1;
+        }
+        list += length;
+    }
+    size_t dropped = count > CC_SAVED_PODS_MAX ? oldest_of_largest_namespace(entries, count) : count;
+    char *joined = CC_ARENA_ARRAY(arena, char, bytes), *end = stpcpy(joined, entries[0]);
+
+    for (size_t i = 1; i < count; i++)
+        if (i != dropped)
+            end = stpcpy(stpcpy(end, ","), entries[i]);
+    return joined;
 }

@@ -1,5 +1,6 @@
 /* A Node's list of the evicted pods whose guests it has saved without a registry. It outlives a pod that is deleted by
- * force before any operator has seen that. The value is pod UIDs with commas between them, the newest first. Pure. */
+ * force before any operator has seen that. The value is entries `<pod UID>/<namespace>` with commas between them, the
+ * newest first. Pure. */
 #ifndef CC_META_SAVED_PODS_H
 #define CC_META_SAVED_PODS_H
 
@@ -8,11 +9,13 @@
 #include "base/arena.h"
 
 #define CC_KEY_SAVED_PODS "cocoonstack.io/saved-pods"
-#define CC_SAVED_PODS_BYTES_MAX 9472 /* 256 UIDs, so that one drain fits */
+#define CC_SAVED_PODS_MAX 256      /* so that one drain fits */
+#define CC_SAVED_POD_BYTES_MAX 100 /* of an entry: a UUID, the slash and the longest namespace */
 
 /* No argument may be NULL. */
 bool cc_saved_pods_have(const char *list, const char *uid);
-/* Drops the oldest ones that do not fit. The result is in the arena. */
-const char *cc_saved_pods_add(const char *list, const char *uid, struct cc_arena *arena);
+/* A full list drops the oldest entry of the namespace that has the most, so that no tenant can push another one out.
+ * Entries beyond either limit are dropped too. The result is in the arena. */
+const char *cc_saved_pods_add(const char *list, const char *uid, const char *namespace, struct cc_arena *arena);
 
 #endif

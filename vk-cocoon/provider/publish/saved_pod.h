@@ -5,6 +5,7 @@
 #include "kube/client.h"
 
 /* Lists the pod on that Node. False: it has failed, which is logged, and may be called again. */
-CC_YIELDS bool vk_saved_pod_publish(const struct cc_kube *kube, const char *node_name, const char *pod_uid);
+CC_YIELDS bool vk_saved_pod_publish(const struct cc_kube *kube, const char *node_name,
+                                    const struct cc_object_meta *pod);
 
 #endif

@@ -82,17 +82,19 @@ def wait(what, seconds, probe, interval=0.1):
         time.sleep(interval)
 
 
+# Above the daemons' default ports, and below those of the activator and of outgoing connections.
+UNUSED_PORTS = random.SystemRandom().sample(range(13000, 20000), 7000)
+
+
 def free_ports(count):
-    """Below the range that outgoing connections draw from: a port that is free now stays free until its server binds it."""
-    held = []
-    while len(held) < count:
-        s = socket.socket()
-        try:
-            s.bind(("127.0.0.1", random.randrange(10000, 30000)))
-            held.append(s)
-        except OSError:
-            s.close()
-    return [s.getsockname()[1] for s in held]
+    """No port is returned twice, so it stays free until its server binds it, and while that restarts."""
+    found = []
+    while len(found) < count:
+        port = UNUSED_PORTS.pop()
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            found.append(port)
+    return found
 
 
 def as_documents(manifests):

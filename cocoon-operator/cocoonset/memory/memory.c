@@ -180,12 +180,29 @@ CC_YIELDS static bool record_and_pin(struct op_pass *pass, const char *pod_name)
     return false;
 }
 
+/* A guest that left the spec before its pin was written may return, or become :latest. False: the registry has failed.
+ */
+CC_YIELDS static bool pin_former(struct op_pass *pass, const char *pod_name) {
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
+    bool has_tag = false;
+    if (!needs_pin(pass, pod_name) || op_record_get(&pass->memories, pod_name).id.epoch.save == 0 ||
+        !op_is_vm_of_set(&pass->fence.tenant, pass->set, vm_name))
+        return true;
+    if (op_has_snapshot(op_pass_registry(pass), vm_name, &has_tag, &(struct cc_err){0}) == 0)
+        return !has_tag || pin(pass, pod_name, vm_name);
+    op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
+    return false;
+}
+
 void op_memory_pin(struct op_pass *pass) {
-    struct cc_strlist slots = {0};
-    if (op_memory_is_on(pass) && !op_memory_is_restored(pass) && json_object_size(pass->memories.entries) > 0)
-        op_managed_slots(pass->set, &pass->arena, &slots);
+    struct cc_strlist slots;
+    if (!op_memory_is_on(pass) || op_memory_is_restored(pass) || json_object_size(pass->memories.entries) == 0)
+        return;
+    op_managed_slots(pass->set, &pass->arena, &slots);
+    size_t in_spec = slots.count;
+    op_record_add_former_slots(&pass->memories, &pass->arena, &slots);
     for (size_t i = 0; i < slots.count; i++)
-        if (!record_and_pin(pass, slots.items[i]))
+        if (!(i < in_spec ? record_and_pin(pass, slots.items[i]) : pin_former(pass, slots.items[i])))
             return;
 }
 

@@ -540,6 +540,21 @@ static void a_slot_that_only_the_record_knows_goes_with_its_set(void) {
     ck_assert(!cc_memory_registry_tag(t.store, VM_S1, "hibernate") && cc_memory_registry_tag(t.store, VM_S1, "latest"));
 }
 
+static void a_guest_that_has_left_the_spec_is_pinned(void) {
+    op_put_set(&t, 1, "{" RETAIN ",'snapshotPolicy':'always'}", "{'phase':'Pending'}");
+    op_put_tag(&t, VM_S1, "hibernate", IMG);
+    const char *digest = cc_arena_strdup(&arena, cc_memory_registry_tag(t.store, VM_S1, "hibernate"));
+    record_sub_agent(NULL, digest);
+    op_passes(&t, 3);
+    cc_memory_registry_put_tag(t.store, VM_S1, "hibernate", "{\"annotations\":{\"" CC_ANNOTATION_EPOCH "\":\"1.1\"}}");
+    cc_memory_registry_collect(t.store);
+    fake_kube_drop(t.api, "pods", "ns", "demo-0");
+    delete_set();
+    op_passes(&t, 3);
+    ck_assert_pstr_eq(cc_memory_registry_tag(t.store, VM_S1, "latest"), digest);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
+}
+
 static void a_restored_slot_that_only_the_record_knows_is_missed(void) {
     const char *digest = hibernate(RELEASE);
     op_edit_spec(&t, 3, "{'agent':{'image':'" IMG "','replicas':1}}");
@@ -812,6 +827,7 @@ static void (*const cases[])(void) = {
     a_lost_pod_stops_the_clean_up_of_a_resume,
     a_late_write_does_not_outlive_its_set,
     a_slot_that_only_the_record_knows_goes_with_its_set,
+    a_guest_that_has_left_the_spec_is_pinned,
     a_restored_slot_that_only_the_record_knows_is_missed,
     a_restored_set_deletes_a_late_pin_of_its_predecessor,
     a_deletion_stops_the_clean_up_of_a_resume,

@@ -128,6 +128,7 @@ static void seed_done(void *ctx, uint64_t number, const struct sim_result *resul
     if (!result->is_failed)
         return;
     printf("\nFAILED seed %" PRIu64 ": %s\n", campaign->arguments->first + number, result->message);
+    fflush(stdout); /* a long run may be ended before it is complete */
     if (campaign->failed_count < SHOWN_MAX)
         campaign->failed_seeds[campaign->failed_count++] = campaign->arguments->first + number;
 }

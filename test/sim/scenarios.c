@@ -314,6 +314,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-latest-restart", "a write of :latest outlives the process that sent it", 1, story_late_latest_restart},
     {"forced-latest", "a force-deleted pod's write of :latest is late", 2, story_forced_latest},
     {"forced-latest-hibernated", "the same, and its successor is hibernated", 2, story_forced_latest_hibernated},
+    {"late-write-former-slot", "a late write and a collection hit a guest that has left the spec", 1,
+     story_late_write_former_slot},
     {"late-write-unpinned", "a late write and a garbage collection precede the pin", 1, story_late_write_unpinned},
     {"edit-of-failed-boot", "a set is edited after a boot that only seemed to fail", 1, story_edit_of_failed_boot},
     {"node-lost", "who sleeps on a node that is deleted wakes on another", 2, story_sleepers_of_a_lost_node},

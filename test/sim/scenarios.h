@@ -217,6 +217,7 @@ CC_YIELDS void story_network_late(struct sim_world *world);
 CC_YIELDS void story_latest_blobs_lost(struct sim_world *world);
 CC_YIELDS void story_latest_ahead(struct sim_world *world);
 CC_YIELDS void story_late_write_collected(struct sim_world *world);
+CC_YIELDS void story_late_write_former_slot(struct sim_world *world);
 CC_YIELDS void story_clocks_differ(struct sim_world *world);
 CC_YIELDS void story_blobs_lost(struct sim_world *world);
 CC_YIELDS void story_tag_delete_refused(struct sim_world *world);

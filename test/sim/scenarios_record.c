@@ -1,7 +1,10 @@
 /* Stories in which the :hibernate tag alone does not tell which memory is the guest's. */
 #include <stdio.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
+#include "meta/epoch.h"
+#include "meta/keys.h"
 #include "support/node/fake_host_internal.h"
 #include "scenarios.h"
 
@@ -132,6 +135,45 @@ void story_late_write_collected(struct sim_world *world) {
     sim_registry_collect(world);
     remove_local_copies(world);
     resume_and_end(world, memory);
+}
+
+static int refuse_pins(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                       const char *reference, struct cc_err *err) {
+    return op == CC_REGISTRY_PUT_MANIFEST && cc_is_pin_tag(reference) ? cc_err_set(err, CC_UNAVAILABLE, "registry: 503")
+                                                                      : 0;
+}
+
+/* The toolbox leaves the spec while it is being hibernated, and its pod goes before it has a pin. */
+void story_late_write_former_slot(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.has_toolbox = true, .policy = "always"});
+    struct sim_vm *vm = sim_ledger_of_pod(world, "a-tb");
+
+    suspend(world, true);
+    char *older cc_cleanup(cc_free_p) = story_tagged_manifest(world, vm->name);
+
+    suspend(world, false);
+    if (older)
+        sim_late_write_keep(world, vm->name, older);
+    sim_sleep(world, WORK_MS);
+    world->nodes[0].slow_write_ms = WORK_MS / 4;
+    story_suspend(world, true);
+    story_await_state(world, "a-tb", CC_STATE_HIBERNATING);
+    sim_user_patch_set(world, "a", "{'spec':{'toolboxes':[]}}");
+    sim_forfeit_unwanted(world, "a", "its toolbox was removed");
+    cc_memory_registry_set_hook(world->store, refuse_pins, NULL);
+    story_await_state(world, "a-tb", CC_STATE_HIBERNATED);
+    sim_user_delete_pod(world, "a-tb");
+    sim_sleep(world, WORK_MS / 4);
+    cc_memory_registry_heal(world->store);
+    story_settle(world);
+    world->nodes[0].slow_write_ms = 0;
+    uint64_t memory = sim_ledger_tag_value(world, vm->name);
+
+    sim_late_write_deliver(world, vm);
+    sim_registry_collect(world);
+    story_delete_set(world);
+    if (world->options->crash_call == 0 && sim_ledger_latest_value(world, vm->name) < memory)
+        sim_violation(world, "a", ":latest of %s is older than its last snapshot", vm->name);
 }
 
 /* The host whose clock is ahead wrote :latest, and the other one the later :hibernate. */

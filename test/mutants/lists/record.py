@@ -36,6 +36,12 @@ MUTANTS = [
         "edits": [(OP + "memory/memory.c", "#define PINNED_GUESTS_MAX 500", "#define PINNED_GUESTS_MAX 0")],
     },
     {
+        "name": "former-slot-not-pinned",
+        "scenario": "late-write-former-slot",
+        "why": "older memory becomes the :latest of a guest that left the spec during its hibernate",
+        "edits": [(OP + "memory/memory.c", "return !has_tag || pin(pass, pod_name, vm_name);", "return true;")],
+    },
+    {
         "name": "pins-not-collected",
         "scenario": "sleep",
         "why": "every hibernate leaves a guest's memory in the registry for good",

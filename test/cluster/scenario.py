@@ -3,6 +3,7 @@ and the host, that it has come true. Demo and kill-test walk the same stages."""
 import contextlib
 import datetime
 import json
+import urllib.error
 
 from cluster import IMAGE, TOOLBOX_IMAGE, Mismatch, wait
 from guest_watch import GuestWatch
@@ -82,11 +83,28 @@ class Scenario:
         return {name: self.watch.read(node, record) for name, (node, record) in self.host_vms().items()
                 if record["state"] == "running"}
 
+    def stored_tags(self):
+        """Without tags that name no manifest. The registry leaves one in its list when a DELETE meets the push of
+        another tag, and no request can remove that."""
+        def has_manifest(repository, tag):
+            try:
+                self.cluster.manifest(repository, tag)
+            except urllib.error.HTTPError as error:
+                if error.code == 404:
+                    return False
+                raise
+            return True
+        found = {repository: [tag for tag in tags if has_manifest(repository, tag)] for repository, tags in self.cluster.tags().items()}
+        return {repository: tags for repository, tags in found.items() if tags}
+
     def await_reclaim(self):
         """Only the bases of format v3 stay while the guests run."""
         bases = {"base", "base-for-forks"} if self.format == "v3" else set()
-        wait("the hibernate tags are reclaimed", self.patience,
-             lambda: all(set(tags) <= bases for tags in self.cluster.tags().values()), 0.2)
+
+        def are_reclaimed():
+            expect("tags", [f"{vm}:{tag}" for vm, tags in self.stored_tags().items() for tag in tags if tag not in bases], [])
+            return True
+        wait("the hibernate tags are reclaimed", self.patience, are_reclaimed, 0.2)
 
     def describe_tag(self, vm, tag="hibernate"):
         """Its sizes in words."""
@@ -375,7 +393,7 @@ class Scenario:
         expect("pods", sorted(self.cluster.pods(NAMESPACE)), [])
         expect("VMs on the hosts", sorted(self.host_vms()), [])
         self.expect_no_leases()
-        expect("registry", self.cluster.tags(), {})
+        expect("registry", self.stored_tags(), {})
         left = [name for node in self.cluster.nodes if node.name not in self.left_nodes for name in node.snapshots()]
         expect("snapshots on the hosts", left, [])
         self.say("  registry empty, no VM, no lease, no snapshot" +

@@ -153,13 +153,19 @@ CC_YIELDS static bool pin(struct op_pass *pass, const char *pod_name, const char
 }
 
 /* Only the tag shows whether the recorded snapshot is the last one of an older node, which names no digest on its pod,
- * or of a pod that has gone unseen. False: the registry has failed. */
+ * or of a pod that has gone unseen. A slot that left the spec meanwhile has lost its entry. */
+static bool may_be_stale(struct op_pass *pass, const char *pod_name, const struct cc_memory_id *id) {
+    if (id->epoch.pod > 0)
+        return !*id->digest || !op_pass_phase_is(pass, OP_PHASE_SUSPENDED);
+    return !*id->digest && pass->set->agent.replicas < PINNED_GUESTS_MAX &&
+           op_reclaim_needs_restore(&pass->record, op_pass_vm_name(pass, pod_name));
+}
+
+/* False: the registry has failed. */
 CC_YIELDS static bool record_and_pin(struct op_pass *pass, const char *pod_name) {
     const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
     struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
-    bool may_be_stale = !owned && pass->was_suspended && id.epoch.pod > 0 &&
-                        (!*id.digest || !op_pass_phase_is(pass, OP_PHASE_SUSPENDED));
-    if (!needs_pin(pass, pod_name) && !may_be_stale)
+    if (!needs_pin(pass, pod_name) && (owned || !pass->was_suspended || !may_be_stale(pass, pod_name, &id)))
         return true;
     const char *vm_name = owned ? cc_pod_annotation(owned->pod, CC_KEY_VM_NAME) : op_pass_vm_name(pass, pod_name);
     /* A discarded snapshot stays recorded until the next pod runs, and nothing would delete its pin. */

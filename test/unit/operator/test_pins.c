@@ -555,6 +555,20 @@ static void a_guest_that_has_left_the_spec_is_pinned(void) {
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 1);
 }
 
+static void a_guest_that_returns_to_a_suspended_set_is_pinned(void) {
+    hibernate(RELEASE);
+    op_edit_spec(&t, 3, "{'suspend':true,'hibernatePolicy':'release','agent':{'image':'" IMG "','replicas':1}}");
+    op_passes(&t, 3);
+    cc_memory_registry_put_tag(t.store, VM_S1, "hibernate", "{\"annotations\":{\"" CC_ANNOTATION_EPOCH "\":\"2.2\"}}");
+    const char *digest = cc_arena_strdup(&arena, cc_memory_registry_tag(t.store, VM_S1, "hibernate"));
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_HIBERNATE_RECLAIM,
+                "{\"generation\":3,\"vms\":[\"" VM_M "\",\"" VM_S1 "\"],\"restore\":[\"" VM_S1
+                "\"],\"suspended\":[\"" VM_M "\"]}");
+    op_passes(&t, 3);
+    ck_assert(cc_memory_registry_tag(t.store, VM_S1, cc_pin_tag(digest, &arena)));
+    ck_assert(strstr(op_set_annotation(&t, CC_KEY_SNAPSHOTS), cc_arena_printf(&arena, "pinned 2.2 %s", digest)));
+}
+
 static void a_restored_slot_that_only_the_record_knows_is_missed(void) {
     const char *digest = hibernate(RELEASE);
     op_edit_spec(&t, 3, "{'agent':{'image':'" IMG "','replicas':1}}");
@@ -828,6 +842,7 @@ static void (*const cases[])(void) = {
     a_late_write_does_not_outlive_its_set,
     a_slot_that_only_the_record_knows_goes_with_its_set,
     a_guest_that_has_left_the_spec_is_pinned,
+    a_guest_that_returns_to_a_suspended_set_is_pinned,
     a_restored_slot_that_only_the_record_knows_is_missed,
     a_restored_set_deletes_a_late_pin_of_its_predecessor,
     a_deletion_stops_the_clean_up_of_a_resume,

@@ -14,10 +14,11 @@ void op_record_parse(const char *text, const char *set_name, struct cc_arena *ar
     json_t *json cc_cleanup(cc_json_decref_p) = NULL;
     if (!cc_text_is_empty(text))
         cc_ignore(cc_json_parse(text, strlen(text), CC_RECORD_BYTES_MAX, &json, NULL), "pods and tags rebuild it");
-    const char *uid = cc_json_text(json, "uid");
+    const char *uid = cc_json_text(json, "uid"), *key = cc_json_text(json, "set");
     json_t *entries = json_object_get(json, "guests");
     *ret = (struct op_record){.set_name = set_name,
                               .uid = uid ? cc_arena_strdup(arena, uid) : NULL,
+                              .key = key ? cc_arena_strdup(arena, key) : NULL,
                               .entries = uid && json_is_object(entries) ? json_incref(entries) : json_object()};
 }
 
@@ -80,10 +81,10 @@ void op_record_add_former_slots(const struct op_record *record, struct cc_arena 
 
 const char *op_record_encode(const struct op_record *record, const struct cc_strlist *pod_names, size_t bytes_max,
                              struct cc_arena *arena) {
-    const char *uid = cc_text_or(record->uid, "");
+    const char *uid = cc_text_or(record->uid, ""), *set = cc_text_or(record->key, "");
     json_t *entries = json_object();
-    json_t *json cc_cleanup(cc_json_decref_p) = json_pack("{s:s, s:o}", "uid", uid, "guests", entries);
-    size_t bytes = strlen("{'uid':'','guests':{}}") + strlen(uid);
+    json_t *json cc_cleanup(cc_json_decref_p) = json_pack("{s:s, s:o, s:s}", "uid", uid, "guests", entries, "set", set);
+    size_t bytes = strlen("{'uid':'','guests':{},'set':''}") + strlen(uid) + strlen(set);
     for (size_t i = 0; i < pod_names->count && json_object_size(entries) < OP_RECORD_ENTRIES_MAX; i++) {
         const char *key = key_of(record, pod_names->items[i]);
         const char *text = encode_entry(op_record_get(record, pod_names->items[i]), arena);

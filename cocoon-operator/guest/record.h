@@ -22,6 +22,7 @@ struct op_memory {
 struct op_record {
     const char *set_name;
     const char *uid; /* of the set that wrote it; NULL = the annotation is absent or malformed */
+    const char *key; /* its <namespace>/<name>; NULL = unknown */
     json_t *entries;
     bool is_changed; /* since it was read or stored */
 };

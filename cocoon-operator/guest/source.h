@@ -33,7 +33,7 @@ struct op_source_facts {
     struct cc_memory_id recorded;
     bool is_pinned;           /* and no pod has resumed it */
     bool is_restored;         /* the record came with a backup */
-    bool is_expected;         /* the reclaim record lists the VM */
+    bool is_expected;         /* the reclaim record lists the VM, or a backup of this set has its snapshot */
     bool is_discarded;        /* a user has given the snapshot up */
     bool may_be_removed_late; /* by a request of the operator, so an absent tag is no user's decision */
     const char *image;        /* of the pod to be created; NULL = any fits */

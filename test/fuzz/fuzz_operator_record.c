@@ -23,6 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fuzz_require(memory.stage <= OP_MEMORY_RESUMING && (*memory.id.digest || memory.stage == OP_MEMORY_SAVED));
     fuzz_require(!*memory.id.digest || cc_is_pin_tag(cc_pin_tag(memory.id.digest, &arena)));
     record.uid = "uid";
+    record.key = "ns/demo";
     const char *written = op_record_encode(&record, &pods, BYTES_MAX, &arena);
     if (written) {
         op_record_parse(written, "demo", &arena, &again);

@@ -221,10 +221,9 @@ int op_memory_look_up(struct op_pass *pass, const char *pod_name, const char *vm
     facts.is_pinned = memory.stage == OP_MEMORY_PINNED;
     facts.is_restored = op_memory_is_on(pass) && op_memory_is_restored(pass);
     facts.is_expected = op_reclaim_has(&pass->record, vm_name);
-    /* The list lacks a guest that a CocoonHibernation has hibernated. With the main, it is of a set of this name. */
+    /* The list lacks a guest that a CocoonHibernation has hibernated. */
     if (facts.is_restored && *memory.id.digest && !facts.is_expected)
-        facts.is_expected = op_reclaim_has(
-            &pass->record, op_pass_vm_name(pass, cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena)));
+        facts.is_expected = cc_text_equal(pass->memories.key, cc_object_key(&pass->set->base.meta, &pass->arena));
     facts.is_discarded = op_reclaim_state(&pass->record, vm_name) == OP_VM_DISCARD;
     return op_look_up_source(op_pass_registry(pass), &user, vm_name, &facts, &pass->arena, ret, err);
 }

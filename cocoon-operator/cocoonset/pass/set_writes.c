@@ -140,6 +140,7 @@ int op_memory_check_space(struct op_pass *pass, struct cc_err *err) {
 static const char *encode_memories(struct op_pass *pass) {
     struct cc_strlist slots;
     pass->memories.uid = pass->set->base.meta.uid;
+    pass->memories.key = cc_object_key(&pass->set->base.meta, &pass->arena);
     if (json_object_size(pass->memories.entries) == 0)
         return NULL;
     op_managed_slots(pass->set, &pass->arena, &slots);

@@ -98,6 +98,7 @@ static void a_snapshot_is_pinned_until_its_guest_runs(void) {
     const char *digest = hibernate(RELEASE);
     ck_assert(pin_of(digest) && !cc_text_equal(pin_of(digest), digest));
     ck_assert(strstr(op_set_annotation(&t, CC_KEY_SNAPSHOTS), cc_arena_printf(&arena, "pinned 1.2 %s", digest)));
+    ck_assert(strstr(op_set_annotation(&t, CC_KEY_SNAPSHOTS), "\"set\":\"ns/demo\""));
     op_passes(&t, 3);
     ck_assert(op_has_pod(&t, "demo-0") && pin_of(digest));
     resume();
@@ -528,7 +529,8 @@ static void a_late_write_does_not_outlive_its_set(void) {
 static void record_sub_agent(const char *uid, const char *digest) {
     const char *own = fake_kube_text(t.api, "cocoonsets", "ns", "demo", "metadata/uid");
     op_annotate(&t, "cocoonsets", "demo", CC_KEY_SNAPSHOTS,
-                cc_arena_printf(&arena, "{\"uid\":\"%s\",\"guests\":{\"1\":\"1.1 %s\"}}", uid ? uid : own, digest));
+                cc_arena_printf(&arena, "{\"uid\":\"%s\",\"guests\":{\"1\":\"1.1 %s\"},\"set\":\"ns/demo\"}",
+                                uid ? uid : own, digest));
 }
 
 static void a_slot_that_only_the_record_knows_goes_with_its_set(void) {
@@ -576,6 +578,28 @@ static void a_restored_slot_that_only_the_record_knows_is_missed(void) {
     op_passes(&t, 2);
     ck_assert_pstr_eq(loss("podName"), "demo-1");
     ck_assert_pstr_eq(loss("cause"), "SnapshotGone");
+}
+
+/* A backup of a set whose main a CocoonHibernation has hibernated: no reclaim record lists its VM. */
+static void restore_without_list(const char *key) {
+    op_put_set(&t, 1, "{" RETAIN "}", "{}");
+    const char *digest = push("hibernate", "1.2", "demo");
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_SNAPSHOTS,
+                cc_arena_printf(&arena, "{\"uid\":\"earlier\",\"guests\":{\"0\":\"pinned 1.2 %s\"},\"set\":\"%s\"}",
+                                digest, key));
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+}
+
+static void a_restored_main_that_only_the_record_knows_is_missed(void) {
+    restore_without_list("ns/demo");
+    ck_assert_pstr_eq(loss("cause"), "SnapshotGone");
+}
+
+static void a_copy_of_another_set_misses_no_guest(void) {
+    restore_without_list("elsewhere/demo");
+    ck_assert_ptr_null(loss("cause"));
 }
 
 static void a_restored_set_deletes_a_late_pin_of_its_predecessor(void) {
@@ -844,6 +868,8 @@ static void (*const cases[])(void) = {
     a_guest_that_has_left_the_spec_is_pinned,
     a_guest_that_returns_to_a_suspended_set_is_pinned,
     a_restored_slot_that_only_the_record_knows_is_missed,
+    a_restored_main_that_only_the_record_knows_is_missed,
+    a_copy_of_another_set_misses_no_guest,
     a_restored_set_deletes_a_late_pin_of_its_predecessor,
     a_deletion_stops_the_clean_up_of_a_resume,
     a_deletion_waits_for_the_pod_of_a_lost_set,

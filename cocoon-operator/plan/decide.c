@@ -135,6 +135,12 @@ static struct op_decision converge(const struct op_view *view, const struct op_g
     return drift == CC_DRIFT_POD && is_healthy ? carry_over(view, guest) : next;
 }
 
+/* Its node has failed for that reason before the pod ever had a VM. */
+static bool never_started(const struct op_view *view, const struct cc_pod *pod, enum cc_pod_reason reason) {
+    return view->has_registry && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
+           !cc_wall_is_set(pod->start_time) && cc_pod_reason(pod) == reason;
+}
+
 /* --- a guest that is to run --------------------------------------------------------------------------------------- */
 
 /* A guest that is being carried over completes its hibernation. One that is hibernated already would lose its memory to
@@ -201,8 +207,7 @@ static struct op_decision hibernate(const struct op_view *view, const struct op_
     if (cc_pod_defers_boot(pod) && op_has_trace_of_guest(view, pod))
         return annotate(CC_KEY_DEFER_BOOT, NULL);
     /* Its node refuses the snapshot of another image, and so would never report it hibernated. */
-    if (cc_pod_is_lifecycle_failed(pod) && cc_pod_reason(pod) == CC_POD_REASON_ERROR && !op_pod_has_vm(pod) &&
-        view->has_registry && !cc_wall_is_set(pod->start_time) &&
+    if ((never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) || never_started(view, pod, CC_POD_REASON_ERROR)) &&
         op_drift_of(view->set, guest->owned, NULL) == CC_DRIFT_VM)
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     if (view->set->suspend || cc_pod_is_hibernating(pod))
@@ -349,6 +354,10 @@ struct op_decision op_decide_urgent(const struct op_view *view, const struct op_
         return (struct op_decision){.action = OP_DO_DELETE, .guards = OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED};
     /* The budget is new with each edit. It bounds the deletes when an admission webhook changes every new pod. */
     if (state == OP_GUEST_UNSCHEDULED && would_be_placed_otherwise(view, guest->owned))
+        return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
+    /* The snapshot has arrived after the pod was created. Only the next create applies the edit of the image to it. */
+    if (state != OP_GUEST_FAILED && never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) &&
+        !*cc_pod_annotation(pod, CC_KEY_RESUME_FROM))
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     if (state == OP_GUEST_STARTING && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
         (cc_pod_may_hold_guest(pod) || op_reclaim_has(view->record, guest->vm_name)))

@@ -12,6 +12,7 @@ static const char *const names[CC_POD_REASON_COUNT] = {
     [CC_POD_REASON_BOOT_DEFERRED] = "BootDeferred",     [CC_POD_REASON_SOURCE_UNAVAILABLE] = "SourceUnavailable",
     [CC_POD_REASON_SOURCE_CONFLICT] = "SourceConflict", [CC_POD_REASON_SNAPSHOT_UNKNOWN] = "SnapshotUnknown",
     [CC_POD_REASON_VM_UNKNOWN] = "VMUnknown",           [CC_POD_REASON_NO_LEASE] = "NoLease",
+    [CC_POD_REASON_IMAGE_CONFLICT] = "ImageConflict",
 };
 
 static const char *checksum(const struct cc_lifecycle *lifecycle, struct cc_arena *arena) {

@@ -14,6 +14,7 @@ enum cc_pod_reason {
     CC_POD_REASON_SNAPSHOT_UNKNOWN,   /* the node cannot tell whether the guest has a snapshot */
     CC_POD_REASON_VM_UNKNOWN,         /* the node cannot tell whether the VM runs */
     CC_POD_REASON_NO_LEASE,           /* the VM runs and has no address */
+    CC_POD_REASON_IMAGE_CONFLICT,     /* the node has created no VM: the snapshot is of another image */
     CC_POD_REASON_COUNT,
 };
 

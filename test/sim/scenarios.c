@@ -373,6 +373,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"discarded-unpinned", "a snapshot is discarded before it could be pinned", 1, story_discarded_unpinned},
     {"list-unauthorized", "the search for earlier pins gets a 401 once", 1, story_list_unauthorized},
     {"late-write-old-image", "a new pod finds a late write of an earlier image", 1, story_late_write_of_old_image},
+    {"late-write-new-image", "the first pod after an image edit finds a late write", 1,
+     story_late_write_before_first_boot},
     {"unwritten", "a node restarts before it could write to a new pod", 1, story_unwritten},
     {"own-copy", "a VM vanishes when it is saved, beside the tag of an earlier sleep", 1, story_own_copy},
     {"exit-unanswered", "VMs stop, and what is done about it is not answered", 1, story_exit_unanswered},

@@ -47,6 +47,7 @@ CC_YIELDS void story_leftover_unpushed(struct sim_world *world);
 
 /* scenarios_outdated_tag.c */
 CC_YIELDS void story_late_write_of_old_image(struct sim_world *world);
+CC_YIELDS void story_late_write_before_first_boot(struct sim_world *world);
 
 /* scenarios_registry.c */
 CC_YIELDS void story_untag_evicted(struct sim_world *world);

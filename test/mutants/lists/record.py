@@ -60,6 +60,12 @@ MUTANTS = [
         "edits": [(OP + "memory/memory.c", "bool has_tag = owned ||", "bool has_tag = pass ||")],
     },
     {
+        "name": "image-conflict-stays",
+        "scenario": "late-write-new-image",
+        "why": "a pod never boots because a snapshot of the earlier image has arrived after its create",
+        "edits": [(VK + "ops/create.c", "op->pod_reason = CC_POD_REASON_IMAGE_CONFLICT;", "")],
+    },
+    {
         "name": "image-of-an-outdated-tag",
         "scenario": "late-write-old-image",
         "why": "a guest never resumes because a late write has the image of its predecessor",

@@ -205,6 +205,7 @@ static void other_image_refuses(struct provider_bench *bench) {
     refuse(bench, "came from image");
     ck_assert_double_eq(provider_bench_metric(bench, metrics(bench)->hibernate_evidence, "image_conflict", NULL, NULL),
                         1);
+    assert_reason(bench, "ImageConflict", CC_POD_REASON_IMAGE_CONFLICT);
     CC_VECTOR("07-C5");
     put(bench, CLONE_POD ",vm.cocoonstack.io/restore-from-hibernate=true");
     refuse(bench, "came from image");

@@ -179,6 +179,7 @@ static int decide_restore(struct vk_op *op, bool *ret_is_restore, bool *ret_is_h
                           "%s:hibernate discards that state",
                           spec->vm_name, spec->vm_name);
     case VK_VERDICT_IMAGE_CONFLICT:
+        op->pod_reason = CC_POD_REASON_IMAGE_CONFLICT;
         return cc_err_set(
             err, CC_CONFLICT,
             "hibernated state of vm %s came from image %s, the pod asks for %s; deleting tag %s:hibernate "

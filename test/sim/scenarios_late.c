@@ -1,9 +1,11 @@
 /* Stories of requests that take effect after their timeout. */
+#include "late_requests.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
 
 #define WORK_MS 20000
+#define SLOW_WRITE_MS 8000
 
 CC_YIELDS static void resume_and_end(struct sim_world *world) {
     story_settle(world);
@@ -28,6 +30,22 @@ CC_YIELDS static void delay_at_resume(struct sim_world *world, struct sim_late_o
 
 void story_late_create(struct sim_world *world) {
     delay_at_resume(world, (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_RESTORE});
+}
+
+/* The rollback is requested just before that pod arrives, and its write of the tag is slow. */
+void story_late_create_at_rollback(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
+    story_suspend(world, true);
+    story_settle(world);
+    world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_RESTORE};
+    story_suspend(world, false);
+    sim_sleep(world, SIM_LATE_MAX_MS - SLOW_WRITE_MS * 3 / 2);
+    world->operators[0].slow_write_ms = SLOW_WRITE_MS;
+    sim_user_restore(world, "a", "s");
+    sim_sleep(world, WORK_MS);
+    world->operators[0].slow_write_ms = 0;
+    resume_and_end(world);
 }
 
 void story_late_delete(struct sim_world *world) {

@@ -5,6 +5,7 @@
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
+#include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
@@ -170,17 +171,21 @@ static bool is_at_rest(const struct op_pass *pass, const struct cc_pod *pod) {
            (cc_pod_defers_boot(pod) && op_vm_was_never_created(&view, pod));
 }
 
+/* A pod whose create arrives late would run the guest while its tag is replaced. That is ruled out before the pods are
+ * read. */
 CC_YIELDS static int are_hibernated(struct op_pass *pass, const struct op_seeds *seeds, bool *ret, struct cc_err *err) {
+    bool is_in_takeover = op_is_in_takeover(pass);
     int rc = 0;
     *ret = true;
     for (size_t i = 0; i < seeds->count && *ret; i++) {
         const struct op_owned_pod *cached = op_pods_find(&pass->pods, seeds->items[i].pod_name);
-        *ret = is_at_rest(pass, cached ? cached->pod : NULL);
+        *ret = is_at_rest(pass, cached ? cached->pod : NULL) &&
+               !op_late_create_is_pending(pass, seeds->items[i].pod_name, seeds->items[i].vm_name);
     }
     for (size_t i = 0; i < seeds->count && *ret; i++) {
         const struct cc_pod *live = NULL;
         rc = op_pass_find_pod(pass, seeds->items[i].pod_name, false, &live, err);
-        *ret = rc == 0 && is_at_rest(pass, live);
+        *ret = rc == 0 && (live ? is_at_rest(pass, live) : !is_in_takeover);
     }
     return rc;
 }

@@ -60,6 +60,12 @@ MUTANTS = [
         "edits": [(OP + "memory/memory.c", "bool has_tag = owned ||", "bool has_tag = pass ||")],
     },
     {
+        "name": "rollback-before-a-late-create",
+        "scenario": "late-create-rollback",
+        "why": "a guest runs in a late pod while a rollback replaces its tag",
+        "edits": [(OP + "requests/restore.c", "!op_late_create_is_pending(pass, seeds->items[i].pod_name, seeds->items[i].vm_name)", "true")],
+    },
+    {
         "name": "image-conflict-stays",
         "scenario": "late-write-new-image",
         "why": "a pod never boots because a snapshot of the earlier image has arrived after its create",

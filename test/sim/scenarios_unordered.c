@@ -94,6 +94,8 @@ void story_edit_after_late_delete(struct sim_world *world) {
     sim_ledger_permit_set(world, "a", "its image was edited");
     sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
     sim_sleep(world, WORK_MS);
+    if (world->options->crash_call == 0 && sim_ledger_tag_value(world, vm_name) != 0)
+        sim_violation(world, "d", "the discarded snapshot of %s is behind its tag again", vm_name);
     sim_user_cordon(world, "node-0", false);
     resume_and_end(world);
 }

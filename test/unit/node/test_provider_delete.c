@@ -202,6 +202,36 @@ static void keep_flag_from_the_watch(struct provider_bench *bench) {
 }
 BENCH_TEST(delete__keep_flag_from_the_watch, keep_flag_from_the_watch)
 
+/* Returns the pod that was deleted by force; a new reference. Its successor on that node is to keep its snapshot. */
+static const struct cc_pod *force_before_flagged_successor(struct provider_bench *bench, const char *node) {
+    make(bench, RUN_POD);
+    const struct cc_pod *pod = provider_bench_pod(bench, "demo-0");
+
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    vk_provider_observe_gone(bench->provider, pod);
+    fake_kube_put_pod(bench->server, "ns", "demo-0", node, NULL, RUN_POD "," CC_KEY_KEEP_SNAPSHOT "=true");
+    return pod;
+}
+
+static void keep_flag_of_the_successor(struct provider_bench *bench) {
+    const struct cc_pod *pod = force_before_flagged_successor(bench, "n1");
+
+    ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm rm"), 1);
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 77);
+    cc_pod_unref(pod);
+}
+BENCH_TEST(delete__keep_flag_of_the_successor, keep_flag_of_the_successor)
+
+static void keep_flag_on_another_node(struct provider_bench *bench) {
+    const struct cc_pod *pod = force_before_flagged_successor(bench, "n2");
+
+    ck_assert_int_eq(vk_provider_delete(bench->provider, pod, NULL), 0);
+    ck_assert_uint_eq(fake_host_snapshot_count(bench->host), 0);
+    cc_pod_unref(pod);
+}
+BENCH_TEST(delete__keep_flag_on_another_node, keep_flag_on_another_node)
+
 static void releases_each_dhcp_lease(struct provider_bench *bench) {
     struct vk_nic nics[] = {{.mac = "02:00:00:00:00:AA"},
                             {.mac = "02:00:00:00:00:bb"},
@@ -611,6 +641,8 @@ int main(void) {
     tcase_add_test(tcase, delete__keep_flag);
     tcase_add_test(tcase, delete__without_vm);
     tcase_add_test(tcase, delete__keep_flag_from_the_watch);
+    tcase_add_test(tcase, delete__keep_flag_of_the_successor);
+    tcase_add_test(tcase, delete__keep_flag_on_another_node);
     tcase_add_test(tcase, delete__releases_each_dhcp_lease);
     tcase_add_test(tcase, delete__unmanaged);
     tcase_add_test(tcase, delete__other_incarnations);

@@ -217,6 +217,11 @@ static bool may_be_hibernated(struct vk_op *op) {
 static int remove_local_snapshots(struct vk_op *op, bool keeps_copy, struct cc_err *err) {
     if (cc_text_is_empty(op->spec.vm_name))
         return 0;
+    /* Pods of one name share the copy, and the successor of a pod that was deleted by force may be told to keep it.
+     * A removal that has begun is completed, since half a copy is of no use. */
+    if (!keeps_copy && op->entry->has_left && op->entry->state.deletion != VK_DELETION_SNAPSHOTS &&
+        vk_pod_successor_keeps_snapshot(op, &keeps_copy, err) != 0)
+        return err->code;
     if (keeps_copy)
         return vk_lone_baseline_remove(op->provider, op->spec.vm_name, err);
     int rc = vk_local_snapshots_remove(op->provider, op->spec.vm_name, err);

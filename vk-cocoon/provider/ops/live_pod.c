@@ -33,6 +33,18 @@ int vk_pod_read_presence(struct vk_op *op, enum vk_pod_presence *ret, struct cc_
     return 0;
 }
 
+int vk_pod_successor_keeps_snapshot(struct vk_op *op, bool *ret, struct cc_err *err) {
+    struct cc_object *live = NULL;
+    int rc = read_by_name(op, &live, err);
+
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return cc_err_wrap(err, "look for a successor of pod %s", op->entry->key);
+    *ret = rc == 0 && cc_text_equal(cc_pod_of(live)->node_name, op->pod->node_name) &&
+           cc_flag_is_set(&live->meta.annotations, CC_KEY_KEEP_SNAPSHOT);
+    cc_object_unref(live);
+    return 0;
+}
+
 int vk_pod_read(struct vk_op *op, const struct cc_pod **ret, struct cc_err *err) {
     const struct cc_object_meta *meta = &op->pod->base.meta;
     struct cc_object *live = NULL;

@@ -17,5 +17,7 @@ enum vk_pod_presence {
 };
 /* An error means unknown. */
 CC_YIELDS CC_MUST_USE int vk_pod_read_presence(struct vk_op *op, enum vk_pod_presence *ret, struct cc_err *err);
+/* *ret: the pod that now has the name is on the same node, and has keep-snapshot-on-delete. An error means unknown. */
+CC_YIELDS CC_MUST_USE int vk_pod_successor_keeps_snapshot(struct vk_op *op, bool *ret, struct cc_err *err);
 
 #endif

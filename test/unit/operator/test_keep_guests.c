@@ -1,6 +1,7 @@
 /* The operator deletes no guest and no snapshot unless a user asked for it: decisions 87, 93 and 96. */
 #include "op_restart.h"
 
+#include "meta/pod_reason.h"
 #include "meta/state_loss.h"
 
 #define MEMBERS "'agent':{'image':'" IMG "','replicas':1},'toolboxes':[{'name':'tb','image':'" IMG "'}]"
@@ -395,8 +396,37 @@ START_TEST(keep__a_failed_pod_beside_a_deleted_cr) {
 }
 END_TEST
 
+/* Goal: a user who may annotate pods, but not write their status, cannot have a started pod replaced by reporting an
+ * image conflict in its node's name. Where the pod has never started, the tag stays. */
+static void forged_image_conflict(void *arg) {
+    bool has_started = *(const bool *)arg;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_lifecycle failed = {.state = "failed", .observed_generation = 1, .message = "forged"};
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    put_family(&t, 1, "{" MEMBERS "}", P_RUNS);
+    op_set_state(&t, "demo-0", P_STATE_FAILED, 1);
+    if (has_started)
+        set_start_time(&t, "demo-0");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_MESSAGE, failed.message);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_REASON,
+                cc_pod_reason_encode(CC_POD_REASON_IMAGE_CONFLICT, &failed, &arena));
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    reconcile_for(&t, 3);
+    ck_assert_uint_eq(pod_deletes(&t), has_started ? 0 : 1);
+    ck_assert(op_has_tag(&t, VM_M, "hibernate"));
+    op_test_end(&t);
+}
+
+START_TEST(keep__a_pod_with_a_forged_image_conflict) {
+    cc_test_run_virtual(forged_image_conflict, &(bool){true});
+    cc_test_run_virtual(forged_image_conflict, &(bool){false});
+}
+END_TEST
+
 OP_SUITE_MAIN("keep_guests", keep__vanished_pods_over_a_restart, keep__a_wake_that_fails_for_an_hour,
               keep__a_failed_wake_is_recreated_for_restore, keep__a_failed_wake_without_a_tag, discard__on_request,
               discard__too_late, discard__after_a_lost_vm, discard__cancelled, discard__scaled_away,
               keep__a_failed_pod_that_has_a_guest, keep__not_what_is_reported_gone,
-              keep__a_failed_pod_beside_a_deleted_cr)
+              keep__a_failed_pod_beside_a_deleted_cr, keep__a_pod_with_a_forged_image_conflict)

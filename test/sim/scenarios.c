@@ -290,6 +290,7 @@ const struct sim_scenario sim_scenarios[] = {
      story_edit_after_late_delete},
     {"late-create", "the pod of a resume is created after the next suspend", 1, story_late_create},
     {"late-create-rollback", "that pod is created amid a rollback", 1, story_late_create_at_rollback},
+    {"earlier-create-rollback", "so is the pod of an earlier leader", 1, story_earlier_create_at_rollback},
     {"late-delete", "the snapshot of a resume is deleted after the next suspend", 1, story_late_delete},
     {"late-seed", "a rollback's write of the tag takes effect after its timeout", 1, story_late_seed},
     {"late-capture", "so does the write of a CocoonSnapshot's tag", 1, story_late_capture},

@@ -271,6 +271,7 @@ CC_YIELDS void story_late_seed(struct sim_world *world);
 CC_YIELDS void story_late_delete(struct sim_world *world);
 CC_YIELDS void story_late_create(struct sim_world *world);
 CC_YIELDS void story_late_create_at_rollback(struct sim_world *world);
+CC_YIELDS void story_earlier_create_at_rollback(struct sim_world *world);
 
 /* scenarios_forced.c */
 CC_YIELDS void story_late_push(struct sim_world *world);

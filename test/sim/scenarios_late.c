@@ -6,6 +6,7 @@
 
 #define WORK_MS 20000
 #define SLOW_WRITE_MS 8000
+#define RESTART_MS 8000
 
 CC_YIELDS static void resume_and_end(struct sim_world *world) {
     story_settle(world);
@@ -33,19 +34,31 @@ void story_late_create(struct sim_world *world) {
 }
 
 /* The rollback is requested just before that pod arrives, and its write of the tag is slow. */
-void story_late_create_at_rollback(struct sim_world *world) {
+CC_YIELDS static void roll_back_amid_late_create(struct sim_world *world, bool restarts) {
     story_create(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
     sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
     story_suspend(world, true);
     story_settle(world);
     world->late_order = (struct sim_late_order){SIM_KUBE_LATE, "POST", CC_KEY_RESTORE};
     story_suspend(world, false);
-    sim_sleep(world, SIM_LATE_MAX_MS - SLOW_WRITE_MS * 3 / 2);
+    sim_sleep(world, SIM_LATE_MAX_MS - SLOW_WRITE_MS * 3 / 2 - (restarts ? RESTART_MS : 0));
+    if (restarts) {
+        world->operators[0].restart_ms = RESTART_MS;
+        sim_daemon_kill(&world->operators[0], "so that no operator knows of its request");
+    }
     world->operators[0].slow_write_ms = SLOW_WRITE_MS;
     sim_user_restore(world, "a", "s");
-    sim_sleep(world, WORK_MS);
+    sim_sleep(world, WORK_MS + (restarts ? RESTART_MS : 0));
     world->operators[0].slow_write_ms = 0;
     resume_and_end(world);
+}
+
+void story_late_create_at_rollback(struct sim_world *world) {
+    roll_back_amid_late_create(world, false);
+}
+
+void story_earlier_create_at_rollback(struct sim_world *world) {
+    roll_back_amid_late_create(world, true);
 }
 
 void story_late_delete(struct sim_world *world) {

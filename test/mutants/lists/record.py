@@ -66,6 +66,12 @@ MUTANTS = [
         "edits": [(OP + "requests/restore.c", "!op_late_create_is_pending(pass, seeds->items[i].pod_name, seeds->items[i].vm_name)", "true")],
     },
     {
+        "name": "rollback-in-a-takeover",
+        "scenario": "earlier-create-rollback",
+        "why": "a guest runs in an earlier leader's late pod while a rollback replaces its tag",
+        "edits": [(OP + "requests/restore.c", "is_in_takeover = op_is_in_takeover(pass);", "is_in_takeover = false;")],
+    },
+    {
         "name": "image-conflict-stays",
         "scenario": "late-write-new-image",
         "why": "a pod never boots because a snapshot of the earlier image has arrived after its create",

@@ -30,10 +30,63 @@ CC_YIELDS static int record_departed(struct op_pass *pass, bool *ret_store, stru
     return rc;
 }
 
+static bool is_wanted(struct op_pass *pass, const char *pod_name) {
+    return op_is_managed_slot(pass->set, pod_name) &&
+           op_reclaim_state(&pass->record, op_pass_vm_name(pass, pod_name)) != OP_VM_DISCARD;
+}
+
+/* The role of 0.1.0 may not read Nodes. */
+CC_YIELDS static int read_node(struct op_pass *pass, const char *name, const char *pod_name, struct op_node_state *ret,
+                               struct cc_err *err) {
+    return op_node_read(pass, name, ret, err) == 0 || err->status == 403
+               ? 0
+               : cc_err_wrap(err, "find out whether the guest of pod %s was saved", pod_name);
+}
+
+/* Lists the pod's guest as running if it has a VM or its Node has saved one; record_listed does the rest. */
+CC_YIELDS static int list_guest(struct op_pass *pass, const struct cc_pod *pod, bool has_vm, bool *ret_store,
+                                struct cc_err *err) {
+    const char *name = pod->base.meta.name;
+    struct op_node_state node;
+
+    if (op_guests_find(&pass->guests, name) || op_pods_find(&pass->pods, name) || cc_text_is_empty(pod->node_name) ||
+        !is_wanted(pass, name))
+        return 0;
+    int rc = has_vm ? 0 : read_node(pass, pod->node_name, name, &node, err);
+    if (rc != 0 || (!has_vm && !cc_saved_pods_have(node.saved_pods, pod->base.meta.uid)))
+        return rc;
+    op_guests_put_hibernated(&pass->guests, name, pod, &pass->arena);
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, name);
+    guest->vm_id = cc_arena_strdup(&pass->arena, cc_pod_annotation(pod, CC_KEY_VM_ID));
+    guest->hibernated = false;
+    *ret_store = true;
+    return 0;
+}
+
+/* A guest may start and be evicted between two reconciles, and a status write lists no terminating pod. */
+CC_YIELDS static int list_unseen(struct op_pass *pass, bool *ret_store, struct cc_err *err) {
+    struct op_pods all cc_cleanup(op_pods_done);
+    int rc = 0;
+
+    op_pass_all_pods(pass, &all);
+    for (size_t i = 0; i < all.count && rc == 0; i++)
+        if (cc_pod_is_hibernated_by_eviction(all.items[i].pod))
+            rc = list_guest(pass, all.items[i].pod, op_pod_has_vm(all.items[i].pod), ret_store, err);
+    for (size_t i = 0; rc == 0; i++) {
+        const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+        if (!notes || i >= notes->departed_count)
+            break;
+        const struct cc_pod *pod = notes->departed[i].pod;
+        op_pass_retire(pass, cc_object_ref(&pod->base));
+        if (!op_pods_find(&all, pod->base.meta.name))
+            rc = list_guest(pass, pod, false, ret_store, err);
+    }
+    return rc;
+}
+
 static bool may_be_saved(struct op_pass *pass, const struct cc_guest_status *guest) {
     return !guest->hibernated && !cc_text_is_empty(guest->node_name) && !op_pods_find(&pass->pods, guest->pod_name) &&
-           op_is_managed_slot(pass->set, guest->pod_name) &&
-           op_reclaim_state(&pass->record, op_pass_vm_name(pass, guest->pod_name)) != OP_VM_DISCARD;
+           is_wanted(pass, guest->pod_name);
 }
 
 /* Only the Node that ran a guest is asked about it. */
@@ -46,10 +99,9 @@ CC_YIELDS static int record_listed(struct op_pass *pass, bool *ret_store, struct
         struct cc_guest_status *guest = &pass->guests.items[i];
         if (!may_be_saved(pass, guest))
             continue;
-        /* The role of 0.1.0 may not read Nodes. */
-        if (!cc_text_equal(guest->node_name, node_name) && op_node_read(pass, guest->node_name, &node, err) != 0 &&
-            err->status != 403)
-            return cc_err_wrap(err, "find out whether the guest of pod %s was saved", guest->pod_name);
+        if (!cc_text_equal(guest->node_name, node_name) &&
+            read_node(pass, guest->node_name, guest->pod_name, &node, err) != 0)
+            return err->code;
         node_name = guest->node_name;
         if (!cc_saved_pods_have(node.saved_pods, cc_text_or(guest->pod_uid, "")))
             continue;
@@ -64,6 +116,8 @@ CC_YIELDS static int record_listed(struct op_pass *pass, bool *ret_store, struct
 int op_record_forced_evictions(struct op_pass *pass, bool *ret_store, struct cc_err *err) {
     if (op_pass_registry(pass))
         return 0;
-    int rc = record_departed(pass, ret_store, err);
+    int rc = list_unseen(pass, ret_store, err);
+    if (rc == 0)
+        rc = record_departed(pass, ret_store, err);
     return rc != 0 ? rc : record_listed(pass, ret_store, err);
 }

@@ -201,6 +201,37 @@ static void expect_list_of_saved_pods(const char *node, int status, bool has_pod
     op_test_end(&t);
 }
 
+enum sighting { NOT_SEEN, SEEN_RUNNING, SEEN_SAVED };
+
+/* The main starts and is evicted between two reconciles, and the removal of its VM fails. If an operator sees that pod
+ * before its forced deletion, another one reconciles afterwards. */
+static void expect_unlisted_guest_to_return(enum sighting seen, bool is_saved) {
+    struct op_test t;
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, SPEC(""), NULL);
+    op_put_agent(&t, 0, 0);
+    op_passes(&t, 2);
+    op_set_state(&t, "demo-0", P_RUNS, 1);
+    evict(&t, "demo-0");
+    if (seen == SEEN_RUNNING)
+        op_passes(&t, 2);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_LIFECYCLE_STATE, CC_STATE_FAILED);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_VM_ID, NULL);
+    op_put(&t,
+           json_pack("{s:s, s:s, s:{s:s, s:{s:s}}}", "apiVersion", "v1", "kind", "Node", "metadata", "name", "node-a",
+                     "annotations", CC_KEY_SAVED_PODS, is_saved ? pod_text(&t, "demo-0", "metadata/uid") : "another"));
+    if (seen == SEEN_SAVED)
+        op_passes(&t, 2);
+    op_drop_pod(&t, "demo-0");
+    if (seen != NOT_SEEN)
+        op_restart_sets(&t);
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE), is_saved ? "node-a" : NULL);
+    ck_assert_int_eq(op_has_event(&t, "GuestStateLost"), seen == SEEN_RUNNING && !is_saved);
+    op_test_end(&t);
+}
+
 static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
     struct op_test t;
     begin_running(&t, false, SPEC(""));
@@ -257,6 +288,10 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     expect_list_of_saved_pods("node-b", 0, true, false);
     expect_list_of_saved_pods("node-a", 403, true, false);
     expect_list_of_saved_pods("node-a", 500, false, false);
+    for (enum sighting seen = NOT_SEEN; seen <= SEEN_SAVED; seen++) {
+        expect_unlisted_guest_to_return(seen, true);
+        expect_unlisted_guest_to_return(seen, false);
+    }
 }
 
 static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {

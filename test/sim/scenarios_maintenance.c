@@ -288,6 +288,25 @@ void story_local_boot_deferred(struct sim_world *world) {
     finish(world);
 }
 
+/* The node has saved the guest and cleared its id, but does not get to report it hibernated. */
+void story_local_eviction_unremoved(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_lose_registry(world);
+    story_create(world, &(struct sim_set_spec){0});
+    struct fake_host *host = world->hosts[story_index_of(world, "a-0")];
+
+    stop_operator(world, 120000);
+    fake_host_fail_always(host, "vm rm", (struct fake_fault){.kind = FAKE_FAIL});
+    drain_node_of(world, "a-0", node);
+    sim_sleep(world, 60000);
+    sim_user_force_pod(world, "a-0");
+    fake_host_clear_faults(host);
+    sim_sleep(world, 120000);
+    sim_user_cordon(world, node, false);
+    finish(world);
+}
+
 void story_local_eviction_forced(struct sim_world *world) {
     char node[NODE_BYTES];
 

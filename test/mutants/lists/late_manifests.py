@@ -115,6 +115,12 @@ MUTANTS = [
                    "annotation.value && !cc_pod_is_hibernating(owned->pod)", "!pass")],
     },
     {
+        "name": "id-cleared-before-the-listing",
+        "scenario": "local-eviction-unremoved",
+        "why": "a saved guest boots fresh on another node",
+        "edits": [("vk-cocoon/provider/ops/hibernate.c", "return vk_saved_pod_publish(entry) && ", "return ")],
+    },
+    {
         "name": "saved-pods-not-read",
         "scenario": "local-eviction-forced",
         "why": "a saved guest boots fresh on another node",

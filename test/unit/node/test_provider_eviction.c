@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/saved_pods.h"
 #include "pods/pod_controller.h"
 #include "support/fiber_test.h"
 #include "support/node/provider_bench.h"
@@ -82,6 +83,28 @@ static void local_guest_does_not_wait_for_a_restored_set(struct provider_bench *
     make(bench);
     expect_release_by_a_restored_set(bench);
     expect_hibernated(bench, 77);
+}
+
+static void local_guest_is_listed_before_its_id_is_cleared(struct provider_bench *bench) {
+    make(bench);
+    fake_kube_put_text(bench->server, "{'apiVersion':'v1','kind':'Node','metadata':{'name':'n1'}}");
+    fake_kube_fail(bench->server,
+                   &(struct fake_kube_fault){.method = "PATCH", .path = "/nodes/", .count = -1, .status = 500});
+    evict(bench);
+    const json_t *pod = fake_kube_get(bench->server, "pods", "ns", "demo-0");
+
+    ck_assert(cc_json_path(pod, "metadata", "annotations", CC_KEY_VM_ID, NULL));
+    ck_assert_str_eq(fake_host_vm_state(bench->host, N), "stopped");
+    fake_kube_heal(bench->server);
+    fake_host_fail_always(bench->host, "vm rm", (struct fake_fault){.kind = FAKE_FAIL});
+    provider_bench_drive(bench, 120000);
+    pod = fake_kube_get(bench->server, "pods", "ns", "demo-0");
+    const json_t *node = cc_json_path(fake_kube_get(bench->server, "nodes", "", "n1"), "metadata", "annotations", NULL);
+
+    ck_assert(!cc_json_path(pod, "metadata", "annotations", CC_KEY_VM_ID, NULL));
+    ck_assert(cc_saved_pods_have(cc_text_or(cc_json_text(node, CC_KEY_SAVED_PODS), ""),
+                                 cc_json_text(cc_json_member(pod, "metadata"), "uid")));
+    ck_assert_uint_eq(fake_host_snapshot_memory(bench->host, N), 77);
 }
 
 static void force_deleted_pod_keeps_its_hibernated_copy(struct provider_bench *bench) {
@@ -475,6 +498,7 @@ static const struct {
 } cases[] = {
     {.body = discard_does_not_wait_for_a_restored_set},
     {.body = local_guest_does_not_wait_for_a_restored_set, .options = {.no_registry = true}},
+    {.body = local_guest_is_listed_before_its_id_is_cleared, .options = {.no_registry = true}},
     {.body = force_deleted_pod_keeps_its_hibernated_copy},
     {.body = vm_that_started_after_the_delete_is_evicted},
     {.body = overwrites_a_leftover_tag},

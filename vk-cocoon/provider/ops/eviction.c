@@ -194,9 +194,7 @@ static int wait_until_known(struct vk_op *op, struct cc_err *err) {
 
 /* The pod may be deleted by force during the wait. */
 static int wait_for_record_of_node(struct vk_op *op, struct cc_err *err) {
-    if (!op->entry->is_listed_as_saved)
-        op->entry->is_listed_as_saved =
-            vk_saved_pod_publish(op->provider->options.kube, op->provider->options.node_name, &op->pod->base.meta);
+    cc_ignore(vk_saved_pod_publish(op->entry), "the next attempt of the delete repeats it");
     return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
 }
 

@@ -17,6 +17,7 @@
 #include "provider/publish/events.h"
 #include "provider/publish/patch.h"
 #include "provider/publish/refresh.h"
+#include "provider/publish/saved_pod.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
 #include "provider/ops/commit.h"
@@ -151,13 +152,19 @@ static int judge_failed_remove(struct vk_op *op, struct cc_err *err) {
     return vk_op_fail(op, "HibernateRemoveFailed", cc_err_wrap(err, "remove vm %s", op->vm_id));
 }
 
+/* A pod without an id says that its guest is safe. Without a registry that holds for a forced deletion only once the
+ * Node tells where the snapshot is. */
+static bool commit(struct vk_entry *entry) {
+    return vk_saved_pod_publish(entry) && vk_endpoint_clear(entry);
+}
+
 static int remove_and_report(struct vk_op *op, bool was_cleared, struct cc_err *err) {
     /* Without the commit, nothing would tell this snapshot from an older one whose write arrives late. Without a
      * registry, the operator learns from it on which node an evicted guest has to resume. */
     bool needs_commit =
         vk_registry(op->provider) ? vk_commit_is_staged(op) : !cc_text_is_empty(cc_owner_set(&op->pod->base.meta));
 
-    if (!was_cleared && needs_commit && !vk_endpoint_clear(op->entry)) {
+    if (!was_cleared && needs_commit && !commit(op->entry)) {
         vk_entry_set_vm_state(op->entry, VK_VM_REMOVING);
         return vk_op_fail(
             op, "HibernateRemoveFailed",
@@ -197,9 +204,10 @@ static int push_and_remove(struct vk_op *op, struct cc_err *err) {
     }
     if (is_cancelled(op))
         return cancel_hibernate(op, err);
-    bool was_cleared = vk_endpoint_clear(op->entry);
+    bool was_cleared = commit(op->entry);
     /* The commit may still be written, and a guest that ran on would then be lost without a trace on its pod. */
-    bool stays_stopped = op->entry->state.vm == VK_VM_SAVED && vk_commit_is_staged(op);
+    bool stays_stopped =
+        op->entry->state.vm == VK_VM_SAVED && (vk_commit_is_staged(op) || vk_saved_pod_needs_listing(op->entry));
 
     if (!was_cleared && cc_fiber_is_canceled() && !stays_stopped) {
         if (!must_stay_stopped(op) && roll_back(op, err) == 0)

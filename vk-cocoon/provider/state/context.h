@@ -38,6 +38,7 @@ struct vk_provider {
     json_t *tag_writes;                        /* host/tag_writes.c */
     struct cc_event tag_writes_changed;        /* likewise */
     struct cc_mutex tag_journal_lock;          /* likewise */
+    struct cc_mutex saved_pods_lock;           /* publish/saved_pod.c */
     struct cc_mutex exec_probe_queue;          /* monitor/readiness_probe.c */
     struct cc_mono next_exec_probe;            /* likewise */
     struct vk_copies copies;

@@ -63,6 +63,7 @@ struct sim_options {
     bool trace;                          /* print the timeline as it happens */
     bool is_dense;                       /* two sets, most features and more late requests: finds rare faults sooner */
     bool has_pool;                       /* else the seed decides */
+    bool is_local;                       /* no registry, and forced deletions; else the seed decides */
     const struct sim_scenario *scenario; /* NULL = random users and faults */
     uint64_t crash_call;                 /* scenario: this call (1 = first) goes another way; 0 = none */
     enum sim_way crash_way;

@@ -49,7 +49,7 @@ static void draw_manners(struct sim_world *world) {
     static const int64_t lags[] = {0, 5, 50, 500, 3000};
     static const int64_t latencies[] = {0, 2, 20, 100};
 
-    world->has_registry = sim_random_below(draw, 8) != 0 || world->options->is_dense;
+    world->has_registry = (sim_random_below(draw, 8) != 0 || world->options->is_dense) && !world->options->is_local;
     world->destroys_orphans = sim_random_below(draw, 2) == 0;
     world->operator_count = sim_random_below(draw, 4) == 0 ? 2 : 1;
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
@@ -64,14 +64,14 @@ static void draw_manners(struct sim_world *world) {
     manner->hide_digest = sim_random_below(draw, 4) == 0;
     world->lag_max_ms = lags[sim_random_below(draw, CC_ARRAY_LENGTH(lags))];
     world->latency_max_ms = latencies[sim_random_below(draw, CC_ARRAY_LENGTH(latencies))];
-    world->has_force = sim_random_below(draw, 4) == 0;
+    world->has_force = sim_random_below(draw, 4) == 0 || world->options->is_local;
     world->slow_write_max_ms = sim_random_below(&world->latency_random, 4) == 0 ? SLOW_WRITE_MS : 0;
     if (!world->options->is_dense)
         return;
     /* Most races need a cache that lags, or a request that takes time. */
     world->lag_max_ms = lags[CC_ARRAY_LENGTH(lags) - 1 - sim_random_below(draw, 2)];
     world->latency_max_ms = latencies[CC_ARRAY_LENGTH(latencies) - 1 - sim_random_below(draw, 2)];
-    world->has_force = sim_random_below(draw, 2) == 0;
+    world->has_force = sim_random_below(draw, 2) == 0 || world->options->is_local;
 }
 
 /* Between two steps of the loop, so also inside of a call. */

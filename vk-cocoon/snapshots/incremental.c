@@ -80,6 +80,7 @@ static void release(struct vk_snapshots *snapshots, const struct vk_base *replac
 
 struct push {
     struct vk_base_content content;
+    const struct cc_push_fence *before_repeat;
     bool as_base;
     struct cc_page_table *pages; /* for the first attempt */
     struct cc_snapshot_key key;  /* without a name: not encrypted */
@@ -117,7 +118,7 @@ static int push_encrypted(struct vk_snapshots *snapshots, struct cc_snapshot_pus
     int rc = vk_keys_current(&snapshots->keys, push->content.namespace, &push->key, err);
 
     if (rc == 0)
-        rc = vk_push_verified(snapshots, options, push_once, push, ret, err);
+        rc = vk_push_verified(snapshots, options, push_once, push, push->before_repeat, ret, err);
     cc_page_table_free(cc_take(push->pages));
     return rc != 0 ? rc : vk_keys_get_durable(&snapshots->keys, push->key.name, &stored, err);
 }
@@ -132,7 +133,7 @@ static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *
     options->spool_directory = snapshots->spool_directory;
     options->annotations = push->content.annotations;
     int rc = is_encrypted ? push_encrypted(snapshots, options, push, ret, err)
-                          : vk_push_verified(snapshots, options, push_once, push, ret, err);
+                          : vk_push_verified(snapshots, options, push_once, push, push->before_repeat, ret, err);
 
     if (rc != 0)
         return rc;
@@ -170,6 +171,7 @@ int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push
                                     .annotations = target->annotations,
                                     .vm_name = vm_name,
                                     .namespace = target->namespace},
+                        .before_repeat = target->before_repeat,
                         .pages = take_pages};
     struct cc_snapshot_push_result result = {0};
     struct cc_err why = {0};

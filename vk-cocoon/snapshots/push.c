@@ -77,11 +77,14 @@ static int read_back(struct vk_snapshots *snapshots, const struct cc_snapshot_pu
 
 /* All of it, without asking what the registry has. why: for the log, a literal. */
 static int push_again(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, vk_push_fn once,
-                      void *ctx, const char *why, const char *reason, struct cc_snapshot_push_result *ret,
-                      struct cc_err *err) {
+                      void *ctx, const struct cc_push_fence *before_repeat, const char *why, const char *reason,
+                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
     cc_log_warn(why, CC_KV("repository", options->repository), CC_KV("tag", options->tag), CC_KV("error", reason));
     options->force_blobs = true;
-    int rc = once(snapshots, options, ctx, ret, err);
+    int rc = before_repeat ? before_repeat->check(before_repeat->ctx, err) : 0;
+    if (rc != 0)
+        return rc;
+    rc = once(snapshots, options, ctx, ret, err);
     if (rc != 0 && rc != CC_NOT_FOUND)
         return rc;
     if (rc == 0)
@@ -95,14 +98,15 @@ static int push_again(struct vk_snapshots *snapshots, struct cc_snapshot_push_op
 
 /* Decision 42: a tag is durable only when the registry names it. */
 int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, vk_push_fn once,
-                     void *ctx, struct cc_snapshot_push_result *ret, struct cc_err *err) {
+                     void *ctx, const struct cc_push_fence *before_repeat, struct cc_snapshot_push_result *ret,
+                     struct cc_err *err) {
     struct cc_snapshot_push_result result = {0};
     struct cc_err failure = {0};
     int rc = once(snapshots, options, ctx, &result, &failure);
 
     /* F26 beyond what the push had kept to send again: asked once more, the registry would claim the same. */
     if (rc != 0 && strcmp(failure.reason, "MANIFEST_BLOB_UNKNOWN") == 0)
-        return push_again(snapshots, options, once, ctx,
+        return push_again(snapshots, options, once, ctx, before_repeat,
                           "the registry lacks blobs that it said it has, pushing all of them", failure.msg, ret, err);
     if (rc != 0) {
         if (err)
@@ -111,7 +115,7 @@ int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_opt
     }
     rc = read_back(snapshots, options, result.digest, err);
     if (rc == CC_NOT_FOUND || rc == CC_CONFLICT) {
-        return push_again(snapshots, options, once, ctx,
+        return push_again(snapshots, options, once, ctx, before_repeat,
                           "the registry does not name the snapshot that was just pushed, pushing all of it again",
                           err ? err->msg : NULL, ret, err);
     }
@@ -157,7 +161,7 @@ int vk_snapshots_push(struct vk_snapshots *snapshots, const char *vm_name, const
 int vk_snapshots_push_in_slot(struct vk_snapshots *snapshots, const char *vm_name, const char *tag,
                               const char *base_image, const struct cc_push_fence *fence,
                               const struct cc_strmap *annotations, struct cc_err *err) {
-    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations, NULL, NULL};
+    const struct vk_push_target target = {vm_name, vm_name, tag, base_image, fence, annotations, NULL, NULL, NULL};
 
     return vk_snapshots_push_counted(snapshots, &target, err);
 }
@@ -206,7 +210,7 @@ int vk_snapshots_push_as(struct vk_snapshots *snapshots, const struct vk_push_ta
         return cc_err_set(err, CC_UNSUPPORTED, "push snapshot %s: no registry is configured", vm_name);
     if (snapshots->keys.mode == CC_ENCRYPTION_ENCRYPT)
         return vk_snapshots_push_pages(snapshots, target, NULL, NULL, err);
-    int rc = vk_push_verified(snapshots, &options, push_whole, &source, &result, err);
+    int rc = vk_push_verified(snapshots, &options, push_whole, &source, target->before_repeat, &result, err);
     if (rc == 0)
         rc = check_blobs(snapshots, &options, err);
     if (rc != 0)

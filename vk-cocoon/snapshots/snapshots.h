@@ -55,6 +55,9 @@ struct vk_push_target {
     const struct cc_strmap *annotations; /* further ones of the manifest; NULL = none */
     char *ret_digest;                    /* of the manifest, once it is durable; CC_DIGEST_BYTES, or NULL */
     const char *namespace;               /* whose key encrypts it */
+    /* Called before a push is repeated, which gives another manifest. It may change the annotations, and its error
+     * ends the push. NULL = none. */
+    const struct cc_push_fence *before_repeat;
 };
 
 /* Exports the local snapshot <vm_name> and pushes it to repository <vm_name>; verifies by read-back, and once more with

@@ -66,12 +66,13 @@ struct vk_export {
 };
 CC_YIELDS int vk_export_open(void *ctx, struct cc_reader *ret, struct cc_err *err);
 CC_YIELDS int vk_export_close(void *ctx, int rc, struct cc_err *err);
-/* Runs `once` until the registry names the result: a second time, with force_blobs, when it lacks blobs or the tag. */
+/* Runs `once` until the registry names the result: a second time, with force_blobs, when it lacks blobs or the tag.
+ * before_repeat: as in struct vk_push_target. */
 typedef CC_YIELDS int (*vk_push_fn)(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *options,
                                     void *ctx, struct cc_snapshot_push_result *ret, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options,
-                                           vk_push_fn once, void *ctx, struct cc_snapshot_push_result *ret,
-                                           struct cc_err *err);
+                                           vk_push_fn once, void *ctx, const struct cc_push_fence *before_repeat,
+                                           struct cc_snapshot_push_result *ret, struct cc_err *err);
 
 /* spool.c: makes the directory (0700, not a link) and empties it. */
 CC_YIELDS CC_MUST_USE int vk_spool_prepare(const char *directory, struct cc_err *err);

@@ -50,6 +50,17 @@ static void nothing_is_pushed_without_its_epoch(struct provider_bench *bench) {
     ck_assert(fake_host_has_vm(bench->host, N));
 }
 
+/* The first manifest is stored, and its write reports a missing blob. An operator may have recorded it meanwhile. */
+static void repeated_push_has_the_next_epoch(struct provider_bench *bench) {
+    make(bench);
+    cc_memory_registry_fail(bench->store, CC_REGISTRY_PUT_MANIFEST, 1, 1, CC_INVALID, 400, "MANIFEST_BLOB_UNKNOWN",
+                            true);
+    request(bench, true);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm hibernate"), 1);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot export"), 2);
+    expect_committed(bench, "7.2");
+}
+
 static void refuse_patches_soon(void *bench) {
     provider_bench_sleep(1000);
     refuse_patches(bench);
@@ -372,6 +383,7 @@ static void next_vm_is_not_published_without_the_loss(struct provider_bench *ben
 
 static void (*const cases[])(struct provider_bench *bench) = {
     nothing_is_pushed_without_its_epoch,
+    repeated_push_has_the_next_epoch,
     vm_stays_until_the_commit,
     stop_during_the_commit_leaves_the_guest_stopped,
     older_snapshot_is_reported,
@@ -397,12 +409,18 @@ START_TEST(commit__holds) {
 }
 END_TEST
 
+START_TEST(commit__repeated_v3_push) {
+    provider_bench_run(&(struct provider_bench_options){.writes_v3 = true}, repeated_push_has_the_next_epoch);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("provider commit");
     TCase *tcase = tcase_create("commit");
 
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, commit__holds, 0, CC_ARRAY_LENGTH(cases));
+    tcase_add_test(tcase, commit__repeated_v3_push);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

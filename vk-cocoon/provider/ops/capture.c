@@ -277,8 +277,8 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
     const struct cc_push_fence fence = {before_manifest, op};
-    const struct vk_push_target target = {name,   op->spec.vm_name, tag,  op->spec.image,
-                                          &fence, &annotations,     NULL, op->entry->namespace};
+    const struct vk_push_target target = {name, op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
+                                          NULL, op->entry->namespace, NULL};
 
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);

@@ -93,6 +93,25 @@ bool vk_tag_may_end_eviction(struct vk_op *op) {
            vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, &err) != 0 || tag.is_of_eviction;
 }
 
+struct repeat {
+    struct vk_op *op;
+    struct cc_strmap *annotations;
+};
+
+/* The operator may have recorded the first manifest from the tag. Under the same epoch it would take the second one for
+ * outdated, and put the damaged one back. */
+CC_YIELDS static int take_next_epoch(void *ctx, struct cc_err *err) {
+    const struct repeat *repeat = ctx;
+    struct vk_op *op = repeat->op;
+
+    vk_commit_begin(op);
+    struct cc_position position = vk_commit_position(op, CC_TAG_HIBERNATE);
+
+    cc_position_apply(&position, repeat->annotations, &op->arena);
+    cc_strmap_set(repeat->annotations, &op->arena, CC_ANNOTATION_EPOCH, cc_memory_id_encode(&op->memory, &op->arena));
+    return vk_commit_reserve(op, err);
+}
+
 int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_fence *fence, struct cc_err *err) {
     const struct cc_pod *pod = vk_entry_newest(op->entry, op->pod);
     struct cc_strmap annotations = {0};
@@ -116,11 +135,14 @@ int vk_tag_push_in_slot(struct vk_op *op, const char *tag, const struct cc_push_
             cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_STATE_LOSS, loss);
     }
     vk_save_time_annotate(op, op->spec.vm_name, &annotations);
-    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name,    tag, op->spec.image, fence, &annotations,
-                                    op->pushed,       op->entry->namespace};
+    struct vk_push_target target = {op->spec.vm_name, op->spec.vm_name,     tag, op->spec.image, fence, &annotations,
+                                    op->pushed,       op->entry->namespace, NULL};
+    const struct cc_push_fence renewal = {take_next_epoch, &(struct repeat){op, &annotations}};
 
-    if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0)
+    if (cc_text_equal(tag, CC_TAG_HIBERNATE) && op->memory.epoch.pod > 0) {
         cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_EPOCH, cc_memory_id_encode(&op->memory, &op->arena));
+        target.before_repeat = &renewal;
+    }
     if (cc_text_equal(tag, CC_TAG_HIBERNATE) && vk_push_is_incremental(op))
         return vk_push_incremental(op, &target, err);
     return vk_snapshots_push_counted(op->provider->options.snapshots, &target, err);

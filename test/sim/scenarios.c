@@ -464,6 +464,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"late-pin", "a pin arrives after the next hibernate", 1, story_late_pin},
     {"late-pin-restart", "and after a restart", 1, story_late_pin_restart},
     {"v3-late-base-lost", "a base arrives after the loss of the host that sent it", 1, story_late_base_host_lost},
+    {"v3-late-base-forgotten", "its set is deleted, and the operator restarts too", 1, story_late_base_forgotten},
     {"v3-pre-copy-move", "a guest is uploaded and prefetched before it stops", 2, story_pre_copy_move},
     {"v3-pre-copy-drain", "an evicted guest is uploaded before it stops", 2, story_pre_copy_drain},
     {"v3-pre-copy-cancelled", "a move is cancelled during its upload, and requested again", 2,

@@ -184,3 +184,18 @@ void story_late_base_host_lost(struct sim_world *world) {
     story_settle(world);
     story_delete_set(world);
 }
+
+/* Neither the node's journal nor the operator's list of deleted sets outlasts the deletion. */
+void story_late_base_forgotten(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    await_held_write(world, CC_TAG_BASE);
+    sim_user_delete_set(world, "a");
+    for (int ms = 0; ms < 10 * SEND_MS && sim_set(world, "a"); ms += 1000)
+        sim_sleep(world, 1000);
+    sim_daemon_kill(&world->operators[0], "before its sweep");
+    sim_host_lose(world, 0);
+    sim_sleep(world, SEND_MS);
+    sim_host_replace(world, 0);
+    story_settle(world);
+}

@@ -17,5 +17,6 @@ CC_YIELDS void story_stale_tag_deleted(struct sim_world *world);
 CC_YIELDS void story_late_pin(struct sim_world *world);
 CC_YIELDS void story_late_pin_restart(struct sim_world *world);
 CC_YIELDS void story_late_base_host_lost(struct sim_world *world);
+CC_YIELDS void story_late_base_forgotten(struct sim_world *world);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/late_write.h"
 #include "oci/reference.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -27,6 +28,11 @@ void vk_snapshots_trim_packs(struct vk_snapshots *snapshots) {
 static void warn(const struct vk_base *base, const char *what, const struct cc_err *err) {
     if (err->code != CC_CANCELED)
         cc_log_warn(what, CC_KV("repository", base->repository), CC_KV("tag", base->tag), CC_KV("error", err->msg));
+}
+
+static void note_failed_write(struct vk_base *base, const char *what, const struct cc_err *err) {
+    base->may_arrive_late = err->code == CC_CANCELED || cc_write_may_arrive_late(err);
+    warn(base, what, err);
 }
 
 void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag, struct vk_base *ret) {
@@ -153,7 +159,7 @@ void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const
 
     if (run(snapshots, &options, &(struct push){.content = *content, .as_base = true, .pages = take_pages}, &result,
             &err) != 0) {
-        warn(base, "base not pushed", &err);
+        note_failed_write(base, "base not pushed", &err);
         return;
     }
     release(snapshots, base);
@@ -163,7 +169,7 @@ void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *base, const
 }
 
 int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push_target *target,
-                            struct cc_page_table *take_pages, const struct vk_base *own_base, struct cc_err *err) {
+                            struct cc_page_table *take_pages, struct vk_base *own_base, struct cc_err *err) {
     const char *vm_name = target->vm_name;
     struct cc_snapshot_push_options options = {
         .repository = vm_name, .tag = target->tag, .base_image = target->base_image, .fence = target->fence};
@@ -183,7 +189,7 @@ int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push
         snprintf(target->ret_digest, CC_DIGEST_BYTES, "%s", result.digest);
     snapshots->progress.pushes += cc_text_equal(target->tag, CC_TAG_HIBERNATE);
     if (own_base && cc_base_tag_write(&snapshots->registry, vm_name, own_base->tag, result.digest, &why) != 0)
-        warn(own_base, "base not written, the next hibernate uploads more", &why);
+        note_failed_write(own_base, "base not written, the next hibernate uploads more", &why);
     else if (own_base)
         release(snapshots, own_base);
     return 0;

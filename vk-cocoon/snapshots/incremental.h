@@ -12,8 +12,9 @@ bool vk_snapshots_writes_v3(const struct vk_snapshots *snapshots);
 struct vk_base {
     const char *repository, *tag; /* borrowed */
     struct cc_base_tag found;
-    bool is_known; /* false: the tag could not be read */
-    bool is_fresh; /* this push has just written it, so its content is not read back */
+    bool is_known;        /* false: the tag could not be read */
+    bool is_fresh;        /* this push has just written it, so its content is not read back */
+    bool may_arrive_late; /* a write of it has failed, and may still take effect */
 };
 /* The caller calls vk_base_done. */
 CC_YIELDS void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag,
@@ -42,7 +43,7 @@ CC_YIELDS void vk_base_replace(struct vk_snapshots *snapshots, struct vk_base *b
  * registry lacks a blob afterwards, everything is uploaded. own_base: the VM's :base, which then gets the same layers;
  * NULL = it is left alone. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_push_pages(struct vk_snapshots *snapshots, const struct vk_push_target *target,
-                                                  struct cc_page_table *take_pages, const struct vk_base *own_base,
+                                                  struct cc_page_table *take_pages, struct vk_base *own_base,
                                                   struct cc_err *err);
 
 /* Drops the cached packs that came from this VM. */

@@ -87,6 +87,12 @@ MUTANTS = [
         "edits": [(VK + "host/base_writes.c", "cc_now_mono(), WAIT_MS)", "cc_now_mono(), 0)"), NO_SWEEP],
     },
     {
+        "name": "pod-leaves-before-a-late-base",
+        "scenario": "v3-late-base-forgotten",
+        "why": "the memory of a deleted set stays in the registry",
+        "edits": [(VK + "ops/delete.c", "if (op->entry->has_left || !vk_base_", "if (op->entry || !vk_base_")],
+    },
+    {
         "name": "late-base-of-a-lost-host-stays",
         "scenario": "v3-late-base-lost",
         "why": "only the journal on the lost host named that base",

@@ -24,6 +24,7 @@
 #define OPEN "open" /* pushes that are under way */
 #define DUE "due"   /* monotonic nanoseconds */
 #define FAILURES "failures"
+#define LATE "late" /* until when a write may arrive, in monotonic nanoseconds */
 
 static const char *text_of(const json_t *record, const char *key) {
     return cc_text_or(cc_json_text(record, key), "");
@@ -38,6 +39,10 @@ static int64_t add_to(json_t *record, const char *key, int64_t amount) {
 
 static void postpone(json_t *record) {
     cc_json_set_int(record, DUE, cc_mono_add_ms(cc_now_mono(), WAIT_MS).ns);
+}
+
+static void expect_late_write(const struct vk_provider *provider, json_t *record) {
+    cc_json_set_int(record, LATE, cc_mono_add_ms(cc_loop_now_mono(provider->loop), provider->options.late_write_ms).ns);
 }
 
 static bool is_due(const json_t *record) {
@@ -151,6 +156,7 @@ void vk_base_writes_load(struct vk_provider *provider) {
         json_object_del(record, OPEN);
         json_object_del(record, FAILURES);
         postpone(record);
+        expect_late_write(provider, record);
         cc_json_set_new(provider->base_writes, key, json_incref(record));
     }
 }
@@ -185,12 +191,26 @@ json_t *vk_base_write_begin(struct vk_provider *provider, const struct cc_pod *p
     return record;
 }
 
-void vk_base_write_end(struct vk_provider *provider, json_t *take_record, bool checks_now) {
+void vk_base_write_end(struct vk_provider *provider, json_t *take_record, const struct vk_base *base, bool checks_now) {
     json_t *record cc_cleanup(cc_json_decref_p) = take_record;
     CC_SHIELD_MS(CHECK_NOW_MS);
 
     add_to(record, OPEN, -1);
     postpone(record);
+    if (base->may_arrive_late)
+        expect_late_write(provider, record);
     if (checks_now)
         cc_ignore(delete_if_ownerless(provider, record, &(struct cc_err){0}), "it is repeated when the record is due");
+}
+
+bool vk_base_writes_may_arrive(const struct vk_provider *provider, const struct cc_pod *pod) {
+    const struct cc_owner_reference *set = cc_object_controller(&pod->base.meta);
+    const char *key;
+    json_t *record;
+
+    json_object_foreach (provider->base_writes, key, record)
+        if (set && cc_json_int(record, LATE, 0) > cc_now_mono().ns && !template_of(record) &&
+            cc_text_equal(text_of(record, "uid"), set->uid))
+            return true;
+    return false;
 }

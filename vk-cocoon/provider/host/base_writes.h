@@ -18,6 +18,9 @@ void vk_base_writes_start(struct vk_provider *provider);
 /* Before a push for that pod which may write the base. Returns a record for vk_base_write_end. */
 json_t *vk_base_write_begin(struct vk_provider *provider, const struct cc_pod *pod, const struct vk_base *base);
 /* Whatever its outcome. checks_now: also makes one short check at once, in a cancelled fiber too. */
-CC_YIELDS void vk_base_write_end(struct vk_provider *provider, json_t *take_record, bool checks_now);
+CC_YIELDS void vk_base_write_end(struct vk_provider *provider, json_t *take_record, const struct vk_base *base,
+                                 bool checks_now);
+/* True while a write of a base of that pod's set may still arrive: after a timeout, and after a restart. */
+bool vk_base_writes_may_arrive(const struct vk_provider *provider, const struct cc_pod *pod);
 
 #endif

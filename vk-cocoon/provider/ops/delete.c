@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/host/base_writes.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
@@ -24,6 +25,7 @@
 #include "provider/publish/patch.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
+#include "provider/state/busy.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
 #include "snapshots/incremental.h"
@@ -310,6 +312,23 @@ static int delete_evicted(struct vk_op *op, struct cc_err *err) {
     return rc != 0 ? rc : complete(op, op->entry->state.phase == VK_PHASE_HIBERNATED);
 }
 
+/* The operator deletes a set's bases when its pods have gone, and would miss one that arrives later. Only a set that
+ * is being deleted waits for that, since a base must not delay a resume. */
+static int wait_for_late_base(struct vk_op *op, struct cc_err *err) {
+    struct cc_object *set = NULL;
+
+    if (op->entry->has_left || !vk_base_writes_may_arrive(op->provider, op->pod))
+        return 0;
+    bool may_be_going = vk_set_read(op, &set, err) != 0 || (set && cc_object_is_deleting(&set->meta));
+
+    cc_object_unref(set);
+    if (!may_be_going)
+        return 0;
+    return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE,
+                                   "delete vm %s: a write of its set's base may still arrive; it is retried",
+                                   op->spec.vm_name));
+}
+
 int vk_op_delete(struct vk_op *op, struct cc_err *err) {
     const struct vk_vm *vm = NULL;
     bool is_evicted = false;
@@ -326,6 +345,8 @@ int vk_op_delete(struct vk_op *op, struct cc_err *err) {
         return delete_evicted(op, err);
     /* It could replace this pod's save, or its successor's on any node. */
     if (vk_tag_writes_check(op->provider, op->spec.vm_name, err) != 0)
+        return err->code;
+    if (wait_for_late_base(op, err) != 0)
         return err->code;
     int rc = op->type->remove ? delete_by_own_cli(op, err) : find_vm(op, &vm, err);
 

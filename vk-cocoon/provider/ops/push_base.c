@@ -133,7 +133,7 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
 
         /* Not against the older base, whose template may have had another owner. */
         vk_base_replace(snapshots_of(op), &base, &content, NULL);
-        vk_base_write_end(op->provider, record, true);
+        vk_base_write_end(op->provider, record, &base, true);
     }
     return is_made_from(&base, template.found.digest) && !vk_base_key(&base)
                ? vk_base_open(snapshots_of(op), &base, target, op->spec.vm_name)
@@ -165,7 +165,7 @@ static void push_baseline(struct vk_op *op, struct vk_base *base, const struct v
     json_t *record = vk_base_write_begin(op->provider, op->pod, base);
 
     vk_base_replace(snapshots_of(op), base, &content, pages);
-    vk_base_write_end(op->provider, record, op->entry->has_left);
+    vk_base_write_end(op->provider, record, base, op->entry->has_left);
 }
 
 /* A main that has forks starts from their baseline too, so that the set uploads it once. */
@@ -215,7 +215,7 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
     int rc = vk_snapshots_push_pages(snapshots_of(op), target, cc_take(op->base), writes_base ? &own : NULL, err);
 
     if (writes_base)
-        vk_base_write_end(op->provider, record, op->entry->has_left);
+        vk_base_write_end(op->provider, record, &own, op->entry->has_left);
     return rc;
 }
 
@@ -238,7 +238,7 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, struct cc_err *er
     json_t *write = vk_base_write_begin(op->provider, op->pod, &own);
 
     vk_base_replace(snapshots_of(op), &own, &content, cc_take(op->base));
-    vk_base_write_end(op->provider, write, op->entry->has_left);
+    vk_base_write_end(op->provider, write, &own, op->entry->has_left);
     op->base = own.is_fresh ? open_for(op, &own, vm_name) : NULL;
     return op->base ? 0 : cc_err_set(err, CC_UNAVAILABLE, "%s:" CC_TAG_BASE " was not pushed", vm_name);
 }

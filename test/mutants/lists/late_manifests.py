@@ -1,5 +1,5 @@
 """Writes of manifests that arrive after their timeout."""
-from edits import VK
+from edits import NO_EARLY_LISTING, VK
 
 MUTANTS = [
     {
@@ -70,7 +70,8 @@ MUTANTS = [
         "scenario": "discard-unremoved",
         "why": "a saved guest is given up because its pod does not say hibernated yet",
         "edits": [("cocoon-operator/plan/decide.c",
-                   "!(is_saved && is_to_record)", "!(is_saved && op_pod_reports_hibernated(pod) && is_to_record)")],
+                   "!(is_saved && is_to_record)", "!(is_saved && op_pod_reports_hibernated(pod) && is_to_record)"),
+                  NO_EARLY_LISTING],
     },
     {
         "name": "backup-drops-newer-pin",
@@ -118,7 +119,7 @@ MUTANTS = [
         "name": "id-cleared-before-the-listing",
         "scenario": "local-eviction-unremoved",
         "why": "a saved guest boots fresh on another node",
-        "edits": [("vk-cocoon/provider/ops/hibernate.c", "return vk_saved_pod_publish(entry) && ", "return ")],
+        "edits": [NO_EARLY_LISTING],
     },
     {
         "name": "saved-pods-not-read",

@@ -1,5 +1,5 @@
 """Mutants of evictions, shutdowns, edits and orphaned sets."""
-from edits import OP, PLAN, VK
+from edits import NO_EARLY_LISTING, OP, PLAN, VK
 
 MUTANTS = [
     {
@@ -49,7 +49,8 @@ MUTANTS = [
         "name": "evicted-node-not-recorded",
         "scenario": "drain-local",
         "why": "without a registry an evicted guest boots fresh on another node",
-        "edits": [(OP + "pass/set_writes.c", "needs_node = change == OP_VM_ON_POD_GONE &&", "needs_node = !err &&")],
+        "edits": [(OP + "pass/set_writes.c", "needs_node = change == OP_VM_ON_POD_GONE &&", "needs_node = !err &&"),
+                  NO_EARLY_LISTING],
     },
     {
         "name": "evicted-toolbox-not-pinned",

@@ -1,5 +1,5 @@
 """Mutants of CocoonSnapshots: rollback, checkpoints, failover and the undo for discards."""
-from edits import GUEST, OP, PLAN, VK
+from edits import GUEST, NO_EARLY_LISTING, OP, PLAN, VK
 
 SNAPSHOT = "cocoon-operator/snapshot/"
 
@@ -194,7 +194,8 @@ MUTANTS = [
         "name": "saved-guest-is-discarded",
         "scenario": "discard-unremoved",
         "why": "the next pod of a guest that is saved on its node boots fresh elsewhere",
-        "edits": [(PLAN + "decide.c", " && !(is_saved && is_to_record))", ")")],
+        "edits": [(PLAN + "decide.c", " && !(is_saved && is_to_record))", ")"),
+                  NO_EARLY_LISTING],
     },
     {
         "name": "capture-is-left-on-the-host",

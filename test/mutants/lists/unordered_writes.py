@@ -1,4 +1,5 @@
 """The operator's own late writes."""
+from edits import NO_EARLY_LISTING
 
 MEMORY = "cocoon-operator/cocoonset/memory/"
 
@@ -44,7 +45,8 @@ MUTANTS = [
         "scenario": "discard-saved",
         "fault": ("node-1 GET /api/v1/nodes/", "done, answer lost"),
         "why": "a guest that is hibernated already is discarded to end its eviction",
-        "edits": [("cocoon-operator/plan/decide.c", "OP_IF_POD_UNCHANGED;\n        return is_disc", "0;\n        return is_disc")],
+        "edits": [("cocoon-operator/plan/decide.c", "OP_IF_POD_UNCHANGED;\n        return is_disc", "0;\n        return is_disc"),
+                  NO_EARLY_LISTING],
     },
     {
         "name": "capture-ignores-pins",

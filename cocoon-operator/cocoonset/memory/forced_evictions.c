@@ -47,12 +47,17 @@ CC_YIELDS static int read_node(struct op_pass *pass, const char *name, const cha
 CC_YIELDS static int list_guest(struct op_pass *pass, const struct cc_pod *pod, bool has_vm, bool *ret_store,
                                 struct cc_err *err) {
     const char *name = pod->base.meta.name;
+    const struct cc_pod *live = NULL;
     struct op_node_state node;
 
     if (op_guests_find(&pass->guests, name) || op_pods_find(&pass->pods, name) || cc_text_is_empty(pod->node_name) ||
         !is_wanted(pass, name))
         return 0;
-    int rc = has_vm ? 0 : read_node(pass, pod->node_name, name, &node, err);
+    /* The cache may still show a pod whose loss is reported, and each listing would report it again. */
+    int rc = has_vm ? op_pass_find_pod(pass, name, false, &live, err) : 0;
+    has_vm = live && cc_text_equal(live->base.meta.uid, pod->base.meta.uid);
+    if (rc == 0 && !has_vm)
+        rc = read_node(pass, pod->node_name, name, &node, err);
     if (rc != 0 || (!has_vm && !cc_saved_pods_have(node.saved_pods, pod->base.meta.uid)))
         return rc;
     op_guests_put_hibernated(&pass->guests, name, pod, &pass->arena);

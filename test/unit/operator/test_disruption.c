@@ -232,6 +232,23 @@ static void expect_unlisted_guest_to_return(enum sighting seen, bool is_saved) {
     op_test_end(&t);
 }
 
+static void expect_no_guest_of_a_pod_that_only_the_cache_has(void) {
+    struct op_test t;
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, SPEC(""), NULL);
+    op_put_agent(&t, 0, 0);
+    op_passes(&t, 2);
+    op_set_state(&t, "demo-0", P_RUNS, 1);
+    evict(&t, "demo-0");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_drop_pod(&t, "demo-0");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_ptr_null(cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "guests", NULL));
+    fake_kube_hold_watches(t.api, false);
+    op_test_end(&t);
+}
+
 static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
     struct op_test t;
     begin_running(&t, false, SPEC(""));
@@ -288,6 +305,7 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     expect_list_of_saved_pods("node-b", 0, true, false);
     expect_list_of_saved_pods("node-a", 403, true, false);
     expect_list_of_saved_pods("node-a", 500, false, false);
+    expect_no_guest_of_a_pod_that_only_the_cache_has();
     for (enum sighting seen = NOT_SEEN; seen <= SEEN_SAVED; seen++) {
         expect_unlisted_guest_to_return(seen, true);
         expect_unlisted_guest_to_return(seen, false);

@@ -4,14 +4,25 @@
 
 #include "base/text.h"
 
-bool cc_saved_pods_have(const char *list, const char *uid) {
+/* What follows the UID in its entry, or NULL. */
+static const char *find(const char *list, const char *uid) {
     for (list += strspn(list, ","); *list; list += strspn(list, ",")) {
         size_t length = strcspn(list, ",/");
         if (length > 0 && length == strlen(uid) && strncmp(list, uid, length) == 0)
-            return true;
+            return list + length;
         list += strcspn(list, ",");
     }
-    return false;
+    return NULL;
+}
+
+bool cc_saved_pods_have(const char *list, const char *uid) {
+    return find(list, uid) != NULL;
+}
+
+bool cc_saved_pods_have_in(const char *list, const char *uid, const char *namespace) {
+    const char *rest = find(list, uid);
+    size_t length = strlen(namespace);
+    return rest && *rest == '/' && strcspn(rest + 1, ",") == length && strncmp(rest + 1, namespace, length) == 0;
 }
 
 static const char *namespace_of(const char *entry) {

@@ -14,6 +14,8 @@
 
 /* No argument may be NULL. */
 bool cc_saved_pods_have(const char *list, const char *uid);
+/* For a UID that a user may have written, and that must not lead to the Node of another tenant's guest. */
+bool cc_saved_pods_have_in(const char *list, const char *uid, const char *namespace);
 /* A full list drops the oldest entry of the namespace that has the most, so that no tenant can push another one out.
  * Entries beyond either limit are dropped too. The result is in the arena. */
 const char *cc_saved_pods_add(const char *list, const char *uid, const char *namespace, struct cc_arena *arena);

@@ -12,6 +12,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     const char *list = cc_saved_pods_add(text, "new", "ns", &arena);
 
     fuzz_require(cc_saved_pods_have(list, "new") && !cc_saved_pods_have(list, ""));
+    fuzz_require(cc_saved_pods_have_in(list, "new", "ns") && !cc_saved_pods_have_in(list, "new", "n"));
+    fuzz_require(cc_saved_pods_have(text, "a") || !cc_saved_pods_have_in(text, "a", "ns"));
     fuzz_require(strlen(list) < (size_t)CC_SAVED_PODS_MAX * (CC_SAVED_POD_BYTES_MAX + 1));
     fuzz_require(cc_saved_pods_have(text, "a") || !cc_saved_pods_have(list, "a"));
     return 0;

@@ -307,6 +307,26 @@ void story_local_eviction_unremoved(struct sim_world *world) {
     finish(world);
 }
 
+void story_local_eviction_unwatched(struct sim_world *world) {
+    char node[NODE_BYTES];
+
+    story_lose_registry(world);
+    sim_sleep(world, 30000);
+    world->operators[0].held = "/pods";
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE});
+    story_await_state(world, "a-0", CC_STATE_READY);
+    sim_sleep(world, 60000);
+    drain_node_of(world, "a-0", node);
+    story_await_state(world, "a-0", CC_STATE_HIBERNATED);
+    sim_user_force_pod(world, "a-0");
+    stop_operator(world, 1000);
+    world->operators[0].held = NULL;
+    sim_sleep(world, 120000);
+    sim_user_cordon(world, node, false);
+    finish(world);
+}
+
 void story_local_eviction_forced(struct sim_world *world) {
     char node[NODE_BYTES];
 

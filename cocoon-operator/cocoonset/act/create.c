@@ -11,6 +11,7 @@
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/starting_pods.h"
 #include "cocoonset/pass/status_writes.h"
 #include "meta/encryption_mode.h"
 #include "meta/pod_factory.h"
@@ -24,6 +25,7 @@ struct job {
     struct op_creation *item;
     const char *vm_name;
     json_t *pod;
+    json_t *starting;              /* starting_pods.h; shared by all jobs */
     const struct op_tag *snapshot; /* that it resumes; NULL = none, or no registry */
     enum op_memory_stage stage;    /* before this */
     bool is_prepared;
@@ -230,6 +232,17 @@ CC_YIELDS static int check_existing(const struct job *job, struct cc_err *err) {
     return job->item->toolbox ? rc : 0;
 }
 
+CC_YIELDS static int create(const struct job *job, const struct cc_kube_ref *ref, struct cc_err *err) {
+    struct op_pass *pass = job->pass;
+    json_t *created cc_cleanup(cc_json_decref_p) = NULL;
+    int rc =
+        cc_kube_create(pass->controller->options.kube, ref, job->pod, op_pass_registry(pass) ? NULL : &created, err);
+
+    op_starting_pods_add(pass, job->starting, ref->name, cc_json_text(cc_json_member(created, "metadata"), "uid"),
+                         cc_json_text(cc_json_member(created, "spec"), "nodeName"));
+    return rc;
+}
+
 /* What refuses one pod, such as a quota, most likely refuses the next, so that error ends the others. */
 CC_YIELDS static int post(void *arg, struct cc_err *err) {
     struct job *job = arg;
@@ -243,7 +256,14 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
     const struct cc_pod *existing = NULL;
     if (!op_pass_registry(pass) && op_pass_find_pod(pass, ref.name, false, &existing, err) != 0)
         return name_guest(job, err);
-    int rc = existing ? CC_EXISTS : cc_kube_create(pass->controller->options.kube, &ref, job->pod, NULL, err);
+    if (existing && !find_obstacle(pass, existing))
+        op_starting_pods_add(pass, job->starting, ref.name, existing->base.meta.uid, existing->node_name);
+    /* The next reconcile finds out whether the previous pod's guest was saved. */
+    if (!existing && json_object_get(job->starting, ref.name) && !op_guests_find(&pass->guests, ref.name)) {
+        op_pass_recheck_after(pass, OP_REQUEUE_WRITE_MS);
+        return 0;
+    }
+    int rc = existing ? CC_EXISTS : create(job, &ref, err);
     if (rc == 0) {
         job->item->is_created = true;
         cc_log_info("pod created", CC_KV("pod", ref.name),
@@ -280,10 +300,12 @@ CC_YIELDS static int store(struct op_pass *pass, const struct job *first, bool w
 
 int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count, struct cc_err *err) {
     struct job *jobs cc_cleanup(cc_free_p) = cc_xcalloc(count, sizeof *jobs);
+    json_t *starting cc_cleanup(cc_json_decref_p) = op_starting_pods_load(pass);
     bool was_in_transit = items[0].phase != NULL;
 
     for (size_t i = 0; i < count; i++)
-        jobs[i] = (struct job){.pass = pass, .item = &items[i], .vm_name = op_pass_vm_name(pass, items[i].pod_name)};
+        jobs[i] = (struct job){
+            .pass = pass, .item = &items[i], .vm_name = op_pass_vm_name(pass, items[i].pod_name), .starting = starting};
     /* Without a registry only the set says where a guest is, and on any other node it would boot fresh. */
     int rc = op_pass_registry(pass) ? 0 : op_pass_confirm_set(pass, err);
     if (rc == 0)
@@ -297,6 +319,8 @@ int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count
         rc = cc_err_set(err, CC_CONFLICT, "the spec was edited meanwhile");
     if (rc == 0)
         rc = for_each(jobs, count, post, err);
+    if (rc == 0)
+        rc = op_starting_pods_store(pass, starting, err);
     for (struct job *job = jobs; job < jobs + count; job++) {
         json_decref(job->pod);
         if (job->snapshot)

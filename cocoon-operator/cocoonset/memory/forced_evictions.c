@@ -1,8 +1,11 @@
 #include "cocoonset/memory/forced_evictions.h"
 
+#include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/set_writes.h"
+#include "cocoonset/pass/starting_pods.h"
+#include "cocoonset/pass/status_writes.h"
 #include "meta/saved_pods.h"
 #include "meta/vm_spec.h"
 #include "plan/decide.h"
@@ -36,11 +39,24 @@ static bool is_wanted(struct op_pass *pass, const char *pod_name) {
 }
 
 /* The role of 0.1.0 may not read Nodes. */
+static int check_node_read(int rc, const char *pod_name, struct cc_err *err) {
+    return rc == 0 || err->status == 403 ? 0
+                                         : cc_err_wrap(err, "find out whether the guest of pod %s was saved", pod_name);
+}
+
 CC_YIELDS static int read_node(struct op_pass *pass, const char *name, const char *pod_name, struct op_node_state *ret,
                                struct cc_err *err) {
-    return op_node_read(pass, name, ret, err) == 0 || err->status == 403
-               ? 0
-               : cc_err_wrap(err, "find out whether the guest of pod %s was saved", pod_name);
+    return check_node_read(op_node_read(pass, name, ret, err), pod_name, err);
+}
+
+static void put_running(struct op_pass *pass, const char *pod_name, const char *uid, const char *node_name,
+                        const char *vm_id) {
+    op_guests_put_hibernated(&pass->guests, pod_name, NULL, &pass->arena);
+    struct cc_guest_status *guest = op_guests_find(&pass->guests, pod_name);
+    guest->pod_uid = cc_arena_strdup(&pass->arena, uid);
+    guest->node_name = cc_arena_strdup(&pass->arena, node_name);
+    guest->vm_id = cc_arena_strdup(&pass->arena, vm_id);
+    guest->hibernated = false;
 }
 
 /* Lists the pod's guest as running if it has a VM or its Node has saved one; record_listed does the rest. */
@@ -60,10 +76,7 @@ CC_YIELDS static int list_guest(struct op_pass *pass, const struct cc_pod *pod, 
         rc = read_node(pass, pod->node_name, name, &node, err);
     if (rc != 0 || (!has_vm && !cc_saved_pods_have(node.saved_pods, pod->base.meta.uid)))
         return rc;
-    op_guests_put_hibernated(&pass->guests, name, pod, &pass->arena);
-    struct cc_guest_status *guest = op_guests_find(&pass->guests, name);
-    guest->vm_id = cc_arena_strdup(&pass->arena, cc_pod_annotation(pod, CC_KEY_VM_ID));
-    guest->hibernated = false;
+    put_running(pass, name, pod->base.meta.uid, pod->node_name, cc_pod_annotation(pod, CC_KEY_VM_ID));
     *ret_store = true;
     return 0;
 }
@@ -87,6 +100,70 @@ CC_YIELDS static int list_unseen(struct op_pass *pass, bool *ret_store, struct c
             rc = list_guest(pass, pod, false, ret_store, err);
     }
     return rc;
+}
+
+/* "" = it may never have been scheduled. */
+static const char *last_known_node(struct op_pass *pass, const json_t *starting) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+    for (size_t i = 0; notes && i < notes->departed_count; i++)
+        if (cc_text_equal(notes->departed[i].pod->base.meta.uid, cc_json_text(starting, "uid")))
+            return cc_arena_strdup(&pass->arena, notes->departed[i].pod->node_name);
+    return cc_text_or(cc_json_text(starting, "node"), "");
+}
+
+/* For a starting pod that the cache lacks. *ret_ends: it is gone, and no Node has saved its guest. */
+CC_YIELDS static int find_starting(struct op_pass *pass, const char *name, const json_t *starting, bool *ret_ends,
+                                   bool *ret_store, struct cc_err *err) {
+    const char *uid = cc_json_text(starting, "uid"), *node_name = last_known_node(pass, starting);
+    const struct cc_pod *live;
+    struct op_node_state node;
+
+    int rc = op_pass_find_pod(pass, name, false, &live, err);
+    if (rc != 0 || (live && cc_text_equal(live->base.meta.uid, uid)))
+        return rc;
+    if (!*node_name)
+        rc = check_node_read(op_node_find_saved_pod(pass, uid, &node_name, err), name, err);
+    if (rc == 0 && *node_name)
+        rc = read_node(pass, node_name, name, &node, err);
+    if (rc != 0)
+        return rc;
+    *ret_ends = !*node_name || !cc_saved_pods_have_in(node.saved_pods, uid, op_pass_namespace(pass));
+    if (!*ret_ends) {
+        put_running(pass, name, uid, node_name, "");
+        *ret_store = true;
+    }
+    return 0;
+}
+
+static bool is_in_stored_status(struct op_pass *pass, const char *pod_name) {
+    const struct cc_cocoonset_status *history = op_pass_history(pass);
+    for (size_t i = 0; i < history->guest_count; i++)
+        if (cc_text_equal(history->guests[i].pod_name, pod_name))
+            return true;
+    return false;
+}
+
+CC_YIELDS static int follow_starting(struct op_pass *pass, bool *ret_store, struct cc_err *err) {
+    json_t *starting cc_cleanup(cc_json_decref_p) = op_starting_pods_load(pass);
+    json_t *entry;
+    const char *name;
+    void *next;
+
+    json_object_foreach_safe (starting, next, name, entry) {
+        bool ends = is_in_stored_status(pass, name) || !is_wanted(pass, name);
+        if (!ends && !op_guests_find(&pass->guests, name) && !op_pods_find(&pass->pods, name) &&
+            !op_pass_is_pod_terminating(pass, name) && find_starting(pass, name, entry, &ends, ret_store, err) != 0)
+            return err->code;
+        if (ends)
+            json_object_del(starting, name);
+    }
+    /* The reconcile that created such a pod may have ended before it had recorded that. */
+    for (size_t i = 0; i < pass->pods.count; i++) {
+        const struct cc_pod *pod = pass->pods.items[i].pod;
+        if (!op_pod_has_vm(pod) && is_wanted(pass, pod->base.meta.name))
+            op_starting_pods_add(pass, starting, pod->base.meta.name, pod->base.meta.uid, pod->node_name);
+    }
+    return op_starting_pods_store(pass, starting, err);
 }
 
 static bool may_be_saved(struct op_pass *pass, const struct cc_guest_status *guest) {
@@ -122,6 +199,8 @@ int op_record_forced_evictions(struct op_pass *pass, bool *ret_store, struct cc_
     if (op_pass_registry(pass))
         return 0;
     int rc = list_unseen(pass, ret_store, err);
+    if (rc == 0)
+        rc = follow_starting(pass, ret_store, err);
     if (rc == 0)
         rc = record_departed(pass, ret_store, err);
     return rc != 0 ? rc : record_listed(pass, ret_store, err);

@@ -32,3 +32,17 @@ int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *r
     cc_object_unref(object);
     return 0;
 }
+
+int op_node_find_saved_pod(struct op_pass *pass, const char *pod_uid, const char **ret, struct cc_err *err) {
+    const struct cc_kube_selection selection = {
+        .resource = &cc_node_resource, .namespace = "", .label_selector = "type=virtual-kubelet"};
+    struct cc_object_list nodes cc_cleanup(cc_object_list_done);
+    int rc = op_list_live(pass->controller->options.kube, &selection, &nodes, err);
+
+    *ret = "";
+    for (size_t i = 0; rc == 0 && i < nodes.count && !**ret; i++)
+        if (cc_saved_pods_have_in(cc_strmap_text(&nodes.items[i]->meta.annotations, CC_KEY_SAVED_PODS), pod_uid,
+                                  op_pass_namespace(pass)))
+            *ret = cc_arena_strdup(&pass->arena, nodes.items[i]->meta.name);
+    return rc;
+}

@@ -18,5 +18,8 @@ struct op_node_state {
 /* Reads it from the API server. A Node that does not exist is no error. */
 CC_YIELDS CC_MUST_USE int op_node_read(struct op_pass *pass, const char *name, struct op_node_state *ret,
                                        struct cc_err *err);
+/* *ret: the first virtual Node that lists that pod of the set's namespace as saved; "" = none. */
+CC_YIELDS CC_MUST_USE int op_node_find_saved_pod(struct op_pass *pass, const char *pod_uid, const char **ret,
+                                                 struct cc_err *err);
 
 #endif

@@ -122,6 +122,13 @@ MUTANTS = [
         "edits": [NO_EARLY_LISTING],
     },
     {
+        "name": "starting-pods-not-recorded",
+        "scenario": "local-eviction-unwatched",
+        "why": "a saved guest boots fresh on another node",
+        "edits": [("cocoon-operator/cocoonset/pass/starting_pods.c",
+                   "if (op_pass_registry(pass) || cc_text_is_empty(uid)", "if (pass || cc_text_is_empty(uid)")],
+    },
+    {
         "name": "saved-pods-not-read",
         "scenario": "local-eviction-forced",
         "why": "a saved guest boots fresh on another node",

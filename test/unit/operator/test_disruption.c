@@ -3,6 +3,7 @@
 #include "op_restart.h"
 
 #include "meta/idle.h"
+#include "cocoonset/pass/starting_pods.h"
 #include "meta/saved_pods.h"
 #include "oci/late_write.h"
 #include "oci/snapshot.h"
@@ -249,6 +250,48 @@ static void expect_no_guest_of_a_pod_that_only_the_cache_has(void) {
     op_test_end(&t);
 }
 
+/* The main's pod comes and goes unseen. namespace: of the Node's entry; status: of the list of Nodes, 0 = it works. */
+static void expect_starting_pod_to_be_searched(const char *namespace, int status, bool has_pod, bool returns) {
+    struct op_test t;
+    char entry[CC_SAVED_POD_BYTES_MAX];
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, "{'agent':{'image':'r/i:1'}}", NULL);
+    for (int i = 0; i < 3 && !op_has_pod(&t, "demo-0"); i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_ptr_nonnull(strstr(op_set_annotation(&t, OP_KEY_STARTING_PODS), pod_text(&t, "demo-0", "metadata/uid")));
+    snprintf(entry, sizeof entry, "%s/%s", pod_text(&t, "demo-0", "metadata/uid"), namespace);
+    op_put(&t,
+           json_pack("{s:s, s:s, s:{s:s, s:{s:s}, s:{s:s}}}", "apiVersion", "v1", "kind", "Node", "metadata", "name",
+                     "node-b", "labels", "type", "virtual-kubelet", "annotations", CC_KEY_SAVED_PODS, entry));
+    op_drop_pod(&t, "demo-0");
+    op_restart_sets(&t);
+    if (status != 0)
+        fake_kube_fail(t.api,
+                       &(struct fake_kube_fault){.method = "LIST", .path = "/nodes", .count = -1, .status = status});
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(op_pass(&t) == 0, has_pod);
+    ck_assert_int_eq(op_has_pod(&t, "demo-0"), has_pod);
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE), returns ? "node-b" : NULL);
+    ck_assert(!op_has_event(&t, "GuestStateLost"));
+    op_test_end(&t);
+}
+
+/* A user may create a set with any value of the annotation. */
+static void expect_starting_pods_to_end(const char *value) {
+    struct op_test t;
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, "{'agent':{'image':'r/i:1'}}", NULL);
+    op_annotate(&t, "cocoonsets", "demo", OP_KEY_STARTING_PODS, value);
+    op_passes(&t, 3);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert_ptr_null(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE));
+    op_set_state(&t, "demo-0", P_RUNS, 1);
+    for (int i = 0; i < 2; i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_ptr_null(op_set_annotation(&t, OP_KEY_STARTING_PODS));
+    op_test_end(&t);
+}
+
 static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
     struct op_test t;
     begin_running(&t, false, SPEC(""));
@@ -306,6 +349,15 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     expect_list_of_saved_pods("node-a", 403, true, false);
     expect_list_of_saved_pods("node-a", 500, false, false);
     expect_no_guest_of_a_pod_that_only_the_cache_has();
+    expect_starting_pod_to_be_searched("ns", 0, true, true);
+    expect_starting_pod_to_be_searched("ns2", 0, true, false);
+    expect_starting_pod_to_be_searched("ns", 403, true, false);
+    expect_starting_pod_to_be_searched("ns", 500, false, false);
+    expect_starting_pods_to_end(NULL);
+    expect_starting_pods_to_end("{");
+    expect_starting_pods_to_end("[1]");
+    expect_starting_pods_to_end("{\"demo-0\":{\"uid\":1},\"other\":{\"uid\":\"u\"}}");
+    expect_starting_pods_to_end("{\"demo-0\":{\"uid\":\"u\",\"node\":\"../secrets?x\"}}");
     for (enum sighting seen = NOT_SEEN; seen <= SEEN_SAVED; seen++) {
         expect_unlisted_guest_to_return(seen, true);
         expect_unlisted_guest_to_return(seen, false);

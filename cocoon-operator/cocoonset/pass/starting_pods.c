@@ -1,0 +1,44 @@
+#include "cocoonset/pass/starting_pods.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/pass/set_writes.h"
+
+json_t *op_starting_pods_load(const struct op_pass *pass) {
+    const char *text = op_pass_set_annotation(pass, OP_KEY_STARTING_PODS), *name;
+    json_t *stored cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *pods = json_object(), *entry;
+
+    if (!*text || op_pass_registry(pass) ||
+        cc_json_parse(text, strlen(text), strlen(text), &stored, &(struct cc_err){0}) != 0)
+        return pods;
+    json_object_foreach (stored, name, entry) {
+        if (!cc_text_is_empty(cc_json_text(entry, "uid")) && json_object_size(pods) < OP_STARTING_PODS_MAX)
+            cc_json_set_new(pods, name, json_incref(entry));
+    }
+    return pods;
+}
+
+void op_starting_pods_add(const struct op_pass *pass, json_t *pods, const char *pod_name, const char *uid,
+                          const char *node_name) {
+    if (op_pass_registry(pass) || cc_text_is_empty(uid) || json_object_get(pods, pod_name) ||
+        json_object_size(pods) >= OP_STARTING_PODS_MAX || !op_is_managed_slot(pass->set, pod_name) ||
+        op_guests_find(&pass->guests, pod_name))
+        return;
+    json_t *entry = json_object();
+    cc_json_set_text(entry, "uid", uid);
+    cc_json_set_text_nonempty(entry, "node", cc_text_or(node_name, ""));
+    cc_json_set_new(pods, pod_name, entry);
+}
+
+int op_starting_pods_store(struct op_pass *pass, const json_t *pods, struct cc_err *err) {
+    char *text cc_cleanup(cc_free_p) = json_object_size(pods) > 0 ? cc_json_dump_sorted(pods) : NULL;
+
+    if (cc_text_equal(text ? text : "", op_pass_set_annotation(pass, OP_KEY_STARTING_PODS)))
+        return 0;
+    int rc = op_pass_annotate_set(pass, OP_KEY_STARTING_PODS, text, err);
+    return rc == 0 || rc == CC_INVALID ? 0 : cc_err_wrap(err, "record the pods that are starting");
+}

@@ -435,6 +435,7 @@ const struct sim_scenario sim_scenarios[] = {
      story_local_eviction_forced},
     {"local-eviction-unremoved", "so does one whose VM cannot be removed", 2, story_local_eviction_unremoved},
     {"local-eviction-unwatched", "so does one whose pod no watch has shown", 2, story_local_eviction_unwatched},
+    {"local-replacement-unwatched", "also if that pod has replaced another", 2, story_local_replacement_unwatched},
     {"drain-unseen", "a guest is evicted while no operator runs", 2, story_drain_unseen},
     {"shutdown", "an orderly shutdown of the host keeps its guests", 1, story_shutdown},
     {"carried", "edits that do not concern the VM keep the guests, under a webhook", 1, story_carried},

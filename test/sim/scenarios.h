@@ -72,6 +72,7 @@ CC_YIELDS void story_discard_unremoved(struct sim_world *world);
 CC_YIELDS void story_local_boot_deferred(struct sim_world *world);
 CC_YIELDS void story_local_eviction_forced(struct sim_world *world);
 CC_YIELDS void story_local_eviction_unwatched(struct sim_world *world);
+CC_YIELDS void story_local_replacement_unwatched(struct sim_world *world);
 CC_YIELDS void story_local_eviction_unremoved(struct sim_world *world);
 CC_YIELDS void story_drain_unseen(struct sim_world *world);
 CC_YIELDS void story_shutdown(struct sim_world *world);

@@ -307,14 +307,10 @@ void story_local_eviction_unremoved(struct sim_world *world) {
     finish(world);
 }
 
-void story_local_eviction_unwatched(struct sim_world *world) {
+/* The operator's watch is held, and the operator restarts before it is released. */
+CC_YIELDS static void evict_unwatched(struct sim_world *world) {
     char node[NODE_BYTES];
 
-    story_lose_registry(world);
-    sim_sleep(world, 30000);
-    world->operators[0].held = "/pods";
-    sim_ledger_add_set(world, "a");
-    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE});
     story_await_state(world, "a-0", CC_STATE_READY);
     sim_sleep(world, 60000);
     drain_node_of(world, "a-0", node);
@@ -324,7 +320,27 @@ void story_local_eviction_unwatched(struct sim_world *world) {
     world->operators[0].held = NULL;
     sim_sleep(world, 120000);
     sim_user_cordon(world, node, false);
+}
+
+void story_local_eviction_unwatched(struct sim_world *world) {
+    story_lose_registry(world);
+    sim_sleep(world, 30000);
+    world->operators[0].held = "/pods";
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE});
+    evict_unwatched(world);
     finish(world);
+}
+
+void story_local_replacement_unwatched(struct sim_world *world) {
+    story_lose_registry(world);
+    story_create(world, &(struct sim_set_spec){0});
+    stop_operator(world, 5000);
+    sim_user_force_pod(world, "a-0");
+    world->operators[0].held = "/pods";
+    evict_unwatched(world);
+    story_settle(world);
+    story_delete_set(world);
 }
 
 void story_local_eviction_forced(struct sim_world *world) {

@@ -232,14 +232,23 @@ CC_YIELDS static int check_existing(const struct job *job, struct cc_err *err) {
     return job->item->toolbox ? rc : 0;
 }
 
+/* Without a registry. The cache may never show the pod, and its guest must not be taken for the previous one. */
+static void follow_new_pod(const struct job *job, const struct cc_pod *pod) {
+    op_loss_follow_new_pod(job->pass, pod);
+    op_starting_pods_add(job->pass, job->starting, pod);
+}
+
 CC_YIELDS static int create(const struct job *job, const struct cc_kube_ref *ref, struct cc_err *err) {
     struct op_pass *pass = job->pass;
-    json_t *created cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object *created = NULL;
     int rc =
-        cc_kube_create(pass->controller->options.kube, ref, job->pod, op_pass_registry(pass) ? NULL : &created, err);
+        cc_kube_create(pass->controller->options.kube, ref, job->pod, op_pass_registry(pass) ? NULL : &response, err);
 
-    op_starting_pods_add(pass, job->starting, ref->name, cc_json_text(cc_json_member(created, "metadata"), "uid"),
-                         cc_json_text(cc_json_member(created, "spec"), "nodeName"));
+    if (response && cc_pod_resource.decode(response, &created, &(struct cc_err){0}) == 0) {
+        op_pass_retire(pass, created);
+        follow_new_pod(job, cc_pod_of(created));
+    }
     return rc;
 }
 
@@ -257,7 +266,7 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
     if (!op_pass_registry(pass) && op_pass_find_pod(pass, ref.name, false, &existing, err) != 0)
         return name_guest(job, err);
     if (existing && !find_obstacle(pass, existing))
-        op_starting_pods_add(pass, job->starting, ref.name, existing->base.meta.uid, existing->node_name);
+        follow_new_pod(job, existing);
     /* The next reconcile finds out whether the previous pod's guest was saved. */
     if (!existing && json_object_get(job->starting, ref.name) && !op_guests_find(&pass->guests, ref.name)) {
         op_pass_recheck_after(pass, OP_REQUEUE_WRITE_MS);
@@ -319,6 +328,8 @@ int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count
         rc = cc_err_set(err, CC_CONFLICT, "the spec was edited meanwhile");
     if (rc == 0)
         rc = for_each(jobs, count, post, err);
+    if (rc == 0)
+        rc = op_losses_flush(pass, err);
     if (rc == 0)
         rc = op_starting_pods_store(pass, starting, err);
     for (struct job *job = jobs; job < jobs + count; job++) {

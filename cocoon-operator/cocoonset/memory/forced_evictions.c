@@ -161,7 +161,7 @@ CC_YIELDS static int follow_starting(struct op_pass *pass, bool *ret_store, stru
     for (size_t i = 0; i < pass->pods.count; i++) {
         const struct cc_pod *pod = pass->pods.items[i].pod;
         if (!op_pod_has_vm(pod) && is_wanted(pass, pod->base.meta.name))
-            op_starting_pods_add(pass, starting, pod->base.meta.name, pod->base.meta.uid, pod->node_name);
+            op_starting_pods_add(pass, starting, pod);
     }
     return op_starting_pods_store(pass, starting, err);
 }

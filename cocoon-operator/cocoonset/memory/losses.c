@@ -334,6 +334,12 @@ static void follow_guest(struct op_pass *pass, const struct op_owned_pod *owned,
     guest->hibernated = true;
 }
 
+void op_loss_follow_new_pod(struct op_pass *pass, const struct cc_pod *pod) {
+    struct op_owned_pod owned = op_classify_one(pod);
+    if (cc_pod_is_managed(pod) && judge(pass, &owned) == VERDICT_BOOTS_FRESH)
+        follow_guest(pass, &owned, &(bool){false});
+}
+
 /* The status shows the guest running and its pod is gone. If that pod was evicted, the manifest says so. */
 CC_YIELDS static int find_eviction(struct op_pass *pass, struct cc_guest_status *guest, bool *ret_has_tag,
                                    struct cc_err *err) {

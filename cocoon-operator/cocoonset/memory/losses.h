@@ -35,6 +35,8 @@ void op_loss_record_tag_gone(struct op_pass *pass, const char *pod_name, const c
 /* The same for a listed guest whose next pod has no snapshot, unless a live read finds a pod that the cache lacks. */
 CC_YIELDS CC_MUST_USE int op_loss_expect_fresh_boot(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                                     struct cc_err *err);
+/* The same for a listed guest if that new pod, which the server has returned, boots fresh. It borrows from the pod. */
+void op_loss_follow_new_pod(struct op_pass *pass, const struct cc_pod *pod);
 /* Stores and announces what op_loss_record noted. If that fails, the reconcile must create no pod. */
 CC_YIELDS CC_MUST_USE int op_losses_flush(struct op_pass *pass, struct cc_err *err);
 

@@ -22,16 +22,16 @@ json_t *op_starting_pods_load(const struct op_pass *pass) {
     return pods;
 }
 
-void op_starting_pods_add(const struct op_pass *pass, json_t *pods, const char *pod_name, const char *uid,
-                          const char *node_name) {
-    if (op_pass_registry(pass) || cc_text_is_empty(uid) || json_object_get(pods, pod_name) ||
-        json_object_size(pods) >= OP_STARTING_PODS_MAX || !op_is_managed_slot(pass->set, pod_name) ||
-        op_guests_find(&pass->guests, pod_name))
+void op_starting_pods_add(const struct op_pass *pass, json_t *pods, const struct cc_pod *pod) {
+    const char *name = pod->base.meta.name;
+
+    if (op_pass_registry(pass) || json_object_get(pods, name) || json_object_size(pods) >= OP_STARTING_PODS_MAX ||
+        !op_is_managed_slot(pass->set, name) || op_guests_find(&pass->guests, name))
         return;
     json_t *entry = json_object();
-    cc_json_set_text(entry, "uid", uid);
-    cc_json_set_text_nonempty(entry, "node", cc_text_or(node_name, ""));
-    cc_json_set_new(pods, pod_name, entry);
+    cc_json_set_text(entry, "uid", pod->base.meta.uid);
+    cc_json_set_text_nonempty(entry, "node", pod->node_name);
+    cc_json_set_new(pods, name, entry);
 }
 
 int op_starting_pods_store(struct op_pass *pass, const json_t *pods, struct cc_err *err) {

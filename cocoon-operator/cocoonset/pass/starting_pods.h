@@ -11,9 +11,8 @@
 
 /* A new reference, never NULL. It has only well-formed entries, and none with a registry. */
 json_t *op_starting_pods_load(const struct op_pass *pass);
-/* Does nothing if the name has an entry or a listed guest. node_name may be NULL. */
-void op_starting_pods_add(const struct op_pass *pass, json_t *pods, const char *pod_name, const char *uid,
-                          const char *node_name);
+/* Does nothing if the name has an entry or a listed guest. */
+void op_starting_pods_add(const struct op_pass *pass, json_t *pods, const struct cc_pod *pod);
 /* Sends no request if nothing has changed. A set whose annotations are full goes on without the new entries. */
 CC_YIELDS CC_MUST_USE int op_starting_pods_store(struct op_pass *pass, const json_t *pods, struct cc_err *err);
 

@@ -126,7 +126,13 @@ MUTANTS = [
         "scenario": "local-eviction-unwatched",
         "why": "a saved guest boots fresh on another node",
         "edits": [("cocoon-operator/cocoonset/pass/starting_pods.c",
-                   "if (op_pass_registry(pass) || cc_text_is_empty(uid)", "if (pass || cc_text_is_empty(uid)")],
+                   "if (op_pass_registry(pass) || json_object_get(", "if (pass || json_object_get(")],
+    },
+    {
+        "name": "replaced-guest-listed-until-watched",
+        "scenario": "local-replacement-unwatched",
+        "why": "a saved guest boots fresh on another node",
+        "edits": [("cocoon-operator/cocoonset/act/create.c", "op_loss_follow_new_pod(job->pass, pod);", "")],
     },
     {
         "name": "saved-pods-not-read",

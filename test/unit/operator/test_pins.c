@@ -706,6 +706,21 @@ static void a_resume_does_not_wait_for_an_earlier_leader(void) {
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_RESTORE));
 }
 
+static void a_clean_up_outlasts_the_copy_of_an_earlier_leader(void) {
+    hibernate(RELEASE ",'snapshotPolicy':'never'");
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+    cc_json_set_new(json_object_get(set, "status"), "restore", json_pack("{s:s}", "phase", "Completed"));
+    op_put(&t, set);
+    restart();
+    t.controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    resume();
+    ck_assert_str_eq(op_phase(&t), "Running");
+    ck_assert_ptr_nonnull(digest_of("hibernate"));
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert_ptr_null(digest_of("hibernate"));
+}
+
 static void a_deletion_outlasts_the_copy_of_an_earlier_leader(void) {
     take_over_a_set_with_checkpoints();
     delete_set();
@@ -861,6 +876,7 @@ static void (*const cases[])(void) = {
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_fresh_boot_outlasts_the_copy_of_an_earlier_leader,
     a_resume_does_not_wait_for_an_earlier_leader,
+    a_clean_up_outlasts_the_copy_of_an_earlier_leader,
     a_deletion_outlasts_the_copy_of_an_earlier_leader,
     a_lost_pod_stops_the_clean_up_of_a_resume,
     a_late_write_does_not_outlive_its_set,

@@ -1,5 +1,6 @@
 #include "pods/versioned.h"
 
+#include "api/cocoonset.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/cached_patch.h"
@@ -10,10 +11,25 @@ struct attempts {
     struct cc_arena arena;
     const char *uid, *version;
     int count;
+    json_t *records; /* the annotations that the patch derives from their known values; or NULL */
+    const struct cc_strmap *known_records;
 };
 
 static void attempts_done(struct attempts *attempts) {
     cc_arena_done(&attempts->arena);
+}
+
+static bool are_records_unchanged(const struct attempts *attempts, const json_t *live_annotations) {
+    const char *key;
+    json_t *value;
+
+    json_object_foreach (attempts->records, key, value) {
+        const char *live = cc_json_text(live_annotations, key);
+        bool is_removed_already = !live && json_is_null(value);
+        if (!is_removed_already && !cc_text_equal(cc_text_or(live, ""), cc_strmap_text(attempts->known_records, key)))
+            return false;
+    }
+    return true;
 }
 
 /* After a conflict. False: *err is the result of the write. */
@@ -32,7 +48,8 @@ CC_YIELDS static bool find_next_version(const struct cc_kube *kube, struct cc_ku
     err->uid_mismatch = !cc_text_equal(cc_json_text(metadata, "uid"), attempts->uid);
     attempts->version =
         cc_arena_strdup(&attempts->arena, cc_text_or(cc_json_text(metadata, "resourceVersion"), refused));
-    return !err->uid_mismatch && !cc_text_equal(attempts->version, refused);
+    return !err->uid_mismatch && !cc_text_equal(attempts->version, refused) &&
+           are_records_unchanged(attempts, cc_json_member(metadata, "annotations"));
 }
 
 int op_patch_versioned(const struct cc_kube *kube, struct cc_cache *cache, const struct cc_kube_ref *ref,
@@ -41,7 +58,11 @@ int op_patch_versioned(const struct cc_kube *kube, struct cc_cache *cache, const
     json_t *given = json_object_get(patch, "metadata");
     if (json_object_get(given, "resourceVersion"))
         return cc_kube_patch_cached(kube, cache, ref, patch, ret, err);
-    struct attempts attempts cc_cleanup(attempts_done) = {.uid = known->uid, .version = known->resource_version};
+    struct attempts attempts cc_cleanup(attempts_done) = {
+        .uid = known->uid,
+        .version = known->resource_version,
+        .records = ref->resource == &cc_cocoonset_resource ? cc_json_member(given, "annotations") : NULL,
+        .known_records = &known->annotations};
     json_t *whole cc_cleanup(cc_json_decref_p) = json_copy((json_t *)patch);
     json_t *metadata = given ? json_copy(given) : json_object();
 

@@ -182,7 +182,7 @@ int op_pass_annotate_set(struct op_pass *pass, const char *key, const char *valu
         rc = op_pass_patch_set(pass, NULL, patch, err);
     if (rc != 0) {
         pass->written.has_store_failed = true;
-        pass->written.refused_version = rc == CC_CONFLICT && has_memories ? version : NULL;
+        pass->written.refused_version = rc == CC_CONFLICT && (has_memories || err->status == 409) ? version : NULL;
         return patch ? cc_err_wrap(err, "write annotation %s", json_object_iter_key(json_object_iter(annotations)))
                      : rc;
     }

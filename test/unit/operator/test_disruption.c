@@ -309,6 +309,25 @@ static void expect_node_to_be_recorded_while_the_pod_is_kept(void) {
     op_test_end(&t);
 }
 
+/* The previous leader has recorded the sub-agent, and the cache shows the set from before that. */
+static void expect_record_not_to_be_overwritten(void) {
+    struct op_test t;
+    const char *record = "{\"generation\":0,\"vms\":[\"" VM_S1 "\"],\"restore\":[\"" VM_S1 "\"]}";
+    begin_running(&t, false, SPEC(""));
+    op_put(&t, json_pack("{s:s, s:s, s:{s:s, s:{s:s}}}", "apiVersion", "v1", "kind", "Node", "metadata", "name",
+                         "node-a", "annotations", CC_KEY_SAVED_PODS, pod_text(&t, "demo-0", "metadata/uid")));
+    op_drop_pod(&t, "demo-0");
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    op_annotate(&t, "cocoonsets", "demo", CC_KEY_HIBERNATE_RECLAIM, record);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_ptr_nonnull(strstr(op_set_annotation(&t, CC_KEY_HIBERNATE_RECLAIM), VM_S1));
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE), "node-a");
+    fake_kube_hold_watches(t.api, false);
+    op_test_end(&t);
+}
+
 static void evict_and_save(void *ctx, const char *method CC_UNUSED, const char *path) {
     struct op_test *t = ctx;
     if (!strstr(path, "/demo/status"))
@@ -344,6 +363,7 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     }
     expect_node_to_be_recorded_while_the_pod_is_kept();
     expect_eviction_amid_a_reconcile_to_be_stored();
+    expect_record_not_to_be_overwritten();
     expect_list_of_saved_pods("node-a", 0, true, true);
     expect_list_of_saved_pods("node-b", 0, true, false);
     expect_list_of_saved_pods("node-a", 403, true, false);

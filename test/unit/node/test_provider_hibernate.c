@@ -1313,6 +1313,16 @@ static void old_tag_is_no_proof(struct provider_bench *bench) {
 }
 BENCH_TEST(settle__old_tag_with_an_id_is_no_proof, old_tag_is_no_proof)
 
+static void old_tag_is_behind_checkpoints(struct provider_bench *bench) {
+    old_tag_is_no_proof(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_CHECKPOINTED "=true");
+    ask_awake(bench);
+    provider_bench_sleep(60000);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "failed");
+    ck_assert_str_eq(fake_host_vm_id(bench->host, N), "");
+}
+BENCH_TEST(settle__a_wake_leaves_a_lost_guest_to_its_checkpoint, old_tag_is_behind_checkpoints)
+
 /* Saved, the push failed, and then the VM was gone: what was saved is all there is of its last life, and newer than the
  * tag of the sleep before (seed 2026122529304). */
 static void own_copy_beside_old_tag(struct provider_bench *bench) {
@@ -1411,6 +1421,7 @@ static TCase *make_case(void) {
     tcase_add_test(tcase, startup__asked_to_sleep_before_it_ran);
     tcase_add_test(tcase, settle__nothing_durable_fails);
     tcase_add_test(tcase, settle__old_tag_with_an_id_is_no_proof);
+    tcase_add_test(tcase, settle__a_wake_leaves_a_lost_guest_to_its_checkpoint);
     tcase_add_test(tcase, settle__own_copy_beside_an_old_tag);
     tcase_add_test(tcase, resume__cut_off_remove_is_finished);
     return tcase;

@@ -261,11 +261,13 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
     if (!job->is_prepared)
         return 0;
     op_notes_forget_witness(&pass->controller->notes, pass->set);
-    /* Without a registry, a needless create that arrives late could boot the guest fresh on another node. */
+    /* A needless create that arrives late could boot the guest fresh: on another node than its local snapshot's, or in
+     * place of its checkpoint. */
+    bool reads_first = !op_pass_registry(pass) || pass->set->checkpoints.interval_s > 0;
     const struct cc_pod *existing = NULL;
-    if (!op_pass_registry(pass) && op_pass_find_pod(pass, ref.name, false, &existing, err) != 0)
+    if (reads_first && op_pass_find_pod(pass, ref.name, false, &existing, err) != 0)
         return name_guest(job, err);
-    if (existing && !find_obstacle(pass, existing))
+    if (existing && !op_pass_registry(pass) && !find_obstacle(pass, existing))
         follow_new_pod(job, existing);
     /* The next reconcile finds out whether the previous pod's guest was saved. */
     if (!existing && json_object_get(job->starting, ref.name) && !op_guests_find(&pass->guests, ref.name)) {

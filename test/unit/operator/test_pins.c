@@ -721,6 +721,16 @@ static void a_clean_up_outlasts_the_copy_of_an_earlier_leader(void) {
     ck_assert_ptr_null(digest_of("hibernate"));
 }
 
+static void a_create_is_not_repeated_with_checkpoints(void) {
+    op_put_set(&t, 1, "{'agent':{'image':'" IMG "'},'checkpoints':{'interval':'1h'}}", NULL);
+    op_settle();
+    fake_kube_hold_watches(t.api, true);
+    for (int i = 0; i < 4; i++)
+        ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "POST", "/pods"), 1);
+    fake_kube_hold_watches(t.api, false);
+}
+
 static void a_deletion_outlasts_the_copy_of_an_earlier_leader(void) {
     take_over_a_set_with_checkpoints();
     delete_set();
@@ -876,6 +886,7 @@ static void (*const cases[])(void) = {
     no_guest_boots_fresh_while_its_tag_may_arrive,
     a_fresh_boot_outlasts_the_copy_of_an_earlier_leader,
     a_resume_does_not_wait_for_an_earlier_leader,
+    a_create_is_not_repeated_with_checkpoints,
     a_clean_up_outlasts_the_copy_of_an_earlier_leader,
     a_deletion_outlasts_the_copy_of_an_earlier_leader,
     a_lost_pod_stops_the_clean_up_of_a_resume,

@@ -4,7 +4,8 @@
 
 #include "cocoonset/pass/pass.h"
 
-/* Records such guests. Sets *ret_store if pass->guests has changed. After an error no pod may be created. */
+/* Records such guests, and updates the set's starting pods (pass/starting_pods.h). Sets *ret_store if pass->guests has
+ * changed. After an error no pod may be created. */
 CC_YIELDS CC_MUST_USE int op_record_forced_evictions(struct op_pass *pass, bool *ret_store, struct cc_err *err);
 
 #endif

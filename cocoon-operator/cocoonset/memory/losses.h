@@ -9,8 +9,8 @@
 
 /* Loads pass->guests, then finds, stores and announces losses. It must run before any step changes the reclaim record,
  * which tells whether a new pod has a snapshot to restore. Makes no request unless it finds a loss, a pod that restores
- * without being marked for it, a running guest whose pod has gone, or a missing pod in the status of an older operator.
- */
+ * without being marked for it, a running guest whose pod has gone, a missing pod in the status of an older operator, or
+ * a change among the starting pods. */
 CC_YIELDS CC_MUST_USE int op_losses_observe(struct op_pass *pass, struct cc_err *err);
 
 /* The same for the running guests of a suspended set whose pods have gone, unless those are postponed. */

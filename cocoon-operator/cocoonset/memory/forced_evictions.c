@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/pass/events.h"
 #include "cocoonset/pass/node_state.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/starting_pods.h"
@@ -102,20 +103,23 @@ CC_YIELDS static int list_unseen(struct op_pass *pass, bool *ret_store, struct c
     return rc;
 }
 
-/* "" = it may never have been scheduled. */
-static const char *last_known_node(struct op_pass *pass, const json_t *starting) {
+/* NULL = this process has not seen the pod go. */
+static const struct cc_pod *find_departed(struct op_pass *pass, const char *uid) {
     const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     for (size_t i = 0; notes && i < notes->departed_count; i++)
-        if (cc_text_equal(notes->departed[i].pod->base.meta.uid, cc_json_text(starting, "uid")))
-            return cc_arena_strdup(&pass->arena, notes->departed[i].pod->node_name);
-    return cc_text_or(cc_json_text(starting, "node"), "");
+        if (cc_text_equal(notes->departed[i].pod->base.meta.uid, uid))
+            return notes->departed[i].pod;
+    return NULL;
 }
 
 /* For a starting pod that the cache lacks. *ret_ends: it is gone, and no Node has saved its guest. */
 CC_YIELDS static int find_starting(struct op_pass *pass, const char *name, const json_t *starting, bool *ret_ends,
                                    bool *ret_store, struct cc_err *err) {
-    const char *uid = cc_json_text(starting, "uid"), *node_name = last_known_node(pass, starting);
-    const struct cc_pod *live;
+    const char *uid = cc_json_text(starting, "uid");
+    const struct cc_pod *departed = find_departed(pass, uid), *live;
+    const char *node_name =
+        cc_arena_strdup(&pass->arena, cc_text_or(departed ? departed->node_name : cc_json_text(starting, "node"), ""));
+    bool is_unseen = !departed;
     struct op_node_state node;
 
     int rc = op_pass_find_pod(pass, name, false, &live, err);
@@ -131,6 +135,11 @@ CC_YIELDS static int find_starting(struct op_pass *pass, const char *name, const
     if (!*ret_ends) {
         put_running(pass, name, uid, node_name, "");
         *ret_store = true;
+    } else if (is_unseen) {
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_START_REPEATED,
+                      "pod %s is gone, and no Node lists its guest as saved, so the guest starts again. If it ran and "
+                      "was evicted, its local snapshot is still on that host",
+                      name);
     }
     return 0;
 }

@@ -21,6 +21,8 @@
 #define OP_EVENT_TAG_OUTDATED "SnapshotTagOutdated"
 #define OP_EVENT_RESUMING_ELSEWHERE "ResumingElsewhere"
 #define OP_EVENT_RESUME_REPEATED "ResumeRepeated"
+#define OP_EVENT_START_REPEATED "StartRepeated"
+#define OP_EVENT_START_NOT_RECORDED "StartNotRecorded"
 #define OP_EVENT_RESTORE_FAILED "RestoreFailed"
 #define OP_EVENT_DISCARD_IGNORED "DiscardIgnored"
 #define OP_EVENT_STATE_LOST "GuestStateLost"

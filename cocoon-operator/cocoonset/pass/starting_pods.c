@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/pass/events.h"
 #include "cocoonset/pass/set_writes.h"
 
 json_t *op_starting_pods_load(const struct op_pass *pass) {
@@ -40,5 +41,10 @@ int op_starting_pods_store(struct op_pass *pass, const json_t *pods, struct cc_e
     if (cc_text_equal(text ? text : "", op_pass_set_annotation(pass, OP_KEY_STARTING_PODS)))
         return 0;
     int rc = op_pass_annotate_set(pass, OP_KEY_STARTING_PODS, text, err);
+    if (rc == CC_INVALID)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_START_NOT_RECORDED,
+                      "the pods that are starting cannot be recorded, so a guest that is evicted while no operator "
+                      "runs may boot fresh; remove annotations from the set: %s",
+                      err->msg);
     return rc == 0 || rc == CC_INVALID ? 0 : cc_err_wrap(err, "record the pods that are starting");
 }

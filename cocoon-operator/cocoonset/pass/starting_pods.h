@@ -13,7 +13,7 @@
 json_t *op_starting_pods_load(const struct op_pass *pass);
 /* Does nothing if the name has an entry or a listed guest. */
 void op_starting_pods_add(const struct op_pass *pass, json_t *pods, const struct cc_pod *pod);
-/* Sends no request if nothing has changed. A set whose annotations are full goes on without the new entries. */
+/* Sends no request if nothing has changed. A set whose annotations are full gets a Warning and no new entries. */
 CC_YIELDS CC_MUST_USE int op_starting_pods_store(struct op_pass *pass, const json_t *pods, struct cc_err *err);
 
 #endif

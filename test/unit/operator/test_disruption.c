@@ -273,6 +273,33 @@ static void expect_starting_pod_to_be_searched(const char *namespace, int status
     ck_assert_int_eq(op_has_pod(&t, "demo-0"), has_pod);
     ck_assert_pstr_eq(op_set_annotation(&t, CC_KEY_HIBERNATED_ON_NODE), returns ? "node-b" : NULL);
     ck_assert(!op_has_event(&t, "GuestStateLost"));
+    ck_assert_int_eq(op_count_events(&t, "Warning StartRepeated"), has_pod && !returns);
+    op_test_end(&t);
+}
+
+static void expect_seen_end_of_a_starting_pod_to_be_quiet(void) {
+    struct op_test t;
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, "{'agent':{'image':'r/i:1'}}", NULL);
+    op_passes(&t, 3);
+    ck_assert_ptr_nonnull(op_set_annotation(&t, OP_KEY_STARTING_PODS));
+    op_drop_pod(&t, "demo-0");
+    op_passes(&t, 2);
+    ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert(!op_has_event(&t, "StartRepeated"));
+    op_test_end(&t);
+}
+
+static void expect_refused_starting_pods_to_be_reported(void) {
+    struct op_test t;
+    op_test_begin(&t, false);
+    op_put_set(&t, 1, "{'agent':{'image':'r/i:1'}}", NULL);
+    op_passes(&t, 3);
+    op_annotate(&t, "cocoonsets", "demo", OP_KEY_STARTING_PODS, "{}");
+    fake_kube_fail(t.api,
+                   &(struct fake_kube_fault){.method = "PATCH", .path = "/cocoonsets/demo", .count = 1, .status = 422});
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(op_has_event(&t, "Warning StartNotRecorded"));
     op_test_end(&t);
 }
 
@@ -373,6 +400,8 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     expect_starting_pod_to_be_searched("ns2", 0, true, false);
     expect_starting_pod_to_be_searched("ns", 403, true, false);
     expect_starting_pod_to_be_searched("ns", 500, false, false);
+    expect_seen_end_of_a_starting_pod_to_be_quiet();
+    expect_refused_starting_pods_to_be_reported();
     expect_starting_pods_to_end(NULL);
     expect_starting_pods_to_end("{");
     expect_starting_pods_to_end("[1]");

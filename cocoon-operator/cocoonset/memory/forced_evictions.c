@@ -103,7 +103,7 @@ CC_YIELDS static int list_unseen(struct op_pass *pass, bool *ret_store, struct c
     return rc;
 }
 
-/* NULL = this process has not seen the pod go. */
+/* NULL = this process has not seen the pod go. The pod is borrowed until the next yield. */
 static const struct cc_pod *find_departed(struct op_pass *pass, const char *uid) {
     const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
     for (size_t i = 0; notes && i < notes->departed_count; i++)

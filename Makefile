@@ -253,6 +253,9 @@ $(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $
 	$(link_fuzz)
 .SECONDARY:
 
+# Programs with flags and libraries of their own bring their rules.
+include $(sort $(wildcard */rules.mk))
+
 # Builds and runs the unit tests of one variant. ONLY=layer/test_file limits it: make unit ONLY=base/test_time
 .PHONY: unit
 unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS))

@@ -179,6 +179,14 @@ $(COCOON_SIM): $(call objects,$(SIM_SOURCES)) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
+# Not part of `all`, since the first build downloads a kernel.
+BOOT_LAYER := $(BUILD)/boot-layer.tar
+.PHONY: boot-layer
+boot-layer: $(BOOT_LAYER) ## the kernel, initramfs and cocoon-guest that nodes add to plain container images
+$(BOOT_LAYER): $(BUILD)/cocoon-guest hack/boot-layer hack/initramfs.py
+	$(say) TAR $@
+	$(QUIET)hack/boot-layer $< $@
+
 # Snapshots to a registry and back, for bench-snapshots.
 $(SNAPSHOT_BENCH): $(call objects,test/bench/snapshot_transfer.c) $(LIB)
 	$(say) LINK $@

@@ -47,9 +47,10 @@ void cc_pod_metadata_disruption(const struct cc_cocoonset *set, bool is_movable,
 static void put_program(const struct cc_agent_spec *agent, const struct cc_object_meta *present, json_t *metadata) {
     char *command cc_cleanup(cc_free_p) = NULL;
 
-    if (!cc_text_is_empty(agent->command))
-        command = cc_xasprintf("{\"command\":%s,\"args\":%s,\"workingDir\":%s}", agent->command,
-                               cc_text_or(agent->args, "[]"), cc_text_or(agent->working_dir, "\"/\""));
+    if (!cc_text_is_empty(agent->command) || !cc_text_is_empty(agent->args) || !cc_text_is_empty(agent->working_dir))
+        command = cc_xasprintf("{\"command\":%s,\"args\":%s,\"workingDir\":%s%s}", cc_text_or(agent->command, "null"),
+                               cc_text_or(agent->args, "[]"), cc_text_or(agent->working_dir, "\"/\""),
+                               cc_text_equal(agent->working_dir, "\"/\"") ? ",\"workingDirIsSet\":true" : "");
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_COMMAND, command);
     cc_pod_metadata_put(metadata, present, ANNOTATIONS, CC_KEY_READINESS_PROBE, agent->readiness_probe);
 }

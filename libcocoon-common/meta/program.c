@@ -30,7 +30,8 @@ static const char *field_or(const json_t *object, const char *key, const char *f
     return cc_json_member(object, key) ? text_of(cc_json_member(object, key), arena) : fallback;
 }
 
-static int read_words(const json_t *object, struct cc_arena *arena, struct cc_words *ret, struct cc_err *err) {
+static int read_words(const json_t *object, bool needs_program, struct cc_arena *arena, struct cc_words *ret,
+                      struct cc_err *err) {
     static const char *const keys[] = {"command", "args"};
 
     *ret =
@@ -47,21 +48,33 @@ static int read_words(const json_t *object, struct cc_arena *arena, struct cc_wo
             return cc_err_set(err, CC_INVALID, "%s must be a list of at most %d strings without NUL", keys[k],
                               CC_PROGRAM_WORDS_MAX);
         /* bash would read a dash as an option of exec. */
-        if (ret->count == 0 || ret->items[0][0] == '\0' || ret->items[0][0] == '-')
+        if (needs_program && (ret->count == 0 || ret->items[0][0] == '\0' || ret->items[0][0] == '-'))
             return cc_err_set(err, CC_INVALID, "command must begin with the name or path of a program");
     }
     return 0;
 }
 
-int cc_command_parse(const char *text, struct cc_arena *arena, struct cc_command *ret, struct cc_err *err) {
+int cc_image_command_parse(const char *text, struct cc_arena *arena, struct cc_command *ret, struct cc_err *err) {
     json_t *object cc_cleanup(cc_json_decref_p) = NULL;
 
-    if (parse_object(text, &object, err) != 0 || read_words(object, arena, &ret->words, err) != 0)
+    if (parse_object(cc_text_or(text, "{}"), &object, err) != 0)
+        return CC_INVALID;
+    ret->uses_entrypoint = !cc_json_member(object, "command");
+    if (read_words(object, !ret->uses_entrypoint, arena, &ret->words, err) != 0)
         return CC_INVALID;
     ret->working_dir = field_or(object, "workingDir", "/", arena);
-    return ret->working_dir && ret->working_dir[0] == '/'
-               ? 0
-               : cc_err_set(err, CC_INVALID, "workingDir must be an absolute path");
+    if (!ret->working_dir || ret->working_dir[0] != '/')
+        return cc_err_set(err, CC_INVALID, "workingDir must be an absolute path");
+    ret->has_working_dir = ret->working_dir[1] || json_is_true(cc_json_member(object, "workingDirIsSet"));
+    return 0;
+}
+
+int cc_command_parse(const char *text, struct cc_arena *arena, struct cc_command *ret, struct cc_err *err) {
+    int rc = cc_image_command_parse(text, arena, ret, err);
+
+    if (rc == 0 && ret->uses_entrypoint)
+        return cc_err_set(err, CC_INVALID, "args and workingDir require command, except in a plain container image");
+    return rc;
 }
 
 static int read_timing(const json_t *object, struct cc_readiness_probe *into, struct cc_err *err) {
@@ -159,7 +172,7 @@ int cc_readiness_probe_parse(const char *text, const struct cc_pod_ports *ports,
     if ((exec != NULL) + (get != NULL) + (tcp != NULL) != 1)
         return cc_err_set(err, CC_INVALID, "exactly one of exec, httpGet and tcpSocket is required");
     if (exec)
-        return read_words(exec, arena, &ret->words, err);
+        return read_words(exec, true, arena, &ret->words, err);
     ret->kind = get ? CC_PROBE_HTTP : CC_PROBE_TCP;
     int rc = read_port(get ? get : tcp, ports, &ret->port, err);
 

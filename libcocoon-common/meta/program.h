@@ -5,7 +5,8 @@
 
 #include "api/pod.h"
 
-/* A JSON object with the fields command, args and workingDir. */
+/* A JSON object with the fields command, args and workingDir. The last is "/" also where the set has none, so
+ * workingDirIsSet marks a "/" that the user wrote. */
 #define CC_KEY_COMMAND "vm.cocoonstack.io/command"
 /* JSON, as in the spec. */
 #define CC_KEY_READINESS_PROBE "vm.cocoonstack.io/readiness-probe"
@@ -25,8 +26,10 @@ struct cc_words {
     size_t count;
 };
 struct cc_command {
-    struct cc_words words; /* command, then args; at least one */
+    struct cc_words words; /* command, then args; at least one unless uses_entrypoint */
     const char *working_dir;
+    bool uses_entrypoint; /* the words, if any, replace only the image's CMD */
+    bool has_working_dir; /* otherwise it is "/", and an image's WORKDIR comes first */
 };
 struct cc_readiness_probe {
     enum cc_probe_kind { CC_PROBE_EXEC, CC_PROBE_HTTP, CC_PROBE_TCP } kind;
@@ -39,8 +42,11 @@ struct cc_readiness_probe {
     int32_t initial_delay_s, period_s, timeout_s, success_threshold, failure_threshold;
 };
 
-/* Both apply the defaults. *ret is in the arena. INVALID names the field. */
+/* These apply the defaults. *ret is in the arena. INVALID names the field. */
 CC_MUST_USE int cc_command_parse(const char *text, struct cc_arena *arena, struct cc_command *ret, struct cc_err *err);
+/* For a plain image, which has a program of its own: command may be absent, and the text empty. */
+CC_MUST_USE int cc_image_command_parse(const char *text, struct cc_arena *arena, struct cc_command *ret,
+                                       struct cc_err *err);
 CC_MUST_USE int cc_readiness_probe_parse(const char *text, const struct cc_pod_ports *ports, struct cc_arena *arena,
                                          struct cc_readiness_probe *ret, struct cc_err *err);
 

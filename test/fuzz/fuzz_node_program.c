@@ -24,6 +24,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     cc_buf_append(&text, data, size);
     if (cc_command_parse(text.data, &arena, &command, NULL) == 0)
         fuzz_require(command.words.count > 0 && *command.words.items[0] && command.working_dir[0] == '/');
+    if (cc_image_command_parse(text.data, &arena, &command, NULL) == 0)
+        fuzz_require((command.uses_entrypoint || command.words.count > 0) && command.working_dir[0] == '/');
     if (cc_readiness_probe_parse(text.data, &ports, &arena, &probe, NULL) == 0)
         check_probe(&probe);
     fuzz_require(vk_command_exit_code(text.data) <= UINT8_MAX);

@@ -456,9 +456,10 @@ static bool is_interval(const json_t *old, const json_t *self) {
     return cc_duration_parse(json_string_value(self), &seconds) && seconds >= 10 && seconds <= 720 * 3600;
 }
 
-static bool has_command_if_needed(const json_t *old, const json_t *self) {
+static bool has_arguments_on_linux(const json_t *old, const json_t *self) {
     (void)old;
-    return cc_json_member(self, "command") || (!cc_json_member(self, "args") && !cc_json_member(self, "workingDir"));
+    return !cc_json_member(self, "os") || cc_text_equal(json_string_value(cc_json_member(self, "os")), "linux") ||
+           (!cc_json_member(self, "args") && !cc_json_member(self, "workingDir"));
 }
 
 static bool runs_commands_on_linux(const json_t *old, const json_t *self) {
@@ -546,7 +547,7 @@ static const struct rule {
     {"!has(oldSelf.snapshotCompatibilityClass) || (has(self.snapshotCompatibilityClass) && "
      "self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)",
      class_stays},
-    {"has(self.command) || (!has(self.args) && !has(self.workingDir))", has_command_if_needed},
+    {"!has(self.os) || self.os == 'linux' || (!has(self.args) && !has(self.workingDir))", has_arguments_on_linux},
     {"!has(self.os) || self.os == 'linux' || (!has(self.command) && !(has(self.readinessProbe) && "
      "has(self.readinessProbe.exec)))",
      runs_commands_on_linux},

@@ -20,14 +20,17 @@ CC_YIELDS static int collect(struct cc_process *process, struct cc_buf *output, 
                       exit.status);
 }
 
-int vk_command_log_read(const struct vk_kubelet_host *host, const char *vm_id, struct vk_log_cursor *cursor,
+int vk_command_log_read(const struct vk_kubelet_host *host, const struct vk_vm *vm, struct vk_log_cursor *cursor,
                         struct cc_buf *ret, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct vk_exec_options call = {.vm_id = vm_id};
+    struct vk_exec_options call = {.vm_id = vm->id};
     struct cc_process *process = NULL;
 
     cc_buf_init(ret, VK_COMMAND_LOG_BYTES_MAX);
-    vk_command_logs_call(*cursor, &arena, &call);
+    if (vk_vm_is_plain(vm))
+        vk_guest_logs_call(*cursor, &arena, &call);
+    else
+        vk_command_logs_call(*cursor, &arena, &call);
     int rc = host->ops->exec_start(host->ctx, &call, false, &process, err);
 
     if (rc == 0)

@@ -18,6 +18,7 @@
 #include "obs/log.h"
 #include "runtime/cocoon_cli.h"
 #include "runtime/env_file.h"
+#include "runtime/guest_calls.h"
 
 struct exec_job {
     const struct vk_kubelet_host *host;
@@ -167,7 +168,7 @@ static int run_command(struct exec_job *job, int *ret_exit_code, struct cc_err *
                           "a macOS guest has no agent of cocoon: forward a port to its SSH server");
     }
     struct vk_exec_options options = {.vm_id = vm->id, .argv = job->argv, .argc = job->argc};
-    if (has_environment(job))
+    if (!vk_vm_is_plain(vm) && has_environment(job))
         vk_env_wrap_command(VK_ENV_DIRECTORY, &job->arena, &options);
     int rc = job->host->ops->exec_start(job->host->ctx, &options, job->wants.channels[VK_STDIN], &job->process, err);
     vk_vm_unref(vm);

@@ -164,17 +164,17 @@ static void serve_hypervisor_log(struct log_stream *stream, const struct vk_vm *
     cc_buf_done(&text);
 }
 
-static int read_command_log(const struct log_stream *stream, const char *vm_id, struct vk_log_cursor *cursor,
+static int read_command_log(const struct log_stream *stream, const struct vk_vm *vm, struct vk_log_cursor *cursor,
                             struct cc_buf *ret, struct cc_err *err) {
     CC_DEADLINE_MS(VK_LOG_CALL_MS);
-    return vk_command_log_read(stream->host, vm_id, cursor, ret, err);
+    return vk_command_log_read(stream->host, vm, cursor, ret, err);
 }
 
-static void serve_command_log(struct log_stream *stream, const char *vm_id, const struct vk_log_query *query) {
+static void serve_command_log(struct log_stream *stream, const struct vk_vm *vm, const struct vk_log_query *query) {
     struct vk_log_cursor cursor = {0};
     struct cc_buf text cc_cleanup(cc_buf_done) = {0};
     struct cc_err err = {0};
-    if (read_command_log(stream, vm_id, &cursor, &text, &err) != 0)
+    if (read_command_log(stream, vm, &cursor, &text, &err) != 0)
         return vk_respond_text(stream->response, 500, err.msg);
     size_t start = query->tail_lines > 0    ? vk_log_tail(text.data, text.len, query->tail_lines)
                    : query->tail_lines == 0 ? text.len
@@ -182,9 +182,9 @@ static void serve_command_log(struct log_stream *stream, const char *vm_id, cons
     int rc = cc_http_server_stream(stream->response, -1, NULL);
     if (rc == 0)
         rc = send_bytes(stream, text.data + start, text.len - start, NULL);
-    while (rc == 0 && query->follow && await_next_read(stream, vm_id)) {
+    while (rc == 0 && query->follow && await_next_read(stream, vm->id)) {
         cc_buf_done(&text);
-        if (read_command_log(stream, vm_id, &cursor, &text, &err) == 0 && text.len > 0)
+        if (read_command_log(stream, vm, &cursor, &text, &err) == 0 && text.len > 0)
             rc = send_bytes(stream, text.data, text.len, NULL);
     }
 }
@@ -218,7 +218,7 @@ void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, co
         cc_pod_unref(pod);
         return;
     }
-    bool has_command = *cc_pod_annotation(pod, CC_KEY_COMMAND) && cc_env_is_deliverable(pod);
+    bool has_command = (*cc_pod_annotation(pod, CC_KEY_COMMAND) || vk_vm_is_plain(vm)) && cc_env_is_deliverable(pod);
     cc_pod_unref(pod);
     if (vk_vm_is_macos(vm)) {
         cc_buf_puts(&response->body, "vk-cocoon: cocoon keeps no log of macOS guests\n");
@@ -228,7 +228,7 @@ void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, co
     struct log_stream stream = {
         .host = host, .namespace = namespace, .name = name, .response = response, .left = query.limit_bytes};
     if (has_command)
-        serve_command_log(&stream, vm->id, &query);
+        serve_command_log(&stream, vm, &query);
     else
         serve_hypervisor_log(&stream, vm, &query);
     vk_vm_unref(vm);

@@ -49,8 +49,7 @@ static const char *script_path(struct cc_arena *arena) {
     return cc_arena_printf(arena, DIRECTORY "/%016" PRIx64 ".sh", cc_text_hash(vk_command_script, 0));
 }
 
-/* Guests and snapshots store it: computing it in another way would restart every command. */
-static const char *id_of(const struct vk_command_request *request, struct cc_arena *arena) {
+const char *vk_command_id(const struct vk_command_request *request, struct cc_arena *arena) {
     uint64_t hash = cc_text_hash(request->claim, 0);
 
     for (size_t i = 0; i < request->command.words.count; i++)
@@ -69,7 +68,7 @@ void vk_command_ensure_call(const struct vk_command_request *request, struct cc_
                           "cocoon-command",
                           script_path(arena),
                           "ensure",
-                          id_of(request, arena),
+                          vk_command_id(request, arena),
                           request->needs_variables ? "required" : "optional",
                           request->command.working_dir};
 

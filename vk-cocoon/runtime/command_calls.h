@@ -21,10 +21,12 @@ enum vk_command_exit {
 #define VK_PROBE_EXIT_KILLED 137
 
 struct vk_command_request {
-    struct cc_command command; /* without words, the guest is to run none */
+    struct cc_command command; /* without words or an ENTRYPOINT, the guest is to run none */
     const char *claim;         /* a command that was started for another claim is replaced; "" = none */
     bool needs_variables, installs_script;
 };
+/* Guests and snapshots store it: computing it in another way would restart every command. */
+const char *vk_command_id(const struct vk_command_request *request, struct cc_arena *arena);
 void vk_command_ensure_call(const struct vk_command_request *request, struct cc_arena *arena,
                             struct vk_exec_options *into);
 /* The program's exit code from the output of a call that ended with VK_COMMAND_EXITED; -1 = it has none. */

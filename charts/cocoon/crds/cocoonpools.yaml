@@ -453,7 +453,8 @@ spec:
                             - rule: self.map(w, size(bytes(w))).sum() <= 8192
                               message: the items must have at most 8192 bytes together
                           args:
-                            description: Further arguments of command.
+                            description: Further arguments of command. Without command, they replace the CMD of a plain container
+                              image.
                             type: array
                             maxItems: 64
                             x-kubernetes-list-type: atomic
@@ -465,7 +466,8 @@ spec:
                             - rule: self.map(w, size(bytes(w))).sum() <= 8192
                               message: the items must have at most 8192 bytes together
                           workingDir:
-                            description: Absolute path of the directory in which command starts. The default is /.
+                            description: Absolute path of the directory in which command starts. The default is the WORKDIR
+                              of a plain container image, or /.
                             type: string
                             maxLength: 1024
                             pattern: ^/[^\x00]*$
@@ -779,8 +781,8 @@ spec:
                                   pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                                   x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
-                        - rule: has(self.command) || (!has(self.args) && !has(self.workingDir))
-                          message: args and workingDir require command
+                        - rule: '!has(self.os) || self.os == ''linux'' || (!has(self.args) && !has(self.workingDir))'
+                          message: args and workingDir require os linux
                         - rule: '!has(self.os) || self.os == ''linux'' || (!has(self.command) && !(has(self.readinessProbe)
                             && has(self.readinessProbe.exec)))'
                           message: command and readinessProbe.exec require os linux

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "runtime/guest_calls.h"
 #include "support/node/fake_host_internal.h"
 
 void fake_host_require_setup(struct fake_host *host, bool on) {
@@ -56,14 +57,19 @@ static bool has_word(const char *const *argv, size_t argc, const char *prefix) {
     return false;
 }
 
+static bool is_setup(const char *const *argv, size_t argc) {
+    return has_word(argv, argc, "cocoon-setup") ||
+           (argc > 1 && cc_text_equal(argv[0], VK_GUEST_PROGRAM) && cc_text_equal(argv[1], "setup"));
+}
+
 bool fake_guest_is_agent_call(const char *const *argv, size_t argc) {
-    if (has_word(argv, argc, "cocoon-setup"))
+    if (is_setup(argv, argc))
         return !has_word(argv, argc, "network");
     return (argc == 1 && cc_text_equal(argv[0], "true")) || (argc == 3 && cc_text_equal(argv[2], "exit"));
 }
 
 void fake_guest_ran(struct fake_vm *vm, const char *const *argv, size_t argc) {
-    if (!has_word(argv, argc, "cocoon-setup"))
+    if (!is_setup(argv, argc))
         return;
     vm->is_prepared = true;
     if (!has_word(argv, argc, "network") || (is_firecracker(vm) && !has_word(argv, argc, "keeps-nics")))

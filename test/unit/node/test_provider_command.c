@@ -246,6 +246,7 @@ static const struct {
     {WINDOWS_RUN_POD, PROBE "{" EXEC "}", "Linux guest"},
     {RUN_POD, CC_KEY_COMMAND "=[", "JSON object"},
     {RUN_POD, CC_KEY_COMMAND "={'command':['']}", "must begin"},
+    {RUN_POD, CC_KEY_COMMAND "={'args':['x']}", "require command"},
     {RUN_POD, PROBE "{'tcpSocket':{'port':1,'host':'other.invalid'}}", "host must be empty"},
     {RUN_POD, PROBE "{'tcpSocket':{'port':'web'}}", "spec.agent.ports"},
     {RUN_POD, PROBE "{'httpGet':{'port':1,'httpHeaders':[{'name':'A','value':'b\\nC: d'}]}}", "httpHeaders"},

@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "runtime/guest_calls.h"
 
 #define FIXED_WORDS_MAX 13 /* of the command, beside those for NICs */
 
@@ -78,14 +79,17 @@ static const char *keep(struct cc_arena *arena, char *take_text) {
 
 static void setup_command(const struct vk_setup_request *request, struct cc_arena *arena,
                           struct vk_setup_command *ret) {
-    static const char *const head[] = {"sh", "-c", LOADER, "cocoon-setup"};
+    static const char *const script_head[] = {"sh", "-c", LOADER, "cocoon-setup"};
+    static const char *const plain_head[] = {VK_GUEST_PROGRAM, "setup"};
+    bool is_plain = vk_vm_is_plain(request->vm);
+    size_t head_count = is_plain ? CC_ARRAY_LENGTH(plain_head) : CC_ARRAY_LENGTH(script_head);
     const char **argv = CC_ARENA_ARRAY(arena, const char *, FIXED_WORDS_MAX + request->vm->nic_count);
-    size_t argc = CC_ARRAY_LENGTH(head) + put_arguments(request, arena, argv + CC_ARRAY_LENGTH(head));
+    size_t argc = head_count + put_arguments(request, arena, argv + head_count);
     const uint64_t *random = request->random;
-    const char *by_hand = "sh -s --";
+    const char *by_hand = is_plain ? VK_GUEST_PROGRAM " setup" : "sh -s --";
 
-    memcpy(argv, head, sizeof head);
-    for (size_t i = CC_ARRAY_LENGTH(head); i < argc; i++)
+    memcpy(argv, is_plain ? plain_head : script_head, head_count * sizeof *argv);
+    for (size_t i = head_count; i < argc; i++)
         by_hand = cc_arena_printf(arena, "%s %s", by_hand, argv[i]);
     /* The hint is published and used later, so it has neither the time nor the random numbers. */
     argv[argc++] = cc_arena_printf(arena, "time=%" PRId64 ".%09" PRId64, request->now.ns / CC_NS_PER_S,
@@ -96,8 +100,8 @@ static void setup_command(const struct vk_setup_request *request, struct cc_aren
         .input = keep(arena, cc_xasprintf("seed=%016" PRIx64 "%016" PRIx64 "%016" PRIx64 "%016" PRIx64
                                           " new_id=%016" PRIx64 "%016" PRIx64 "\n%s",
                                           random[0], random[1], random[2], random[3], random[4], random[5],
-                                          vk_linux_setup_script)),
-        .hint = keep(arena, cc_xasprintf("%s <<'END'\n%sEND\n", by_hand, vk_linux_setup_script)),
+                                          is_plain ? "" : vk_linux_setup_script)),
+        .hint = is_plain ? by_hand : keep(arena, cc_xasprintf("%s <<'END'\n%sEND\n", by_hand, vk_linux_setup_script)),
         .reports_parts = true};
 }
 

@@ -8,7 +8,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/state/program.h"
 #include "provider/state/tasks.h"
-#include "runtime/command_calls.h"
+#include "runtime/guest_calls.h"
 
 #define FIRST_PAUSE_MS 100
 #define EXEC_OVERHEAD_MS 5000 /* for the CLI and the agent; the guest enforces the probe's own timeout */
@@ -36,7 +36,10 @@ CC_YIELDS static int run_in_guest(const struct prober *prober, struct cc_err *er
 
     if (!cc_env_is_deliverable(prober->entry->pod))
         return cc_err_set(err, CC_UNSUPPORTED, "exec needs a Linux guest; use httpGet or tcpSocket");
-    vk_probe_call(&prober->probe, &arena, &call);
+    if (vk_vm_is_plain(prober->entry->vm))
+        vk_guest_probe_call(&prober->probe, &arena, &call);
+    else
+        vk_probe_call(&prober->probe, &arena, &call);
     int rc = runtime->ops->exec(runtime->ctx, &call, NULL, &code, err);
 
     if (rc != 0 || code == 0)

@@ -8,7 +8,7 @@
 #include "provider/publish/refresh.h"
 #include "provider/state/backoff.h"
 #include "provider/state/program.h"
-#include "runtime/command_calls.h"
+#include "runtime/guest_calls.h"
 
 #define AT_ONCE_MS 1
 #define CALL_MS 10000
@@ -51,10 +51,12 @@ static struct result interpret(int code, const char *output, const struct cc_com
         return pending("the command waits for its variables");
     case VK_COMMAND_NO_DIRECTORY:
         return failed(cc_arena_printf(arena, "start the command: the guest has no directory %.200s; correct workingDir",
-                                      command->working_dir));
+                                      command->has_working_dir ? command->working_dir : "for the image's WORKDIR"));
     case VK_COMMAND_NO_PROGRAM:
         return failed(cc_arena_printf(arena, "start the command: the guest has no executable %.200s; correct command",
-                                      command->words.items[0]));
+                                      command->uses_entrypoint || command->words.count == 0
+                                          ? "for the image's ENTRYPOINT or CMD"
+                                          : command->words.items[0]));
     case VK_COMMAND_EXITED:
         return failed(
             cc_arena_printf(arena, "the command exited with code %d, and is restarted with backoff; see kubectl logs",
@@ -75,7 +77,10 @@ CC_YIELDS static struct result ask_guest(struct vk_op *op, const struct vk_comma
     CC_DEADLINE_MS(CALL_MS);
 
     cc_buf_init(&output, OUTPUT_BYTES);
-    vk_command_ensure_call(request, &op->arena, &call);
+    if (vk_vm_is_plain(op->entry->vm))
+        vk_guest_ensure_call(request, &op->arena, &call);
+    else
+        vk_command_ensure_call(request, &op->arena, &call);
     if (runtime->ops->exec(runtime->ctx, &call, &output, &code, &err) != 0)
         return unanswered(cc_code_name(err.code), &op->arena);
     struct result result = interpret(code, output.data, &request->command, &op->arena);
@@ -104,7 +109,11 @@ CC_YIELDS static struct result check(struct vk_op *op) {
 
     if (!cc_env_is_deliverable(op->pod))
         return failed("only Linux guests can run a command; remove it");
-    if (cc_command_parse(cc_pod_annotation(op->pod, CC_KEY_COMMAND), &op->arena, &request.command, &err) != 0)
+    const char *text = cc_pod_annotation(op->pod, CC_KEY_COMMAND);
+    int rc = vk_vm_is_plain(op->entry->vm) ? cc_image_command_parse(text, &op->arena, &request.command, &err)
+                                           : cc_command_parse(text, &op->arena, &request.command, &err);
+
+    if (rc != 0)
         return failed(cc_arena_printf(&op->arena, "invalid command: %s", err.msg));
     if (cc_text_equal(report.reason, CC_ENV_PENDING))
         return pending("the command waits for its variables");
@@ -112,7 +121,7 @@ CC_YIELDS static struct result check(struct vk_op *op) {
         return pending(cc_arena_printf(&op->arena, "the command waits for its variables: %s", report.message));
     /* The program of the pool's template is stopped now, so that the claim need not wait for that. */
     if (vk_program_awaits_claim(op->entry))
-        request.command.words.count = 0;
+        request.command = (struct cc_command){.working_dir = request.command.working_dir};
     struct result result = ask_guest(op, &request);
 
     request.installs_script = result.exit_code == VK_COMMAND_NO_SCRIPT;

@@ -13,6 +13,7 @@
 #include "provider/state/guest_facts.h"
 #include "provider/state/network_rules.h"
 #include "runtime/env_file.h"
+#include "runtime/guest_calls.h"
 
 #define CALL_MS 10000 /* for all reads together, and for one guest command */
 #define AT_ONCE_MS 1
@@ -144,7 +145,10 @@ static void write_file(struct vk_op *op, struct attempt *attempt) {
     }
     struct vk_exec_options command = {.input = input.data, .input_bytes = input.len};
 
-    vk_env_write_command(VK_ENV_DIRECTORY, &op->arena, &command);
+    if (vk_vm_is_plain(op->entry->vm))
+        vk_guest_env_write_call(&op->arena, &command);
+    else
+        vk_env_write_command(VK_ENV_DIRECTORY, &op->arena, &command);
     rc = run_in_guest(op, &command, "write", &err);
     /* A command whose result was lost may have written the file. */
     if (rc == 0 || (rc == CC_UNAVAILABLE && attempt->report.file == CC_ENV_FILE_NONE))
@@ -166,7 +170,10 @@ static void remove_file(struct vk_op *op, struct attempt *attempt) {
     struct vk_exec_options command = {0};
     struct cc_err err = {0};
 
-    vk_env_remove_command(VK_ENV_DIRECTORY, &op->arena, &command);
+    if (vk_vm_is_plain(op->entry->vm))
+        vk_guest_env_remove_call(&op->arena, &command);
+    else
+        vk_env_remove_command(VK_ENV_DIRECTORY, &op->arena, &command);
     if (run_in_guest(op, &command, "remove the outdated", &err) == 0)
         attempt->report.file = CC_ENV_FILE_NONE;
     else

@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "meta/claim.h"
 #include "meta/program.h"
+#include "runtime/guest_calls.h"
 
 bool vk_program_may_run(const struct vk_entry *entry) {
     return entry->state.vm == VK_VM_UP && entry->state.phase == VK_PHASE_READY &&
@@ -33,6 +34,10 @@ static bool has(const struct vk_entry *entry, const char *key) {
     return entry->vm && *vk_entry_annotation(entry, key) && cc_pod_is_managed(entry->pod);
 }
 
+static bool has_command(const struct vk_entry *entry) {
+    return has(entry, CC_KEY_COMMAND) || (vk_vm_is_plain(entry->vm) && cc_pod_is_managed(entry->pod));
+}
+
 static uint64_t subject_of(const struct vk_entry *entry, const char *key, const char *detail, uint64_t hash) {
     const char *parts[] = {entry->pod->base.meta.uid, entry->vm->id, entry->vm->started,
                            vk_entry_annotation(entry, key), detail};
@@ -45,7 +50,7 @@ static uint64_t subject_of(const struct vk_entry *entry, const char *key, const 
 uint64_t vk_command_subject(const struct vk_entry *entry) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    if (!has(entry, CC_KEY_COMMAND))
+    if (!has_command(entry))
         return 0;
     return subject_of(entry, CC_KEY_COMMAND, vk_program_variables(entry, &arena).reason,
                       vk_program_awaits_claim(entry));
@@ -65,7 +70,7 @@ uint64_t vk_readiness_probe_subject(const struct vk_entry *entry) {
 struct vk_program_verdict vk_program_judge(const struct vk_entry *entry) {
     const struct vk_probe_state *state = &entry->readiness_probe;
 
-    if (!has(entry, CC_KEY_COMMAND) && !has(entry, CC_KEY_READINESS_PROBE))
+    if (!has_command(entry) && !has(entry, CC_KEY_READINESS_PROBE))
         return (struct vk_program_verdict){0};
     uint64_t command = vk_command_subject(entry), probe = vk_readiness_probe_subject(entry);
 

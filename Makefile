@@ -388,10 +388,10 @@ plot-cost: ## draws docs/cost-by-size.svg from the last run of bench-cost
 sim: ## SEEDS random runs of the whole system under faults, on all cores; FIRST=seed, VARIANT=asan
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(SIMULATOR)
 	@$(SIMULATOR) --runs $(or $(SEEDS),500) $(if $(FIRST),--first $(FIRST))
-sim-check: ## what CI runs of it: a fixed list of seeds, 200 fresh ones, a sample of crash points; BASE=seed
+sim-check: ## what CI runs of it: 260 fixed seeds and a sample of crash points; BASE=seed
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/sim VARIANT=release
 	@test/sim/check build/release/sim
-sim-check-sanitizers: ## the simulator's self-test and 10 fresh seeds under the sanitizers; BASE=seed
+sim-check-sanitizers: ## the simulator's self-test and 10 fixed seeds under the sanitizers; BASE=seed
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/asan/sim VARIANT=asan
 	@test/sim/check build/asan/sim sanitizers
 sim-crash-points: ## every call of every scripted scenario, failed in every way

@@ -1,0 +1,40 @@
+/* How the node agent calls cocoon-image, which merges the layers of an untrusted container image in a sandbox.
+ *
+ *   cocoon-image merge BOOT_LAYER CONFIG_BYTES [LAYER_BYTES...]
+ *
+ * BOOT_LAYER is the path of the boot layer, which is opened before privileges are dropped. The sizes are decimal.
+ *   stdin   a regular file: the image's config blob at offset 0, then its layer blobs, lowest first, without gaps. The
+ *           caller has verified their digests. Their compression (none, gzip, zstd) is detected.
+ *   stdout  an empty file, or a pipe: receives the merged tar as one zstd frame. Equal input gives an equal tar.
+ *   stderr  one line of at most CC_MERGE_REPORT_BYTES. With PLAIN and MERGED, it is the digest and the size of what
+ *           went to stdout: "sha256:HEX BYTES\n". After a failure, it is the cause in printable ASCII.
+ * The process needs no environment, and is killed when its parent ends. */
+#ifndef CC_OCI_IMAGE_MERGE_H
+#define CC_OCI_IMAGE_MERGE_H
+
+#include <stdint.h>
+
+#define CC_MERGE_PROGRAM "cocoon-image"
+/* Raised when equal input comes to give other files. It belongs in the name of a stored result. */
+#define CC_MERGE_VERSION 1
+#define CC_MERGE_REPORT_BYTES 1024
+
+/* Exit statuses. Any other status, and a signal, mean FAILED. */
+enum cc_merge_exit {
+    CC_MERGE_PLAIN = 0,      /* no kernel: written with the boot layer and /.cocoon/image */
+    CC_MERGE_FAILED = 1,     /* a fault of the host, such as a full disk: a retry may help */
+    CC_MERGE_MERGED = 10,    /* own kernel, and deletions or too many layers: written without additions */
+    CC_MERGE_UNCHANGED = 11, /* own kernel, and usable as it is: nothing was written */
+    CC_MERGE_REJECTED = 12,  /* damaged, for another platform or beyond a limit: no retry helps */
+};
+
+/* Limits that the caller can check before it downloads. The others are in cocoon-image/bounds.h. */
+#define CC_MERGE_CONFIG_BYTES_MAX (1 << 20)
+#define CC_MERGE_LAYERS_MAX 256
+#define CC_MERGE_BYTES_MAX (INT64_C(64) << 30) /* of all layers together, compressed or not */
+
+/* Each layer takes a PCI slot, as each NIC does. With one NIC, a guest of 24 layers cannot resume. An image with its
+ * own kernel and more layers than this is merged, which leaves slots for 8 NICs. */
+#define CC_MERGE_UNCHANGED_LAYERS_MAX 16
+
+#endif

@@ -308,7 +308,7 @@ soak: deps ## three nodes under churn and faults for MINUTES (30); memory, descr
 	@VARIANT=$(VARIANT) MINUTES=$(MINUTES) python3 test/cluster/soak.py
 .PHONY: soak
 
-upgrade-test: deps ## sets of each earlier release, built from git history, come through an upgrade and a drain
+upgrade-test: deps ## sets of each earlier release, built from git history, survive an upgrade and a drain; FROM_RELEASE
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) python3 test/cluster/upgrade_test.py

@@ -41,9 +41,9 @@ def cpu_ms(pid):
     return time.clock_gettime((~pid << 3) | 2) * 1000
 
 
-def previous_release():
-    """The folder with its daemons and CRDs."""
-    return pathlib.Path(subprocess.run([REPO / "hack/previous-release"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
+def previous_release(*version):
+    """The folder with its daemons and CRDs; by default of the newest release."""
+    return pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", *version], text=True).strip())
 
 
 def in_turns(rounds, contenders):

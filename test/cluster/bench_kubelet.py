@@ -136,7 +136,7 @@ class Bench(kubelet_suite.Suite):
         super().__init__(cluster, certificates)
         self.context = certificates.context("apiserver")
         node = kubelet_suite.RealNode(cluster, len(cluster.nodes) + 1)
-        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release() / "vk-cocoon"), "previous"
+        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release("0.2.0") / "vk-cocoon"), "previous"
         cluster.nodes.append(node.start())
         cluster.apply(cocoonset("previous", nodePool="previous"))
         self.before, self.after = Guest(self, node, "previous-0"), Guest(self, self.node, kubelet_suite.POD)
@@ -243,7 +243,7 @@ class Bench(kubelet_suite.Suite):
             row("  its CPU for a GiB", cpu * 1.024 / MIB, "s")
             self.compare("port-forward at the node", lambda guest: guest.median("rate"), "MiB/s")
             row("  of mbedTLS alone", self.after.median("rate") / rate, "ratio", least=0.8)
-            row("  vk-cocoon's CPU for a GiB: previous release", self.before.median("forward CPU") * 1.024 / MIB, "s")
+            row("  vk-cocoon's CPU for a GiB: 0.2.0", self.before.median("forward CPU") * 1.024 / MIB, "s")
             row("  vk-cocoon's CPU for a GiB", self.after.median("forward CPU") * 1.024 / MIB, "s", most=8)
             row("port-forward by kubectl through kube-apiserver", self.through_kubectl(port), "MiB/s")
         finally:

@@ -1,4 +1,4 @@
-"""make bench, waking on a connection: the time to the first byte beside the previous release, and what 1,000
+"""make bench, waking on a connection: the time to the first byte beside 0.2.0, and what 1,000
 idle-suspended sets cost with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets."""
 import concurrent.futures
 import contextlib
@@ -119,18 +119,18 @@ class Wakes:
 
 
 def first_bytes(cluster):
-    """The previous release has a cluster of its own, so that the two can alternate wake by wake."""
-    with BenchCluster(2, previous_release()).running() as previous, concurrent.futures.ThreadPoolExecutor() as pool:
+    """0.2.0 has a cluster of its own, so that the two can alternate wake by wake."""
+    with BenchCluster(2, previous_release("0.2.0")).running() as previous, concurrent.futures.ThreadPoolExecutor() as pool:
         before, after = pool.map(Wakes, (previous, cluster))
         for wakes in in_turns(WAKE_SETS, (before, after)):
             wakes.wake_next()
     row(f"{WAKE_SETS} wakes from the local copy: load average meanwhile", os.getloadavg()[0], "")
-    for name, wakes, bars in (("previous release", before, (None, None)), ("this build", after, (150, 500))):
+    for name, wakes, bars in (("0.2.0", before, (None, None)), ("this build", after, (150, 500))):
         row(f"{name}: the CLI's clone: median", percentile(wakes.cli_ms(True), 0.5), "ms")
         row("  connection to first byte, without the clone: median", wakes.added_ms(0.5), "ms", bars[0])
         row("  the same: p99", wakes.added_ms(0.99), "ms", bars[1])
         row("  of that in other calls of the CLI: median", percentile(wakes.cli_ms(False), 0.5), "ms")
-    row("time added to a wake, against the previous release", after.added_ms(0.5) / before.added_ms(0.5), "ratio", 0.4)
+    row("time added to a wake, against 0.2.0", after.added_ms(0.5) / before.added_ms(0.5), "ratio", 0.4)
     if IDLE_SETS:
         after.remove()
 

@@ -1,7 +1,8 @@
 """make upgrade-test: sets that an earlier release left running, suspended and released come through an upgrade with no pod
 recreated and no guest lost. A guest moves between a node of each release, and a drain afterwards keeps them all.
-One set is half way through a suspend. With 0.2.0, a rollback and a second upgrade follow.
-A default-deny NetworkPolicy, which the earlier releases ignore, is in place throughout, and the guests stay reachable.
+One set is half way through a suspend. From 0.2.0 on, a rollback and a second upgrade follow.
+From 0.3.0 on, a pool, its claims and encrypted snapshots come through too.
+A default-deny NetworkPolicy, which no node enforces, is in place throughout, and the guests stay reachable.
 
 It runs once for each release. FROM_RELEASE=VERSION chooses one."""
 import contextlib
@@ -10,14 +11,20 @@ import pathlib
 import subprocess
 import sys
 
-from cases import PATIENCE, SET, all_roles, cocoonset, expect, expect_in, is_ready, run_suite
+from cases import PATIENCE, SET, Case, all_roles, cocoonset, expect, expect_in, is_ready, run_suite
+from claims import await_claim, cocoonpool, fill_pool, take
 from cluster import REPO, enter_namespace, wait
+from encryption import ENCRYPT
 from network_lab import INTERNET, LabCluster
 from network_status import DEFAULT_DENY, await_enforcement, doctor_report
 
 DAEMONS = ("cocoon-operator", "vk-cocoon")
 NO_HISTORY = 77  # exit status of hack/previous-release
 BUILD = REPO / "build" / (os.environ.get("VARIANT") or "release")
+
+
+def is_from_before(*version):
+    return tuple(map(int, os.environ["FROM_RELEASE"].split("."))) < version
 
 
 def install(cluster, program, folder):
@@ -113,14 +120,14 @@ def work(case):
 
 
 def roll_back_and_upgrade(case, guests):
-    """The earlier release leaves the records of this one as they are, so they are out of date at the second upgrade."""
+    """0.2.0 leaves the records of this release as they are, so they are out of date at the second upgrade."""
     for folder in (pathlib.Path(os.environ["PREVIOUS_RELEASE"]), BUILD):
         work(case)
         for name in ("suspended", "released"):
             case.suspend(name)
         record = case.cocoonset("released")["metadata"]["annotations"][SET + "snapshots"]
-        expect("the record has the last snapshot", case.snapshot_digest("released-0") in record, folder != BUILD)
-        for node in case.nodes if folder != BUILD else ():
+        expect("the record has the last snapshot", case.snapshot_digest("released-0") in record, folder != BUILD or not is_from_before(0, 3))
+        for node in case.nodes if folder != BUILD and is_from_before(0, 3) else ():
             remove_rules(node)
         switch_to(case, folder)
         for name in ("suspended", "released"):
@@ -131,7 +138,36 @@ def roll_back_and_upgrade(case, guests):
     print(f"after a rollback and a second upgrade: the same {len(guests)} guests", flush=True)
 
 
-def upgrade(case):
+@contextlib.contextmanager
+def pool_and_encrypted_snapshots(cluster):
+    """The earlier release fills a namespace and a node of their own, and the body upgrades the operator."""
+    cluster.api.must("POST", "/api/v1/namespaces", {"metadata": {"name": "cocoon-keys"}})
+    with Case(cluster, "stored") as case:
+        node = case.add_node(**ENCRYPT)
+        expect_program(node.vk, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))
+        fill_pool(case, cocoonpool(case))
+        claimed = take(case, "before")["setName"]
+        wait("the pool is refilled", PATIENCE, lambda: sum(map(is_ready, case.pods().values())) == 2)
+        guests = case.start(cocoonset("sealed", hibernatePolicy="release"))
+        for name in (claimed, "sealed"):
+            case.suspend(name)
+        expect_in("the manifest", "+aes256gcm", str(cluster.manifest(case.vm_name("sealed-0"), "hibernate")[0]))
+        node.cocoon("snapshot", "rm", case.vm_name("sealed-0"))
+        uids, digest = case.uids(), case.snapshot_digest("sealed-0")
+        yield
+        upgrade_node(node)
+        expect("pods", case.uids(), uids)
+        expect_in("the guest record", digest, case.cocoonset("sealed")["metadata"]["annotations"][SET + "snapshots"])
+        for name in (claimed, "sealed"):
+            case.edit(name, suspend=False)
+            case.await_running(name)
+        case.expect_kept(guests)
+        expect("the set of the earlier claim", await_claim(case, "before")["setName"], claimed)
+        expect("the pods of both claims", {f"{claimed}-0", take(case, "after")["setName"] + "-0"}, set(uids))
+    print("a claim kept its guest, a new one took the pool's, and encrypted snapshots resumed", flush=True)
+
+
+def upgrade_sets(case):
     cluster, source = case.cluster, case.add_node(VK_GUEST_NETWORK="")
     case.apply(DEFAULT_DENY)
     guests = case.start(all_roles("running"), all_roles("suspended"), cocoonset("released", hibernatePolicy="release"),
@@ -170,7 +206,8 @@ def upgrade(case):
     expect("guests that the suspend has stopped", len(set(pids) - set(source.guest_pids())), 1)
     pids, snapshots["halfway-0"] = source.guest_pids(), case.snapshot_digest("halfway-0")
     expect_untouched()
-    expect_warning_of_older_node(case, "running", source)
+    if is_from_before(0, 3):
+        expect_warning_of_older_node(case, "running", source)
     upgrade_node(source)
     await_enforcement(case, ("False", "Audit"), "running")
     for part in (f"CocoonSet {case.namespace}/running are not in force", "set node.guestNetwork.mode (VK_GUEST_NETWORK) to Enforce"):
@@ -200,6 +237,11 @@ def upgrade(case):
     print(f"after a drain: the same {len(guests)} guests on {target.name}", flush=True)
     if os.environ["FROM_RELEASE"] != "0.1.0":
         roll_back_and_upgrade(case, guests)
+
+
+def upgrade(case):
+    with contextlib.nullcontext() if is_from_before(0, 3) else pool_and_encrypted_snapshots(case.cluster):
+        upgrade_sets(case)
 
 
 def from_each_release():

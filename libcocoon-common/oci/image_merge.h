@@ -33,8 +33,8 @@ enum cc_merge_exit {
 #define CC_MERGE_LAYERS_MAX 256
 #define CC_MERGE_BYTES_MAX (INT64_C(64) << 30) /* of all layers together, compressed or not */
 
-/* Each layer takes a PCI slot, as each NIC does. With one NIC, a guest of 24 layers cannot resume. An image with its
- * own kernel and more layers than this is merged, which leaves slots for 8 NICs. */
+/* Cloud Hypervisor resumes a guest only if layers + 2 * NICs <= 25. An image with its own kernel and more layers than
+ * this is merged, which leaves PCI slots for 4 NICs. */
 #define CC_MERGE_UNCHANGED_LAYERS_MAX 16
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "guest/record.h"
+#include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
 #include "oci/reference.h"
@@ -110,7 +111,7 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
     member->digest = cc_arena_strdup(arena, stored->digest);
     const char *image = cc_recorded_image(&stored->manifest->annotations);
     member->image = cc_arena_strdup(arena, !*image || cc_image_matches(image, member->image) ? member->image : image);
-    member->backend = cc_arena_strdup(arena, cc_text_or(facts.hypervisor, member->backend));
+    member->backend = cc_arena_strdup(arena, cc_text_or(cc_backend_of_hypervisor(facts.hypervisor), member->backend));
     member->stored_bytes = facts.stored_bytes;
     member->uploaded_bytes = facts.uploaded_bytes;
     member->time = cc_wall_is_set(facts.created) ? facts.created : cc_now_wall();

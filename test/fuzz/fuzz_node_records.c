@@ -121,6 +121,7 @@ static void check_phrases(const char *text) {
 
 static void check_help(const char *text) {
     char version[VK_CLI_VERSION_BYTES];
+    vk_hypervisor_parse(text, version);
     vk_version_parse(text, version);
     fuzz_require(*version && cc_utf8_is_valid(version, strlen(version)) && !strpbrk(version, " \t\r\n"));
     fuzz_require(!vk_help_has_verb(text, "vm run") || (strstr(text, "Usage:") && strstr(text, "vm run")));

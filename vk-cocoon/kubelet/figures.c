@@ -78,7 +78,7 @@ static void read_node(const struct vk_figures *figures, struct vk_node_figures *
 /* Allocated blocks: an overlay is as long as the guest's disk from its first day (decision 81). */
 static int64_t overlay_bytes(const char *root, const char *id) {
     static const char *const names[] = {"cloudhypervisor/%s/overlay.qcow2", "cloudhypervisor/%s/cow.raw",
-                                        "firecracker/%s/cow.raw"};
+                                        "firecracker/%s/cow.raw", "qemu/%s/cow.raw"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
         struct stat status;
         size_t stem = strcspn(names[i], "%");

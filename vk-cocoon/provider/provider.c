@@ -448,6 +448,7 @@ int64_t vk_provider_disk_bytes(struct vk_provider *provider) {
                        cc_arena_printf(&arena, "%s/run/cloudhypervisor/%s/overlay.qcow2", root, id));
         cc_strlist_add(&disks.paths, &arena, cc_arena_printf(&arena, "%s/run/cloudhypervisor/%s/cow.raw", root, id));
         cc_strlist_add(&disks.paths, &arena, cc_arena_printf(&arena, "%s/run/firecracker/%s/cow.raw", root, id));
+        cc_strlist_add(&disks.paths, &arena, cc_arena_printf(&arena, "%s/run/qemu/%s/cow.raw", root, id));
     }
     cc_ignore(cc_work(sum_blocks, &disks, NULL), "sum_blocks cannot fail");
     cc_arena_done(&arena);

@@ -91,9 +91,11 @@ static int read_version(struct vk_cocoon_cli *cli, struct vk_cli_features *featu
     vk_cli_call_init(&call, "version", "");
     vk_arguments_version(&call.arguments);
     int rc = vk_cli_ask_combined(cli, &call, err);
-    if (rc == 0)
-        vk_version_parse(vk_cli_call_text(&call), features->version);
-    return rc;
+    if (rc != 0)
+        return rc;
+    vk_version_parse(vk_cli_call_text(&call), features->version);
+    vk_hypervisor_parse(vk_cli_call_text(&call), features->hypervisor);
+    return 0;
 }
 
 static bool is_same_command(const struct requirement *a, const struct requirement *b) {
@@ -162,6 +164,12 @@ int vk_cli_require(void *ctx, enum vk_feature feature, struct cc_err *err) {
         return 0;
     return cc_err_set(err, CC_UNSUPPORTED, "the host's cocoon lacks %s; " VK_CLI_INSTALL,
                       vk_cli_describe_missing(&cli->features, feature, &arena));
+}
+
+const char *vk_cli_hypervisor(void *ctx) {
+    const struct vk_cocoon_cli *cli = ctx;
+
+    return cli->has_features ? cli->features.hypervisor : NULL;
 }
 
 /* The absence of this flag is never taken from the last check: a cocoon that was upgraded since would run the command

@@ -52,16 +52,22 @@ bool vk_help_has_flag(const char *help, const char *flag) {
     return false;
 }
 
-void vk_version_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]) {
-    static const char label[] = "Version:";
+static void word_after(const char *output, const char *label, char ret[VK_CLI_VERSION_BYTES]) {
     const char *line = line_starting(output, label);
     const char *word = line ? skip_blanks(line + strlen(label)) : "";
     int bytes = 0;
 
     while (bytes < VK_CLI_VERSION_BYTES - 1 && word[bytes] > ' ' && word[bytes] <= '~')
         bytes++;
-    if (bytes > 0)
-        snprintf(ret, VK_CLI_VERSION_BYTES, "%.*s", bytes, word);
-    else
+    snprintf(ret, VK_CLI_VERSION_BYTES, "%.*s", bytes, word);
+}
+
+void vk_hypervisor_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]) {
+    word_after(output, "Hypervisor:", ret);
+}
+
+void vk_version_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]) {
+    word_after(output, "Version:", ret);
+    if (!*ret)
         snprintf(ret, VK_CLI_VERSION_BYTES, "unknown");
 }

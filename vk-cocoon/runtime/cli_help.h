@@ -13,5 +13,7 @@ bool vk_help_has_verb(const char *help, const char *verb);
 bool vk_help_has_flag(const char *help, const char *flag);
 /* The word after "Version:", up to its first byte that is not printable ASCII and cut to fit; "unknown" without one. */
 void vk_version_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]);
+/* Likewise after "Hypervisor:", which only cocoon-qemu prints; "" without one. */
+void vk_hypervisor_parse(const char *output, char ret[VK_CLI_VERSION_BYTES]);
 
 #endif

@@ -100,6 +100,7 @@ CC_YIELDS int vk_cli_vm_clone(void *ctx, const struct vk_clone_options *options,
 
 /* cli_features.c. Until a check has succeeded, cocoon is assumed to have every feature. */
 CC_YIELDS void vk_cli_check_if_unknown(struct vk_cocoon_cli *cli);
+const char *vk_cli_hypervisor(void *ctx);
 CC_MUST_USE int vk_cli_require(void *ctx, enum vk_feature feature, struct cc_err *err);
 /* Whether `vm exec` has -i. A cocoon without it always forwards its standard input. */
 CC_YIELDS CC_MUST_USE int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool *ret, struct cc_err *err);

@@ -227,6 +227,7 @@ int vk_cocoon_cli_logs(struct vk_cocoon_cli *cli, const char *id, int64_t lines,
 
 static const struct vk_runtime_ops cli_ops = {
     .require = vk_cli_require,
+    .hypervisor = vk_cli_hypervisor,
     .list = vm_list,
     .inspect = vk_cli_vm_inspect,
     .clone = vk_cli_vm_clone,

@@ -29,7 +29,7 @@ struct vk_runtime vk_cocoon_cli_port(struct vk_cocoon_cli *cli);
 
 #define VK_CLI_INSTALL "install cocoon v0.6.2 or later"
 struct vk_cli_features {
-    char version[VK_CLI_VERSION_BYTES];
+    char version[VK_CLI_VERSION_BYTES], hypervisor[VK_CLI_VERSION_BYTES];
     unsigned missing;                                 /* mask of enum vk_feature */
     uint64_t rows_without_command, rows_without_flag; /* for vk_cli_describe_missing */
 };

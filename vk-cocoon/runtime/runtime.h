@@ -49,6 +49,7 @@ struct vk_vm {
     const char *api_socket; /* of the hypervisor */
     bool is_windows;
     int64_t cpus, memory_bytes; /* 0 when the record does not say */
+    size_t disk_count;          /* one for each layer of its image, and its own; 0 when the record does not say */
 };
 struct vk_vm *vk_vm_new(void); /* empty, one reference; fill it before sharing */
 const struct vk_vm *vk_vm_ref(const struct vk_vm *vm);
@@ -125,6 +126,9 @@ struct vk_event {
 struct vk_runtime_ops {
     /* See vk_runtime_require; NULL = the host has every feature. A call that needs a missing one fails likewise. */
     int (*require)(void *ctx, enum vk_feature feature, struct cc_err *err);
+    /* The only hypervisor of this host, valid until the next yield; "" = that of each pod's backend. A NULL result or
+     * function: unknown. */
+    const char *(*hypervisor)(void *ctx);
     CC_YIELDS int (*list)(void *ctx, struct vk_vm_list *ret, struct cc_err *err);
     CC_YIELDS int (*inspect)(void *ctx, const char *id_or_name, const struct vk_vm **ret, struct cc_err *err);
     CC_YIELDS int (*clone)(void *ctx, const struct vk_clone_options *options, const struct vk_vm **ret,

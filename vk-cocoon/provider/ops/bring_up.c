@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "meta/runtime.h"
 #include "obs/log.h"
 #include "provider/guest/guest.h"
 #include "provider/host/launch.h"
@@ -30,6 +31,7 @@
 #include "provider/ops/commit.h"
 #include "provider/publish/loss.h"
 #include "meta/state_loss.h"
+#include "runtime/resumable.h"
 
 #define MIB (INT64_C(1) << 20)
 
@@ -206,7 +208,9 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     work->is_of_capture = cc_text_starts_with(cc_text_or(source.record->description, ""), VK_CAPTURE_DESCRIPTION);
     vk_environment_inherit(op, source.record->description);
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
-    rc = ensure_base_image(op, source.record, err);
+    rc = vk_snapshot_check_runtime(&op->provider->options.runtime, source.record, op->spec.vm_name, err);
+    if (rc == 0)
+        rc = ensure_base_image(op, source.record, err);
     if (rc == 0)
         rc = remove_leftover(op, work, err);
     if (rc == 0)
@@ -303,8 +307,10 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
 
     if (rc != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
+    if (vk_snapshot_check_runtime(&op->provider->options.runtime, record, spec->image, err) != 0)
+        return err->code;
     if (record && !cc_text_is_empty(record->hypervisor) && !cc_text_is_empty(spec->backend) &&
-        !cc_text_equal(record->hypervisor, spec->backend))
+        !cc_text_equal(cc_backend_of_hypervisor(record->hypervisor), spec->backend))
         return cc_err_set(err, CC_INVALID, "snapshot %s was taken on %s and cannot be cloned onto backend %s", local,
                           record->hypervisor, spec->backend);
     rc = ensure_base_image(op, record, err);

@@ -1,0 +1,18 @@
+/* What a snapshot needs of the node that resumes it: its runtime, and support for its kind of image. Pure. */
+#ifndef CC_META_RUNTIME_H
+#define CC_META_RUNTIME_H
+
+#include <stdbool.h>
+
+/* In a snapshot's manifest, "true": the guest booted a prepared image, which Go nodes and those before 0.4.0 cannot
+ * fetch or run. */
+#define CC_ANNOTATION_PREPARED "cocoonstack.snapshot.needs-prepared-image"
+/* "true" as a label of the Nodes that can, and in the node selector of a pod that resumes such a snapshot. */
+#define CC_KEY_PREPARED_IMAGES "cocoonstack.io/prepared-images"
+
+/* hypervisor: from the record of a VM or snapshot; may be NULL. cocoon-qemu writes "qemu-" and its accelerator. */
+bool cc_hypervisor_is_cocoon_qemu(const char *hypervisor);
+/* The `backend` of the pods that it runs: the argument or a static string. cocoon-qemu stands in for the default. */
+const char *cc_backend_of_hypervisor(const char *hypervisor);
+
+#endif

@@ -213,6 +213,15 @@ static void report_failed_wake(struct op_pass *pass, const struct cc_pod *pod) {
                   cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE));
 }
 
+static const char *describe_eviction(struct op_pass *pass, const struct cc_pod *pod) {
+    if (!cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)))
+        return "cannot be hibernated and keeps running until spec.disruptionPolicy is set to discard";
+    if (!cc_pod_is_lifecycle_failed(pod))
+        return "is hibernated first";
+    return cc_arena_printf(&pass->arena, "holds the pod until it is hibernated or spec.disruptionPolicy is discard: %s",
+                           cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE));
+}
+
 void op_announce(struct op_pass *pass, const struct op_view *view, const struct op_guest *guest,
                  const struct op_decision *next) {
     const struct op_cocoonset_metrics *metrics = &pass->controller->metrics;
@@ -250,14 +259,16 @@ void op_announce(struct op_pass *pass, const struct op_view *view, const struct 
         break;
     case OP_NOTICE_EVICTING:
         op_pass_wait_for(pass, "Evicting", "pod %s is being evicted from node %s; its guest %s", name, pod->node_name,
-                         cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS))
-                             ? "is hibernated first"
-                             : "cannot be hibernated and keeps running until spec.disruptionPolicy is set to discard");
+                         describe_eviction(pass, pod));
         break;
     case OP_NOTICE_REPLACING_POD:
         op_drift_of(pass->set, guest->owned, &field);
         op_pass_wait_for(pass, "ReplacingPod",
-                         "%s was edited: the guest of pod %s is hibernated, and resumes in a new pod", field, name);
+                         "%s was edited: the guest of pod %s is hibernated, and resumes in a new pod%s", field, name,
+                         cc_pod_is_lifecycle_failed(pod)
+                             ? cc_arena_printf(&pass->arena, ". Its node reports: %s",
+                                               cc_pod_annotation(pod, CC_KEY_LIFECYCLE_MESSAGE))
+                             : "");
         break;
     }
 }

@@ -9,6 +9,7 @@
 #include "provider/publish/patch.h"
 #include "provider/state/inbox.h"
 #include "provider/state/tasks.h"
+#include "runtime/resumable.h"
 
 #define PASS_MS 2000
 #define SAMPLE_LONGEST_MS 10000
@@ -78,6 +79,9 @@ static void sample(struct vk_entry *entry, const struct cc_idle_spec *policy) {
         usage = activity->before_probe;
     else
         activity->before_probe = usage;
+    /* Reported idle, it would have its set begin a suspend that cannot end. */
+    if (!vk_vm_is_resumable(entry->vm))
+        note_use(activity);
     if (is_known && has_carried_data(entry))
         note_use(activity);
     if (!is_known || !activity->vm_id || !cc_text_equal(activity->vm_id, entry->vm->id) || activity->sessions > 0 ||

@@ -23,6 +23,7 @@
 #include "provider/state/guest_facts.h"
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
+#include "runtime/resumable.h"
 
 #define TURN_RECHECK_MS 2000
 #define DONE_RECHECK_MS 60000 /* a request that is still there then may mean that the registry has lost the tag */
@@ -323,7 +324,9 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
         return rc;
     op->may_be_published = rc == CC_PROTOCOL;
-    rc = vk_capture_prepare(op, err);
+    rc = vk_vm_check_resumable(op->entry->vm, err);
+    if (rc == 0)
+        rc = vk_capture_prepare(op, err);
     if (rc == 0)
         rc = confirm_request(op, err);
     if (rc != 0)

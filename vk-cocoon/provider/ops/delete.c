@@ -28,6 +28,7 @@
 #include "provider/state/busy.h"
 #include "provider/state/names.h"
 #include "provider/state/transition.h"
+#include "runtime/resumable.h"
 #include "snapshots/incremental.h"
 
 static bool keeps_snapshot(const struct vk_op *op) {
@@ -156,6 +157,8 @@ static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
         return 0;
     if (vk_guest_inspect(op->provider, spec->vm_name, op->vm_id, &guest, err) != 0)
         return cc_err_wrap(err, "before delete");
+    /* Its next pod would wait for ever on a snapshot that cannot resume. */
+    is_hibernating = is_hibernating && vk_vm_is_resumable(guest.vm);
     /* Of a VM that is gone or down without a snapshot nothing is left to save (decision 28). A remove begins only after
      * the pushes. */
     bool is_saved = vk_guest_is_saved(&guest) && op->entry->state.deletion != VK_DELETION_VM;

@@ -21,6 +21,7 @@
 #include "provider/state/transition.h"
 #include "runtime/resources.h"
 #include "provider/ops/commit.h"
+#include "runtime/resumable.h"
 
 #define COMPENSATE_MS (VK_NIC_ROLLBACK_MS + 2 * VK_WRITE_MS + CC_REGISTRY_CALL_MS)
 
@@ -288,15 +289,37 @@ static int hibernate(struct vk_op *op, bool is_saved, struct cc_err *err) {
     return rc != 0 ? rc : push_and_remove(op, err);
 }
 
+/* Its snapshot would be of no use. A VM that a shutdown or an earlier release has stopped is restored in place. The
+ * failure is retried like any other, since the retry is what starts a VM that goes down meanwhile. */
+static int refuse_unresumable(struct vk_op *op, struct cc_err *err) {
+    if (op->entry->state.vm == VK_VM_SAVED) {
+        if (roll_back(op, err) != 0)
+            return vk_op_fail(op, "HibernateRollbackFailed", err->code);
+        compensate(op);
+    }
+    if (vk_activity_forbids_hibernate(op->entry, false))
+        return leave_running(op);
+    return vk_op_fail(op, "HibernateUnsupported", vk_vm_check_resumable(op->entry->vm, err));
+}
+
+void vk_hibernate_warn_if_unresumable(const struct vk_op *op) {
+    struct cc_err why = {0};
+
+    if (vk_vm_check_resumable(op->entry->vm, &why) != 0)
+        vk_event_warn(op->provider, op->pod, "HibernateUnsupported", "%s", why.msg);
+}
+
 int vk_op_hibernate(struct vk_op *op, struct cc_err *err) {
     /* It was found by its name. Without the id, its pod says that the guest is still in the previous snapshot. */
     if (!vk_pod_has_id(op->entry->pod) && vk_vm_is_running(op->entry->vm))
         vk_endpoint_show(op->entry);
+    if (!vk_vm_is_resumable(op->entry->vm))
+        return refuse_unresumable(op, err);
     return vk_pre_copy(op) ? hibernate(op, false, err) : 0;
 }
 
 int vk_hibernate_from_push(struct vk_op *op, struct cc_err *err) {
-    return hibernate(op, true, err);
+    return vk_vm_is_resumable(op->entry->vm) ? hibernate(op, true, err) : refuse_unresumable(op, err);
 }
 
 /* The remove is pending because it is unknown what the first one did, so the VM is inspected first: a guest that still

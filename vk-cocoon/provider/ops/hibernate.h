@@ -21,5 +21,7 @@ CC_YIELDS CC_MUST_USE int vk_op_refuse_hibernate(struct vk_op *op, struct cc_err
 CC_YIELDS CC_MUST_USE int vk_hibernate_push(struct vk_op *op, struct cc_err *err);
 /* The VM is gone and its snapshot durable. was_cleared: the VM's id is off the pod already. */
 CC_YIELDS void vk_hibernate_report(struct vk_op *op, bool was_cleared);
+/* Tells the user, before any request, that the bound VM will not be hibernated (runtime/resumable.h). */
+void vk_hibernate_warn_if_unresumable(const struct vk_op *op);
 
 #endif

@@ -15,6 +15,7 @@
 #include "provider/publish/endpoint.h"
 #include "provider/publish/loss.h"
 #include "provider/state/transition.h"
+#include "runtime/resumable.h"
 
 /* A restore that has failed until the retry delay is this long is given up for a push and a clone. */
 #define RESTORE_PATIENCE_MS 60000
@@ -156,6 +157,8 @@ static int is_remove_missing(struct vk_op *op, const struct vk_guest *guest, boo
     *ret = false;
     if (vk_pod_has_id(op->pod) || guest->is_running || guest->save == VK_SAVE_EARLIER)
         return 0;
+    if (!vk_vm_is_resumable(guest->vm))
+        return 0; /* only this VM can be restored from that snapshot */
     int rc = find_durable(op, &durable, &save, err);
 
     if (rc == CC_PROTOCOL && guest->save != VK_SAVE_NONE)
@@ -265,7 +268,8 @@ static int restore_in_place(struct vk_op *op, struct cc_err *err) {
     struct cc_err why = {0};
     int rc = vk_save_roll_back(op, err);
 
-    if (rc != 0 && !cc_fiber_is_canceled() && op->entry->retry_delay_ms >= RESTORE_PATIENCE_MS)
+    if (rc != 0 && !cc_fiber_is_canceled() && op->entry->retry_delay_ms >= RESTORE_PATIENCE_MS &&
+        vk_vm_is_resumable(op->entry->vm))
         return push_and_commit(op, err);
     if (rc != 0)
         return vk_op_fail(op, "HibernateRollbackFailed", rc);

@@ -124,6 +124,8 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
         vk_push_slot_release(entry);
     if (rc != 0 && actions[action].is_update)
         report_failure(&op, err);
+    if (!*op.vm_id)
+        vk_hibernate_warn_if_unresumable(&op);
     entry->inbox.action = VK_ACTION_NONE;
     if (actions[action].is_update)
         announce_delete_due(entry);

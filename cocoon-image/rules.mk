@@ -4,10 +4,14 @@ IMAGE_LIB     := $(BUILD)/libimage.a
 # The shared libarchive would bring libxml2 and ICU into the node's container image. Its tar reader needs neither.
 LIBARCHIVE    := $(or $(wildcard $(shell pkg-config --variable=libdir libarchive 2>/dev/null)/libarchive.a),-larchive)
 
+IMAGE_SUPPORT_SOURCES := test/support/image/fixture.c
+IMAGE_TEST_INPUTS     := $(call objects,$(IMAGE_SUPPORT_SOURCES)) $(IMAGE_LIB) $(LIB)
+
 all: $(COCOON_IMAGE)
 
 $(BUILD)/obj/cocoon-image/%.o: EXTRA_CFLAGS = -Wconversion
 $(BUILD)/obj/test/unit/image/%.o: EXTRA_CFLAGS = -Itest -Icocoon-image
+$(BUILD)/obj/test/support/image/%.o: EXTRA_CFLAGS = -Itest -Icocoon-image
 $(BUILD)/obj/test/fuzz/fuzz_image_%.o: EXTRA_CFLAGS = -Itest -Icocoon-image
 
 define link_image
@@ -19,9 +23,9 @@ $(IMAGE_LIB): $(call objects,$(filter-out cocoon-image/main.c,$(IMAGE_SOURCES)))
 	$(archive)
 $(COCOON_IMAGE): $(BUILD)/obj/cocoon-image/main.o $(IMAGE_LIB) $(LIB)
 	$(call link_image)
-$(BUILD)/unit/image/%: $(BUILD)/obj/test/unit/image/%.o $(IMAGE_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/image/%: $(BUILD)/obj/test/unit/image/%.o $(IMAGE_TEST_INPUTS)
 	$(call link_image,$(CHECK_LIBS))
-$(BUILD)/unit/fuzz/image_%: $(BUILD)/obj/test/fuzz/fuzz_image_%.o $(FUZZ_DRIVER) $(IMAGE_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/unit/fuzz/image_%: $(BUILD)/obj/test/fuzz/fuzz_image_%.o $(FUZZ_DRIVER) $(IMAGE_TEST_INPUTS)
 	$(call link_image,$(CHECK_LIBS))
-$(BUILD)/fuzz/image_%: $(BUILD)/obj/test/fuzz/fuzz_image_%.o $(FUZZ_SHARED) $(IMAGE_LIB) $(SUPPORT_LIB) $(LIB)
+$(BUILD)/fuzz/image_%: $(BUILD)/obj/test/fuzz/fuzz_image_%.o $(FUZZ_SHARED) $(IMAGE_TEST_INPUTS)
 	$(call link_image,$(CHECK_LIBS))

@@ -57,7 +57,8 @@ MUTANTS = [
         "name": "pool-command-before-the-claim",
         "scenario": "pool-claim",
         "why": "an OnClaim command runs without the claim's variables",
-        "edits": [(VK + "ops/command.c", "request.command.words.count = 0;", "request.installs_script = false;")],
+        "edits": [(VK + "ops/command.c", "request.command = (struct cc_command){.working_dir = request.command.working_dir};",
+                   "request.installs_script = false;")],
     },
     {
         "name": "pool-hands-out-an-old-template",

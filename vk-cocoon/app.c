@@ -17,6 +17,7 @@
 #include "host_shutdown.h"
 #include "http/server.h"
 #include "http/url.h"
+#include "images/images.h"
 #include "kube/config.h"
 #include "kube/event_recorder.h"
 #include "kube/http_transport.h"
@@ -61,6 +62,8 @@ struct app {
     struct vk_guest_network guest_network;
     struct vk_peers *peers;
     struct vk_snapshots *snapshots;
+    struct vk_http_registries image_registries;
+    struct vk_images *images;
     struct cc_event_recorder *provider_events, *pod_events;
     struct vk_provider *provider;
     struct vk_node_controller *node;
@@ -269,12 +272,42 @@ static int open_peers(struct app *app, struct cc_err *err) {
     return rc ? cc_err_wrap(err, "VK_PEER_ADDR=\"%s\"", app->options.peer_addr) : CC_OK;
 }
 
+static const char *spool_directory(struct app *app) {
+    return cc_arena_printf(&app->arena, "%s/spool", app->options.staging_directory);
+}
+
+static int open_images(struct app *app, struct cc_err *err) {
+    const struct vk_options *options = &app->options;
+    app->image_registries = (struct vk_http_registries){
+        .own_host = app->http_registry ? options->registry_base.host : NULL,
+        .allowed = options->image_registries,
+        .user_agent = app->user_agent,
+        .getenv = app->arguments->environment.getenv,
+        .getenv_ctx = app->arguments->environment.ctx,
+    };
+    struct vk_images_options images = {
+        .runtime = vk_cocoon_cli_port(app->cli),
+        .sources = {app->http_registry ? &app->registry : NULL, options->registry_base,
+                    vk_http_registries_port(&app->image_registries)},
+        .spool = {spool_directory(app), VK_IMAGE_RESERVE_BYTES},
+        .runtime_disk = {options->root_directory, VK_IMAGE_RESERVE_BYTES},
+        .journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.images", options->root_directory)),
+    };
+    int rc = vk_merger_open(options->boot_layer, &app->arena, &images.merger, err);
+    if (rc == CC_NOT_FOUND)
+        cc_log_info("this node prepares no container images", CC_KV("error", err->msg));
+    else if (rc)
+        return cc_err_wrap(err, "VK_BOOT_LAYER=\"%s\"", options->boot_layer);
+    app->images = vk_images_new(app->loop, &images);
+    return CC_OK;
+}
+
 static int open_snapshots(struct app *app, struct cc_err *err) {
     struct vk_snapshots_options options = {
         .runtime = vk_cocoon_cli_port(app->cli),
         .registry = app->http_registry ? &app->registry : NULL,
         .node_name = app->options.node_name,
-        .spool_directory = cc_arena_printf(&app->arena, "%s/spool", app->options.staging_directory),
+        .spool_directory = spool_directory(app),
         .knobs = {.zstd_level = app->options.zstd_level,
                   .chunk_mib = app->options.chunk_size_mib,
                   .concurrency = app->options.transfer_concurrency,
@@ -294,6 +327,8 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .metrics = app->metrics,
     };
     int rc = vk_snapshots_new(app->loop, &options, &app->snapshots, err);
+    if (!rc)
+        vk_snapshots_set_preparer(app->snapshots, vk_images_port(app->images));
     return rc ? cc_err_wrap(err, "snapshots (VK_STAGING_DIR=\"%s\", SNAPSHOT_*)", app->options.staging_directory)
               : CC_OK;
 }
@@ -323,6 +358,8 @@ static int open_host(struct app *app, struct cc_err *err) {
                                               .control_socket = options->control_socket};
     app->network = vk_host_network_new(app->loop, &network);
     int rc = open_peers(app, err);
+    if (!rc)
+        rc = open_images(app, err);
     return rc ? rc : open_snapshots(app, err);
 }
 
@@ -559,6 +596,7 @@ static void stop_parts(struct app *app) {
     vk_node_controller_free(app->node);
     vk_guest_network_close(&app->guest_network);
     vk_peers_free(app->peers); /* first, because its requests use the snapshots */
+    vk_images_free(app->images);
     vk_snapshots_free(app->snapshots);
     cc_event_recorder_free(app->pod_events);
     cc_event_recorder_free(app->provider_events);

@@ -306,6 +306,7 @@ static void read_paths(const struct reader *reader) {
     options->control_socket = text_of(reader, "VK_COCOON_NET_CONTROL_SOCKET", "/run/cocoon-net/control.sock");
     if (cc_text_equal(options->control_socket, "none"))
         options->control_socket = NULL;
+    options->boot_layer = text_of(reader, "VK_BOOT_LAYER", "");
     options->default_network = text_of(reader, "VK_DEFAULT_NETWORK", "");
     options->checks_snapshot_owner = read_bool(reader, "VK_SNAPSHOT_OWNER_CHECK", true);
     options->grants = (struct vk_grants){.vm_names = text_of(reader, "VK_ALLOWED_VM_NAMES", ""),
@@ -370,6 +371,9 @@ int vk_options_read_rest(const struct vk_environment *environment, struct vk_opt
         rc = read_registry(&reader, err);
     if (!rc)
         rc = read_transfers(&reader, err);
+    if (!rc)
+        rc = vk_registry_list_parse(text_of(&reader, "VK_ALLOWED_IMAGE_REGISTRIES", ""), &options->arena,
+                                    &options->image_registries, err);
     if (!rc)
         rc = vk_guest_network_options_read(variable_of, environment, &options->arena, &options->guest_network, err);
     if (!rc) {

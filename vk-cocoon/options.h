@@ -14,6 +14,7 @@
 #include "base/arena.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "images/reference.h"
 #include "meta/encryption_mode.h"
 #include "network/guest_options.h"
 #include "oci/reference.h"
@@ -64,6 +65,8 @@ struct vk_options {
     bool checks_snapshot_owner;                                      /* VK_SNAPSHOT_OWNER_CHECK */
     const char *default_network;
     struct vk_grants grants;
+    const char *boot_layer; /* "" = that of the installation */
+    struct vk_registry_list image_registries;
     struct vk_guest_network_options guest_network;
     enum vk_orphan_policy orphan_policy;
     bool registry_less;   /* OCI_REGISTRY=none (decision 20) */

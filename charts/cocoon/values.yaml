@@ -137,6 +137,9 @@ node:
     vmNames: []      # besides the names of their namespace
     directories: []  # for clone-from-dir; empty: none
     imageURLs: []    # of cloud images, with all below them; empty: none. Their authors can read the files of a host
+    # HOST[:PORT][/PATH], for all namespaces: registries on loopback or link-local addresses, and repositories that are
+    # read with the snapshot registry's login or a cloud identity. Other registries need no entry.
+    imageRegistries: []
     networks: []     # empty: all
     staticIPs: []    # addresses and CIDRs; empty: all but those of the host and of other namespaces' pods
   # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env and envFrom. They must exist. Whoever may

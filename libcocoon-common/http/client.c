@@ -1,5 +1,6 @@
 #include "http/client.h"
 
+#include <netdb.h>
 #include <string.h>
 #include <strings.h>
 
@@ -8,6 +9,7 @@
 #include "base/arena.h"
 #include "base/assert.h"
 #include "base/text.h"
+#include "http/address_guard.h"
 #include "http/curl_engine.h"
 #include "http/no_proxy.h"
 #include "http/trust.h"
@@ -42,6 +44,7 @@ struct cc_http_client {
     struct cc_proxy_rules proxy_rules;
     struct cc_trust trust;
     bool trust_loaded;
+    struct cc_address_guard guard;
     const char *(*getenv)(void *ctx, const char *name);
     void *getenv_ctx;
 };
@@ -59,6 +62,8 @@ struct cc_http_response {
     const char *target; /* method and URL without its query, for messages: a query may hold a secret */
     struct cc_wait wait;
     char curl_error[CURL_ERROR_SIZE];
+    struct cc_url url;
+    bool is_proxied, was_refused; /* by the guard */
 
     struct header *headers;
     size_t header_count, header_bytes;
@@ -168,6 +173,10 @@ void cc_http_client_set_tls(struct cc_http_client *client, const struct cc_http_
     generation->older = client->newest;
     client->newest = generation;
     drop_unused_generations(client);
+}
+
+void cc_http_client_guard(struct cc_http_client *client, struct cc_address_guard guard) {
+    client->guard = guard;
 }
 
 size_t cc_http_client_connections(const struct cc_http_client *client) {
@@ -355,6 +364,7 @@ static void set_proxy(struct cc_http_response *response, CURL *easy, const struc
                             : cc_proxy_rules_choose(&client->proxy_rules, url->scheme, url->host, url->port);
     if (client->unix_socket || !proxy)
         proxy = "";
+    response->is_proxied = *proxy != '\0';
     /* Go lets a SOCKS5 proxy resolve names. */
     if (strncasecmp(proxy, "socks5://", 9) == 0)
         proxy = cc_arena_printf(&response->arena, "socks5h://%s", proxy + 9);
@@ -370,6 +380,33 @@ static void set_proxy(struct cc_http_response *response, CURL *easy, const struc
         curl_easy_setopt(easy, CURLOPT_PROXY_CAPATH, NULL);
         set_roots(client, easy, CURLOPT_PROXY_CAPATH, CURLOPT_PROXY_CAINFO, CURLOPT_PROXY_CAINFO_BLOB);
     }
+}
+
+static bool may_connect(struct cc_curl_transfer *transfer, const struct curl_sockaddr *address) {
+    struct cc_http_response *response = cc_container_of(transfer, struct cc_http_response, transfer);
+    const struct cc_address_guard *guard = &response->client->guard;
+    char text[NI_MAXHOST] = "";
+    bool is_ip = getnameinfo(&address->addr, address->addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) == 0;
+    text[strcspn(text, "%")] = '\0'; /* the zone */
+    if (is_ip && guard->allows(guard->ctx, response->url.host, response->url.port, text))
+        return true;
+    response->was_refused = true;
+    return false;
+}
+
+static int refuse_address(const struct cc_http_response *response, struct cc_err *err) {
+    return cc_err_set(err, CC_DENIED, "the address of %s is not allowed", response->url.host);
+}
+
+static int set_guard(struct cc_http_response *response, const struct cc_url *url, struct cc_err *err) {
+    const struct cc_address_guard *guard = &response->client->guard;
+    if (!guard->allows)
+        return 0;
+    response->url = *url;
+    if (response->is_proxied)
+        return guard->allows(guard->ctx, url->host, url->port, url->host) ? 0 : refuse_address(response, err);
+    response->transfer.may_connect = may_connect;
+    return 0;
 }
 
 static void add_line(struct curl_slist **list, const char *line) {
@@ -520,6 +557,8 @@ static int set_up(struct cc_http_response *response, const struct cc_http_reques
     set_body(response, easy, request);
     rc = set_pin(response, easy, &url, err);
     if (!rc)
+        rc = set_guard(response, &url, err);
+    if (!rc)
         rc = set_headers(response, easy, request, err);
     if (rc)
         return rc;
@@ -613,6 +652,8 @@ static int head_error(const struct cc_http_response *response, struct cc_err *er
     if (response->headers_too_large)
         return cc_err_set(err, CC_LIMIT, "%s: response headers larger than %d bytes", response->target,
                           CC_HTTP_HEADERS_BYTES_MAX);
+    if (response->was_refused && response->transfer.result == CURLE_COULDNT_CONNECT)
+        return refuse_address(response, err);
     enum cc_code code = code_of_failure(response);
     long os_error = 0;
     curl_easy_getinfo(response->transfer.easy, CURLINFO_OS_ERRNO, &os_error);

@@ -106,7 +106,10 @@ static int timer_callback(CURLM *multi, long timeout_ms, void *user) {
 
 static curl_socket_t open_socket(void *user, curlsocktype purpose, struct curl_sockaddr *address) {
     (void)purpose;
-    struct cc_curl_engine *engine = (struct cc_curl_engine *)user;
+    struct cc_curl_transfer *transfer = (struct cc_curl_transfer *)user;
+    struct cc_curl_engine *engine = transfer->engine;
+    if (transfer->may_connect && !transfer->may_connect(transfer, address))
+        return CURL_SOCKET_BAD;
     int fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
     if (fd < 0)
         return CURL_SOCKET_BAD;
@@ -151,9 +154,10 @@ void cc_curl_engine_free(struct cc_curl_engine *engine) {
     free(engine);
 }
 
-static void set_socket_options(struct cc_curl_engine *engine, CURL *easy) {
+static void set_socket_options(struct cc_curl_engine *engine, struct cc_curl_transfer *transfer) {
+    CURL *easy = transfer->easy;
     curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
-    curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, engine);
+    curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, transfer);
     curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
     curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, engine);
     curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);
@@ -163,7 +167,8 @@ static void set_socket_options(struct cc_curl_engine *engine, CURL *easy) {
 
 void cc_curl_engine_add(struct cc_curl_engine *engine, struct cc_curl_transfer *transfer) {
     cc_assert(!engine->in_callback && !transfer->done);
-    set_socket_options(engine, transfer->easy);
+    transfer->engine = engine;
+    set_socket_options(engine, transfer);
     curl_easy_setopt(transfer->easy, CURLOPT_PRIVATE, transfer);
     engine->transfers++;
     engine->in_callback = true;

@@ -16,6 +16,8 @@ struct cc_curl_transfer {
     bool done;
     CURLcode result;                                     /* once done */
     void (*finished)(struct cc_curl_transfer *transfer); /* wakes; runs outside of libcurl */
+    bool (*may_connect)(struct cc_curl_transfer *transfer, const struct curl_sockaddr *address); /* NULL = always */
+    struct cc_curl_engine *engine; /* set by cc_curl_engine_add */
 };
 
 struct cc_curl_engine;

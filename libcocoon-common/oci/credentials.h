@@ -9,12 +9,21 @@
 #include "oci/aws_formats.h"
 #include "oci/docker_config.h"
 
+enum cc_registry_logins {
+    CC_LOGINS_NONE,
+    CC_LOGINS_OF_HOST, /* from Docker's configuration; no cloud identity, which is valid for many hosts */
+    CC_LOGINS_ALL,
+};
+
 struct cc_registry_credential_sources;
 /* client and getenv_fn: borrowed until free. */
 struct cc_registry_credential_sources *
 cc_registry_credential_sources_new(struct cc_loop *loop, struct cc_http_client *client,
                                    const char *(*getenv_fn)(void *ctx, const char *name), void *ctx);
 CC_YIELDS void cc_registry_credential_sources_free(struct cc_registry_credential_sources *sources);
+/* The default is CC_LOGINS_ALL. */
+void cc_registry_credential_sources_limit(struct cc_registry_credential_sources *sources,
+                                          enum cc_registry_logins logins);
 /* The registry is ECR at this site, which is copied. Call at most once. */
 void cc_registry_credential_sources_use_ecr(struct cc_registry_credential_sources *sources, struct cc_loop *loop,
                                             struct cc_http_client *client, const struct cc_ecr_site *site);

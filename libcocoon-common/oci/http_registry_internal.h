@@ -15,6 +15,7 @@
 #include "oci/challenge.h"
 #include "oci/credentials.h"
 #include "oci/http_registry.h"
+#include "oci/untrusted_registry.h"
 
 #define CC_REGISTRY_ERROR_BYTES_MAX ((size_t)64 * 1024)
 #define CC_REGISTRY_ATTEMPTS 3
@@ -39,7 +40,14 @@ struct cc_http_registry {
     int64_t retry_wait_ms;
     bool allows_private_redirects; /* OCI_ALLOW_PRIVATE_REDIRECTS */
     uint32_t layer_limit;          /* 0 = none is known */
+    bool is_untrusted;
+    struct cc_untrusted_registry rules;
+    struct cc_http_client *guarded_client; /* if untrusted; `client` then serves only cloud identities */
+    const char *user_agent;
 };
+
+/* With the registry's settings; the caller frees it. */
+struct cc_http_client *cc_registry_client_new(const struct cc_http_registry *registry);
 
 /* --- registry_fetch.c ----------------------------------------------------------------------------------------------
  */
@@ -70,8 +78,9 @@ CC_YIELDS CC_MUST_USE int cc_registry_backoff(const struct cc_http_registry *reg
 /* Turns an unexpected status into an error: reads the body for the registry's error codes. what: e.g. "put manifest
  * a:b". absent_is_an_answer: a 404 is NOT_FOUND (decision 4); else it is UNAVAILABLE. *ret_temporary (may be NULL):
  * contract/05 11.4, whether a whole upload is tried again. */
-CC_YIELDS int cc_registry_status_error(struct cc_http_response *response, const char *what, bool absent_is_an_answer,
-                                       bool *ret_temporary, struct cc_err *err);
+CC_YIELDS int cc_registry_status_error(const struct cc_http_registry *registry, struct cc_http_response *response,
+                                       const char *what, bool absent_is_an_answer, bool *ret_temporary,
+                                       struct cc_err *err);
 
 /* True when both URLs name the same scheme, host and port. */
 bool cc_registry_same_origin(const char *a, const char *b);
@@ -84,6 +93,8 @@ CC_MUST_USE int cc_registry_resolve_realm(const struct cc_http_registry *registr
                                           struct cc_arena *arena, const char **ret, struct cc_err *err);
 /* scheme://host of the registry; a ping must have been answered. */
 const char *cc_registry_origin(const struct cc_http_registry *registry, struct cc_arena *arena);
+/* The cc_address_guard of an untrusted registry, which is ctx. */
+CC_NO_YIELD bool cc_registry_allows_address(void *ctx, const char *host, int port, const char *address);
 /* Hosts for which clear text may be tried (contract/05 11.5). */
 bool cc_registry_host_is_local(const char *host);
 

@@ -74,19 +74,28 @@ void image_expect_base(const json_t *snapshot, bool pulls) {
         die("clone VM: verify base files: base layer of %s (%s): no such file or directory", ref, digest);
 }
 
+/* NULL: neither qcow2, gzip nor tar. */
+static const char *type_of(const char *head, ssize_t count) {
+    enum { TAR_MAGIC_AT = 257 };
+    if (count >= 4 && memcmp(head, "QFI\xfb", 4) == 0)
+        return "cloudimg";
+    bool is_tar = count >= TAR_MAGIC_AT + 5 && memcmp(head + TAR_MAGIC_AT, "ustar", 5) == 0;
+    return is_tar || (count >= 2 && memcmp(head, "\x1f\x8b", 2) == 0) ? "oci" : NULL;
+}
+
 int image_import(struct arguments *arguments) {
     expect_words(arguments, 1, "image import NAME < IMAGE");
     struct cc_sha256 *hash = cc_sha256_new();
     char *chunk cc_cleanup(cc_free_p) = cc_xmalloc(1 << 16);
     int64_t size = 0;
-    bool known = false;
+    const char *type = NULL;
     for (ssize_t got; (got = read(STDIN_FILENO, chunk, 1 << 16)) > 0;) {
         if (size == 0)
-            known = got >= 4 && memcmp(chunk, "QFI\xfb", 4) == 0;
+            type = type_of(chunk, got);
         cc_sha256_update(hash, chunk, (size_t)got);
         size += got;
     }
-    if (!known)
+    if (!type)
         die("import %s: unknown type", arguments->words[0]);
     uint8_t sum[CC_SHA256_BYTES];
     char digest[CC_DIGEST_BYTES];
@@ -94,7 +103,7 @@ int image_import(struct arguments *arguments) {
     cc_sha256_free(hash);
     cc_digest_format(sum, digest);
     fault_middle();
-    store_image("images", arguments->words[0], "cloudimg", digest, size);
+    store_image("images", arguments->words[0], type, digest, size);
     fault_leave();
     return 0;
 }

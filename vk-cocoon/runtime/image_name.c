@@ -1,7 +1,48 @@
 #include "runtime/image_name.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "base/text.h"
+
+#define ALGORITHM "sha256:"
+
+/* The name of a merged image is its place in the registry, where nodes of earlier releases find it too. */
+static const char *prefix_of(bool is_plain) {
+    return is_plain ? VK_PLAIN_IMAGE_PREFIX ":" : VK_PREPARED_REPOSITORY ":merged-";
+}
 
 bool vk_image_is_plain(const char *name) {
     return name && cc_text_starts_with(name, VK_PLAIN_IMAGE_PREFIX);
+}
+
+bool vk_prepared_parse(const char *name, struct vk_prepared *ret) {
+    struct vk_prepared image = {.is_plain = vk_image_is_plain(name)};
+    const char *prefix = prefix_of(image.is_plain);
+
+    if (!name || !cc_text_starts_with(name, prefix))
+        return false;
+    int length = snprintf(image.digest, sizeof image.digest, ALGORITHM "%s", name + strlen(prefix));
+    if (length != CC_DIGEST_BYTES - 1 || !cc_digest_is_valid(image.digest))
+        return false;
+    if (ret)
+        *ret = image;
+    return true;
+}
+
+const char *vk_prepared_name(const struct vk_prepared *image, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%s%s", prefix_of(image->is_plain), image->digest + strlen(ALGORITHM));
+}
+
+const char *vk_prepared_tag(const struct vk_prepared *image, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%s-%s", image->is_plain ? "plain" : "merged", image->digest + strlen(ALGORITHM));
+}
+
+bool vk_image_is_reserved(const char *name) {
+    if (!name || cc_text_starts_with(name, "http://") || cc_text_starts_with(name, "https://"))
+        return false;
+    const char *slash = strrchr(name, '/'), *last = slash ? slash + 1 : name;
+
+    return vk_image_is_plain(name) ||
+           (cc_text_starts_with(last, VK_PREPARED_REPOSITORY) && strcspn(last, ":@") == strlen(VK_PREPARED_REPOSITORY));
 }

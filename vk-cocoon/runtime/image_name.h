@@ -5,10 +5,28 @@
 
 #include <stdbool.h>
 
+#include "base/arena.h"
+#include "base/codec.h"
+
 /* Snapshots store it. `.invalid` never resolves, so a CLI that tries to pull the name gets no stranger's image. */
 #define VK_PLAIN_IMAGE_PREFIX "prepared.invalid/plain"
 
 /* name may be NULL. */
 bool vk_image_is_plain(const char *name);
+
+/* In the snapshot registry (contract/13). It has one component, because Docker Hub allows no more. */
+#define VK_PREPARED_REPOSITORY "prepared-images"
+
+struct vk_prepared {
+    bool is_plain;                /* else it has its own kernel, and was only merged */
+    char digest[CC_DIGEST_BYTES]; /* of the compressed tar */
+};
+/* False for the name of any other image, and for NULL. ret may be NULL. */
+bool vk_prepared_parse(const char *name, struct vk_prepared *ret);
+/* Its name on a host, and its tag in VK_PREPARED_REPOSITORY; in the arena. */
+const char *vk_prepared_name(const struct vk_prepared *image, struct cc_arena *arena);
+const char *vk_prepared_tag(const struct vk_prepared *image, struct cc_arena *arena);
+/* Whether the name of an image, snapshot or VM could address a prepared image, under any name of the registry. */
+bool vk_image_is_reserved(const char *name);
 
 #endif

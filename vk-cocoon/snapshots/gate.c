@@ -12,7 +12,11 @@ struct vk_share {
 };
 
 void vk_gate_init(struct vk_gate *gate, size_t size) {
-    *gate = (struct vk_gate){.size = size};
+    vk_gate_init_capped(gate, size, size);
+}
+
+void vk_gate_init_capped(struct vk_gate *gate, size_t size, size_t share_size) {
+    *gate = (struct vk_gate){.size = size, .share_size = share_size};
     cc_semaphore_init(&gate->slots, size);
 }
 
@@ -30,7 +34,7 @@ struct cc_semaphore *vk_gate_share_ref(struct vk_gate *gate, const char *namespa
     if (!*link) {
         *link = CC_NEW(struct vk_share);
         (*link)->namespace = cc_xstrdup(namespace);
-        cc_semaphore_init(&(*link)->places, gate->size);
+        cc_semaphore_init(&(*link)->places, gate->share_size);
     }
     (*link)->references++;
     return &(*link)->places;

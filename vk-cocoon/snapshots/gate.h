@@ -8,10 +8,12 @@
 
 struct vk_gate {
     struct cc_semaphore slots;
-    size_t size;
+    size_t size, share_size;
     struct vk_share *shares; /* of the namespaces that hold or wait; an idle gate owns no memory */
 };
 void vk_gate_init(struct vk_gate *gate, size_t size);
+/* The same, but one namespace holds at most share_size slots. */
+void vk_gate_init_capped(struct vk_gate *gate, size_t size, size_t share_size);
 
 /* CANCELED or TIMEOUT. */
 CC_YIELDS CC_MUST_USE int vk_gate_enter(struct vk_gate *gate, const char *namespace, struct cc_err *err);

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "oci/reference.h"
 #include "obs/log.h"
+#include "runtime/image_name.h"
 #include "snapshots/snapshots_internal.h"
 
 /* Names of images that were made available, for the callers that shared a flight. Beyond this many they are forgotten
@@ -165,4 +166,63 @@ int vk_snapshots_ensure_base_image(struct vk_snapshots *snapshots, const struct 
     if (rc == 0 && !present)
         rc = vk_snapshots_ensure_run_image(snapshots, record->image, false, &arena, &name, err);
     return rc == 0 ? 0 : (cc_err_wrap(err, "ensure snapshot base image %s", record->image), rc);
+}
+
+/* --- prepared images ---------------------------------------------------------------------------------------------- */
+
+void vk_snapshots_set_preparer(struct vk_snapshots *snapshots, struct vk_image_preparer preparer) {
+    snapshots->preparer = preparer;
+}
+
+const struct vk_image_preparer *vk_snapshots_preparer(const struct vk_snapshots *snapshots) {
+    return snapshots->preparer.ctx ? &snapshots->preparer : NULL;
+}
+
+/* The runtime may have a login that we lack. Its error can quote any server's response, so only the log gets that, and
+ * err keeps our cause. *name: what was pulled for the image before, or NULL; then the result. */
+CC_YIELDS static int pull_unreadable(struct vk_snapshots *snapshots, const char *image, bool force,
+                                     struct cc_arena *arena, const char **name, struct cc_err *err) {
+    const struct vk_runtime *runtime = &snapshots->runtime;
+    struct cc_err why;
+    bool present = false;
+
+    if (*name && !force && runtime->ops->image_present(runtime->ctx, *name, &present, NULL) == 0 && present)
+        return 0;
+    int rc = vk_snapshots_ensure_run_image(snapshots, cc_text_or(*name, image), force, arena, name, &why);
+
+    if (rc == 0) {
+        cc_log_warn("image not readable by vk-cocoon, it boots without preparation", CC_KV("image", image),
+                    CC_KV("error", err->msg));
+        return 0;
+    }
+    cc_log_info("image not readable by cocoon either", CC_KV("image", image), CC_KV("error", why.msg));
+    err->code = rc;
+    return rc;
+}
+
+int vk_snapshots_image_for_run(struct vk_snapshots *snapshots, const char *namespace, const char *image, bool force,
+                               struct cc_arena *arena, const char **ret, struct cc_err *err) {
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(snapshots);
+    const char *name = image;
+    int rc = 0;
+
+    if (preparer && !cc_text_is_empty(image) && !is_url(image))
+        rc = preparer->resolve(preparer->ctx, namespace, image, force, arena, &name, err);
+    if (rc == 0 && !vk_prepared_parse(name, NULL))
+        return vk_snapshots_ensure_run_image(snapshots, name, force, arena, ret, err);
+    if (rc == CC_UNSUPPORTED)
+        rc = pull_unreadable(snapshots, image, force, arena, &name, err);
+    if (rc != 0)
+        return cc_err_wrap(err, "ensure image %.160s", image);
+    *ret = name;
+    return 0;
+}
+
+int vk_snapshots_image_for_clone(struct vk_snapshots *snapshots, const char *namespace,
+                                 const struct vk_snapshot_record *record, struct cc_err *err) {
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(snapshots);
+
+    if (preparer && vk_prepared_parse(record->image, NULL))
+        return preparer->fetch(preparer->ctx, namespace, record->image, err);
+    return vk_snapshots_ensure_base_image(snapshots, record, err);
 }

@@ -101,15 +101,16 @@ CC_YIELDS static int download_base(struct vk_snapshots *snapshots, const char *v
 }
 
 /* The resume would pull it while the guest is stopped. */
-CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *vm_name, struct cc_manifest *base,
-                                    struct cc_err *err) {
+CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name,
+                                    struct cc_manifest *base, struct cc_err *err) {
     struct cc_snapshot_config config;
     int rc = cc_snapshot_open_config(&snapshots->registry, vm_name, base, &base->arena, &config, err);
 
     if (rc != 0)
         return rc;
-    return vk_snapshots_ensure_base_image(
-        snapshots, &(struct vk_snapshot_record){.image = config.image, .image_digest = config.image_digest}, err);
+    return vk_snapshots_image_for_clone(
+        snapshots, namespace, &(struct vk_snapshot_record){.image = config.image, .image_digest = config.image_digest},
+        err);
 }
 
 /* --- who may ask for what ----------------------------------------------------------------------------------------- */
@@ -140,7 +141,7 @@ CC_YIELDS static int fetch_for(struct vk_snapshots *snapshots, const struct cc_p
                  ? download_base(snapshots, vm_name, base.manifest, err)
                  : cc_err_set(err, CC_DENIED, "the pod's VM has no base of its own");
     vk_gate_leave(&snapshots->prefetch_gate, namespace);
-    return rc != 0 ? rc : download_image(snapshots, vm_name, base.manifest, err);
+    return rc != 0 ? rc : download_image(snapshots, namespace, vm_name, base.manifest, err);
 }
 
 int vk_prefetch_serve(struct vk_snapshots *snapshots, const struct cc_kube *kube,

@@ -2,6 +2,7 @@
 #ifndef VK_SNAPSHOTS_SNAPSHOTS_INTERNAL_H
 #define VK_SNAPSHOTS_SNAPSHOTS_INTERNAL_H
 
+#include "snapshots/images.h"
 #include "snapshots/snapshots.h"
 #include "snapshots/staging.h"
 #include "snapshots/gate.h"
@@ -39,6 +40,7 @@ struct vk_snapshots {
     struct cc_flights *images;   /* key: force and image */
     struct cc_strmap boot_names; /* key of the flight -> name to boot from */
     struct cc_arena boot_arena;
+    struct vk_image_preparer preparer; /* zeroed = none */
 };
 
 /* meter.c: counts one transfer, for the node's progress and the report on its pod. */

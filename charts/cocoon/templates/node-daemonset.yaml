@@ -100,7 +100,7 @@ spec:
         {{- if eq (toString $n.snapshotOwnerCheck) "false" }}
         - {name: VK_SNAPSHOT_OWNER_CHECK, value: "false"}
         {{- end }}
-        {{- range $list, $name := dict "vmNames" "VK_ALLOWED_VM_NAMES" "directories" "VK_ALLOWED_DIRECTORIES" "imageURLs" "VK_ALLOWED_IMAGE_URLS" "networks" "VK_ALLOWED_NETWORKS" "staticIPs" "VK_ALLOWED_STATIC_IPS" }}
+        {{- range $list, $name := dict "vmNames" "VK_ALLOWED_VM_NAMES" "directories" "VK_ALLOWED_DIRECTORIES" "imageURLs" "VK_ALLOWED_IMAGE_URLS" "imageRegistries" "VK_ALLOWED_IMAGE_REGISTRIES" "networks" "VK_ALLOWED_NETWORKS" "staticIPs" "VK_ALLOWED_STATIC_IPS" }}
         {{- with get ($n.allowed | default dict) $list }}
         - {name: {{ $name }}, value: {{ join "," . | quote }}}
         {{- end }}

@@ -15,6 +15,7 @@ struct cc_registry_credential_sources {
     struct cc_ecr_identity *ecr; /* NULL unless the registry is ECR */
     const char *(*getenv)(void *ctx, const char *name);
     void *ctx;
+    enum cc_registry_logins logins;
     /* A refresh token that was replaced, and its successor; the configuration still has the old one. */
     char *old_identity, *new_identity;
 };
@@ -33,7 +34,13 @@ cc_registry_credential_sources_new(struct cc_loop *loop, struct cc_http_client *
     sources->google = cc_google_identity_new(loop, client, getenv_fn, ctx);
     sources->getenv = getenv_fn;
     sources->ctx = ctx;
+    sources->logins = CC_LOGINS_ALL;
     return sources;
+}
+
+void cc_registry_credential_sources_limit(struct cc_registry_credential_sources *sources,
+                                          enum cc_registry_logins logins) {
+    sources->logins = logins;
 }
 
 void cc_registry_credential_sources_use_ecr(struct cc_registry_credential_sources *sources, struct cc_loop *loop,
@@ -56,11 +63,13 @@ int cc_registry_credentials_find(struct cc_registry_credential_sources *sources,
                                  struct cc_mono *ret_expires, struct cc_err *err) {
     *ret = (struct cc_registry_credentials){"", "", "", ""};
     *ret_expires = CC_MONO_NEVER;
-    bool found = false;
+    if (sources->logins == CC_LOGINS_NONE)
+        return 0;
+    bool found = false, uses_cloud = sources->logins == CC_LOGINS_ALL;
     int rc = cc_docker_config_of_environment(sources->getenv, sources->ctx, host, repository, arena, &found, ret, err);
     if (rc)
         return rc;
-    if (!found && cc_google_serves(host)) {
+    if (!found && uses_cloud && cc_google_serves(host)) {
         rc = cc_google_identity_token(sources->google, arena, &ret->password, ret_expires, err);
 
         if (rc == 0)
@@ -77,7 +86,8 @@ int cc_registry_credentials_find(struct cc_registry_credential_sources *sources,
             err->code = CC_IO;
         return CC_IO;
     }
-    if (rc == 0 && sources->ecr && !*ret->username && !*ret->password && !*ret->registry_token && !*ret->identity_token)
+    if (rc == 0 && uses_cloud && sources->ecr && !*ret->username && !*ret->password && !*ret->registry_token &&
+        !*ret->identity_token)
         return cc_ecr_identity_login(sources->ecr, arena, ret, ret_expires, err);
     if (rc == 0 && sources->old_identity && strcmp(ret->identity_token, sources->old_identity) == 0)
         ret->identity_token = cc_arena_strdup(arena, sources->new_identity);

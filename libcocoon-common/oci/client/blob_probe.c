@@ -11,14 +11,15 @@ static bool is_empty_blob(const char *digest) {
 }
 
 /* CNCF distribution sends the head of its response before it opens the file, so the status alone proves nothing. */
-static CC_YIELDS int read_first_byte(struct cc_http_response *response, bool is_redirected, struct cc_err *err) {
+static CC_YIELDS int read_first_byte(const struct cc_registry_session *session, struct cc_http_response *response,
+                                     bool is_redirected, struct cc_err *err) {
     int status = cc_http_status(response);
     size_t count = 0;
     char byte;
     if (status == 404 && is_redirected)
         return cc_err_set(err, CC_PROTOCOL, "its object store returned 404");
     if (status != 200 && status != 206)
-        return cc_registry_status_error(response, "get blob", true, NULL, err);
+        return cc_registry_status_error(session->registry, response, "get blob", true, NULL, err);
     int rc = cc_http_read(response, &byte, 1, &count, err);
     return rc || count == 1 ? rc : cc_err_set(err, CC_PROTOCOL, "the response is empty");
 }
@@ -33,7 +34,7 @@ int cc_blob_probe(struct cc_registry_session *session, const char *digest, struc
     if (rc == 0)
         rc = cc_registry_send_retrying(session, &fetch, &response, err);
     if (rc == 0)
-        rc = read_first_byte(response, fetch.redirected, err);
+        rc = read_first_byte(session, response, fetch.redirected, err);
     if (rc)
         cc_err_wrap(err, "the registry reports blob %s, but it cannot be read", digest);
     return rc;

@@ -49,7 +49,7 @@ static CC_YIELDS int manifest_failure(struct cc_registry_session *session, const
                                       struct cc_err *err) {
     const char *what = cc_arena_printf(&session->arena, "%s manifest %s:%s", fetch->method, repository, reference);
     /* A 404 of the place that we were sent to says nothing about the tag (decision 4). */
-    return cc_registry_status_error(response, what, !fetch->redirected, NULL, err);
+    return cc_registry_status_error(session->registry, response, what, !fetch->redirected, NULL, err);
 }
 
 static CC_YIELDS int has_manifest(void *ctx, const char *repository, const char *reference, bool *ret_present,
@@ -106,7 +106,8 @@ static CC_YIELDS int get_manifest(void *ctx, const char *repository, const char 
     if (cc_http_status(response) != 200)
         return manifest_failure(&session, &fetch, response, repository, reference, err);
     struct cc_manifest_bytes manifest cc_cleanup(cc_manifest_bytes_done) = {0};
-    cc_buf_init(&manifest.body, CC_MANIFEST_BYTES_MAX);
+    cc_buf_init(&manifest.body,
+                session.registry->is_untrusted ? CC_UNTRUSTED_MANIFEST_BYTES_MAX : CC_MANIFEST_BYTES_MAX);
     rc = read_manifest(response, reference, &manifest, err);
     if (rc)
         return rc;
@@ -200,7 +201,7 @@ static CC_YIELDS int list_page(struct cc_registry_session *session, const char *
         return 0;
     }
     if (cc_http_status(response) != 200)
-        return cc_registry_status_error(response, "list tags", false, NULL, err);
+        return cc_registry_status_error(session->registry, response, "list tags", false, NULL, err);
     const char *next = next_link(response, &session->arena);
     rc = read_tags(response, arena, ret, err);
     if (rc)
@@ -283,6 +284,16 @@ static int read_settings(const struct cc_http_registry_options *options, struct 
     return 0;
 }
 
+struct cc_http_client *cc_registry_client_new(const struct cc_http_registry *registry) {
+    const struct cc_http_client_options options = {
+        .user_agent = registry->user_agent,
+        .buffer_bytes = BUFFER_BYTES,
+        .getenv = registry->getenv,
+        .getenv_ctx = registry->getenv_ctx,
+    };
+    return cc_http_client_new(registry->loop, &options);
+}
+
 int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_options *options,
                          struct cc_http_registry **ret, struct cc_err *err) {
     if (cc_text_is_empty(options->base.host))
@@ -301,13 +312,8 @@ int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_opt
     registry->getenv = options->getenv ? options->getenv : system_getenv;
     registry->getenv_ctx = options->getenv_ctx;
     registry->retry_wait_ms = options->retry_wait_ms > 0 ? options->retry_wait_ms : RETRY_WAIT_MS_DEFAULT;
-    const struct cc_http_client_options client = {
-        .user_agent = options->user_agent,
-        .buffer_bytes = BUFFER_BYTES,
-        .getenv = options->getenv,
-        .getenv_ctx = options->getenv_ctx,
-    };
-    registry->client = cc_http_client_new(loop, &client);
+    registry->user_agent = cc_arena_strdup(&registry->arena, options->user_agent);
+    registry->client = cc_registry_client_new(registry);
     registry->credentials =
         cc_registry_credential_sources_new(loop, registry->client, registry->getenv, registry->getenv_ctx);
     if (settings.is_ecr)
@@ -322,6 +328,7 @@ void cc_http_registry_free(struct cc_http_registry *registry) {
     cc_registry_forget_tokens(registry);
     cc_registry_credential_sources_free(registry->credentials);
     cc_http_client_free(registry->client);
+    cc_http_client_free(registry->guarded_client);
     cc_arena_done(&registry->challenge_arena);
     cc_arena_done(&registry->arena);
     free(registry);

@@ -87,7 +87,7 @@ static CC_YIELDS int ping_once(struct cc_http_registry *registry, bool *ret_agai
     if (status == 401 && !learn_challenge(registry, response))
         return cc_err_set(err, CC_DENIED, "it asks for credentials with neither a Basic nor a Bearer challenge");
     if (status != 200 && status != 401)
-        return cc_registry_status_error(response, "GET /v2/", false, NULL, err);
+        return cc_registry_status_error(registry, response, "GET /v2/", false, NULL, err);
     if (status == 200) {
         registry->challenge =
             (struct cc_challenge){.scheme = CC_CHALLENGE_NONE, .realm = "", .service = "", .scope = ""};
@@ -217,8 +217,8 @@ static CC_YIELDS int reload_credentials(struct cc_registry_session *session, boo
  * requested. Other registries need the delete scope without naming it in a challenge. False when there is no such
  * token: the registry's refusal then stands. */
 static CC_YIELDS bool widen_scope(struct cc_registry_session *session, int status) {
-    bool helps = session->action == CC_REGISTRY_DELETE ||
-                 (session->action == CC_REGISTRY_PULL && session->may_create && status == 401);
+    bool helps = session->action == CC_REGISTRY_DELETE || (session->action == CC_REGISTRY_PULL && session->may_create &&
+                                                           !session->registry->is_untrusted && status == 401);
     if (!helps || session->is_widened || session->registry->challenge.scheme != CC_CHALLENGE_BEARER)
         return false;
     session->is_widened = true;

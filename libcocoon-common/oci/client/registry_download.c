@@ -155,7 +155,7 @@ static CC_YIELDS int open_blob(struct download *download, struct cc_registry_ses
                           download->digest, fetch.range);
     if (status == 200 || (status == 206 && fetch.range))
         return 0;
-    return cc_registry_status_error(*ret, "get blob", !fetch.redirected, NULL, err);
+    return cc_registry_status_error(session->registry, *ret, "get blob", !fetch.redirected, NULL, err);
 }
 
 /* --- the whole ------------------------------------------------------------------------------------------------------

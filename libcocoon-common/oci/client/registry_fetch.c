@@ -21,6 +21,9 @@ enum address_class {
 };
 
 static enum address_class class_of_v4(const uint8_t a[4]) {
+    static const uint8_t alibaba_services[4] = {100, 100, 100, 200}, azure_services[4] = {168, 63, 129, 16};
+    if (memcmp(a, alibaba_services, 4) == 0 || memcmp(a, azure_services, 4) == 0)
+        return ADDRESS_LOCAL;
     if (a[0] == 127 || a[0] == 0 || (a[0] == 169 && a[1] == 254))
         return ADDRESS_LOCAL;
     bool is_private = a[0] == 10 || (a[0] == 172 && (a[1] & 0xf0) == 16) || (a[0] == 192 && a[1] == 168);
@@ -30,6 +33,8 @@ static enum address_class class_of_v4(const uint8_t a[4]) {
 static enum address_class class_of_host(const char *host) {
     static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
     static const uint8_t aws_services[4] = {0xfd, 0x00, 0x0e, 0xc2};
+    static const uint8_t google_services[16] = {0xfd, 0x20, 0x00, 0xce, [14] = 0x02, [15] = 0x54};
+    static const uint8_t nat64[12] = {0x00, 0x64, 0xff, 0x9b};
     static const uint8_t zeros[16];
     uint8_t v4[4], v6[16];
     struct in_addr address;
@@ -40,12 +45,19 @@ static enum address_class class_of_host(const char *host) {
     }
     if (inet_pton(AF_INET6, host, v6) != 1)
         return ADDRESS_OTHER;
-    if (memcmp(v6, mapped, sizeof mapped) == 0)
+    if (memcmp(v6, mapped, sizeof mapped) == 0 || memcmp(v6, nat64, sizeof nat64) == 0)
         return class_of_v4(v6 + 12);
+    if (memcmp(v6, google_services, sizeof google_services) == 0)
+        return ADDRESS_LOCAL;
     bool is_loopback = memcmp(v6, zeros, 15) == 0 && v6[15] <= 1;
     if (is_loopback || (v6[0] == 0xfe && (v6[1] & 0xc0) == 0x80) || memcmp(v6, aws_services, sizeof aws_services) == 0)
         return ADDRESS_LOCAL;
     return (v6[0] & 0xfe) == 0xfc ? ADDRESS_PRIVATE : ADDRESS_OTHER;
+}
+
+bool cc_registry_allows_address(void *ctx, const char *host, int port, const char *address) {
+    const struct cc_untrusted_registry *rules = &((const struct cc_http_registry *)ctx)->rules;
+    return class_of_host(address) != ADDRESS_LOCAL || rules->is_listed(rules->ctx, host, port);
 }
 
 bool cc_registry_host_is_local(const char *host) {
@@ -90,6 +102,15 @@ static int resolve(const struct cc_http_registry *registry, const char *from, co
         return rc;
     if (strcmp(url.scheme, "http") == 0 && cc_text_starts_with(from, "https:"))
         return cc_err_set(err, CC_PROTOCOL, "the registry redirects from https to plain http at %s", url.host);
+    if (registry->is_untrusted) {
+        /* Or it could name any internal service as its token server, and be sent the token of that response. */
+        if (strcmp(url.scheme, "http") == 0 && !is_registry(registry, &url, arena) &&
+            !registry->rules.is_listed(registry->rules.ctx, url.host, url.port))
+            return cc_err_set(err, CC_DENIED, "a redirect to plain http at %s is not allowed",
+                              cc_url_host_port(url.host, url.port, arena));
+        *ret = text;
+        return 0;
+    }
     enum address_class kind = is_registry(registry, &url, arena) ? ADDRESS_OTHER : class_of_host(url.host);
     bool can_be_allowed = kind == ADDRESS_PRIVATE && !is_realm;
     if (kind != ADDRESS_OTHER && !(can_be_allowed && registry->allows_private_redirects))
@@ -136,7 +157,7 @@ static CC_YIELDS int open_one(struct cc_http_registry *registry, const struct cc
         .stream = fetch->stream,
         .stream_bytes = fetch->stream_bytes,
     };
-    return cc_http_open(registry->client, &request, ret, err);
+    return cc_http_open(registry->is_untrusted ? registry->guarded_client : registry->client, &request, ret, err);
 }
 
 static bool is_redirect(int status) {
@@ -251,14 +272,15 @@ static CC_YIELDS void read_errors(struct cc_http_response *response, struct erro
     }
 }
 
-int cc_registry_status_error(struct cc_http_response *response, const char *what, bool absent_is_an_answer,
-                             bool *ret_temporary, struct cc_err *err) {
+int cc_registry_status_error(const struct cc_http_registry *registry, struct cc_http_response *response,
+                             const char *what, bool absent_is_an_answer, bool *ret_temporary, struct cc_err *err) {
     static const int temporary[] = {408, 429, 500, 502, 503, 504};
     int status = cc_http_status(response);
     enum cc_code code = code_of_status(status, absent_is_an_answer);
     struct error_list list = {0};
     cc_buf_init(&list.text, 1024);
-    read_errors(response, &list);
+    if (!registry->is_untrusted)
+        read_errors(response, &list);
     cc_err_set(err, code, "%s: the registry returned %d%s%s", what, status, list.any ? " " : "", list.text.data);
     if (err) {
         err->status = status;

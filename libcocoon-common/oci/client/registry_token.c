@@ -181,6 +181,8 @@ static CC_YIELDS int read_token(struct cc_registry_session *session, const char 
     int rc = cc_http_read_all(response, &body, err);
     if (rc == 0)
         rc = cc_json_parse(body.data, body.len, CC_REGISTRY_ERROR_BYTES_MAX, &root, err);
+    if (rc == CC_PROTOCOL && session->registry->is_untrusted) /* the parser quotes its input */
+        return cc_err_set(err, rc, "the token server's response is not JSON");
     if (rc)
         return rc;
     const char *token = cc_text_or(cc_json_text(root, "access_token"), cc_json_text(root, "token"));
@@ -217,7 +219,7 @@ static CC_YIELDS int exchange_once(struct cc_registry_session *session, struct c
     if (status == 401 || status == 403)
         cc_registry_credentials_refused(session->registry->credentials);
     if (status != 200)
-        return cc_registry_status_error(response, "token exchange", false, NULL, err);
+        return cc_registry_status_error(session->registry, response, "token exchange", false, NULL, err);
     return read_token(session, identity_token, response, err);
 }
 

@@ -55,7 +55,7 @@ static CC_YIELDS int head_blob(void *ctx, const char *repository, const char *di
         return rc;
     int status = cc_http_status(response);
     if (status != 200 && (status != 404 || fetch.redirected))
-        return cc_registry_status_error(response, "has blob", false, NULL, err);
+        return cc_registry_status_error(session->registry, response, "has blob", false, NULL, err);
     *ret_present = status == 200;
     /* No blob that is asked for is empty, and some proxies say so of every response to HEAD. */
     *ret_bytes = cc_http_content_length(response) > 0 ? cc_http_content_length(response) : -1;
@@ -166,7 +166,7 @@ static CC_YIELDS int unexpected(struct upload *upload, struct cc_http_response *
                                "%s of %" PRId64 " bytes (too large: set SNAPSHOT_CHUNK_SIZE_MIB below the limit of "
                                "the registry or its proxy)",
                                what, upload->size);
-    return cc_registry_status_error(response, what, false, &upload->temporary, err);
+    return cc_registry_status_error(upload->session->registry, response, what, false, &upload->temporary, err);
 }
 
 /* The Location of an answer, checked, in the session's arena. */
@@ -364,7 +364,7 @@ static CC_YIELDS int put_manifest_once(struct cc_registry_session *session, stru
                                "%s of %zu bytes (too large: raise SNAPSHOT_CHUNK_SIZE_MIB for fewer layers)", what,
                                fetch->body_bytes);
     struct cc_err refusal = {0};
-    rc = cc_registry_status_error(response, what, false, ret_temporary, &refusal);
+    rc = cc_registry_status_error(session->registry, response, what, false, ret_temporary, &refusal);
     if (cc_layer_limit_explains(&refusal, fetch->body, fetch->body_bytes)) {
         session->registry->layer_limit = CC_LAYER_LIMIT_ECR;
         cc_err_wrap(&refusal, "the registry seems to limit layers, so the next push uses at most %u",

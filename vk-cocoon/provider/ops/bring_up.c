@@ -32,6 +32,7 @@
 #include "provider/publish/loss.h"
 #include "meta/state_loss.h"
 #include "runtime/resumable.h"
+#include "snapshots/images.h"
 
 #define MIB (INT64_C(1) << 20)
 
@@ -152,7 +153,8 @@ static int ensure_base_image(struct vk_op *op, const struct vk_snapshot_record *
     if (!record || cc_text_is_empty(record->image))
         return 0;
     vk_pull_begin(&pull, op->provider, op->pod, record->image);
-    if (vk_pull_end(&pull, vk_snapshots_ensure_base_image(op->provider->options.snapshots, record, err)) != 0)
+    if (vk_pull_end(&pull, vk_snapshots_image_for_clone(op->provider->options.snapshots, op->entry->namespace, record,
+                                                        err)) != 0)
         return cc_err_wrap(err, "ensure snapshot base image %s", record->image);
     return 0;
 }
@@ -334,8 +336,9 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
     struct vk_pull pull;
 
     vk_pull_begin(&pull, op->provider, op->pod, spec->image);
-    if (vk_pull_end(&pull, vk_snapshots_ensure_run_image(op->provider->options.snapshots, spec->image, spec->force_pull,
-                                                         &op->arena, &options.image, err)) != 0)
+    if (vk_pull_end(&pull,
+                    vk_snapshots_image_for_run(op->provider->options.snapshots, op->entry->namespace, spec->image,
+                                               spec->force_pull, &op->arena, &options.image, err)) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     options.cpus = vk_cpus_of(op->pod);
     options.memory = vk_memory_flag_of(op->pod, &op->arena);

@@ -15,6 +15,7 @@
 #include "provider/ops/environment.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
+#include "provider/ops/push_image.h"
 #include "provider/ops/push_key.h"
 #include "provider/ops/save_time.h"
 #include "provider/publish/events.h"
@@ -287,6 +288,8 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     cc_strmap_set(&annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);
     cc_position_apply(&op->position, &annotations, &op->arena);
     vk_save_time_annotate(op, name, &annotations);
+    if (vk_push_confirm_image(op, name, &annotations, err) != 0)
+        return err->code;
     return vk_push_is_incremental(op) ? vk_push_incremental(op, &target, err)
                                       : vk_snapshots_push_as(op->provider->options.snapshots, &target, err);
 }

@@ -2,6 +2,7 @@
 
 #include "provider/host/name_owner.h"
 #include "provider/state/access.h"
+#include "runtime/image_name.h"
 
 static int check_fork(struct vk_op *op, struct cc_err *err) {
     bool is_own = false;
@@ -34,6 +35,10 @@ int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, 
                           "namespace %s has too many local snapshots on node %s that no registry is known to have; "
                           "resume those guests, or ask an administrator to remove them or raise VK_LOCAL_COPIES_MIB",
                           namespace, op->provider->options.node_name);
+    if (path != VK_PATH_RESTORE && vk_image_is_reserved(op->spec.image))
+        return cc_err_set(err, CC_DENIED,
+                          "image %.200s: that name is reserved for prepared images; name the container image instead",
+                          op->spec.image);
     if (path == VK_PATH_RUN && vk_access_check_image(grants, namespace, op->spec.image, err) != 0)
         return err->code;
     /* The registry's response would tell whether that guest exists. */

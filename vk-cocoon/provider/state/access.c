@@ -7,6 +7,7 @@
 #include "network/ip_address.h"
 #include "provider/state/binding.h"
 #include "provider/state/pods.h"
+#include "runtime/image_name.h"
 #include "runtime/snapshot_names.h"
 
 #define HEX_DIGITS "0123456789abcdef"
@@ -56,12 +57,13 @@ const char *vk_name_of_snapshot(const char *snapshot, struct cc_arena *arena) {
     return name;
 }
 
-/* It may stand for another pod's VM or snapshot. */
+/* It may stand for another pod's VM or snapshot, or for the repository of prepared images. */
 static bool is_reserved(const char *name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
     return vk_name_is_hashed(vk_name_of_snapshot(name, &arena)) || vk_name_may_be_id(name) || strpbrk(name, ":/") ||
-           cc_text_starts_with(name, CC_FORK_PREFIX) || vk_snapshot_name_from_cli(name, &arena) != name;
+           cc_text_starts_with(name, CC_FORK_PREFIX) || vk_snapshot_name_from_cli(name, &arena) != name ||
+           vk_image_is_reserved(name);
 }
 
 /* --- the administrator's lists ------------------------------------------------------------------------------------ */

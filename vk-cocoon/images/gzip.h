@@ -1,0 +1,10 @@
+/* Nodes of earlier releases pass a merged image to `cocoon image import` as it is stored, and that reads no zstd. */
+#ifndef VK_IMAGES_GZIP_H
+#define VK_IMAGES_GZIP_H
+
+#include "images/file.h"
+
+/* Replaces a file of zstd with a hashed, unsealed one of gzip. After an error the file is unchanged. */
+CC_YIELDS CC_MUST_USE int vk_image_file_to_gzip(struct vk_image_file *file, struct cc_err *err);
+
+#endif

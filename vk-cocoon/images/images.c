@@ -1,0 +1,315 @@
+#include "images/images.h"
+
+#include "base/alloc.h"
+#include "base/text.h"
+#include "images/build.h"
+#include "images/cache.h"
+#include "obs/log.h"
+#include "snapshots/gate.h"
+
+/* A push waits so long for a lost image, with its guest stopped. After that, one of its retries finds the result. */
+#define REPAIR_WAIT_MS 10000
+
+struct vk_images {
+    struct vk_images_options options;
+    struct vk_image_cache cache;
+    struct cc_flights *flights;
+    struct vk_gate preparations, fetches;
+    json_t *building; /* its keys are the pinned names of the sources that are being prepared */
+    struct cc_event build_ended;
+};
+
+/* The argument of a flight. */
+struct job {
+    struct cc_arena arena;
+    struct vk_images *images;
+    const char *namespace, *image, *prepared;
+    bool force;
+};
+
+static void free_job(void *arg) {
+    struct job *job = arg;
+
+    cc_arena_done(&job->arena);
+    free(job);
+}
+
+CC_YIELDS static int share_job(const char *key, cc_group_fn run, const struct job *request, struct cc_err *err) {
+    struct job *job = CC_NEW(struct job);
+
+    job->images = request->images;
+    job->namespace = cc_arena_strdup(&job->arena, request->namespace);
+    job->image = cc_arena_strdup(&job->arena, request->image);
+    job->prepared = cc_arena_strdup(&job->arena, request->prepared);
+    job->force = request->force;
+    return cc_flights_do(job->images->flights, key, VK_IMAGE_WORK_MS, run, job, free_job, err);
+}
+
+static const char *cached(struct job *job, enum vk_image_table table, const char *key) {
+    return vk_image_cache_get(&job->images->cache, table, key, &job->arena);
+}
+
+static int parse_prepared(const char *name, struct vk_prepared *ret, struct cc_err *err) {
+    return vk_prepared_parse(name, ret) ? 0 : cc_err_set(err, CC_NOT_FOUND, "%s is not a prepared image", name);
+}
+
+/* --- images that are prepared already ----------------------------------------------------------------------------- */
+
+CC_YIELDS static int run_fetch(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    struct vk_images *images = job->images;
+    const struct vk_runtime *runtime = &images->options.runtime;
+    struct vk_prepared image;
+    bool is_present = false;
+    int rc = parse_prepared(job->prepared, &image, err);
+
+    if (rc == 0)
+        rc = runtime->ops->image_present(runtime->ctx, job->prepared, &is_present, err);
+    if (rc != 0 || is_present)
+        return rc;
+    rc = vk_gate_enter(&images->fetches, job->namespace, err);
+    if (rc != 0)
+        return rc;
+    rc = vk_image_fetch(&images->options, &image, err);
+    vk_gate_leave(&images->fetches, job->namespace);
+    if (rc == 0)
+        cc_log_info("prepared image fetched", CC_KV("image", job->prepared));
+    return rc;
+}
+
+CC_YIELDS static int fetch(void *ctx, const char *namespace, const char *prepared, struct cc_err *err) {
+    return share_job(prepared, run_fetch, &(struct job){.images = ctx, .namespace = namespace, .prepared = prepared},
+                     err);
+}
+
+CC_YIELDS static int check_durable(const struct vk_images *images, const char *prepared, struct cc_err *err) {
+    const struct cc_registry *registry = images->options.sources.own;
+    struct vk_prepared image;
+    int rc = parse_prepared(prepared, &image, err);
+
+    return rc == 0 && registry ? vk_image_store_confirm(registry, &image, err) : rc;
+}
+
+/* 0 if a guest may boot from this result. */
+CC_YIELDS static int reuse(struct job *job, const char *result, struct cc_err *err) {
+    if (cc_text_equal(result, VK_IMAGE_UNCHANGED))
+        return 0;
+    int rc = check_durable(job->images, result, err);
+
+    return rc != 0 ? rc : fetch(job->images, job->namespace, result, err);
+}
+
+static bool is_absent_or_damaged(int rc) {
+    return rc == CC_NOT_FOUND || rc == CC_PROTOCOL;
+}
+
+/* --- preparation -------------------------------------------------------------------------------------------------- */
+
+static const char *tag_of(struct job *job, const struct vk_image_source *source) {
+    return vk_image_source_tag(source->digest, job->images->options.merger.boot_digest, &job->arena);
+}
+
+/* What this host or another has made of the source. */
+CC_YIELDS static int find_result(struct job *job, const char *tag, const char **ret, struct cc_err *err) {
+    const struct cc_registry *registry = job->images->options.sources.own;
+    const char *rejection = cached(job, VK_IMAGE_REJECTS, tag);
+
+    if (rejection)
+        return cc_err_set(err, CC_INVALID, "%s", rejection);
+    *ret = cached(job, VK_IMAGE_RESULTS, tag);
+    int rc = *ret ? reuse(job, *ret, err) : cc_err_set(err, CC_NOT_FOUND, "this host has not prepared it");
+
+    if (!is_absent_or_damaged(rc) || !registry)
+        return rc;
+    rc = vk_image_store_find(registry, tag, &job->arena, ret, err);
+    return rc != 0 ? rc : reuse(job, *ret, err);
+}
+
+CC_YIELDS static int build(struct job *job, const struct vk_image_source *source, const char **ret,
+                           struct cc_err *err) {
+    struct vk_images *images = job->images;
+    const char *tag = tag_of(job, source);
+    bool is_rejected = false;
+    struct cc_err why;
+    int rc = find_result(job, tag, ret, err); /* it may have been prepared while this job waited */
+
+    if (!is_absent_or_damaged(rc))
+        return rc;
+    cc_log_info("preparing image", CC_KV("image", source->pinned));
+    rc = vk_image_build(&images->options, source, &job->arena, ret, &is_rejected, err);
+    if (is_rejected)
+        vk_image_cache_set(&images->cache, VK_IMAGE_REJECTS, tag, err->msg);
+    if (rc != 0)
+        return rc;
+    if (images->options.sources.own && vk_image_store_record(images->options.sources.own, tag, *ret, &why) != 0)
+        cc_log_warn("result not recorded, other hosts prepare the image again", CC_KV("image", source->pinned),
+                    CC_KV("error", why.msg));
+    cc_log_info("image prepared", CC_KV("image", source->pinned), CC_KV("result", *ret));
+    return 0;
+}
+
+/* By name and not by digest alone: a slow registry that serves a copy of a manifest must not delay the original. */
+CC_YIELDS static int build_once(struct job *job, const struct vk_image_source *source, const char **ret,
+                                struct cc_err *err) {
+    struct vk_images *images = job->images;
+
+    while (json_object_get(images->building, source->pinned)) {
+        cc_event_clear(&images->build_ended);
+        if (cc_event_wait(&images->build_ended, err) != 0)
+            return err->code;
+    }
+    json_object_set_new(images->building, source->pinned, json_true());
+    int rc = build(job, source, ret, err);
+
+    json_object_del(images->building, source->pinned);
+    cc_event_set(&images->build_ended);
+    return rc;
+}
+
+CC_YIELDS static int prepare(struct job *job, const struct vk_image_source *source, const char **ret,
+                             struct cc_err *err) {
+    struct vk_images *images = job->images;
+    const char *tag = tag_of(job, source);
+    int rc = find_result(job, tag, ret, err);
+
+    if (is_absent_or_damaged(rc)) {
+        if (vk_gate_enter(&images->preparations, job->namespace, err) != 0)
+            return cc_err_wrap(err, "wait for the preparation of other images");
+        rc = build_once(job, source, ret, err);
+        vk_gate_leave(&images->preparations, job->namespace);
+    }
+    if (rc == 0)
+        vk_image_cache_set(&images->cache, VK_IMAGE_RESULTS, tag, *ret);
+    if (rc == 0 && vk_prepared_parse(*ret, NULL))
+        vk_image_cache_set(&images->cache, VK_IMAGE_ORIGINS, *ret, source->pinned);
+    return rc;
+}
+
+/* --- names -------------------------------------------------------------------------------------------------------- */
+
+static const char *recipe_of(struct job *job) {
+    return cc_arena_printf(&job->arena, "%d %s", CC_MERGE_VERSION, job->images->options.merger.boot_digest);
+}
+
+CC_YIELDS static int ask_source(struct job *job, struct cc_err *err) {
+    struct vk_image_cache *cache = &job->images->cache;
+    struct vk_image_source source cc_cleanup(vk_image_source_close) = {0};
+    const char *result = job->image;
+    int rc = vk_image_source_open(&source, &job->images->options.sources, job->image, err);
+
+    if (rc == 0 && !source.is_artifact)
+        rc = prepare(job, &source, &result, err);
+    if (rc != 0)
+        return rc;
+    vk_image_cache_set(cache, VK_IMAGE_NAMES, job->image,
+                       source.is_artifact || vk_prepared_parse(result, NULL) ? result : source.pull_name);
+    vk_image_cache_set(cache, VK_IMAGE_RECIPES, job->image, recipe_of(job));
+    vk_image_cache_save(cache);
+    return 0;
+}
+
+/* Leaves its result in VK_IMAGE_NAMES. */
+CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    const char *known = cached(job, VK_IMAGE_NAMES, job->image);
+    bool is_current = cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->image), recipe_of(job));
+
+    /* The runtime's pull follows the tag, so the verdict on an unchanged image has to follow it too. */
+    if (!vk_prepared_parse(known, NULL))
+        return ask_source(job, err);
+    int rc = !job->force && is_current ? reuse(job, known, err) : CC_NOT_FOUND;
+
+    if (!is_absent_or_damaged(rc))
+        return rc;
+    rc = ask_source(job, err);
+    if (rc != 0 && !job->force && !is_current && reuse(job, known, &(struct cc_err){0}) == 0) {
+        cc_log_warn("image not prepared again, it boots with an earlier boot layer", CC_KV("image", job->image),
+                    CC_KV("error", err->msg));
+        return 0;
+    }
+    /* It is known to need preparation, so the runtime must not pull it. */
+    if (rc == CC_UNSUPPORTED)
+        rc = err->code = CC_UNAVAILABLE;
+    return rc;
+}
+
+CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
+                             const char **ret, struct cc_err *err) {
+    struct vk_images *images = ctx;
+
+    *ret = image;
+    if (!images->options.merger.merge)
+        return 0;
+    /* One flight for each namespace: a shared one could be waiting behind another namespace's images. */
+    int rc = share_job(cc_arena_printf(arena, "%s %s %s", force ? "force" : "keep", namespace, image), run_resolve,
+                       &(struct job){.images = images, .namespace = namespace, .image = image, .force = force}, err);
+
+    *ret = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, image, arena);
+    return rc == 0 && !*ret ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
+}
+
+/* --- lost images -------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    struct vk_image_source source cc_cleanup(vk_image_source_close) = {0};
+    const char *result = NULL;
+    int rc = vk_image_source_open(&source, &job->images->options.sources, job->image, err);
+
+    if (rc == 0 && !source.is_artifact)
+        rc = prepare(job, &source, &result, err);
+    if (rc == 0 && !cc_text_equal(result, job->prepared))
+        return cc_err_set(err, CC_CONFLICT, "the source or the boot layer has changed");
+    return rc;
+}
+
+CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepared, const char *image,
+                             struct cc_err *err) {
+    struct vk_images *images = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *origin = cc_text_or(vk_image_cache_get(&images->cache, VK_IMAGE_ORIGINS, prepared, &arena), image);
+    int rc = check_durable(images, prepared, err);
+
+    if (rc != CC_NOT_FOUND)
+        return rc;
+    const struct cc_err loss = *err;
+    struct cc_err why = {.msg = "this host lacks its source or a boot layer"};
+    CC_DEADLINE_MS(REPAIR_WAIT_MS);
+
+    if (*origin && images->options.merger.merge)
+        rc = share_job(cc_arena_printf(&arena, "repair %s %s", namespace, prepared), run_repair,
+                       &(struct job){.images = images, .namespace = namespace, .image = origin, .prepared = prepared},
+                       &why);
+    if (rc == 0)
+        return 0;
+    return cc_err_set(err, rc == CC_CANCELED ? rc : CC_UNAVAILABLE,
+                      "no other host could resume the guest: %s (preparing it again: %s)", loss.msg,
+                      rc == CC_TIMEOUT ? "in progress" : why.msg);
+}
+
+/* --- the port ----------------------------------------------------------------------------------------------------- */
+
+struct vk_images *vk_images_new(struct cc_loop *loop, const struct vk_images_options *options) {
+    struct vk_images *images = CC_NEW(struct vk_images);
+
+    images->options = *options;
+    images->flights = cc_flights_new(loop);
+    images->building = json_object();
+    vk_image_cache_init(&images->cache, options->journal);
+    vk_gate_init_capped(&images->preparations, VK_PREPARATIONS_AT_ONCE, VK_PREPARATIONS_PER_NAMESPACE);
+    vk_gate_init(&images->fetches, VK_IMAGE_FETCHES_AT_ONCE);
+    return images;
+}
+
+void vk_images_free(struct vk_images *images) {
+    if (!images)
+        return;
+    cc_flights_free(images->flights);
+    vk_image_cache_done(&images->cache);
+    json_decref(images->building);
+    free(images);
+}
+
+struct vk_image_preparer vk_images_port(struct vk_images *images) {
+    return (struct vk_image_preparer){resolve, fetch, confirm, images};
+}

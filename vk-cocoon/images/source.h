@@ -1,0 +1,38 @@
+/* The container image that a user has named: resolving it, and downloading its blobs. */
+#ifndef VK_IMAGES_SOURCE_H
+#define VK_IMAGES_SOURCE_H
+
+#include "images/file.h"
+#include "images/manifest.h"
+#include "images/registries.h"
+
+struct vk_image_sources {
+    const struct cc_registry *own; /* the snapshot registry; NULL = none */
+    struct cc_registry_base own_base;
+    struct vk_registries others;
+};
+
+/* Zeroed storage is closed. Its address must not change while it is open. */
+struct vk_image_source {
+    struct cc_arena arena;
+    const struct vk_image_sources *sources;
+    struct vk_image_ref ref;
+    struct cc_registry registry;
+    const char *repository; /* in that registry */
+    void *handle;           /* NULL for the snapshot registry */
+    bool is_artifact;       /* the snapshot registry has a cloud image or the like under the name; no manifest then */
+    const char *pull_name;  /* for `cocoon image pull` */
+    const char *pinned;     /* the full name with the digest */
+    char digest[CC_DIGEST_BYTES];
+    struct vk_image_manifest manifest;
+};
+/* A name without a host is looked up in the snapshot registry, then at Docker Hub. UNSUPPORTED, with the cause: this
+ * process cannot read it, but the runtime may. INVALID and LIMIT as in images/manifest.h. Close it in any case. */
+CC_YIELDS CC_MUST_USE int vk_image_source_open(struct vk_image_source *source, const struct vk_image_sources *sources,
+                                               const char *name, struct cc_err *err);
+CC_YIELDS void vk_image_source_close(struct vk_image_source *source);
+/* Writes all blobs into the file without gaps, and verifies their digests. UNSUPPORTED as above. */
+CC_YIELDS CC_MUST_USE int vk_image_source_download(const struct vk_image_source *source,
+                                                   const struct vk_image_file *into, struct cc_err *err);
+
+#endif

@@ -1,0 +1,158 @@
+#include "images/store.h"
+
+#include <string.h>
+
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "oci/image_merge.h"
+#include "oci/media_types.h"
+
+#define TYPE_PLAIN "application/vnd.cocoonstack.prepared-image.v1+json"
+#define TYPE_PLAIN_LAYER "application/vnd.cocoonstack.prepared-image.v1.tar+zstd"
+#define TYPE_RECORD "application/vnd.cocoonstack.prepared-source.v1+json"
+#define ANNOTATION_RESULT "cocoonstack.prepared.result"
+#define READ_BACK_FIRST_PAUSE_MS 500
+#define READ_BACK_LONGEST_PAUSE_MS 8000
+
+const char *vk_image_source_tag(const char *source_digest, const char *boot_digest, struct cc_arena *arena) {
+    const char *inputs = cc_arena_printf(arena, "%d %s %s", CC_MERGE_VERSION, source_digest, boot_digest);
+    char hex[CC_SHA256_HEX_BYTES];
+
+    cc_sha256_hex_of(inputs, strlen(inputs), hex);
+    return cc_arena_printf(arena, "source-%s", hex);
+}
+
+static json_t *descriptor(const char *type, const char *digest, int64_t bytes) {
+    return json_pack("{ss ss sI}", "mediaType", type, "digest", digest, "size", (json_int_t)bytes);
+}
+
+static json_t *empty_descriptor(void) {
+    return descriptor(CC_TYPE_OCI_EMPTY, CC_EMPTY_JSON_DIGEST, strlen(CC_EMPTY_JSON));
+}
+
+CC_NO_YIELD static int read_empty(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
+    const char **rest = ctx;
+
+    (void)err;
+    *ret_count = strnlen(*rest, capacity);
+    memcpy(bytes, *rest, *ret_count);
+    *rest += *ret_count;
+    return 0;
+}
+
+static int rewind_empty(void *ctx) {
+    *(const char **)ctx = CC_EMPTY_JSON;
+    return 0;
+}
+
+/* The manifest has no time and no node name, so every host writes the same bytes for one result. */
+CC_YIELDS static int put_manifest(const struct cc_registry *registry, const char *tag, const char *type,
+                                  json_t *take_layer, const char *result, struct cc_err *err) {
+    json_t *root cc_cleanup(cc_json_decref_p) =
+        json_pack("{si ss ss so s[o] s{ss}}", "schemaVersion", 2, "mediaType", CC_TYPE_OCI_MANIFEST, "artifactType",
+                  type, "config", empty_descriptor(), "layers", take_layer, "annotations", ANNOTATION_RESULT, result);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(root);
+    const char *rest = CC_EMPTY_JSON;
+    int rc = registry->ops->put_blob(registry->ctx, VK_PREPARED_REPOSITORY, CC_EMPTY_JSON_DIGEST, strlen(CC_EMPTY_JSON),
+                                     &(struct cc_reader){read_empty, (void *)&rest}, rewind_empty, true, err);
+
+    return rc != 0 ? rc
+                   : registry->ops->put_manifest(registry->ctx, VK_PREPARED_REPOSITORY, tag, CC_TYPE_OCI_MANIFEST, text,
+                                                 strlen(text), err);
+}
+
+CC_YIELDS static int put_tag(const struct cc_registry *registry, const struct vk_prepared *image, int64_t bytes,
+                             struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    /* Earlier releases import a cloud image without inspecting it, and cocoon detects the tar. */
+    return put_manifest(registry, vk_prepared_tag(image, &arena), image->is_plain ? TYPE_PLAIN : CC_TYPE_CLOUD_IMAGE,
+                        descriptor(image->is_plain ? TYPE_PLAIN_LAYER : CC_TYPE_DISK_RAW, image->digest, bytes),
+                        vk_prepared_name(image, &arena), err);
+}
+
+int vk_image_store_find(const struct cc_registry *registry, const char *source_tag, struct cc_arena *arena,
+                        const char **ret, struct cc_err *err) {
+    struct cc_strmap annotations = {0};
+    bool is_found = false;
+    int rc = cc_registry_annotations(registry, VK_PREPARED_REPOSITORY, source_tag, arena, &is_found, &annotations, err);
+
+    /* Some registries refuse reads of a repository until its first push. */
+    if (rc != 0 && rc != CC_DENIED)
+        return rc;
+    *ret = cc_strmap_text(&annotations, ANNOTATION_RESULT);
+    if (cc_text_equal(*ret, VK_IMAGE_UNCHANGED) || vk_prepared_parse(*ret, NULL))
+        return 0;
+    return cc_err_set(err, CC_NOT_FOUND, "no host has prepared it");
+}
+
+int vk_image_store_record(const struct cc_registry *registry, const char *source_tag, const char *result,
+                          struct cc_err *err) {
+    return put_manifest(registry, source_tag, TYPE_RECORD, empty_descriptor(), result, err);
+}
+
+static int lost(const struct vk_prepared *image, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    return cc_err_set(err, CC_NOT_FOUND, "the registry lacks " VK_PREPARED_REPOSITORY ":%s; restore it from a backup",
+                      vk_prepared_tag(image, &arena));
+}
+
+CC_YIELDS static int check(const struct cc_registry *registry, const struct vk_prepared *image, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    bool is_present = false;
+    int rc = registry->ops->has_manifest(registry->ctx, VK_PREPARED_REPOSITORY, vk_prepared_tag(image, &arena),
+                                         &is_present, NULL, NULL, err);
+
+    if (rc == 0 && is_present)
+        rc = registry->ops->has_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, &is_present, err);
+    return rc == 0 && !is_present ? lost(image, err) : rc;
+}
+
+/* A registry of several replicas may show a write a moment later. */
+CC_YIELDS static int tag_and_read_back(const struct cc_registry *registry, const struct vk_prepared *image,
+                                       int64_t bytes, struct cc_err *err) {
+    int rc = put_tag(registry, image, bytes, err);
+
+    for (int64_t pause_ms = READ_BACK_FIRST_PAUSE_MS; rc == 0; pause_ms *= 2) {
+        rc = check(registry, image, err);
+        if (rc != CC_NOT_FOUND)
+            break;
+        if (pause_ms > READ_BACK_LONGEST_PAUSE_MS)
+            return cc_err_set(err, CC_UNAVAILABLE, "the registry accepted %s but does not serve it", image->digest);
+        rc = cc_sleep_ms(pause_ms, err);
+    }
+    return rc;
+}
+
+int vk_image_store_put(const struct cc_registry *registry, const struct vk_prepared *image,
+                       const struct vk_image_file *file, struct cc_err *err) {
+    cc_spool_rewind(file->spool);
+    int rc = registry->ops->put_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, file->spool->size,
+                                     &(struct cc_reader){cc_spool_read, file->spool}, cc_spool_rewind, true, err);
+
+    if (rc == 0)
+        rc = tag_and_read_back(registry, image, file->spool->size, err);
+    return rc == 0 ? 0 : cc_err_wrap(err, "store the prepared image");
+}
+
+int vk_image_store_confirm(const struct cc_registry *registry, const struct vk_prepared *image, struct cc_err *err) {
+    int64_t bytes = -1;
+    int rc = check(registry, image, err);
+
+    if (rc != CC_NOT_FOUND || !registry->ops->stat_blob)
+        return rc;
+    rc = registry->ops->stat_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, &bytes, err);
+    if (rc == CC_NOT_FOUND || rc == CC_PROTOCOL || (rc == 0 && bytes < 0))
+        return lost(image, err);
+    return rc != 0 ? rc : tag_and_read_back(registry, image, bytes, err);
+}
+
+int vk_image_store_get(const struct cc_registry *registry, const struct vk_prepared *image, struct vk_image_file *into,
+                       struct cc_err *err) {
+    const struct cc_writer sink = vk_image_file_sink(into);
+    int rc = registry->ops->get_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, -1, &sink, err);
+
+    return rc == CC_NOT_FOUND ? lost(image, err) : rc;
+}

@@ -1,0 +1,31 @@
+/* Prepared images in the snapshot registry (contract/13). Nothing here deletes. err must not be NULL. */
+#ifndef VK_IMAGES_STORE_H
+#define VK_IMAGES_STORE_H
+
+#include "images/file.h"
+#include "oci/registry.h"
+#include "runtime/image_name.h"
+
+/* A result of preparation is the name of a prepared image, or this. */
+#define VK_IMAGE_UNCHANGED "unchanged"
+
+/* The tag that records the result for a source manifest and a boot layer; in the arena. */
+const char *vk_image_source_tag(const char *source_digest, const char *boot_digest, struct cc_arena *arena);
+/* Reads that result, into the arena. NOT_FOUND if the tag is absent or holds something else. */
+CC_YIELDS CC_MUST_USE int vk_image_store_find(const struct cc_registry *registry, const char *source_tag,
+                                              struct cc_arena *arena, const char **ret, struct cc_err *err);
+/* Writes it. The tag only saves other hosts the work, so it may be overwritten or lost. */
+CC_YIELDS CC_MUST_USE int vk_image_store_record(const struct cc_registry *registry, const char *source_tag,
+                                                const char *result, struct cc_err *err);
+
+/* Uploads the sealed file and tags it by its digest. Returns 0 only once tag and blob have been read back. */
+CC_YIELDS CC_MUST_USE int vk_image_store_put(const struct cc_registry *registry, const struct vk_prepared *image,
+                                             const struct vk_image_file *file, struct cc_err *err);
+/* 0 if the image is durable; a missing tag is written again. NOT_FOUND if the registry has lost the image. */
+CC_YIELDS CC_MUST_USE int vk_image_store_confirm(const struct cc_registry *registry, const struct vk_prepared *image,
+                                                 struct cc_err *err);
+/* Downloads it. NOT_FOUND; PROTOCOL if the content does not have the digest. */
+CC_YIELDS CC_MUST_USE int vk_image_store_get(const struct cc_registry *registry, const struct vk_prepared *image,
+                                             struct vk_image_file *into, struct cc_err *err);
+
+#endif

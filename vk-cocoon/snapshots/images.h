@@ -1,0 +1,34 @@
+/* The images of a namespace's guests, including prepared ones. err must not be NULL. */
+#ifndef VK_SNAPSHOTS_IMAGES_H
+#define VK_SNAPSHOTS_IMAGES_H
+
+#include "snapshots/snapshots.h"
+
+/* Implemented by images/images.h. Work continues when its caller is cancelled, and counts against the namespace. */
+struct vk_image_preparer {
+    /* *ret, in the arena, is a prepared image that is durable and on this host, or else a name for the runtime to pull.
+     * UNSUPPORTED, with the cause: the source is unreadable. *ret is then what was pulled for it before, or NULL. */
+    CC_YIELDS int (*resolve)(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
+                             const char **ret, struct cc_err *err);
+    /* Imports a prepared image from the registry, unless this host has it. */
+    CC_YIELDS int (*fetch)(void *ctx, const char *namespace, const char *prepared, struct cc_err *err);
+    /* 0 if the registry has the prepared image. A lost one is prepared again where that gives the same bytes.
+     * image: the name that it may have been prepared from, or "". */
+    CC_YIELDS int (*confirm)(void *ctx, const char *namespace, const char *prepared, const char *image,
+                             struct cc_err *err);
+    void *ctx;
+};
+/* Call before any image is needed. Its ctx is borrowed. */
+void vk_snapshots_set_preparer(struct vk_snapshots *snapshots, struct vk_image_preparer preparer);
+const struct vk_image_preparer *vk_snapshots_preparer(const struct vk_snapshots *snapshots); /* NULL = none */
+
+/* Prepares the image if it needs that, and otherwise is vk_snapshots_ensure_run_image. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_image_for_run(struct vk_snapshots *snapshots, const char *namespace,
+                                                     const char *image, bool force, struct cc_arena *arena,
+                                                     const char **ret, struct cc_err *err);
+/* Fetches the snapshot's image if it is a prepared one, and otherwise is vk_snapshots_ensure_base_image. It never
+ * prepares: a snapshot needs the very disk that its guest booted from. */
+CC_YIELDS CC_MUST_USE int vk_snapshots_image_for_clone(struct vk_snapshots *snapshots, const char *namespace,
+                                                       const struct vk_snapshot_record *record, struct cc_err *err);
+
+#endif

@@ -194,6 +194,7 @@ class Daemon:
 
 class Node:
     """One VM host with its vk-cocoon."""
+    cli = "cocoon-sim"
 
     def __init__(self, cluster, number):
         self.cluster, self.number, self.name = cluster, number, f"cocoon-node-{number}"
@@ -232,7 +233,7 @@ class Node:
 
     def cocoon(self, *words, check=True):
         """The host's CLI, as an operator on the node would call it."""
-        done = subprocess.run([self.cluster.build / "cocoon-sim", *words], env=self.env, check=False,
+        done = subprocess.run([self.cluster.build / self.cli, *words], env=self.env, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=60)
         if check and done.returncode:
             raise Mismatch(f"cocoon {' '.join(words)}: {done.stderr.strip()}")
@@ -342,6 +343,17 @@ class Cluster:
         self.forwarders = []
 
     # --- start and stop ---------------------------------------------------------------------------------------------
+    def new_node(self, number):
+        return Node(self, number)
+
+    def new_registry(self, name, address):
+        config = self.dir / f"{name}.yml"
+        config.write_text(
+            f"version: 0.1\nlog: {{level: warn}}\nstorage:\n  filesystem: {{rootdirectory: {self.dir}/{name}}}\n"
+            f"  delete: {{enabled: true}}\nhttp: {{addr: \"{address}\"}}\n")
+        return Daemon(name, [shutil.which("docker-registry"), "serve", config],
+                      {k: v for k, v in self.env.items() if not k.startswith("REGISTRY_")}, self.dir / f"{name}.log")
+
     def start_servers(self):
         subprocess.run([REPO / "hack/kube", "start", self.dir / "kube"], check=True, env=self.env)
         line = (self.dir / "kube/env").read_text().splitlines()[1]
@@ -349,13 +361,7 @@ class Cluster:
         self.env["KUBECONFIG"] = str(self.kubeconfig)
         port = free_ports(1)[0]
         self.registry_url, self.oci_registry = f"http://{self.registry_host}:{port}", f"{self.registry_host}:{port}/cocoon"
-        config = self.dir / "registry.yml"
-        config.write_text(
-            f"version: 0.1\nlog: {{level: warn}}\nstorage:\n  filesystem: {{rootdirectory: {self.dir}/registry}}\n"
-            f"  delete: {{enabled: true}}\nhttp: {{addr: \"{self.registry_host}:{port}\"}}\n")
-        self.registry = Daemon("registry", [shutil.which("docker-registry"), "serve", config],
-                               {k: v for k, v in self.env.items() if not k.startswith("REGISTRY_")},
-                               self.dir / "registry.log").start()
+        self.registry = self.new_registry("registry", f"{self.registry_host}:{port}").start()
         wait("the registry", 10, lambda: http_get(self.registry_url + "/v2/") is not None)
         self.kubectl("apply", "-f", str(self.crds))
         # kubectl wait gives up on an object that has no conditions yet, so ask it again.
@@ -372,13 +378,13 @@ class Cluster:
                                 f"--health-probe-bind-address=127.0.0.1:{self.health_port}"],
                                env, self.dir / "cocoon-operator.log").start()
         for number in range(1, self.node_count + 1):
-            self.nodes.append(Node(self, number).start())
+            self.nodes.append(self.new_node(number).start())
         wait("the operator's /readyz", 20, lambda: http_get(f"http://127.0.0.1:{self.health_port}/readyz"))
         for node in self.nodes:
             wait(f"node {node.name} Ready", 30, lambda node=node: self.node_is_ready(node.name))
 
     def add_node(self, **environment):
-        node = Node(self, len(self.nodes) + 1)
+        node = self.new_node(len(self.nodes) + 1)
         node.vk.env.update(environment)
         node.name = node.vk.env["VK_NODE_NAME"]
         self.nodes.append(node)

@@ -1,0 +1,127 @@
+#include "agent/relay.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/ioctl.h>
+
+#include "system/io.h"
+
+/* How long a background process that has inherited the output may delay the exit code. */
+#define LINGER_MS 2000
+
+struct relay {
+    struct cg_reader *reader;
+    int *pipes;
+    struct cg_frame input;
+    size_t written; /* of the input */
+    bool has_input_ended, is_broken;
+};
+
+static bool has_pending_input(const struct relay *relay) {
+    return relay->pipes[0] >= 0 && relay->input.type == CG_FRAME_STDIN && relay->written < relay->input.bytes;
+}
+
+static void end_input(struct relay *relay) {
+    relay->has_input_ended = true;
+    cg_close(&relay->pipes[0]);
+}
+
+/* Input that the command no longer reads is discarded, so that the peer does not block. */
+static void take_frames(struct relay *relay) {
+    while (!relay->has_input_ended && !has_pending_input(relay)) {
+        cg_frame_done(&relay->input);
+        relay->written = 0;
+        enum cg_next next = cg_reader_next(relay->reader, &relay->input);
+
+        if (next == CG_NEXT_INVALID) {
+            cg_send_error(relay->reader->fd, "read input", "the frame is malformed or exceeds 8 MiB");
+            relay->is_broken = true;
+        }
+        if (next != CG_NEXT_FRAME)
+            return;
+        if (relay->input.type == CG_FRAME_STDIN_CLOSE)
+            end_input(relay);
+    }
+}
+
+static void write_input(struct relay *relay) {
+    ssize_t count = write(relay->pipes[0], relay->input.data + relay->written, relay->input.bytes - relay->written);
+
+    if (count >= 0)
+        relay->written += (size_t)count;
+    else if (errno != EAGAIN)
+        cg_close(&relay->pipes[0]);
+}
+
+static void send_output(struct relay *relay, int stream) {
+    char chunk[CG_CHUNK_BYTES];
+    ssize_t count = read(relay->pipes[stream], chunk, sizeof chunk);
+
+    if (count == 0)
+        cg_close(&relay->pipes[stream]);
+    if (count > 0 && !cg_send_data(relay->reader->fd, stream == 1 ? "stdout" : "stderr", chunk, (size_t)count))
+        relay->is_broken = true;
+}
+
+/* What the command wrote before it exited is delivered however slow the peer is. */
+static void flush_output(struct relay *relay, int stream) {
+    int left = 0;
+
+    ioctl(relay->pipes[stream], FIONREAD, &left);
+    for (; left > 0 && !relay->is_broken; left -= (int)CG_CHUNK_BYTES)
+        send_output(relay, stream);
+}
+
+/* Waits once and moves what is ready. Returns whether exit_fd is readable. */
+static bool transfer(struct relay *relay, int exit_fd, int64_t deadline_ms) {
+    enum { PEER = 3, EXIT };
+    bool is_writing = has_pending_input(relay);
+    struct pollfd fds[] = {
+        {is_writing ? relay->pipes[0] : -1, POLLOUT, 0},
+        {relay->pipes[1], POLLIN, 0},
+        {relay->pipes[2], POLLIN, 0},
+        [PEER] = {is_writing || relay->has_input_ended ? -1 : relay->reader->fd, POLLIN, 0},
+        [EXIT] = {exit_fd, POLLIN, 0},
+    };
+
+    poll(fds, CG_LENGTH(fds), cg_ms_until(deadline_ms));
+    if (fds[0].revents)
+        write_input(relay);
+    for (int stream = 1; stream <= 2; stream++) {
+        if (fds[stream].revents)
+            send_output(relay, stream);
+    }
+    if (fds[PEER].revents && !cg_reader_fill(relay->reader))
+        end_input(relay);
+    take_frames(relay);
+    return fds[EXIT].revents != 0;
+}
+
+void cg_relay(struct cg_reader *reader, struct cg_child *child, int pipes[3]) {
+    struct relay relay = {.reader = reader, .pipes = pipes, .is_broken = !cg_send_started(reader->fd, child->pid)};
+
+    for (int i = 0; i < 3; i++)
+        fcntl(pipes[i], F_SETFL, O_NONBLOCK);
+    take_frames(&relay);
+    while (!relay.is_broken && !transfer(&relay, child->fd, CG_NEVER))
+        continue;
+    if (relay.is_broken) {
+        /* A built-in call may not have its process group yet. */
+        kill(child->pid, SIGKILL);
+        kill(-child->pid, SIGKILL);
+    }
+    int code = cg_child_wait(child);
+    int64_t deadline_ms = cg_now_ms() + LINGER_MS;
+
+    cg_close(&pipes[0]);
+    while (!relay.is_broken && (pipes[1] >= 0 || pipes[2] >= 0) && cg_now_ms() < deadline_ms)
+        transfer(&relay, -1, deadline_ms);
+    for (int stream = 1; stream <= 2; stream++) {
+        flush_output(&relay, stream);
+        cg_close(&pipes[stream]);
+    }
+    if (!relay.is_broken)
+        cg_send_exit(reader->fd, code);
+    cg_frame_done(&relay.input);
+}

@@ -1,0 +1,16 @@
+/* The power button, and the end of a guest. */
+#ifndef CG_INIT_POWER_H
+#define CG_INIT_POWER_H
+
+#include <stdbool.h>
+
+#define CG_BUTTONS_MAX 4
+
+/* Opens the input device of that number. Returns -1 if there is none. */
+int cg_button_open(int number);
+/* Reads one event. Closes *fd if the device has gone. */
+bool cg_button_is_pressed(int *fd);
+/* Ends all processes, with SIGKILL after 10 s, and flushes the disks. `how` is RB_AUTOBOOT or RB_POWER_OFF. */
+_Noreturn void cg_shut_down(int how);
+
+#endif

@@ -1,0 +1,38 @@
+/* Starts a command as a container runtime would: with the image's ENV, WORKDIR and USER, and the pod's variables. */
+#ifndef CG_PROCESS_SPAWN_H
+#define CG_PROCESS_SPAWN_H
+
+#include <sys/types.h>
+
+#include "system/guest.h"
+
+#define CG_EXIT_CANNOT_RUN 126
+#define CG_EXIT_NOT_FOUND 127
+#define CG_EXIT_SIGNAL_BASE 128
+
+struct cg_spawn {
+    char *const *argv;
+    char *const *env;      /* NAME=VALUE, which override all others; may be NULL */
+    const char *directory; /* NULL = WORKDIR, which is created if it is missing */
+    const char *cgroup;    /* as for cg_cgroup_enter */
+    int streams[3];        /* borrowed; each is above 2 */
+};
+struct cg_spawn_error {
+    int exit_code;
+    bool is_directory; /* the working directory is the cause */
+    char message[512]; /* a line */
+};
+struct cg_child {
+    pid_t pid; /* also of its session and process group */
+    int fd;    /* readable once it has exited; -1 after cg_child_wait */
+};
+
+/* Blocks until the program has been executed. After a failure there is no child. */
+bool cg_spawn(const struct cg_guest *guest, const struct cg_spawn *spawn, struct cg_child *ret,
+              struct cg_spawn_error *ret_error);
+/* Forks the leader of a new session with these standard streams. ret->pid is 0 in it. A failure sets errno. */
+bool cg_child_fork(const int streams[3], struct cg_child *ret);
+/* Blocks. Returns the exit code, or 128 + N after signal N. */
+int cg_child_wait(struct cg_child *child);
+
+#endif

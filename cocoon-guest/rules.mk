@@ -1,0 +1,29 @@
+# cocoon-guest runs in images that have no libraries, so it is the same static program in every variant. Its tests link
+# a second set of objects, with the variant's flags.
+GUEST_SOURCES := $(sort $(wildcard cocoon-guest/*.c cocoon-guest/*/*.c))
+GUEST_PROGRAM := $(BUILD)/cocoon-guest
+GUEST_LIB     := $(BUILD)/libguest.a
+GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Icocoon-guest $(WARNINGS) -Wconversion -O2 -D_FORTIFY_SOURCE=3 \
+	-fstack-protector-strong -fPIE
+
+all: $(GUEST_PROGRAM)
+
+$(BUILD)/obj/static/%.o: %.c
+	@mkdir -p $(@D)
+	$(say) CC $<
+	$(QUIET)$(LAUNCHER) $(CC) $(GUEST_CFLAGS) -MMD -MP -c -o $@ $<
+$(GUEST_PROGRAM): $(GUEST_SOURCES:%.c=$(BUILD)/obj/static/%.o)
+	$(say) LINK $@
+	$(QUIET)$(CC) -static -s -Wl,--gc-sections,-z,relro,-z,now -o $@ $^ -ljansson
+
+$(BUILD)/obj/cocoon-guest/%.o: EXTRA_CFLAGS = -Wconversion -Icocoon-guest
+$(BUILD)/obj/test/unit/guest/%.o: EXTRA_CFLAGS = -Itest -Icocoon-guest
+$(BUILD)/obj/test/fuzz/fuzz_guest_%.o: EXTRA_CFLAGS = -Itest -Icocoon-guest
+$(GUEST_LIB): $(call objects,$(filter-out cocoon-guest/main.c,$(GUEST_SOURCES)))
+	$(archive)
+$(BUILD)/unit/guest/%: $(BUILD)/obj/test/unit/guest/%.o $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
+	$(link_fuzz)
+$(BUILD)/unit/fuzz/guest_%: $(BUILD)/obj/test/fuzz/fuzz_guest_%.o $(FUZZ_DRIVER) $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
+	$(link_fuzz)
+$(BUILD)/fuzz/guest_%: $(BUILD)/obj/test/fuzz/fuzz_guest_%.o $(FUZZ_SHARED) $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
+	$(link_fuzz)

@@ -1,0 +1,152 @@
+#include "supervise/supervisor.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+
+#include "process/cgroup.h"
+#include "process/spawn.h"
+#include "process/variables.h"
+#include "supervise/log.h"
+#include "supervise/order.h"
+#include "system/io.h"
+
+#define CGROUP "main"
+#define FIRST_DELAY_MS 1000
+#define LONGEST_DELAY_MS 60000
+#define STABLE_MS 60000
+#define STOP_MS 10000
+
+struct supervisor {
+    const struct cg_guest *guest;
+    struct cg_order order;
+    struct cg_status status; /* of an earlier order while its program is being stopped */
+    struct cg_child child;
+    int output[2], log;
+    int64_t started_ms, delay_ms;
+    int64_t due_ms; /* with a child, when to kill it; otherwise, when to start one */
+};
+
+static void publish(struct supervisor *supervisor, enum cg_command_state state) {
+    supervisor->status.state = state;
+    if (!cg_status_save(supervisor->guest, &supervisor->status))
+        cg_fail("record the command's status");
+}
+
+static void keep_output(struct supervisor *supervisor) {
+    char chunk[64 << 10]; /* all that a pipe holds */
+    ssize_t bytes = read(supervisor->output[0], chunk, sizeof chunk);
+
+    if (bytes > 0)
+        cg_log_append(supervisor->log, chunk, (size_t)bytes);
+}
+
+static void start(struct supervisor *supervisor) {
+    char **words = supervisor->order.words.items;
+    struct cg_spawn spawn = {.argv = words + 1,
+                             .directory = words[0][0] ? words[0] : NULL,
+                             .cgroup = CGROUP,
+                             .streams = {supervisor->guest->null, supervisor->output[1], supervisor->output[1]}};
+    enum cg_command_state state = CG_COMMAND_RUNNING;
+    struct cg_spawn_error error;
+
+    if (supervisor->order.head.needs_variables && !cg_variables_exist(supervisor->guest)) {
+        state = CG_COMMAND_NO_VARIABLES;
+    } else if (!cg_spawn(supervisor->guest, &spawn, &supervisor->child, &error)) {
+        state = error.is_directory ? CG_COMMAND_NO_DIRECTORY : CG_COMMAND_NO_PROGRAM;
+        if (state != supervisor->status.state)
+            cg_log_append(supervisor->log, error.message, strlen(error.message));
+    }
+    supervisor->started_ms = cg_now_ms();
+    supervisor->due_ms = state == CG_COMMAND_RUNNING ? CG_NEVER : supervisor->started_ms + FIRST_DELAY_MS;
+    publish(supervisor, state);
+}
+
+static bool is_outdated(const struct supervisor *supervisor) {
+    return supervisor->status.number != supervisor->order.head.number;
+}
+
+static void handle_exit(struct supervisor *supervisor) {
+    int64_t now_ms = cg_now_ms();
+
+    supervisor->status.exit_code = cg_child_wait(&supervisor->child);
+    supervisor->status.is_finished = supervisor->status.exit_code == 0 && !supervisor->order.head.has_words;
+    keep_output(supervisor);
+    if (is_outdated(supervisor))
+        return;
+    if (!supervisor->status.is_finished)
+        kill(-supervisor->child.pid, SIGKILL);
+    if (now_ms - supervisor->started_ms >= STABLE_MS)
+        supervisor->delay_ms = FIRST_DELAY_MS;
+    supervisor->due_ms = supervisor->status.is_finished ? CG_NEVER : now_ms + supervisor->delay_ms;
+    supervisor->delay_ms = MIN(2 * supervisor->delay_ms, LONGEST_DELAY_MS);
+    publish(supervisor, supervisor->status.is_finished ? CG_COMMAND_RUNNING : CG_COMMAND_EXITED);
+}
+
+/* Nothing of an earlier command, or of a supervisor that was killed, may run beside the new one. */
+static void begin_order(struct supervisor *supervisor) {
+    bool is_empty = supervisor->order.words.count < 2;
+
+    cg_cgroup_kill(supervisor->guest, CGROUP);
+    keep_output(supervisor);
+    cg_close(&supervisor->log);
+    if (is_outdated(supervisor))
+        cg_log_remove(supervisor->guest, supervisor->status.number);
+    supervisor->status = (struct cg_status){.number = supervisor->order.head.number, .is_finished = is_empty};
+    if (!is_empty)
+        supervisor->log = cg_log_open(supervisor->guest, supervisor->status.number);
+    supervisor->delay_ms = FIRST_DELAY_MS;
+    supervisor->due_ms = is_empty ? CG_NEVER : 0;
+    publish(supervisor, is_empty ? CG_COMMAND_RUNNING : CG_COMMAND_STARTING);
+}
+
+static void load_order(struct supervisor *supervisor) {
+    eventfd_read(supervisor->guest->wake_supervisor, &(eventfd_t){0});
+    struct cg_order order = cg_order_load(supervisor->guest);
+
+    /* An order that cannot be read is no reason to stop the program. */
+    if (order.head.number == 0)
+        return;
+    cg_words_done(&supervisor->order.words);
+    supervisor->order = order;
+}
+
+static void act(struct supervisor *supervisor) {
+    if (supervisor->child.fd < 0) {
+        if (is_outdated(supervisor))
+            begin_order(supervisor);
+        if (supervisor->order.words.items && supervisor->due_ms <= cg_now_ms())
+            start(supervisor);
+    } else if (is_outdated(supervisor) && (supervisor->due_ms == CG_NEVER || supervisor->due_ms <= cg_now_ms())) {
+        kill(-supervisor->child.pid, supervisor->due_ms == CG_NEVER ? SIGTERM : SIGKILL);
+        supervisor->due_ms = cg_now_ms() + STOP_MS;
+    }
+}
+
+void cg_supervisor_serve(const struct cg_guest *guest) {
+    struct supervisor supervisor = {
+        .guest = guest, .status = cg_status_load(guest), .child.fd = -1, .log = -1, .due_ms = CG_NEVER};
+
+    if (pipe2(supervisor.output, O_CLOEXEC) < 0 || fcntl(supervisor.output[0], F_SETFL, O_NONBLOCK) < 0) {
+        cg_fail("create a pipe for the command's output");
+        return;
+    }
+    load_order(&supervisor);
+    if (!supervisor.status.is_finished)
+        begin_order(&supervisor);
+    for (;;) {
+        act(&supervisor);
+        struct pollfd fds[] = {
+            {supervisor.output[0], POLLIN, 0}, {supervisor.child.fd, POLLIN, 0}, {guest->wake_supervisor, POLLIN, 0}};
+
+        poll(fds, CG_LENGTH(fds), cg_ms_until(supervisor.due_ms));
+        if (fds[0].revents)
+            keep_output(&supervisor);
+        if (fds[1].revents)
+            handle_exit(&supervisor);
+        if (fds[2].revents)
+            load_order(&supervisor);
+    }
+}

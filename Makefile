@@ -285,10 +285,10 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
 .PHONY: real-host
-real-host: ## the main job on the real cocoon CLI; needs COCOON, CLOUD_HYPERVISOR and GUEST_IMAGE (docs/real-host.md)
+real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/real-host.md)
 	@test/real-host/real_host.py check
 	@hack/deps real-host
-	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null
 	@VARIANT=$(VARIANT) test/real-host/real_host.py
 demo-env: ## prints the variables for a shell that talks to it: eval "$$(make -s demo-env)"

@@ -56,12 +56,6 @@ class ControlPlane(Cluster):
             self.forward_port(listener.fileno(), port)
         return (self.dir / "kubeconfig").read_text().replace("127.0.0.1", CLUSTER_ADDRESS).encode()
 
-    def push_image(self, path: pathlib.Path) -> str:
-        name = self.registry_url.removeprefix("http://") + "/guest:1"
-        subprocess.run(["skopeo", "copy", "--quiet", "--preserve-digests", "--dest-tls-verify=false", f"oci-archive:{path}",
-                        f"docker://{name}"], env=self.env, check=True)
-        return name
-
     def stop(self, remove=True):
         if self.activator:
             self.activator.kill()

@@ -2,6 +2,7 @@
 import time
 
 from cluster import Mismatch
+from guest_images import PLAIN, SYSTEMD
 from scenario import expect
 from session import Session, say
 
@@ -11,11 +12,20 @@ CLOCK_TOLERANCE_S = 5
 PLANT = """
 mkfifo /run/request /run/response
 echo 'n=0; while read _ < /run/request; do n=$((n + 1)); echo $n > /run/response; done' > /run/counter.sh
-systemd-run --quiet --unit=counter sh /run/counter.sh
 echo "own-$(hostname)" > /etc/hostname
 hostname -F /etc/hostname
-printf '[Match]\\nName=own0\\n' > /etc/systemd/network/10-own.network
 """
+PLANT_BY_KIND = {
+    PLAIN: """
+setsid -f sh /run/counter.sh < /dev/null > /dev/null 2>&1
+echo '192.0.2.1 own.test' >> /etc/hosts
+""",
+    SYSTEMD: """
+systemd-run --quiet --unit=counter sh /run/counter.sh
+printf '[Match]\\nName=own0\\n' > /etc/systemd/network/10-own.network
+"""}
+OWN_FILES = {PLAIN: "cat /etc/hostname && grep -F own.test /etc/hosts",
+             SYSTEMD: "sha256sum /etc/hostname /etc/systemd/network/10-own.network /etc/ssh/ssh_host_*_key"}
 IDENTITY = """
 echo clock=$(date +%s)
 read value < /proc/sys/kernel/random/boot_id; echo boot_id=$value
@@ -26,11 +36,14 @@ cd /sys/class/net; echo interfaces= *
 """
 # Direct I/O, because the page cache comes back with the memory and would hide a disk that did not.
 PROGRESS = """
-value=$(sha256sum /etc/hostname /etc/systemd/network/10-own.network /etc/ssh/ssh_host_*_key); echo files=$value
 echo > /run/request; read n < /run/response; echo counter=$n
 echo disk=$(test $n = 1 || dd if=/var/counted-$((n - 1)) iflag=direct bs=4096 status=none)
 echo $n | dd of=/var/counted-$n conv=fsync status=none
 """
+
+
+def plant(session: Session, pod: str) -> None:
+    session.in_guest(pod, PLANT + PLANT_BY_KIND[session.kind])
 
 
 def identity(session: Session, pod: str, more: str = "") -> dict[str, str]:
@@ -44,7 +57,7 @@ def identity(session: Session, pod: str, more: str = "") -> dict[str, str]:
 
 
 def read(session: Session, pod: str) -> dict[str, str]:
-    return identity(session, pod, PROGRESS)
+    return identity(session, pod, f"value=$({OWN_FILES[session.kind]}); echo files=$value{PROGRESS}")
 
 
 def expect_continued(pod: str, before: dict[str, str], after: dict[str, str]) -> None:

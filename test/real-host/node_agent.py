@@ -17,13 +17,19 @@ class NodeAgent:
         self.pid = self.snapshot_format = None
         self.peak_kib = 0
 
-    def install(self, program: pathlib.Path) -> None:
+    def install_program(self, program: pathlib.Path) -> None:
         """With those of this machine's libraries that the host's release of Debian does not have."""
-        self.host.write("/usr/local/bin/vk-cocoon", program.read_bytes(), "755")
+        path = f"/usr/local/bin/{program.name}"
+        self.host.write(path, program.read_bytes(), "755")
         libraries = dict(re.findall(r"(\S+) => (/\S+)", subprocess.check_output(["ldd", program], text=True)))
-        while missing := set(re.findall(r"(\S+) => not found", self.host.run("ldconfig; ldd /usr/local/bin/vk-cocoon"))):
+        while missing := set(re.findall(r"(\S+) => not found", self.host.run(f"ldconfig; ldd {path}"))):
             for name in missing:
                 self.host.write(f"/usr/local/lib/{name}", pathlib.Path(libraries.pop(name)).read_bytes(), "644")
+
+    def install(self, build: pathlib.Path) -> None:
+        self.install_program(build / "vk-cocoon")
+        self.install_program(build / "cocoon-image")
+        self.host.write("/usr/local/share/cocoon/boot-layer.tar", (build / "boot-layer.tar").read_bytes(), "644")
         self.host.write("/etc/systemd/system/vk-cocoon.service", (REPO / "packaging/vk-cocoon.service").read_bytes(), "644")
         self.host.run("systemctl daemon-reload")
 

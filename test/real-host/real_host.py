@@ -25,6 +25,7 @@ import manual  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace  # noqa: E402
 from control_plane import ControlPlane  # noqa: E402
 from demo_pool import client_python  # noqa: E402
+from guest_images import PLAIN, SYSTEMD, Images, default_layout  # noqa: E402
 from vm_host import Host, create_link, has_nested_kvm  # noqa: E402
 from scenario import expect  # noqa: E402
 from session import Session, say  # noqa: E402
@@ -36,14 +37,15 @@ PEAK_MIB_MAX = 48
 INPUTS = {
     "COCOON": "the cocoon CLI, from https://github.com/cocoonstack/cocoon/releases",
     "CLOUD_HYPERVISOR": "cloud-hypervisor-static, from https://github.com/cloud-hypervisor/cloud-hypervisor/releases",
-    "GUEST_IMAGE": "an OCI archive of a guest with cocoon-agent: "
+    "GUEST_IMAGE": "an OCI archive of a guest with systemd and cocoon-agent, or unset it: "
                    "skopeo copy docker://ghcr.io/cocoonstack/cocoon/ubuntu:24.04 oci-archive:guest.tar",
 }
 
 
 def check_inputs() -> None:
+    needed = {name: what for name, what in INPUTS.items() if name != "GUEST_IMAGE" or os.environ.get(name)}
     missing = [f"  {name}={os.environ.get(name, '')}: not a file. Set it to the path of {what}"
-               for name, what in INPUTS.items() if not os.path.isfile(os.environ.get(name, ""))]
+               for name, what in needed.items() if not os.path.isfile(os.environ.get(name, ""))]
     if os.geteuid() != 0 or platform.machine() != "x86_64":
         missing.append("  it needs root on an x86-64 machine")
     if missing:
@@ -71,7 +73,7 @@ def run_stages(state: dict, names: list[str]) -> bool:
     """Stops at the first failure, since a stage uses the guests that the one before it left."""
     session, passed = Session(state, VARIANT), 0
     try:
-        session.agent.install(session.cluster.build / "vk-cocoon")
+        session.agent.install(session.cluster.build)
         session.agent.run_with("v3")
         for name in names:
             say(f"{name}: {STAGES[name].__doc__}")
@@ -107,6 +109,7 @@ def run(state_file) -> bool:
     state_file.truncate(0)
     disk = host_disk.cached(manual.host_packages())  # needs the machine's own network
     client_python()
+    default_layout()
     enter_namespace()
     create_link()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-real-host-"))
@@ -117,9 +120,12 @@ def run(state_file) -> bool:
         host.start(disk, is_emulated)
         say("starting Kubernetes, a registry and the operator")
         cluster.start()
+        images = Images(directory, cluster.oci_registry)
+        images.publish_plain()
+        if archive := os.environ.get("GUEST_IMAGE"):
+            images.publish_systemd(archive)
         state = {"pid": os.getpid(), "dir": str(directory), "env": {k: cluster.env[k] for k in ("PATH", "KUBECONFIG")},
-                 "registry": cluster.oci_registry, "registry_pid": cluster.registry.pid,
-                 "image": cluster.push_image(pathlib.Path(os.environ["GUEST_IMAGE"]))}
+                 "registry": cluster.oci_registry, "registry_pid": cluster.registry.pid, "kind": SYSTEMD if archive else PLAIN}
         print(json.dumps(state), file=state_file, flush=True)
         prepare(host, cluster)
         has_passed = run_stages(state, names)
@@ -130,7 +136,8 @@ def run(state_file) -> bool:
     finally:
         host.stop()
         cluster.stop(remove=has_passed)
-        shutil.rmtree(directory / "registry", ignore_errors=True)
+        for large in ("registry", "images"):
+            shutil.rmtree(directory / large, ignore_errors=True)
     return has_passed
 
 

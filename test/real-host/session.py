@@ -4,12 +4,14 @@ import subprocess
 import time
 
 from cluster import Cluster, Mismatch, wait
+from guest_images import Images
 from node_agent import NodeAgent
 from scenario import expect
 from vm_host import PATIENCE, Host
 
 SET = "demo"
 MAIN = "demo-0"
+GUEST_MIB = 512
 BEGUN = time.monotonic()
 
 
@@ -23,10 +25,15 @@ class Session:
         self.cluster.env.update(state["env"])
         self.cluster.oci_registry = state["registry"]
         self.cluster.registry_url = "http://" + state["registry"].split("/")[0]
-        self.image, self.registry_pid = state["image"], state["registry_pid"]
+        self.kind, self.registry_pid = state["kind"], state["registry_pid"]
+        self.images = Images(self.cluster.dir, state["registry"])
         self.host = Host(self.cluster.dir)
         self.agent = NodeAgent(self.host, state["registry"])
         self.not_shown = []
+
+    def guest_spec(self, kind: str) -> dict:
+        return {"mode": "run", "image": self.images.name(kind), "guestAgentTimeoutSeconds": PATIENCE,
+                "resources": {"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}}}
 
     def try_kubectl(self, *words: str, data: str = "") -> subprocess.CompletedProcess:
         return subprocess.run(["kubectl", *words], env=self.cluster.env, input=data, text=True, capture_output=True,

@@ -10,16 +10,18 @@ import cli_compare
 import guest_state
 import manual
 from activators import endpoints_of
+from boot_time import startup
 from cluster import REPO, Mismatch, wait
 from demo_pool import claim_from_pool
 from guest_egress import egress
+from guest_files import files
+from guest_images import GREETINGS, LOG_LINE, PLAIN, PORT, REPOSITORY
 from node_agent import NODE
 from scenario import expect
-from session import MAIN, SET, Session, say
+from session import GUEST_MIB, MAIN, SET, Session, say
 from vm_host import PATIENCE
 
 MIB = 1 << 20
-GUEST_MIB = 512
 
 
 def node(s: Session) -> None:
@@ -41,8 +43,7 @@ def boot(s: Session) -> None:
     manifest = json.loads(s.cluster.kubectl("create", "--dry-run=client", "-o", "json", "-f", "-", input=text))
     agent, toolboxes = manifest["spec"]["agent"], manifest["spec"]["toolboxes"]
     for guest in (agent, *toolboxes):
-        guest.update(image=s.image, resources={"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}},
-                     guestAgentTimeoutSeconds=PATIENCE, lockRootPassword=guest is agent)
+        guest.update(s.guest_spec(s.kind), lockRootPassword=guest is agent)
     manifest["spec"]["snapshotPolicy"] = "never"  # the default keeps a tag of each deleted guest
     needs_pull = not s.host.records("image")
     s.cluster.apply(manifest)
@@ -53,7 +54,7 @@ def boot(s: Session) -> None:
         found[pod] = guest_state.identity(s, pod)
         say(f"  {pod} is Ready, and exec works")
     for pod in found:
-        s.in_guest(pod, guest_state.PLANT)
+        guest_state.plant(s, pod)
         expect(f"root's password in {pod}", s.in_guest(pod, "passwd -S root").split()[1], "L" if pod in agents else "P")
     guest_state.expect_forks([found[pod] for pod in agents])
     reasons = s.event_reasons(MAIN)
@@ -92,26 +93,46 @@ def expect_console(s: Session, pod: str) -> None:
     say(f"  attach shows the console of {pod}")
 
 
+def expect_logs(s: Session) -> None:
+    if s.kind == PLAIN:
+        expect("kubectl logs", wait("output of the image's program", PATIENCE, lambda: s.kubectl("logs", MAIN), 3), LOG_LINE)
+        say("  logs shows the output of the image's program")
+        return
+    lines = s.kubectl("logs", "--tail=5", MAIN).splitlines()
+    expect("kubectl logs", lines, s.host.cocoon("vm", "logs", s.vm_name(MAIN)).splitlines()[-5:])
+    say(f"  logs shows the last {len(lines)} lines of the hypervisor")
+    if not lines:
+        s.not_shown.append("the content of kubectl logs: the hypervisor logged nothing")
+
+
 def kubelet(s: Session) -> None:
     """exec, logs, attach and pod metrics"""
     done = s.try_kubectl("exec", "-i", MAIN, "--", "sh", "-c", "cat; echo problem >&2; exit 7", data="input\n")
     expect("exec", (done.stdout, done.stderr.splitlines()[:1], done.returncode), ("input\n", ["problem"], 7))
-    lines = s.kubectl("logs", "--tail=5", MAIN).splitlines()
-    expect("kubectl logs", lines, s.host.cocoon("vm", "logs", s.vm_name(MAIN)).splitlines()[-5:])
-    say(f"  exec passes stdin, stderr and the exit code; logs shows the last {len(lines)} lines of the hypervisor")
-    if not lines:
-        s.not_shown.append("the content of kubectl logs: the hypervisor logged nothing")
+    say("  exec passes stdin, stderr and the exit code")
+    expect_logs(s)
     for pod in sorted(s.cluster.pods())[:2]:  # a booted guest and a clone
         expect_metrics(s, pod)
         expect_console(s, pod)
 
 
-def ssh_greeting(endpoint: tuple[str, int]) -> bytes:
+def expect_greeting(s: Session, where: str, endpoint: tuple[str, int]) -> None:
     with socket.create_connection(endpoint, timeout=PATIENCE) as connection, connection.makefile("rb") as response:
-        return response.read(7)
+        expect(f"greeting {where}", response.read(len(GREETINGS[s.kind])), GREETINGS[s.kind])
 
 
-def resume_from_registry(s: Session, snapshot_format: str) -> None:
+def image_disks(s: Session) -> list[str]:
+    return sorted(s.host.run("find /var/lib/cocoon -name '*.erofs' -exec cksum {} +").splitlines())
+
+
+def remove_images(s: Session) -> None:
+    for image in s.host.records("image"):
+        s.host.cocoon("image", "rm", image["name"])
+    s.host.cocoon("gc")
+    expect("images and their disks", (s.host.records("image"), image_disks(s)), ([], []))
+
+
+def resume_from_registry(s: Session, snapshot_format: str, loses_image: bool = False) -> None:
     s.agent.run_with(snapshot_format)
     before = {pod: guest_state.read(s, pod) for pod in s.cluster.pods()}
     s.suspend()
@@ -121,13 +142,15 @@ def resume_from_registry(s: Session, snapshot_format: str) -> None:
         say(f"  {pod} is hibernated: {sum(layer['size'] for layer in manifest['layers']) / MIB:.0f} MiB in the registry")
     for name in s.host.snapshots():
         s.host.cocoon("snapshot", "rm", name)
+    if loses_image:
+        remove_images(s)
     s.agent.restart(meanwhile="rm -r /var/lib/cocoon/vk-staging")
     expect("local snapshots", s.host.snapshots(), [])
     s.plugin("wake", SET)
     for pod, state in before.items():
         guest_state.expect_resumed(s, pod, state)
         address = s.cluster.get("pod", pod)["status"]["podIP"]
-        expect(f"greeting at the new address of {pod}", ssh_greeting((address, 22)), b"SSH-2.0")
+        expect_greeting(s, f"at the new address of {pod}", (address, PORT))
     expect_metrics(s, MAIN)
 
 
@@ -145,8 +168,13 @@ def shrink(s: Session) -> None:
 
 
 def v3(s: Session) -> None:
-    """suspend in format v3, remove the local copies, resume from the registry"""
-    resume_from_registry(s, "v3")
+    """suspend in format v3, remove the local copies and the image, resume from the registry"""
+    before = image_disks(s)
+    resume_from_registry(s, "v3", loses_image=True)
+    # The guest has them mounted, so the same files at other offsets would not do.
+    after = image_disks(s)
+    expect("the image's disks are back, and those that differ", (bool(after), set(after) - set(before)), (True, set()))
+    say("  the host has the image again, with the same checksum")
 
 
 def incremental(s: Session) -> None:
@@ -187,12 +215,12 @@ def idle(s: Session) -> None:
     for cause in ("connection", "exec"):
         before = guest_state.read(s, MAIN)
         # An emulated guest needs more than the default threshold for its timer interrupts.
-        s.edit(idle={"suspendAfter": "30s", "cpuThreshold": "300m"}, service={"ports": [{"port": 22}]})
+        s.edit(idle={"suspendAfter": "30s", "cpuThreshold": "300m"}, service={"ports": [{"port": PORT}]})
         s.wait_until_suspended()
         expect("status.suspendReason", s.cluster.cocoonset(SET)["status"].get("suspendReason"), "Idle")
         if cause == "connection":
-            endpoint = endpoints_of(s.cluster.get("endpointslice", f"{SET}-cocoon"), "tcp-22")[0]
-            expect("greeting of the guest through the activator", ssh_greeting(endpoint), b"SSH-2.0")
+            endpoint = endpoints_of(s.cluster.get("endpointslice", f"{SET}-cocoon"), f"tcp-{PORT}")[0]
+            expect_greeting(s, "through the activator", endpoint)
         guest_state.expect_resumed(s, MAIN, before)
     s.edit(idle=None, service=None)
 
@@ -222,9 +250,7 @@ def kill(s: Session) -> None:
 
 def pool(s: Session) -> None:
     """a template, a pool and a claim, from the Python client"""
-    claim_from_pool(s.cluster, say, 2 * PATIENCE, {
-        "mode": "run", "image": s.image, "resources": {"limits": {"cpu": "1", "memory": f"{GUEST_MIB}Mi"}},
-        "guestAgentTimeoutSeconds": PATIENCE, "lockRootPassword": True})
+    claim_from_pool(s.cluster, say, 2 * PATIENCE, s.guest_spec(s.kind) | {"lockRootPassword": True})
 
 
 def delete(s: Session) -> None:
@@ -234,7 +260,7 @@ def delete(s: Session) -> None:
 
     def is_clean() -> bool:
         left = {"pods": list(s.cluster.pods()), "VMs": s.host.vms(), "snapshots": s.host.snapshots(),
-                "tags": {name: tags for name, tags in s.cluster.tags().items() if name != "guest"},
+                "tags": {name: tags for name, tags in s.cluster.tags().items() if name not in (REPOSITORY, "prepared-images")},
                 "hypervisors": s.host.run("pidof cloud-hypervisor || true"),
                 "network": s.host.run("ip netns list; ip -o link show type veth; find /var/lib/cni -name '10.*'"),
                 "files": s.host.run("find /var/lib/cocoon/{run,snapshot,vk-staging} -name packs -prune -o -size +1M -print")}
@@ -246,7 +272,8 @@ def delete(s: Session) -> None:
 
 def compare(s: Session) -> None:
     """the cases that cocoon-sim is held to, on this CLI"""
-    output = s.host.run(f"python3 - --image {s.image} --network cocoon-bridge --patience {PATIENCE} -- /usr/local/bin/cocoon",
+    image = s.images.publish_pullable(s.cluster.build / "boot-layer.tar") if s.kind == PLAIN else s.images.name(s.kind)
+    output = s.host.run(f"python3 - --image {image} --network cocoon-bridge --patience {PATIENCE} -- /usr/local/bin/cocoon",
                         (REPO / "test/cluster/cli_conformance.py").read_bytes())
     (REPO / "build/real-host-cli.json").write_text(output + "\n")
     observed = json.loads(output)
@@ -254,5 +281,5 @@ def compare(s: Session) -> None:
     say(f"  {len(observed)} cases, no unexplained difference")
 
 
-STAGES = {stage.__name__: stage
-          for stage in (node, boot, kubelet, v1, shrink, v3, incremental, rollback, idle, egress, kill, pool, delete, compare)}
+STAGES = {stage.__name__: stage for stage in (
+    node, boot, kubelet, v1, shrink, v3, incremental, files, rollback, idle, egress, kill, pool, delete, startup, compare)}

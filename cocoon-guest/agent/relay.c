@@ -13,13 +13,13 @@
 struct relay {
     struct cg_reader *reader;
     int *pipes;
-    struct cg_frame input;
+    struct cg_message input;
     size_t written; /* of the input */
     bool has_input_ended, is_broken;
 };
 
 static bool has_pending_input(const struct relay *relay) {
-    return relay->pipes[0] >= 0 && relay->input.type == CG_FRAME_STDIN && relay->written < relay->input.bytes;
+    return relay->pipes[0] >= 0 && relay->input.type == CG_MESSAGE_STDIN && relay->written < relay->input.bytes;
 }
 
 static void end_input(struct relay *relay) {
@@ -28,19 +28,19 @@ static void end_input(struct relay *relay) {
 }
 
 /* Input that the command no longer reads is discarded, so that the peer does not block. */
-static void take_frames(struct relay *relay) {
+static void take_messages(struct relay *relay) {
     while (!relay->has_input_ended && !has_pending_input(relay)) {
-        cg_frame_done(&relay->input);
+        cg_message_done(&relay->input);
         relay->written = 0;
         enum cg_next next = cg_reader_next(relay->reader, &relay->input);
 
         if (next == CG_NEXT_INVALID) {
-            cg_send_error(relay->reader->fd, "read input", "the frame is malformed or exceeds 8 MiB");
+            cg_send_error(relay->reader->fd, "read input", "the message is malformed or exceeds 8 MiB");
             relay->is_broken = true;
         }
-        if (next != CG_NEXT_FRAME)
+        if (next != CG_NEXT_MESSAGE)
             return;
-        if (relay->input.type == CG_FRAME_STDIN_CLOSE)
+        if (relay->input.type == CG_MESSAGE_STDIN_CLOSE)
             end_input(relay);
     }
 }
@@ -94,7 +94,7 @@ static bool transfer(struct relay *relay, int exit_fd, int64_t deadline_ms) {
     }
     if (fds[PEER].revents && !cg_reader_fill(relay->reader))
         end_input(relay);
-    take_frames(relay);
+    take_messages(relay);
     return fds[EXIT].revents != 0;
 }
 
@@ -103,7 +103,7 @@ void cg_relay(struct cg_reader *reader, struct cg_child *child, int pipes[3]) {
 
     for (int i = 0; i < 3; i++)
         fcntl(pipes[i], F_SETFL, O_NONBLOCK);
-    take_frames(&relay);
+    take_messages(&relay);
     while (!relay.is_broken && !transfer(&relay, child->fd, CG_NEVER))
         continue;
     if (relay.is_broken) {
@@ -123,5 +123,5 @@ void cg_relay(struct cg_reader *reader, struct cg_child *child, int pipes[3]) {
     }
     if (!relay.is_broken)
         cg_send_exit(reader->fd, code);
-    cg_frame_done(&relay.input);
+    cg_message_done(&relay.input);
 }

@@ -2,7 +2,7 @@
 #ifndef CG_AGENT_RELAY_H
 #define CG_AGENT_RELAY_H
 
-#include "agent/frame.h"
+#include "agent/message.h"
 #include "process/spawn.h"
 
 /* Blocks until the command has ended. `pipes` are this side's ends of its standard streams, and are closed.

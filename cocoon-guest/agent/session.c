@@ -29,7 +29,7 @@ static void close_pipes(int ends[3]) {
         cg_close(&ends[i]);
 }
 
-static void serve_exec(const struct cg_guest *guest, struct cg_reader *reader, const struct cg_frame *request,
+static void serve_exec(const struct cg_guest *guest, struct cg_reader *reader, const struct cg_message *request,
                        cg_verb *built_in) {
     struct cg_spawn spawn = {.argv = request->argv.items, .env = request->env.items, .streams = {-1, -1, -1}};
     bool is_built_in = cg_equal(spawn.argv[0], CG_PROGRAM_PATH);
@@ -57,14 +57,14 @@ static void serve_exec(const struct cg_guest *guest, struct cg_reader *reader, c
 }
 
 /* regen_machine_id is ignored: the CLI sets it for every clone, and only `setup` can tell a fork from a resume. */
-static void serve_reseed(const struct cg_guest *guest, int connection, const struct cg_frame *request) {
+static void serve_reseed(const struct cg_guest *guest, int connection, const struct cg_message *request) {
     if (cg_reseed(guest, request->data, request->bytes))
         cg_send_exit(connection, 0);
     else
         cg_send_error(connection, "reseed", strerror(errno));
 }
 
-/* Closing with unread input resets the connection, which can discard the last frames on their way to the peer. */
+/* Closing with unread input resets the connection, which can discard the last messages on their way to the peer. */
 static void await_close(int connection) {
     int64_t deadline_ms = cg_now_ms() + CLOSE_MS;
     char unread[4096];
@@ -78,22 +78,22 @@ static void await_close(int connection) {
 void cg_session_serve(const struct cg_guest *guest, int connection, cg_verb *built_in) {
     int64_t deadline_ms = cg_now_ms() + REQUEST_MS;
     struct cg_reader reader = {.fd = connection};
-    struct cg_frame request = {0};
+    struct cg_message request = {0};
     enum cg_next next = CG_NEXT_INCOMPLETE;
 
     while (next == CG_NEXT_INCOMPLETE && cg_await_readable(connection, deadline_ms) && cg_reader_fill(&reader))
         next = cg_reader_next(&reader, &request);
-    if (next != CG_NEXT_FRAME)
-        cg_send_error(connection, "read the request", "the frame is incomplete, malformed or exceeds 8 MiB");
-    else if (request.type == CG_FRAME_RESEED)
+    if (next != CG_NEXT_MESSAGE)
+        cg_send_error(connection, "read the request", "the message is incomplete, malformed or exceeds 8 MiB");
+    else if (request.type == CG_MESSAGE_RESEED)
         serve_reseed(guest, connection, &request);
-    else if (request.type != CG_FRAME_EXEC)
-        cg_send_error(connection, "read the request", "the first frame must be exec or reseed");
+    else if (request.type != CG_MESSAGE_EXEC)
+        cg_send_error(connection, "read the request", "the first message must be exec or reseed");
     else if (request.argv.count == 0)
         cg_send_error(connection, "exec", "argv is empty");
     else
         serve_exec(guest, &reader, &request, built_in);
-    cg_frame_done(&request);
+    cg_message_done(&request);
     free(reader.buffer);
     await_close(connection);
 }

@@ -5,7 +5,7 @@
 #include "system/text.h"
 
 #define CG_IMAGE_PATH "/.cocoon/image"
-#define CG_IMAGE_BYTES_MAX ((size_t)8 << 20)
+#define CG_IMAGE_BYTES_MAX ((size_t)1 << 20)
 
 struct cg_image {
     struct cg_words env, entrypoint, cmd;

@@ -1,4 +1,4 @@
-#include "agent/frame.h"
+#include "agent/message.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -11,27 +11,27 @@
 #define READ_BYTES ((size_t)64 << 10)
 #define ENVELOPE_BYTES 64
 
-void cg_frame_done(struct cg_frame *frame) {
-    cg_words_done(&frame->argv);
-    cg_words_done(&frame->env);
-    free(frame->data);
-    *frame = (struct cg_frame){0};
+void cg_message_done(struct cg_message *message) {
+    cg_words_done(&message->argv);
+    cg_words_done(&message->env);
+    free(message->data);
+    *message = (struct cg_message){0};
 }
 
-static bool decode_data(const char *text, size_t length, struct cg_frame *frame) {
-    frame->data = cg_resize(frame->data, length / 4 * 3);
-    return cg_base64_decode(text, length, frame->data, &frame->bytes);
+static bool decode_data(const char *text, size_t length, struct cg_message *message) {
+    message->data = cg_resize(message->data, length / 4 * 3);
+    return cg_base64_decode(text, length, message->data, &message->bytes);
 }
 
 /* Bulk input in its usual spelling bypasses the JSON parser, which would take most of an upload's time. */
-static bool parse_usual_input(const char *line, size_t length, struct cg_frame *frame) {
+static bool parse_usual_input(const char *line, size_t length, struct cg_message *message) {
     static const char head[] = "{\"type\":\"stdin\",\"data\":\"";
     size_t skipped = sizeof head - 1;
 
     if (length < skipped + 2 || memcmp(line, head, skipped) != 0 || memcmp(line + length - 2, "\"}", 2) != 0 ||
-        !decode_data(line + skipped, length - skipped - 2, frame))
+        !decode_data(line + skipped, length - skipped - 2, message))
         return false;
-    frame->type = CG_FRAME_STDIN;
+    message->type = CG_MESSAGE_STDIN;
     return true;
 }
 
@@ -39,7 +39,7 @@ static bool is_absent_or(const json_t *value, json_type type) {
     return !value || json_is_null(value) || json_typeof(value) == type;
 }
 
-static bool parse_object(json_t *object, struct cg_frame *frame) {
+static bool parse_object(json_t *object, struct cg_message *message) {
     static const char *const types[] = {"", "exec", "reseed", "stdin", "stdin_close"};
     json_t *argv = json_object_get(object, "argv"), *env = json_object_get(object, "env");
     json_t *data = json_object_get(object, "data"), *value;
@@ -50,25 +50,25 @@ static bool parse_object(json_t *object, struct cg_frame *frame) {
         return false;
     for (i = 0; i < CG_LENGTH(types); i++) {
         if (cg_equal(type, types[i]))
-            frame->type = (enum cg_frame_type)i;
+            message->type = (enum cg_message_type)i;
     }
     json_array_foreach (argv, i, value) {
         if (!json_is_string(value))
             return false;
-        cg_words_add(&frame->argv, json_string_value(value));
+        cg_words_add(&message->argv, json_string_value(value));
     }
     json_object_foreach (env, name, value) {
         if (!json_is_string(value) || !name[0] || strchr(name, '='))
             return false;
         char *variable CG_AUTO_FREE = cg_format("%s=%s", name, json_string_value(value));
 
-        cg_words_add(&frame->env, variable);
+        cg_words_add(&message->env, variable);
     }
-    return decode_data(json_string_value(data), json_string_length(data), frame);
+    return decode_data(json_string_value(data), json_string_length(data), message);
 }
 
-bool cg_frame_parse(const char *line, size_t length, struct cg_frame *ret) {
-    *ret = (struct cg_frame){0};
+bool cg_message_parse(const char *line, size_t length, struct cg_message *ret) {
+    *ret = (struct cg_message){0};
     if (parse_usual_input(line, length, ret))
         return true;
     json_t *object = json_loadb(line, length, 0, NULL);
@@ -76,23 +76,23 @@ bool cg_frame_parse(const char *line, size_t length, struct cg_frame *ret) {
 
     json_decref(object);
     if (!is_valid)
-        cg_frame_done(ret);
+        cg_message_done(ret);
     return is_valid;
 }
 
-enum cg_next cg_reader_next(struct cg_reader *reader, struct cg_frame *ret) {
+enum cg_next cg_reader_next(struct cg_reader *reader, struct cg_message *ret) {
     size_t start = reader->start, fresh = reader->end - reader->searched;
     const char *newline = fresh ? memchr(reader->buffer + reader->searched, '\n', fresh) : NULL;
 
     reader->searched = newline ? (size_t)(newline - reader->buffer) : reader->end;
     size_t length = reader->searched - start;
 
-    if (length > CG_FRAME_BYTES_MAX)
+    if (length > CG_MESSAGE_BYTES_MAX)
         return CG_NEXT_INVALID;
     if (!newline)
         return CG_NEXT_INCOMPLETE;
     reader->start = ++reader->searched;
-    return cg_frame_parse(reader->buffer + start, length, ret) ? CG_NEXT_FRAME : CG_NEXT_INVALID;
+    return cg_message_parse(reader->buffer + start, length, ret) ? CG_NEXT_MESSAGE : CG_NEXT_INVALID;
 }
 
 bool cg_reader_fill(struct cg_reader *reader) {

@@ -1,22 +1,28 @@
-/* The frames of cocoon-agent's protocol: one JSON object on each line, with data in base64. */
-#ifndef CG_AGENT_FRAME_H
-#define CG_AGENT_FRAME_H
+/* The messages of cocoon-agent's protocol: one JSON object on each line, with data in base64. */
+#ifndef CG_AGENT_MESSAGE_H
+#define CG_AGENT_MESSAGE_H
 
 #include "system/text.h"
 
-#define CG_FRAME_BYTES_MAX ((size_t)8 << 20)
+#define CG_MESSAGE_BYTES_MAX ((size_t)8 << 20)
 #define CG_CHUNK_BYTES ((size_t)32 << 10)
 
-enum cg_frame_type { CG_FRAME_UNKNOWN, CG_FRAME_EXEC, CG_FRAME_RESEED, CG_FRAME_STDIN, CG_FRAME_STDIN_CLOSE };
-struct cg_frame {
-    enum cg_frame_type type;
+enum cg_message_type {
+    CG_MESSAGE_UNKNOWN,
+    CG_MESSAGE_EXEC,
+    CG_MESSAGE_RESEED,
+    CG_MESSAGE_STDIN,
+    CG_MESSAGE_STDIN_CLOSE
+};
+struct cg_message {
+    enum cg_message_type type;
     struct cg_words argv, env; /* env: NAME=VALUE */
     uint8_t *data;
     size_t bytes;
 };
-/* Parses a line without its end. Release *ret with cg_frame_done; after a failure it is empty. */
-bool cg_frame_parse(const char *line, size_t length, struct cg_frame *ret);
-void cg_frame_done(struct cg_frame *frame);
+/* Parses a line without its end. Release *ret with cg_message_done; after a failure it is empty. */
+bool cg_message_parse(const char *line, size_t length, struct cg_message *ret);
+void cg_message_done(struct cg_message *message);
 
 /* Starts zeroed but for `fd`. The owner frees `buffer`. */
 struct cg_reader {
@@ -24,9 +30,9 @@ struct cg_reader {
     char *buffer;
     size_t start, searched, end, capacity;
 };
-enum cg_next { CG_NEXT_FRAME, CG_NEXT_INCOMPLETE, CG_NEXT_INVALID };
-/* Takes the next buffered frame, without reading. */
-enum cg_next cg_reader_next(struct cg_reader *reader, struct cg_frame *ret);
+enum cg_next { CG_NEXT_MESSAGE, CG_NEXT_INCOMPLETE, CG_NEXT_INVALID };
+/* Takes the next buffered message, without reading. */
+enum cg_next cg_reader_next(struct cg_reader *reader, struct cg_message *ret);
 /* Reads once, after CG_NEXT_INCOMPLETE. Returns false at the end of the stream or after an error. */
 bool cg_reader_fill(struct cg_reader *reader);
 

@@ -1,0 +1,49 @@
+/* The files that cocoon-guest reads: the image's configuration, its accounts and the pod's variables. */
+#include <string.h>
+
+#include "fuzz/fuzz.h"
+#include "process/user.h"
+#include "process/variables.h"
+#include "setup/password.h"
+
+static void check_image(const uint8_t *data, size_t size) {
+    struct cg_image image = cg_image_parse((const char *)data, size);
+
+    fuzz_require(image.workdir[0] == '/' && image.env.count + image.entrypoint.count + image.cmd.count <= size / 5);
+    cg_image_done(&image);
+}
+
+/* The first line is USER, and the rest both /etc/passwd and /etc/group. */
+static void check_accounts(struct fuzz_input input) {
+    char *wanted CG_AUTO_FREE = fuzz_line(&input);
+    char *passwd CG_AUTO_FREE = fuzz_rest(&input, NULL);
+    char *group CG_AUTO_FREE = cg_format("%s", passwd);
+    char *locked CG_AUTO_FREE = cg_password_remove(passwd);
+    struct cg_user user;
+
+    fuzz_require(!locked || (strstr(locked, "root:*") && !cg_password_remove(locked)));
+    if (cg_user_resolve(wanted, passwd, group, &user))
+        fuzz_require(user.uid != (uid_t)-1 && user.gid != (gid_t)-1 && user.groups[0] == user.gid && user.home[0]);
+}
+
+static void check_variables(struct fuzz_input input) {
+    char *text CG_AUTO_FREE = fuzz_rest(&input, NULL);
+    size_t length = strlen(text), rendered = 0;
+    struct cg_words variables = {0};
+    bool is_complete = cg_variables_parse(text, &variables);
+
+    for (size_t i = 0; i < variables.count; i++) {
+        rendered += strlen("export ''\n");
+        for (const char *at = variables.items[i]; *at; at++)
+            rendered += *at == '\'' ? strlen("'\\''") : 1;
+    }
+    fuzz_require(is_complete ? rendered == length : rendered < length);
+    cg_words_done(&variables);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    check_image(data, size);
+    check_accounts(fuzz_input_of(data, size));
+    check_variables(fuzz_input_of(data, size));
+    return 0;
+}

@@ -1,0 +1,127 @@
+/* Sessions whose command is a built-in call of this test, so that none reads or runs a file of this machine. */
+#include <check.h>
+#include <linux/vm_sockets.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+
+#include "agent/listener.h"
+#include "agent/message.h"
+#include "agent/session.h"
+#include "system/io.h"
+
+#define EXEC(verb) "{\"type\":\"exec\",\"argv\":[\"" CG_PROGRAM_PATH "\",\"" verb "\"],\"env\":null}\n"
+
+static pid_t server;
+
+static int play(const struct cg_guest *guest, size_t count, char **words) {
+    char chunk[4096] = "";
+
+    (void)guest, (void)count;
+    if (cg_equal(words[0], "die"))
+        raise(SIGKILL);
+    while (cg_equal(words[0], "flood"))
+        cg_write_all(STDOUT_FILENO, chunk, sizeof chunk);
+    char *input CG_AUTO_FREE = cg_read_all(STDIN_FILENO, SIZE_MAX, NULL);
+
+    return cg_write_all(STDERR_FILENO, input, strlen(input)) ? 3 : 1;
+}
+
+static int open_session(const char *request) {
+    int pair[2];
+
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair), 0);
+    int client = cg_pair_connect(pair[0]);
+
+    server = fork();
+    if (server == 0) {
+        close(client);
+        signal(SIGPIPE, SIG_IGN);
+        cg_session_serve(&(struct cg_guest){.random = -1}, cg_pair_accept(pair[1]), play);
+        _exit(0);
+    }
+    close(pair[0]);
+    close(pair[1]);
+    ck_assert(cg_write_all(client, request, strlen(request)));
+    return client;
+}
+
+static void close_session(int client) {
+    int status;
+
+    close(client);
+    ck_assert(waitpid(server, &status, 0) == server && status == 0);
+}
+
+static void expect_end(const char *request, const char *end) {
+    int client = open_session(request);
+    char *response CG_AUTO_FREE = cg_read_all(client, SIZE_MAX, NULL);
+
+    ck_assert_uint_ge(strlen(response), strlen(end));
+    ck_assert_str_eq(response + strlen(response) - strlen(end), end);
+    close_session(client);
+}
+
+START_TEST(session__carries_streams_and_exit_codes) {
+    expect_end(EXEC("echo") "{\"type\":\"stdin\",\"data\":\"YQ==\"}\n{\"type\":\"later\",\"data\":\"YQ==\"}\n"
+                            "{\"data\":\"YmM=\",\"type\":\"stdin\"}\n{\"type\":\"stdin_close\"}\n",
+               "{\"type\":\"stderr\",\"data\":\"YWJj\"}\n{\"type\":\"exit\",\"exit_code\":3}\n");
+    expect_end(EXEC("die"), "\"exit_code\":137}\n");
+}
+END_TEST
+
+START_TEST(session__an_error_is_the_last_message) {
+    expect_end("{\"type\":\"exec\"}\n", "argv is empty\"}\n");
+    expect_end("{\"type\":\"stdin\"}\n", "exec or reseed\"}\n");
+    expect_end("{\"type\":\"reseed\",\"data\":\"YQ==\"}\n", "reseed: Bad file descriptor\"}\n");
+    expect_end(EXEC("echo") "damaged\n", "malformed or exceeds 8 MiB\"}\n");
+}
+END_TEST
+
+START_TEST(session__an_endless_line_is_refused) {
+    char *line CG_AUTO_FREE = cg_format("%*s", (int)CG_MESSAGE_BYTES_MAX + 1, "");
+
+    expect_end(line, "exceeds 8 MiB\"}\n");
+}
+END_TEST
+
+START_TEST(session__ends_when_its_peer_has_gone) {
+    static const char *const requests[] = {EXEC("flood"), EXEC("echo") "{\"type\":\"std"};
+
+    for (size_t i = 0; i < CG_LENGTH(requests); i++) {
+        int client = open_session(requests[i]);
+
+        ck_assert(cg_await_readable(client, CG_NEVER));
+        close_session(client);
+    }
+    close_session(open_session("{\"type\":\"ex"));
+}
+END_TEST
+
+START_TEST(listener__only_the_host_is_a_peer) {
+    for (unsigned cid = 0; cid < 5; cid++) {
+        struct sockaddr_vm address = {.svm_family = AF_VSOCK, .svm_cid = cid};
+        struct sockaddr_storage peer = {0};
+
+        memcpy(&peer, &address, sizeof address);
+        ck_assert(cg_peer_is_host(&peer) == (cid == VMADDR_CID_HOST));
+    }
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("session");
+    TCase *tests = tcase_create("session");
+    tcase_add_test(tests, session__carries_streams_and_exit_codes);
+    tcase_add_test(tests, session__an_error_is_the_last_message);
+    tcase_add_test(tests, session__an_endless_line_is_refused);
+    tcase_add_test(tests, session__ends_when_its_peer_has_gone);
+    tcase_add_test(tests, listener__only_the_host_is_a_peer);
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+}

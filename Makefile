@@ -117,7 +117,7 @@ $(BUILD)/obj/libcocoon-common/%.o: EXTRA_CFLAGS = -Wconversion
 $(BUILD)/obj/cocoon-operator/%.o: EXTRA_CFLAGS = -Wconversion -Icocoon-operator
 $(BUILD)/obj/vk-cocoon/%.o: EXTRA_CFLAGS = -Wconversion -Ivk-cocoon
 $(BUILD)/obj/kubectl-cocoon/%.o: EXTRA_CFLAGS = -Wconversion -Ikubectl-cocoon
-$(BUILD)/obj/test/cocoon-sim/%.o: EXTRA_CFLAGS = -Itest/cocoon-sim
+$(BUILD)/obj/test/cocoon-sim/%.o: EXTRA_CFLAGS = -Itest/cocoon-sim -Icocoon-qemu
 $(BUILD)/obj/test/sim/%.o: EXTRA_CFLAGS = -Itest -Itest/sim -Ivk-cocoon -Icocoon-operator
 $(BUILD)/obj/test/support/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/obj/test/support/fake_kube_schema.o: EXTRA_CFLAGS = -Itest -DCC_TEST_CRDS='"$(CURDIR)/charts/cocoon/crds"'
@@ -175,9 +175,10 @@ $(NODE_AGENT): $(BUILD)/obj/vk-cocoon/main.o $(NODE_LIB) $(LIB)
 $(PLUGIN): $(BUILD)/obj/kubectl-cocoon/main.o $(PLUGIN_LIB) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
-$(COCOON_SIM): $(call objects,$(SIM_SOURCES)) $(LIB)
+$(COCOON_SIM): $(call objects,$(SIM_SOURCES) $(sort $(wildcard $(patsubst %,cocoon-qemu/%/*.c,host store cli)))) $(LIB)
 	$(say) LINK $@
-	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -Wl,--wrap=print_json,--wrap=archive_export,--wrap=archive_import,--wrap=sync_path \
+		-o $@ $^ $(LDLIBS)
 
 # Not part of `all`, since the first build downloads a kernel.
 BOOT_LAYER := $(BUILD)/boot-layer.tar

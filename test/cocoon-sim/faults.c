@@ -125,7 +125,7 @@ static int64_t number_or(const char *argument, int64_t fallback) {
 
 static void apply(const char *action, const char *argument) {
     if (strcmp(action, "absent") == 0 || strcmp(action, "lacks") == 0)
-        return; /* commands.c asks for these */
+        return; /* main.c asks for these */
     if (strcmp(action, "fail") == 0)
         die("%s", *argument ? argument : "injected fault");
     if (strcmp(action, "hang") == 0)
@@ -194,6 +194,10 @@ bool fault_is_set(const char *verb, const char *action, const char *argument) {
                  strcmp(fault.argument, argument) == 0;
     fclose(file);
     return is_set;
+}
+
+bool fault_verb_is(const char *verb) {
+    return cc_text_equal(timed.verb, verb);
 }
 
 void fault_middle(void) {

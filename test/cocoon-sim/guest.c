@@ -36,43 +36,6 @@ void guest_dir(char path[PATH_BYTES], const json_t *vm) {
     path_of(path, "%s/%s/%s", run_dir(), folder, cc_json_text(vm, "id"));
 }
 
-/* Start time of a process in clock ticks since boot (field 22 of its stat), 0 when it is gone or a zombie. */
-static int64_t start_ticks(int64_t pid) {
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%lld/stat", (long long)pid);
-    struct cc_buf stat cc_cleanup(cc_buf_done);
-    cc_buf_init(&stat, 4096);
-    if (pid <= 0 || cc_file_read(path, &stat, NULL))
-        return 0;
-    char *at = strrchr(stat.data, ')');
-    if (!at || at[2] == 'Z' || at[2] == 'X')
-        return 0;
-    char *rest = at + 2, *word = NULL;
-    for (int field = 3; field <= 22; field++)
-        word = strsep(&rest, " ");
-    int64_t ticks = 0;
-    return word && cc_parse_int64(word, 1, INT64_MAX, &ticks) ? ticks : 0;
-}
-
-static const json_t *private_of(const json_t *vm) {
-    return cc_json_member(vm, "sim");
-}
-
-bool guest_is_alive(const json_t *vm) {
-    int64_t started = cc_json_int(private_of(vm), "start_ticks", 0);
-    return started && start_ticks(cc_json_int(vm, "pid", 0)) == started;
-}
-
-void guest_kill(const json_t *vm) {
-    if (!guest_is_alive(vm))
-        return;
-    pid_t pid = (pid_t)cc_json_int(vm, "pid", 0);
-    kill(pid, SIGKILL);
-    kill(pid, SIGCONT);
-    for (int tries = 0; tries < 500 && guest_is_alive(vm); tries++)
-        usleep(10000);
-}
-
 bool guest_is_paused(const json_t *vm) {
     char path[64];
     struct cc_buf stat cc_cleanup(cc_buf_done);
@@ -82,12 +45,12 @@ bool guest_is_paused(const json_t *vm) {
     return at && (at[2] == 'T' || at[2] == 't');
 }
 
-void guest_pause(const json_t *vm, bool pause) {
+void guest_pause(const json_t *vm) {
     if (qemu_is(vm))
-        return pause ? qemu_capture(vm) : qemu_go_on(vm);
-    kill((pid_t)cc_json_int(vm, "pid", 0), pause ? SIGSTOP : SIGCONT);
+        return qemu_capture(vm);
+    kill((pid_t)cc_json_int(vm, "pid", 0), SIGSTOP);
     /* SIGSTOP takes effect asynchronously: wait until the kernel shows it, so that the copy is of one moment. */
-    while (pause && !guest_is_paused(vm) && guest_is_alive(vm))
+    while (!guest_is_paused(vm) && guest_is_alive(vm))
         usleep(1000);
 }
 
@@ -314,11 +277,8 @@ void guest_plug_nic(const json_t *vm) {
 pid_t guest_start(json_t *vm) {
     bool is_machine = qemu_is_wanted(vm);
     pid_t pid = is_machine ? qemu_start(vm) : guest_is_idle_wanted() ? start_idle(vm) : start_process(vm);
-    json_t *private = json_object();
-    cc_json_set_int(private, "start_ticks", start_ticks(pid));
+    vm_set_process(vm, pid);
     if (is_machine)
-        cc_json_set_bool(private, "qemu", true);
-    cc_json_set_new(vm, "sim", private);
-    cc_json_set_int(vm, "pid", pid);
+        cc_json_set_bool(cc_json_member(vm, "sim"), "qemu", true);
     return pid;
 }

@@ -8,31 +8,6 @@
 #include "base/json.h"
 #include "base/text.h"
 
-static void store_image(const char *kind, const char *name, const char *type, const char *digest, int64_t size) {
-    json_t *image cc_cleanup(cc_json_decref_p) = json_object();
-    char *now cc_cleanup(cc_free_p) = now_text();
-    cc_json_set_text(image, "id", digest);
-    cc_json_set_text(image, "name", name);
-    cc_json_set_text(image, "type", type);
-    cc_json_set_int(image, "size", size);
-    cc_json_set_text(image, "created_at", now);
-    char file[CC_SHA256_HEX_BYTES];
-    cc_sha256_hex_of(name, strlen(name), file); /* names hold '/' and ':' */
-    store_lock();
-    store_save(kind, file, image);
-    store_unlock();
-}
-
-int image_inspect_in(const char *kind, struct arguments *arguments) {
-    expect_words(arguments, 1, "image inspect IMAGE");
-    json_t *image cc_cleanup(cc_json_decref_p) = store_resolve(kind, arguments->words[0]);
-    if (!image)
-        die("image \"%s\": not found in any backend", arguments->words[0]);
-    fault_leave();
-    print_json(image);
-    return 0;
-}
-
 /* Of container images only those that are built for cocoon have a kernel. A URL is a cloud image. */
 static bool is_bootable(const char *ref) {
     return matches("^(https?://|ghcr\\.io/cocoonstack/cocoon/)", ref);
@@ -106,10 +81,6 @@ int image_import(struct arguments *arguments) {
     store_image("images", arguments->words[0], type, digest, size);
     fault_leave();
     return 0;
-}
-
-int image_inspect(struct arguments *arguments) {
-    return image_inspect_in("images", arguments);
 }
 
 int image_pull(struct arguments *arguments) {

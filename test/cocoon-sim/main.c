@@ -1,87 +1,99 @@
+/* The verbs and flags that cocoon-qemu does not share. The table has only what the real CLI has too; the older profile
+ * and the faults `absent` and `lacks` take entries out of it. */
 #include "sim.h"
 
 #include <errno.h>
-#include <regex.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "base/alloc.h"
 #include "base/text.h"
 
-static void remove_words(struct arguments *arguments, int at, int count) {
-    memmove(arguments->words + at, arguments->words + at + count,
-            (size_t)(arguments->count - at - count) * sizeof *arguments->words);
-    arguments->count -= count;
+#define OLDER_NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$"
+#define RESTORE_MODE OPTION("--restore-mode", "string", "how memory is loaded: copy|ondemand|mmap")
+#define CREATE_FLAGS                                                                                                   \
+    OPTION("--cpu-period-us", "int", "period of the CPU quota"),                                                       \
+        OPTION("--cpu-quota-us", "int", "CPU time in a period"),                                                       \
+        OPTION("--cpu-weight", "int", "share of the CPU, 1..10000"),                                                   \
+        OPTION("--disk-queue-size", "int", "ring depth of a disk"), OPTION("--name", "string", "name of the VM"),      \
+        OPTION("--network", "string", "name of a CNI conflist"), OPTION("--nics", "int", "number of NICs"),            \
+        SWITCH("--no-direct-io", "use the page cache for disks"),                                                      \
+        OPTION("--queue-size", "int", "ring depth of a NIC"), OUTPUT
+
+static int restore_in_mode(struct arguments *arguments) {
+    take_restore_mode(arguments);
+    return vm_restore(arguments);
 }
 
-/* Words after "--" belong to the guest's command. */
-static int option_limit(const struct arguments *arguments) {
-    for (int i = 0; i < arguments->count; i++)
-        if (strcmp(arguments->words[i], "--") == 0)
-            return i;
-    return arguments->count;
+static const struct verb verbs[] = {
+    {"image", "import", "NAME", "Read a cloud image from stdin", image_import, {0}},
+    {"image", "pull", "IMAGE", "Fetch an image", image_pull, {SWITCH("--force", "also when it is present")}},
+    {"vm",
+     "clone",
+     "[SNAPSHOT]",
+     "Make a VM from a snapshot",
+     vm_clone,
+     {CREATE_FLAGS, OPTION("--from-dir", "string", "directory of an exported snapshot"),
+      SWITCH("--pull", "fetch a missing base image"), RESTORE_MODE}},
+    {"vm", "net", "VM", "Change the number of NICs", vm_net, {OPTION("--nics", "int", "number of NICs")}},
+    {"vm", "restore", "VM SNAPSHOT", "Resume a VM from one of its snapshots", restore_in_mode, {OUTPUT, RESTORE_MODE}},
+    {"vm",
+     "run",
+     "IMAGE",
+     "Boot a new VM",
+     vm_run,
+     {CREATE_FLAGS, OPTION("--cpu", "int", "vCPUs (default 2)"), SWITCH("--fc", "use Firecracker"),
+      SWITCH("--hugepages", "memory in huge pages"), OPTION("--memory", "string", "size (default \"1G\")"),
+      SWITCH("--mergeable", "memory that the host may deduplicate"), SWITCH("--no-balloon", "no balloon device"),
+      SWITCH("--no-watchdog", "no watchdog device"), SWITCH("--shared-memory", "memory shared with the host"),
+      OPTION("--storage", "string", "size (default \"10G\")"), SWITCH("--windows", "the guest is Windows"),
+      OPTION("--password", "string", "of root in a cloud image (default \"cocoon\")")}},
+    {"vm", "stop", "VM", "Stop a VM", vm_stop, {SWITCH("--force", "without a shutdown")}},
+};
+
+static bool has_fault(const struct verb *verb, const char *action, const char *argument) {
+    char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s.%s", verb->group, verb->name);
+    return fault_is_set(name, action, argument);
 }
 
-const char *take_option(struct arguments *arguments, const char *name) {
-    size_t length = strlen(name);
-    for (int i = 0; i < option_limit(arguments); i++) {
-        char *word = arguments->words[i];
-        if (strncmp(word, name, length) == 0 && word[length] == '=') {
-            remove_words(arguments, i, 1);
-            return word + length + 1;
-        }
-        if (strcmp(word, name) != 0)
-            continue;
-        if (i + 1 >= arguments->count)
-            die("flag needs an argument: %s", name);
-        const char *value = arguments->words[i + 1];
-        remove_words(arguments, i, 2);
-        return value;
-    }
-    return NULL;
+static bool lacks(const struct verb *verb, const char *flag) {
+    return flag ? profile_lacks(flag) || has_fault(verb, "lacks", flag)
+                : profile_lacks(verb->name) || has_fault(verb, "absent", "");
 }
 
-bool take_flag(struct arguments *arguments, const char *name) {
-    for (int i = 0; i < option_limit(arguments); i++) {
-        if (strcmp(arguments->words[i], name) != 0)
-            continue;
-        remove_words(arguments, i, 1);
-        return true;
-    }
-    return false;
+static void enter(const struct verb *verb, int argc, char **argv) {
+    char *name cc_cleanup(cc_free_p) = verb ? cc_xasprintf("%s.%s", verb->group, verb->name) : cc_xstrdup("help");
+    fault_enter(name, argc, argv);
+    if (!profile_is_older() || !cc_text_starts_with(name, "snapshot."))
+        return;
+    const char *snapshot = take_option(&(struct arguments){argc, argv}, "--name");
+    if (snapshot && !matches(OLDER_NAME_PATTERN, snapshot))
+        die("snapshot name \"%s\" is invalid: must match %s (max 63 chars)", snapshot, OLDER_NAME_PATTERN);
 }
 
-int64_t take_number(struct arguments *arguments, const char *flag, int64_t min, int64_t max, int64_t fallback) {
-    const char *text = take_option(arguments, flag);
-    int64_t value = fallback;
-    if (text && !cc_parse_int64(text, min, max, &value))
-        die("invalid argument \"%s\" for \"%s\" flag: must be %lld-%lld", text, flag, (long long)min, (long long)max);
-    return value;
-}
-
-bool matches(const char *pattern, const char *text) {
-    regex_t compiled;
-    if (regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB))
-        die("regular expression %s", pattern);
-    bool is_match = regexec(&compiled, text, 0, NULL, 0) == 0;
-    regfree(&compiled);
-    return is_match;
-}
-
-void expect_words(const struct arguments *arguments, int count, const char *usage) {
-    for (int i = 0; i < arguments->count; i++)
-        if (arguments->words[i][0] == '-' && arguments->words[i][1])
-            die("unknown flag: %s (usage: %s)", arguments->words[i], usage);
-    if (arguments->count != count)
-        die("%d arguments, want %d (usage: %s)", arguments->count, count, usage);
+static int print_version(void) {
+    fault_enter("version", 0, NULL);
+    printf("Version:        %s\nGit hash:       HEAD\nBuilt:          now\nGolang version: none\n"
+           "OS/Arch:        linux/amd64\n",
+           profile_is_older() ? "v0.4.1-sim" : "v0.7.7-sim");
+    return 0;
 }
 
 int main(int argc, char **argv) {
     signal(SIGPIPE, SIG_IGN);
+    store_init("sim");
     if (argc == 3 && strcmp(argv[1], "guest") == 0)
         return guest_main(argv[2]);
     if (argc == 3 && strcmp(argv[1], "net-daemon") == 0)
         return network_daemon_main(argv[2]);
     if (cc_text_starts_with(program_invocation_short_name, "cocoon-macos"))
         return macos_main(argc - 1, argv + 1);
-    return commands_main(argc - 1, argv + 1);
+    if (argc == 2 && strcmp(argv[1], "version") == 0)
+        return print_version();
+    static const struct cli program = {"cocoon", "A simulated cocoon", verbs, CC_ARRAY_LENGTH(verbs), lacks, enter};
+    int status = commands_main(&program, argc - 1, argv + 1);
+    if (!fault_verb_is("help"))
+        fault_leave();
+    return status;
 }

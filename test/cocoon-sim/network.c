@@ -5,7 +5,6 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/if_tun.h>
 #include <net/if.h>
 #include <net/route.h>
 #include <sched.h>
@@ -13,7 +12,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -83,15 +81,7 @@ void nics_resize(json_t *nics, size_t count, const char *vm_id, const char *netw
     while (json_array_size(nics) > count)
         json_array_remove(nics, count);
     for (size_t i = json_array_size(nics); i < count; i++) {
-        unsigned char random[4];
-        if (getrandom(random, sizeof random, 0) != sizeof random)
-            die("no randomness");
-        json_t *nic = json_object();
-        char text[64];
-        snprintf(text, sizeof text, "tap%.8s-%zu", vm_id, i);
-        cc_json_set_text(nic, "tap", text);
-        snprintf(text, sizeof text, "02:c0:%02x:%02x:%02x:%02x", random[0], random[1], random[2], random[3]);
-        cc_json_set_text(nic, "mac", text);
+        json_t *nic = nic_new(vm_id, i);
         cc_json_set_int(nic, "num_queues", 2);
         cc_json_set_int(nic, "queue_size", 256);
         if (conflist_is_static(network))
@@ -166,19 +156,6 @@ void network_attach(const json_t *vm, pid_t pid) {
         (ip && !add_default_route(pid, ip)))
         die("network of %s could not be made (needs CAP_NET_ADMIN)", cc_json_text(vm, "id"));
     network_forget_neighbour(own);
-}
-
-int network_tap_open(const json_t *nic) {
-    struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};
-    int fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
-    snprintf(request.ifr_name, sizeof request.ifr_name, "%s", cc_json_text(nic, "tap"));
-    /* The threads of a machine that was just killed may hold the tap a moment longer. */
-    for (int tries = 0; fd < 0 || ioctl(fd, TUNSETIFF, &request); tries++) {
-        if (errno != EBUSY || tries == 500)
-            die("tap %s: %s (needs CAP_NET_ADMIN)", request.ifr_name, strerror(errno));
-        usleep(10000);
-    }
-    return fd;
 }
 
 void network_tap_join(const json_t *nic, const char *ip) {

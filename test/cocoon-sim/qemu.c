@@ -13,7 +13,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -23,13 +22,10 @@
 #include "base/json.h"
 #include "base/text.h"
 
-#define MEMORY_FILE "memory-ranges"
-#define DEVICES_FILE "device-state"
 #define RAM_BYTES (128 << 20)
 #define TAP_FD 3
 #define STEP_US 10000
 #define LAUNCH_STEPS 6000 /* a minute: a machine that emulates several others at once is slow */
-#define ANSWER_S 60
 #define REQUEST_BYTES 900
 #define ANSWER_BYTES QEMU_RESPONSE_BYTES
 
@@ -43,10 +39,15 @@ bool qemu_is(const json_t *vm) {
     return cc_json_bool(cc_json_member(vm, "sim"), "qemu");
 }
 
-static void file_path(char path[PATH_BYTES], const json_t *vm, const char *name) {
-    char directory[PATH_BYTES];
+/* Static storage. */
+static const char *folder_of(const json_t *vm) {
+    static char directory[PATH_BYTES];
     guest_dir(directory, vm);
-    path_of(path, "%s/%s", directory, name);
+    return directory;
+}
+
+static void file_path(char path[PATH_BYTES], const json_t *vm, const char *name) {
+    path_of(path, "%s/%s", folder_of(vm), name);
 }
 
 /* -1 when there is no such file. */
@@ -92,91 +93,9 @@ static void make_memory_dense(const json_t *vm) {
 /* --- sockets of a machine -------------------------------------------------------------------------------------------
  */
 
-/* Reads end after ANSWER_S. -1 when nobody listens. The folder's path may be longer than the address of a socket. */
-static int connect_to(const json_t *vm, const char *name) {
-    char directory[PATH_BYTES];
-    guest_dir(directory, vm);
-    int folder = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    struct timeval limit = {ANSWER_S, 0};
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", folder, name);
-    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    bool is_connected = folder >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
-    close(folder);
-    if (is_connected)
-        return fd;
-    close(fd);
-    return -1;
-}
-
-/* One line without its end; false at the end of the stream or the limit. */
-static bool read_line(int fd, char *line, size_t bytes) {
-    size_t used = 0;
-    for (char byte; read(fd, &byte, 1) == 1;) {
-        if (byte == '\n') {
-            line[used] = '\0';
-            return true;
-        }
-        if (byte != '\r' && used < bytes - 1)
-            line[used++] = byte;
-    }
-    return false;
-}
-
-/* The machine protocol (QMP): a new reference to what a command returns, NULL when it failed; events are passed over.
- */
-static json_t *monitor_call(int fd, const char *command, json_t *arguments) {
-    json_t *request cc_cleanup(cc_json_decref_p) = json_object();
-    cc_json_set_text(request, "execute", command);
-    if (arguments)
-        cc_json_set_new(request, "arguments", arguments);
-    char *text cc_cleanup(cc_free_p) = cc_json_dump(request);
-    char *line cc_cleanup(cc_free_p) = cc_xmalloc(ANSWER_BYTES);
-    if (send(fd, text, strlen(text), MSG_NOSIGNAL) != (ssize_t)strlen(text))
-        return NULL;
-    while (read_line(fd, line, ANSWER_BYTES)) {
-        json_t *answer cc_cleanup(cc_json_decref_p) = json_loads(line, 0, NULL);
-        json_t *returned = json_object_get(answer, "return");
-        if (returned)
-            return json_incref(returned);
-        if (json_object_get(answer, "error"))
-            return NULL;
-    }
-    return NULL;
-}
-
-static bool monitor_do(int fd, const char *command, json_t *arguments) {
-    json_t *returned cc_cleanup(cc_json_decref_p) = monitor_call(fd, command, arguments);
-    return returned != NULL;
-}
-
-/* `status` of what the query returns; "" when it failed. */
-static void monitor_status(int fd, const char *query, char status[64]) {
-    json_t *returned cc_cleanup(cc_json_decref_p) = monitor_call(fd, query, NULL);
-    snprintf(status, 64, "%s", cc_text_or(cc_json_text(returned, "status"), ""));
-}
-
-static int monitor_open(const json_t *vm) {
-    int fd = connect_to(vm, "monitor.sock");
-    if (fd >= 0 && !monitor_do(fd, "qmp_capabilities", NULL)) {
-        close(fd);
-        return -1;
-    }
-    return fd;
-}
-
-/* The migration leaves out memory that is mapped shared. Writer and reader must agree on that. */
-static bool migrate_devices(int monitor, const char *command, const char *uri) {
-    json_t *without_ram = json_pack("{s:[{s:s,s:b}]}", "capabilities", "capability", "x-ignore-shared", "state", true);
-    return monitor_do(monitor, "migrate-set-capabilities", without_ram) &&
-           monitor_do(monitor, command, json_pack("{s:s}", "uri", uri));
-}
-
 /* Exit status of a command in the guest, -1 when the agent does not answer; text gets its output. */
 static int agent_call(const json_t *vm, const char *command, char text[ANSWER_BYTES]) {
-    int fd = connect_to(vm, "agent.sock"), status = -1;
+    int fd = socket_connect(folder_of(vm), "agent.sock"), status = -1;
     char *token cc_cleanup(cc_free_p) = new_id(); /* a caller that was killed may have left its answer behind */
     char *request cc_cleanup(cc_free_p) = cc_xasprintf("\n%s %s\n", token, command);
     char *line cc_cleanup(cc_free_p) = cc_xmalloc(ANSWER_BYTES);
@@ -293,7 +212,7 @@ static bool has_ended(pid_t pid) {
 /* Until QEMU listens; its monitor is free for others afterwards. */
 static int wait_monitor(const json_t *vm, pid_t pid) {
     for (int step = 0; step < LAUNCH_STEPS; step++) {
-        int fd = monitor_open(vm);
+        int fd = monitor_open(folder_of(vm));
         if (fd >= 0)
             return fd;
         if (has_ended(pid))
@@ -314,17 +233,8 @@ bool qemu_set_address(const json_t *vm, const char *ip) {
 /* The real CLI replaces the NIC of a clone, and the guest then asks by DHCP. This guest can do neither, so it is told
  * its MAC and the address of guest_address(), and is off the bridge until then. */
 static void settle_restored(const json_t *vm, pid_t pid, int monitor, const char *ip) {
-    char status[64] = "";
-    if (!migrate_devices(monitor, "migrate-incoming", "exec:cat " DEVICES_FILE))
-        fail_launch(vm, pid, "the memory cannot be restored");
-    for (int step = 0; step < LAUNCH_STEPS; step++) {
-        monitor_status(monitor, "query-status", status);
-        if (!cc_text_equal(status, "inmigrate") || has_ended(pid))
-            break;
-        usleep(STEP_US);
-    }
-    /* Saved while it stood still, so it stands still. */
-    if ((!cc_text_equal(status, "running") && !cc_text_equal(status, "paused")) || !monitor_do(monitor, "cont", NULL))
+    int devices cc_cleanup(cc_fd_close_p) = open_file(folder_of(vm), DEVICES_FILE, O_RDONLY);
+    if (!monitor_load_devices(monitor, devices) || !monitor_resume(monitor))
         fail_launch(vm, pid, "the memory cannot be restored");
     remove_file(vm, DEVICES_FILE);
     if (ip && !qemu_set_address(vm, ip))
@@ -342,7 +252,7 @@ pid_t qemu_start(const json_t *vm) {
         die("launch: the memory cannot be restored: " DEVICES_FILE " is missing or empty");
     make_memory_dense(vm);
     char *ip cc_cleanup(cc_free_p) = guest_address(vm);
-    int tap = nic ? network_tap_open(nic) : -1;
+    int tap = nic ? tap_open(nic, 0) : -1;
     pid_t pid = fork();
     if (pid < 0)
         die("fork: %s", strerror(errno));
@@ -363,41 +273,19 @@ pid_t qemu_start(const json_t *vm) {
  * ----------------------------------------------------------------------------------
  */
 
-/* QEMU says "completed" when the last byte is in the pipe, so the file gets its name only when `cat` has ended. */
-static bool write_devices(const json_t *vm, int monitor) {
-    remove_file(vm, DEVICES_FILE);
-    bool is_begun =
-        migrate_devices(monitor, "migrate", "exec:cat > " DEVICES_FILE ".new && mv " DEVICES_FILE ".new " DEVICES_FILE);
-    for (int step = 0; is_begun && step < LAUNCH_STEPS; step++) {
-        char status[64];
-        monitor_status(monitor, "query-migrate", status);
-        if (cc_text_equal(status, "completed") && file_bytes(vm, DEVICES_FILE) > 0)
-            return true;
-        if (!*status || cc_text_equal(status, "failed") || cc_text_equal(status, "cancelled"))
-            return false;
-        usleep(STEP_US);
-    }
-    return false;
-}
-
 void qemu_capture(const json_t *vm) {
-    int monitor = monitor_open(vm);
-    if (monitor < 0)
-        die("save: vm %s: its monitor does not answer", cc_json_text(vm, "id"));
-    bool is_written = monitor_do(monitor, "stop", NULL) && write_devices(vm, monitor);
+    int devices cc_cleanup(cc_fd_close_p) = open_file(folder_of(vm), DEVICES_FILE, O_WRONLY | O_CREAT | O_TRUNC);
+    int monitor = monitor_open(folder_of(vm));
+    bool is_written = monitor >= 0 && monitor_pause(monitor) && monitor_save_devices(monitor, devices);
+    cc_fd_close(monitor);
     if (!is_written)
-        monitor_do(monitor, "cont", NULL);
-    close(monitor);
-    if (!is_written)
-        die("save: vm %s: the state of its devices cannot be written", cc_json_text(vm, "id"));
+        die("save: vm %s: %s", cc_json_text(vm, "id"), monitor_error());
 }
 
-void qemu_go_on(const json_t *vm) {
-    int monitor = monitor_open(vm);
-    if (monitor < 0 || !monitor_do(monitor, "cont", NULL))
-        die("save: vm %s does not go on", cc_json_text(vm, "id"));
-    close(monitor);
+bool qemu_resume(const json_t *vm) {
+    int monitor cc_cleanup(cc_fd_close_p) = monitor_open(folder_of(vm));
     remove_file(vm, DEVICES_FILE);
+    return monitor >= 0 && monitor_resume(monitor);
 }
 
 int qemu_command(const json_t *vm, int count, char **words) {

@@ -4,7 +4,7 @@
  * in its own network namespace whose memory is a counter that only grows (or, on demand, a real Linux under QEMU that
  * counts), real export archives, and faults on demand.
  *
- * It is a short-lived program: what cannot go on ends with die(). Environment:
+ * Its store, archives and most verbs are those of cocoon-qemu. Environment:
  *   COCOON_ROOT_DIR       state (default /var/lib/cocoon); COCOON_RUN_DIR (default <root>/run)
  *   COCOON_SIM_BRIDGE     bridge for the guests (default cocoon0); made when missing
  *   COCOON_SIM_SUBNET     first three octets of the guests' addresses (default 10.88.0)
@@ -26,36 +26,25 @@
 #include <stdio.h>
 #include <sys/types.h>
 
-#include "base/attributes.h"
-
-/* Prints "Error: <text>" on stderr and ends with exit 1. */
-CC_NORETURN void die(const char *format, ...) CC_PRINTF(1, 2);
-const char *env_or(const char *name, const char *fallback);
-
-/* --- paths and files: store.c ----------------------------------------------------------------------------------- */
-const char *root_dir(void);
-const char *run_dir(void);
-/* Formats into static storage of the caller's size; dies when too long. */
-#define PATH_BYTES 1024
-void path_of(char path[PATH_BYTES], const char *format, ...) CC_PRINTF(2, 3);
-void make_dirs(const char *path);
-void remove_tree(const char *path);
-/* The whole host is locked while metadata changes; not while a guest boots, a snapshot is copied or a stream runs. */
-void store_lock(void);
-void store_unlock(void);
-/* 26 characters A-Z2-7; caller frees. */
-char *new_id(void);
-/* RFC 3339 with nanoseconds; caller frees. */
-char *now_text(void);
-
-/* kind: "vms", "snapshots", "images". All returned objects are new references. */
-json_t *store_load(const char *kind, const char *id);              /* NULL when absent */
-void store_save(const char *kind, const char *id, json_t *record); /* atomic */
-void store_delete(const char *kind, const char *id);
-json_t *store_list(const char *kind); /* array by created_at */
-/* Exact id, else name, else a unique id prefix of 3 or more characters; NULL when there is none. Dies when ambiguous.
- */
-json_t *store_resolve(const char *kind, const char *reference);
+#include "cli/arguments.h"
+#include "cli/backend.h"
+#include "cli/commands.h"
+#include "cli/conflists.h"
+#include "cli/image.h"
+#include "cli/snapshot.h"
+#include "cli/vm.h"
+#include "cli/vm_config.h"
+#include "cli/vm_hibernate.h"
+#include "cli/vm_record.h"
+#include "host/files.h"
+#include "host/monitor.h"
+#include "host/process.h"
+#include "host/sockets.h"
+#include "host/sync.h"
+#include "host/tap.h"
+#include "host/util.h"
+#include "store/archive.h"
+#include "store/store.h"
 
 /* profile.c */
 bool profile_is_older(void);
@@ -66,6 +55,8 @@ bool profile_lacks(const char *verb_or_flag);
 void fault_enter(const char *verb, int argc, char **argv);
 /* Whether the fault file has this action with this argument for the verb, whatever the call number. */
 bool fault_is_set(const char *verb, const char *action, const char *argument);
+/* Whether this call is of that verb. */
+bool fault_verb_is(const char *verb);
 /* The half-way point of a verb that changes something: `die` faults end the process here by SIGKILL. */
 void fault_middle(void);
 /* The end: `lie` faults fail here although all was done. */
@@ -74,14 +65,10 @@ void fault_leave(void);
 /* --- guest.c, network.c ------------------------------------------------------------------------------------------ */
 /* Starts the guest process of a VM and its network; returns its pid. vm gets its address lease. Dies on failure. */
 pid_t guest_start(json_t *vm);
-/* True when the recorded process is alive (pid and start time match). */
-bool guest_is_alive(const json_t *vm);
-void guest_kill(const json_t *vm);
-void guest_pause(const json_t *vm, bool pause);
+void guest_pause(const json_t *vm);
 /* Of a guest that is a process. */
 bool guest_is_paused(const json_t *vm);
 bool guest_is_idle_wanted(void);
-void guest_dir(char path[PATH_BYTES], const json_t *vm);
 /* Word 0: the counter. Word 1: drawn at boot. */
 uint64_t guest_memory_word(const json_t *vm, size_t index);
 /* Entry of the guest process: `cocoon-sim guest <directory>`. */
@@ -118,9 +105,7 @@ bool network_set_address(pid_t pid, const char *ip);
 void network_forget_neighbour(const char *ip);
 /* At once: a namespace whose last process died is torn down by the kernel some time later and answers until then. */
 void network_detach(const json_t *vm);
-/* The tap of a NIC, made by this call; it is there for as long as somebody holds the descriptor (close-on-exec). */
-int network_tap_open(const json_t *nic);
-/* Puts it on the bridge, made when missing; the host forgets who had the address before. */
+/* Puts the tap on the bridge, made when missing; the host forgets who had the address before. */
 void network_tap_join(const json_t *nic, const char *ip);
 /* Caller frees. */
 char *network_gateway(void);
@@ -181,7 +166,7 @@ pid_t qemu_start(const json_t *vm);
 /* Stops the guest and writes device-state beside its RAM; dies, and the guest goes on, when that fails. */
 void qemu_capture(const json_t *vm);
 /* The guest runs again, and its device-state, a past one now, is removed. */
-void qemu_go_on(const json_t *vm);
+bool qemu_resume(const json_t *vm);
 /* Of a guest that does not run: its next start is a boot. */
 void qemu_forget_memory(const json_t *vm);
 bool qemu_set_address(const json_t *vm, const char *ip);
@@ -193,79 +178,18 @@ int qemu_command(const json_t *vm, int count, char **words);
 /* The same for a program of the guest's busybox, with any bytes in its words, input and output. */
 int qemu_program(const json_t *vm, int count, char **words, bool has_stdin);
 
-/* --- archive.c --------------------------------------------------------------------------------------------------- */
-/* Writes snapshot.json (envelope) and the files of directory as a tar on out (contract/05 chapter 5). */
-void archive_export(FILE *out, const json_t *config, const char *directory);
-/* Reads a plain or gzip tar; files into directory; returns the envelope's config (new reference). Dies on bad input. */
-json_t *archive_import(int in, const char *directory);
+/* --- backend.c and the verbs -------------------------------------------------------------------------------------- */
 /* Copies every file of one directory into another, holes kept. */
 void copy_files(const char *from, const char *to);
-
-/* --- vm_record.c ------------------------------------------------------------------------------------------------- */
-const char *vm_name(const json_t *vm);
-/* Commands print different parts of one record. */
-enum view { VIEW_INSPECT, VIEW_LIST, VIEW_CLONE };
-/* New reference to what the outside sees: no private field; a running record whose process is dead is stale. */
-json_t *vm_shown(const json_t *vm, enum view view);
-/* Prints it when output is "json". */
-void vm_print(const json_t *vm, enum view view, const char *output);
-/* New reference; dies with prefix before its message when there is no such VM. */
-json_t *vm_resolve(const char *prefix, const char *reference);
-/* The operation lock of a VM, held until the process ends. Every verb that changes a VM holds it. False when another
- * process has it and waits is false. */
-bool vm_lock(const char *id, bool waits);
-/* Waits for the lock, and gives the record as it is then. */
-json_t *vm_resolve_locked(const char *prefix, const char *reference);
-/* Reserves the name with a locked `creating` record; from here on a killed create leaves it behind. */
-json_t *vm_reserve(const char *name);
-void vm_save(json_t *vm, const char *state);
 /* Starts the guest from the files in its directory and records it as running since now. */
 void vm_boot(json_t *vm);
-void vm_mark_stopped(json_t *vm);
-/* Removes directory and record. */
-void vm_forget(const json_t *vm);
-
-/* --- snapshot.c -------------------------------------------------------------------------------------------------- */
-void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot);
-/* New reference; dies with verb before its message when the snapshot is absent or pending. */
-json_t *snapshot_finished(const char *verb, const char *reference);
-/* Pauses the guest of a locked VM, stores a snapshot and returns with the guest still paused. A taken name fails before
- * the pause; a later failure resumes the guest. */
-void snapshot_capture(json_t *vm, const char *verb, const char *name, const char *description);
-/* Copies the settings that a clone takes from its snapshot, except those that it has already. */
-void settings_inherit(json_t *to, const json_t *from);
-
-/* --- verbs -------------------------------------------------------------------------------------------------------- */
-struct arguments {
-    int count; /* words that are left */
-    char **words;
-};
-/* Takes "--name value" or "--name=value" out of the arguments; NULL when absent. */
-const char *take_option(struct arguments *arguments, const char *name);
-bool take_flag(struct arguments *arguments, const char *name);
-int64_t take_number(struct arguments *arguments, const char *flag, int64_t min, int64_t max, int64_t fallback);
 const char *take_restore_mode(struct arguments *arguments);
-/* pattern: an extended regular expression. */
-bool matches(const char *pattern, const char *text);
-/* Exactly count words must be left, none of them an option. */
-void expect_words(const struct arguments *arguments, int count, const char *usage);
-
-/* The words after `cocoon`. Refuses unknown verbs and flags; a verb sees every flag under its long name. */
-int commands_main(int argc, char **argv);
-typedef int verb_fn(struct arguments *arguments);
-verb_fn vm_run, vm_clone, vm_start, vm_stop, vm_hibernate, vm_restore, vm_remove, vm_net, vm_exec, vm_inspect, vm_list,
-    vm_logs, vm_status, vm_reclaim;
-verb_fn snapshot_save, snapshot_inspect, snapshot_list, snapshot_remove, snapshot_export, snapshot_import;
-verb_fn image_inspect, image_pull, image_import;
+verb_fn vm_run, vm_clone, vm_stop, vm_net, image_pull, image_import;
 /* The words after `cocoon-macos`: "vm run ...", contract/06 chapter 10. */
 int macos_main(int argc, char **argv);
-/* Presence and pull of the images of one CLI: "images", "macos-images". */
-int image_inspect_in(const char *kind, struct arguments *arguments);
+/* Pulls an image of one CLI: "images", "macos-images". */
 int image_pull_in(const char *kind, struct arguments *arguments);
 /* A snapshot does not contain its base image: dies unless the host has it, or pulls is set and it can be pulled. */
 void image_expect_base(const json_t *snapshot, bool pulls);
-
-/* Prints indented JSON and a line end. */
-void print_json(const json_t *value);
 
 #endif

@@ -99,11 +99,7 @@ static int guest_command(const json_t *vm, int count, char **words, bool has_std
 
 int vm_exec(struct arguments *arguments) {
     bool has_stdin = take_flag(arguments, "--interactive") || profile_is_older();
-    for (const char *pair; (pair = take_option(arguments, "--env"));)
-        if (pair[0] == '=' || !strchr(pair, '='))
-            die("--env \"%s\" must be KEY=VALUE", pair);
-    if (arguments->count < 3 || strcmp(arguments->words[1], "--") != 0)
-        die("usage: vm exec [-i] [-e K=V]... VM -- COMMAND...");
+    json_decref(take_exec_environment(arguments));
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("exec: ", arguments->words[0]);
     /* A paused guest answers when it is resumed. */
     for (int waited_ms = 0; guest_is_alive(vm) && guest_is_paused(vm); waited_ms += 10) {

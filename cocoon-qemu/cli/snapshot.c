@@ -1,33 +1,67 @@
-#include "sim.h"
+#include "cli/snapshot.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cli/arguments.h"
+#include "cli/backend.h"
+#include "cli/vm_record.h"
+#include "host/files.h"
+#include "host/monitor.h"
+#include "host/sync.h"
+#include "host/util.h"
+#include "store/archive.h"
+#include "store/store.h"
 
 #define NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._:/-]{0,62}$"
-#define OLDER_NAME_PATTERN "^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$"
 
 void snapshot_dir(char path[PATH_BYTES], const json_t *snapshot) {
     path_of(path, "%s/snapshot/localfile/%s", root_dir(), cc_json_text(snapshot, "id"));
 }
 
-json_t *snapshot_finished(const char *verb, const char *reference) {
+static json_t *snapshot_finished(const char *verb, const char *reference) {
     json_t *snapshot = store_resolve("snapshots", reference);
     if (!snapshot || cc_json_bool(snapshot, "pending"))
         die("%s: snapshot not found", verb);
     return snapshot;
 }
 
-/* A pending record reserves the name: a killed save or import leaves it behind. The host is locked by the caller. */
-static json_t *reserve(const char *name, bool is_save) {
-    const char *pattern = profile_is_older() ? OLDER_NAME_PATTERN : NAME_PATTERN;
-    if (!matches(pattern, name))
-        die("snapshot name \"%s\" is invalid: must match %s (max 63 chars)", name, pattern);
+static int lock_fd = -1;
+
+void snapshot_unlock(void) {
+    cc_fd_close_p(&lock_fd);
+}
+
+bool snapshot_lock(const json_t *snapshot, int operation) {
+    char path[PATH_BYTES];
+    snapshot_dir(path, snapshot);
+    snapshot_unlock();
+    lock_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (lock_fd < 0 && errno != ENOENT)
+        die("open %s: %m", path);
+    return lock_fd < 0 || lock_file(lock_fd, operation);
+}
+
+json_t *snapshot_open(const char *verb, const char *reference) {
+    json_t *before cc_cleanup(cc_json_decref_p) = snapshot_finished(verb, reference);
+    snapshot_lock(before, LOCK_SH);
+    return snapshot_finished(verb, cc_json_text(before, "id"));
+}
+
+/* A pending record reserves the name: a killed save or import leaves it behind. */
+static json_t *reserve(const char *name, bool is_save, char ret_files[PATH_BYTES]) {
+    if (!matches(NAME_PATTERN, name))
+        die("snapshot name \"%s\" is invalid: must match %s (max 63 chars)", name, NAME_PATTERN);
+    store_lock();
     json_t *taken = store_resolve("snapshots", name);
     if (taken && cc_text_equal(cc_json_text(taken, "name"), name)) {
         const char *id = cc_json_text(taken, "id");
@@ -43,6 +77,10 @@ static json_t *reserve(const char *name, bool is_save) {
     cc_json_set_text(snapshot, "created_at", now);
     cc_json_set_bool(snapshot, "pending", true);
     store_save("snapshots", id, snapshot);
+    snapshot_dir(ret_files, snapshot);
+    make_dirs(ret_files);
+    snapshot_lock(snapshot, LOCK_SH);
+    store_unlock();
     return snapshot;
 }
 
@@ -72,56 +110,58 @@ static void describe(json_t *snapshot, const json_t *vm, const char *description
     cc_json_set_text(snapshot, "hypervisor", cc_json_text(vm, "hypervisor"));
     if (!cc_text_is_empty(description))
         cc_json_set_text(snapshot, "description", description);
-    if (json_array_size(nics) == 0)
-        return;
-    cc_json_set_int(snapshot, "nics", (int64_t)json_array_size(nics));
-    if (profile_is_older())
-        return;
-    json_t *mtus = json_array();
-    for (size_t i = 0; i < json_array_size(nics); i++)
-        json_array_append_new(mtus, json_integer(1500));
-    cc_json_set_new(snapshot, "nic_mtus", mtus);
+    if (json_array_size(nics) > 0)
+        cc_json_set_int(snapshot, "nics", (int64_t)json_array_size(nics));
 }
 
-static void copy_guest(const json_t *vm, const json_t *snapshot) {
-    static const char *const of_the_host[] = {"console.log", "console.pty", "qemu.log"};
-    char from[PATH_BYTES], to[PATH_BYTES];
-    guest_dir(from, vm);
-    snapshot_dir(to, snapshot);
-    guest_write_devices(vm);
-    copy_files(from, to);
-    guest_shell_save(vm, to);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(of_the_host); i++) {
-        path_of(from, "%s/%s", to, of_the_host[i]);
-        unlink(from);
+static void sync_files(const char *directory) {
+    json_t *names cc_cleanup(cc_json_decref_p) = list_files(directory);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        char path[PATH_BYTES];
+        path_of(path, "%s/%s", directory, json_string_value(json_array_get(names, i)));
+        sync_path(path);
     }
+    sync_path(directory);
+}
+
+/* Drops the ids of removed snapshots, or checkpoints would grow the record without bound. */
+static void add_snapshot_id(json_t *vm, const json_t *snapshot) {
+    json_t *ids = json_pack("{s:{}}", cc_json_text(snapshot, "id")), *value;
+    const char *id;
+    json_object_foreach (json_object_get(vm, "snapshot_ids"), id, value) {
+        json_t *earlier cc_cleanup(cc_json_decref_p) = store_load("snapshots", id);
+        if (earlier)
+            json_object_set(ids, id, value);
+    }
+    cc_json_set_new(vm, "snapshot_ids", ids);
+    vm_save(vm, "running");
 }
 
 static const json_t *paused_vm;
 
 /* A capture that fails resumes its guest. */
 static void resume_at_exit(void) {
-    if (paused_vm)
-        guest_pause(paused_vm, false);
+    if (paused_vm && !guest_resume(paused_vm))
+        fprintf(stderr, "vm %s may still be paused; `vm start` resumes it\n", vm_name(paused_vm));
 }
 
-void snapshot_capture(json_t *vm, const char *verb, const char *name, const char *description) {
-    if (!guest_is_alive(vm))
-        die("%s: vm %s is not running", verb, cc_json_text(vm, "id"));
-    store_lock();
-    json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(cc_text_or(name, cc_json_text(vm, "id")), true);
-    store_unlock();
+void snapshot_capture(json_t *vm, const char *name, const char *description, bool stays_paused) {
+    char files[PATH_BYTES];
+    if (!vm_is_running(vm))
+        die("%s: vm %s is not running", stays_paused ? "hibernate" : "save", cc_json_text(vm, "id"));
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(cc_text_or(name, cc_json_text(vm, "id")), true, files);
     describe(snapshot, vm, description);
-    signal(SIGTERM, SIG_IGN); /* only SIGKILL leaves a guest paused */
+    /* Only SIGKILL leaves a guest paused. */
+    signal(SIGTERM, SIG_IGN);
+    signal(SIGINT, SIG_IGN);
+    signal(SIGHUP, SIG_IGN);
     atexit(resume_at_exit);
-    guest_pause(vm, true);
     paused_vm = vm;
-    fault_middle();
-    copy_guest(vm, snapshot);
-    if (!json_object_get(vm, "snapshot_ids"))
-        cc_json_set_new(vm, "snapshot_ids", json_object());
-    cc_json_set_new(json_object_get(vm, "snapshot_ids"), cc_json_text(snapshot, "id"), json_object());
-    vm_save(vm, "running");
+    guest_capture(vm, snapshot, files);
+    if (!stays_paused && !guest_resume(vm))
+        die("save: vm %s cannot be resumed: %s", vm_name(vm), monitor_error());
+    sync_files(files);
+    add_snapshot_id(vm, snapshot);
     finish(snapshot);
     paused_vm = NULL;
 }
@@ -130,16 +170,13 @@ int snapshot_save(struct arguments *arguments) {
     const char *name = take_option(arguments, "--name"), *description = take_option(arguments, "--description");
     expect_words(arguments, 1, "snapshot save [flags] VM");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("save: ", arguments->words[0]);
-    snapshot_capture(vm, "save", name, description);
-    guest_pause(vm, false);
-    fault_leave();
+    snapshot_capture(vm, name, description, false);
     return 0;
 }
 
 int snapshot_inspect(struct arguments *arguments) {
     expect_words(arguments, 1, "snapshot inspect SNAPSHOT");
     json_t *snapshot cc_cleanup(cc_json_decref_p) = snapshot_finished("inspect", arguments->words[0]);
-    fault_leave();
     print_json(snapshot);
     return 0;
 }
@@ -151,65 +188,39 @@ int snapshot_list(struct arguments *arguments) {
     for (size_t i = json_array_size(all); i-- > 0;)
         if (cc_json_bool(json_array_get(all, i), "pending"))
             json_array_remove(all, i);
-    fault_leave();
-    if (profile_is_older() && json_array_size(all) == 0)
-        puts("No snapshots found.");
-    else
-        print_json(all);
-    return 0;
-}
-
-int snapshot_remove(struct arguments *arguments) {
-    expect_words(arguments, 1, "snapshot rm SNAPSHOT");
-    json_t *snapshot cc_cleanup(cc_json_decref_p) = store_resolve("snapshots", arguments->words[0]);
-    if (!snapshot)
-        die("rm: resolve \"%s\": snapshot not found", arguments->words[0]);
-    char path[PATH_BYTES];
-    snapshot_dir(path, snapshot);
-    remove_tree(path);
-    fault_middle();
-    store_lock();
-    store_delete("snapshots", cc_json_text(snapshot, "id"));
-    store_unlock();
-    fault_leave();
+    print_json(all);
     return 0;
 }
 
 int snapshot_export(struct arguments *arguments) {
-    take_option(arguments, "--output");
+    if (!cc_text_equal(cc_text_or(take_option(arguments, "--output"), "-"), "-"))
+        die("export: only `--output -` is supported; redirect stdout to the file");
     expect_words(arguments, 1, "snapshot export SNAPSHOT -o -");
-    json_t *snapshot cc_cleanup(cc_json_decref_p) = snapshot_finished("export", arguments->words[0]);
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = snapshot_open("export", arguments->words[0]);
     char path[PATH_BYTES];
     snapshot_dir(path, snapshot);
     json_t *config cc_cleanup(cc_json_decref_p) = json_copy(snapshot);
     json_object_del(config, "created_at");
-    fault_middle();
-    archive_export(stdout, config, path);
-    fault_leave();
+    json_t *envelope cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:i,s:O,s:o}", "version", 1, "config", config, "files", list_files(path));
+    archive_export(STDOUT_FILENO, envelope, path);
     return 0;
 }
 
 int snapshot_import(struct arguments *arguments) {
     const char *name = take_option(arguments, "--name"), *description = take_option(arguments, "--description");
     expect_words(arguments, 0, "snapshot import --name NAME < ARCHIVE");
-    store_lock();
-    json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(name ? name : "imported", false);
-    store_unlock();
     char path[PATH_BYTES];
-    snapshot_dir(path, snapshot);
-    make_dirs(path);
-    fault_middle();
-    json_t *config cc_cleanup(cc_json_decref_p) = archive_import(dup(STDIN_FILENO), path);
-    const char *key;
-    json_t *value;
+    struct cc_err err;
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = reserve(name ? name : "imported", false, path);
+    json_t *config cc_cleanup(cc_json_decref_p) = NULL;
+    if (archive_import(dup(STDIN_FILENO), path, &config, &err))
+        die("import: %s", err.msg);
+    sync_path(path);
     /* The id is new and the name the caller's, whatever the envelope says (contract/05 chapter 5). */
-    json_object_foreach (config, key, value) {
-        if (strcmp(key, "id") != 0 && strcmp(key, "name") != 0)
-            json_object_set(snapshot, key, value);
-    }
+    json_object_update_missing(snapshot, config);
     if (!cc_text_is_empty(description))
         cc_json_set_text(snapshot, "description", description);
     finish(snapshot);
-    fault_leave();
     return 0;
 }

@@ -1,6 +1,7 @@
-/* The verbs that read, start, stop and remove a VM. */
-#include "sim.h"
+#include "cli/vm.h"
 
+#include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -10,14 +11,21 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cli/arguments.h"
+#include "cli/backend.h"
+#include "cli/vm_record.h"
+#include "host/files.h"
+#include "host/monitor.h"
+#include "host/util.h"
+#include "store/store.h"
 
 #define CONSOLE_LOG_BYTES_MAX ((size_t)16 * 1024 * 1024)
+#define STATUS_INTERVAL_MS 200
 
 int vm_inspect(struct arguments *arguments) {
     expect_words(arguments, 1, "vm inspect VM");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("inspect: ", arguments->words[0]);
     json_t *output cc_cleanup(cc_json_decref_p) = vm_shown(vm, VIEW_INSPECT);
-    fault_leave();
     print_json(output);
     return 0;
 }
@@ -35,7 +43,6 @@ int vm_list(struct arguments *arguments) {
     take_option(arguments, "--format");
     expect_words(arguments, 0, "vm list -o json");
     json_t *output cc_cleanup(cc_json_decref_p) = list_shown(VIEW_LIST);
-    fault_leave();
     print_json(output);
     return 0;
 }
@@ -43,29 +50,14 @@ int vm_list(struct arguments *arguments) {
 int vm_start(struct arguments *arguments) {
     expect_words(arguments, 1, "vm start VM");
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("", arguments->words[0]);
-    if (guest_is_alive(vm)) {
-        if (!profile_is_older())
-            guest_pause(vm, false); /* a save that was killed leaves its guest paused */
+    if (vm_is_running(vm)) {
+        /* A save that was killed leaves its guest paused. */
+        if (!guest_resume(vm))
+            die("start: vm %s cannot be resumed: %s", vm_name(vm), monitor_error());
         return 0;
     }
-    fault_middle();
-    /* A cold boot, also of a hibernated VM: what was in memory is gone. */
-    network_detach(vm);
-    guest_make_files(vm, 1);
-    vm_boot(vm);
-    fault_leave();
-    return 0;
-}
-
-int vm_stop(struct arguments *arguments) {
-    take_flag(arguments, "--force");
-    expect_words(arguments, 1, "vm stop [--force] VM");
-    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("", arguments->words[0]);
-    guest_kill(vm);
-    network_detach(vm);
-    fault_middle();
-    vm_mark_stopped(vm);
-    fault_leave();
+    guest_end(vm); /* the process of a launch that was killed */
+    guest_boot(vm);
     return 0;
 }
 
@@ -75,45 +67,16 @@ int vm_remove(struct arguments *arguments) {
     json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("", arguments->words[0]);
     if (guest_is_alive(vm) && !force)
         die("vm %s is running (force required)", arguments->words[0]);
-    guest_kill(vm);
-    network_detach(vm);
-    fault_middle();
+    guest_end(vm);
     vm_forget(vm);
-    fault_leave();
     return 0;
 }
 
-/* NICs are added and removed at the end; one that is added has a new MAC. Only the first is wired to the guest. */
-int vm_net(struct arguments *arguments) {
-    int64_t count = take_number(arguments, "--nics", 0, NICS_MAX, -1);
-    expect_words(arguments, 1, "vm net --nics N VM");
-    if (count < 0)
-        die("required flag(s) \"nics\" not set");
-    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve_locked("", arguments->words[0]);
-    if (cc_text_equal(cc_json_text(vm, "hypervisor"), "firecracker"))
-        die("net: unsupported backend firecracker");
-    if (!guest_is_alive(vm))
-        die("net: vm %s is not running", arguments->words[0]);
-    fault_middle();
-    json_t *nics = json_object_get(vm, "network_configs");
-    bool had_none = json_array_size(nics) == 0;
-    nics_resize(nics, (size_t)count, cc_json_text(vm, "id"), cc_json_text(cc_json_member(vm, "config"), "network"));
-    if (count == 0)
-        network_detach(vm);
-    else if (had_none)
-        guest_plug_nic(vm);
-    console_make_nets(vm);
-    vm_save(vm, "running");
-    fault_leave();
-    return 0;
-}
-
-/* The last lines that a real guest wrote to its serial console. */
-static int print_console_log(const json_t *vm, int64_t tail) {
+int print_console_log(const json_t *vm, int64_t tail) {
     char path[PATH_BYTES];
     struct cc_buf log cc_cleanup(cc_buf_done);
     guest_dir(path, vm);
-    strncat(path, "/console.log", sizeof path - strlen(path) - 1);
+    strncat(path, "/" CONSOLE_LOG, sizeof path - strlen(path) - 1);
     cc_buf_init(&log, CONSOLE_LOG_BYTES_MAX);
     if (cc_file_read(path, &log, NULL))
         die("logs: %s: cannot be read, or longer than %zu bytes", path, CONSOLE_LOG_BYTES_MAX);
@@ -125,17 +88,6 @@ static int print_console_log(const json_t *vm, int64_t tail) {
     for (size_t i = tail > 0 ? start : log.len; i < log.len; i++)
         if (log.data[i] != '\r')
             putchar(log.data[i]);
-    return 0;
-}
-
-int vm_logs(struct arguments *arguments) {
-    int64_t tail = take_number(arguments, "--tail", 0, INT32_MAX, 200);
-    expect_words(arguments, 1, "vm logs [--tail N] VM");
-    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("logs: ", arguments->words[0]);
-    if (qemu_is(vm))
-        return print_console_log(vm, tail);
-    for (int64_t i = tail < 3 ? 3 - tail : 0; i < 3; i++)
-        printf("cloud-hypervisor: %s: line %lld\n", vm_name(vm), (long long)i + 1);
     return 0;
 }
 
@@ -151,13 +103,13 @@ int vm_reclaim(struct arguments *arguments) {
     else if (vm && !is_locked)
         outcome = "busy";
     else if (vm) {
+        guest_end(vm);
         vm_forget(vm);
         outcome = "collected";
     }
     json_t *output cc_cleanup(cc_json_decref_p) = json_object();
     cc_json_set_text(output, "id", id);
     cc_json_set_text(output, "outcome", outcome);
-    fault_leave();
     print_json(output);
     return 0;
 }
@@ -168,7 +120,7 @@ static void emit(const char *event, const json_t *vm) {
     cc_json_set_new(line, "vm", json_incref((json_t *)vm));
     char *text cc_cleanup(cc_free_p) = cc_json_dump(line);
     if (puts(text) < 0 || fflush(stdout))
-        exit(0); /* nobody listens any more */
+        exit(0); /* the reader is gone */
 }
 
 static const json_t *find_id(const json_t *all, const char *id) {
@@ -209,8 +161,21 @@ int vm_status(struct arguments *arguments) {
                 emit("DELETED", vm);
         json_decref(before);
         before = after;
-        if (getppid() == 1)
-            exit(0); /* the daemon that started us is gone */
-        usleep(200000);
+        if (poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, STATUS_INTERVAL_MS) > 0)
+            exit(0); /* the reader is gone */
     }
+}
+
+json_t *take_exec_environment(struct arguments *arguments) {
+    json_t *environment = json_object();
+    for (const char *pair; (pair = take_option(arguments, "--env"));) {
+        char *name cc_cleanup(cc_free_p) = cc_xstrndup(pair, strcspn(pair, "="));
+        if (!*name || !strchr(pair, '='))
+            die("--env \"%s\" must be KEY=VALUE", pair);
+        if (json_object_set_new(environment, name, json_string(pair + strlen(name) + 1)))
+            die("--env %s is not UTF-8", name);
+    }
+    if (arguments->count < 3 || strcmp(arguments->words[1], "--") != 0)
+        die("usage: vm exec [-i] [-e K=V]... VM -- COMMAND...");
+    return environment;
 }

@@ -1,34 +1,30 @@
-#include "sim.h"
+#include "store/store.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
-#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/random.h>
-#include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "host/files.h"
+#include "host/sync.h"
+#include "host/util.h"
 
-void die(const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    fputs("Error: ", stderr);
-    vfprintf(stderr, format, arguments);
-    fputc('\n', stderr);
-    va_end(arguments);
-    exit(1);
+static const char *folder;
+static int lock_fd = -1;
+
+void store_init(const char *name) {
+    folder = name;
 }
 
-const char *env_or(const char *name, const char *fallback) {
-    return cc_text_or(getenv(name), fallback);
+const char *store_name(void) {
+    return folder;
 }
 
 const char *root_dir(void) {
@@ -43,53 +39,16 @@ const char *run_dir(void) {
     return path;
 }
 
-void path_of(char path[PATH_BYTES], const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    int length = vsnprintf(path, PATH_BYTES, format, arguments);
-    va_end(arguments);
-    if (length < 0 || length >= PATH_BYTES)
-        die("path too long: %s", path);
+void store_dir(char path[PATH_BYTES], const char *kind) {
+    path_of(path, "%s/%s/%s", root_dir(), folder, kind);
+    make_dirs(path);
 }
-
-void make_dirs(const char *path) {
-    char *copy cc_cleanup(cc_free_p) = cc_xstrdup(path);
-    for (char *slash = copy + 1;; slash++) {
-        if (*slash && *slash != '/')
-            continue;
-        char kept = *slash;
-        *slash = '\0';
-        if (mkdir(copy, 0750) && errno != EEXIST)
-            die("mkdir %s: %s", copy, strerror(errno));
-        *slash = kept;
-        if (!kept)
-            return;
-    }
-}
-
-static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *walk) {
-    (void)status;
-    (void)type;
-    (void)walk;
-    return remove(path);
-}
-
-void remove_tree(const char *path) {
-    nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
-}
-
-static int lock_fd = -1;
 
 void store_lock(void) {
     char path[PATH_BYTES];
-    path_of(path, "%s/sim", root_dir());
-    make_dirs(path);
-    path_of(path, "%s/sim/lock", root_dir());
-    lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
-    while (lock_fd >= 0 && flock(lock_fd, LOCK_EX) && errno == EINTR)
-        ;
-    if (lock_fd < 0)
-        die("lock %s: %s", path, strerror(errno));
+    store_dir(path, ".");
+    lock_fd = open_file(path, "lock", O_RDWR | O_CREAT);
+    lock_file(lock_fd, LOCK_EX);
 }
 
 void store_unlock(void) {
@@ -97,57 +56,42 @@ void store_unlock(void) {
     lock_fd = -1;
 }
 
-char *new_id(void) {
-    static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-    unsigned char bytes[26];
-    if (getrandom(bytes, sizeof bytes, 0) != sizeof bytes)
-        die("no randomness: %s", strerror(errno));
-    char *id = cc_xcalloc(1, sizeof bytes + 1);
-    for (size_t i = 0; i < sizeof bytes; i++)
-        id[i] = alphabet[bytes[i] & 31];
-    return id;
-}
-
-char *now_text(void) {
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    struct tm parts;
-    gmtime_r(&now.tv_sec, &parts);
-    char text[64];
-    strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
-    return cc_xasprintf("%s.%09ldZ", text, now.tv_nsec);
-}
-
 static void record_path(char path[PATH_BYTES], const char *kind, const char *id) {
-    path_of(path, "%s/sim/%s/%s.json", root_dir(), kind, id);
+    path_of(path, "%s/%s/%s/%s.json", root_dir(), folder, kind, id);
 }
 
 json_t *store_load(const char *kind, const char *id) {
     char path[PATH_BYTES];
     record_path(path, kind, id);
-    if (access(path, F_OK))
-        return NULL;
-    json_error_t why;
-    json_t *record = json_load_file(path, 0, &why);
-    if (!record && access(path, F_OK) == 0)
-        die("record %s: %s", path, why.text);
-    return record;
+    return read_json(path);
 }
 
 void store_save(const char *kind, const char *id, json_t *record) {
-    char path[PATH_BYTES], temporary[PATH_BYTES + 16];
-    path_of(path, "%s/sim/%s", root_dir(), kind);
-    make_dirs(path);
+    char directory[PATH_BYTES], path[PATH_BYTES], temporary[PATH_BYTES];
+    store_dir(directory, kind);
     record_path(path, kind, id);
-    snprintf(temporary, sizeof temporary, "%s.%d", path, (int)getpid());
-    if (json_dump_file(record, temporary, JSON_INDENT(2)) || rename(temporary, path))
-        die("write %s: %s", path, strerror(errno));
+    path_of(temporary, "%s.%d", path, (int)getpid());
+    /* One that could not be read back would fail every list. */
+    if (json_dumpb(record, NULL, 0, JSON_INDENT(2)) >= JSON_FILE_BYTES_MAX)
+        die("write %s: the record is larger than %zu bytes", path, JSON_FILE_BYTES_MAX);
+    if (json_dump_file(record, temporary, JSON_INDENT(2))) {
+        int cause = errno;
+        unlink(temporary);
+        die("write %s: %s", path, strerror(cause));
+    }
+    sync_path(temporary);
+    if (rename(temporary, path))
+        die("write %s: %m", path);
+    sync_path(directory);
 }
 
 void store_delete(const char *kind, const char *id) {
     char path[PATH_BYTES];
     record_path(path, kind, id);
-    unlink(path);
+    if (unlink(path) && errno != ENOENT)
+        die("remove %s: %m", path);
+    store_dir(path, kind);
+    sync_path(path);
 }
 
 static int by_creation(const void *a, const void *b) {
@@ -158,9 +102,11 @@ static int by_creation(const void *a, const void *b) {
 
 json_t *store_list(const char *kind) {
     char path[PATH_BYTES];
-    path_of(path, "%s/sim/%s", root_dir(), kind);
+    path_of(path, "%s/%s/%s", root_dir(), folder, kind);
     json_t *all = json_array();
     DIR *directory = opendir(path);
+    if (!directory && errno != ENOENT)
+        die("list %s: %m", path);
     if (!directory)
         return all;
     json_t **records = NULL;
@@ -209,9 +155,4 @@ json_t *store_resolve(const char *kind, const char *reference) {
     if (prefixes > 1)
         die("ambiguous ref \"%s\": multiple matches", reference);
     return by_prefix ? json_incref(by_prefix) : NULL;
-}
-
-void print_json(const json_t *value) {
-    char *text cc_cleanup(cc_free_p) = json_dumps(value, JSON_INDENT(2));
-    puts(text);
 }

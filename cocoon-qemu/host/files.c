@@ -1,0 +1,158 @@
+#include "host/files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/alloc.h"
+#include "base/buf.h"
+#include "base/file.h"
+#include "base/json.h"
+#include "host/sync.h"
+#include "host/util.h"
+
+#define CHUNK_BYTES 65536
+
+void path_of(char path[PATH_BYTES], const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    int length = vsnprintf(path, PATH_BYTES, format, arguments);
+    va_end(arguments);
+    if (length < 0 || length >= PATH_BYTES)
+        die("path too long: %s", path);
+}
+
+void make_dirs(const char *path) {
+    char *copy cc_cleanup(cc_free_p) = cc_xstrdup(path);
+    for (char *slash = copy + 1;; slash++) {
+        if (*slash && *slash != '/')
+            continue;
+        char kept = *slash;
+        *slash = '\0';
+        char parent[PATH_BYTES];
+        path_of(parent, "%s/..", copy);
+        if (mkdir(copy, 0700) == 0)
+            sync_path(parent);
+        else if (errno != EEXIST)
+            die("mkdir %s: %s", copy, strerror(errno));
+        *slash = kept;
+        if (!kept)
+            return;
+    }
+}
+
+static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *walk) {
+    (void)status;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
+void remove_tree(const char *path) {
+    nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+int open_file(const char *directory, const char *name, int flags) {
+    char path[PATH_BYTES];
+    struct stat status;
+    path_of(path, "%s/%s", directory, name);
+    int fd = open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+    if (fd < 0 || fstat(fd, &status))
+        die("open %s: %m", path);
+    if (!S_ISREG(status.st_mode))
+        die("open %s: not a regular file", path);
+    return fd;
+}
+
+int64_t file_size(int fd) {
+    struct stat status;
+    if (fstat(fd, &status))
+        die("fstat: %m");
+    return status.st_size;
+}
+
+bool lock_file(int fd, int operation) {
+    if (TEMP_FAILURE_RETRY(flock(fd, operation)) == 0)
+        return true;
+    if (errno != EWOULDBLOCK)
+        die("flock: %m");
+    return false;
+}
+
+json_t *read_json(const char *path) {
+    struct cc_buf bytes cc_cleanup(cc_buf_done);
+    struct cc_err err;
+    json_t *value = NULL;
+    cc_buf_init(&bytes, JSON_FILE_BYTES_MAX);
+    int rc = cc_file_read(path, &bytes, &err);
+    if (rc == CC_NOT_FOUND)
+        return NULL;
+    if (rc || cc_json_parse(bytes.data, bytes.len, bytes.limit, &value, &err))
+        die("read %s: %s", path, err.msg);
+    return value;
+}
+
+static int only_files(const struct dirent *entry) {
+    return entry->d_type == DT_REG || (entry->d_type == DT_UNKNOWN && entry->d_name[0] != '.');
+}
+
+json_t *list_files(const char *directory) {
+    struct dirent **entries;
+    int count = scandir(directory, &entries, only_files, alphasort);
+    if (count < 0)
+        die("list %s: %m", directory);
+    json_t *names = json_array();
+    for (int i = 0; i < count; i++) {
+        json_array_append_new(names, json_string(entries[i]->d_name));
+        free(entries[i]);
+    }
+    free(entries);
+    return names;
+}
+
+bool write_all(int fd, const void *bytes, size_t count) {
+    for (size_t done = 0; done < count;) {
+        ssize_t written = TEMP_FAILURE_RETRY(write(fd, (const char *)bytes + done, count - done));
+        if (written < 0)
+            return false;
+        done += (size_t)written;
+    }
+    return true;
+}
+
+bool next_run(int fd, struct run *run) {
+    off_t start = lseek(fd, run->offset + run->length, SEEK_DATA);
+    if (start < 0 && errno == ENXIO)
+        return false;
+    off_t end = start < 0 ? -1 : lseek(fd, start, SEEK_HOLE);
+    if (end < 0)
+        die("find the holes of a file: %m");
+    *run = (struct run){start, end - start};
+    return true;
+}
+
+void copy_data(int from, int to, bool skips_zeros, const char *what) {
+    static char chunk[CHUNK_BYTES];
+    if (ftruncate(to, file_size(from)))
+        die("copy %s: %m", what);
+    for (struct run run = {0}; next_run(from, &run);) {
+        for (int64_t at = run.offset, end = at + run.length; at < end;) {
+            ssize_t got = pread(from, chunk, (size_t)MIN(end - at, CHUNK_BYTES), at);
+            if (got <= 0)
+                die("copy %s: %s", what, got ? strerror(errno) : "the file has shrunk");
+            bool is_hole = skips_zeros && chunk[0] == 0 && memcmp(chunk, chunk + 1, (size_t)got - 1) == 0;
+            if (!is_hole && (lseek(to, at, SEEK_SET) < 0 || !write_all(to, chunk, (size_t)got)))
+                die("copy %s: %m", what);
+            at += got;
+        }
+    }
+}

@@ -1,0 +1,28 @@
+/* QEMU's machine protocol (QMP). QEMU serves one connection at a time. After a failure, monitor_error() has the cause.
+ */
+#ifndef CQ_HOST_MONITOR_H
+#define CQ_HOST_MONITOR_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define MONITOR_SOCKET "monitor.sock"
+#define MEMORY_FILE "memory-ranges"
+#define DEVICES_FILE "device-state"
+#define DEVICES_BYTES_MAX (INT64_C(64) << 20)
+
+/* Connects to MONITOR_SOCKET; -1 on failure. */
+int monitor_open(const char *directory);
+bool monitor_do(int monitor, const char *command, json_t *take_arguments);
+/* Stops the guest, also after a save that was killed. */
+bool monitor_pause(int monitor);
+bool monitor_resume(int monitor);
+/* Writes the state of a paused machine to a file, without the memory that is mapped shared. */
+bool monitor_save_devices(int monitor, int file);
+/* Loads that state into a QEMU started with `-incoming defer`. The guest stays paused. */
+bool monitor_load_devices(int monitor, int file);
+/* Static storage. */
+const char *monitor_error(void);
+
+#endif

@@ -1,0 +1,72 @@
+#include "host/process.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/buf.h"
+#include "base/file.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "host/files.h"
+#include "host/util.h"
+
+#define EXIT_MS 120000
+#define BOOT_ID_LENGTH 36
+
+int64_t start_ticks(int64_t pid) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%lld/stat", (long long)pid);
+    struct cc_buf stat cc_cleanup(cc_buf_done);
+    cc_buf_init(&stat, 4096);
+    struct cc_err err;
+    if (cc_file_read(path, &stat, &err)) {
+        if (access(path, F_OK) == 0) /* unknown is not dead */
+            die("%s", err.msg);
+        return 0;
+    }
+    char *at = strrchr(stat.data, ')');
+    if (!at || at[2] == 'Z' || at[2] == 'X')
+        return 0;
+    char *rest = at + 2, *word = NULL;
+    for (int field = 3; field <= 22; field++)
+        word = strsep(&rest, " ");
+    int64_t ticks = 0;
+    return word && cc_parse_int64(word, 1, INT64_MAX, &ticks) ? ticks : 0;
+}
+
+const char *host_boot_id(void) {
+    static char id[BOOT_ID_LENGTH + 1];
+    if (*id)
+        return id;
+    int fd cc_cleanup(cc_fd_close_p) = open_file("/proc/sys/kernel/random", "boot_id", O_RDONLY);
+    if (read(fd, id, BOOT_ID_LENGTH) != BOOT_ID_LENGTH)
+        die("read the host's boot id: %m");
+    return id;
+}
+
+json_t *process_identity(pid_t pid) {
+    return json_pack("{s:I,s:s}", "start_ticks", (json_int_t)start_ticks(pid), "boot_id", host_boot_id());
+}
+
+bool process_is_alive(pid_t pid, const json_t *identity) {
+    int64_t started = cc_json_int(identity, "start_ticks", 0);
+    const char *boot_id = cc_json_text(identity, "boot_id");
+    return started && (!boot_id || cc_text_equal(boot_id, host_boot_id())) && start_ticks(pid) == started;
+}
+
+void process_kill(pid_t pid, const json_t *identity) {
+    /* Opened before the check, so that the signal cannot reach a later owner of the pid. */
+    int handle cc_cleanup(cc_fd_close_p) = (int)syscall(SYS_pidfd_open, pid, 0);
+    if (!process_is_alive(pid, identity))
+        return;
+    if (syscall(SYS_pidfd_send_signal, handle, SIGKILL, NULL, 0) && errno != ESRCH)
+        die("kill process %d: %m", pid);
+    if (poll(&(struct pollfd){.fd = handle, .events = POLLIN}, 1, EXIT_MS) != 1)
+        die("kill process %d: still running after %d s", pid, EXIT_MS / 1000);
+}

@@ -1,0 +1,56 @@
+#include "host/sockets.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "host/util.h"
+
+static int open_socket(const char *directory, const char *name, bool listens) {
+    int folder cc_cleanup(cc_fd_close_p) = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", folder, name);
+    if (listens) {
+        unlink(address.sun_path);
+        if (bind(fd, (struct sockaddr *)&address, sizeof address) == 0 && listen(fd, SOMAXCONN) == 0)
+            return fd;
+    } else {
+        socket_set_timeout(fd, RESPONSE_S);
+        if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0)
+            return fd;
+    }
+    cc_fd_close(fd);
+    return -1;
+}
+
+int socket_listen(const char *directory, const char *name) {
+    int fd = open_socket(directory, name, true);
+    if (fd < 0)
+        die("listen on %s/%s: %m", directory, name);
+    return fd;
+}
+
+int socket_connect(const char *directory, const char *name) {
+    return open_socket(directory, name, false);
+}
+
+void socket_set_timeout(int fd, int seconds) {
+    struct timeval limit = {seconds, 0};
+    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+}
+
+bool read_line(int fd, char *line, size_t bytes) {
+    for (size_t used = 0; used < bytes && TEMP_FAILURE_RETRY(read(fd, line + used, 1)) == 1; used++) {
+        if (line[used] == '\n') {
+            line[used - (used > 0 && line[used - 1] == '\r')] = '\0';
+            return true;
+        }
+    }
+    return false;
+}

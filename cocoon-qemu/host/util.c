@@ -1,0 +1,69 @@
+#include "host/util.h"
+
+#include <poll.h>
+#include <regex.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <time.h>
+
+#include "base/alloc.h"
+#include "base/text.h"
+
+void die(const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    fputs("Error: ", stderr);
+    vfprintf(stderr, format, arguments);
+    fputc('\n', stderr);
+    va_end(arguments);
+    exit(1);
+}
+
+const char *env_or(const char *name, const char *fallback) {
+    return cc_text_or(getenv(name), fallback);
+}
+
+bool matches(const char *pattern, const char *text) {
+    regex_t compiled;
+    if (regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB))
+        die("regular expression %s", pattern);
+    bool is_match = regexec(&compiled, text, 0, NULL, 0) == 0;
+    regfree(&compiled);
+    return is_match;
+}
+
+void random_bytes(void *ret, size_t count) {
+    if (getrandom(ret, count, 0) != (ssize_t)count)
+        die("getrandom: %m");
+}
+
+char *new_id(void) {
+    static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+    unsigned char bytes[26];
+    random_bytes(bytes, sizeof bytes);
+    char *id = cc_xcalloc(1, sizeof bytes + 1);
+    for (size_t i = 0; i < sizeof bytes; i++)
+        id[i] = alphabet[bytes[i] & 31];
+    return id;
+}
+
+char *now_text(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    struct tm parts;
+    gmtime_r(&now.tv_sec, &parts);
+    char text[64];
+    strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts);
+    return cc_xasprintf("%s.%09ldZ", text, now.tv_nsec);
+}
+
+void print_json(const json_t *value) {
+    char *text cc_cleanup(cc_free_p) = json_dumps(value, JSON_INDENT(2));
+    puts(text);
+}
+
+void pause_ms(int ms) {
+    poll(NULL, 0, ms);
+}

@@ -1,0 +1,15 @@
+/* Reads the responses of cocoon-agent's protocol, one JSON object on each line. The guest may be hostile. */
+#ifndef CQ_MACHINE_AGENT_H
+#define CQ_MACHINE_AGENT_H
+
+#include <stddef.h>
+
+#include "base/error.h"
+
+#define AGENT_LINE_BYTES_MAX ((size_t)1 << 20)
+
+/* Copies the command's output to the two descriptors until it exits. *ret_status: 0 to 255. Errors: PROTOCOL, LIMIT,
+ * and IO for the agent's own error or a session that ends early. */
+CC_MUST_USE int agent_receive(int session, int out, int error, int *ret_status, struct cc_err *err);
+
+#endif

@@ -1,0 +1,86 @@
+#include "machine/create.h"
+
+#include <stdlib.h>
+
+#include "base/json.h"
+#include "cli/arguments.h"
+#include "cli/backend.h"
+#include "cli/snapshot.h"
+#include "cli/vm_config.h"
+#include "cli/vm_record.h"
+#include "host/files.h"
+#include "host/util.h"
+#include "machine/disk.h"
+#include "machine/launch.h"
+#include "machine/network.h"
+#include "machine/platform.h"
+
+#define MIB (INT64_C(1) << 20)
+
+static json_t *unfinished;
+
+/* Runs after the handler of launch(), which ends the process. */
+static void forget_at_exit(void) {
+    if (unfinished)
+        vm_forget(unfinished);
+}
+
+static void validate(const json_t *config, int64_t nics) {
+    config_validate(config);
+    if (cc_json_int(config, "cpu", 0) > VCPUS_MAX || cc_json_int(config, "memory", 0) > MEMORY_BYTES_MAX ||
+        cc_json_int(config, "storage", 0) > STORAGE_BYTES_MAX || nics < 0 || nics > 1)
+        die("create vm %s: cocoon-qemu allows at most %d vCPUs, 512G of memory, 1T of storage and one NIC",
+            cc_json_text(config, "name"), VCPUS_MAX);
+}
+
+static json_t *reserve(json_t *config, const char *hypervisor, int64_t nics) {
+    unfinished = vm_reserve(config, hypervisor);
+    atexit(forget_at_exit);
+    if (nics > 0)
+        network_assign(unfinished);
+    return unfinished;
+}
+
+static void round_up(json_t *config, const char *key) {
+    cc_json_set_int(config, key, (cc_json_int(config, key, 0) + MIB - 1) / MIB * MIB);
+}
+
+int vm_run(struct arguments *arguments) {
+    json_t *config cc_cleanup(cc_json_decref_p) = config_take(arguments);
+    const char *output = take_option(arguments, "--output");
+    int64_t nics = take_number(arguments, "--nics", 0, 1, 1);
+    char directory[PATH_BYTES];
+    if (take_flag(arguments, "--windows"))
+        die("run: cocoon-qemu has no Windows guests; use a host with the cocoon CLI");
+    if (take_flag(arguments, "--fc"))
+        die("run: cocoon-qemu has no Firecracker; use the default backend, or a host with the cocoon CLI");
+    config_take_sizes(config, arguments);
+    expect_words(arguments, 1, "vm run [flags] IMAGE");
+    validate(config, nics);
+    round_up(config, "memory");
+    round_up(config, "storage");
+    config_set_image(config, arguments->words[0]);
+    json_t *vm cc_cleanup(cc_json_decref_p) = reserve(config, platform_hypervisor(), nics);
+    guest_dir(directory, vm);
+    disk_create(directory, cc_json_int(config, "storage", 0));
+    launch(vm, NULL);
+    unfinished = NULL;
+    vm_print(vm, VIEW_INSPECT, output);
+    return 0;
+}
+
+int vm_clone(struct arguments *arguments) {
+    json_t *config cc_cleanup(cc_json_decref_p) = config_take(arguments);
+    const char *output = take_option(arguments, "--output");
+    char files[PATH_BYTES];
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
+    int64_t nics = cc_json_int(snapshot, "nics", 0);
+    settings_inherit(config, snapshot);
+    platform_check(config, snapshot, files);
+    validate(config, nics);
+    json_t *vm cc_cleanup(cc_json_decref_p) = reserve(config, cc_json_text(snapshot, "hypervisor"), nics);
+    guest_restore(vm, files);
+    unfinished = NULL;
+    vm_print(vm, VIEW_INSPECT, output);
+    return 0;
+}

@@ -1,0 +1,167 @@
+#include "machine/layer.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/file.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cli/arguments.h"
+#include "cli/image.h"
+#include "host/files.h"
+#include "host/sync.h"
+#include "host/util.h"
+#include "machine/jail.h"
+#include "store/store.h"
+
+#define LAYERS "layers"
+#define TAR_END_BYTES 1024
+#define REMEDY                                                                                                         \
+    "cocoon-qemu boots only container images without a kernel, which vk-cocoon prepares (VK_BOOT_LAYER); use the "     \
+    "cocoon CLI for other images"
+
+static const char *const suffixes[LAYER_FILES] = {"squashfs", "vmlinuz", "initrd"};
+static char chunk[1 << 18];
+
+static int open_part(const char *image_digest, enum layer_file file) {
+    char directory[PATH_BYTES], name[PATH_BYTES];
+    store_dir(directory, LAYERS);
+    path_of(name, "%s.%s", image_digest, suffixes[file]);
+    return open_file(directory, name, O_RDONLY);
+}
+
+int layer_open(const json_t *config, enum layer_file file) {
+    return open_part(cc_json_text(config, "image_digest"), file);
+}
+
+char *layer_digest(const json_t *config) {
+    const char *image = cc_text_or(cc_json_text(config, "image_digest"), "");
+    json_t *layer cc_cleanup(cc_json_decref_p) = cc_digest_is_valid(image) ? store_load(LAYERS, image) : NULL;
+    if (!cc_json_text(layer, "digest"))
+        die("image %s (%s) is not on this host; add it with `image import`",
+            cc_text_or(cc_json_text(config, "image"), ""), image);
+    return cc_xstrdup(cc_json_text(layer, "digest"));
+}
+
+static void finish_digest(struct cc_sha256 *hash, char ret[CC_DIGEST_BYTES]) {
+    uint8_t sum[CC_SHA256_BYTES];
+    cc_sha256_final(hash, sum);
+    cc_digest_format(sum, ret);
+}
+
+/* Passes stdin on, uncompressed. Returns NULL, or what is wrong with it. */
+static const char *feed(int converter, char ret_digest[CC_DIGEST_BYTES]) {
+    struct cc_sha256 *hash cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
+    gzFile input = gzdopen(dup(STDIN_FILENO), "rb");
+    int64_t total = 0, last_zeros = 0;
+    int got;
+    for (bool is_read = true; (got = gzread(input, chunk, sizeof chunk)) > 0 && total <= IMAGE_BYTES_MAX;
+         total += got) {
+        /* tar2sqfs would also unpack other compressions, beyond the limit. */
+        if (total == 0 && (got < TAR_END_BYTES || memcmp(chunk + 257, "ustar", 5) != 0))
+            break;
+        int end = got;
+        while (end > 0 && chunk[end - 1] == 0)
+            end--;
+        last_zeros = (end ? 0 : last_zeros) + got - end;
+        cc_sha256_update(hash, chunk, (size_t)got);
+        is_read = is_read && write_all(converter, chunk, (size_t)got); /* it stops at the end marker */
+    }
+    bool is_complete = gzclose(input) == Z_OK && got == 0 && last_zeros >= TAR_END_BYTES;
+    finish_digest(hash, ret_digest);
+    if (total == 0)
+        return "not a tar archive; " REMEDY;
+    if (total > IMAGE_BYTES_MAX)
+        return "larger than 256 GiB";
+    return is_complete ? NULL : "the archive is truncated or damaged";
+}
+
+/* The options decide the bytes of the disk: after a change, no earlier snapshot resumes on a new host. LZ4 is the
+ * fastest to read under emulation. */
+static void convert(const char *name, int disk, char ret_digest[CC_DIGEST_BYTES]) {
+    const char *const words[] = {
+        "tar2sqfs",           "--quiet",    "--force", "--compressor=lz4", "--block-size=131072",
+        "--defaults=mtime=0", JAIL_PATH(3), NULL};
+    int input[2], messages[2];
+    if (pipe2(input, O_CLOEXEC))
+        die("pipe: %m");
+    messages_open(messages);
+    pid_t pid = child_start(&(struct child){.words = words,
+                                            .files = {input[0], -1, messages[1], disk},
+                                            .file_count = 4,
+                                            .file_bytes_max = IMAGE_BYTES_MAX});
+    close(input[0]);
+    const char *problem = feed(input[1], ret_digest);
+    close(input[1]);
+    if (child_wait(pid) || problem)
+        die("import %s: %s%s", name, problem ? "" : "tar2sqfs: ", problem ? problem : messages_read(messages[0]));
+}
+
+static void extract(const char *name, int disk, const char *path, int into) {
+    const char *const words[] = {"rdsquashfs", "--cat", path, JAIL_PATH(3), NULL};
+    const char *failure = child_run((struct child){
+        .words = words, .files = {-1, into, -1, disk}, .file_count = 4, .file_bytes_max = BOOT_FILE_BYTES_MAX});
+    if (failure)
+        die("import %s: read %s: %s; " REMEDY, name, path, failure);
+}
+
+/* It has no name until it is complete, so a killed import leaves nothing. */
+static int create_part(const char *directory) {
+    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (fd < 0)
+        die("create a file in %s: %m", directory);
+    return fd;
+}
+
+/* Readable by any QEMU that is given the descriptor, and writable by none. */
+static void publish(int fd, const char *directory, const char *image_digest, enum layer_file file) {
+    char from[PATH_BYTES], to[PATH_BYTES];
+    path_of(from, "/proc/self/fd/%d", fd);
+    path_of(to, "%s/%s.%s", directory, image_digest, suffixes[file]);
+    if (fchown(fd, geteuid(), getegid()) || fchmod(fd, 0444) || fsync(fd) ||
+        (linkat(AT_FDCWD, from, AT_FDCWD, to, AT_SYMLINK_FOLLOW) && errno != EEXIST))
+        die("write %s: %m", to);
+}
+
+/* Reads the published file, which may be that of an earlier import. */
+static void record_layer(const char *image_digest) {
+    struct cc_sha256 *hash cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
+    int disk cc_cleanup(cc_fd_close_p) = open_part(image_digest, LAYER_DISK);
+    char digest[CC_DIGEST_BYTES];
+    for (ssize_t got; (got = read(disk, chunk, sizeof chunk)) != 0; cc_sha256_update(hash, chunk, (size_t)got))
+        if (got < 0)
+            die("read the disk of image %s: %m", image_digest);
+    finish_digest(hash, digest);
+    json_t *layer cc_cleanup(cc_json_decref_p) = json_pack("{s:s}", "digest", digest);
+    store_save(LAYERS, image_digest, layer);
+}
+
+int image_import(struct arguments *arguments) {
+    expect_words(arguments, 1, "image import NAME < TAR");
+    const char *name = arguments->words[0];
+    char directory[PATH_BYTES], digest[CC_DIGEST_BYTES];
+    store_dir(directory, LAYERS);
+    int parts[LAYER_FILES] = {create_part(directory), create_part(directory), create_part(directory)};
+    convert(name, parts[LAYER_DISK], digest);
+    extract(name, parts[LAYER_DISK], "/.cocoon/cocoon-guest", create_part(directory));
+    extract(name, parts[LAYER_DISK], "/boot/vmlinuz-cocoon", parts[LAYER_KERNEL]);
+    extract(name, parts[LAYER_DISK], "/boot/initrd.img-cocoon", parts[LAYER_INITRAMFS]);
+    for (enum layer_file file = 0; file < LAYER_FILES; file++)
+        publish(parts[file], directory, digest, file);
+    sync_path(directory);
+    record_layer(digest);
+    store_image("images", name, "oci", digest, file_size(parts[LAYER_DISK]));
+    return 0;
+}
+
+int image_pull(struct arguments *arguments) {
+    take_flag(arguments, "--force");
+    expect_words(arguments, 1, "image pull IMAGE");
+    die("pull %s: not supported: " REMEDY, arguments->words[0]);
+}

@@ -1,0 +1,22 @@
+/* Images. Each is a squashfs, a kernel and an initramfs, named by the digest of its tar. They are never replaced or
+ * removed: a snapshot has parts of the squashfs in its page cache and needs the same bytes. */
+#ifndef CQ_MACHINE_LAYER_H
+#define CQ_MACHINE_LAYER_H
+
+#include <jansson.h>
+#include <stdint.h>
+
+#include "cli/arguments.h"
+
+#define IMAGE_BYTES_MAX (INT64_C(256) << 30) /* of the uncompressed tar */
+#define BOOT_FILE_BYTES_MAX (INT64_C(256) << 20)
+
+enum layer_file { LAYER_DISK, LAYER_KERNEL, LAYER_INITRAMFS, LAYER_FILES };
+
+verb_fn image_import, image_pull;
+/* config: of a VM or a snapshot. The digest of its image's squashfs; dies when the host lacks it. Caller frees. */
+char *layer_digest(const json_t *config);
+/* Read-only. A config from outside must have passed layer_digest. */
+int layer_open(const json_t *config, enum layer_file file);
+
+#endif

@@ -1,0 +1,15 @@
+/* A guest's NIC: a tap on the bridge of a conflist in COCOON_CNI_CONF_DIR, with a static IPv4 address. No CNI plugin
+ * runs. The records of the VMs are the list of addresses in use. */
+#ifndef CQ_MACHINE_NETWORK_H
+#define CQ_MACHINE_NETWORK_H
+
+#include <jansson.h>
+
+/* Gives a reserved VM its NIC and a free address, and saves the record. */
+void network_assign(json_t *vm);
+/* Creates the tap, and the bridge when it is missing. The tap exists while a process holds the returned descriptor. */
+int network_connect(const json_t *nic);
+/* The kernel's `ip=` parameter, with the first two IPv4 servers of COCOON_DNS. Caller frees. */
+char *network_parameter(const json_t *nic, const char *hostname);
+
+#endif

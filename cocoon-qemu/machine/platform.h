@@ -1,0 +1,26 @@
+/* The virtual hardware, and whether this host can resume what another one saved. */
+#ifndef CQ_MACHINE_PLATFORM_H
+#define CQ_MACHINE_PLATFORM_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#define QEMU_PROGRAM "qemu-system-x86_64"
+#define QEMU_MACHINE "pc-i440fx-7.2"
+#define HYPERVISOR_KVM "qemu-kvm"
+#define HYPERVISOR_TCG "qemu-tcg"
+#define PLATFORM_FILE "machine.json"
+
+/* For new guests: by COCOON_QEMU_ACCELERATOR, else KVM if a test machine runs with it. */
+const char *platform_hypervisor(void);
+/* record: of a VM or a snapshot. */
+bool platform_uses_kvm(const json_t *record);
+/* The value of -cpu. */
+const char *platform_cpu(bool uses_kvm);
+/* Writes PLATFORM_FILE into a snapshot's directory. */
+void platform_save(const json_t *vm, const char *files);
+/* Dies with the cause unless a VM with this configuration can resume from the snapshot. The snapshot's description of
+ * its machine is only compared; none of it reaches QEMU's command line. */
+void platform_check(const json_t *config, const json_t *snapshot, const char *files);
+
+#endif

@@ -1,0 +1,54 @@
+#include "machine/removal.h"
+
+#include <stdio.h>
+#include <sys/file.h>
+
+#include "base/json.h"
+#include "cli/arguments.h"
+#include "cli/backend.h"
+#include "cli/snapshot.h"
+#include "host/files.h"
+#include "host/util.h"
+#include "store/store.h"
+
+/* Files are moved here after their record is gone. A directory that merely lacks a record is never removed. */
+static void empty_trash(void) {
+    char trash[PATH_BYTES];
+    path_of(trash, "%s/snapshot/trash", root_dir());
+    remove_tree(trash);
+}
+
+/* The host is locked. The record goes first, so that no snapshot ever lacks files. Nothing here needs free space. */
+static void discard(const json_t *snapshot) {
+    char path[PATH_BYTES], trash[PATH_BYTES];
+    snapshot_dir(path, snapshot);
+    path_of(trash, "%s/snapshot/trash", root_dir());
+    store_delete("snapshots", cc_json_text(snapshot, "id"));
+    remove_tree(rename(path, trash) == 0 ? trash : path);
+}
+
+void remove_abandoned_snapshots(void) {
+    snapshot_unlock();
+    store_unlock();
+    store_lock();
+    empty_trash();
+    json_t *all cc_cleanup(cc_json_decref_p) = store_list("snapshots"), *snapshot;
+    size_t index;
+    json_array_foreach (all, index, snapshot)
+        if (cc_json_bool(snapshot, "pending") && snapshot_lock(snapshot, LOCK_EX | LOCK_NB))
+            discard(snapshot);
+    store_unlock();
+}
+
+int snapshot_remove(struct arguments *arguments) {
+    expect_words(arguments, 1, "snapshot rm SNAPSHOT");
+    store_lock();
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = store_resolve("snapshots", arguments->words[0]);
+    if (!snapshot)
+        die("rm: resolve \"%s\": snapshot not found", arguments->words[0]);
+    if (!snapshot_lock(snapshot, LOCK_EX | LOCK_NB))
+        die("rm: snapshot %s is in use by an active clone, export, import or save; try again", arguments->words[0]);
+    discard(snapshot);
+    store_unlock();
+    return 0;
+}

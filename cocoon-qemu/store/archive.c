@@ -1,0 +1,227 @@
+#include "store/archive.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "base/alloc.h"
+#include "base/buf.h"
+#include "base/file.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "host/files.h"
+#include "host/util.h"
+#include "oci/page_format.h"
+#include "oci/tar.h"
+
+#define CHUNK_BYTES (1 << 18)
+#define RUNS_MAX 16384 /* their map fits CC_TAR_PAX_BYTES_MAX */
+
+static char chunk[CHUNK_BYTES];
+static const char zeros[2 * CC_TAR_BLOCK_BYTES];
+
+static void put(int out, const void *bytes, size_t count) {
+    if (!write_all(out, bytes, count))
+        die("export: write: %m");
+}
+
+static void put_header(int out, const struct cc_tar_entry *entry) {
+    struct cc_buf header cc_cleanup(cc_buf_done);
+    struct cc_err err;
+    cc_buf_init(&header, 2 * CC_TAR_PAX_BYTES_MAX);
+    if (cc_tar_write_header(&header, entry, 0, &err))
+        die("export: %s: %s", entry->name, err.msg);
+    put(out, header.data, header.len);
+}
+
+/* Holes of up to gap_bytes count as data. False when there are more than RUNS_MAX runs. */
+static bool data_runs(int fd, int64_t gap_bytes, struct run *runs, size_t *ret_count) {
+    size_t count = 0;
+    for (struct run run = {0}; next_run(fd, &run);) {
+        struct run *last = count ? &runs[count - 1] : NULL;
+        if (last && run.offset - last->offset - last->length <= gap_bytes)
+            last->length = run.offset + run.length - last->offset;
+        else if (count < RUNS_MAX)
+            runs[count++] = run;
+        else
+            return false;
+    }
+    *ret_count = count;
+    return true;
+}
+
+static void export_file(int out, const char *directory, const char *name) {
+    static struct run runs[RUNS_MAX];
+    int fd cc_cleanup(cc_fd_close_p) = open_file(directory, name, O_RDONLY);
+    struct cc_tar_entry entry = {.name = name, .is_regular = true, .mode = 0640, .sparse_size = file_size(fd)};
+    json_t *map cc_cleanup(cc_json_decref_p) = json_array();
+    size_t count;
+    /* A guest decides how fragmented its files are, and must not be able to fail the export. */
+    for (int64_t gap_bytes = 0; !data_runs(fd, gap_bytes, runs, &count);)
+        gap_bytes = 2 * gap_bytes + 4096;
+    for (size_t i = 0; i < count; i++) {
+        entry.size += runs[i].length;
+        cc_json_append_new(map,
+                           json_pack("{s:I,s:I}", "o", (json_int_t)runs[i].offset, "l", (json_int_t)runs[i].length));
+    }
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(map);
+    entry.sparse_map = entry.size < entry.sparse_size ? text : NULL;
+    put_header(out, &entry);
+    for (size_t i = 0; i < count; i++) {
+        for (int64_t done = 0; done < runs[i].length;) {
+            ssize_t got = pread(fd, chunk, (size_t)MIN(runs[i].length - done, CHUNK_BYTES), runs[i].offset + done);
+            if (got <= 0)
+                die("export: read %s/%s: %m", directory, name);
+            put(out, chunk, (size_t)got);
+            done += got;
+        }
+    }
+    put(out, zeros, cc_tar_padding(entry.size));
+}
+
+void archive_export(int out, json_t *envelope, const char *directory) {
+    json_t *files cc_cleanup(cc_json_decref_p) = list_files(directory);
+    char *text cc_cleanup(cc_free_p) = json_dumps(envelope, JSON_INDENT(2));
+    int64_t size = (int64_t)strlen(text) + 1;
+    put_header(out, &(struct cc_tar_entry){.name = ENVELOPE_FILE, .is_regular = true, .mode = 0644, .size = size});
+    put(out, text, strlen(text));
+    put(out, "\n", 1);
+    put(out, zeros, cc_tar_padding(size));
+    for (size_t i = 0; i < json_array_size(files); i++)
+        export_file(out, directory, json_string_value(json_array_get(files, i)));
+    put(out, zeros, sizeof zeros);
+}
+
+struct import {
+    int directory;
+    size_t entries;
+    int64_t bytes;
+    struct cc_buf envelope;
+    /* The current entry. */
+    bool is_envelope;
+    int file; /* -1: its data goes to no file */
+    struct cc_arena arena;
+    struct cc_file_layout layout;
+    size_t next_run;
+    int64_t left_in_run;
+};
+
+static int begin_entry(struct import *import, const struct cc_tar_entry *entry, struct cc_err *err) {
+    const char *slash = strrchr(entry->name, '/'), *name = slash ? slash + 1 : entry->name, *map = entry->sparse_map;
+    int64_t size = map ? entry->sparse_size : entry->size;
+    if (++import->entries > ARCHIVE_ENTRIES_MAX || size < 0 || size > ARCHIVE_BYTES_MAX - import->bytes)
+        return cc_err_set(err, CC_LIMIT, "the archive has more than %d entries or 16 TiB", ARCHIVE_ENTRIES_MAX);
+    import->bytes += size;
+    import->is_envelope = entry->is_regular && cc_text_equal(name, ENVELOPE_FILE);
+    if (!entry->is_regular || import->is_envelope)
+        return 0;
+    if (!cc_utf8_is_valid(name, strlen(name)))
+        return cc_err_set(err, CC_PROTOCOL, "an entry's name is not UTF-8");
+    int rc = cc_file_layout_parse(map, size, entry->size, &import->arena, &import->layout, err);
+    if (rc)
+        return rc;
+    import->next_run = 0;
+    import->left_in_run = 0;
+    import->file = openat(import->directory, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return import->file < 0 || ftruncate(import->file, size) ? cc_err_errno(err, errno, "create \"%s\"", name) : 0;
+}
+
+static int write_data(struct import *import, const char *data, size_t count, struct cc_err *err) {
+    if (import->is_envelope && cc_buf_append(&import->envelope, data, count))
+        return cc_buf_check(&import->envelope, ENVELOPE_FILE, err);
+    while (import->file >= 0 && count > 0) {
+        if (import->left_in_run == 0) {
+            const struct cc_segment *run = &import->layout.segments[import->next_run++];
+            import->left_in_run = run->length;
+            if (lseek(import->file, run->offset, SEEK_SET) < 0)
+                return cc_err_errno(err, errno, "seek");
+        }
+        size_t part = MIN(count, (size_t)import->left_in_run);
+        if (!write_all(import->file, data, part))
+            return cc_err_errno(err, errno, "write");
+        import->left_in_run -= (int64_t)part;
+        data += part;
+        count -= part;
+    }
+    return 0;
+}
+
+static void close_entry(struct import *import) {
+    cc_fd_close_p(&import->file);
+    cc_arena_done(&import->arena);
+}
+
+/* Returns 0 when the reader needs more input, or has reached the end. */
+static int read_events(struct import *import, struct cc_tar_reader *reader, bool *ret_is_end, struct cc_err *err) {
+    for (;;) {
+        enum cc_tar_event event;
+        const char *data;
+        size_t count;
+        int rc = cc_tar_reader_next(reader, &event, &data, &count, err);
+        *ret_is_end = rc == 0 && event == CC_TAR_END;
+        if (rc || *ret_is_end || event == CC_TAR_NEED_INPUT)
+            return rc;
+        if (event == CC_TAR_ENTRY)
+            rc = begin_entry(import, cc_tar_reader_entry(reader), err);
+        else if (event == CC_TAR_DATA)
+            rc = write_data(import, data, count, err);
+        else if (import->file >= 0 && fsync(import->file))
+            rc = cc_err_errno(err, errno, "fsync");
+        else
+            close_entry(import);
+        if (rc)
+            return rc;
+    }
+}
+
+/* Also reads what follows the end marker, so that the writer can finish. */
+static int read_entries(struct import *import, gzFile input, struct cc_err *err) {
+    struct cc_tar_reader *reader cc_cleanup(cc_tar_reader_free_p) = cc_tar_reader_new();
+    bool is_end = false;
+    for (int got; (got = gzread(input, chunk, sizeof chunk)) != 0;) {
+        if (got < 0)
+            return cc_err_set(err, CC_PROTOCOL, "damaged input");
+        if (is_end)
+            continue;
+        cc_tar_reader_feed(reader, chunk, (size_t)got);
+        int rc = read_events(import, reader, &is_end, err);
+        if (rc)
+            return rc;
+    }
+    return is_end ? 0 : cc_err_set(err, CC_PROTOCOL, "the archive is truncated");
+}
+
+static int read_envelope(const struct import *import, json_t **ret_config, struct cc_err *err) {
+    json_t *envelope cc_cleanup(cc_json_decref_p) = NULL;
+    if (cc_json_parse(import->envelope.data, import->envelope.len, import->envelope.limit, &envelope, NULL) ||
+        !json_is_object(cc_json_member(envelope, "config")))
+        return cc_err_set(err, CC_PROTOCOL, ENVELOPE_FILE " is missing or malformed");
+    long long version = cc_json_int(envelope, "version", 0);
+    if (version != 1)
+        return cc_err_set(err, CC_PROTOCOL, "unsupported snapshot archive version %lld", version);
+    const json_t *files = cc_json_member(envelope, "files");
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        const char *name = cc_text_or(json_string_value(json_array_get(files, i)), "");
+        if (strchr(name, '/') || faccessat(import->directory, name, F_OK, 0))
+            return cc_err_set(err, CC_PROTOCOL, ENVELOPE_FILE " lists %s, which the archive lacks", name);
+    }
+    *ret_config = json_incref(cc_json_member(envelope, "config"));
+    return 0;
+}
+
+int archive_import(int take_input, const char *directory, json_t **ret_config, struct cc_err *err) {
+    gzFile input = gzdopen(take_input, "rb"); /* reads plain input too */
+    struct import import = {.directory = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC), .file = -1};
+    cc_buf_init(&import.envelope, ARCHIVE_ENVELOPE_BYTES_MAX);
+    int rc = import.directory < 0 ? cc_err_errno(err, errno, "open %s", directory) : read_entries(&import, input, err);
+    if (rc == 0)
+        rc = read_envelope(&import, ret_config, err);
+    close_entry(&import);
+    cc_fd_close(import.directory);
+    cc_buf_done(&import.envelope);
+    gzclose(input);
+    return rc;
+}

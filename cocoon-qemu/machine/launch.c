@@ -62,15 +62,15 @@ static void add_machine(struct command *command, const json_t *vm) {
     add(command, "-name", "guest=%s", vm_name(vm));
     add(command, "-sandbox", "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny");
     add(command, "-display", "none");
-    add(command, "-machine", QEMU_MACHINE ",memory-backend=ram,smm=off,vmport=off,i8042=off");
+    add(command, "-machine", QEMU_MACHINE ",memory-backend=ram,smm=off,vmport=off,i8042=off,sata=off,smbus=off");
     add(command, "-accel", "%s", platform_uses_kvm(vm) ? "kvm" : "tcg,tb-size=256");
     add(command, "-cpu", "%s", platform_cpu(platform_uses_kvm(vm)));
     add(command, "-smp", "%lld", (long long)cc_json_int(config, "cpu", 0));
     add(command, "-m", "%lldB", memory);
     add(command, "-object", "memory-backend-file,id=ram,share=on,size=%lld,mem-path=" JAIL_PATH(MEMORY_FD), memory);
     /* A guest that had suspended itself could not be saved. */
-    add(command, "-global", "PIIX4_PM.disable_s3=1");
-    add(command, "-global", "PIIX4_PM.disable_s4=1");
+    add(command, "-global", "ICH9-LPC.disable_s3=1");
+    add(command, "-global", "ICH9-LPC.disable_s4=1");
     add(command, "-chardev", "socket,id=monitor,fd=%d,server=on,wait=off", MONITOR_FD);
     add(command, "-mon", "chardev=monitor,mode=control");
 }

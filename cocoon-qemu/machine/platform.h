@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #define QEMU_PROGRAM "qemu-system-x86_64"
-#define QEMU_MACHINE "pc-i440fx-7.2"
+#define QEMU_MACHINE "pc-q35-7.2"
 #define HYPERVISOR_KVM "qemu-kvm"
 #define HYPERVISOR_TCG "qemu-tcg"
 #define PLATFORM_FILE "machine.json"

@@ -97,6 +97,7 @@ void archive_export(int out, json_t *envelope, const char *directory) {
 
 struct import {
     int directory;
+    bool has_end;
     size_t entries;
     int64_t bytes;
     struct cc_buf envelope;
@@ -155,14 +156,14 @@ static void close_entry(struct import *import) {
 }
 
 /* Returns 0 when the reader needs more input, or has reached the end. */
-static int read_events(struct import *import, struct cc_tar_reader *reader, bool *ret_is_end, struct cc_err *err) {
+static int read_events(struct import *import, struct cc_tar_reader *reader, struct cc_err *err) {
     for (;;) {
         enum cc_tar_event event;
         const char *data;
         size_t count;
         int rc = cc_tar_reader_next(reader, &event, &data, &count, err);
-        *ret_is_end = rc == 0 && event == CC_TAR_END;
-        if (rc || *ret_is_end || event == CC_TAR_NEED_INPUT)
+        import->has_end = rc == 0 && event == CC_TAR_END;
+        if (rc || import->has_end || event == CC_TAR_NEED_INPUT)
             return rc;
         if (event == CC_TAR_ENTRY)
             rc = begin_entry(import, cc_tar_reader_entry(reader), err);
@@ -180,18 +181,17 @@ static int read_events(struct import *import, struct cc_tar_reader *reader, bool
 /* Also reads what follows the end marker, so that the writer can finish. */
 static int read_entries(struct import *import, gzFile input, struct cc_err *err) {
     struct cc_tar_reader *reader cc_cleanup(cc_tar_reader_free_p) = cc_tar_reader_new();
-    bool is_end = false;
     for (int got; (got = gzread(input, chunk, sizeof chunk)) != 0;) {
         if (got < 0)
             return cc_err_set(err, CC_PROTOCOL, "damaged input");
-        if (is_end)
+        if (import->has_end)
             continue;
         cc_tar_reader_feed(reader, chunk, (size_t)got);
-        int rc = read_events(import, reader, &is_end, err);
+        int rc = read_events(import, reader, err);
         if (rc)
             return rc;
     }
-    return is_end ? 0 : cc_err_set(err, CC_PROTOCOL, "the archive is truncated");
+    return 0;
 }
 
 static int read_envelope(const struct import *import, json_t **ret_config, struct cc_err *err) {
@@ -208,6 +208,8 @@ static int read_envelope(const struct import *import, json_t **ret_config, struc
         if (strchr(name, '/') || faccessat(import->directory, name, F_OK, 0))
             return cc_err_set(err, CC_PROTOCOL, ENVELOPE_FILE " lists %s, which the archive lacks", name);
     }
+    if (!import->has_end)
+        return cc_err_set(err, CC_PROTOCOL, "the archive is truncated");
     *ret_config = json_incref(cc_json_member(envelope, "config"));
     return 0;
 }

@@ -194,6 +194,7 @@ class Daemon:
 
 class Node:
     """One VM host with its vk-cocoon."""
+    store, call_seconds = "sim", 60
     cli = "cocoon-sim"
 
     def __init__(self, cluster, number):
@@ -226,15 +227,18 @@ class Node:
         for command in (["link", "add", self.bridge, "type", "bridge"],
                         ["addr", "add", f"{self.subnet}.1/24", "dev", self.bridge], ["link", "set", self.bridge, "up"]):
             subprocess.run(["ip", *command], check=True)
-        self.net.start()
-        wait("cocoon-net's socket", 5, self.socket.exists)
+        self.start_network()
         self.vk.start()
         return self
+
+    def start_network(self):
+        self.net.start()
+        wait("cocoon-net's socket", 5, self.socket.exists)
 
     def cocoon(self, *words, check=True):
         """The host's CLI, as an operator on the node would call it."""
         done = subprocess.run([self.cluster.build / self.cli, *words], env=self.env, check=False,
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=60)
+                              stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=self.call_seconds)
         if check and done.returncode:
             raise Mismatch(f"cocoon {' '.join(words)}: {done.stderr.strip()}")
         return done.stdout
@@ -247,7 +251,7 @@ class Node:
         """The stored records of "vms" or "snapshots", without a call of the CLI: no fault applies, and a VM whose process
         is dead is still `running`."""
         found = []
-        for path in (self.root / "sim" / kind).glob("*.json"):
+        for path in (self.root / self.store / kind).glob("*.json"):
             with contextlib.suppress(FileNotFoundError):  # removed meanwhile
                 found.append(json.loads(path.read_text()))
         return found
@@ -321,6 +325,30 @@ class Node:
         """Ends the guests of this host, by the pids in its records."""
         for name in list(self.vms()):
             self.cocoon("vm", "rm", "--force", name, check=False)
+
+
+def qemu_settings(root, bridge, subnet):
+    """Writes the conflist of a host with cocoon-qemu, and returns its variables. The name server is the host."""
+    folder = root / "cni/net.d"
+    folder.mkdir(parents=True)
+    (folder / "90-cocoon-bridge.conflist").write_text(json.dumps({"cniVersion": "1.0.0", "name": "cocoon-bridge", "plugins": [
+        {"type": "bridge", "bridge": bridge, "isGateway": True, "ipam": {"type": "host-local", "subnet": f"{subnet}.0/24"}}]}))
+    return {"COCOON_CNI_CONF_DIR": str(folder), "COCOON_DNS": f"{subnet}.1"}
+
+
+class QemuNode(Node):
+    """A host with cocoon-qemu, which boots plain images. Needs `make all boot-layer`. It has no faults or call counts."""
+    cli, store, call_seconds = "cocoon-qemu", "qemu", 600
+
+    def __init__(self, cluster, number):
+        super().__init__(cluster, number)
+        settings = qemu_settings(self.root, self.bridge, self.subnet)
+        self.env.update(settings)
+        self.vk.env.update(settings, VK_COCOON_BIN=str(cluster.build / self.cli), VK_DEFAULT_NETWORK="cocoon-bridge",
+                           VK_BOOT_LAYER=str(cluster.build / "boot-layer.tar"))
+
+    def start_network(self):
+        """Addresses are static, so there is no cocoon-net."""
 
 
 class Cluster:
@@ -528,3 +556,10 @@ class Cluster:
     def logs_tail(self):
         daemons = [self.operator] + [n.vk for n in self.nodes]
         return "\n".join(f"--- {d.name} ({d.log})\n{d.log_tail()}" for d in daemons if d)
+
+
+class QemuCluster(Cluster):
+    """Its guests are real VMs. Push their images below `oci_registry`."""
+
+    def new_node(self, number):
+        return QemuNode(self, number)

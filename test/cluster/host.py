@@ -1,9 +1,10 @@
-"""A VM host without a cluster: a folder, a bridge and cocoon-sim."""
+"""A VM host without a cluster: a folder, a bridge and cocoon-sim or cocoon-qemu."""
 import json
 import os
 import subprocess
+import tempfile
 
-from cluster import Mismatch
+from cluster import Mismatch, qemu_settings
 
 
 def setup_script(nic):
@@ -23,13 +24,15 @@ def write_conflists(root):
 
 
 class Host:
+    call_seconds = 120
+
     def __init__(self, directory, number, sim):
         self.root, self.sim, self.subnet = directory / f"host-{number}", sim, f"10.88.{number}"
         self.env = dict(os.environ, COCOON_ROOT_DIR=str(self.root), COCOON_SIM_BRIDGE=f"host{number}",
                         COCOON_SIM_SUBNET=self.subnet)
 
     def run(self, *words, **options):
-        return subprocess.run([self.sim, *words], env=self.env, check=False, stderr=subprocess.PIPE, timeout=120,
+        return subprocess.run([self.sim, *words], env=self.env, check=False, stderr=subprocess.PIPE, timeout=self.call_seconds,
                               **{"stdout": subprocess.PIPE, **options})
 
     def cocoon(self, *words):
@@ -61,3 +64,30 @@ class Host:
         """Replaces the fault file (test/cocoon-sim/faults.c)."""
         (self.root / "sim").mkdir(parents=True, exist_ok=True)
         (self.root / "sim/faults").write_text(text)
+
+
+class QemuHost(Host):
+    """Real VMs. build: the folder with cocoon-qemu, cocoon-image and boot-layer.tar."""
+    call_seconds = 900
+
+    def __init__(self, directory, number, build):
+        super().__init__(directory, number, build / "cocoon-qemu")
+        self.build = build
+        self.env.update(qemu_settings(self.root, f"host{number}", self.subnet))
+
+    def prepare(self, layout):
+        """The tar that a node would import for this OCI layout."""
+        def blob(descriptor):
+            return (layout / "blobs" / descriptor["digest"].replace(":", "/")).read_bytes()
+        manifest = json.loads(blob(json.loads((layout / "index.json").read_text())["manifests"][0]))
+        with tempfile.TemporaryFile() as blobs:
+            sizes = [str(blobs.write(blob(part))) for part in (manifest["config"], *manifest["layers"])]
+            blobs.flush()
+            merged = subprocess.run([self.build / "cocoon-image", "merge", self.build / "boot-layer.tar", *sizes],
+                                    stdin=blobs, capture_output=True, check=True).stdout
+        return subprocess.check_output(["zstd", "-d"], input=merged)
+
+    def import_image(self, name, layout):
+        done = self.run("image", "import", name, input=self.prepare(layout))
+        if done.returncode:
+            raise Mismatch(done.stderr.decode())

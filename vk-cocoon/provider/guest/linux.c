@@ -5,6 +5,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/runtime.h"
 #include "runtime/guest_calls.h"
 
 #define FIXED_WORDS_MAX 13 /* of the command, beside those for NICs */
@@ -59,7 +60,7 @@ static size_t put_arguments(const struct vk_setup_request *request, struct cc_ar
         words[count++] = describe_nic(&request->vm->nics[i], arena);
     if (request->sets_network)
         words[count++] = "network";
-    if (vk_is_firecracker(request->spec, request->vm))
+    if (vk_is_firecracker(request->spec, request->vm) || cc_hypervisor_is_cocoon_qemu(request->vm->hypervisor))
         words[count++] = "keeps-nics";
     if (request->is_cloud_image)
         words[count++] = "cloud-image";

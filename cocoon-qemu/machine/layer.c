@@ -85,9 +85,9 @@ static const char *feed(int converter, char ret_digest[CC_DIGEST_BYTES]) {
 /* The options decide the bytes of the disk: after a change, no earlier snapshot resumes on a new host. LZ4 is the
  * fastest to read under emulation. */
 static void convert(const char *name, int disk, char ret_digest[CC_DIGEST_BYTES]) {
-    const char *const words[] = {
-        "tar2sqfs",           "--quiet",    "--force", "--compressor=lz4", "--block-size=131072",
-        "--defaults=mtime=0", JAIL_PATH(3), NULL};
+    const char *const words[] = {"tar2sqfs",           "--quiet",          "--force",
+                                 "--exportable",       "--compressor=lz4", "--block-size=131072",
+                                 "--defaults=mtime=0", JAIL_PATH(3),       NULL};
     int input[2], messages[2];
     if (pipe2(input, O_CLOEXEC))
         die("pipe: %m");

@@ -48,14 +48,7 @@ static int merge_in_sandbox(const struct ci_image *image, enum cc_merge_exit *re
     int rc = ci_sandbox_enter(err);
     if (rc == 0)
         rc = ci_merge(image, CI_LIMITS, output, ret, err);
-    if (rc < 0 || *ret == CC_MERGE_UNCHANGED)
-        return rc;
-    char digest[CC_DIGEST_BYTES];
-    int64_t bytes = 0;
-    rc = ci_output_finish(output, digest, &bytes, err);
-    if (rc == 0)
-        fprintf(stderr, "%s %" PRId64 "\n", digest, bytes);
-    return rc;
+    return rc < 0 || *ret == CC_MERGE_UNCHANGED ? rc : ci_output_finish(output, err);
 }
 
 /* The message quotes the image, and ends up in events and terminals. */

@@ -9,21 +9,19 @@
 #include "base/alloc.h"
 #include "base/assert.h"
 
-/* About as small as gzip's default, and a pod waits for it. */
+/* A pod waits for it. */
 #define COMPRESSION_LEVEL 1
 
 struct ci_output {
     int fd;
     ZSTD_CCtx *zstd;
-    struct cc_sha256 *hash;
-    int64_t bytes_in, bytes_out;
+    int64_t bytes_in;
     char buffer[256 << 10];
 };
 
 struct ci_output *ci_output_new(int fd) {
     struct ci_output *output = CC_NEW(struct ci_output);
     output->fd = fd;
-    output->hash = cc_sha256_new();
     output->zstd = ZSTD_createCCtx();
     cc_assert(output->zstd);
     ZSTD_CCtx_setParameter(output->zstd, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
@@ -32,13 +30,10 @@ struct ci_output *ci_output_new(int fd) {
 
 void ci_output_free(struct ci_output *output) {
     ZSTD_freeCCtx(output->zstd);
-    cc_sha256_free(output->hash);
     free(output);
 }
 
 static int flush(struct ci_output *output, size_t count, struct cc_err *err) {
-    cc_sha256_update(output->hash, output->buffer, count);
-    output->bytes_out += (int64_t)count;
     for (size_t done = 0; done < count;) {
         ssize_t written = write(output->fd, output->buffer + done, count - done);
         if (written < 0)
@@ -77,14 +72,6 @@ int ci_output_align(struct ci_output *output, int64_t bytes, struct cc_err *err)
     return ci_output_zeros(output, roundup(output->bytes_in, bytes) - output->bytes_in, err);
 }
 
-int ci_output_finish(struct ci_output *output, char ret_digest[CC_DIGEST_BYTES], int64_t *ret_bytes,
-                     struct cc_err *err) {
-    int rc = encode(output, (ZSTD_inBuffer){"", 0, 0}, ZSTD_e_end, err);
-    if (rc < 0)
-        return rc;
-    uint8_t hash[CC_SHA256_BYTES];
-    cc_sha256_final(output->hash, hash);
-    cc_digest_format(hash, ret_digest);
-    *ret_bytes = output->bytes_out;
-    return 0;
+int ci_output_finish(struct ci_output *output, struct cc_err *err) {
+    return encode(output, (ZSTD_inBuffer){"", 0, 0}, ZSTD_e_end, err);
 }

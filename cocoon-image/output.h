@@ -1,15 +1,14 @@
-/* Compresses, hashes and writes the result. */
+/* Compresses and writes the result. */
 #ifndef CI_OUTPUT_H
 #define CI_OUTPUT_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/codec.h"
 #include "base/error.h"
 
 struct ci_output;
-/* Borrows the descriptor. libcrypto may read its configuration here, so call it before entering the sandbox. */
+/* Borrows the descriptor. */
 struct ci_output *ci_output_new(int fd);
 void ci_output_free(struct ci_output *output);
 CC_DEFINE_CLEANUP(struct ci_output, ci_output_free)
@@ -19,8 +18,7 @@ CC_MUST_USE int ci_output_write(struct ci_output *output, const void *bytes, siz
 CC_MUST_USE int ci_output_zeros(struct ci_output *output, int64_t count, struct cc_err *err);
 /* Adds zeros up to the next multiple of `bytes`, counted before compression. */
 CC_MUST_USE int ci_output_align(struct ci_output *output, int64_t bytes, struct cc_err *err);
-/* Ends the frame, and gives its digest and size. */
-CC_MUST_USE int ci_output_finish(struct ci_output *output, char ret_digest[CC_DIGEST_BYTES], int64_t *ret_bytes,
-                                 struct cc_err *err);
+/* Ends the frame. */
+CC_MUST_USE int ci_output_finish(struct ci_output *output, struct cc_err *err);
 
 #endif

@@ -6,8 +6,7 @@
  *   stdin   a regular file: the image's config blob at offset 0, then its layer blobs, lowest first, without gaps. The
  *           caller has verified their digests. Their compression (none, gzip, zstd) is detected.
  *   stdout  an empty file, or a pipe: receives the merged tar as one zstd frame. Equal input gives an equal tar.
- *   stderr  one line of at most CC_MERGE_REPORT_BYTES. With PLAIN and MERGED, it is the digest and the size of what
- *           went to stdout: "sha256:HEX BYTES\n". After a failure, it is the cause in printable ASCII.
+ *   stderr  after a failure, the cause: one line of printable ASCII, at most CC_MERGE_REPORT_BYTES long.
  * The process needs no environment, and is killed when its parent ends. */
 #ifndef CC_OCI_IMAGE_MERGE_H
 #define CC_OCI_IMAGE_MERGE_H

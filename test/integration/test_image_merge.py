@@ -44,7 +44,7 @@ def merge(blobs, **options):
 
 def merged_tar(blobs, verdict=PLAIN):
     status, report, output = merge(blobs)
-    expect("status and report", (status, report), (verdict, f"{digest_of(output)} {len(output)}\n"))
+    expect("status and report", (status, report), (verdict, ""))
     return zstd(output, "-d")
 
 
@@ -144,7 +144,7 @@ def compression_changes_nothing():
     skippable = bytes.fromhex("502a4d180100000000")
     blobs = [gzip.compress(tar), gzip.compress(tar[:700]) + gzip.compress(tar[700:]), zstd(tar),
              skippable + zstd(tar[:700]) + zstd(tar[700:]) + skippable]
-    expect("results", [merge([blob])[:2] for blob in blobs], [(PLAIN, merge([tar])[1])] * len(blobs))
+    expect("results", [digest_of(merged_tar([blob])) for blob in blobs], [digest_of(merged_tar([tar]))] * len(blobs))
 
 
 def verdicts_and_causes():

@@ -44,7 +44,8 @@ static struct ci_extent write_layer(struct image_fixture *fixture, char *words) 
     for (char *word; (word = strsep(&words, " \n"));)
         if (*word && strlen(word) < 2 * CI_PATH_BYTES)
             write_entry(output, word);
-    cc_assert(ci_pax_end(output, NULL) == 0 && ci_output_finish(output, fixture->digest, &extent.bytes, NULL) == 0);
+    cc_assert(ci_pax_end(output, NULL) == 0 && ci_output_finish(output, NULL) == 0);
+    extent.bytes = next_extent(fixture).offset - extent.offset;
     return extent;
 }
 
@@ -140,7 +141,15 @@ static int merge_once(struct image_fixture *fixture) {
     int rc = ci_merge(&fixture->image, fixture->limits, output, &fixture->verdict, &fixture->err);
     if (rc < 0 || fixture->verdict == CC_MERGE_UNCHANGED)
         return rc;
-    return ci_output_finish(output, fixture->digest, &fixture->output.bytes, &fixture->err);
+    rc = ci_output_finish(output, &fixture->err);
+    fixture->output.bytes = next_extent(fixture).offset - fixture->output.offset;
+    return rc;
+}
+
+static char *content_of(struct ci_extent extent) {
+    char *content = cc_xmalloc(extent.bytes);
+    cc_assert(ci_extent_take(&extent, content, extent.bytes, NULL) == 0);
+    return content;
 }
 
 /* Every output has a kernel, so it takes a whiteout to have it written again. */
@@ -150,7 +159,9 @@ static void check_fixed_point(struct image_fixture *fixture) {
     char whiteout[] = ".wh..wh.absent";
     again.image.layers[1] = write_layer(&again, whiteout);
     cc_assert(merge_once(&again) == 0 && again.verdict == CC_MERGE_MERGED);
-    cc_assert(strcmp(again.digest, fixture->digest) == 0);
+    char *first cc_cleanup(cc_free_p) = content_of(fixture->output);
+    char *second cc_cleanup(cc_free_p) = content_of(again.output);
+    cc_assert(again.output.bytes == fixture->output.bytes && memcmp(first, second, again.output.bytes) == 0);
 }
 
 int image_fixture_merge(struct image_fixture *fixture) {

@@ -19,7 +19,6 @@ struct image_fixture {
     enum cc_merge_exit verdict;
     struct cc_err err;
     struct ci_extent output;
-    char digest[CC_DIGEST_BYTES];
     struct cc_buf listing; /* the output as a script, without the root; a NUL in a file reads as a comma */
 };
 

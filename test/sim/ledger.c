@@ -14,6 +14,7 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
+#include "runtime/image_name.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -368,6 +369,8 @@ static void note_clone(struct sim_world *world, struct sim_vm *vm, struct fake_v
 static void note_restore(struct sim_world *world, struct sim_vm *vm, const struct fake_vm *live, size_t host) {
     const char *wanted = sim_annotation(sim_pod(world, vm->pod), CC_KEY_IMAGE), *image = live->record->image;
 
+    if (vk_prepared_parse(image, NULL))
+        image = SIM_PLAIN_IMAGE;
     if (world->has_registry && !vm->is_of_any_image && !is_pod_leaving(world, vm) && *image && !sim_is_base(wanted) &&
         !cc_text_equal(image, wanted))
         sim_violation(world, "a", "vm %s came up on node-%zu as a guest of %s, and its pod asks for %s", vm->name, host,

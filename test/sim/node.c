@@ -16,6 +16,7 @@
 #include "sim.h"
 #include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
+#include "support/node/fake_images.h"
 
 #define GIB (INT64_C(1) << 30)
 #define WORKERS 6
@@ -29,6 +30,8 @@ struct sim_node_core {
     struct cc_metrics *metrics;
     struct cc_event_recorder *provider_events, *pod_events;
     struct vk_snapshots *snapshots;
+    struct fake_merger merger;
+    struct vk_images *images;
     struct vk_provider *provider;
     struct vk_node_controller *node;
     struct vk_pod_controller *pods;
@@ -142,11 +145,38 @@ static int store_tag_journal(void *ctx, const json_t *document, struct cc_err *e
     return 0;
 }
 
+CC_NO_YIELD static json_t *load_image_journal(void *ctx) {
+    return json_deep_copy(((struct sim_daemon *)ctx)->image_journal);
+}
+
+static int store_image_journal(void *ctx, const json_t *document, struct cc_err *err CC_UNUSED) {
+    replace_journal(ctx, &((struct sim_daemon *)ctx)->image_journal, document);
+    return 0;
+}
+
+static void open_images(struct sim_node_core *core) {
+    struct sim_daemon *daemon = core->daemon;
+    const struct vk_images_options options = {
+        .runtime = daemon->runtime,
+        .sources = {vk_snapshots_registry(core->snapshots),
+                    {"own.example", ""},
+                    fake_registries(daemon->world->image_source)},
+        .merger = daemon->world->image_source ? fake_merger_port(&core->merger, "") : (struct vk_merger){0},
+        .spool.directory = daemon->spool,
+        .runtime_disk.directory = daemon->spool,
+        .journal = {load_image_journal, store_image_journal, daemon},
+    };
+
+    core->images = vk_images_new(daemon->world->loop, &options);
+    vk_snapshots_set_preparer(core->snapshots, vk_images_port(core->images));
+}
+
 static void open_provider(struct sim_node_core *core, bool is_list_whole) {
     struct sim_daemon *daemon = core->daemon;
     struct cc_loop *loop = daemon->world->loop;
     char component[64];
 
+    open_images(core);
     snprintf(component, sizeof component, "%s/pod-controller", daemon->name);
     core->provider_events = cc_event_recorder_new(loop, &daemon->kube, "vk-cocoon", daemon->name);
     core->pod_events = cc_event_recorder_new(loop, &daemon->kube, component, "");
@@ -318,6 +348,7 @@ void sim_node_free(struct sim_daemon *daemon) {
     vk_provider_free(core->provider);
     vk_node_controller_free(core->node);
     cc_flights_free(core->prefetches);
+    vk_images_free(core->images);
     vk_snapshots_free(core->snapshots);
     cc_event_recorder_free(core->pod_events);
     cc_event_recorder_free(core->provider_events);

@@ -34,6 +34,10 @@ char *story_tagged_manifest(const struct sim_world *world, const char *vm_name);
 /* The first host: its node agent is killed and its VMs stop. */
 void story_reboot_host(struct sim_world *world);
 
+/* scenarios_images.c */
+CC_YIELDS void story_prepared_image(struct sim_world *world);
+CC_YIELDS void story_prepared_image_lost(struct sim_world *world);
+
 /* scenarios_saves.c */
 CC_YIELDS void story_push_refused(struct sim_world *world);
 CC_YIELDS void story_reboot_amid_push(struct sim_world *world);

@@ -34,6 +34,7 @@
 #define SIM_MESSAGE_BYTES 512
 #define SIM_HALF_CALLS_MAX 64
 #define SIM_LAG_MAX_MS 20000      /* of one watch event */
+#define SIM_PLAIN_IMAGE "r/plain" /* the only one that nodes prepare */
 #define SIM_BASES 2               /* images that guests are cloned from */
 #define SIM_SEATS 6               /* pods a node takes */
 #define SIM_STATIC_IP "10.99.0.1" /* of the machine behind static toolboxes */
@@ -138,7 +139,7 @@ struct sim_daemon {
     struct vk_macos macos;
     struct vk_runtime_ops runtime_ops;
     char spool[128];
-    json_t *base_journal, *tag_journal; /* on its host */
+    json_t *base_journal, *tag_journal, *image_journal; /* on its host */
 
     struct sim_node_core *node_core;
     struct sim_operator_core *operator_core;
@@ -389,6 +390,7 @@ struct sim_world {
 
     struct fake_kube *api;
     struct cc_memory_registry *store;
+    struct cc_memory_registry *image_source; /* NULL = nodes prepare no images */
     bool has_registry, destroys_orphans, has_clones, writes_v3, encrypts;
     bool collects_garbage;     /* the registry does, at any moment */
     bool has_no_undo;          /* the operators keep no discarded snapshots */

@@ -106,6 +106,8 @@ static void build(struct sim_world *world) {
     sim_random_init(&world->named_random, seed, "named");
     sim_random_init(&world->idle_random, seed, "idle");
     world->writes_v3 = scenario && strncmp(scenario->name, "v3-", strlen("v3-")) == 0;
+    if (scenario && strstr(scenario->name, "prepared-image"))
+        world->image_source = cc_memory_registry_new();
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
     world->has_no_undo = scenario && strncmp(scenario->name, "no-undo-", strlen("no-undo-")) == 0;
     world->clock.in_order = scenario != NULL;
@@ -161,8 +163,10 @@ static void tear_down(struct sim_world *world) {
         json_decref(world->nodes[i].forced);
         json_decref(world->nodes[i].base_journal);
         json_decref(world->nodes[i].tag_journal);
+        json_decref(world->nodes[i].image_journal);
     }
     fake_kube_free(world->api);
+    cc_memory_registry_free(world->image_source);
     cc_memory_registry_free(world->store);
     sim_pools_free(world);
     sim_ledger_free(world);

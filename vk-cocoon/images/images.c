@@ -99,10 +99,6 @@ CC_YIELDS static int reuse(struct job *job, const char *result, struct cc_err *e
     return rc != 0 ? rc : fetch(job->images, job->namespace, result, err);
 }
 
-static bool is_absent_or_damaged(int rc) {
-    return rc == CC_NOT_FOUND || rc == CC_PROTOCOL;
-}
-
 /* --- preparation -------------------------------------------------------------------------------------------------- */
 
 static const char *tag_of(struct job *job, const struct vk_image_source *source) {
@@ -119,7 +115,7 @@ CC_YIELDS static int find_result(struct job *job, const char *tag, const char **
     *ret = cached(job, VK_IMAGE_RESULTS, tag);
     int rc = *ret ? reuse(job, *ret, err) : cc_err_set(err, CC_NOT_FOUND, "this host has not prepared it");
 
-    if (!is_absent_or_damaged(rc) || !registry)
+    if (rc != CC_NOT_FOUND || !registry)
         return rc;
     rc = vk_image_store_find(registry, tag, &job->arena, ret, err);
     return rc != 0 ? rc : reuse(job, *ret, err);
@@ -133,7 +129,7 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
     struct cc_err why;
     int rc = find_result(job, tag, ret, err); /* it may have been prepared while this job waited */
 
-    if (!is_absent_or_damaged(rc))
+    if (rc != CC_NOT_FOUND)
         return rc;
     cc_log_info("preparing image", CC_KV("image", source->pinned));
     rc = vk_image_build(&images->options, source, &job->arena, ret, &is_rejected, err);
@@ -172,7 +168,7 @@ CC_YIELDS static int prepare(struct job *job, const struct vk_image_source *sour
     const char *tag = tag_of(job, source);
     int rc = find_result(job, tag, ret, err);
 
-    if (is_absent_or_damaged(rc)) {
+    if (rc == CC_NOT_FOUND) {
         if (vk_gate_enter(&images->preparations, job->namespace, err) != 0)
             return cc_err_wrap(err, "wait for the preparation of other images");
         rc = build_once(job, source, ret, err);
@@ -219,7 +215,7 @@ CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
         return ask_source(job, err);
     int rc = !job->force && is_current ? reuse(job, known, err) : CC_NOT_FOUND;
 
-    if (!is_absent_or_damaged(rc))
+    if (rc != CC_NOT_FOUND)
         return rc;
     rc = ask_source(job, err);
     if (rc != 0 && !job->force && !is_current && reuse(job, known, &(struct cc_err){0}) == 0) {

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "runtime/image_name.h"
 #include "support/node/fake_host_internal.h"
 
 #define LINE_BYTES 1024
@@ -75,7 +76,7 @@ static int find_source(struct fake_host *host, const struct vk_clone_options *op
     const struct fake_snapshot *snapshot = fake_snapshot_find(host, options->snapshot);
     if (!snapshot)
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: clone: snapshot not found)");
-    if (snapshot->image[0] && options->pull)
+    if (snapshot->image[0] && options->pull && !vk_prepared_parse(snapshot->image, NULL))
         fake_host_add_image(host, snapshot->image, snapshot->image_digest);
     if (snapshot->image[0] && !fake_image_find(host, snapshot->image) && !fake_image_find(host, snapshot->image_digest))
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: base image %s is missing)", snapshot->image);

@@ -1,0 +1,440 @@
+/* Goal: an image is prepared once, is durable before a guest boots from it, and reaches any host without its source.
+ * Method: two simulated hosts, registries in memory and a fake merger, on virtual time. */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "base/text.h"
+#include "obs/log.h"
+#include "runtime/image_name.h"
+#include "support/fiber_test.h"
+#include "support/node/fake_host.h"
+#include "support/node/fake_images.h"
+
+#define IMAGE "python:3.12"
+#define REPOSITORY "library/python"
+
+struct node {
+    struct fake_host *host;
+    struct fake_merger merger;
+    struct vk_images_options options;
+    json_t *journal;
+    struct vk_images *images;
+    struct vk_snapshots *snapshots;
+};
+
+static char spool[64];
+static struct cc_memory_registry *own, *source;
+static struct cc_registry own_port;
+static struct node a, b;
+static struct cc_arena arena;
+static struct cc_err err;
+static const char *layer;
+static int descriptors;
+
+static json_t *load(void *ctx) {
+    return json_deep_copy(((struct node *)ctx)->journal);
+}
+
+static int store(void *ctx, const json_t *document, struct cc_err *error CC_UNUSED) {
+    struct node *node = ctx;
+
+    json_decref(node->journal);
+    node->journal = json_deep_copy(document);
+    return 0;
+}
+
+static void restart(struct node *node) {
+    const struct vk_snapshots_options options = {
+        .runtime = node->options.runtime, .registry = node->options.sources.own, .spool_directory = spool};
+
+    vk_images_free(node->images);
+    vk_snapshots_free(node->snapshots);
+    node->images = vk_images_new(cc_loop_current(), &node->options);
+    ck_assert_int_eq(vk_snapshots_new(cc_loop_current(), &options, &node->snapshots, &err), 0);
+    vk_snapshots_set_preparer(node->snapshots, vk_images_port(node->images));
+}
+
+static void open_node(struct node *node, char salt) {
+    *node = (struct node){.host = fake_host_new(1), .merger.salt = salt};
+    node->options =
+        (struct vk_images_options){.runtime = fake_host_runtime(node->host),
+                                   .sources = {&own_port, {"own.example", "cocoon"}, fake_registries(source)},
+                                   .merger = fake_merger_port(&node->merger, "1"),
+                                   .spool.directory = spool,
+                                   .runtime_disk.directory = spool,
+                                   .journal = {load, store, node}};
+    restart(node);
+}
+
+static void close_node(struct node *node) {
+    vk_images_free(node->images);
+    vk_snapshots_free(node->snapshots);
+    fake_host_free(node->host);
+    json_decref(node->journal);
+}
+
+static void set_up(void) {
+    cc_log_set_level(CC_LOG_ERROR);
+    snprintf(spool, sizeof spool, "/tmp/vk-prepare-XXXXXX");
+    ck_assert_ptr_nonnull(mkdtemp(spool));
+    descriptors = cc_test_open_fds();
+    own = cc_memory_registry_new();
+    source = cc_memory_registry_new();
+    own_port = cc_memory_registry_port(own);
+    layer = fake_image_push(source, REPOSITORY, "3.12", CC_MERGE_PLAIN, "files");
+    open_node(&a, 'a');
+    open_node(&b, 'b');
+}
+
+static void tear_down(void) {
+    close_node(&a);
+    close_node(&b);
+    ck_assert_int_eq(cc_memory_registry_calls(own, CC_REGISTRY_DELETE_MANIFEST), 0);
+    cc_memory_registry_free(own);
+    cc_memory_registry_free(source);
+    cc_arena_done(&arena);
+    ck_assert_int_eq(rmdir(spool), 0);
+    ck_assert_int_eq(cc_test_open_fds(), descriptors);
+}
+
+/* The name to boot from; NULL after an error, which is in err. */
+static const char *boot(struct node *node, const char *image, bool force) {
+    const char *name = NULL;
+
+    return vk_snapshots_image_for_run(node->snapshots, "ns", image, force, &arena, &name, &err) == 0 ? name : NULL;
+}
+
+static int resume(struct node *node, const char *image) {
+    return vk_snapshots_image_for_clone(node->snapshots, "ns", &(struct vk_snapshot_record){.image = image}, &err);
+}
+
+static int confirm(struct node *node, const char *name) {
+    return vk_images_port(node->images).confirm(node->images, "ns", name, IMAGE, &err);
+}
+
+static void expect_failure(const char *image, const char *cause) {
+    ck_assert_ptr_null(boot(&a, image, false));
+    ck_assert_msg(strstr(err.msg, cause), "%s", err.msg);
+}
+
+static const struct vk_prepared *parsed(const char *name) {
+    struct vk_prepared *image = CC_ARENA_NEW(&arena, struct vk_prepared);
+
+    ck_assert_msg(vk_prepared_parse(name, image), "%s", cc_text_or(name, err.msg));
+    return image;
+}
+
+static bool is_durable(const char *name) {
+    cc_memory_registry_collect(own);
+    return cc_memory_registry_blob(own, VK_PREPARED_REPOSITORY, parsed(name)->digest, NULL) != NULL;
+}
+
+static void untag(const char *name) {
+    cc_memory_registry_drop_tag(own, VK_PREPARED_REPOSITORY, vk_prepared_tag(parsed(name), &arena));
+}
+
+static void lose(const char *name) {
+    untag(name);
+    ck_assert(!is_durable(name));
+}
+
+static void take_down(struct cc_memory_registry *registry, enum cc_registry_op op) {
+    cc_memory_registry_fail(registry, op, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
+}
+
+struct request {
+    struct node *node;
+    const char *namespace, *image, *result;
+};
+
+static void run_request(void *arg) {
+    struct request *request = arg;
+
+    cc_ignore(vk_snapshots_image_for_run(request->node->snapshots, request->namespace, request->image, false, &arena,
+                                         &request->result, &(struct cc_err){0}),
+              "the result stays NULL");
+}
+
+static struct cc_fiber *begin(struct request *request) {
+    return cc_fiber_start(cc_loop_current(), "request", run_request, request);
+}
+
+static void a_second_host_does_not_prepare(void) {
+    const char *name = boot(&a, IMAGE, false);
+    char digest[CC_DIGEST_BYTES];
+
+    ck_assert(is_durable(name) && vk_image_is_plain(name));
+    take_down(source, CC_REGISTRY_GET_BLOB);
+    ck_assert_pstr_eq(boot(&b, "docker.io/" IMAGE, false), name);
+    cc_digest_of("afiles", 6, digest);
+    ck_assert_str_eq(fake_host_image_digest(a.host, name), digest);
+    ck_assert_str_eq(fake_host_image_digest(b.host, name), digest);
+}
+
+static void racing_hosts_keep_both_results(void) {
+    struct request other_host = {&b, "ns", IMAGE, NULL}, other_namespace = {&a, "other", IMAGE, NULL};
+    struct cc_fiber *first = begin(&other_host), *second = begin(&other_namespace);
+    const char *name = boot(&a, IMAGE, false);
+
+    cc_fiber_join(first);
+    cc_fiber_join(second);
+    ck_assert_pstr_ne(name, other_host.result);
+    ck_assert_pstr_eq(name, other_namespace.result);
+    ck_assert_int_eq(a.merger.calls, 1);
+    ck_assert(is_durable(name) && is_durable(other_host.result));
+    ck_assert(resume(&b, name) == 0 && resume(&a, other_host.result) == 0);
+}
+
+static void only_force_follows_the_tag(void) {
+    const char *name = boot(&a, IMAGE, false);
+
+    fake_image_push(source, REPOSITORY, "3.12", CC_MERGE_PLAIN, "newer");
+    restart(&a);
+    cc_memory_registry_forget_calls(source);
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), name);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_OP_COUNT), 0);
+    const char *newer = boot(&a, IMAGE, true);
+
+    ck_assert(!cc_text_equal(name, newer) && is_durable(name) && is_durable(newer));
+    take_down(source, CC_REGISTRY_GET_MANIFEST);
+    ck_assert_ptr_null(boot(&a, IMAGE, true));
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), newer);
+}
+
+static void a_new_boot_layer_applies_once_the_source_is_up(void) {
+    const char *name = boot(&a, IMAGE, false);
+
+    a.options.merger = fake_merger_port(&a.merger, "2");
+    a.merger.salt = '2';
+    restart(&a);
+    take_down(source, CC_REGISTRY_GET_MANIFEST);
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), name);
+    cc_memory_registry_heal(source);
+    ck_assert_str_ne(boot(&a, IMAGE, false), name);
+}
+
+static void a_node_without_a_boot_layer_only_resumes(void) {
+    const char *name = boot(&a, IMAGE, false);
+
+    b.options.merger = (struct vk_merger){0};
+    restart(&b);
+    cc_memory_registry_forget_calls(source);
+    ck_assert(resume(&b, name) == 0 && fake_host_has_image(b.host, name));
+    ck_assert_pstr_eq(boot(&b, IMAGE, false), IMAGE);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_OP_COUNT), 0);
+}
+
+static void a_resume_takes_only_the_recorded_bytes(void) {
+    const char *name = boot(&a, IMAGE, false);
+
+    cc_memory_registry_damage_blob(own, VK_PREPARED_REPOSITORY, parsed(name)->digest, 10);
+    ck_assert_int_eq(resume(&b, name), CC_PROTOCOL);
+    ck_assert_int_eq(resume(&b, IMAGE), 0);
+    ck_assert_str_eq(fake_host_log(b.host), "image pull " IMAGE "\n");
+}
+
+static void a_lost_image_is_repaired_or_reported(void) {
+    const char *name = boot(&a, IMAGE, false);
+
+    untag(name);
+    ck_assert(confirm(&a, name) == 0 && is_durable(name) && a.merger.calls == 1);
+    lose(name);
+    ck_assert(cc_text_equal(boot(&a, IMAGE, false), name) && is_durable(name));
+    lose(name);
+    fake_image_push(source, REPOSITORY, "3.12", CC_MERGE_PLAIN, "newer");
+    restart(&a);
+    ck_assert(confirm(&a, name) == 0 && is_durable(name));
+    lose(name);
+    for (int attempt = 0; attempt < 2; attempt++)
+        ck_assert_int_eq(confirm(&b, name), CC_UNAVAILABLE);
+    ck_assert_ptr_nonnull(strstr(err.msg, "restore it from a backup"));
+    ck_assert_int_eq(b.merger.calls, 1);
+}
+
+static void an_unchanged_image_is_inspected_once(void) {
+    fake_image_push(source, REPOSITORY, "3.12", CC_MERGE_UNCHANGED, "kernel");
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), IMAGE);
+    take_down(source, CC_REGISTRY_GET_BLOB);
+    ck_assert_pstr_eq(boot(&a, IMAGE, true), IMAGE);
+    ck_assert_pstr_eq(boot(&b, IMAGE, false), IMAGE);
+    take_down(source, CC_REGISTRY_GET_MANIFEST);
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), IMAGE);
+    ck_assert_str_eq(fake_host_log(a.host), "image pull " IMAGE "\nimage pull force " IMAGE "\n");
+}
+
+static void a_merged_image_is_a_cloud_image_in_gzip(void) {
+    enum { BYTES = 3 << 20 };
+    char *content = cc_arena_alloc(&arena, BYTES), *tar = cc_arena_alloc(&arena, BYTES + 1);
+    size_t count = 0;
+
+    for (size_t i = 0; i < BYTES - 1; i++)
+        content[i] = (char)(1 + cc_random_below(255));
+    fake_image_push(source, REPOSITORY, "3.12", CC_MERGE_MERGED, content);
+    const char *name = boot(&a, IMAGE, false), *digest = parsed(name)->digest;
+    const char *blob = cc_memory_registry_blob(own, VK_PREPARED_REPOSITORY, digest, &count);
+    z_stream stream = {.next_in = (Bytef *)blob, .avail_in = (uInt)count, .next_out = (Bytef *)tar, .avail_out = BYTES};
+
+    ck_assert(inflateInit2(&stream, MAX_WBITS + 16) == Z_OK && inflate(&stream, Z_FINISH) == Z_STREAM_END);
+    inflateEnd(&stream);
+    ck_assert(strcmp(tar + 1, content) == 0 && !vk_image_is_plain(name));
+    ck_assert_int_eq(vk_snapshots_ensure_base_image(b.snapshots, &(struct vk_snapshot_record){.image = name}, &err), 0);
+    ck_assert_str_eq(fake_host_image_digest(b.host, name), digest);
+}
+
+static void the_snapshot_registry_comes_first(void) {
+    fake_image_push(own, "python", "3.12", CC_MERGE_PLAIN, "ours");
+    fake_image_push(own, "os", "1", CC_MERGE_UNCHANGED, "kernel");
+    cc_memory_registry_put_snapshot(own, "template", "1", "id", NULL, NULL);
+    const char *name = boot(&a, IMAGE, false);
+
+    ck_assert(is_durable(name));
+    ck_assert_pstr_eq(boot(&a, "own.example/cocoon/" IMAGE, false), name);
+    ck_assert_pstr_eq(boot(&a, "os:1", false), "own.example/cocoon/os:1");
+    expect_failure("template:1", "use mode=clone");
+    take_down(own, CC_REGISTRY_GET_MANIFEST);
+    ck_assert_ptr_null(boot(&a, IMAGE, true));
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_OP_COUNT), 0);
+    boot(&a, "own.example/cocoon/vk-other-0-aaaaaa:hibernate", false);
+    ck_assert_ptr_null(strstr(cc_memory_registry_trace(own), " vk-other"));
+}
+
+static void without_a_registry_it_is_imported(void) {
+    a.options.sources.own = NULL;
+    restart(&a);
+    const char *name = boot(&a, IMAGE, false);
+
+    restart(&a);
+    ck_assert_pstr_eq(boot(&a, IMAGE, true), name);
+    ck_assert(vk_image_is_plain(name) && resume(&a, name) == 0 && a.merger.calls == 1);
+}
+
+static void failures_name_their_cause(void) {
+    ck_assert_pstr_eq(boot(&b, "private:1", false), "private:1");
+    fake_host_fail_always(a.host, "image pull", (struct fake_fault){.kind = FAKE_FAIL, .message = "a response"});
+    expect_failure("private:1", "not found in registry index.docker.io");
+    ck_assert_ptr_null(strstr(err.msg, "a response"));
+    fake_image_push(source, REPOSITORY, "bad", CC_MERGE_REJECTED, "noise");
+    for (int attempt = 0; attempt < 2; attempt++)
+        expect_failure("python:bad", "not a tar");
+    cc_memory_registry_damage_blob(source, REPOSITORY, layer, 0);
+    expect_failure(IMAGE, "download layer 1");
+    a.options.spool.reserve_bytes = INT64_MAX / 2;
+    restart(&a);
+    expect_failure(IMAGE, "no space left");
+    ck_assert_int_eq(a.merger.calls, 1);
+    ck_assert_str_eq(fake_host_log(a.host), "image pull private:1\n");
+}
+
+static int stall(void *count, enum cc_registry_op op, const char *repository, const char *reference,
+                 struct cc_err *error) {
+    if (op != CC_REGISTRY_GET_BLOB || cc_text_equal(repository, REPOSITORY) || !cc_text_equal(reference, layer))
+        return 0;
+    ++*(int *)count;
+    return cc_sleep_ms(2 * VK_IMAGE_WORK_MS, error);
+}
+
+/* Its registries serve the same manifest as the other namespace's image, and never the layer. */
+static void one_namespace_cannot_stall_another(void) {
+    struct request requests[2 * VK_PREPARATIONS_AT_ONCE];
+    struct cc_fiber *fibers[CC_ARRAY_LENGTH(requests)];
+    static int stalled;
+
+    cc_memory_registry_set_hook(source, stall, &stalled);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(requests); i++) {
+        requests[i] = (struct request){&a, "greedy", cc_arena_printf(&arena, "slow/%zu", i), NULL};
+        fake_image_push(source, requests[i].image, "latest", CC_MERGE_PLAIN, "files");
+        fibers[i] = begin(&requests[i]);
+    }
+    CC_DEADLINE_MS(60000);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), 0);
+    ck_assert(is_durable(boot(&a, IMAGE, false)));
+    ck_assert_int_eq(stalled, VK_PREPARATIONS_PER_NAMESPACE);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(fibers); i++) {
+        cc_fiber_cancel(fibers[i]);
+        cc_fiber_join(fibers[i]);
+    }
+}
+
+static int steps_left;
+
+static int crash_in_registry(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
+                             const char *reference CC_UNUSED, struct cc_err *error) {
+    return steps_left-- > 0 ? 0 : cc_err_set(error, CC_CANCELED, "crashed");
+}
+
+static struct fake_fault crash_on_host(void *ctx CC_UNUSED, const char *verb CC_UNUSED, const char *line CC_UNUSED) {
+    return (struct fake_fault){.kind = steps_left-- > 0 ? FAKE_OK : FAKE_FAIL};
+}
+
+static void a_crash_after_any_step_is_recovered(void) {
+    int steps = 0;
+
+    do {
+        tear_down();
+        set_up();
+        steps_left = steps++;
+        cc_memory_registry_set_hook(own, crash_in_registry, NULL);
+        cc_memory_registry_set_hook(source, crash_in_registry, NULL);
+        fake_host_on_call(a.host, crash_on_host, NULL);
+        const char *name = boot(&a, IMAGE, false);
+
+        ck_assert(!name || is_durable(name));
+        cc_memory_registry_heal(own);
+        cc_memory_registry_heal(source);
+        cc_memory_registry_collect(own);
+        fake_host_on_call(a.host, NULL, NULL);
+        json_object_clear(a.journal);
+        restart(&a);
+        name = boot(&a, IMAGE, false);
+        ck_assert(is_durable(name) && fake_host_has_image(a.host, name));
+        ck_assert_pstr_eq(boot(&b, IMAGE, false), name);
+    } while (steps_left < 0);
+    ck_assert_int_gt(steps, 12);
+}
+
+static void (*const tests[])(void) = {
+    a_second_host_does_not_prepare,
+    racing_hosts_keep_both_results,
+    only_force_follows_the_tag,
+    a_new_boot_layer_applies_once_the_source_is_up,
+    a_node_without_a_boot_layer_only_resumes,
+    a_resume_takes_only_the_recorded_bytes,
+    a_lost_image_is_repaired_or_reported,
+    an_unchanged_image_is_inspected_once,
+    a_merged_image_is_a_cloud_image_in_gzip,
+    the_snapshot_registry_comes_first,
+    without_a_registry_it_is_imported,
+    failures_name_their_cause,
+    one_namespace_cannot_stall_another,
+    a_crash_after_any_step_is_recovered,
+};
+
+static void run(void *index) {
+    set_up();
+    tests[*(int *)index]();
+    tear_down();
+}
+
+START_TEST(images_images__each_test) {
+    cc_test_run_virtual(run, &_i);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("images_images");
+    TCase *cases = tcase_create("images_images");
+
+    tcase_set_timeout(cases, 60);
+    tcase_add_loop_test(cases, images_images__each_test, 0, CC_ARRAY_LENGTH(tests));
+    suite_add_tcase(suite, cases);
+
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed ? 1 : 0;
+}

@@ -38,8 +38,23 @@ static int set_up(const json_t *vm, int count, char **words, bool has_stdin) {
     return guest_address_configure(vm, count, words);
 }
 
+/* cocoon-guest in a plain image that has no program to start. */
+static int plain_guest_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    while (has_stdin && getchar() != EOF) {
+    }
+    if (cc_text_equal(words[1], "setup"))
+        return guest_address_configure(vm, count, words);
+    if (cc_text_equal(words[1], "version"))
+        return puts("1"), 0;
+    if (count == 6 && cc_text_equal(words[1], "ensure"))
+        return 0;
+    die("exec: this call of cocoon-guest %s is not simulated", words[1]);
+}
+
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
 static int built_in_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    if (count > 1 && cc_text_equal(words[0], "/.cocoon/cocoon-guest"))
+        return plain_guest_command(vm, count, words, has_stdin);
     if (count > 3 && cc_text_equal(words[3], "cocoon-setup"))
         return set_up(vm, count, words, has_stdin);
     int status_of_env = guest_env_command(vm, &count, &words, has_stdin);

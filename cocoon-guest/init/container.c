@@ -90,6 +90,8 @@ bool cg_container_prepare(struct cg_guest *guest) {
     guest->random = open("/dev/urandom", O_WRONLY | O_CLOEXEC);
     guest->wake_supervisor = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     guest->wake_dhcp = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (pipe2(guest->output, O_CLOEXEC) < 0 || fcntl(guest->output[0], F_SETFL, O_NONBLOCK) < 0)
+        return cg_fail("create a pipe for the command's output");
     guest->cgroups = cg_cgroups_create("/sys/fs/cgroup");
     return guest->cgroups >= 0 || cg_fail("create the commands' cgroup");
 }

@@ -13,7 +13,7 @@
 #include "system/text.h"
 
 #define DISK_POLL_MS 5
-#define SERIAL_BYTES_MAX 64
+#define ATTRIBUTE_BYTES_MAX 64
 #define LAYER_PATH "/layer%zu"
 
 static int is_visible(const struct dirent *entry) {
@@ -58,7 +58,7 @@ static char *find_disk(const char *disk) {
 
     for (size_t i = 0; i < names.count && !device; i++) {
         char *path CG_AUTO_FREE = cg_format("/sys/block/%s/serial", names.items[i]);
-        char *serial CG_AUTO_FREE = cg_read_file(AT_FDCWD, path, SERIAL_BYTES_MAX, NULL);
+        char *serial CG_AUTO_FREE = cg_read_file(AT_FDCWD, path, ATTRIBUTE_BYTES_MAX, NULL);
 
         if (cg_equal(cg_field(&(char *){serial}, " \n"), disk))
             device = cg_format("/dev/%s", names.items[i]);
@@ -98,15 +98,6 @@ static bool make_upper(void) {
            utimensat(AT_FDCWD, "/cow/upper", (struct timespec[]){top.st_atim, top.st_mtim}, 0) == 0;
 }
 
-/* The disk is a sparse file, so zeroing its inode tables would only make it and its snapshots larger. */
-static bool mount_cow(const struct cg_command_line *line) {
-    char *device CG_AUTO_FREE = await_disk(line->cow, line->timeout_s);
-
-    return (device && mkdir("/cow", 0700) == 0 && mount(device, "/cow", "ext4", MS_NOATIME, "noinit_itable") == 0 &&
-            make_upper() && cg_make_path("/cow/work", S_IFDIR)) ||
-           cg_fail("mount the writable disk %s as ext4", line->cow);
-}
-
 /* redirect_dir lets the image's directories be renamed, and index keeps its hard links together when one is written. */
 static bool mount_overlay(size_t layer_count, const char *index) {
     char lower[CG_LAYERS_MAX * sizeof ":/layer00"] = "";
@@ -121,6 +112,28 @@ static bool mount_overlay(size_t layer_count, const char *index) {
            cg_fail("mount the overlay with %s", options);
 }
 
+static bool mount_writable(const struct cg_command_line *line) {
+    char *device CG_AUTO_FREE = await_disk(line->cow, line->timeout_s);
+
+    /* The disk is a sparse file, so zeroing its inode tables would only make it and its snapshots larger. */
+    if (!device || mkdir("/cow", 0700) < 0 || mount(device, "/cow", "ext4", MS_NOATIME, "noinit_itable") < 0 ||
+        !make_upper() || !cg_make_path("/cow/work", S_IFDIR))
+        return cg_fail("mount the writable disk %s as ext4", line->cow);
+    char *setting CG_AUTO_FREE = cg_format("/sys/fs/ext4/%s/reserved_clusters", basename(device));
+    char *reserve CG_AUTO_FREE = cg_read_file(AT_FDCWD, setting, ATTRIBUTE_BYTES_MAX, NULL);
+
+    /* Without a free block the overlay would be read-only, and nobody could delete a file. So it gets ext4's reserve.
+     */
+    if (reserve)
+        cg_write_text(AT_FDCWD, setting, "0");
+    /* The index refuses a layer that another host has built with another UUID. */
+    bool is_mounted = mount_overlay(line->layer_count, "on") || mount_overlay(line->layer_count, "off");
+
+    if (reserve)
+        cg_write_text(AT_FDCWD, setting, reserve);
+    return is_mounted;
+}
+
 static bool mount_disks(const struct cg_command_line *line) {
     if (mkdir("/sys", 0755) < 0 || mount("sysfs", "/sys", "sysfs", 0, NULL) < 0)
         return cg_fail("mount /sys");
@@ -128,8 +141,7 @@ static bool mount_disks(const struct cg_command_line *line) {
         if (!mount_layer(line, i))
             return false;
     }
-    /* The index refuses a layer that another host has built with another UUID. */
-    return mount_cow(line) && (mount_overlay(line->layer_count, "on") || mount_overlay(line->layer_count, "off"));
+    return mount_writable(line);
 }
 
 int cg_root_enter(const struct cg_command_line *line) {

@@ -24,7 +24,7 @@ struct supervisor {
     struct cg_order order;
     struct cg_status status; /* of an earlier order while its program is being stopped */
     struct cg_child child;
-    int output[2], log;
+    int log;
     int64_t started_ms, delay_ms;
     int64_t due_ms; /* with a child, when to kill it; otherwise, when to start one */
 };
@@ -37,7 +37,7 @@ static void publish(struct supervisor *supervisor, enum cg_command_state state) 
 
 static void keep_output(struct supervisor *supervisor) {
     char chunk[64 << 10]; /* all that a pipe holds */
-    ssize_t bytes = read(supervisor->output[0], chunk, sizeof chunk);
+    ssize_t bytes = read(supervisor->guest->output[0], chunk, sizeof chunk);
 
     if (bytes > 0)
         cg_log_append(supervisor->log, chunk, (size_t)bytes);
@@ -45,10 +45,11 @@ static void keep_output(struct supervisor *supervisor) {
 
 static void start(struct supervisor *supervisor) {
     char **words = supervisor->order.words.items;
-    struct cg_spawn spawn = {.argv = words + 1,
-                             .directory = words[0][0] ? words[0] : NULL,
-                             .cgroup = CGROUP,
-                             .streams = {supervisor->guest->null, supervisor->output[1], supervisor->output[1]}};
+    struct cg_spawn spawn = {
+        .argv = words + 1,
+        .directory = words[0][0] ? words[0] : NULL,
+        .cgroup = CGROUP,
+        .streams = {supervisor->guest->null, supervisor->guest->output[1], supervisor->guest->output[1]}};
     enum cg_command_state state = CG_COMMAND_RUNNING;
     struct cg_spawn_error error;
 
@@ -129,17 +130,13 @@ void cg_supervisor_serve(const struct cg_guest *guest) {
     struct supervisor supervisor = {
         .guest = guest, .status = cg_status_load(guest), .child.fd = -1, .log = -1, .due_ms = CG_NEVER};
 
-    if (pipe2(supervisor.output, O_CLOEXEC) < 0 || fcntl(supervisor.output[0], F_SETFL, O_NONBLOCK) < 0) {
-        cg_fail("create a pipe for the command's output");
-        return;
-    }
     load_order(&supervisor);
     if (!supervisor.status.is_finished)
         begin_order(&supervisor);
     for (;;) {
         act(&supervisor);
         struct pollfd fds[] = {
-            {supervisor.output[0], POLLIN, 0}, {supervisor.child.fd, POLLIN, 0}, {guest->wake_supervisor, POLLIN, 0}};
+            {guest->output[0], POLLIN, 0}, {supervisor.child.fd, POLLIN, 0}, {guest->wake_supervisor, POLLIN, 0}};
 
         poll(fds, CG_LENGTH(fds), cg_ms_until(supervisor.due_ms));
         if (fds[0].revents)

@@ -4,7 +4,7 @@
 
 #include "system/guest.h"
 
-/* Follows the order whenever wake_supervisor is signalled. Returns only after a failure. */
+/* Follows the order whenever wake_supervisor is signalled. Never returns. */
 void cg_supervisor_serve(const struct cg_guest *guest);
 
 #endif

@@ -13,6 +13,8 @@ struct cg_guest {
     int cgroups;                    /* the parent of the commands' cgroups */
     int null, random;               /* /dev/null and /dev/urandom */
     int wake_supervisor, wake_dhcp; /* eventfds */
+    /* The pipe from the pod's command. It outlives the supervisor, so that a shutdown sends the command no SIGPIPE. */
+    int output[2];
 };
 
 /* A built-in call. It has a process of its own with the session's standard streams, and returns the exit code.

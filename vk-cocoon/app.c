@@ -214,7 +214,7 @@ static int open_kubelet(struct app *app, struct cc_err *err) {
         .root_directory = options->root_directory,
     };
     app->kubelet = vk_kubelet_new(app->loop, &kubelet);
-    char *address cc_cleanup(cc_free_p) = cc_xasprintf(":%d", options->kubelet_port);
+    char *address cc_cleanup(cc_free_p) = cc_xasprintf("%s:%d", options->kubelet_host, options->kubelet_port);
     int rc = vk_kubelet_listen(app->kubelet, address, err);
     if (rc)
         return cc_err_wrap(err, "VK_KUBELET_PORT=\"%d\"", options->kubelet_port);
@@ -567,7 +567,8 @@ static void start(void *arg) {
 /* It has no deadline: every further second saves guests, until systemd or the kubelet sends SIGKILL. */
 CC_YIELDS static void hibernate_if_host_shuts_down(struct app *app) {
     app->ignores_signals = true;
-    if (vk_host_is_shutting_down(app->options.host_namespaces ? &app->namespaces : NULL)) {
+    if (app->options.hibernates_on_any_stop ||
+        vk_host_is_shutting_down(app->options.host_namespaces ? &app->namespaces : NULL)) {
         cc_log_info("the host is shutting down: hibernating its VMs to the local disk");
         if (app->pods)
             cc_ignore(vk_pod_controller_drain(app->pods, 0), "only stops it from taking new work");

@@ -181,6 +181,11 @@ int vk_options_read_identity(const struct vk_environment *environment, struct vk
     cc_ignore(cc_parse_int64(vk_environment_text(environment, "VK_KUBELET_PORT"), 1, 65535, &port),
               "contract/08 1.2: anything else silently means the default");
     options->kubelet_port = (int)port;
+    options->kubelet_host = text_of(&reader, "VK_KUBELET_BIND_ADDRESS", "");
+    if (*options->kubelet_host && inet_pton(AF_INET, options->kubelet_host, &(struct in_addr){0}) != 1)
+        return cc_err_set(err, CC_INVALID,
+                          "VK_KUBELET_BIND_ADDRESS=\"%s\": must be an IPv4 address, or unset for all addresses",
+                          options->kubelet_host);
     options->metrics_addr = text_of(&reader, "VK_METRICS_ADDR", ":9091");
     options->tls_certificate = text_of(&reader, "VK_TLS_CERT", "/etc/cocoon/vk/tls/vk-kubelet.crt");
     options->tls_key = text_of(&reader, "VK_TLS_KEY", "/etc/cocoon/vk/tls/vk-kubelet.key");
@@ -315,7 +320,9 @@ static void read_paths(const struct reader *reader) {
                                          .networks = text_of(reader, "VK_ALLOWED_NETWORKS", ""),
                                          .addresses = text_of(reader, "VK_ALLOWED_STATIC_IPS", "")};
     options->host_namespaces = read_bool(reader, "VK_HOST_NAMESPACES", false);
-    options->hibernates_on_shutdown = read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", false);
+    options->hibernates_on_any_stop = cc_text_equal(text_of(reader, "VK_HIBERNATE_ON_SHUTDOWN", ""), "always");
+    options->hibernates_on_shutdown =
+        options->hibernates_on_any_stop || read_bool(reader, "VK_HIBERNATE_ON_SHUTDOWN", false);
     options->peer_allows_plaintext = read_bool(reader, "VK_PEER_ALLOW_PLAINTEXT", false);
     options->serving_request = read_bool(reader, "VK_SERVING_CSR", false);
 }

@@ -48,6 +48,7 @@ struct vk_options {
     const char *node_name, *node_pool, *provider_id;
     const char *host_node_name; /* VK_HOST_NODE_NAME */
     const char *node_ip;        /* "" = detect */
+    const char *kubelet_host;   /* VK_KUBELET_BIND_ADDRESS; "" = all addresses */
     int kubelet_port;           /* VK_KUBELET_PORT; anything malformed silently means 10250 */
     const char *metrics_addr;
     const char *tls_certificate, *tls_key; /* paths */
@@ -83,6 +84,7 @@ struct vk_options {
     const char *control_socket;  /* NULL = off (decision 73) */
     bool host_namespaces;        /* decision 77 */
     bool hibernates_on_shutdown; /* VK_HIBERNATE_ON_SHUTDOWN */
+    bool hibernates_on_any_stop; /* its value `always` */
     enum cc_encryption_mode encryption;
     const char *key_namespace;
     bool peer_allows_plaintext; /* VK_PEER_ALLOW_PLAINTEXT */

@@ -355,7 +355,15 @@ START_TEST(options__host_node_shutdown_and_owner_check) {
                                          "VK_HIBERNATE_ON_SHUTDOWN", "true"),
                                &options, &err),
                      CC_OK);
-    ck_assert(!options.checks_snapshot_owner && options.hibernates_on_shutdown);
+    ck_assert(!options.checks_snapshot_owner && options.hibernates_on_shutdown && !options.hibernates_on_any_stop);
+    vk_options_done(&options);
+    ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "VK_HIBERNATE_ON_SHUTDOWN", "always"), &options, &err),
+                     CC_OK);
+    ck_assert(options.hibernates_on_shutdown && options.hibernates_on_any_stop);
+    vk_options_done(&options);
+    expect_identity_error(VARIABLES("VK_KUBELET_BIND_ADDRESS", "127.0.0.1:1"), "must be an IPv4 address");
+    ck_assert_int_eq(read_identity(VARIABLES("VK_KUBELET_BIND_ADDRESS", "127.0.0.1"), &options, &err), CC_OK);
+    ck_assert_str_eq(options.kubelet_host, "127.0.0.1");
     vk_options_done(&options);
 }
 END_TEST

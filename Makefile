@@ -276,6 +276,18 @@ unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS))
 .PHONY: deps demo demo-env demo-stop demo-saboteurs kill-test check lint valgrind install clean
 deps:
 	@hack/deps
+.PHONY: up down env up-test
+up: ## a lasting installation on this machine, with real VMs; IMAGE=name, COCOON_DATA=directory (docs/local.md)
+	@hack/deps up
+	@python3 -B -m local up --build=$(BUILD)
+# A variable that happens to be in the environment must not delete anything.
+down: ## hibernates its guests and stops it; DELETE_DATA=1 deletes them and all its data
+	@python3 -B -m local down $(if $(filter command line,$(origin DELETE_DATA)),--delete="$$DELETE_DATA")
+env: ## prints the variables for kubectl and the Python client: eval "$$(make -s env)"
+	@python3 -B -m local env
+up-test: ## make up and make down in their own namespaces, as root; ONLY=stages limits it
+	@hack/deps up-test
+	@test/local/up_test.py $(BUILD) $(ONLY)
 demo: deps ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan; GUEST=qemu: real guests
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null

@@ -96,9 +96,9 @@ def readme(case):
     pool["spec"]["template"]["spec"]["nodePool"] = case.pool
     fill_pool(case, pool)
     user = Tenant(case)
-    lines = re.search(r"```python\n(.*?)```", (REPO / "README.md").read_text(), re.S)[1]
+    lines = re.search(r"```python\n(.*?)```", (REPO / "README.md").read_text(), re.S)[1].replace('claim("python")', 'claim("ubuntu")')
     for python in (sys.executable, os.environ["OTHER_PYTHON"]):
-        expect(f"the README's lines in {python}", user.run(python, "-I", "-c", lines), (0, "b'Linux\\n'\n", ""))
+        expect(f"the README's lines in {python}", user.run(python, "-I", "-c", lines), (0, f"Hello from Linux {os.uname().release}\n\n", ""))
         expect("claims", user.claims(), [])
     grant_secrets(case)
     user.kubectl("create", "secret", "generic", "api-keys", "--from-literal=KEY=value")

@@ -17,6 +17,8 @@ import tempfile
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "local"))
+import documented  # noqa: E402
 from cluster import Daemon, free_ports, http_get, wait  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -24,6 +26,7 @@ README, QUICK_START = ROOT / "README.md", ROOT / "docs/quick-start.md"
 RUN_BLOCK = re.compile(r"(<!-- run -->\n```sh\n)(.*?)(```\n```\n)(.*?)(```)", re.S)
 # Commands that are not run here -> the file that runs them, and the text in it that does.
 ELSEWHERE = {
+    "make down DELETE_DATA=1": ("test/local/stages.py", "make down DELETE_DATA=1"),
     "make demo": ("hack/check", "test/cluster/demo.py"),
     "make check": (".ci/run", "make check"),
     "make e2e": (".ci/run", "make e2e"),
@@ -138,6 +141,7 @@ def readme_commands():
     run = {line for match in RUN_BLOCK.finditer(QUICK_START.read_text()) for line in lines_of(match.group(2))}
     run |= {"make demo KEEP=1", "make help"} | {line for line in install_commands() if not line.startswith("helm test ")}
     run |= {command for command, (file, text) in ELSEWHERE.items() if text in (ROOT / file).read_text()}
+    run |= {line for block in (documented.FIRST, documented.HASHES, documented.QUICK_START) for line in lines_of(block)}
     check("commands of the README and the quick start", [f"{document.name}: no test runs: {line}" for document in (README, QUICK_START)
                                                          for line in commands_of(document.read_text()) if line not in run])
 

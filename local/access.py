@@ -1,0 +1,38 @@
+"""What the user gets: a kubeconfig, variables for a shell, and a first run of the client."""
+import json
+import re
+import signal
+import subprocess
+import textwrap
+
+from . import credentials, registry
+from .commands import REPO, SYSTEM_PATH, Failure, say
+from .data import Data, write
+
+
+def grant(data: Data) -> None:
+    write(data.user / "kubeconfig", credentials.kubeconfig(data, "admin"), owner=data.state.owner)
+    write(data.user / "registry.json", json.dumps({"auths": registry.logins(data)}), owner=data.state.owner)
+
+
+def shell_variables(data: Data) -> str:
+    if not (data.user / "kubeconfig").exists():
+        raise Failure(f"{data.root} has no installation; run make up")
+    return (f'export KUBECONFIG={data.user}/kubeconfig\nexport PATH="{data.client}/bin:$PATH"\n'
+            f'export OCI_REGISTRY={registry.snapshots(data)}\nexport DOCKER_AUTH_CONFIG="$(cat {data.user}/registry.json)"')
+
+
+def run_example(data: Data) -> None:
+    lines = re.findall(r"```python\n(.*?)```", (REPO / "README.md").read_text(), re.S)[0]
+    say(f"Running the README's example\n\n{textwrap.indent(lines, '    ')}")
+    # In its own session, so that it gets exactly one SIGINT, upon which it deletes its claim.
+    with subprocess.Popen([data.client / "bin/python", "-I", "-c", lines], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
+                          env={"PATH": SYSTEM_PATH, "KUBECONFIG": f"{data.user}/kubeconfig"}, start_new_session=True) as client:
+        try:
+            errors = client.communicate()[1]
+        except KeyboardInterrupt:
+            client.send_signal(signal.SIGINT)
+            client.communicate()
+            raise
+    if client.returncode:
+        raise Failure("run the README's example: " + errors.strip().rpartition("\n")[2])

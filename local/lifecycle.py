@@ -1,0 +1,109 @@
+"""The order of the steps of `make up` and `make down`. The caller is root, and holds the lock."""
+import pathlib
+
+from . import access, build, chart, credentials, deadlines, firewall, guests, network, pool, ports, programs, registry, runtime, servers
+from .commands import Failure, run, say
+from .data import Data
+from .processes import Process
+
+
+def _start_base(data: Data) -> None:
+    """All that the node agent needs. The rules come before the forwarding that they limit."""
+    firewall.check_unused(data)
+    ports.choose(data)
+    credentials.create(data, network.gateway(data))
+    access.grant(data)
+    network.create_bridge(data)
+    firewall.install(data, network.plan_forwarding(data))
+    network.set_forwarding(data, True)
+    servers.start_storage(data)
+
+
+def _stop_base(data: Data) -> None:
+    """No VM may run."""
+    servers.stop(data, *servers.CONTROLLERS, servers.NODE_AGENT, *servers.STORAGE)
+    runtime.release_networks(data)
+    network.set_forwarding(data, False)
+    firewall.remove(data)
+    network.delete_bridge(data)
+
+
+def _resume(data: Data) -> None:
+    known = guests.losses(data)
+    servers.start_node_agent(data)
+    servers.check_node(data)
+    deadlines.resume(data)
+    servers.start_controllers(data)
+    guests.await_resumed(data)
+    for loss in sorted(guests.losses(data) - known):
+        say(f"warning: {loss}")
+
+
+def up(data: Data, user: int, parts: build.Parts, image: str) -> None:
+    firewall.check_unused(data)
+    data.create(user)
+    programs.install(data, parts)
+    network.choose_subnet(data)
+    runtime.choose(data)
+    pool.allow_image(data, image)
+    say(f"Starting the control plane and the registry, with the data in {data.root}")
+    _start_base(data)
+    chart.apply(data)
+    if "image" in parts:
+        registry.push_default_image(data, pathlib.Path(parts["image"]))
+    say("Starting the node agent and the operator, and resuming any saved guests")
+    _resume(data)
+    if not pool.fill(data, image):
+        return
+    try:
+        access.run_example(data)
+    except Failure as failure:
+        if pool.current_image(data) == data.state.default_image:
+            raise
+        say(f"warning: {failure}\nThe example needs python3 in the image.")
+
+
+def _save(data: Data) -> None:
+    # Only a node agent that has finished its start knows all VMs. Without a VM, down must also work when nothing can start.
+    if not runtime.vms(data):
+        servers.stop(data, *servers.CONTROLLERS, servers.NODE_AGENT)
+    agent = Process(data, servers.NODE_AGENT)
+    if agent.stopping.exists():
+        agent.stop()
+    if not runtime.running(data) and not agent.is_running():
+        return
+    _start_base(data)
+    if not agent.is_running():
+        servers.start_node_agent(data)
+    servers.await_node_agent(data)
+    try:
+        servers.stop(data, *servers.CONTROLLERS)
+        deadlines.pause(data)
+        guests.save(data)
+    except (Failure, OSError) as failure:
+        say(f"{failure}\nResuming the guests that were saved")
+        _resume(data)
+        raise Failure("a guest could not be saved, so everything keeps running; correct the cause above or delete that guest, "
+                      "and try again") from failure
+
+
+def down(data: Data) -> None:
+    _save(data)
+    if data.state.chart and servers.is_api_ready(data):
+        servers.stop(data, *servers.CONTROLLERS)
+        deadlines.pause(data)  # also where no guest ran
+        deadlines.warn_of_shutdown_times(data)
+    say("Stopping the servers and restoring the network")
+    _stop_base(data)
+    registry.collect_garbage(data)
+    run("sync", "--file-system", data.root)
+    say(f"Cocoon is down. The guests are saved in {data.root}, and make up resumes them.")
+
+
+def delete(data: Data) -> None:
+    servers.stop(data, *servers.CONTROLLERS)
+    Process(data, servers.NODE_AGENT).stop(is_graceful=False)
+    runtime.remove_vms(data)
+    _stop_base(data)
+    data.delete()
+    say(f"Cocoon is down, and its data in {data.root} is deleted.")

@@ -1,0 +1,45 @@
+"""The installation's own copy of its programs and of the client, which `make clean` does not touch."""
+import filecmp
+import os
+import pathlib
+import shutil
+
+from . import build
+from .commands import REPO, run
+from .data import Data
+
+
+def _copy(source: str, target: pathlib.Path) -> None:
+    """An unchanged program keeps its time, so its server is not restarted."""
+    if not target.exists() or not filecmp.cmp(source, target, shallow=False):
+        run("install", "-m", "644" if target.suffix else "755", source, f"{target}.new")
+        run("sync", f"{target}.new")
+        os.replace(f"{target}.new", target)
+
+
+def _install_client(data: Data, python: str) -> None:
+    """A virtual environment with the packages of that Python. Its bin/ is what the user's PATH gets."""
+    shutil.rmtree(data.client, ignore_errors=True)
+    run(os.path.realpath(python), "-m", "venv", "--without-pip", "--system-site-packages", data.client)
+    packages = next(data.client.glob("lib/*/site-packages"))
+    run("cp", "-rT", "--no-preserve=mode", pathlib.Path(python).parents[1] / packages.relative_to(data.client), packages)
+    run("cp", "-r", "--no-preserve=mode", REPO / "python/cocoon_sandbox", packages)
+    for name in ("kubectl", "kubectl-cocoon"):
+        (data.client / "bin" / name).symlink_to(data.bin / name)
+
+
+def install(data: Data, parts: build.Parts) -> None:
+    for name in (*build.KUBERNETES, *build.DEBIAN, "helm"):
+        if name in parts and not (data.bin / name).exists():
+            _copy(parts[name], data.bin / name)
+    if "python" not in parts:
+        return
+    data.state.sources = ""  # an interrupted copy matches no checkout
+    data.save()
+    for name, target in ({name: data.bin / name for name in build.OURS} | {"boot-layer": data.boot_layer}).items():
+        if name in parts:
+            _copy(parts[name], target)
+    _install_client(data, parts["python"])
+    run("sync", "--file-system", data.root)
+    data.state.sources = parts["sources"]
+    data.save()

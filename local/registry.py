@@ -1,0 +1,84 @@
+"""The registry for images and snapshots. Every request needs its password."""
+import base64
+import ctypes
+import json
+import pathlib
+import secrets
+
+from . import credentials, web
+from .commands import Failure, run, say
+from .data import Data, read, write
+
+
+def _login(data: Data) -> str:
+    return base64.b64encode(f"cocoon:{credentials.token(data, 'registry')}".encode()).decode()
+
+
+def logins(data: Data) -> dict[str, dict[str, str]]:
+    """The `auths` of a Docker configuration."""
+    return {data.address("registry"): {"auth": _login(data)}}
+
+
+def snapshots(data: Data) -> str:
+    return f"{data.address('registry')}/cocoon"
+
+
+def images(data: Data) -> str:
+    return f"{data.address('registry')}/images"
+
+
+def _bcrypt(password: str) -> str:
+    """At the lowest cost: the password is random, and the registry hashes it for each request."""
+    crypt = ctypes.CDLL("libcrypt.so.1").crypt
+    crypt.restype = ctypes.c_char_p
+    result: bytes | None = crypt(password.encode(), f"$2b$04${secrets.token_hex(11)}".encode())
+    if not result or not result.startswith(b"$2b$"):
+        raise Failure("hash the registry's password: libcrypt lacks bcrypt; install libxcrypt")
+    return result.decode()
+
+
+def configure(data: Data) -> pathlib.Path:
+    """Returns the server's configuration file. Logins that the user has added for other registries stay."""
+    passwords, docker, config = (data.private / name for name in ("htpasswd", "config.json", "registry.json"))
+    if not passwords.exists():
+        write(passwords, f"cocoon:{_bcrypt(credentials.token(data, 'registry'))}\n")
+    try:
+        known = json.loads(read(docker) or "{}")
+    except ValueError as error:
+        raise Failure(f"read {docker}: {error}; correct or delete it") from error
+    write(docker, json.dumps(known | {"auths": known.get("auths", {}) | logins(data)}))
+    write(config, json.dumps({
+        "version": "0.1", "log": {"level": "warn", "accesslog": {"disabled": True}},
+        "storage": {"filesystem": {"rootdirectory": f"{data.private}/registry"}, "delete": {"enabled": True}},
+        "auth": {"htpasswd": {"realm": "cocoon", "path": str(passwords)}},
+        "http": {"addr": data.address("registry"), "relativeurls": True}}))
+    return config
+
+
+def call(data: Data, method: str, path: str, body: bytes | None = None, kind: str = "application/octet-stream") -> str:
+    """Returns the response's Location."""
+    return web.request(method, f"http://{data.address('registry')}{path}",
+                       {"Authorization": f"Basic {_login(data)}", "Content-Type": kind}, body)[1]
+
+
+def push_default_image(data: Data, layout: pathlib.Path) -> None:
+    def blob(entry: dict[str, str]) -> bytes:
+        return (layout / "blobs" / entry["digest"].replace(":", "/")).read_bytes()
+
+    top = json.loads((layout / "index.json").read_text())["manifests"][0]
+    manifest = json.loads(blob(top))
+    for entry in (manifest["config"], *manifest["layers"]):
+        call(data, "PUT", f"{call(data, 'POST', '/v2/images/python/blobs/uploads/')}&digest={entry['digest']}", blob(entry))
+    call(data, "PUT", "/v2/images/python/manifests/latest", blob(top), top["mediaType"])
+    run("sync", "--file-system", data.root)
+    data.state.default_image = f"{images(data)}/python:latest"
+    data.save()
+
+
+def collect_garbage(data: Data) -> None:
+    """Frees the blobs that no manifest names. The registry must be stopped."""
+    if (data.private / "registry/docker/registry/v2/blobs").exists():
+        try:
+            run(data.bin / "docker-registry", "garbage-collect", data.private / "registry.json", env={})
+        except Failure as failure:
+            say(f"warning: the space of deleted snapshots was not freed: {failure}")

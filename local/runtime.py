@@ -1,0 +1,115 @@
+"""The program that runs the VMs: the cocoon CLI, or cocoon-qemu."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+from typing import Any
+
+from . import network
+from .commands import SYSTEM_PATH, Failure, run, say
+from .data import Data
+
+Record = dict[str, Any]
+
+
+def _cni_plugins() -> str:
+    return next((folder for folder in ("/opt/cni/bin", "/usr/lib/cni")
+                 if all(os.path.exists(f"{folder}/{name}") for name in ("bridge", "host-local"))), "")
+
+
+def _has_flag(flag: str, *words: str) -> bool:
+    done = subprocess.run([*words, "--help"], env={"PATH": SYSTEM_PATH}, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    return flag.encode() in done.stdout + done.stderr
+
+
+def cli_obstacle() -> str:
+    """Why the cocoon CLI is not usable; empty if it is."""
+    for name in ("cocoon", "cloud-hypervisor", "mkfs.erofs", "mkfs.ext4"):
+        if not shutil.which(name, path=SYSTEM_PATH):
+            return f"{name} is not installed"
+    if not os.path.exists("/dev/kvm"):
+        return "this machine has no KVM"
+    if not _cni_plugins():
+        return "the CNI plugins bridge and host-local are not installed"
+    if not _has_flag("--tar", "mkfs.erofs"):
+        return "mkfs.erofs lacks --tar"
+    if not _has_flag("--description", "cocoon", "vm", "hibernate"):
+        return "cocoon lacks `vm hibernate`, which make down needs"
+    return ""
+
+
+def needs_qemu(data: Data) -> bool:
+    return not data.state.cli and bool(data.state.accelerator or cli_obstacle())
+
+
+def program(data: Data) -> str:
+    return data.state.cli or str(data.bin / "cocoon-qemu")
+
+
+def environment(data: Data) -> dict[str, str]:
+    return {"PATH": SYSTEM_PATH, "COCOON_ROOT_DIR": str(data.vms), "COCOON_RUN_DIR": f"{data.vms}/run",
+            "COCOON_LOG_DIR": f"{data.vms}/log", "COCOON_CNI_CONF_DIR": f"{data.private}/cni", "COCOON_DNS": network.gateway(data),
+            **({"COCOON_CNI_BIN_DIR": _cni_plugins()} if data.state.cli else {"COCOON_QEMU_ACCELERATOR": data.state.accelerator})}
+
+
+def _probe_accelerator(data: Data) -> str:
+    version = run(program(data), "version", env=environment(data) | {"COCOON_QEMU_ACCELERATOR": ""})
+    return "kvm" if re.search(r"^Hypervisor:\s+qemu-kvm$", version, re.M) else "tcg"
+
+
+def choose(data: Data) -> None:
+    """Once, since a snapshot resumes only on the runtime and accelerator that took it."""
+    state = data.state
+    if state.cli and (obstacle := cli_obstacle()):
+        raise Failure(f"the guests in {data.root} need the cocoon CLI, but {obstacle}; correct that, or set another COCOON_DATA")
+    if state.accelerator == "kvm" and _probe_accelerator(data) != "kvm":
+        raise Failure(f"the guests in {data.root} need KVM, which does not work now; enable it, or set another COCOON_DATA")
+    if not state.accelerator:
+        if obstacle := cli_obstacle():
+            say(f"The cocoon CLI is not usable: {obstacle}")
+            state.accelerator = _probe_accelerator(data)
+        else:
+            state.cli = str(shutil.which("cocoon", path=SYSTEM_PATH))
+        data.save()
+    say("Runtime: " + {"": f"the cocoon CLI, {state.cli}", "kvm": "cocoon-qemu with KVM",
+                       "tcg": "cocoon-qemu without KVM. Emulation is slow, and is no security boundary"}[state.accelerator])
+
+
+def _list(data: Data, kind: str) -> list[Record]:
+    if data.state.is_deleting or not (data.vms / "vk-cocoon.lock").exists():
+        return []
+    listed = run(program(data), kind, "list", "-o", "json", env=environment(data))
+    try:
+        return [] if listed in ("No VMs found.", "No snapshots found.") else json.loads(listed) or []
+    except ValueError as error:
+        raise Failure(f"{program(data)} {kind} list: expected JSON, got {listed[:200]!r}") from error
+
+
+def vms(data: Data) -> dict[str, Record]:
+    """By name."""
+    return {vm["config"]["name"]: vm for vm in _list(data, "vm")}
+
+
+def snapshots(data: Data) -> set[tuple[str, str]]:
+    """Name and id of each."""
+    return {(snapshot.get("name", ""), snapshot["id"]) for snapshot in _list(data, "snapshot")}
+
+
+def running(data: Data) -> list[str]:
+    """An unknown state counts as running."""
+    return [name for name, vm in vms(data).items() if vm["state"].partition(" ")[0] not in ("stopped", "created")]
+
+
+def release_networks(data: Data) -> None:
+    """The CLI keeps the network namespace of a stopped VM, and connects it to a new bridge only if that is gone, as after a reboot."""
+    for vm in vms(data).values():
+        namespace = pathlib.Path("/run/netns", f"cocoon-{vm['id']}")
+        if namespace.exists():
+            run("ip", "netns", "delete", namespace.name)
+
+
+def remove_vms(data: Data) -> None:
+    for vm in vms(data).values():
+        run(program(data), "vm", "rm", "--force", vm["id"], env=environment(data))

@@ -1,0 +1,249 @@
+"""The stages of `make up-test`, in their order. Each starts what it needs, so any of them can run alone."""
+import contextlib
+import json
+import os
+import re
+import signal
+import sys
+import time
+
+import documented
+import isolation
+from machine import ROUTER
+
+from cluster import Mismatch, wait
+from scenario import expect
+
+PATIENCE = 600
+
+
+def contains(output, text):
+    if text not in output:
+        raise Mismatch(f"expected {text!r} in:\n{output}")
+
+
+def ensure_up(m):
+    if "cocoon-operator" not in m.servers():
+        m.run("make up")
+
+
+def apply(m, kind, name, spec):
+    m.shell("kubectl apply -f -", stdin=json.dumps({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
+
+
+def claim(m, name="kept"):
+    """Returns the pod of that claim, which is created if it is missing."""
+    ensure_up(m)
+    apply(m, "CocoonClaim", name, {"poolRef": {"name": "python"}})
+    m.shell(f"kubectl wait cocoonclaim/{name} --for=condition=Ready --timeout={PATIENCE}s")
+    return m.get(f"cocoonclaim {name}")["status"]["podName"]
+
+
+@contextlib.contextmanager
+def memory_kept(m, *pods):
+    """The mark is new and only in memory, so neither a boot nor an older snapshot has it."""
+    mark = os.urandom(8).hex()
+    for pod in pods:
+        m.shell(f"kubectl exec {pod} -- sh -c 'echo {pod} {mark} > /dev/shm/mark'")
+    yield
+    for pod in pods:
+        expect("the mark in memory", m.shell(f"kubectl exec {pod} -- cat /dev/shm/mark"), f"{pod} {mark}")
+
+
+def interrupt(m, command, after, how=signal.SIGINT):
+    process, output = m.start(command), ""
+    while after not in output and (line := process.stdout.readline()):
+        output += line
+    contains(output, after)
+    time.sleep(0.2)
+    os.killpg(process.pid, how)
+    output += process.communicate()[0]
+    expect(f"a traceback in {output}", "Traceback" in output, False)
+
+
+@contextlib.contextmanager
+def port_taken(m, port):
+    with m.start(f"{sys.executable} -uc 'import socket, sys; s = socket.create_server((\"127.0.0.1\", {port})); print(); sys.stdin.read()'") as holder:
+        expect("the output of the port's holder", holder.stdout.readline(), "\n")
+        yield
+
+
+def refusals(m):
+    """bad input changes nothing"""
+    other = m.folder / "other"
+    (other / "bin").mkdir(parents=True)
+    for command in ("make up", "make down DELETE_DATA=1"):
+        contains(m.run(f"{command} COCOON_DATA={other}", fails=True), "was not created by make up")
+    for content, message in (('{"format": 2}', "has format 2"), ("{", "restore it"), ('{"format": 1, "path": "/old"}', "was created as /old")):
+        (other / "cocoon-local.json").write_text(content)
+        contains(m.run(f"make down DELETE_DATA=1 COCOON_DATA={other}", fails=True), message)
+    expect("the other directory", sorted(os.listdir(other)), ["bin", "cocoon-local.json"])
+    contains(m.run("make up IMAGE='a b'", fails=True), "expected a container image")
+    contains(m.run("make down DELETE_DATA=no", fails=True), "use 1")
+    contains(m.run("make down"), "has no installation")
+    contains(m.run("make env", fails=True), "run make up")
+
+
+def first(m):
+    """the README's first commands, after Ctrl-C half way and with a port in use"""
+    before = m.network()
+    with port_taken(m, 920):
+        interrupt(m, "make up", "Applying the chart")
+        m.run("make down")
+    expect("the network and processes after an interrupted up and a down", (m.network(), m.processes()), (before, {}))
+    interrupt(m, "make up", "Filling the pool")
+    output = m.run(documented.FIRST)
+    print(output)
+    contains(output, "Runtime: ")
+    contains(output, "Hello from Linux")
+    expect("the first subnet without a route", m.state()["subnet"], "10.213.2.0/24")
+
+
+def hashes(m):
+    """the README's 100 MiB in memory and on disk, through make down and make up"""
+    ensure_up(m)
+    found = re.findall(r"^([0-9a-f]{64})  (\w+)$", m.shell(documented.HASHES + 'kubectl delete cocoonclaim "$box"'), re.M)
+    expect("hashes", found, [(found[0][0], place) for place in ("memory", "data") * 2])
+
+
+def twice(m):
+    """two more make up at once restart nothing; a second installation is refused; killed servers return"""
+    with memory_kept(m, claim(m)):
+        before = m.servers()
+        expect("servers", len(before), 7)
+        contains(m.run("make up & make up; wait $!"), "Waiting for another")
+        contains(m.run(f"make up COCOON_DATA={m.folder}/second", fails=True), "another installation")
+        expect("the servers' pids", m.servers(), before)
+        m.run(f"kill -9 {' '.join(map(str, before.values()))}")
+        wait("the servers are back", PATIENCE, lambda: len(m.servers().items() - before.items()) == 7 and m.shell("kubectl cocoon doctor"), 3)
+
+
+def isolated(m):
+    """guests reach only the internet, also after a flush of the rules; neighbours and other users reach nothing"""
+    pod = claim(m)
+    isolation.of_guest(m, pod)
+    isolation.of_neighbours(m, m.get(f"pod {pod}")["status"]["podIP"])
+    isolation.of_users(m)
+    isolation.of_daemons(m)
+    m.run("nft flush ruleset")
+    wait("the tables are back", PATIENCE, lambda: m.run(f"nft list table inet cocoon; nft list table inet cocoon_local_{m.state()['id']}"), 1)
+    isolation.of_guest(m, pod)
+
+
+def failing_save(m):
+    """one guest cannot be saved: make down fails, and all keep running"""
+    good, bad = claim(m), claim(m, "unsaved")
+    program, vm = m.state()["cli"] or m.data / "bin/cocoon-qemu", m.get(f"pod {bad}")["metadata"]["annotations"]["vm.cocoonstack.io/name"]
+    with memory_kept(m, good, bad):
+        m.run(f"cp {program} /run/runtime; cat > /run/failing; chmod +x /run/failing; mount --bind /run/failing {program}", stdin=(
+            f'#!/bin/sh\ncase "$*" in "vm hibernate "*{vm}*) echo no space left on device >&2; exit 1; esac\nexec /run/runtime "$@"\n'))
+        output = m.run("make down", fails=True)
+        m.run(f"umount --lazy {program}")
+        contains(output, f"could not save pod default/{bad};")
+        contains(output, "no space left on device")
+    m.shell("kubectl cocoon doctor; kubectl delete cocoonclaim unsaved")
+
+
+def interrupted(m):
+    """Ctrl-C and kill -9 while guests are saved and resumed"""
+    with memory_kept(m, claim(m)):
+        interrupt(m, "make down", "Hibernating")
+        interrupt(m, "make up", "resuming any saved guests", signal.SIGKILL)
+        interrupt(m, "make down", "Stopping the servers", signal.SIGKILL)
+        m.run("make up")
+
+
+def image(m):
+    """IMAGE changes the pool and no claimed guest; a missing image changes nothing"""
+    def of_pool():
+        return m.get("cocoonpool python")["spec"]["template"]["spec"]["agent"]["image"]
+    with memory_kept(m, claim(m)):
+        default = m.state()["default_image"]
+        link = m.data / "private/registry/docker/registry/v2/repositories/images/python/_manifests/tags/latest/current/link"
+        other = default.replace(":latest", "@" + link.read_text())
+        contains(m.run(f"make up IMAGE={other}"), "Hello from Linux")
+        contains(m.run(f"make up IMAGE={default}-missing", fails=True), "The pool keeps")
+        expect("the pool's image", of_pool(), other)
+        m.run("make up IMAGE=default")
+        expect("the pool's image", of_pool(), default)
+
+
+def reboot(m):
+    """every kind of guest through make down and a reboot, with no build/, ports in use, and chains that drop as Docker's do"""
+    kept, paused = claim(m), claim(m, "paused")
+    guest = {"mode": "run", "image": m.state()["default_image"], "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
+    apply(m, "CocoonSet", "team", {"snapshotPolicy": "never", "disruptionPolicy": "discard", "agent": guest | {"replicas": 1},
+                                   "toolboxes": [guest | {"name": "tools"}]})
+    m.shell(f"kubectl wait cocoonset/team --for=jsonpath={{.status.phase}}=Running --timeout={PATIENCE}s")
+
+    def set_deadline(value):
+        m.shell(f"kubectl patch cocoonclaim kept --subresource=status --type=merge -p '{json.dumps({'status': {'deadline': value}})}'")
+
+    with memory_kept(m, kept, paused, "team-0", "team-1", "team-tools"):
+        m.shell(f"kubectl cocoon suspend {paused[:-2]} --wait")
+        deadline = time.strftime("%FT%TZ", time.gmtime(time.time() + 7200))
+        set_deadline(deadline)
+        m.run("DELETE_DATA=1 make down; make down")
+        expect("processes after make down", m.processes(), {})
+        m.power_off()
+        m.boot(resolver=ROUTER)
+        m.run(f"mount -t tmpfs clean {m.build}; iptables -P FORWARD DROP; iptables -P INPUT DROP;"
+              "iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -i eth0 -j ACCEPT")
+        before, ports = m.network(), m.state()["ports"]
+        with port_taken(m, ports["registry"]):
+            contains(m.run("make up", fails=True), f"port {ports['registry']} is in use")
+        expect("the network and processes after the refusal", (m.network(), m.processes()), (before, {}))
+        with port_taken(m, ports["api"]), port_taken(m, ports["kubelet"]):
+            begun = time.monotonic()
+            contains(m.run("make up"), "kube-apiserver moves")
+            print(f"     this make up took {time.monotonic() - begun:.0f} s")
+        expect("the deadline has moved", m.get("cocoonclaim kept")["status"]["deadline"] > deadline, True)
+        expect("the suspended set", m.get(f"cocoonset {paused[:-2]}")["status"]["phase"], "Suspended")
+        m.shell(f"kubectl cocoon wake {paused[:-2]} --wait")
+    isolation.of_guest(m, kept)
+    m.shell(f"kubectl delete cocoonset/team cocoonclaim/paused; make down; umount {m.build}")
+    expect("the network after make down", m.network(), before)
+
+
+def power_loss(m):
+    """without make down, a guest keeps its disk, and make up reports the lost memory; then the quick start"""
+    pod = claim(m)
+    m.shell(f"kubectl exec {pod} -- sh -c 'echo written > /root/file; sync'")
+    m.power_off()
+    m.boot()
+    contains(m.run("make up"), f"pod default/{pod} lost its memory")
+    expect("the file", m.shell(f"kubectl exec {claim(m)} -- cat /root/file"), "written")
+    contains(m.run("export KUBECACHEDIR=/run/kubectl\n" + documented.QUICK_START), "\n42\n")
+
+
+def delete(m):
+    """DELETE_DATA=1 with running guests leaves nothing"""
+    m.run("make down")
+    before = m.network()
+    m.run("make up; make down DELETE_DATA=1")
+    expect("the data and the network", (m.data.exists(), m.network()), (False, before))
+    wait("all processes have ended", 30, lambda: not m.processes())
+
+
+def cli(m):
+    """a usable cocoon CLI, here the simulated one, is chosen, and is not replaced when it goes missing"""
+    m.run("""mkdir /run/dev; cp -ax /dev/. /run/dev; mount --bind /dev/pts /run/dev/pts; touch /run/dev/kvm; mount --rbind /run/dev /dev
+              mkdir -p /run/opt/cni/bin; touch /run/opt/cni/bin/{bridge,host-local}; mount -t overlay -o lowerdir=/run/opt:/opt opt /opt
+              cd /usr/local/sbin; cat > cocoon; printf '#!/bin/sh\\necho --tar\\n' | tee mkfs.erofs > cloud-hypervisor; chmod +x *""",
+          stdin=f"""#!/bin/sh
+if [ -n "$COCOON_CNI_CONF_DIR" ]; then
+    mkdir -p "$COCOON_ROOT_DIR/cni"; ln -sT "$COCOON_CNI_CONF_DIR" "$COCOON_ROOT_DIR/cni/net.d" 2> /dev/null
+fi
+export COCOON_SIM_BRIDGE=$(ls /sys/class/net | grep ^cocoon-) COCOON_SIM_SUBNET=10.213.2 COCOON_ROOT_DIR=${{COCOON_ROOT_DIR:-/run/sim}}
+exec {m.build}/cocoon-sim "$@"
+""")
+    contains(m.run("make up"), "Runtime: the cocoon CLI")
+    pod = claim(m)
+    boot_id = m.shell(f"kubectl exec {pod} -- boot-id")
+    m.run("make down; rm /run/dev/kvm")
+    contains(m.run("make up", fails=True), "need the cocoon CLI")
+    m.run("touch /run/dev/kvm; make up")
+    expect("the boot id", m.shell(f"kubectl exec {pod} -- boot-id"), boot_id)
+
+
+ALL = [refusals, first, hashes, twice, isolated, failing_save, interrupted, image, reboot, power_loss, delete, cli]

@@ -17,10 +17,7 @@ $(COCOON_QEMU): $(BUILD)/obj/cocoon-qemu/main.o $(QEMU_LIB) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -Wl,--as-needed $(LDLIBS)
 
-$(BUILD)/obj/test/unit/qemu/%.o: EXTRA_CFLAGS = -Itest $(QEMU_INCLUDES)
 $(BUILD)/obj/test/fuzz/fuzz_qemu_%.o: EXTRA_CFLAGS = -Itest $(QEMU_INCLUDES)
-$(BUILD)/unit/qemu/%: $(BUILD)/obj/test/unit/qemu/%.o $(QEMU_LIB) $(SUPPORT_LIB) $(LIB)
-	$(link_fuzz)
 $(BUILD)/unit/fuzz/qemu_%: $(BUILD)/obj/test/fuzz/fuzz_qemu_%.o $(FUZZ_DRIVER) $(QEMU_LIB) $(SUPPORT_LIB) $(LIB)
 	$(link_fuzz)
 $(BUILD)/fuzz/qemu_%: $(BUILD)/obj/test/fuzz/fuzz_qemu_%.o $(FUZZ_SHARED) $(QEMU_LIB) $(SUPPORT_LIB) $(LIB)

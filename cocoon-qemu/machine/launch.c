@@ -103,7 +103,8 @@ static void add_kernel(struct command *command, const json_t *vm, const json_t *
         "console=ttyS0 loglevel=3 panic=-1 no_timer_check cryptomgr.notests %s boot=cocoon-overlay "
         "cocoon.layers=cocoon-layer0 cocoon.cow=cocoon-cow rw " CG_SERIAL_PARAMETER
         " net.ifnames=0 cocoon.hostname=%s %s",
-        platform_uses_kvm(vm) ? "clocksource=kvm-clock" : "mitigations=off", vm_name(vm), cc_text_or(network, ""));
+        platform_uses_kvm(vm) ? "clocksource=kvm-clock" : "mitigations=off noreplace-smp", vm_name(vm),
+        cc_text_or(network, ""));
 }
 
 static int create_memory(int64_t bytes, const char *files) {

@@ -41,18 +41,44 @@ NEWER = {
         r"import with a tag: (-says is invalid|-exit=1|\+exit=0)"],
 }
 
+QEMU = {
+    "no pull, cloud images, Windows, Firecracker or NIC hotplug": [
+        r"pull: (-exit=0|\+exit=1)",
+        r"run with a quote in the password: -.*",
+        r"help (vm run|vm clone|image pull): -(--fc|--windows|--password|--pull|--nics|--force)",
+        r"help vm net: -(exists|--nics)",
+        r"absent: vm net --nics 0: (-says vm not found|\+says unknown flag)"],
+    "another hypervisor, with its own files": [
+        r".*: (-(\.config)?\.hypervisor=cloud-hypervisor|\+(\.config)?\.hypervisor=qemu-(kvm|tcg))",
+        r".*: -\.socket_path:str",
+        r".*: (-\.network_configs\[\]\.(num_queues|queue_size):int|\+\.network_configs\[\]\.bridge:str)",
+        r"hypervisor.*: -(vm.info names its PTY=True|console.sock=False)",
+        r"export: (-file (cocoon|config|state).json|\+file (device-state|machine.json))"],
+    "a clone prints its pid, which saves an inspect": [r"clone: (-\.pid=0|\+\.pid>0)"],
+}
+# The patterns of NEWER that do not apply to cocoon-qemu.
+QEMU_LACKS = re.compile("--cpu-|--restore-mode|socket_path|nic_mtus")
+
 
 def is_newer(observed):
     return "exists" in observed["help vm hibernate"]
 
 
 def differences(observed, is_simulated=False):
+    return unexplained(observed, (SIMULATED if is_simulated else {}) | (NEWER if is_newer(observed) else {}))
+
+
+def differences_of_qemu(observed):
+    newer = {reason: [pattern for pattern in group if not QEMU_LACKS.search(pattern)] for reason, group in NEWER.items()}
+    return unexplained(observed, SIMULATED | newer | QEMU)
+
+
+def unexplained(observed, explained):
     """The differences without an explanation, and the explanations without a difference."""
     recorded, found = json.loads(RECORDING.read_text()), []
     for case in recorded | observed:
         have, want = set(observed.get(case, ())), set(recorded.get(case, ()))
         found += [f"{case}: {'+' if fact in have else '-'}{fact}" for fact in sorted(have ^ want)]
-    explained = (SIMULATED if is_simulated else {}) | (NEWER if is_newer(observed) else {})
     patterns = {re.compile(pattern): reason for reason, group in explained.items() for pattern in group}
     return ([line for line in found if not any(pattern.fullmatch(line) for pattern in patterns)]
             + [f"expected, but not seen: {pattern.pattern} ({reason})" for pattern, reason in patterns.items()

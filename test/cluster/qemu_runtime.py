@@ -1,0 +1,427 @@
+#!/usr/bin/env python3
+"""cocoon-qemu with real VMs on two hosts, without a cluster. Arguments select cases by a part of their name.
+
+strace kills a verb, or fails one of its system calls, at each step."""
+import concurrent.futures
+import contextlib
+import gzip
+import hashlib
+import itertools
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+
+import cli_compare
+import cli_conformance
+import plain_images
+from cluster import REPO, Mismatch, enter_namespace, wait
+from host import QemuHost
+from oci_layout import entry, tar_of
+from real_guests import answers_ping
+from scenario import expect
+
+PATIENCE = 120
+MIB = 1 << 20
+CASES = []
+
+
+def case(function):
+    CASES.append(function)
+    return function
+
+
+def says(text, part):
+    if part not in text:
+        raise Mismatch(f"{part!r} is not in {text!r}")
+
+
+def shell(host, vm, script):
+    return host.ask(vm, "sh", "-c", script)
+
+
+def is_intact(host, vm="main"):
+    """A file in memory and one on the disk, read past the page cache, are as `boot` wrote them."""
+    shell(host, vm, "echo 1 > /proc/sys/vm/drop_caches; md5sum -c /dev/shm/sums")
+
+
+def boot(host):
+    host.cocoon("vm", "run", "--name", "main", "--memory", "512M", "busybox")
+    shell(host, "main", "head -c 1000000 /dev/urandom | tee /dev/shm/data > /data; md5sum /dev/shm/data /data > /dev/shm/sums; sync")
+
+
+def address(host, vm):
+    return host.record(vm)["network_configs"][0]["network"]["ip"]
+
+
+def set_up(host, vm):
+    record = host.record(vm)
+    done = host.run("vm", "exec", "-i", vm, "--", "/.cocoon/cocoon-guest", "setup", f"name={vm}", f"vm={record['id']}", "origin=fork",
+                    "network", "keeps-nics", f"nic={record['network_configs'][0]['mac']},{address(host, vm)}/24,{host.subnet}.1",
+                    f"time={time.time():.9f}", input=f"seed={os.urandom(32).hex()} new_id={os.urandom(16).hex()}\n".encode())
+    expect(f"setup ({done.stdout + done.stderr})", done.returncode, 0)
+    wait(f"{vm} responds to ping", PATIENCE, lambda: answers_ping(address(host, vm)))
+
+
+def snapshots(host):
+    """name -> directory"""
+    return {one["name"]: host.root / "snapshot/localfile" / one["id"] for one in json.loads(host.cocoon("snapshot", "list"))}
+
+
+def folder(host, vm="main"):
+    return host.root / "run/qemu" / host.record(vm)["id"]
+
+
+def processes(host, name):
+    found = []
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (process / "comm").read_text().startswith(name) and f"={host.root}\0".encode() in (process / "environ").read_bytes():
+                found.append(int(process.name))
+    return found
+
+
+@contextlib.contextmanager
+def session(host, script, **streams):
+    with subprocess.Popen([host.sim, "vm", "exec", "-i", "main", "--", "sh", "-c", script], env=host.env,
+                          **{"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL} | streams) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def traced(host, options, *words):
+    return subprocess.run(["strace", "-y", *options, host.sim, *words], env=host.env | {"ASAN_OPTIONS": "detect_leaks=0"},
+                          capture_output=True, text=True, timeout=host.call_seconds, check=False)
+
+
+def interrupted(host, call, fault, *words, step=1):
+    """Runs the verb with the fault at the first such call, then at a later one, and so on until it succeeds. Yields after each run."""
+    for number in itertools.count(1, step):
+        done = traced(host, ["-o", os.devnull, f"--trace={call}", f"--inject={call}:{fault}:when={number}"], *words)
+        if done.returncode and fault == "signal=KILL":
+            expect(f"the end at {call} {number} ({done.stderr})", done.returncode, -signal.SIGKILL)
+        expect(f"{call} is reached, and the verb succeeds in the end", (number > 1 or done.returncode != 0) and number < 1000, True)
+        yield done
+        if done.returncode == 0:
+            return
+
+
+@case
+def runs_commands(one, _two):
+    done = one.run("vm", "exec", "-i", "-e", "A=b=c", "main", "--", "sh", "-c", "cat; echo $A $(hostname) >&2; exit 7", input=b"\0\xff")
+    expect("result", (done.returncode, done.stdout, done.stderr), (7, b"\0\xff", b"b=c main\n"))
+    says(one.ask("main", "cat", "/etc/resolv.conf"), f"{one.subnet}.1")
+    wait("ping", PATIENCE, lambda: answers_ping(address(one, "main")))
+
+
+@case
+def carries_sessions_beside_a_stalled_one(one, _two):
+    with open("/dev/zero", "rb") as zeros, session(one, "cat /dev/zero", stdin=zeros) as stalled:
+        stalled.stdout.read(1)
+        with concurrent.futures.ThreadPoolExecutor(32) as pool:
+            words = [str(number) for number in range(32)]
+            expect("outputs", list(pool.map(lambda word: one.ask("main", "echo", word), words)), words)
+        data = os.urandom(50 * MIB)
+        expect("50 MiB in and out", one.run("vm", "exec", "-i", "main", "--", "cat", input=data).stdout == data, True)
+    wait("the command of a killed client has ended", PATIENCE, lambda: "cat /dev/zero" not in one.ask("main", "ps"))
+
+
+@case
+def forks_in_the_middle_of_a_session(one, _two):
+    with subprocess.Popen(["seq", "inf"], stdout=subprocess.PIPE) as numbers, tempfile.NamedTemporaryFile() as output:
+        with session(one, "cat", stdin=numbers.stdout, stdout=output) as busy:
+            for _ in range(5):
+                size = os.path.getsize(output.name)
+                wait("the source's session runs", PATIENCE, lambda size=size: os.path.getsize(output.name) > size + MIB)
+                one.cocoon("snapshot", "save", "--name", "busy", "main")
+                one.cocoon("vm", "clone", "--name", "fork", "busy")
+                one.cocoon("snapshot", "rm", "busy")
+                expect("the fork's first session", one.run("vm", "exec", "-i", "fork", "--", "cat", input=b"own").stdout, b"own")
+                is_intact(one, "fork")
+                one.cocoon("vm", "rm", "--force", "fork")
+            numbers.kill()
+            expect("exit status", busy.wait(one.call_seconds), 0)
+        output.seek(0)
+        expect("damaged lines", [line for number, line in enumerate(output, 1) if not (b"%d\n" % number).startswith(line)][:3], [])
+
+
+@case
+def a_fork_does_not_take_the_address_of_its_source(one, _two):
+    one.cocoon("snapshot", "save", "--name", "source", "main")
+    one.cocoon("vm", "clone", "--name", "fork", "source")
+    expect("ping before the setup", one.run("vm", "exec", "fork", "--", "ping", "-c1", "-W1", f"{one.subnet}.1").returncode, 1)
+    nic = one.record("main")["network_configs"][0]
+    says(subprocess.check_output(["bridge", "fdb"], text=True), f"{nic['mac']} dev {nic['tap']}")
+    set_up(one, "fork")
+    one.ask("fork", "ping", "-c1", "-W60", address(one, "main"))
+    shell(one, "fork", "echo changed | tee /data /dev/shm/data; sync")
+    is_intact(one)
+
+
+@case
+def resumes_on_another_host(one, two):
+    one.cocoon("snapshot", "save", "--name", "moved", "main")
+    files = snapshots(one)["moved"]
+    with open(files / "cow.raw", "r+b", buffering=0) as disk:  # more runs than a sparse map can hold
+        for run in range(40000):
+            os.pwrite(disk.fileno(), b"x", (9300 * MIB) + run * 8192)
+    archive = one.run("snapshot", "export", "moved", "-o", "-").stdout
+    expect("a truncated import", two.run("snapshot", "import", "--name", "moved", input=archive[:MIB]).returncode, 1)
+    expect("import", two.run("snapshot", "import", "--name", "moved", input=archive).stderr, b"")
+    for name, size, most in (("memory-ranges", 512, 400), ("cow.raw", 10240, 400)):
+        status = (snapshots(two)["moved"] / name).stat()
+        expect(f"{name} is flat and sparse", (status.st_size, status.st_blocks * 512 < most * MIB), (size * MIB, True))
+    says(two.refusal("vm", "clone", "--name", "moved", "moved"), "is not on this host")
+    two.run("image", "import", "other-name", input=gzip.compress(one.tar, 1))
+    two.cocoon("vm", "clone", "--name", "moved", "moved")
+    is_intact(two, "moved")
+    set_up(two, "moved")
+
+
+@case
+def says_why_it_cannot_resume(one, _two):
+    one.cocoon("snapshot", "save", "--name", "kept", "main")
+    files, config = snapshots(one)["kept"], json.loads(one.cocoon("snapshot", "inspect", "kept"))
+    machine, copy = json.loads((files / "machine.json").read_text()), one.root / "copy"
+
+    def envelope(**changes):
+        return json.dumps({"version": 1, "config": config | changes}).encode()
+
+    def clone_with(name, content):
+        shutil.rmtree(copy, ignore_errors=True)
+        shutil.copytree(files, copy, copy_function=os.link)
+        (copy / "snapshot.json").write_bytes(envelope())
+        (copy / name).unlink()
+        (copy / name).write_bytes(content) if content else (copy / name).symlink_to(files / name)
+        return one.run("vm", "clone", "--name", "clone", "--from-dir", copy).stderr.decode()
+    for key in ("runtime", "accelerator", "machine", "cpu", "disk_digest", "devices"):
+        says(clone_with("machine.json", json.dumps(machine | {key: "other"}).encode()), f'{key} is "other"')
+    says(clone_with("snapshot.json", envelope(hypervisor="cloud-hypervisor")), "use a host with the cocoon CLI")
+    says(clone_with("snapshot.json", envelope(image_digest="../vms/x")), "is not on this host")
+    says(clone_with("memory-ranges", b"short"), "memory-ranges is damaged")
+    says(clone_with("cow.raw", None), "symbolic links")
+    says(clone_with("device-state", (files / "device-state").read_bytes()[:1000]), "the snapshot is kept")
+    expect("what is left", (one.vms(), list(snapshots(one)), len(processes(one, "qemu"))), (["main"], ["kept"], 1))
+    expect("the undamaged one", clone_with("snapshot.json", envelope()), "")
+    shutil.rmtree(copy)
+    is_intact(one, "clone")
+
+
+@case
+def refuses_what_it_cannot_boot(one, _two):
+    for words in (["image", "pull", "example.invalid/a"], ["vm", "run", "--windows", "busybox"], ["vm", "run", "--fc", "busybox"]):
+        says(one.refusal(*words), "the cocoon CLI")
+    for image, cause in ((b"QFI\xfb" + bytes(4096), "not a tar"), (tar_of([entry("a")]), "/.cocoon/cocoon-guest"),
+                         (one.tar[:MIB + 1], "import bad: "), (gzip.compress(one.tar, 1)[:-4], "truncated")):
+        says(one.run("image", "import", "bad", input=image).stderr.decode(), cause)
+    says(one.refusal("image", "inspect", "bad"), "not found in any backend")
+    expect("id", json.loads(one.cocoon("image", "inspect", "busybox"))["id"], "sha256:" + hashlib.sha256(one.tar).hexdigest())
+
+
+@case
+def syncs_the_snapshot_before_it_ends_the_guest(one, _two):
+    calls = traced(one, ["--trace=fsync,rename,pidfd_send_signal"], "vm", "hibernate", "--name", "saved", "main").stderr
+    files = snapshots(one)["saved"]
+    completed = calls.rindex(f'{files.name}.json")')
+    for path in (files.parent, files, *files.iterdir()):
+        says(calls[:completed], f"<{path}>")
+    says(calls[completed:calls.index("pidfd_send_signal")], "/snapshots>")
+    one.cocoon("vm", "restore", "main", "saved")
+
+
+@case
+def survives_a_hibernate_that_is_killed(one, _two):
+    seen = set()
+    for call, step in (("fsync", 1), ("ftruncate", 1), ("pidfd_send_signal", 1), ("sendmsg", 37), ("write", 401)):
+        for _ in interrupted(one, call, "signal=KILL", "vm", "hibernate", "--name", "saved", "main", step=step):
+            is_saved = "saved" in snapshots(one)
+            seen.add((one.record("main")["state"], is_saved))
+            one.cocoon("vm", *(["restore", "main", "saved"] if is_saved else ["start", "main"]))
+            is_intact(one)
+            if is_saved:
+                one.cocoon("snapshot", "rm", "saved")
+    expect("states", seen, {("running", False), ("running", True), ("stopped", True)})
+    next(interrupted(one, "ftruncate", "signal=KILL", "vm", "hibernate", "--name", "saved", "main"))
+    one.cocoon("vm", "hibernate", "--name", "saved", "main")  # of a guest that is still paused
+    one.cocoon("vm", "restore", "main", "saved")
+    is_intact(one)
+    expect("directories", len(os.listdir(one.root / "snapshot/localfile")), 1)
+
+
+@case
+def keeps_running_when_the_disk_is_full(one, _two):
+    for done in itertools.islice(interrupted(one, "write", "error=ENOSPC", "vm", "hibernate", "main", step=4), 8):
+        says(done.stderr, "No space left")
+        is_intact(one)
+        expect("files", list(one.root.glob("snapshot/*/*")), [])
+
+
+@case
+def survives_a_restore_or_clone_that_is_killed(one, _two):
+    one.cocoon("vm", "hibernate", "--name", "saved", "main")
+    for _ in interrupted(one, "fsync", "signal=KILL", "vm", "restore", "main", "saved"):
+        expect("at most one QEMU", len(processes(one, "qemu")) <= 1, True)
+    is_intact(one)
+    for _ in interrupted(one, "fsync", "signal=KILL", "vm", "clone", "--name", "clone", "saved"):
+        if json.loads(one.cocoon("vm", "reconcile-stale-create", "clone"))["outcome"] == "not-creating":
+            is_intact(one, "clone")
+            one.cocoon("vm", "rm", "--force", "clone")
+        expect("what is left", (one.vms(), len(processes(one, "qemu"))), (["main"], 1))
+
+
+@case
+def keeps_a_snapshot_that_is_being_read(one, _two):
+    one.cocoon("snapshot", "save", "--name", "read", "main")
+    with subprocess.Popen([one.sim, "snapshot", "export", "read"], env=one.env, stdout=subprocess.PIPE) as export:
+        export.stdout.read(1)
+        says(one.refusal("snapshot", "rm", "read"), "is in use by an active")
+        export.kill()
+
+
+@case
+def resumes_after_a_reboot_that_reuses_its_pid(one, _two):
+    one.cocoon("vm", "hibernate", "--name", "saved", "main")
+    shutil.rmtree(one.root / "run")
+    subprocess.run(["ip", "link", "delete", "host1"], check=True)
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
+        path = one.root / f"qemu/vms/{one.record('main')['id']}.json"
+        ticks = int(pathlib.Path(f"/proc/{other.pid}/stat").read_text().split()[21])
+        path.write_text(json.dumps(json.loads(path.read_text()) | {
+            "state": "running", "pid": other.pid, "qemu": {"start_ticks": ticks, "boot_id": "earlier"}}))
+        expect("state", one.record("main")["state"], "stopped")
+        one.cocoon("vm", "restore", "main", "saved")
+        expect("the other process", other.poll(), None)
+    is_intact(one)
+    wait("ping", PATIENCE, lambda: answers_ping(address(one, "main")))
+
+
+@case
+def runs_qemu_and_the_relay_unprivileged(one, _two):
+    qemu, users = one.record("main")["pid"], set()
+    says(pathlib.Path(f"/proc/{qemu}/status").read_text(), "Seccomp:\t2")
+    if pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1":  # the tests run without root
+        expect("files in view", os.listdir(f"/proc/{qemu}/root{one.root}"), [])
+        says(pathlib.Path(f"/proc/{qemu}/status").read_text(), "CapPrm:\t0000000000000000")
+        return
+    for pid in (qemu, *processes(one, "cocoon-relay")):
+        status = dict(re.findall(r"(\w+):\t(.*)", pathlib.Path(f"/proc/{pid}/status").read_text()))
+        expect("privileges", (int(status["CapPrm"], 16), status["NoNewPrivs"]), (0, "1"))
+        users |= set(map(int, status["Uid"].split() + status["Gid"].split()))
+    expect("two users, neither root", (len(users), 0 in users), (2, False))
+    neighbour = max(users) + 1
+    for path in (f"/proc/{qemu}/mem", f"/proc/{qemu}/fd/3", folder(one) / "cow.raw"):
+        says(subprocess.run(["head", "-c1", path], user=neighbour, group=neighbour, extra_groups=[], env={}, capture_output=True,
+                            text=True, check=False).stderr, "Permission denied")
+    expect("modes", {path.stat().st_mode & 0o777 for path in (one.root / "qemu", one.root / "run")}, {0o700})
+
+
+@case
+def replaces_a_relay_that_died(one, _two):
+    wait("one relay", PATIENCE, lambda: len(processes(one, "cocoon-relay")) == 1)
+    with session(one, "cat /dev/zero") as busy:
+        busy.stdout.read(MIB)
+        os.kill(processes(one, "cocoon-relay")[0], signal.SIGKILL)
+        busy.stdout.read()
+        expect("exit status", busy.wait(), 1)
+    is_intact(one)
+
+
+@case
+def serves_the_console_and_bounds_its_log(one, _two):
+    log = folder(one) / "console.log"
+    log.write_bytes(b"earlier\n" * (2 * MIB // 8))
+    with socket.socket(socket.AF_UNIX) as console, contextlib.chdir(folder(one)):
+        console.settimeout(one.call_seconds)
+        console.connect(os.path.relpath(one.record("main")["console_path"]))
+        with session(one, "exec < /dev/ttyS0; echo; read line; echo got $line > /dev/ttyS0") as reader:
+            reader.stdout.readline()
+            console.sendall(b"typed\n")
+            expect("the console responds", b"got typed\r\n" in console.makefile("rb"), True)
+    says(one.cocoon("vm", "logs", "--tail", "5", "main"), "got typed\n")
+    expect("the log is halved", MIB <= log.stat().st_size < 2 * MIB, True)
+
+
+class Conformance(cli_conformance.Run):
+    def call(self, *words, **streams):
+        """Without the flags that the help does not list, as vk-cocoon calls it."""
+        kept = [word for before, word in itertools.pairwise(("", *words)) if word != "--pull" and "--password" not in (before, word)]
+        return super().call(*kept, **streams)
+
+    def case(self, name, *words, **streams):
+        return None if "password" in name else super().case(name, *words, **streams)
+
+    def hypervisor(self, name, record):
+        counted = pathlib.Path(f"/proc/{record['pid']}/net/dev").read_text()
+        self.facts[name] = {f"counts its TAP={record['network_configs'][0]['tap'] + ':' in counted}"}
+
+
+@case
+def conforms_to_the_cocoon_cli(one, _two):
+    observed = Conformance([one.sim], "busybox", "cocoon-bridge", one.call_seconds, one.env).observe()
+    expect("differences", cli_compare.differences_of_qemu(observed), [])
+
+
+@case
+def keeps_its_disk_over_a_crash(one, _two):
+    before = one.ask("main", "md5sum", "/data")
+    os.kill(one.record("main")["pid"], signal.SIGKILL)
+    wait("stale", PATIENCE, lambda: one.record("main").get("stale"))
+    one.cocoon("vm", "start", "main")
+    expect("the file", one.ask("main", "md5sum", "/data"), before)
+    one.cocoon("vm", "rm", "--force", "main")
+    wait("no process is left", PATIENCE, lambda: not processes(one, ""))
+    expect("taps", [name for _, name in socket.if_nameindex() if name.startswith("tap")], [])
+
+
+def clear(hosts, kept=None):
+    for host in hosts:
+        for vm in set(host.vms()) - {kept}:
+            host.cocoon("vm", "rm", "--force", vm)
+        for snapshot in snapshots(host):
+            host.cocoon("snapshot", "rm", snapshot)
+
+
+def passes(check, hosts):
+    begun = time.monotonic()
+    try:
+        if "main" not in hosts[0].vms():
+            boot(hosts[0])
+        check(*hosts)
+    except (Mismatch, OSError, ValueError, LookupError, subprocess.SubprocessError):
+        print(f"FAIL {check.__name__}: {traceback.format_exc()}", flush=True)
+        for host in hosts:
+            for vm in host.vms():
+                print(f"--- {vm}\n{host.run('vm', 'logs', '--tail', '80', vm).stdout.decode(errors='replace')}", flush=True)
+        clear(hosts)
+        return False
+    print(f"ok   {check.__name__} ({time.monotonic() - begun:.0f} s)", flush=True)
+    clear(hosts, kept="main")
+    return True
+
+
+def main():
+    with tempfile.TemporaryDirectory(prefix="cocoon-qemu-") as name:  # mode 0700, like a home
+        hosts = [QemuHost(pathlib.Path(name), number, REPO / "build" / (os.environ.get("VARIANT") or "release")) for number in (1, 2)]
+        hosts[0].tar = hosts[0].prepare(plain_images.busybox(pathlib.Path(name, "layout")))
+        expect("import", hosts[0].run("image", "import", "busybox", input=hosts[0].tar).stderr, b"")
+        try:
+            results = [passes(check, hosts) for check in CASES if any(part in check.__name__ for part in sys.argv[1:] or [""])]
+        finally:
+            clear(hosts)
+    print(f"{results.count(True)} passed, {results.count(False)} failed")
+    return 0 if results and all(results) else 1
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(main())

@@ -1,0 +1,39 @@
+/* A snapshot archive is refused with an error, or gives files that survive an export and another import. It never
+ * writes beside its directory. */
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/json.h"
+#include "fuzz/fuzz.h"
+#include "host/files.h"
+#include "store/archive.h"
+
+static void check_round_trip(json_t *config, const char *directory) {
+    json_t *names cc_cleanup(cc_json_decref_p) = list_files(directory), *again cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *envelope cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:i,s:O,s:O}", "version", 1, "config", config, "files", names);
+    int archive = memfd_create("archive", 0);
+    archive_export(archive, envelope, directory);
+    remove_tree(directory);
+    make_dirs(directory);
+    lseek(archive, 0, SEEK_SET);
+    fuzz_require(archive_import(archive, directory, &again, NULL) == 0 && json_equal(config, again));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    char parent[] = "/dev/shm/cocoon-fuzz-XXXXXX", directory[PATH_BYTES]; /* in memory, since every file is synced */
+    json_t *config cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_err err = {0};
+    fuzz_require(mkdtemp(parent));
+    path_of(directory, "%s/files", parent);
+    make_dirs(directory);
+    int rc = archive_import(open(fuzz_file(data, size), O_RDONLY), directory, &config, &err);
+    fuzz_require_error(rc, &err);
+    if (rc == 0)
+        check_round_trip(config, directory);
+    remove_tree(directory);
+    fuzz_require(rmdir(parent) == 0);
+    return 0;
+}

@@ -6,11 +6,12 @@
 FROM debian:bookworm-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc make pkg-config git ca-certificates libev-dev \
     libcurl4-openssl-dev libjansson-dev libyaml-dev libssl-dev zlib1g-dev libzstd-dev node-llhttp uthash-dev \
-    libmbedtls-dev nftables && rm -rf /var/lib/apt/lists/*
+    libmbedtls-dev libarchive-dev nftables python3 mmdebstrap && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN git config --global --add safe.directory /src \
     && make -j"$(nproc)" VARIANT=release build/release/cocoon-operator build/release/kubectl-cocoon build/release/vk-cocoon \
+    build/release/cocoon-image boot-layer \
     && hack/image --fill cocoon-operator /out/cocoon-operator && hack/image --fill vk-cocoon /out/vk-cocoon
 
 FROM scratch AS cocoon-operator

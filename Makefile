@@ -440,19 +440,22 @@ fuzz-build: $(if $(ONLY),$(BUILD)/fuzz/$(ONLY),$(FUZZERS))
 
 e2e: deps ## the chart on a real kubelet, with both daemons as Pods; says so where the machine cannot
 	@hack/deps e2e
-	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build kubelet kube-proxy > /dev/null
 	@hack/kube helm > /dev/null
 	@VARIANT=$(VARIANT) python3 test/e2e/e2e.py
 images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
-	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/image build/images
 .PHONY: e2e images
 
 # --- installation ------------------------------------------------------------------------------------------------------
-install: all ## into DESTDIR and PREFIX: programs, man pages, completions, the systemd unit, the CRDs
+install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs
 	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(OPERATOR) $(NODE_AGENT) $(PLUGIN) packaging/completions/kubectl_complete-cocoon
+	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(BUILD)/cocoon-image $(BUILD)/cocoon-qemu
+	@if $(MAKE) --no-print-directory boot-layer; then install -v -D -m 644 -t $(DESTDIR)$(PREFIX)/share/cocoon $(BOOT_LAYER); \
+	else echo "warning: no boot layer was installed; without one, this host boots only images with their own kernel" >&2; fi
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 packaging/man/*.1
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man8 packaging/man/*.8
 	install -D -m 644 packaging/completions/kubectl-cocoon.bash \

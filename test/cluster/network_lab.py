@@ -95,8 +95,8 @@ class Host(Node):
         (self.root / "sim/send").write_text(destination)
 
 
-def add_host(cluster, number=None, **environment):
-    host = Host(cluster, number or len(cluster.nodes) + 1)
+def add_host(cluster, number=None, host_class=Host, **environment):
+    host = host_class(cluster, number or len(cluster.nodes) + 1)
     host.vk.env.update(environment)
     host.name = host.vk.env["VK_NODE_NAME"]
     cluster.nodes.append(host)

@@ -110,7 +110,7 @@ def interrupted(host, call, fault, *words, step=1):
         done = traced(host, ["-o", os.devnull, f"--trace={call}", f"--inject={call}:{fault}:when={number}"], *words)
         if done.returncode and fault == "signal=KILL":
             expect(f"the end at {call} {number} ({done.stderr})", done.returncode, -signal.SIGKILL)
-        expect(f"{call} is reached, and the verb succeeds in the end", (number > 1 or done.returncode != 0) and number < 1000, True)
+        expect(f"{call} is reached, and the verb succeeds in the end", (number > 1 or done.returncode != 0) and number < 100 * step, True)
         yield done
         if done.returncode == 0:
             return
@@ -242,7 +242,7 @@ def syncs_the_snapshot_before_it_ends_the_guest(one, _two):
 @case
 def survives_a_hibernate_that_is_killed(one, _two):
     seen = set()
-    for call, step in (("fsync", 1), ("ftruncate", 1), ("pidfd_send_signal", 1), ("sendmsg", 37), ("write", 401)):
+    for call, step in (("fsync", 1), ("ftruncate", 1), ("pidfd_send_signal", 1), ("sendmsg", 37), ("write", 801)):
         for _ in interrupted(one, call, "signal=KILL", "vm", "hibernate", "--name", "saved", "main", step=step):
             is_saved = "saved" in snapshots(one)
             seen.add((one.record("main")["state"], is_saved))

@@ -293,10 +293,11 @@ demo: deps ## the main job on real servers, narrated; KEEP=1 leaves it running, 
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) KEEP=$(KEEP) GUEST=$(GUEST) python3 test/cluster/demo.py
 .PHONY: qemu-check
-qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move, die; then commands and a pool
-	@$(MAKE) --no-print-directory -j$(shell nproc) all $(COCOON_SIM) VARIANT=$(VARIANT)
+qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move, die; then commands, a pool and plain images
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer $(COCOON_SIM) VARIANT=$(VARIANT)
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
 .PHONY: real-host
 real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/real-host.md)
 	@test/real-host/real_host.py check
@@ -366,10 +367,10 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
-	@$(MAKE) --no-print-directory -j$(shell nproc) all build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
 	@hack/kube build > /dev/null
 	@bad=; for name in $(BENCHES); do python3 test/cluster/$$name.py || bad="$$bad $$name"; done; \
 		[ -z "$$bad" ] || { echo "missed or failed:$$bad"; exit 1; }

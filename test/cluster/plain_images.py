@@ -44,7 +44,7 @@ def busybox_entries():
             *(entry(path[1:], pathlib.Path(path).read_bytes(), mode=0o755) for path in libraries)]
 
 
-def debian(_folder):
+def debian(_folder=None):
     return pathlib.Path(subprocess.check_output([REPO / "hack/default-image"], text=True).strip())
 
 

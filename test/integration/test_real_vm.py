@@ -1,0 +1,34 @@
+#!/usr/bin/env python3
+"""A plain container image as a real Linux guest of cocoon-qemu. `make qemu-check` has more images and operations."""
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+import plain_images  # noqa: E402
+from cases import cocoonset, expect  # noqa: E402
+from plain_guests import Guest, agent_of, run_on_qemu  # noqa: E402
+
+
+def resumes_from_the_registry_alone(case):
+    image, layout = case.cluster.publish(plain_images.static_binary)
+    first = case.add_node()
+    case.apply(cocoonset(agent=agent_of(image), hibernatePolicy="release"))
+    case.await_running()
+    guest = Guest(case)
+    guest.count()
+    case.suspend()
+    expect("VMs after the hibernate", first.vms(), {})
+
+    case.cluster.source.kill()
+    expect("exit status of the first node agent", first.vk.stop(), 0)
+    case.kubectl("delete", "node", first.name)
+    second = case.add_node()
+    case.edit(suspend=False)
+    case.await_running_on(second)
+    guest.count()
+    guest.expect_files(layout)
+    expect("losses", case.losses(), {})
+
+
+if __name__ == "__main__":
+    run_on_qemu([resumes_from_the_registry_alone])

@@ -38,7 +38,8 @@ def _set_image(data: Data, image: str) -> None:
     if _get(data):
         api.call(data, "PATCH", f"{POOLS}/{NAME}", {"spec": {"template": {"spec": {"agent": {"image": image}}}}})
         return
-    agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
+    agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}},
+             "guestAgentTimeoutSeconds": 600}  # an emulated boot on a busy machine exceeds the default
     api.call(data, "POST", POOLS, {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": "CocoonPool", "metadata": {"name": NAME},
                                    "spec": {"replicas": 1, "template": {"spec": {"agent": agent}}}})
 
@@ -59,7 +60,9 @@ def _obstacle(data: Data, is_new_image: bool, is_overdue: bool) -> str:
 
 
 def fill(data: Data, image: str) -> bool:
-    """Waits for a guest to claim; false if the machine is full. An image that does not start is replaced by the previous one."""
+    """Waits for a guest to claim; false if the machine is full or the pool is scaled to 0.
+
+    An image that does not start is replaced by the previous one."""
     previous = current_image(data)
     wanted = data.state.default_image if image == DEFAULT else image or previous or data.state.default_image
     if not wanted:
@@ -82,4 +85,4 @@ def fill(data: Data, image: str) -> bool:
     if api.condition(pool).get("reason") == "Blocked" and not pool["status"].get("readyReplicas"):
         say(f"warning: the pool has no guest to claim: {api.condition(pool)['message']}")
         return False
-    return True
+    return bool(pool["spec"]["replicas"])

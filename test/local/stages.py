@@ -22,6 +22,10 @@ def contains(output, text):
         raise Mismatch(f"expected {text!r} in:\n{output}")
 
 
+def scale_pool(m, replicas):
+    m.shell(f"kubectl scale cocoonpool python --replicas={replicas}")
+
+
 def ensure_up(m):
     if "cocoon-operator" not in m.servers():
         m.run("make up")
@@ -36,6 +40,7 @@ def claim(m, name="kept"):
     ensure_up(m)
     apply(m, "CocoonClaim", name, {"poolRef": {"name": "python"}})
     m.shell(f"kubectl wait cocoonclaim/{name} --for=condition=Ready --timeout={PATIENCE}s")
+    scale_pool(m, 0)  # or each make up would cost a boot
     return m.get(f"cocoonclaim {name}")["status"]["podName"]
 
 
@@ -102,7 +107,9 @@ def first(m):
 def hashes(m):
     """the README's 100 MiB in memory and on disk, through make down and make up"""
     ensure_up(m)
-    found = re.findall(r"^([0-9a-f]{64})  (\w+)$", m.shell(documented.HASHES + 'kubectl delete cocoonclaim "$box"'), re.M)
+    output = m.shell("make() { TIMEFORMAT=\"make $1 took %0R s\"; time command make \"$@\"; }\n" + documented.HASHES + 'kubectl delete cocoonclaim "$box"')
+    print("     " + ", ".join(re.findall(r"^make \w+ took .*", output, re.M)))
+    found = re.findall(r"^([0-9a-f]{64})  (\w+)$", output, re.M)
     expect("hashes", found, [(found[0][0], place) for place in ("memory", "data") * 2])
 
 
@@ -158,6 +165,7 @@ def image(m):
     def of_pool():
         return m.get("cocoonpool python")["spec"]["template"]["spec"]["agent"]["image"]
     with memory_kept(m, claim(m)):
+        scale_pool(m, 1)
         default = m.state()["default_image"]
         link = m.data / "private/registry/docker/registry/v2/repositories/images/python/_manifests/tags/latest/current/link"
         other = default.replace(":latest", "@" + link.read_text())
@@ -171,7 +179,8 @@ def image(m):
 def reboot(m):
     """every kind of guest through make down and a reboot, with no build/, ports in use, and chains that drop as Docker's do"""
     kept, paused = claim(m), claim(m, "paused")
-    guest = {"mode": "run", "image": m.state()["default_image"], "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
+    guest = {"mode": "run", "image": m.state()["default_image"], "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}},
+             "guestAgentTimeoutSeconds": PATIENCE}
     apply(m, "CocoonSet", "team", {"snapshotPolicy": "never", "disruptionPolicy": "discard", "agent": guest | {"replicas": 1},
                                    "toolboxes": [guest | {"name": "tools"}]})
     m.shell(f"kubectl wait cocoonset/team --for=jsonpath={{.status.phase}}=Running --timeout={PATIENCE}s")
@@ -194,9 +203,7 @@ def reboot(m):
             contains(m.run("make up", fails=True), f"port {ports['registry']} is in use")
         expect("the network and processes after the refusal", (m.network(), m.processes()), (before, {}))
         with port_taken(m, ports["api"]), port_taken(m, ports["kubelet"]):
-            begun = time.monotonic()
             contains(m.run("make up"), "kube-apiserver moves")
-            print(f"     this make up took {time.monotonic() - begun:.0f} s")
         expect("the deadline has moved", m.get("cocoonclaim kept")["status"]["deadline"] > deadline, True)
         expect("the suspended set", m.get(f"cocoonset {paused[:-2]}")["status"]["phase"], "Suspended")
         m.shell(f"kubectl cocoon wake {paused[:-2]} --wait")
@@ -218,6 +225,7 @@ def power_loss(m):
 
 def delete(m):
     """DELETE_DATA=1 with running guests leaves nothing"""
+    claim(m)
     m.run("make down")
     before = m.network()
     m.run("make up; make down DELETE_DATA=1")

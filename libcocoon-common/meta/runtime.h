@@ -4,11 +4,12 @@
 
 #include <stdbool.h>
 
-/* In a snapshot's manifest, "true": the guest booted a prepared image, which Go nodes and those before 0.4.0 cannot
- * fetch or run. */
-#define CC_ANNOTATION_PREPARED "cocoonstack.snapshot.needs-prepared-image"
+/* In a snapshot's manifest: REPOSITORY:TAG of the prepared image that its guest booted from (contract/13). */
+#define CC_ANNOTATION_PREPARED_IMAGE "cocoonstack.snapshot.prepared-image"
+/* How that value begins for a plain image, which Go nodes and those before 0.4.0 cannot run. */
+#define CC_PREPARED_PLAIN_PREFIX "prepared-images:plain-"
 /* "true" as a label of the Nodes that can, and in the node selector of a pod that resumes such a snapshot. */
-#define CC_KEY_PREPARED_IMAGES "cocoonstack.io/prepared-images"
+#define CC_KEY_PLAIN_IMAGES "cocoonstack.io/plain-images"
 
 /* hypervisor: from the record of a VM or snapshot; may be NULL. cocoon-qemu writes "qemu-" and its accelerator. */
 bool cc_hypervisor_is_cocoon_qemu(const char *hypervisor);

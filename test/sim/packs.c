@@ -12,6 +12,7 @@
 #include "oci/media_types.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
+#include "runtimes.h"
 #include "sim.h"
 
 #define MAP_BYTES_MAX 4096
@@ -112,6 +113,7 @@ void sim_check_manifest(struct sim_daemon *daemon, const char *repository, const
 void sim_check_new_pod(struct sim_daemon *daemon, const json_t *pod) {
     const char *vm_name = sim_annotation(pod, CC_KEY_VM_NAME);
 
+    sim_runtimes_check_new_pod(daemon, pod);
     if (*sim_annotation(pod, CC_KEY_RESTORE) &&
         has_type(daemon->world, vm_name, CC_TAG_HIBERNATE, CC_TYPE_SNAPSHOT_V3) &&
         !cc_json_path(pod, "spec", "nodeSelector",

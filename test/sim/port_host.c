@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "runtimes.h"
 #include "sim.h"
 #include "isolation.h"
 #include "support/node/fake_host_internal.h"
@@ -293,6 +294,7 @@ static int vm_clone(void *ctx, const struct vk_clone_options *options, const str
     const struct vk_vm *vm = NULL;
     if (!daemon_of(ctx)->is_dead && options->snapshot)
         sim_check_fork(daemon_of(ctx), options->name, options->snapshot);
+    sim_runtimes_check_clone(daemon_of(ctx), options->snapshot);
     sim_check_launch(daemon_of(ctx), options->name);
     int rc = after_call(daemon_of(ctx), host_ops(ctx)->clone(ctx, options, &vm, err), err);
 

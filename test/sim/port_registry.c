@@ -6,6 +6,7 @@
 #include "base/strmap.h"
 #include "late_requests.h"
 #include "oci/reference.h"
+#include "runtimes.h"
 #include "sim.h"
 
 struct sim_call {
@@ -178,6 +179,7 @@ static int put_manifest(void *ctx, const char *repository, const char *reference
 
     if (rc != 0)
         return rc;
+    sim_runtimes_check_manifest(daemon, repository, reference, bytes);
     sim_check_manifest(daemon, repository, reference, bytes);
     /* A tombstone that replaces a snapshot is the deletion of its tag. */
     if (strstr(bytes, "vnd.cocoonstack.tombstone"))

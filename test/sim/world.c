@@ -12,6 +12,7 @@
 #include "base/alloc.h"
 #include "pools.h"
 #include "quotas.h"
+#include "runtimes.h"
 #include "sim.h"
 #include "tag_clones.h"
 
@@ -186,6 +187,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *backups = cc_fiber_start(world->loop, "backups", sim_backups_run, world);
     struct cc_fiber *clones = cc_fiber_start(world->loop, "clones of tags", sim_tag_clones_run, world);
     struct cc_fiber *quotas = cc_fiber_start(world->loop, "quotas", sim_quotas_run, world);
+    struct cc_fiber *runtimes = cc_fiber_start(world->loop, "runtimes", sim_runtimes_run, world);
     struct cc_fiber *pools =
         world->pools ? cc_fiber_start(world->loop, "users of pools", sim_pool_users_run, world) : NULL;
     struct cc_fiber *disasters;
@@ -203,6 +205,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&backups);
     cc_fiber_join_p(&clones);
     cc_fiber_join_p(&quotas);
+    cc_fiber_join_p(&runtimes);
     cc_fiber_join_p(&pools);
     sim_users_settle(world);
     sim_named_settle(world);

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "meta/guest_network.h"
 #include "meta/keys.h"
+#include "meta/runtime.h"
 
 #define KEY_TYPE "type"
 #define KEY_ROLE "kubernetes.io/role"
@@ -43,6 +44,7 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, CC_KEY_POOL, identity->pool);
     cc_json_set_text_nonempty(labels, CC_KEY_SNAPSHOT_CPU_CLASS, identity->cpu_class);
     cc_json_set_text(labels, CC_KEY_SNAPSHOT_V3, "true");
+    cc_json_set_text(labels, CC_KEY_PLAIN_IMAGES, "true");
     cc_json_set_text(labels, CC_KEY_NODE_ROLE, "");
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     if (identity->firewall && cc_text_equal(identity->firewall->status, "True"))

@@ -16,6 +16,7 @@
 #include "meta/encryption_mode.h"
 #include "meta/pod_factory.h"
 #include "meta/pod_network.h"
+#include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "plan/status.h"
@@ -60,7 +61,7 @@ static int build(struct job *job, struct cc_err *err) {
 }
 
 /* A sub-agent is bound to the node of its main past the scheduler. After an eviction that node may be cordoned or full,
- * and it may not read v3. Without a registry a guest can resume on one node only. */
+ * and it may be too old for the snapshot. Without a registry a guest can resume on one node only. */
 static void place(const struct job *job, const struct cc_guest_status *guest) {
     struct op_pass *pass = job->pass;
     json_t *spec = json_object_get(job->pod, "spec");
@@ -70,11 +71,14 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
     bool reads_v3 = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_V3);
     bool needs_keys = job->snapshot && job->snapshot->is_encrypted;
     bool has_keys = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_SNAPSHOT_ENCRYPTION);
+    bool needs_plain = job->snapshot && job->snapshot->has_plain_image;
+    bool runs_plain = pass->pods.main && cc_strmap_has(&pass->pods.main->pod->node_selector, CC_KEY_PLAIN_IMAGES);
 
     if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
         cc_pod_place(job->pod, NULL, last_node);
     else if (bound && job->snapshot &&
-             (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3) || (needs_keys && !has_keys)))
+             (*job->snapshot->evicted_pod || (needs_v3 && !reads_v3) || (needs_keys && !has_keys) ||
+              (needs_plain && !runs_plain)))
         cc_pod_place(job->pod, NULL, cc_arena_strdup(&pass->arena, bound));
     else if (!op_pass_registry(pass) && !is_main(job) && guest && guest->hibernated &&
              !cc_text_is_empty(guest->node_name) && !cc_text_equal(guest->node_name, bound) &&
@@ -84,6 +88,8 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_json_set_new(spec, "nodeSelector", json_object());
     if (needs_v3)
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_V3, "true");
+    if (needs_plain)
+        cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_PLAIN_IMAGES, "true");
     if (needs_keys || pass->controller->options.requires_encryption)
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     if (pass->controller->options.requires_firewall)

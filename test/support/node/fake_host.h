@@ -29,6 +29,10 @@ struct vk_network fake_host_network(struct fake_host *host);
 void fake_host_set_can_hibernate(struct fake_host *host, bool can);
 /* What the records of new VMs say (default: 0, nothing). */
 void fake_host_set_vm_size(struct fake_host *host, int64_t cpus, int64_t memory_bytes);
+/* Of the VMs that it has, and of those that `vm run` boots later (default: 0, the records list none). */
+void fake_host_set_disks(struct fake_host *host, size_t count);
+/* What vk_runtime_ops.hypervisor returns (default: NULL); borrowed. */
+void fake_host_set_hypervisor(struct fake_host *host, const char *hypervisor);
 
 /* --- virtual machines --------------------------------------------------------------------------------------------- */
 

@@ -62,6 +62,8 @@ struct fake_verb {
 
 struct fake_host {
     int64_t vm_cpus, vm_memory_bytes;
+    size_t vm_disks;
+    const char *hypervisor;
     unsigned number, next_id, next_mac, next_ip;
     struct fake_vm *vms;
     struct fake_snapshot *snapshots;

@@ -91,7 +91,16 @@ static int image_pull(void *ctx, const char *ref, bool force, struct cc_err *err
     return fake_call_end(host, &call, err);
 }
 
+void fake_host_set_hypervisor(struct fake_host *host, const char *hypervisor) {
+    host->hypervisor = hypervisor;
+}
+
+static const char *hypervisor_of(void *ctx) {
+    return ((const struct fake_host *)ctx)->hypervisor;
+}
+
 static const struct vk_runtime_ops runtime_ops = {
+    .hypervisor = hypervisor_of,
     .list = fake_vm_list,
     .inspect = fake_vm_inspect,
     .clone = fake_vm_clone,

@@ -145,6 +145,20 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
     return hand_out(host, &call, vm->record->id, ret, err);
 }
 
+static void set_disks(struct fake_vm *vm, size_t count) {
+    struct vk_vm *record = vk_vm_clone(vm->record);
+
+    record->disk_count = count;
+    vk_vm_unref(vm->record);
+    vm->record = record;
+}
+
+void fake_host_set_disks(struct fake_host *host, size_t count) {
+    host->vm_disks = count;
+    for (struct fake_vm *vm = host->vms; vm; vm = vm->next)
+        set_disks(vm, count);
+}
+
 int fake_vm_run(void *ctx, const struct vk_run_options *options, const struct vk_vm **ret, struct cc_err *err) {
     struct fake_host *host = ctx;
     struct fake_call call;
@@ -172,6 +186,7 @@ int fake_vm_run(void *ctx, const struct vk_run_options *options, const struct vk
         return rc;
 
     struct fake_vm *vm = fake_vm_create(host, options->name, options->backend, options->image, "running", 1, NULL);
+    set_disks(vm, cc_text_equal(options->os, "windows") ? 0 : host->vm_disks); /* Windows has no layers */
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);
 }

@@ -70,7 +70,7 @@ START_TEST(node_object__registration_carries_the_whole_table) {
                 "{'name':'host1','labels':{'type':'virtual-kubelet','kubernetes.io/role':'agent',"
                 "'kubernetes.io/hostname':'host1','cocoonstack.io/pool':'default',"
                 "'cocoonstack.io/snapshot-cpu-class':'n2-cascade-lake-v1','cocoonstack.io/"
-                "snapshot-v3':'true','node-role.kubernetes.io/cocoon-vm':'',"
+                "snapshot-v3':'true','cocoonstack.io/plain-images':'true','node-role.kubernetes.io/cocoon-vm':'',"
                 "'node.kubernetes.io/exclude-from-external-load-balancers':'true'}}");
     expect_json(json_object_get(node, "spec"),
                 "{'taints':[{'key':'virtual-kubelet.io/provider','value':'cocoon','effect':'NoSchedule'}],"
@@ -223,7 +223,7 @@ START_TEST(node_object__survives_strange_nodes) {
         ck_assert(!vk_node_is_virtual_kubelet(node));
         json_t *patch = vk_node_status_patch(&id, &amounts, node, false, NOW);
         ck_assert_ptr_nonnull(patch);
-        ck_assert_uint_eq(json_object_size(json_object_get(json_object_get(patch, "metadata"), "labels")), 7);
+        ck_assert_uint_eq(json_object_size(json_object_get(json_object_get(patch, "metadata"), "labels")), 8);
         json_decref(patch);
         json_decref(node);
     }

@@ -1,6 +1,7 @@
 #include "provider/ops/push_image.h"
 
 #include "base/text.h"
+#include "meta/runtime.h"
 #include "provider/host/vms.h"
 #include "runtime/image_name.h"
 #include "snapshots/images.h"
@@ -11,17 +12,15 @@ int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strm
     const char *name = op->entry->vm ? cc_arena_strdup(&op->arena, op->entry->vm->image) : "";
     struct vk_prepared image;
 
-    if (!preparer)
-        return 0;
     if (cc_text_is_empty(name) && vk_snapshot_inspect(op->provider, snapshot, &record, err) != 0)
         return err->code;
     if (record)
         name = record->image;
     if (!vk_prepared_parse(name, &image))
         return 0;
-    cc_strmap_set(annotations, &op->arena, VK_ANNOTATION_PREPARED_IMAGE,
+    cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_PREPARED_IMAGE,
                   cc_arena_printf(&op->arena, VK_PREPARED_REPOSITORY ":%s", vk_prepared_tag(&image, &op->arena)));
     const char *source = cc_text_equal_fold(op->spec.mode, "run") ? op->spec.image : "";
 
-    return preparer->confirm(preparer->ctx, op->entry->namespace, name, source, err);
+    return !preparer ? 0 : preparer->confirm(preparer->ctx, op->entry->namespace, name, source, err);
 }

@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""Snapshots that not every node can resume: too many layers, another runtime, a plain image under 0.3.0.
+Words on the command line choose cases."""
+import contextlib
+import json
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "cluster"))
+from cases import PATIENCE, SET, VM, all_roles, cocoonset, expect, expect_in, run_suite
+from cluster import REPO, enter_namespace, wait
+from tenants import TenantCluster
+from test_images import Scene
+
+LABEL = "cocoonstack.io/plain-images"
+PREPARED = "prepared.invalid/plain:"
+IDLE = {"suspendAfter": "10s", "networkThreshold": "1Ki"}  # without one, every reading of a guest would be use
+TOO_MANY = "its image has too many layers"
+
+
+@contextlib.contextmanager
+def agent_stopped(node):
+    expect("exit status of the agent", node.vk.stop(), 0)
+    yield
+    node.vk.start()
+
+
+def add_layers(node):
+    for path in (node.root / "sim/vms").glob("*.json"):
+        record = json.loads(path.read_text())
+        record["storage_configs"] = [{"role": "layer"}] * 24 + [{"role": "cow"}]
+        path.with_suffix(".new").write_text(json.dumps(record))
+        path.with_suffix(".new").replace(path)
+
+
+def many_layers(case):
+    node = case.add_node()
+    guests, uids = case.start(cocoonset(hibernatePolicy="release")), case.uids()
+    with agent_stopped(node):
+        add_layers(node)
+    expect_in("the Warning", TOO_MANY, case.await_warning("HibernateUnsupported"))
+    for request, withdrawal in (({"suspend": True}, {"suspend": False}), ({"nodeName": "elsewhere"}, {"nodeName": None}),
+                                ({"nodePool": "other"}, {"nodePool": case.pool})):
+        case.edit(**request)
+        case.await_condition(TOO_MANY)
+        case.edit(**withdrawal)
+        case.await_running()
+    case.apply({"apiVersion": SET + "v1", "kind": "CocoonHibernation", "metadata": {"name": "demo-0"},
+                "spec": {"podRef": {"name": "demo-0"}, "desire": "Hibernate"}})
+    case.await_condition(TOO_MANY)
+    case.kubectl("delete", "cocoonhibernation", "demo-0")
+    case.await_running()
+    case.expect_kept(guests)
+    case.api.must("POST", f"{case.core}/pods/demo-0/eviction",
+                  {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "demo-0"}})
+    case.await_condition("Evicting", TOO_MANY, "disruptionPolicy")
+    expect("pods, guests and saves", (case.uids(), len(node.guest_pids()), node.calls("vm.hibernate")), (uids, 1, 0))
+    case.delete()
+    expect("VMs", node.vms(), {})
+
+
+def many_layers_idle(case):
+    """The report of an earlier release is withdrawn."""
+    def activity():
+        return case.pods()["demo-0"]["metadata"]["annotations"].get(VM + "activity")
+
+    case.watch.interval = 3
+    node = case.add_node()
+    guests = case.start(cocoonset(idle=IDLE), stay_awake=True)
+    report = wait("the guest is reported idle", PATIENCE, activity, 0.3)
+    with agent_stopped(node):
+        case.keep_awake(None)
+        case.await_phase("Suspending")
+        add_layers(node)
+    wait("the report changes", PATIENCE, lambda: activity() != report, 0.3)
+    case.await_running()
+    case.expect_kept(guests)
+    expect("saves", node.calls("vm.hibernate"), 0)
+
+
+def await_refusals(case, pods, part):
+    def has_refused(pod):
+        return part in pod["metadata"].get("annotations", {}).get(VM + "lifecycle-state-message", "")
+
+    def all_have():
+        uids = case.uids()
+        return all(any(pod["metadata"]["uid"] == uids.get(name) and has_refused(pod) for pod in case.pod_history.versions(name))
+                   for name in pods)
+    wait(f"{pods} fail with {part!r}", PATIENCE, all_have, 0.3)
+
+
+def other_runtime(case):
+    node = case.add_node()
+    guests = case.start(cocoonset())
+    case.suspend()
+    cocoon, wrapper = node.vk.env["VK_COCOON_BIN"], node.dir / "cocoon-qemu"
+    wrapper.write_text(f'#!/bin/sh\n[ "$1" != version ] || echo "Hypervisor: qemu-tcg"\nexec "{cocoon}" "$@"\n')
+    wrapper.chmod(0o755)
+    with agent_stopped(node):
+        node.vk.env["VK_COCOON_BIN"] = str(wrapper)
+    case.edit(suspend=False)
+    case.await_condition("taken on cloud-hypervisor and this node uses qemu-tcg")
+    case.kubectl("delete", "pod", "demo-0")
+    await_refusals(case, ["demo-0"], "the snapshot is kept")
+    expect("boots and clones", (node.calls("vm.run"), node.calls("vm.clone")), (1, 0))
+    with agent_stopped(node):
+        node.vk.env["VK_COCOON_BIN"] = cocoon
+    case.await_running()
+    case.expect_kept(guests)
+
+
+def plain_image_and_0_3(case):
+    built = subprocess.run([REPO / "hack/previous-release", "0.3.0"], stdout=subprocess.PIPE, text=True, check=False)
+    if built.returncode == 77:
+        print("skipped: the history lacks 0.3.0")
+        return
+    built.check_returncode()
+    scene = Scene(case)
+    new, manifest = scene.node, all_roles(agent={"image": scene.publish("app")})
+    manifest["spec"]["toolboxes"][0]["image"] = manifest["spec"]["agent"]["image"]
+    guests, uids = case.start(manifest), case.uids()
+    case.suspend()
+    case.edit(suspend=False)
+    case.await_running()
+    expect("pods without the selector", case.uids(), uids)
+
+    old = case.add_node()
+    with agent_stopped(old):
+        old.vk.argv[0] = built.stdout.strip() + "/vk-cocoon"
+        case.kubectl("label", "node", old.name, LABEL + "-")
+    case.drain(new)
+    case.await_condition("cannot be scheduled", "node affinity/selector")
+    snapshots = {pod: case.snapshot_digest(pod) for pod in guests}
+
+    # A node that was rolled back still has the label.
+    case.kubectl("label", "node", old.name, LABEL + "=true")
+    await_refusals(case, ["demo-0"], PREPARED)
+    uid = case.uids()["demo-0"]
+    case.kubectl("patch", "pod", "demo-0", "--subresource=status", "-p", '{"status":{"phase":"Failed"}}')
+    case.edit(agent={"envFrom": [{"configMapRef": {"name": "none", "optional": True}}]})
+    wait("the operator rebuilds the pod", PATIENCE, lambda: case.uids().get("demo-0", uid) != uid, 0.3)
+    await_refusals(case, ["demo-0"], PREPARED)
+    case.kubectl("delete", "pod", "demo-0")
+    await_refusals(case, ["demo-0"], PREPARED)
+    expect("snapshots", {pod: case.snapshot_digest(pod) for pod in guests}, snapshots)
+
+    case.kubectl("label", "node", old.name, LABEL + "-")
+    third = case.add_node()
+    case.kubectl("delete", "pod", "demo-0")
+    case.await_running_on(third)
+    expect("selectors", [pod["spec"]["nodeSelector"].get(LABEL) for pod in case.pods().values()], ["true"] * 3)
+    expect("boots and VMs under 0.3.0", (old.calls("vm.run"), old.vms()), (0, {}))
+    case.expect_kept(guests)
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([many_layers, many_layers_idle, other_runtime, plain_image_and_0_3], cluster_class=TenantCluster))

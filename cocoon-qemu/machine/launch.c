@@ -40,6 +40,10 @@
 #define TAP_FD 11
 
 #define WORDS_MAX 80
+/* QEMU 7.2's emulation of CMPXCHG16B can leave arbitrary bits in EFLAGS, and an interrupt right after it is then a
+ * double fault. The kernel's allocator uses it all the time, unless cx16 is cleared. Programs keep it: x86-64-v2
+ * requires it. */
+#define EMULATION_PARAMETERS "clearcpuid=cx16 mitigations=off noreplace-smp"
 
 struct command {
     struct cc_arena arena;
@@ -103,8 +107,7 @@ static void add_kernel(struct command *command, const json_t *vm, const json_t *
         "console=ttyS0 loglevel=3 panic=-1 no_timer_check cryptomgr.notests %s boot=cocoon-overlay "
         "cocoon.layers=cocoon-layer0 cocoon.cow=cocoon-cow rw " CG_SERIAL_PARAMETER
         " net.ifnames=0 cocoon.hostname=%s %s",
-        platform_uses_kvm(vm) ? "clocksource=kvm-clock" : "mitigations=off noreplace-smp", vm_name(vm),
-        cc_text_or(network, ""));
+        platform_uses_kvm(vm) ? "clocksource=kvm-clock" : EMULATION_PARAMETERS, vm_name(vm), cc_text_or(network, ""));
 }
 
 static int create_memory(int64_t bytes, const char *files) {

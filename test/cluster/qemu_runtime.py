@@ -125,6 +125,11 @@ def runs_commands(one, _two):
 
 
 @case
+def keeps_the_kernel_from_using_an_instruction_that_qemu_emulates_wrongly(one, _two):
+    expect("cx16", "cx16" in one.ask("main", "cat", "/proc/cpuinfo").split(), one.record("main")["hypervisor"] == "qemu-kvm")
+
+
+@case
 def carries_sessions_beside_a_stalled_one(one, _two):
     with open("/dev/zero", "rb") as zeros, session(one, "cat /dev/zero", stdin=zeros) as stalled:
         stalled.stdout.read(1)

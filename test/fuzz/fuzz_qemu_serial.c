@@ -97,7 +97,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         return 0;
     open_pair(port);
     struct cg_mux *host = cg_mux_new_host(port[0], 1), *guest = cg_mux_new_guest(port[1], open_session);
-    int earlier cc_cleanup(cc_fd_close_p) = connect_client(host, guest);
+    int earlier = connect_client(host, guest);
     send(agent, "of the source", 13, 0);
     inject(port[1], host, data, size);
     inject(port[0], guest, data, size);
@@ -106,6 +106,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     check_sessions(host, guest, data, size);
     cg_mux_free(host);
     cg_mux_free(guest);
+    close(earlier);
     close(port[0]);
     close(port[1]);
     return 0;

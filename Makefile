@@ -298,6 +298,7 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
+	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
 .PHONY: real-host
 real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/real-host.md)
 	@test/real-host/real_host.py check

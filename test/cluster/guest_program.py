@@ -7,6 +7,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import secrets
 import socket
 import subprocess
@@ -16,7 +17,7 @@ import tempfile
 import time
 import traceback
 
-from cluster import REPO, enter_namespace, wait
+from cluster import REPO, Mismatch, StateLost, enter_namespace, wait
 from oci_layout import entry, hard_link, symlink, tar_of
 from plain_images import busybox_entries
 from scenario import expect
@@ -82,7 +83,12 @@ class Guest:
         wait("the VM's end", PATIENCE, lambda: self.record()["state"].startswith("stopped"), 1)
 
     def run(self, *words, flags=(), **options):
-        return cli("vm", "exec", "-i", *flags, self.name, "--", *words, **options)
+        try:
+            return cli("vm", "exec", "-i", *flags, self.name, "--", *words, **options)
+        except Mismatch as error:
+            if self.record()["state"] != "running":
+                raise StateLost(f"VM {self.name} has stopped") from error
+            raise
 
     def sh(self, script, **options):
         return self.run("sh", "-ec", script, **options).stdout.decode().strip()
@@ -165,6 +171,18 @@ def carries_streams_and_exit_codes(guest):
     guest.sh(f"kill {guest.sh('sleep 9999 & echo $!')}")
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
         expect("parallel calls", list(pool.map(lambda n: int(guest.sh(f"echo {n}")), range(20))), list(range(20)))
+
+
+@check
+def runs_the_python_clients_scripts(guest):
+    scripts = dict(re.findall(r'^(\w+) = """(.*?)"""', (REPO / "python/cocoon_sandbox/_command.py").read_text(), re.M | re.S))
+    command = "cat; setsid sleep 9999 >/dev/null 2>&1 & echo $!; exit 4"
+    pid, text, daemon = guest.run("sh", "-c", scripts["START"], "sh", "id", ".", "3", "sh", "-c", command,
+                                  stdin=b"\nin\n", code=4).stdout.decode().split()
+    expect("the input", text, "in")
+    guest.until(f"grep sleep /proc/{daemon}/cmdline")
+    guest.run("sh", "-c", scripts["STOP"], "sh", "id", pid, "")
+    guest.until(f"[ ! -e /proc/{daemon} ]")
 
 
 @check

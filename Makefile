@@ -297,6 +297,8 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer $(COCOON_SIM) VARIANT=$(VARIANT)
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_check.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_commands.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_runtime.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_node.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
 	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
 .PHONY: real-host

@@ -32,7 +32,11 @@ class Scene:
         case.stack.callback(self.source.kill)
         (self.dir / "boot.tar").write_bytes(tar_of([*KERNEL, entry(".cocoon/"), entry(".cocoon/cocoon-guest")]))
         self.settings = {"VK_BOOT_LAYER": str(self.dir / "boot.tar"), "VK_ALLOWED_IMAGE_REGISTRIES": f"{self.host}/open", **environment}
-        self.node = case.add_node(**self.settings)
+        cli = self.dir / "cocoon"
+        cli.write_text(f'#!/bin/sh\n[ "$SOURCE_DATE_EPOCH" != 4294967295 ] || echo "$*" >> {self.dir}/keeps-times\n'
+                       f'exec {case.cluster.build}/cocoon-sim "$@"\n')
+        cli.chmod(0o755)
+        self.node = case.add_node(VK_COCOON_BIN=str(cli), **self.settings)
         wait("the source registry", PATIENCE, lambda: http_get(f"http://{self.host}/v2/"))
 
     def publish(self, name, *layers, base=None, architecture="amd64"):
@@ -86,6 +90,7 @@ def resumes_without_source(case):
     image = scene.publish("app")
     prepared = scene.boot("demo", image)
     expect_in("the VM's image", "prepared.invalid/plain:", prepared)
+    expect("calls that keep file times", (scene.dir / "keeps-times").read_text(), f"image import {prepared}\n")
     expect("by the digest of an index", scene.boot("second", scene.publish_index("app", "amd64"), second), prepared)
     expect("hosts that prepared it", ["preparing image" in node.vk.log.read_text() for node in (scene.node, second)], [True, False])
     scene.publish("app")
@@ -171,6 +176,7 @@ def merged_on_older_node(case):
     old.vk.start()
     image = scene.publish("os", [*KERNEL, entry("key")], [entry(".wh.key")])
     expect_in("the VM's image", "prepared-images:merged-", scene.boot("demo", image))
+    expect("the import differs from that of 0.3.0", (scene.dir / "keeps-times").exists(), False)
     scene.source.kill()
     scene.move("demo", old)
 

@@ -72,9 +72,11 @@ bool vk_registry_host_equal(const char *a, const char *b) {
 }
 
 const char *vk_image_ref_below(const struct vk_image_ref *ref, const struct cc_registry_base *base) {
-    if (!vk_registry_host_equal(ref->host, base->host) || !cc_text_starts_with(ref->repository, base->path))
+    size_t length = strlen(base->path);
+
+    if (!vk_registry_host_equal(ref->host, base->host) || strncmp(ref->repository, base->path, length) != 0)
         return NULL;
-    const char *rest = ref->repository + strlen(base->path);
+    const char *rest = ref->repository + length;
 
     if (!*base->path || !*rest)
         return rest;

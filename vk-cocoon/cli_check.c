@@ -52,6 +52,8 @@ static void set_features(struct vk_cli_check *check, const struct vk_cli_feature
     const char *message = *missing ? cc_arena_printf(&arena, "cocoon lacks %s; " VK_CLI_INSTALL, missing)
                                    : "cocoon has every feature that is used";
 
+    if (*missing && *features->hypervisor)
+        message = cc_arena_printf(&arena, "cocoon-qemu lacks %s; only the cocoon CLI has these", missing);
     if (*missing && !cc_text_equal(message, check->features_message))
         cc_log_warn("features are turned off", CC_KV("reason", message));
     snprintf(check->features_message, sizeof check->features_message, "%s", message);

@@ -138,7 +138,8 @@ def plain_image_and_0_3(case):
     await_refusals(case, ["demo-0"], PREPARED)
     uid = case.uids()["demo-0"]
     case.kubectl("patch", "pod", "demo-0", "--subresource=status", "-p", '{"status":{"phase":"Failed"}}')
-    case.edit(agent={"envFrom": [{"configMapRef": {"name": "none", "optional": True}}]})
+    case.kubectl("create", "serviceaccount", "other")
+    case.edit(agent={"serviceAccountName": "other"})
     wait("the operator rebuilds the pod", PATIENCE, lambda: case.uids().get("demo-0", uid) != uid, 0.3)
     await_refusals(case, ["demo-0"], PREPARED)
     case.kubectl("delete", "pod", "demo-0")

@@ -6,7 +6,6 @@
 #include "base/buf.h"
 #include "base/text.h"
 #include "oci/snapshot.h"
-#include "runtime/image_name.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -31,13 +30,6 @@ static int read_archive(void *ctx, void *bytes, size_t capacity, size_t *ret_cou
     return 0;
 }
 
-static void use_plain_image(struct sim_world *world, struct fake_snapshot *snapshot) {
-    snprintf(snapshot->image, sizeof snapshot->image, VK_PLAIN_IMAGE_PREFIX ":%064d", 8);
-    snprintf(snapshot->image_digest, sizeof snapshot->image_digest, "sha256:%064d", 8);
-    for (size_t i = 0; i < world->node_count; i++)
-        fake_host_add_image(world->hosts[i], snapshot->image, snapshot->image_digest);
-}
-
 CC_YIELDS static void put(struct sim_world *world, size_t index) {
     struct fake_snapshot snapshot = {
         .hypervisor = "cloud-hypervisor", .image = "r/os:1", .image_type = "cloudimg", .nics = 1};
@@ -53,9 +45,6 @@ CC_YIELDS static void put(struct sim_world *world, size_t index) {
     snprintf(snapshot.id, sizeof snapshot.id, "BASE%zu", index + 1);
     snprintf(snapshot.name, sizeof snapshot.name, "%s", images[index]);
     snprintf(snapshot.image_digest, sizeof snapshot.image_digest, "sha256:%064d", 7);
-    /* The checks of pools know only the calls to cocoon-agent. */
-    if (index == 1 && !world->pools)
-        use_plain_image(world, &snapshot);
     cc_buf_init(&source.archive, ARCHIVE_BYTES_MAX);
     fake_archive_write(world->hosts[0], &snapshot, &source.archive);
     if (cc_snapshot_push(&port, &options, &reader, NULL, NULL, &result, &err) != 0) {

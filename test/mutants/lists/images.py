@@ -11,6 +11,6 @@ MUTANTS = [
         "name": "image-loss-ignored",
         "scenario": "prepared-image-lost",
         "why": "a VM is removed although the registry has lost the image of its snapshot",
-        "edits": [("vk-cocoon/provider/ops/push_image.c", "if (!preparer)", "if (!preparer || *name)")],
+        "edits": [("vk-cocoon/provider/ops/push_image.c", "return !preparer ?", "return !preparer || *name ?")],
     },
 ]

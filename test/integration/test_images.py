@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
 import urllib.request
 
@@ -181,6 +182,38 @@ def merged_on_older_node(case):
     scene.move("demo", old)
 
 
+# As cocoon 0.4.1, it crashes in an import. Its pull also tries the proxy as another user of the host would, without the password.
+OLDER_CLI = """#!/bin/sh -e
+export COCOON_SIM_PROFILE=older
+case "$1 $2 $3" in "image import prepared"*) exit 2 ;; "image pull prepared"*) ;; *) exec SIM "$@" ;; esac
+cd "${0%/*}"
+cat "$SSL_CERT_FILE" > ca
+case $3 in */*) url=https://${3%%/*}/v2/plain ;; *) url=https://index.docker.io/v2/library/prepared-images ;; esac
+if curl -sf --cacert ca --proxy "http://${HTTPS_PROXY#*@}" "$url/manifests/${3#*:}"; then exit 3; fi
+digest=$(curl -sSf --cacert ca --proxy "$HTTPS_PROXY" "$url/manifests/${3#*:}" | jq -r '.layers[0].digest')
+curl -sSf --cacert ca --proxy "$HTTPS_PROXY" "$url/blobs/$digest" > layer
+echo "${digest#*:} layer" | sha256sum -c
+echo "$SOURCE_DATE_EPOCH" > epoch
+exec SIM image import "$3" < layer
+"""
+
+
+def cli_that_cannot_import(case):
+    scene = Scene(case)
+    cli = scene.dir / "older"
+    cli.write_text(OLDER_CLI.replace("SIM ", f"{case.cluster.build}/cocoon-sim "))
+    cli.chmod(0o755)
+    node, content = case.add_node(VK_COCOON_BIN=str(cli), **scene.settings), bytes(range(256)) * 12289
+    for kind, kernel, epoch in (("plain", [], "4294967295"), ("merged", KERNEL, "")):
+        image = scene.publish(kind, [*kernel, entry("key"), entry("large", content)], [entry(".wh.key")])
+        expect_in("the VM's image", kind, scene.boot(kind, image, node))
+        with tarfile.open(scene.dir / "layer", "r:") as layer:
+            files = {member.name.removeprefix("./"): member for member in layer}
+            expect("the large file, and the deleted one", (layer.extractfile(files["large"]).read() == content, "key" in files), (True, False))
+        expect("SOURCE_DATE_EPOCH", (scene.dir / "epoch").read_text().strip(), epoch)
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([resumes_without_source, bad_images, lost_image, backup, merged_on_older_node], cluster_class=TenantCluster))
+    sys.exit(run_suite([resumes_without_source, bad_images, lost_image, backup, merged_on_older_node, cli_that_cannot_import],
+                       cluster_class=TenantCluster))

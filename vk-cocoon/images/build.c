@@ -6,6 +6,8 @@
 
 struct importer {
     const struct vk_image_disk *disk;
+    const struct vk_image_file *file;
+    bool is_plain;
     struct cc_writer input;
 };
 
@@ -16,15 +18,28 @@ CC_YIELDS static int feed(void *ctx, const void *bytes, size_t count, struct cc_
     return rc != 0 ? rc : importer->input.write(importer->input.ctx, bytes, count, err);
 }
 
+CC_YIELDS static int copy_tar(void *ctx, const struct cc_writer *sink, struct cc_err *err) {
+    struct importer *importer = ctx;
+    const struct cc_writer checked = {feed, importer};
+
+    importer->input = *sink;
+    return importer->is_plain ? vk_image_file_copy(importer->file, true, &checked, err)
+                              : vk_image_file_gunzip(importer->file, &checked, err);
+}
+
 /* From a verified file and not from the network: the importer runs as root, and locks the host's image store. */
 CC_YIELDS static int import(const struct vk_images_options *options, const struct vk_prepared *image,
                             const struct vk_image_file *file, struct cc_err *err) {
     const struct vk_runtime *runtime = &options->runtime;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct importer importer = {.disk = &options->runtime_disk};
+    struct importer importer = {.disk = &options->runtime_disk, .file = file, .is_plain = image->is_plain};
     struct vk_transfer *transfer = NULL;
     int rc = vk_image_disk_check(importer.disk, file->spool->size, err);
 
+    /* cocoon 0.4.2 and earlier crash in the import of a kernel. That was fixed before `vm hibernate` was added. */
+    if (rc == 0 && runtime->ops->image_pull_tar && vk_runtime_require(runtime, VK_FEATURE_HIBERNATE, NULL) != 0)
+        return runtime->ops->image_pull_tar(runtime->ctx, vk_prepared_name(image, &arena),
+                                            &(struct vk_tar_source){copy_tar, &importer}, err);
     if (rc == 0)
         rc = runtime->ops->image_import(runtime->ctx, vk_prepared_name(image, &arena), &transfer, &importer.input, err);
     if (rc != 0)

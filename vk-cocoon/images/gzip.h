@@ -6,5 +6,8 @@
 
 /* Replaces a file of zstd with a hashed, unsealed one of gzip. After an error the file is unchanged. */
 CC_YIELDS CC_MUST_USE int vk_image_file_to_gzip(struct vk_image_file *file, struct cc_err *err);
+/* Writes the content of such a file, whose digest has been verified, to the sink. */
+CC_YIELDS CC_MUST_USE int vk_image_file_gunzip(const struct vk_image_file *file, const struct cc_writer *sink,
+                                               struct cc_err *err);
 
 #endif

@@ -3,9 +3,9 @@
 #define VK_IMAGES_REFERENCE_H
 
 #include "oci/reference.h"
+#include "runtime/image_name.h"
 
 #define VK_IMAGE_NAME_BYTES_MAX 768
-#define VK_DOCKER_HUB "index.docker.io"
 
 struct vk_image_ref {
     const char *host;       /* host[:port] in lower case; VK_DOCKER_HUB if the name has none */

@@ -125,6 +125,10 @@ CC_YIELDS int vk_cli_snapshot_list(void *ctx, struct vk_snapshot_list *ret, stru
 CC_YIELDS int vk_cli_image_present(void *ctx, const char *name_or_digest, bool *ret, struct cc_err *err);
 CC_YIELDS int vk_cli_image_pull(void *ctx, const char *ref, bool force, struct cc_err *err);
 
+/* cli_prepared.c */
+void vk_cli_keep_file_times(const char *image, struct cc_process_options *options, struct cc_arena *arena);
+CC_YIELDS int vk_cli_image_pull_tar(void *ctx, const char *name, const struct vk_tar_source *tar, struct cc_err *err);
+
 /* cli_transfer.c */
 CC_YIELDS int vk_cli_snapshot_export(void *ctx, const char *snapshot, struct vk_transfer **ret,
                                      struct cc_reader *ret_reader, struct cc_err *err);

@@ -10,7 +10,6 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "runtime/cli_internal.h"
-#include "runtime/image_name.h"
 
 #define PIPE_BYTES 8388608
 #define STDERR_KEPT_BYTES ((size_t)4096) /* the end of it, where the error is */
@@ -64,19 +63,6 @@ static void stop_listening(struct vk_transfer *transfer) {
     cc_process_close_error(transfer->process);
 }
 
-/* cocoon has mkfs.erofs set all file times to 1970. With this variable it only clamps them, to the year 2106. Snapshots
- * depend on the bytes of the file system, so the value must never change, nor apply to other images. */
-static const char *const *keep_file_times(const char *const *env, struct cc_arena *arena) {
-    struct cc_strlist list = {0};
-
-    for (const char *const *at = env ? env : (const char *const *)environ; *at; at++)
-        if (!cc_text_starts_with(*at, "SOURCE_DATE_EPOCH="))
-            cc_strlist_add(&list, arena, *at);
-    cc_strlist_add(&list, arena, "SOURCE_DATE_EPOCH=4294967295");
-    cc_strlist_add(&list, arena, NULL);
-    return list.items;
-}
-
 static int transfer_start(struct vk_cocoon_cli *cli, struct vk_cli_call *call, bool is_export, struct vk_transfer **ret,
                           struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -91,8 +77,7 @@ static int transfer_start(struct vk_cocoon_cli *cli, struct vk_cli_call *call, b
     options.out = is_export ? CC_STDIO_PIPE : CC_STDIO_NULL;
     options.error = CC_STDIO_PIPE;
     options.pipe_bytes = PIPE_BYTES;
-    if (vk_image_is_plain(call->subject))
-        options.env = keep_file_times(options.env, &arena);
+    vk_cli_keep_file_times(call->subject, &options, &arena);
     if (!is_export) /* the end of a cut stream again, now because we were killed */
         vk_cli_end_with_us(cli, &options);
     rc = cc_process_start(&options, &process, err);

@@ -249,6 +249,7 @@ static const struct vk_runtime_ops cli_ops = {
     .image_present = vk_cli_image_present,
     .image_pull = vk_cli_image_pull,
     .image_import = vk_cli_image_import,
+    .image_pull_tar = vk_cli_image_pull_tar,
     .transfer_finish = vk_cli_transfer_finish,
     .transfer_free = vk_cli_transfer_free,
     .watch = vk_cli_watch,

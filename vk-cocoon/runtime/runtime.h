@@ -113,6 +113,12 @@ struct vk_exec_options {
     size_t input_bytes;          /* 0 = none */
 };
 
+/* An uncompressed tar that can be written out several times, one after the other. */
+struct vk_tar_source {
+    CC_YIELDS int (*copy)(void *ctx, const struct cc_writer *sink, struct cc_err *err);
+    void *ctx;
+};
+
 /* A running export or import: a byte stream and a verdict. */
 struct vk_transfer;
 enum vk_reclaim_outcome { VK_RECLAIM_COLLECTED, VK_RECLAIM_BUSY, VK_RECLAIM_NOT_CREATING, VK_RECLAIM_NOT_FOUND };
@@ -177,6 +183,8 @@ struct vk_runtime_ops {
     CC_YIELDS int (*image_pull)(void *ctx, const char *ref, bool force, struct cc_err *err);
     CC_YIELDS int (*image_import)(void *ctx, const char *name, struct vk_transfer **ret, struct cc_writer *ret_writer,
                                   struct cc_err *err);
+    /* Has the result of image_import, by a pull that reaches no registry. May be NULL. */
+    CC_YIELDS int (*image_pull_tar)(void *ctx, const char *name, const struct vk_tar_source *tar, struct cc_err *err);
 
     /* The stream went well when finish gives 0: closes the pipe and takes the child's verdict. The transfer is then
      * done but not freed. */

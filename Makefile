@@ -360,7 +360,9 @@ check-newest: deps ## CRDs, admission, conformance and the demo on the newest AP
 	@hack/check-newest
 toolchains: deps ## mbedTLS 3.6 and gcc 14 from conda-forge; ONLY=minimums, mbedtls or gcc
 	@hack/check-toolchains $(ONLY)
-.PHONY: check-long check-newest toolchains sim-check-sanitizers
+check-release: ## all of CI, and the slow suites that it leaves out
+	@.ci/run release
+.PHONY: check-release check-long check-newest toolchains sim-check-sanitizers
 lint: ## gcc and clang without warnings, clang-tidy, format, spelling, ruff, mypy, shellcheck, yields
 	@hack/deps lint
 	@hack/lint

@@ -11,7 +11,7 @@
 #include "base/assert.h"
 #include "bounds.h"
 
-#define BUFFER_BYTES (256 << 10)
+#define BUFFER_BYTES (64 << 10)
 #define GZIP_WINDOW_BITS (MAX_WBITS + 16)
 
 struct ci_blob {

@@ -53,12 +53,18 @@ static void serve(char **words, bool in_background) {
     }
 }
 
-static unsigned long checksum(const char *path, mode_t mode) {
-    if (S_ISLNK(mode))
+static unsigned long checksum(const char *path, const struct stat *status) {
+    if (S_ISLNK(status->st_mode))
         return crc32(0, (Bytef *)buffer, must(readlink(path, buffer, sizeof buffer), path));
-    if (!S_ISREG(mode))
+    if (!S_ISREG(status->st_mode))
         return 0;
-    unsigned long sum = 0;
+    /* busybox has hundreds of hard links in a row. */
+    static struct stat last;
+    static unsigned long sum;
+    if (status->st_dev == last.st_dev && status->st_ino == last.st_ino)
+        return sum;
+    last = *status;
+    sum = 0;
     int fd = must(open(path, O_RDONLY), path);
     for (long count; (count = must(read(fd, buffer, sizeof buffer), path)) > 0;)
         sum = crc32(sum, (Bytef *)buffer, count);
@@ -75,7 +81,7 @@ static void print_file(const char *path, const struct stat *status) {
     print_hex(path, strlen(path));
     printf(" %u %u %u %lu %lu %ld%09ld %lu", status->st_mode, status->st_uid, status->st_gid,
            S_ISDIR(status->st_mode) ? 0 : status->st_nlink, status->st_rdev, status->st_mtim.tv_sec,
-           status->st_mtim.tv_nsec, checksum(path, status->st_mode));
+           status->st_mtim.tv_nsec, checksum(path, status));
     static char names[XATTR_LIST_MAX];
     ssize_t length = llistxattr(path, names, sizeof names); /* fails on a file system that has none */
     for (ssize_t at = 0; at < length; at += (ssize_t)strlen(names + at) + 1) {

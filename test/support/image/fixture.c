@@ -40,7 +40,7 @@ static void write_entry(struct ci_output *output, char *word) {
 
 static struct ci_extent write_layer(struct image_fixture *fixture, char *words) {
     struct ci_extent extent = next_extent(fixture);
-    struct ci_output *output cc_cleanup(ci_output_free_p) = ci_output_new(extent.fd);
+    struct ci_output *output = fixture->layer_writer;
     for (char *word; (word = strsep(&words, " \n"));)
         if (*word && strlen(word) < 2 * CI_PATH_BYTES)
             write_entry(output, word);
@@ -51,6 +51,7 @@ static struct ci_extent write_layer(struct image_fixture *fixture, char *words) 
 
 void image_fixture_init(struct image_fixture *fixture, const char *config, const char *script) {
     *fixture = (struct image_fixture){.image.config.fd = memfd_create("image", 0), .limits = CI_LIMITS};
+    fixture->layer_writer = ci_output_new(fixture->image.config.fd);
     cc_buf_init(&fixture->listing, 1 << 20);
     struct ci_image *image = &fixture->image;
     char boot[] = ".cocoon/ boot/ boot/vmlinuz-cocoon:ours boot/initrd.img-cocoon .cocoon/cocoon-guest";
@@ -63,6 +64,7 @@ void image_fixture_init(struct image_fixture *fixture, const char *config, const
 }
 
 void image_fixture_done(struct image_fixture *fixture) {
+    ci_output_free(fixture->layer_writer);
     close(fixture->image.config.fd);
     cc_buf_done(&fixture->listing);
 }
@@ -157,7 +159,7 @@ static void check_fixed_point(struct image_fixture *fixture) {
     struct image_fixture again = {
         .image = {.config = fixture->image.config, .layers = {fixture->output}, .layer_count = 2}, .limits = CI_LIMITS};
     char whiteout[] = ".wh..wh.absent";
-    again.image.layers[1] = write_layer(&again, whiteout);
+    again.image.layers[1] = write_layer(fixture, whiteout);
     cc_assert(merge_once(&again) == 0 && again.verdict == CC_MERGE_MERGED);
     char *first cc_cleanup(cc_free_p) = content_of(fixture->output);
     char *second cc_cleanup(cc_free_p) = content_of(again.output);

@@ -15,6 +15,7 @@
 struct image_fixture {
     struct ci_image image;
     struct ci_limits limits;
+    struct ci_output *layer_writer; /* shared, since a new one for each layer would slow the fuzzer down */
     /* Set by image_fixture_merge. */
     enum cc_merge_exit verdict;
     struct cc_err err;

@@ -178,7 +178,11 @@ def merged_on_older_node(case):
     image = scene.publish("os", [*KERNEL, entry("key")], [entry(".wh.key")])
     expect_in("the VM's image", "prepared-images:merged-", scene.boot("demo", image))
     expect("the import differs from that of 0.3.0", (scene.dir / "keeps-times").exists(), False)
+    scene.publish("os", [*KERNEL, entry("key")], [entry(".wh.key")])
+    newer = scene.boot("later", image)
+    expect("images after the tag has moved", len({vm["config"]["image"] for vm in scene.node.vms().values()}), 2)
     scene.source.kill()
+    expect("without the source", scene.boot("offline", image), newer)
     scene.move("demo", old)
 
 

@@ -208,7 +208,9 @@ CC_YIELDS static int ask_source(struct job *job, struct cc_err *err) {
 CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
     struct job *job = arg;
     const char *known = cached(job, VK_IMAGE_NAMES, job->image);
-    bool is_current = cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->image), recipe_of(job));
+    /* An image with its own kernel follows its tag at each boot, whether or not it has to be merged. */
+    bool is_current =
+        vk_image_is_plain(known) && cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->image), recipe_of(job));
 
     /* The runtime's pull follows the tag, so the verdict on an unchanged image has to follow it too. */
     if (!vk_prepared_parse(known, NULL))
@@ -219,7 +221,7 @@ CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
         return rc;
     rc = ask_source(job, err);
     if (rc != 0 && !job->force && !is_current && reuse(job, known, &(struct cc_err){0}) == 0) {
-        cc_log_warn("image not prepared again, it boots with an earlier boot layer", CC_KV("image", job->image),
+        cc_log_warn("image not prepared again, it boots from the earlier result", CC_KV("image", job->image),
                     CC_KV("error", err->msg));
         return 0;
     }

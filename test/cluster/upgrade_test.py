@@ -73,7 +73,7 @@ def expect_reachable(case):
 
 
 def remove_rules(node):
-    """The step of docs/upgrade.md before a rollback."""
+    """The step of docs/upgrade-0.2.md before a rollback."""
     node.vk.env["VK_GUEST_NETWORK"] = "Off"
     upgrade_node(node)
     wait("the tables are removed", PATIENCE, lambda: not node.machine.run("nft", "list", "tables"))

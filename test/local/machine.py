@@ -23,7 +23,8 @@ def outside(script):
 
 
 def serve(resolver):
-    return DnsServer(resolver, {NAME: [INTERNET]}), socket.create_server(("", PORT), backlog=1024)
+    DnsServer(resolver, {NAME: [INTERNET]})
+    return socket.create_server(("", PORT), backlog=1024)
 
 
 def create_outside():
@@ -102,6 +103,6 @@ class Machine:
 if __name__ == "__main__" and os.getpid() == 1:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # reaps orphans
-    listeners = serve(STUB_RESOLVER)
-    print("ready", flush=True)
-    sys.stdin.read()
+    with serve(STUB_RESOLVER):
+        print("ready", flush=True)
+        sys.stdin.read()

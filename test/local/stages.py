@@ -11,7 +11,7 @@ import documented
 import isolation
 from machine import ROUTER
 
-from cluster import Mismatch, wait
+from cluster import IMAGE, Mismatch, wait
 from scenario import expect
 
 PATIENCE = 600
@@ -245,7 +245,7 @@ fi
 export COCOON_SIM_BRIDGE=$(ls /sys/class/net | grep ^cocoon-) COCOON_SIM_SUBNET=10.213.2 COCOON_ROOT_DIR=${{COCOON_ROOT_DIR:-/run/sim}}
 exec {m.build}/cocoon-sim "$@"
 """)
-    contains(m.run("make up"), "Runtime: the cocoon CLI")
+    contains(m.run(f"make up IMAGE={IMAGE}"), "Runtime: the cocoon CLI")
     pod = claim(m)
     boot_id = m.shell(f"kubectl exec {pod} -- boot-id")
     m.run("make down; rm /run/dev/kvm")

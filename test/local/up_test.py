@@ -27,8 +27,8 @@ def fill_caches(build):
 
 
 def run(build, chosen):
-    _listeners, passed = create_outside(), 0
-    with tempfile.TemporaryDirectory(prefix="up-", dir="/var/tmp") as folder:
+    passed = 0
+    with create_outside(), tempfile.TemporaryDirectory(prefix="up-", dir="/var/tmp") as folder:
         os.chmod(folder, 0o755)
         machine = Machine(pathlib.Path(folder), build)
         try:

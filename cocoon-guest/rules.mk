@@ -6,7 +6,10 @@ GUEST_LIB     := $(BUILD)/libguest.a
 GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Icocoon-guest $(WARNINGS) -Wconversion -O2 -D_FORTIFY_SOURCE=3 \
 	-fstack-protector-strong -fPIE
 
+# Some distributions have no static libraries. The daemons still build there.
+ifeq ($(words $(filter /%,$(foreach name,libc.a libjansson.a,$(shell $(CC) -print-file-name=$(name) 2>/dev/null)))),2)
 all: $(GUEST_PROGRAM)
+endif
 
 $(BUILD)/obj/static/%.o: %.c
 	@mkdir -p $(@D)

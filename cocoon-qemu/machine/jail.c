@@ -10,6 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -68,7 +69,7 @@ static void arrange_files(const struct child *child) {
             (fcntl(i, F_GETFL) & O_ACCMODE) != O_RDONLY)
             require(fchown(i, own_id(), own_id()) == 0 || errno == EINVAL, "change a file's owner");
     }
-    closefrom(count);
+    require(syscall(SYS_close_range, (unsigned)count, ~0U, 0U) == 0, "close descriptors");
 }
 
 CC_NORETURN static void become(const struct child *child) {

@@ -73,6 +73,12 @@ def port_taken(m, port):
         yield
 
 
+def waits_for_lock(m):
+    with m.start("flock /run/cocoon-local/lock sh -c 'echo; cat'") as holder:
+        expect("the output of the lock's holder", holder.stdout.readline(), "\n")
+        interrupt(m, "make down", "Waiting for another")
+
+
 def refusals(m):
     """bad input changes nothing"""
     other = m.folder / "other"
@@ -118,7 +124,8 @@ def twice(m):
     with memory_kept(m, claim(m)):
         before = m.servers()
         expect("servers", len(before), 7)
-        contains(m.run("make up & make up; wait $!"), "Waiting for another")
+        m.run("make up & make up; wait $!")
+        waits_for_lock(m)
         contains(m.run(f"make up COCOON_DATA={m.folder}/second", fails=True), "another installation")
         expect("the servers' pids", m.servers(), before)
         m.run(f"kill -9 {' '.join(map(str, before.values()))}")

@@ -38,8 +38,7 @@ def _set_image(data: Data, image: str) -> None:
     if _get(data):
         api.call(data, "PATCH", f"{POOLS}/{NAME}", {"spec": {"template": {"spec": {"agent": {"image": image}}}}})
         return
-    agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}},
-             "guestAgentTimeoutSeconds": 600}  # an emulated boot on a busy machine exceeds the default
+    agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
     api.call(data, "POST", POOLS, {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": "CocoonPool", "metadata": {"name": NAME},
                                    "spec": {"replicas": 1, "template": {"spec": {"agent": agent}}}})
 

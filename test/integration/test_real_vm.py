@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """A plain container image as a real Linux guest of cocoon-qemu. `make qemu-check` has more images and operations."""
+import os
 import pathlib
 import sys
 
+os.environ.setdefault("PATIENCE", "300")  # an emulated guest boots beside three other suites
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images  # noqa: E402
 from cases import cocoonset, expect  # noqa: E402

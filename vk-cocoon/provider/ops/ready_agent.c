@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/runtime.h"
 #include "provider/monitor/probe.h"
 #include "provider/publish/events.h"
 #include "provider/state/backoff.h"
@@ -18,6 +19,8 @@
 #define FIRST_CALL_SHARE 4 /* of the wait; the limit doubles after a timeout, since the guest may just be slow */
 #define CALL_LEAST_MS 5000
 #define CLOCK_ERROR_MS 2000 /* the time that a slower call delivered may be too old */
+/* An emulated boot on a busy machine takes minutes, and every guest of cocoon-qemu has an agent. */
+#define QEMU_WAIT_DEFAULT_S 600
 #define IDENTITY_PARTS (VK_PART_ENTROPY | VK_PART_IDENTITY)
 
 static bool is_linux(const struct vk_op *op) {
@@ -146,7 +149,8 @@ const char *vk_agent_network_hint(struct vk_op *op) {
 /* --- the wait ----------------------------------------------------------------------------------------------------- */
 
 int64_t vk_agent_timeout_s(const struct vk_op *op) {
-    int64_t seconds = VK_AGENT_WAIT_DEFAULT_S;
+    bool is_on_qemu = op->entry->vm && cc_hypervisor_is_cocoon_qemu(op->entry->vm->hypervisor);
+    int64_t seconds = is_on_qemu ? QEMU_WAIT_DEFAULT_S : VK_AGENT_WAIT_DEFAULT_S;
 
     cc_ignore(cc_parse_int64(cc_pod_annotation(op->pod, CC_KEY_AGENT_TIMEOUT), 0, VK_AGENT_WAIT_MAX_S, &seconds),
               "the default stays");

@@ -178,7 +178,7 @@ def runs_the_python_clients_scripts(guest):
     scripts = dict(re.findall(r'^(\w+) = """(.*?)"""', (REPO / "python/cocoon_sandbox/_command.py").read_text(), re.M | re.S))
     command = "cat; setsid sleep 9999 >/dev/null 2>&1 & echo $!; exit 4"
     pid, text, daemon = guest.run("sh", "-c", scripts["START"], "sh", "id", ".", "3", "sh", "-c", command,
-                                  stdin=b"\nin\n", code=4).stdout.decode().split()
+                                  stdin=b"\n" + b"in\n", code=4).stdout.decode().split()
     expect("the input", text, "in")
     guest.until(f"grep sleep /proc/{daemon}/cmdline")
     guest.run("sh", "-c", scripts["STOP"], "sh", "id", pid, "")

@@ -1,6 +1,7 @@
 #include "init/init.h"
 
 #include <linux/magic.h>
+#include <stdlib.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/reboot.h>
@@ -17,6 +18,7 @@
 
 /* The kernel's PROC_PID_INIT_INO. Process 1 of a container is in another namespace. */
 #define FIRST_PID_NAMESPACE 0xEFFFFFFCU
+#define BOOT_ID_BYTES_MAX 64
 
 /* Mounts /proc, but only in what already looks like our initramfs. */
 static bool is_first_process(void) {
@@ -69,6 +71,11 @@ static void set_up_machine(const struct cg_guest *guest, const struct cg_command
     cg_machine_save(guest, &machine);
 }
 
+/* Linux draws the id when it is first read. Unread, it would differ in each copy of one snapshot, as after a reboot. */
+static void draw_boot_id(void) {
+    free(cg_read_file(AT_FDCWD, "/proc/sys/kernel/random/boot_id", BOOT_ID_BYTES_MAX, NULL));
+}
+
 void cg_init(cg_verb *built_in) {
     if (!is_first_process())
         return;
@@ -83,5 +90,6 @@ void cg_init(cg_verb *built_in) {
     if (!mount_devices() || (guest.disk = cg_root_enter(&line)) < 0 || !cg_container_prepare(&guest))
         cg_shut_down(RB_POWER_OFF);
     set_up_machine(&guest, &line);
+    draw_boot_id();
     cg_services_run(&guest, built_in);
 }

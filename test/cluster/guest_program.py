@@ -329,6 +329,7 @@ def forks_with_open_sessions(guest):
     fork = Guest("second")
     new_id = fork.setup("origin=fork", fork.nic(), "network", "keeps-nics")
     expect("the fork", fork.sh("kill -0 $(cat /tmp/pid); hostname; cat /etc/machine-id; grep -E 'mine|first' /etc/hosts"), f"second\n{new_id}\n10.1.1.1 mine")
+    expect("the boot id, which no command read before the fork", *(one.sh("cat /proc/sys/kernel/random/boot_id") for one in (fork, guest)))
     fork.await_address(fork.ip)
     for pid in pids:
         fork.until(f"[ ! -e /proc/{pid} ]")

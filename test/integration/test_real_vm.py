@@ -4,7 +4,7 @@ import os
 import pathlib
 import sys
 
-os.environ.setdefault("PATIENCE", "300")  # an emulated guest boots beside three other suites
+os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images  # noqa: E402
 from cases import cocoonset, expect  # noqa: E402

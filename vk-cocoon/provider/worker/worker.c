@@ -108,6 +108,7 @@ static void announce_delete_due(const struct vk_entry *entry) {
 }
 
 static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod_event event, struct cc_err *err) {
+    bool had_vm = entry->vm != NULL;
     struct vk_op op = {.provider = entry->provider, .entry = entry, .event = event};
 
     op.request = event <= VK_ON_DELETE ? entry->inbox.requests : NULL;
@@ -124,7 +125,7 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
         vk_push_slot_release(entry);
     if (rc != 0 && actions[action].is_update)
         report_failure(&op, err);
-    if (!*op.vm_id)
+    if (!had_vm)
         vk_hibernate_warn_if_unresumable(&op);
     entry->inbox.action = VK_ACTION_NONE;
     if (actions[action].is_update)

@@ -198,6 +198,15 @@ static void start_paused(const json_t *vm, const char *directory, const char *fi
     cc_arena_done(&command.arena);
 }
 
+/* Ends QEMU, whose messages the relay then has in its log. */
+static const char *last_words(const json_t *vm, const char *directory) {
+    guest_kill(vm);
+    relay_await_end(directory);
+    int log cc_cleanup(cc_fd_close_p) = open_file(directory, CONSOLE_LOG, O_RDONLY);
+    lseek(log, -512, SEEK_END);
+    return messages_read(log);
+}
+
 void launch(json_t *vm, const char *files) {
     char directory[PATH_BYTES];
     guest_dir(directory, vm);
@@ -208,10 +217,14 @@ void launch(json_t *vm, const char *files) {
     atexit(kill_at_exit);
     start_paused(vm, directory, files, messages);
     int monitor cc_cleanup(cc_fd_close_p) = monitor_open(directory);
-    if (monitor < 0 || (files && !monitor_load_devices(monitor, devices)))
+    if (monitor < 0)
         die("launch vm %s: %s (%s)%s", vm_name(vm), messages_read(messages), monitor_error(),
             files ? "; the snapshot is kept" : "");
+    /* A snapshot may have output that was waiting for the host. If nobody is connected to the port when QEMU loads
+     * that, it stops the port for good. */
     relay_ensure(directory);
+    if (files && !monitor_load_devices(monitor, devices))
+        die("launch vm %s: %s (%s); the snapshot is kept", vm_name(vm), last_words(vm, directory), monitor_error());
     if (!monitor_resume(monitor))
         die("launch vm %s: %s", vm_name(vm), monitor_error());
     vm_mark_running(vm);

@@ -4,6 +4,7 @@
 strace kills a verb, or fails one of its system calls, at each step."""
 import concurrent.futures
 import contextlib
+import fcntl
 import gzip
 import hashlib
 import itertools
@@ -139,6 +140,23 @@ def carries_sessions_beside_a_stalled_one(one, _two):
         data = os.urandom(50 * MIB)
         expect("50 MiB in and out", one.run("vm", "exec", "-i", "main", "--", "cat", input=data).stdout == data, True)
     wait("the command of a killed client has ended", PATIENCE, lambda: "cat /dev/zero" not in one.ask("main", "ps"))
+
+
+@case
+def resumes_with_output_that_the_host_had_not_read(one, _two):
+    with contextlib.ExitStack() as stack:
+        for _ in range(4):
+            stack.enter_context(session(one, "echo; until [ -e /tmp/go ]; do sleep 0.1; done; sleep 2; cat /dev/zero")).stdout.readline()
+        one.ask("main", "touch", "/tmp/go")
+        (relay,) = processes(one, "cocoon-relay")
+        with next(one.root.rglob("port.lock")).open() as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # the relay must not stop while it has this
+            os.kill(relay, signal.SIGSTOP)
+            stack.callback(os.kill, relay, signal.SIGCONT)
+            time.sleep(6)
+        one.cocoon("snapshot", "save", "--name", "full", "main")
+    one.cocoon("vm", "clone", "--name", "fork", "full")
+    is_intact(one, "fork")
 
 
 @case

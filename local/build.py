@@ -55,6 +55,9 @@ def _kubernetes() -> Parts:
 
 def _unpack(program: str, folder: pathlib.Path) -> str:
     """Installing the package would enable a system service, and the registry's listens on all addresses."""
+    path = folder / "usr/bin" / program
+    if path.exists() and not any(folder.glob("*.deb")):
+        return str(path)
     folder.mkdir(parents=True, exist_ok=True)
     if not succeeds("env", "-C", folder, "apt-get", "download", DEBIAN[program]):
         run(*as_root(), "apt-get", "update")
@@ -62,7 +65,7 @@ def _unpack(program: str, folder: pathlib.Path) -> str:
     for package in folder.glob("*.deb"):
         run("dpkg-deb", "--extract", package, folder)
         package.unlink()
-    return f"{folder}/usr/bin/{program}"
+    return str(path)
 
 
 def _packages(data: Data, folder: str) -> Parts:

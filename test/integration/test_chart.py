@@ -38,6 +38,8 @@ UNUSED = {
                                                    "is on here: without the right no pod is created",
     (OPERATOR, "cocoonpools/finalizers", "update"): "the same, for sets",
     (OPERATOR, "cocoonclaims/finalizers", "update"): "the same",
+    (OPERATOR, "cocoonhibernations", "get"): "after a conflict: test_sequences",
+    (OPERATOR, "cocoonsnapshots", "get"): "before a capture is requested again: test/sim",
     (OPERATOR, "leases", "create"): "leader election, which needs a Pod: make e2e",
     (OPERATOR, "leases", "get"): "the same",
     (OPERATOR, "leases", "update"): "the same",

@@ -19,13 +19,15 @@ rules:
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsets]
   verbs: [get, list, watch, create, patch, delete]
+# get: a status write that conflicts is repeated for the newer version.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonhibernations]
-  verbs: [list, watch, patch]
+  verbs: [get, list, watch, patch]
 # Creates checkpoints, and snapshots of what a rollback or a discard replaces. Deletes those that have expired.
+# get: before a node is asked for a capture.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonsnapshots]
-  verbs: [list, watch, create, patch, delete]
+  verbs: [get, list, watch, create, patch, delete]
 # get: confirms that the pool still exists when one of its sets has been claimed.
 - apiGroups: [cocoonset.cocoonstack.io]
   resources: [cocoonpools]

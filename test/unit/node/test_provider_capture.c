@@ -476,7 +476,8 @@ static void another_namespace_cannot_clone_a_capture(struct provider_bench *benc
     for (int has_pod = 1; has_pod >= 0; has_pod--) {
         ck_assert_int_eq(try_clone(bench, "other", LOCAL), CC_DENIED);
         ck_assert_int_eq(try_clone(bench, "other", id), CC_DENIED);
-        ck_assert_int_eq(try_clone(bench, "ns", LOCAL), 0);
+        ck_assert_int_eq(try_clone(bench, "ns", LOCAL), CC_DENIED); /* no tag names it */
+        ck_assert_int_eq(try_clone(bench, "ns", id), 0);
         ck_assert_int_eq(provider_bench_delete(bench, "demo-0", NULL), 0);
     }
 }

@@ -418,6 +418,7 @@ static void reclaims_by_the_tag(struct provider_bench *bench) {
     ck_assert(!has(bench, N) && !has(bench, "fork-" N)); /* the tag names another */
 
     add(bench, N, OLD);
+    ck_assert_int_eq(vk_snapshots_push_in_slot(bench->snapshots, N, "latest", NULL, NULL, NULL, NULL), 0);
     fake_kube_put_pod(
         bench->server, "ns", "user", "n1", NULL,
         "vm.cocoonstack.io/name=vk-user,cocoonset.cocoonstack.io/managed=true,cocoonset.cocoonstack.io/image=" N);
@@ -479,6 +480,7 @@ static void reclaims_tagged(struct provider_bench *bench) {
     vk_snapshot_gc_once(bench->provider);
     ck_assert(!has(bench, N ":v2"));
     cc_memory_registry_heal(bench->store);
+    provider_bench_publish(bench, N, "v2", 5, NULL, NULL, false);
     add(bench, N ":v2", CC_TEST_NOW_S);
     fake_kube_put_pod(bench->server, "ns", "user", "n1", NULL,
                       "vm.cocoonstack.io/name=vk-user,cocoonset.cocoonstack.io/managed=true,"

@@ -202,14 +202,14 @@ static void clone_leaves_the_name_of_its_source_free(struct provider_bench *benc
     ck_assert_uint_eq(fake_host_snapshot_count(bench->host), 0);
 }
 
-static void clones_share_a_pull_unless_forced(struct provider_bench *bench) {
+static void clones_follow_the_tag_of_a_guest(struct provider_bench *bench) {
     provider_bench_publish(bench, N, "latest", 5, NULL, NULL, false);
     provider_bench_make(bench, "a", CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-a," CC_KEY_IMAGE "=" N);
     provider_bench_publish(bench, N, "latest", 6, NULL, NULL, false);
     provider_bench_make(bench, "b", CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-b," CC_KEY_IMAGE "=" N);
     provider_bench_make(bench, "c",
                         CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-c," CC_KEY_IMAGE "=" N "," CC_KEY_FORCE_PULL "=true");
-    ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-ns-b"), 5);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-ns-b"), 6);
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, "vk-ns-c"), 6);
     ck_assert_int_eq(create(bench, "other", "d", CLONE_POD "," CC_KEY_VM_NAME "=vk-other-d," CC_KEY_IMAGE "=" N),
                      CC_DENIED);
@@ -272,10 +272,10 @@ static void image_url_needs_a_grant(struct provider_bench *bench) {
 }
 
 static void local_copy_belongs_to_the_owner_of_its_tag(struct provider_bench *bench) {
-    const char *pod = CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-c," CC_KEY_IMAGE "=" N;
+    const char *id = fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .nics = 1});
+    const char *pod = cc_arena_printf(&arena, CLONE_POD "," CC_KEY_VM_NAME "=vk-ns-c," CC_KEY_IMAGE "=%s", id);
     struct cc_strmap owner = {0};
 
-    fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = N, .nics = 1});
     for (int is_own = 0; is_own <= 1; is_own++) {
         cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = "c", .namespace = is_own ? "ns" : "ns-demo"},
                                 &owner, &arena);
@@ -328,7 +328,7 @@ static void copy_of_unknown_owner_is_refused(struct provider_bench *bench) {
         ck_assert_int_eq(try_clone(bench, "ns", "backup"), is_known ? CC_DENIED : CC_UNAVAILABLE);
         ck_assert_int_eq(try_clone(bench, "other", "backup"), is_known ? 0 : CC_UNAVAILABLE);
         ck_assert_int_eq(try_clone(bench, "ns", "plain"), 0);
-        ck_assert_int_eq(try_clone(bench, "ns", N), 0);
+        ck_assert_int_eq(try_clone(bench, "ns", N), CC_UNAVAILABLE); /* its tag may name newer memory */
         bench->registry_ops = working;
         ck_assert_int_eq(try_clone(bench, "other", "backup"), 0);
     }
@@ -346,6 +346,7 @@ static void equal_hash_proves_nothing(struct provider_bench *bench) {
     fake_host_add_snapshot(bench->host, &(struct fake_snapshot_spec){.name = CONTESTED, .nics = 1});
     ck_assert_int_eq(try_clone(bench, "ns", CONTESTED), CC_DENIED);
     push_for(bench, "ns", CONTESTED, "hibernate");
+    push_for(bench, "ns", CONTESTED, "latest");
     break_sources(bench);
     ck_assert_int_eq(try_clone(bench, "ns", CONTESTED), CC_UNAVAILABLE);
     bench->registry_ops = working;
@@ -436,7 +437,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     name_without_a_hash_has_one_owner,
     directories_and_networks_need_a_grant,
     clone_leaves_the_name_of_its_source_free,
-    clones_share_a_pull_unless_forced,
+    clones_follow_the_tag_of_a_guest,
     static_toolbox_leads_to_no_vm,
     static_address_is_checked_at_each_use,
     pod_of_another_class_fails_only_itself,

@@ -188,6 +188,20 @@ static int pull_by_digest(struct vk_op *op, struct source *source, struct vk_sna
     return pull(op, source, record, err);
 }
 
+/* The guest may have run and been saved elsewhere since this host made its copy. Frees *record unless the tag names it.
+ */
+static int drop_unless_tagged(struct vk_op *op, const struct source *source, struct vk_snapshot_record **record,
+                              struct cc_err *err) {
+    struct cc_snapshot_identity identity = {0};
+
+    if (source->is_found && cc_snapshot_identify(vk_registry(op->provider), source->repository, source->digest,
+                                                 &op->arena, &identity, err) == CC_CANCELED)
+        return CC_CANCELED;
+    if (!cc_text_equal(identity.snapshot_id, (*record)->id))
+        vk_snapshot_record_free(cc_take(*record));
+    return 0;
+}
+
 /* *record: the host's snapshot if the pod may use it, else NULL. */
 static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_record **record, struct cc_err *err) {
     /* The CLI must not get a name that it could resolve to a snapshot that was not checked. */
@@ -196,11 +210,13 @@ static int fetch(struct vk_op *op, struct source *source, struct vk_snapshot_rec
     bool is_valid_name = !strpbrk(source->local, ":/") ||
                          vk_runtime_require(&op->provider->options.runtime, VK_FEATURE_TAGGED_NAMES, NULL) == 0;
     bool reads_tag =
-        vk_registry(op->provider) && (op->spec.force_pull || (!*record && !(is_template && is_valid_name)));
+        vk_registry(op->provider) && (op->spec.force_pull || !is_open || (!*record && !(is_template && is_valid_name)));
 
     if (reads_tag && cc_repository_is_valid(source->repository) && read_manifest(op, source, err) != 0)
         return err->code;
-    if (*record && !source->is_found)
+    if (*record && reads_tag && !is_open && drop_unless_tagged(op, source, record, err) != 0)
+        return err->code;
+    if (*record && (!source->is_found || !op->spec.force_pull))
         return 0;
     if (!is_open && cc_text_is_empty(source->owner.namespace) &&
         has_own_name(op, source->repository, &is_open, err) != 0)
@@ -241,25 +257,6 @@ static int find_local(struct vk_op *op, struct source source, struct vk_snapshot
     return rc == CC_DENIED ? 0 : rc;
 }
 
-/* Without forcePull, what another pod of the namespace has pulled for this image serves, as a template does. Only for
- * the namespace's own guests: another owner may have stopped sharing. */
-static void find_earlier_pull(struct vk_op *op, struct source *source, struct vk_snapshot_record **ret) {
-    const struct vk_runtime *runtime = &op->provider->options.runtime;
-    const char *pulled = NULL;
-    bool is_own = false;
-
-    for (const struct vk_entry *entry = op->provider->entries; entry; entry = entry->hh.next) {
-        if (entry->pulled_source && cc_text_equal(entry->namespace, op->entry->namespace) &&
-            cc_text_equal(vk_entry_annotation(entry, CC_KEY_IMAGE), op->spec.image))
-            pulled = cc_arena_strdup(&op->arena, entry->pulled_source);
-    }
-    if (!pulled || has_own_name(op, source->repository, &is_own, NULL) != 0 || !is_own)
-        return;
-    vk_text_replace(&op->entry->pulled_source, pulled);
-    if (runtime->ops->snapshot_inspect(runtime->ctx, pulled, ret, NULL) == 0)
-        source->local = pulled;
-}
-
 int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_snapshot_record **ret_record,
                            struct cc_err *err) {
     struct source source = {0};
@@ -273,8 +270,6 @@ int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_sn
         return rc;
     struct vk_pull report;
 
-    if (!*ret_record && !op->spec.force_pull && is_of_guest(op, source.repository))
-        find_earlier_pull(op, &source, ret_record);
     vk_pull_begin(&report, op->provider, op->pod, op->spec.image);
     rc = vk_pull_end(&report, fetch(op, &source, ret_record, err));
     vk_count1(op->provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");

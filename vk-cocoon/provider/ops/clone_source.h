@@ -5,10 +5,10 @@
 
 #include "provider/ops/op.h"
 
-/* Pulls the pod's image unless the host has it. With forcePull the host must have what the tag names now. *ret_name is
- * in op->arena. *ret_record is the caller's, also after an error, and stays NULL when it is unknown and there is no
- * registry to ask. DENIED, with the remedy: a guest's snapshot is absent, or of another namespace or cluster.
- * UNAVAILABLE: only the registry knows whose the host's copy is, and it fails. */
+/* Pulls the pod's image unless the host has it. With forcePull, and for a guest's tag, the host must have what the tag
+ * names now. *ret_name is in op->arena. *ret_record is the caller's, also after an error, and stays NULL when it is
+ * unknown and there is no registry to ask. DENIED, with the remedy: a guest's snapshot is absent, or of another
+ * namespace or cluster. UNAVAILABLE: only the registry knows whose the host's copy is, and it fails. */
 CC_YIELDS CC_MUST_USE int vk_clone_source_ensure(struct vk_op *op, const char **ret_name,
                                                  struct vk_snapshot_record **ret_record, struct cc_err *err);
 

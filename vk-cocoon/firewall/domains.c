@@ -61,13 +61,17 @@ enum vk_domains_change vk_domains_set_list(struct vk_domains *domains, const cha
 }
 
 bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struct cc_mono now, int64_t lifetime_ms) {
-    size_t slot = domains->count;
+    size_t slot = domains->count, oldest = 0;
 
     for (size_t i = 0; i < domains->count; i++) {
-        const struct vk_domain_address *known = &domains->addresses[i];
+        struct vk_domain_address *known = &domains->addresses[i];
         int64_t remaining_ms = cc_mono_diff_ms(known->expires, now);
         bool is_same = known->target.address == target.address && known->target.port == target.port;
 
+        if (is_same)
+            known->resolved = now;
+        if (cc_mono_is_before(known->resolved, domains->addresses[oldest].resolved))
+            oldest = i;
         if (is_same && remaining_ms > RENEWAL_MS)
             return true;
         if (is_same || remaining_ms <= 0)
@@ -75,11 +79,13 @@ bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struc
         if (is_same)
             break;
     }
-    if (slot == VK_RESOLVED_MAX)
+    if (slot == VK_RESOLVED_MAX && !cc_mono_is_before(domains->addresses[oldest].resolved, now))
         return false;
+    if (slot == VK_RESOLVED_MAX)
+        slot = oldest;
     if (slot == domains->count)
         domains->addresses = cc_xrealloc(domains->addresses, ++domains->count * sizeof *domains->addresses);
-    domains->addresses[slot] = (struct vk_domain_address){target, cc_mono_add_ms(now, lifetime_ms)};
+    domains->addresses[slot] = (struct vk_domain_address){target, cc_mono_add_ms(now, lifetime_ms), now};
     domains->version++;
     return true;
 }

@@ -14,7 +14,7 @@ struct vk_domains {
     char set[VK_OBJECT_NAME_BYTES]; /* depends on the VM's name and the list, so that the next process finds it */
     struct vk_domain_address {
         struct vk_resolved target;
-        struct cc_mono expires;
+        struct cc_mono expires, resolved;
     } * addresses;
     size_t count;
     uint64_t version; /* of the addresses */
@@ -27,7 +27,7 @@ enum vk_domains_change {
 };
 /* list: copied; NULL = none. */
 enum vk_domains_change vk_domains_set_list(struct vk_domains *domains, const char *vm_name, const char *list);
-/* False when VK_RESOLVED_MAX others have not expired. */
+/* With VK_RESOLVED_MAX others, it replaces the one that was resolved longest ago. False if all were resolved `now`. */
 bool vk_domains_add(struct vk_domains *domains, struct vk_resolved target, struct cc_mono now, int64_t lifetime_ms);
 void vk_domains_done(struct vk_domains *domains);
 

@@ -49,13 +49,13 @@ bool vk_firewall_is_public(const struct vk_firewall *firewall, uint32_t address)
 int vk_firewall_allow_resolved(struct vk_firewall *firewall, uint32_t source, uint64_t serial,
                                const struct vk_resolved *items, size_t count, struct cc_err *err) {
     struct vk_firewall_guest *guest = vk_model_guest_at(&firewall->model, source);
+    const struct cc_mono now = cc_now_mono();
 
     if (!guest || guest->serial != serial || !guest->domains.list)
         return cc_err_set(err, CC_CONFLICT, "the guest or its domain list has changed");
     for (size_t i = 0; i < count; i++) {
-        if (!vk_domains_add(&guest->domains, items[i], cc_now_mono(), VK_RESOLVED_TIMEOUT_S * INT64_C(1000)))
-            return cc_err_set(err, CC_LIMIT, "the guest has resolved more than %d addresses and ports within %d s",
-                              VK_RESOLVED_MAX, VK_RESOLVED_TIMEOUT_S);
+        if (!vk_domains_add(&guest->domains, items[i], now, VK_RESOLVED_TIMEOUT_S * INT64_C(1000)))
+            return cc_err_set(err, CC_LIMIT, "one response has more than %d addresses and ports", VK_RESOLVED_MAX);
     }
     if (guest->domains.version == guest->installed_version)
         return 0;

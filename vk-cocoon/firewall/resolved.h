@@ -11,7 +11,7 @@
 #include "base/error.h"
 
 #define VK_RESOLVED_TIMEOUT_S 300 /* for new connections, renewed in its last 2 minutes; open ones outlive it */
-#define VK_RESOLVED_MAX 1024      /* unexpired addresses and ports of one guest */
+#define VK_RESOLVED_MAX 1024      /* addresses and ports of one guest; the oldest make room */
 
 struct vk_firewall;
 
@@ -31,7 +31,7 @@ struct vk_resolved {
 };
 /* Returns once the kernel lets the guest at `source` connect to these. Private addresses and those of hosts stay
  * closed. A domain list that loses an entry discards all of them. CONFLICT: the serial is outdated. LIMIT:
- * VK_RESOLVED_MAX. Otherwise the error of nft. */
+ * count is above VK_RESOLVED_MAX. Otherwise the error of nft. */
 CC_YIELDS CC_MUST_USE int vk_firewall_allow_resolved(struct vk_firewall *firewall, uint32_t source, uint64_t serial,
                                                      const struct vk_resolved *items, size_t count, struct cc_err *err);
 

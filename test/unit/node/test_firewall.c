@@ -127,6 +127,10 @@ START_TEST(domains__addresses_are_limited_until_they_expire) {
     ck_assert(!vk_domains_add(&domains, further, now, LIFETIME_MS));
     ck_assert(vk_domains_add(&domains, known, cc_mono_add_ms(now, 1000), LIFETIME_MS));
     ck_assert_uint_eq(domains.version, version);
+    ck_assert(vk_domains_add(&domains, (struct vk_resolved){FIRST - 2, 443}, cc_mono_add_ms(now, 2000), LIFETIME_MS));
+    ck_assert_uint_eq(domains.addresses[0].target.address, known.address);
+    ck_assert_uint_eq(domains.addresses[1].target.address, FIRST - 2);
+    version = domains.version;
     ck_assert(vk_domains_add(&domains, known, cc_mono_add_ms(now, LIFETIME_MS - 1000), LIFETIME_MS));
     ck_assert_uint_gt(domains.version, version);
     ck_assert(vk_domains_add(&domains, further, cc_mono_add_ms(now, LIFETIME_MS), LIFETIME_MS));

@@ -7,6 +7,7 @@
 """
 import functools
 import itertools
+import json
 import os
 import socket
 
@@ -65,7 +66,9 @@ class Host(Node):
         self.machine = add_machine(self.address, f"{self.subnet}.0/24")
         self.vk = HostDaemon(self.machine, self.vk)
         self.vk.env.update(VK_NODE_IP=self.address, VK_PEER_ADDR=":12501", VK_METRICS_ADDR=f":{self.metrics_port}",
-                           VK_GUEST_NETWORK="Enforce", VK_GUEST_METADATA_CIDRS=f"{METADATA}/32", VK_GUEST_DNS_UPSTREAMS=RESOLVER)
+                           VK_GUEST_NETWORK="Enforce", VK_GUEST_METADATA_CIDRS=f"{METADATA}/32", VK_GUEST_DNS_UPSTREAMS=RESOLVER,
+                           COCOON_CNI_CONF_DIR=str(self.root))
+        (self.root / "30-guests.conflist").write_text(json.dumps({"name": "cocoon-dhcp", "plugins": [{"type": "bridge", "bridge": self.bridge}]}))
 
     def forward(self, source, target, port):
         """Makes a port on the target's loopback interface available on the source's."""

@@ -473,6 +473,42 @@ def gate_and_other_ports(case):
     expect_paths([path_of_unknown])
 
 
+def gate_after_the_agent(case):
+    """The agent ends during a launch, and ports that it has never seen appear on two bridges."""
+    cli, hold, held = holding_cli(case)
+    host = add_host(case, VK_COCOON_BIN=cli, VK_GUEST_NETWORK="Audit")
+    case.start(cocoonset("earlier"))
+    (guest,) = guests(case, "earlier")
+    held.unlink()
+    hold.touch()
+    case.apply(cocoonset())
+    wait("the guest runs", PATIENCE, held.exists)
+    host.vk.kill()
+    late, unrelated, neighbour = map(Machine.create, (f"{host.subnet}.201", "10.99.0.2", "10.99.0.3"))
+    plug(host, late)
+    host.machine.ip("link add other type bridge", "address add 10.99.0.1/24 dev other", "link set other up")
+    for machine in (unrelated, neighbour):
+        host.machine.ip(f"link add v{machine.pid} type veth peer name eth0 netns {machine.pid}", f"link set v{machine.pid} master other up")
+        machine.ip(f"address add {machine.address}/24 dev eth0", "link set eth0 up")
+    for machine in (host.machine, neighbour, guest):
+        listen(case, machine, 9080)
+    late.claim_address(guest.address)
+    late.send_udp(host.gateway_mac, (host.gateway, 9), b"", from_mac=guest.mac)
+    expect_paths([(unrelated, "10.99.0.1", 9080), (unrelated, neighbour.address, 9080), (host.machine, guest.address, 9080)])
+    # Single datagrams, with ARP out of the way.
+    for peer, address, mac, device in ((host.machine, host.gateway, host.gateway_mac, host.bridge), (guest, guest.address, guest.mac, "eth0")):
+        late.ip(f"neighbour replace {address} lladdr {mac} dev eth0")
+        peer.ip(f"neighbour replace {late.address} lladdr {late.mac} dev {device}")
+        with late.socket(socket.SOCK_DGRAM) as near, peer.socket(socket.SOCK_DGRAM) as far:
+            for end, other in ((near, address), (far, late.address)):
+                end.bind(("", 7003))
+                end.connect((other, 7003))
+            expect(f"datagrams to and from {address}", (arrives(near, far), arrives(far, near)), (False, False))
+    hold.unlink()
+    host.vk.start()
+    case.await_running()
+
+
 def unsupported_hosts(case):
     """Without nft, and with a network that is no bridge."""
     bare = add_host(case, VK_NFT_BIN="/no/such/nft", VK_GUEST_NETWORK="Audit")
@@ -583,4 +619,5 @@ def refusal(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
-                        ipv6_forgery, rollback, gate_and_other_ports, unsupported_hosts, inherited_network, claim_labels], cluster_class=LabCluster))
+                        ipv6_forgery, rollback, gate_and_other_ports, gate_after_the_agent, unsupported_hosts,
+                        inherited_network, claim_labels], cluster_class=LabCluster))

@@ -1,6 +1,8 @@
 #include "firewall/conflist.h"
 
 #include <glob.h>
+#include <net/if.h>
+#include <string.h>
 
 #include "base/alloc.h"
 #include "base/file.h"
@@ -30,13 +32,18 @@ static bool lacks_bridge(const json_t *conflist) {
     return plugin && !cc_text_equal(plugin, "bridge") && !cc_text_equal(plugin, "flannel");
 }
 
+static void list_conflists(const char *directory, glob_t *ret) {
+    char *pattern cc_cleanup(cc_free_p) = cc_xasprintf("%s/*.conflist", directory);
+
+    glob(pattern, 0, NULL, ret);
+}
+
 /* name: "" = any; NULL = any that lacks a bridge. */
 static json_t *find_conflist(const char *directory, const char *name) {
-    char *pattern cc_cleanup(cc_free_p) = cc_xasprintf("%s/*.conflist", directory);
     json_t *found = NULL;
     glob_t files = {0};
 
-    glob(pattern, 0, NULL, &files);
+    list_conflists(directory, &files);
     for (size_t i = 0; i < files.gl_pathc && !found; i++) {
         found = read_conflist(files.gl_pathv[i]);
         if (name ? *name && !cc_text_equal(cc_json_text(found, "name"), name) : !lacks_bridge(found))
@@ -69,4 +76,39 @@ const char *vk_conflist_for_clone(const char *directory, const char *network, st
     json_t *conflist cc_cleanup(cc_json_decref_p) = unfiltered ? resolve(directory, network) : NULL;
 
     return unfiltered ? cc_arena_strdup(arena, cc_text_or(cc_json_text(conflist, "name"), network)) : "";
+}
+
+static void add_bridge(const json_t *conflist, struct vk_guest_bridges *bridges) {
+    const json_t *plugin = json_array_get(cc_json_member(conflist, "plugins"), 0);
+    const json_t *delegate = cc_json_member(plugin, "delegate");
+    const char *name = cc_text_or(cc_json_text(delegate ? delegate : plugin, "bridge"), "cni0");
+    size_t length = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.");
+
+    if (!plugin || name[length] != '\0' || length >= IF_NAMESIZE)
+        bridges->is_all = true;
+    else if (!lacks_bridge(conflist))
+        cc_strlist_add_unique(&bridges->names, &bridges->arena, cc_arena_strdup(&bridges->arena, name));
+}
+
+void vk_conflist_find_bridges(const char *directory, const struct cc_strlist *networks,
+                              struct vk_guest_bridges *bridges) {
+    glob_t files = {0};
+
+    cc_arena_done(&bridges->arena);
+    *bridges = (struct vk_guest_bridges){0};
+    list_conflists(directory, &files);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        json_t *conflist cc_cleanup(cc_json_decref_p) = read_conflist(files.gl_pathv[i]);
+
+        if (cc_text_equal(plugin_of(conflist), "bridge"))
+            add_bridge(conflist, bridges);
+    }
+    globfree(&files);
+    for (size_t i = 0; i < networks->count; i++) {
+        json_t *conflist cc_cleanup(cc_json_decref_p) = resolve(directory, networks->items[i]);
+
+        /* If the default network is there, the CLI reads this directory, and refuses a name that it lacks. */
+        if (conflist || i == 0)
+            add_bridge(conflist, bridges);
+    }
 }

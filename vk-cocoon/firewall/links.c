@@ -20,13 +20,13 @@ static void init_request(struct vk_netlink_request *request, uint16_t type, uint
     vk_netlink_init(request, type, flags, &(struct ifinfomsg){.ifi_index = index}, sizeof(struct ifinfomsg));
 }
 
-static uint32_t address_of(const struct vk_link *link) {
+static uint32_t address_of(const struct vk_link *link, unsigned long which) {
     int fd cc_cleanup(cc_fd_close_p) = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in address = {0};
     struct ifreq request = {0};
 
     memcpy(request.ifr_name, link->name, sizeof link->name);
-    if (fd >= 0 && ioctl(fd, SIOCGIFADDR, &request) == 0)
+    if (fd >= 0 && ioctl(fd, which, &request) == 0)
         memcpy(&address, &request.ifr_addr, sizeof address);
     return ntohl(address.sin_addr.s_addr);
 }
@@ -48,7 +48,8 @@ CC_NO_YIELD static void add_link(void *ctx, struct vk_bytes message) {
                            .peer_namespace = vk_bytes_int(vk_netlink_find(attributes, IFLA_LINK_NETNSID), -1)};
 
     memcpy(link.name, name.data, name.count);
-    link.address = is_port ? 0 : address_of(&link);
+    link.address = is_port ? 0 : address_of(&link, SIOCGIFADDR);
+    link.mask = link.address ? address_of(&link, SIOCGIFNETMASK) : 0;
     links->items = cc_xrealloc(links->items, (links->count + 1) * sizeof link);
     links->items[links->count++] = link;
 }

@@ -12,6 +12,7 @@ struct vk_link {
     int peer_index, peer_namespace; /* of a veth whose other end is in another namespace; otherwise -1 */
     uint32_t address;               /* of a bridge, in host byte order; 0 = none */
     char name[IF_NAMESIZE];
+    uint32_t mask; /* of the address */
 };
 struct vk_links {
     struct vk_link *items; /* the caller frees it, also after an error */

@@ -87,12 +87,15 @@ void vk_model_set_links(struct vk_model *model, const struct vk_links *links) {
     struct vk_port *port, *next;
 
     model->clock++;
+    model->bridges = (struct vk_links){cc_xrealloc(model->bridges.items, (links->count + 1) * sizeof *links->items), 0};
     for (size_t i = 0; i < links->count; i++) {
         const struct vk_link *link = &links->items[i];
 
         if (link->bridge != 0)
             list_port(model, link);
-        else if (link->address != 0)
+        else
+            model->bridges.items[model->bridges.count++] = *link;
+        if (link->address != 0)
             cc_addresses_add(&gateways, link->address, link->address);
     }
     cc_addresses_unref(model->gateways);
@@ -157,6 +160,16 @@ void vk_model_done(struct vk_model *model) {
     cc_addresses_unref(model->gateways);
     cc_addresses_unref(model->private);
     cc_addresses_unref(model->all_guests);
+    free(model->bridges.items);
+    cc_arena_done(&model->gated.arena);
+}
+
+bool vk_model_is_gated(const struct vk_model *model, int bridge) {
+    for (size_t i = 0; i < model->bridges.count; i++) {
+        if (model->bridges.items[i].index == bridge)
+            return cc_strlist_has(&model->gated.names, model->bridges.items[i].name);
+    }
+    return false;
 }
 
 bool vk_model_enforces(const struct vk_model *model) {

@@ -4,6 +4,7 @@
 
 #include <uthash.h>
 
+#include "firewall/conflist.h"
 #include "firewall/domains.h"
 #include "firewall/links.h"
 #include "firewall/script.h"
@@ -99,6 +100,8 @@ struct vk_model {
     struct vk_port *ports;
     uint64_t clock; /* orders events, and makes ids */
     bool is_gate_closed;
+    struct vk_links bridges;
+    struct vk_guest_bridges gated; /* as of the last update with a closed gate */
     /* References, or NULL. gateways: the bridges' addresses. private: what no domain list opens. */
     const struct cc_addresses *hosts, *gateways, *private, *all_guests;
 };
@@ -123,6 +126,8 @@ void vk_model_set_hosts(struct vk_model *model, const struct cc_addresses *take_
 void vk_model_assign(struct vk_model *model, struct vk_binding *binding, uint32_t address);
 void vk_model_done(struct vk_model *model);
 
+/* The bridge with that index is among gated.names. */
+bool vk_model_is_gated(const struct vk_model *model, int bridge);
 bool vk_model_enforces(const struct vk_model *model);
 bool vk_model_is_selected(const struct vk_firewall_guest *guest); /* by a policy */
 /* It has rules that must be enforced. It does not start without them, and gets only ARP and unicast IPv4. */

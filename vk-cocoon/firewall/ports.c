@@ -6,6 +6,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/keys.h"
 
 bool vk_ports_have_changed(struct vk_firewall *firewall) {
     char byte;
@@ -135,6 +136,18 @@ static uint32_t assigned_address(const struct vk_firewall *firewall, const struc
     return binding->assigned;
 }
 
+static void find_gated_bridges(struct vk_firewall *firewall) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist networks = {0};
+
+    cc_strlist_add(&networks, &arena, cc_text_or(firewall->options.default_network, ""));
+    VK_EACH_GUEST (guest, &firewall->model) {
+        if (guest->pod && *cc_pod_annotation(guest->pod, CC_KEY_NETWORK))
+            cc_strlist_add_unique(&networks, &arena, cc_pod_annotation(guest->pod, CC_KEY_NETWORK));
+    }
+    vk_conflist_find_bridges(firewall->options.cni_directory, &networks, &firewall->model.gated);
+}
+
 /* A port that is older than every launch in progress belongs to none of them. */
 static void update_gate(struct vk_firewall *firewall) {
     struct vk_model *model = &firewall->model;
@@ -148,6 +161,8 @@ static void update_gate(struct vk_firewall *firewall) {
         port->is_admitted = port->is_admitted || port->appeared < oldest ||
                             vk_link_is_of_container(firewall->route_fd, &port->link, firewall->options.run_directory);
     model->is_gate_closed = oldest != UINT64_MAX || cc_mono_is_before(cc_now_mono(), firewall->gate_until);
+    if (model->is_gate_closed)
+        find_gated_bridges(firewall);
 }
 
 int vk_ports_bind(struct vk_firewall *firewall, struct cc_err *err) {

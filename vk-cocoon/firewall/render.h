@@ -7,6 +7,7 @@
 /* The next process reads these from the bridge table, and so may a later release: keep the names. */
 #define VK_CHAIN_GATE "gate_from" /* has rules while the gate is closed */
 #define VK_SET_ADMITTED "admitted"
+#define VK_SET_MACS "macs"
 #define VK_SET_BOUND "bound"
 #define VK_SET_SEALED "sealed"
 #define VK_CHAIN_PREROUTING "prerouting" /* always has rules, in both tables */
@@ -16,6 +17,8 @@
 #define VK_STAMP_FROM_PORT 0x7cc00010U
 #define VK_STAMP_TO_PORT 0x7cc00020U
 #define VK_STAMP_INET 0x7cc00030U
+#define VK_STAMP_FROM_NEW_PORT 0x7cc00040U /* these two are read by the gate */
+#define VK_STAMP_TO_BRIDGE 0x7cc00050U
 #define VK_AFTER_BRIDGE_CHAINS (-309)
 #define VK_AFTER_INET_CHAINS (-8)
 
@@ -38,6 +41,9 @@ struct vk_render {
 #define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
 #define VK_STAMP(render, match, stamp) VK_RULE(render, match " meta priority set %x:%x", (stamp) >> 16, (stamp)&0xffff)
 #define VK_TCP_OR_UDP "meta l4proto { tcp, udp }"
+#define VK_DHCP_REQUEST "udp sport 68 udp dport 67"
+#define VK_DHCP_DISCOVERY "ip saddr 0.0.0.0 ip daddr 255.255.255.255 " VK_DHCP_REQUEST
+#define VK_DHCP_REPLY "ether type ip udp sport 67 udp dport 68"
 /* Makes a chain of the rules that were written since the last one. */
 void vk_render_chain(struct vk_render *render, enum vk_table table, const char *name, const char *hook);
 const char *vk_render_range(struct vk_render *render, uint32_t first, uint32_t last);
@@ -47,6 +53,7 @@ const char *vk_render_addresses(struct vk_render *render, const struct cc_addres
 const char *vk_render_denial(struct vk_render *render, enum cc_direction direction, bool is_enforced);
 
 void vk_render_bridge(struct vk_render *render);
+void vk_render_gate(struct vk_render *render);
 void vk_render_hooks(struct vk_render *render);
 void vk_render_guests(struct vk_render *render);
 

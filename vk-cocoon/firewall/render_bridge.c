@@ -1,12 +1,7 @@
-/* The bridge table ties each guest's port to its MAC and address, so that the inet table can trust addresses. While
- * the gate is closed, a port that is not admitted has only DHCP. */
+/* The bridge table ties each guest's port to its MAC and address, so that the inet table can trust addresses. */
 #include <netinet/ether.h>
 
 #include "firewall/render.h"
-
-#define DHCP_REQUEST "udp sport 68 udp dport 67"
-#define DHCP_DISCOVERY "ip saddr 0.0.0.0 ip daddr 255.255.255.255 " DHCP_REQUEST
-#define DHCP_REPLY "ether type ip udp sport 67 udp dport 68"
 
 static void chain(struct vk_render *render, const char *name, const char *hook) {
     vk_render_chain(render, VK_TABLE_BRIDGE, name, hook);
@@ -14,27 +9,6 @@ static void chain(struct vk_render *render, const char *name, const char *hook) 
 
 static void element(struct vk_render *render, const char *set, const char *key) {
     vk_script_element(render->script, VK_TABLE_BRIDGE, set, key, NULL, 0);
-}
-
-static void render_gate(struct vk_render *render) {
-    bool is_closed = render->model->is_gate_closed;
-
-    if (is_closed) {
-        VK_STAMP(render, "", VK_STAMP_FROM_PORT);
-        VK_RULE(render, DHCP_DISCOVERY " limit rate 100/second burst 100 packets accept");
-        VK_RULE(render, "drop");
-    }
-    chain(render, VK_CHAIN_GATE, NULL);
-    if (is_closed) {
-        VK_STAMP(render, "", VK_STAMP_TO_PORT);
-        VK_RULE(render, DHCP_REPLY " accept");
-        VK_RULE(render, "drop");
-    }
-    chain(render, "gate_to", NULL);
-    for (const struct vk_port *port = render->model->ports; port; port = port->hh.next) {
-        if (port->is_admitted)
-            element(render, VK_SET_ADMITTED, cc_arena_printf(&render->arena, "%d", port->link.index));
-    }
 }
 
 /* Fragments would hide their ports and types from these rules. */
@@ -63,10 +37,11 @@ static void render_hooks(struct vk_render *render) {
     /* The inet table has judged the packet by its destination, so that must be where it is delivered. */
     VK_RULE(render, "oif . ip daddr @destinations accept");
     VK_RULE(render, "ether type arp accept");
-    VK_RULE(render, DHCP_REPLY " accept");
+    VK_RULE(render, VK_DHCP_REPLY " accept");
     VK_RULE(render, "drop");
     chain(render, "unicast", NULL);
 
+    VK_RULE(render, "jump gate_between");
     VK_RULE(render, "iif @" VK_SET_SEALED " oif @" VK_SET_BOUND " goto unicast");
     chain(render, "forward", "type filter hook forward priority -310");
 
@@ -110,9 +85,9 @@ static void write_source_rules(struct vk_render *render, const char *mac, const 
     if (!is_sealed)
         write_ipv6_source_rules(render, mac);
     VK_RULE(render, "ether type ip6 goto from_ipv6");
-    VK_RULE(render, "ether type ip " DHCP_DISCOVERY " %s accept", own_lease);
+    VK_RULE(render, "ether type ip " VK_DHCP_DISCOVERY " %s accept", own_lease);
     if (address) {
-        VK_RULE(render, "ether type ip ip saddr %s " DHCP_REQUEST " %s accept", address, own_lease);
+        VK_RULE(render, "ether type ip ip saddr %s " VK_DHCP_REQUEST " %s accept", address, own_lease);
         VK_RULE(render, "udp dport 67-68 goto forged");
         VK_RULE(render, "ether type ip ip saddr %s accept", address);
         VK_RULE(render, "ether type arp arp saddr ether %s arp saddr ip %s accept", mac, address);
@@ -137,6 +112,7 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
     chain(render, name, NULL);
     vk_script_element(render->script, VK_TABLE_BRIDGE, "ports", index, name, 0);
     element(render, VK_SET_BOUND, index);
+    element(render, VK_SET_MACS, binding->mac);
     element(render, vk_counter_sets[VK_FORGED], index);
     if (is_sealed)
         element(render, VK_SET_SEALED, index);
@@ -151,7 +127,8 @@ void vk_render_bridge(struct vk_render *render) {
     vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_SEALED, "iface_index", 0);
     vk_script_set(render->script, VK_TABLE_BRIDGE, vk_counter_sets[VK_FORGED], "iface_index; counter", 0);
     vk_script_set(render->script, VK_TABLE_BRIDGE, "destinations", "iface_index . ipv4_addr", 0);
-    render_gate(render);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_MACS, "ether_addr", 0);
+    vk_render_gate(render);
     render_ipv6(render);
     render_hooks(render);
     VK_EACH_GUEST (guest, render->model) {

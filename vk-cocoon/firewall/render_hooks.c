@@ -119,6 +119,7 @@ void vk_render_hooks(struct vk_render *render) {
 
     /* A bridge hands frames for these link-local MACs to the host without any of its hooks. IP never uses them. */
     VK_RULE(render, "meta pkttype multicast ether daddr 01:80:c2:00:00:00-01:80:c2:00:00:0f drop");
+    VK_RULE(render, "goto gate_in");
     chain(render, VK_CHAIN_PREROUTING, "type filter hook prerouting priority -450");
     render_counters(render);
     render_metadata(render);

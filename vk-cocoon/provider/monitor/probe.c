@@ -214,6 +214,14 @@ void vk_probe_start(struct vk_entry *entry) {
     vk_task_start(entry->provider, "pod probe", run, prober, prober_free);
 }
 
+void vk_probe_refresh(struct vk_entry *entry) {
+    struct vk_probe *probe = &entry->probe;
+    struct outcome outcome;
+
+    if (probe->active && probe->result != VK_PROBE_READY && probe_once(entry, &outcome) && outcome.ready)
+        cc_ignore(judge(probe, &outcome), "the caller publishes the status");
+}
+
 void vk_probe_now(struct vk_entry *entry) {
     entry->probe.interval_ns = 0;
     cc_event_set(&entry->is_probe_due);

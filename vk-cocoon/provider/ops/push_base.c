@@ -205,6 +205,19 @@ void vk_push_base_prepare(struct vk_op *op) {
         op->base = open_template(op, op->spec.vm_name);
 }
 
+/* No snapshot depends on a base's tag, since each lists all of its packs. */
+static void drop(struct vk_op *op, const char *tag, bool only_plain) {
+    struct vk_base base cc_cleanup(vk_base_done) = {0};
+    struct cc_err err = {0};
+    CC_DEADLINE_MS(DROP_MS);
+
+    vk_base_read(snapshots_of(op), op->spec.vm_name, tag, &base);
+    if (base.found.kind == CC_BASE_TAG_BASE && is_own(op, &base) && !(only_plain && vk_base_key(&base)) &&
+        cc_registry_delete_tag(vk_registry(op->provider), op->spec.vm_name, tag, &err) != 0)
+        cc_log_warn("base not deleted, it stays until its set is deleted", CC_KV("vm", op->spec.vm_name),
+                    CC_KV("tag", tag), CC_KV("error", err.msg));
+}
+
 int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, struct cc_err *err) {
     struct vk_base own cc_cleanup(vk_base_done) = {0};
 
@@ -216,6 +229,9 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
 
     if (writes_base)
         vk_base_write_end(op->provider, record, &own, op->entry->has_left);
+    /* Only the host that made the forks can replace their base. */
+    if (rc == 0 && vk_push_is_encrypted(op) && cc_role_of_pod(op->pod, op->spec.vm_name) == CC_ROLE_IS_MAIN)
+        drop(op, CC_TAG_FORK_BASE, true);
     return rc;
 }
 
@@ -244,16 +260,6 @@ int vk_push_base_renew(struct vk_op *op, const char *snapshot, struct cc_err *er
 }
 
 void vk_push_base_drop(struct vk_op *op) {
-    struct vk_base own cc_cleanup(vk_base_done) = {0};
-    struct cc_err err = {0};
-
-    if (!vk_push_is_incremental(op))
-        return;
-    CC_DEADLINE_MS(DROP_MS);
-
-    vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
-    if (own.found.kind == CC_BASE_TAG_BASE && is_own(op, &own) &&
-        cc_registry_delete_tag(vk_registry(op->provider), op->spec.vm_name, CC_TAG_BASE, &err) != 0)
-        cc_log_warn("base of a deleted vm stays until its set is deleted", CC_KV("vm", op->spec.vm_name),
-                    CC_KV("error", err.msg));
+    if (vk_push_is_incremental(op))
+        drop(op, CC_TAG_BASE, false);
 }

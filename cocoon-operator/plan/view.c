@@ -86,9 +86,17 @@ bool op_vm_was_never_created(const struct op_view *view, const struct cc_pod *po
            lifecycle.observed_generation >= view->set->base.meta.generation;
 }
 
+/* Its guest is still in the snapshot that it was to resume from, and a node that gets the pod leaves it there. */
+static bool is_resume_cancelled(const struct op_view *view, const struct cc_pod *pod) {
+    return view->has_registry && op_guest_state_of(pod) == OP_GUEST_UNSCHEDULED && cc_pod_unschedulable(pod) &&
+           cc_pod_is_hibernating(pod) && op_pod_is_marked_for_restore(pod);
+}
+
 enum op_save_state op_save_state_of(const struct op_view *view, const struct cc_pod *pod) {
     enum op_save_state state = op_pod_save_state(pod, view->set->base.meta.generation);
     if (state == OP_SAVE_REPORTED && !view->set->suspend && !cc_pod_is_hibernating(pod))
         return OP_SAVE_PENDING;
+    if (state == OP_SAVE_PENDING && is_resume_cancelled(view, pod))
+        return OP_SAVE_REPORTED;
     return state == OP_SAVE_PENDING && op_vm_was_never_created(view, pod) ? OP_SAVE_NO_VM : state;
 }

@@ -14,9 +14,11 @@
 #include "oci/reference.h"
 #include "oci/snapshot.h"
 #include "plan/status.h"
+#include "store/copies.h"
 #include "store/tags.h"
 
 #define MESSAGE_BYTES_MAX 1024
+#define DAMAGE_RECHECK_MS 30000 /* the bytes may have been damaged on their way */
 #define REASON_CANCELLED "Cancelled"
 
 /* --- the status --------------------------------------------------------------------------------------------------- */
@@ -166,8 +168,7 @@ static bool is_at_rest(const struct op_pass *pass, const struct cc_pod *pod) {
         return true;
     if (cc_object_is_deleting(&pod->base.meta))
         return false;
-    return cc_pod_is_failed(pod) ||
-           (cc_pod_is_hibernating(pod) && op_pod_save_state(pod, pass->generation) == OP_SAVE_REPORTED) ||
+    return cc_pod_is_failed(pod) || (cc_pod_is_hibernating(pod) && op_save_state_of(&view, pod) == OP_SAVE_REPORTED) ||
            (cc_pod_defers_boot(pod) && op_vm_was_never_created(&view, pod));
 }
 
@@ -361,6 +362,16 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
     return advance(pass, progress, CC_RESTORE_COMPLETED, "Restored", describe_kept(pass, progress, message), err);
 }
 
+/* What passes this can be kept by the next rollback, even if no node can resume it. */
+CC_YIELDS static int examine(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_facts facts;
+    int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
+    if (rc == 0 && !stored.manifest)
+        return cc_err_set(err, CC_NOT_FOUND, "the registry does not have it");
+    return rc != 0 ? rc : cc_snapshot_examine(op_pass_registry(pass), vm_name, stored.manifest, &facts, err);
+}
+
 /* Before any guest is touched. */
 CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, struct cc_err *err) {
     for (size_t i = 0; i < pass->pods.count && !seeds->message; i++) {
@@ -374,11 +385,13 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
     for (size_t i = 0; i < seeds->count && !seeds->message; i++) {
         const char *vm_name = seeds->items[i].member->vm_name, *tag = seeds->snapshot->status.tag;
         op_seed_allow_source(pass, &seeds->items[i]);
-        int rc = cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, tag, err);
-        if (rc != 0 && rc != CC_NOT_FOUND && !cc_snapshot_is_unusable(rc, err))
+        int rc = examine(pass, vm_name, tag, err);
+        if (rc != 0 && rc != CC_NOT_FOUND && rc != CC_PROTOCOL && !cc_snapshot_is_unusable(rc, err))
             return rc;
         if (rc == 0)
             continue;
+        if (rc == CC_PROTOCOL && !cc_snapshot_is_unusable(rc, err))
+            op_pass_recheck_after(pass, DAMAGE_RECHECK_MS);
         seeds->reason = "SnapshotDamaged";
         seeds->message = cc_arena_printf(&pass->arena, "snapshot %s:%s cannot be used: %s", vm_name, tag, err->msg);
     }

@@ -36,6 +36,17 @@ static bool is_of_earlier_guest(const struct vk_op *op, const struct vk_snapshot
            (was_never_saved || (local->created_unix_s > 0 && local->created_unix_s < began.ns / CC_NS_PER_S));
 }
 
+/* Of a CocoonSnapshot, for a rollback or a fork. It is the guest, whatever this host has saved before. */
+static bool is_copy(struct vk_op *op, const char *reference) {
+    struct cc_strmap annotations = {0};
+    char digest[CC_DIGEST_BYTES];
+    bool is_found = false;
+
+    return cc_registry_describe(vk_registry(op->provider), op->spec.vm_name, reference, &op->arena, &is_found,
+                                &annotations, digest, &(struct cc_err){0}) == 0 &&
+           cc_strmap_has(&annotations, CC_ANNOTATION_COPIED_FROM);
+}
+
 /* Where the snapshot of this VM name is. BOTH: the tag names the local one; DIFFERENT: another one. *ret_save: what the
  * local one is to the VM whose id the pod carries. */
 static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_save, struct cc_err *err) {
@@ -60,6 +71,10 @@ static int find_durable(struct vk_op *op, enum durable *ret, enum vk_save *ret_s
         if (rc == 0)
             rc = vk_committed_identify(op->provider, op->spec.vm_name, &committed, local, &op->arena, &identity, err);
     }
+    /* A guest that could not resume is still hibernated, so that the next rollback can replace it. */
+    if (rc != 0 && rc != CC_NOT_FOUND && !cc_code_is_transient(rc) && !op->entry->vm && !vk_pod_has_id(op->pod) &&
+        is_copy(op, committed.reference))
+        rc = 0;
     /* No retry brings back what the registry did not keep whole. An evicted pod leaves the report to the next one. */
     if (rc == CC_PROTOCOL && !op->entry->vm && (vk_pod_has_id(op->pod) || (!local && op->entry->is_evicted)) &&
         vk_manifest_is_unusable(op->provider, op->spec.vm_name, committed.reference))

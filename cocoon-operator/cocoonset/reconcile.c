@@ -117,8 +117,15 @@ CC_YIELDS static int handle_requests(struct op_pass *pass, bool *ret_ends, struc
 CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     bool ends = false;
 
+    if (op_has_stale_claim(pass))
+        op_pass_event(
+            pass, CC_EVENT_WARNING, OP_EVENT_RESTORE_REFUSED,
+            "the set was restored with the ownerReferences of its former claim, so Kubernetes deletes it; its "
+            "snapshots are kept: restore it again without ownerReferences");
     if (cc_object_is_deleting(&pass->set->base.meta))
         return op_step_delete(pass, ret, err) == 0 ? 0 : cc_err_wrap(err, "delete");
+    if (op_has_stale_claim(pass))
+        return 0;
     int rc = read_objects(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = observe_guests(pass, err);

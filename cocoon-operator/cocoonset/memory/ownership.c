@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "api/cocoonclaim.h"
 #include "base/text.h"
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
@@ -188,4 +189,12 @@ int op_adopt_orphans(struct op_pass *pass, bool *ret_adopted, struct cc_err *err
     }
     cc_object_list_done(&listed);
     return rc == 0 ? 0 : cc_err_wrap(err, "adopt a pod");
+}
+
+bool op_has_stale_claim(struct op_pass *pass) {
+    const struct cc_object_meta *set = &pass->set->base.meta;
+    const struct cc_owner_reference *owner = cc_object_controller(set);
+    /* The label keeps the first claim's UID, also after a restored claim has adopted the set. */
+    return owner && cc_text_equal(owner->uid, cc_strmap_text(&set->labels, CC_KEY_CLAIM_UID)) &&
+           cc_text_is_empty(pass->set->status.phase) && op_memory_is_restored(pass);
 }

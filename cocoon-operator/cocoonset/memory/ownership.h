@@ -20,6 +20,10 @@ void op_names_of_others(struct op_pass *pass, const struct cc_strlist *names, st
  * status say that. */
 bool op_report_foreign_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *tag);
 
+/* The set is new from a backup, and still names the claim that it had before. The garbage collector deletes it for
+ * that, which no user has asked for. So it must start no guest, and its deletion must leave its snapshots. */
+bool op_has_stale_claim(struct op_pass *pass);
+
 /* Takes over the pods that an earlier set of this name left without an owner, if the spec asks for the same VMs. Others
  * are left alone. *ret_adopted: pass->pods is out of date. */
 CC_YIELDS CC_MUST_USE int op_adopt_orphans(struct op_pass *pass, bool *ret_adopted, struct cc_err *err);

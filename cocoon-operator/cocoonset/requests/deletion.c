@@ -303,7 +303,7 @@ CC_YIELDS static int remove_finalizer(struct op_pass *pass, struct cc_err *err) 
 int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct cc_err *err) {
     if (!cc_strlist_has(&pass->set->base.meta.finalizers, CC_FINALIZER_SET))
         return 0; /* our part is done; others may still hold the object */
-    if (op_is_being_orphaned(&pass->set->base.meta) ||
+    if (op_is_being_orphaned(&pass->set->base.meta) || op_has_stale_claim(pass) ||
         json_object_get(pass->controller->orphaned_sets, pass->set->base.meta.uid))
         return remove_finalizer(pass, err);
     struct cc_strlist names, slots = {0}, ownerless_vms = {0};

@@ -63,7 +63,8 @@ int main(int argc, char **argv) {
                                    .summary = "The cocoon CLI's verbs on QEMU",
                                    .verbs = verbs,
                                    .verb_count = CC_ARRAY_LENGTH(verbs),
-                                   .enter = enter};
+                                   .enter = enter,
+                                   .collect = layers_collect};
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN);
     signal(SIGCHLD, SIG_DFL);

@@ -289,8 +289,8 @@ static int open_images(struct app *app, struct cc_err *err) {
         .runtime = vk_cocoon_cli_port(app->cli),
         .sources = {app->http_registry ? &app->registry : NULL, options->registry_base,
                     vk_http_registries_port(&app->image_registries)},
-        .spool = {spool_directory(app), VK_IMAGE_RESERVE_BYTES},
-        .runtime_disk = {options->root_directory, VK_IMAGE_RESERVE_BYTES},
+        .spool = {spool_directory(app), .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
+        .runtime_disk = {options->root_directory, .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
         .journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.images", options->root_directory)),
     };
     int rc = vk_merger_open(options->boot_layer, &app->arena, &images.merger, err);

@@ -22,6 +22,7 @@
 
 static const struct verb common_verbs[] = {
     {"image", "inspect", "IMAGE", "Print the record of an image", image_inspect, {0}},
+    {"image", "rm", "IMAGE", "Forget an image; `gc` frees its files", image_remove, {0}},
     {"snapshot",
      "export",
      "SNAPSHOT",
@@ -138,6 +139,8 @@ static bool read_flags(const struct verb *verb, int argc, char **argv) {
 
 int commands_main(const struct cli *chosen, int argc, char **argv) {
     program = chosen;
+    if (argc == 1 && strcmp(argv[0], "gc") == 0)
+        return program->collect ? program->collect() : 0;
     bool has_group = argc > 0 && argv[0][0] != '-';
     if (has_group && !find_verb(argv[0], NULL))
         die("unknown command \"%s\" for \"%s\"", argv[0], program->name);

@@ -41,6 +41,8 @@ struct cli {
     bool (*lacks)(const struct verb *verb, const char *flag);
     /* Optional: called with the original words before a verb runs, or with NULL before help is printed. */
     void (*enter)(const struct verb *verb, int argc, char **argv);
+    /* For a program whose images have files: `gc`. */
+    int (*collect)(void);
 };
 
 /* argv: the words after the program's name. Refuses unknown verbs and flags; a verb sees each flag's long name. */

@@ -41,3 +41,13 @@ int image_inspect_in(const char *kind, struct arguments *arguments) {
 int image_inspect(struct arguments *arguments) {
     return image_inspect_in("images", arguments);
 }
+
+int image_remove(struct arguments *arguments) {
+    expect_words(arguments, 1, "image rm IMAGE");
+    json_t *image cc_cleanup(cc_json_decref_p) = image_resolve("images", arguments->words[0]);
+    const char *name = cc_json_text(image, "name");
+    char file[CC_SHA256_HEX_BYTES];
+    cc_sha256_hex_of(name, strlen(name), file);
+    store_delete("images", file);
+    return 0;
+}

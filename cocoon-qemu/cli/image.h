@@ -13,5 +13,6 @@ int image_inspect_in(const char *kind, struct arguments *arguments);
 json_t *image_resolve(const char *kind, const char *reference);
 /* Replaces the record of that name. size: bytes. */
 void store_image(const char *kind, const char *name, const char *type, const char *digest, int64_t size);
+int image_remove(struct arguments *arguments);
 
 #endif

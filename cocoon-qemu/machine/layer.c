@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/file.h>
 #include <unistd.h>
 #include <zlib.h>
 
@@ -152,11 +153,41 @@ int image_import(struct arguments *arguments) {
     extract(name, parts[LAYER_DISK], "/.cocoon/cocoon-guest", create_part(directory));
     extract(name, parts[LAYER_DISK], "/boot/vmlinuz-cocoon", parts[LAYER_KERNEL]);
     extract(name, parts[LAYER_DISK], "/boot/initrd.img-cocoon", parts[LAYER_INITRAMFS]);
+    lock_file(open_file(directory, ".", O_RDONLY), LOCK_SH); /* against layers_collect, until the exit */
     for (enum layer_file file = 0; file < LAYER_FILES; file++)
         publish(parts[file], directory, digest, file);
     sync_path(directory);
     record_layer(digest);
     store_image("images", name, "oci", digest, file_size(parts[LAYER_DISK]));
+    return 0;
+}
+
+static void add_used(json_t *digests, const char *kind, const char *field) {
+    json_t *records cc_cleanup(cc_json_decref_p) = store_list(kind);
+    for (size_t i = 0; i < json_array_size(records); i++) {
+        const json_t *record = json_array_get(records, i), *config = cc_json_member(record, "config");
+        cc_json_set_bool(digests, cc_text_or(cc_json_text(config ? config : record, field), ""), true);
+    }
+}
+
+int layers_collect(void) {
+    json_t *used cc_cleanup(cc_json_decref_p) = json_object();
+    char directory[PATH_BYTES], path[PATH_BYTES];
+    store_dir(directory, LAYERS);
+    lock_file(open_file(directory, ".", O_RDONLY), LOCK_EX);
+    store_lock();
+    add_used(used, "images", "id");
+    add_used(used, "vms", "image_digest");
+    add_used(used, "snapshots", "image_digest");
+    json_t *files cc_cleanup(cc_json_decref_p) = list_files(directory);
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        const char *name = json_string_value(json_array_get(files, i));
+        if (json_object_getn(used, name, strcspn(name, ".")))
+            continue;
+        path_of(path, "%s/%s", directory, name);
+        remove_tree(path);
+    }
+    store_unlock();
     return 0;
 }
 

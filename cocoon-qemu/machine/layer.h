@@ -18,5 +18,7 @@ verb_fn image_import, image_pull;
 char *layer_digest(const json_t *config);
 /* Read-only. A config from outside must have passed layer_digest. */
 int layer_open(const json_t *config, enum layer_file file);
+/* Deletes the files of each image that has no name, VM or snapshot. */
+int layers_collect(void);
 
 #endif

@@ -91,7 +91,8 @@ int main(int argc, char **argv) {
         return macos_main(argc - 1, argv + 1);
     if (argc == 2 && strcmp(argv[1], "version") == 0)
         return print_version();
-    static const struct cli program = {"cocoon", "A simulated cocoon", verbs, CC_ARRAY_LENGTH(verbs), lacks, enter};
+    static const struct cli program = {"cocoon", "A simulated cocoon", verbs, CC_ARRAY_LENGTH(verbs), lacks, enter,
+                                       NULL};
     int status = commands_main(&program, argc - 1, argv + 1);
     if (!fault_verb_is("help"))
         fault_leave();

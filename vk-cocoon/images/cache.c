@@ -4,7 +4,8 @@
 #include "base/text.h"
 #include "obs/log.h"
 
-static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {"names", "recipes", "results", "origins", "rejects"};
+static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {"names",   "recipes", "results",
+                                                              "origins", "rejects", "copies"};
 
 void vk_image_cache_init(struct vk_image_cache *cache, struct vk_journal journal) {
     json_t *stored cc_cleanup(cc_json_decref_p) = journal.load(journal.ctx);
@@ -21,6 +22,10 @@ void vk_image_cache_done(struct vk_image_cache *cache) {
     cc_json_decref_p(&cache->document);
 }
 
+json_t *vk_image_cache_table(const struct vk_image_cache *cache, enum vk_image_table table) {
+    return cc_json_member(cache->document, table_names[table]);
+}
+
 /* A JSON object keeps the order of insertion. */
 static void put_last(json_t *entries, const char *key, const char *value) {
     json_object_del(entries, key);
@@ -31,7 +36,7 @@ static void put_last(json_t *entries, const char *key, const char *value) {
 
 const char *vk_image_cache_get(struct vk_image_cache *cache, enum vk_image_table table, const char *key,
                                struct cc_arena *arena) {
-    json_t *entries = cc_json_member(cache->document, table_names[table]);
+    json_t *entries = vk_image_cache_table(cache, table);
     const char *value = cc_arena_strdup(arena, cc_json_text(entries, key));
 
     if (value)
@@ -40,10 +45,14 @@ const char *vk_image_cache_get(struct vk_image_cache *cache, enum vk_image_table
 }
 
 void vk_image_cache_set(struct vk_image_cache *cache, enum vk_image_table table, const char *key, const char *value) {
-    json_t *entries = cc_json_member(cache->document, table_names[table]);
+    json_t *entries = vk_image_cache_table(cache, table);
 
     cache->is_dirty |= !cc_text_equal(cc_json_text(entries, key), value);
     put_last(entries, key, value);
+}
+
+void vk_image_cache_remove(struct vk_image_cache *cache, enum vk_image_table table, const char *key) {
+    cache->is_dirty |= json_object_del(vk_image_cache_table(cache, table), key) == 0;
 }
 
 void vk_image_cache_save(struct vk_image_cache *cache) {

@@ -1,4 +1,5 @@
-/* What a host has learned about images, kept across restarts. Losing an entry only costs requests to the source. */
+/* What a host has learned about images, kept across restarts. Losing an entry only costs requests to the source, or
+ * disk space. */
 #ifndef VK_IMAGES_CACHE_H
 #define VK_IMAGES_CACHE_H
 
@@ -14,6 +15,7 @@ enum vk_image_table {
     VK_IMAGE_RESULTS, /* a source tag -> its result (images/store.h) */
     VK_IMAGE_ORIGINS, /* a prepared image -> the name of its source, with the digest */
     VK_IMAGE_REJECTS, /* a source tag -> why the merge rejected it; forgotten at a restart */
+    VK_IMAGE_COPIES,  /* an image on this host -> whether it may be removed (images/space.h) */
     VK_IMAGE_TABLE_COUNT,
 };
 
@@ -30,6 +32,9 @@ const char *vk_image_cache_get(struct vk_image_cache *cache, enum vk_image_table
                                struct cc_arena *arena);
 /* key and value are valid UTF-8. */
 void vk_image_cache_set(struct vk_image_cache *cache, enum vk_image_table table, const char *key, const char *value);
+void vk_image_cache_remove(struct vk_image_cache *cache, enum vk_image_table table, const char *key);
+/* A JSON object of texts, borrowed for reading. */
+json_t *vk_image_cache_table(const struct vk_image_cache *cache, enum vk_image_table table);
 /* Writes the journal if anything has changed. A failure is logged. */
 CC_YIELDS void vk_image_cache_save(struct vk_image_cache *cache);
 

@@ -7,12 +7,14 @@
 #include "oci/zstd_stream.h"
 
 int vk_image_disk_check(const struct vk_image_disk *disk, int64_t bytes, struct cc_err *err) {
-    if (cc_spool_has_space(disk->directory, bytes + disk->reserve_bytes))
+    int64_t needed = bytes + disk->reserve_bytes + disk->guest_bytes;
+
+    if (cc_spool_has_space(disk->directory, needed))
         return 0;
     return cc_err_set(err, CC_LIMIT,
                       "no space left: %s on the host needs %" PRId64
                       " MiB free; use a smaller image, or ask an administrator to free space",
-                      disk->directory, (bytes + disk->reserve_bytes) >> 20);
+                      disk->directory, needed >> 20);
 }
 
 int vk_image_file_open(struct vk_image_file *file, const struct vk_image_disk *disk, bool is_hashed,

@@ -8,7 +8,7 @@
 
 struct vk_image_disk {
     const char *directory;
-    int64_t reserve_bytes; /* stay free */
+    int64_t reserve_bytes, guest_bytes; /* both stay free; images/space.h sets the second */
 };
 /* LIMIT if so many more bytes would use the reserve. Small and local: blocks. */
 CC_MUST_USE int vk_image_disk_check(const struct vk_image_disk *disk, int64_t bytes, struct cc_err *err);

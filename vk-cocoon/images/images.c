@@ -3,7 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "images/build.h"
-#include "images/cache.h"
+#include "images/space.h"
 #include "obs/log.h"
 #include "snapshots/gate.h"
 
@@ -13,6 +13,7 @@
 struct vk_images {
     struct vk_images_options options;
     struct vk_image_cache cache;
+    struct vk_image_space space;
     struct cc_flights *flights;
     struct vk_gate preparations, fetches;
     json_t *building; /* its keys are the pinned names of the sources that are being prepared */
@@ -63,14 +64,18 @@ CC_YIELDS static int run_fetch(void *arg, struct cc_err *err) {
     bool is_present = false;
     int rc = parse_prepared(job->prepared, &image, err);
 
-    if (rc == 0)
-        rc = runtime->ops->image_present(runtime->ctx, job->prepared, &is_present, err);
+    if (rc != 0)
+        return rc;
+    vk_image_space_note(&images->space, job->prepared);
+    rc = runtime->ops->image_present(runtime->ctx, job->prepared, &is_present, err);
     if (rc != 0 || is_present)
         return rc;
     rc = vk_gate_enter(&images->fetches, job->namespace, err);
     if (rc != 0)
         return rc;
-    rc = vk_image_fetch(&images->options, &image, err);
+    rc = vk_image_space_reserve(&images->space, err);
+    if (rc == 0)
+        rc = vk_image_fetch(&images->options, &image, err);
     vk_gate_leave(&images->fetches, job->namespace);
     if (rc == 0)
         cc_log_info("prepared image fetched", CC_KV("image", job->prepared));
@@ -132,11 +137,15 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
     if (rc != CC_NOT_FOUND)
         return rc;
     cc_log_info("preparing image", CC_KV("image", source->pinned));
-    rc = vk_image_build(&images->options, source, &job->arena, ret, &is_rejected, err);
+    rc = vk_image_space_reserve(&images->space, err);
+    if (rc == 0)
+        rc = vk_image_build(&images->options, source, &job->arena, ret, &is_rejected, err);
     if (is_rejected)
         vk_image_cache_set(&images->cache, VK_IMAGE_REJECTS, tag, err->msg);
     if (rc != 0)
         return rc;
+    if (vk_prepared_parse(*ret, NULL))
+        vk_image_space_note(&images->space, *ret);
     if (images->options.sources.own && vk_image_store_record(images->options.sources.own, tag, *ret, &why) != 0)
         cc_log_warn("result not recorded, other hosts prepare the image again", CC_KV("image", source->pinned),
                     CC_KV("error", why.msg));
@@ -287,6 +296,23 @@ CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepa
 
 /* --- the port ----------------------------------------------------------------------------------------------------- */
 
+CC_YIELDS static int pull(void *images, const struct vk_image_pull *request, struct cc_err *err) {
+    return vk_image_space_pull(&((struct vk_images *)images)->space, request, err);
+}
+
+CC_YIELDS static void keep(void *images, const char *name) {
+    vk_image_space_keep(&((struct vk_images *)images)->space, name);
+}
+
+CC_YIELDS static int remove_unused(void *images, bool *has_garbage, struct cc_err *err) {
+    struct vk_image_space *space = &((struct vk_images *)images)->space;
+    int rc = vk_image_space_collect(space, err);
+
+    *has_garbage |= space->has_garbage;
+    space->has_garbage = false;
+    return rc;
+}
+
 struct vk_images *vk_images_new(struct cc_loop *loop, const struct vk_images_options *options) {
     struct vk_images *images = CC_NEW(struct vk_images);
 
@@ -294,6 +320,7 @@ struct vk_images *vk_images_new(struct cc_loop *loop, const struct vk_images_opt
     images->flights = cc_flights_new(loop);
     images->building = json_object();
     vk_image_cache_init(&images->cache, options->journal);
+    vk_image_space_init(&images->space, &images->options, &images->cache);
     vk_gate_init_capped(&images->preparations, VK_PREPARATIONS_AT_ONCE, VK_PREPARATIONS_PER_NAMESPACE);
     vk_gate_init(&images->fetches, VK_IMAGE_FETCHES_AT_ONCE);
     return images;
@@ -303,11 +330,12 @@ void vk_images_free(struct vk_images *images) {
     if (!images)
         return;
     cc_flights_free(images->flights);
+    vk_image_space_done(&images->space);
     vk_image_cache_done(&images->cache);
     json_decref(images->building);
     free(images);
 }
 
 struct vk_image_preparer vk_images_port(struct vk_images *images) {
-    return (struct vk_image_preparer){resolve, fetch, confirm, images};
+    return (struct vk_image_preparer){resolve, fetch, confirm, pull, keep, remove_unused, images};
 }

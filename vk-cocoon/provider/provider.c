@@ -18,6 +18,7 @@
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
+#include "provider/recovery/image_gc.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/recovery/startup.h"
 #include "provider/state/binding.h"
@@ -100,6 +101,7 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);
     vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);
     vk_task_start(provider, "snapshot gc", vk_snapshot_gc_loop, provider, NULL);
+    vk_task_start(provider, "image gc", vk_image_gc_loop, provider, NULL);
     vk_base_writes_start(provider);
     vk_latest_guards_resume(provider);
     if (provider->options.snapshot_directory)

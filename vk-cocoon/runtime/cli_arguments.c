@@ -269,6 +269,15 @@ int vk_arguments_image_inspect(struct vk_arguments *ret, const char *name_or_dig
     return put_positional(ret, "image", name_or_digest, err);
 }
 
+int vk_arguments_image_remove(struct vk_arguments *ret, const char *name, struct cc_err *err) {
+    put2(ret, "image", "rm");
+    return put_positional(ret, "image", name, err);
+}
+
+void vk_arguments_collect(struct vk_arguments *ret) {
+    put(ret, "gc");
+}
+
 int vk_arguments_image_pull(struct vk_arguments *ret, const char *ref, bool force, struct cc_err *err) {
     put2(ret, "image", "pull");
     if (force)

@@ -79,7 +79,9 @@ int vk_cli_vm_clone(void *ctx, const struct vk_clone_options *options, const str
     if (rc == 0 && options->nics >= 0)
         rc = vk_cli_require(ctx, VK_FEATURE_NICS, err);
     if (rc == 0)
-        rc = clone_in_mode(ctx, options, &printed, err);
+        rc = vk_cli_begin_create(ctx, err);
+    if (rc == 0)
+        rc = vk_cli_end_create(ctx, clone_in_mode(ctx, options, &printed, err));
     return rc == 0 ? complete_record(ctx, options->name, printed, ret, err) : rc;
 }
 
@@ -122,6 +124,8 @@ int vk_cli_vm_run(void *ctx, const struct vk_run_options *options, const struct 
     if (!run.password)
         run.password = password;
     if (rc == 0)
-        rc = run_on_network(cli, run, &printed, err);
+        rc = vk_cli_begin_create(cli, err);
+    if (rc == 0)
+        rc = vk_cli_end_create(cli, run_on_network(cli, run, &printed, err));
     return rc == 0 ? complete_record(cli, options->name, printed, ret, err) : rc;
 }

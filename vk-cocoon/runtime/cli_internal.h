@@ -14,6 +14,8 @@ struct vk_cocoon_cli {
     char *binary, *restore_mode, *default_network, *save_lock_path;
     bool saves_only, random_passwords;
     bool has_features;
+    unsigned creates; /* in progress */
+    bool is_collecting;
     struct vk_cli_features features; /* of the last check that succeeded */
     struct vk_cli_claim *claims;
     int64_t ask_ms, silence_ms;
@@ -123,6 +125,11 @@ CC_YIELDS int vk_cli_snapshot_inspect(void *ctx, const char *snapshot, struct vk
 CC_YIELDS int vk_cli_snapshot_remove(void *ctx, const char *snapshot, struct cc_err *err);
 CC_YIELDS int vk_cli_snapshot_list(void *ctx, struct vk_snapshot_list *ret, struct cc_err *err);
 CC_YIELDS int vk_cli_image_present(void *ctx, const char *name_or_digest, bool *ret, struct cc_err *err);
+CC_YIELDS int vk_cli_image_remove(void *ctx, const char *name, struct cc_err *err);
+CC_YIELDS int vk_cli_collect(void *ctx, struct cc_err *err);
+/* Around `vm run` and `vm clone`. The first waits for a collection to end; the second returns rc. */
+CC_YIELDS CC_MUST_USE int vk_cli_begin_create(struct vk_cocoon_cli *cli, struct cc_err *err);
+int vk_cli_end_create(struct vk_cocoon_cli *cli, int rc);
 CC_YIELDS int vk_cli_image_pull(void *ctx, const char *ref, bool force, struct cc_err *err);
 
 /* cli_prepared.c */

@@ -185,6 +185,9 @@ struct vk_runtime_ops {
                                   struct cc_err *err);
     /* Has the result of image_import, by a pull that reaches no registry. May be NULL. */
     CC_YIELDS int (*image_pull_tar)(void *ctx, const char *name, const struct vk_tar_source *tar, struct cc_err *err);
+    /* Absent = success. Its files stay until `collect`, which keeps those of every VM and snapshot. */
+    CC_YIELDS int (*image_remove)(void *ctx, const char *name, struct cc_err *err);
+    CC_YIELDS int (*collect)(void *ctx, struct cc_err *err);
 
     /* The stream went well when finish gives 0: closes the pipe and takes the child's verdict. The transfer is then
      * done but not freed. */

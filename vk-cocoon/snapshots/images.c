@@ -28,13 +28,32 @@ static bool is_url(const char *image) {
     return cc_text_starts_with(image, "http://") || cc_text_starts_with(image, "https://");
 }
 
-static int import_cloud_image(struct vk_snapshots *snapshots, const char *repository, const char *local,
-                              const struct cc_manifest *manifest, struct cc_err *err) {
-    struct vk_import import = {.runtime = &snapshots->runtime, .name = local, .is_image = true};
+struct arrival {
+    struct vk_snapshots *snapshots;
+    const char *name;
+    bool force;
+    const char *repository;
+    const struct cc_manifest *cloud_image; /* in that repository; NULL = the runtime pulls the name */
+};
+
+CC_YIELDS static int transfer(void *arg, struct cc_err *err) {
+    const struct arrival *image = arg;
+    const struct vk_runtime *runtime = &image->snapshots->runtime;
+
+    if (!image->cloud_image)
+        return runtime->ops->image_pull(runtime->ctx, image->name, image->force, err);
+    struct vk_import import = {.runtime = runtime, .name = image->name, .is_image = true};
     struct cc_writer sink = vk_import_sink(&import);
-    int rc = cc_cloud_image_pull(&snapshots->registry, repository, manifest, &sink, err);
+    int rc = cc_cloud_image_pull(&image->snapshots->registry, image->repository, image->cloud_image, &sink, err);
 
     return vk_import_end(&import, rc, err);
+}
+
+CC_YIELDS static int bring(struct arrival image, struct cc_err *err) {
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(image.snapshots);
+    const struct vk_image_pull pull = {image.name, image.force, transfer, &image};
+
+    return preparer ? preparer->pull(preparer->ctx, &pull, err) : transfer(&image, err);
 }
 
 /* --- run images --------------------------------------------------------------------------------------------------- */
@@ -54,8 +73,7 @@ static void free_ensure(void *arg) {
 }
 
 static int pull_image(const struct ensure *ensure, struct cc_err *err) {
-    const struct vk_runtime *runtime = &ensure->snapshots->runtime;
-    int rc = runtime->ops->image_pull(runtime->ctx, ensure->image, ensure->force, err);
+    int rc = bring((struct arrival){ensure->snapshots, ensure->image, .force = ensure->force}, err);
 
     if (rc == 0)
         remember_boot_name(ensure->snapshots, ensure->key, ensure->image);
@@ -72,7 +90,7 @@ static int ensure_cloud_image(const struct ensure *ensure, const char *repositor
     if (!ensure->force)
         rc = runtime->ops->image_present(runtime->ctx, local, &present, err);
     if (rc == 0 && !present)
-        rc = import_cloud_image(ensure->snapshots, repository, local, manifest, err);
+        rc = bring((struct arrival){ensure->snapshots, local, ensure->force, repository, manifest}, err);
     if (rc == 0)
         remember_boot_name(ensure->snapshots, ensure->key, local);
     return rc;
@@ -224,5 +242,9 @@ int vk_snapshots_image_for_clone(struct vk_snapshots *snapshots, const char *nam
 
     if (preparer && vk_prepared_parse(record->image, NULL))
         return preparer->fetch(preparer->ctx, namespace, record->image, err);
-    return vk_snapshots_ensure_base_image(snapshots, record, err);
+    int rc = vk_snapshots_ensure_base_image(snapshots, record, err);
+
+    if (preparer)
+        preparer->keep(preparer->ctx, record->image);
+    return rc;
 }

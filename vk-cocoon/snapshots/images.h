@@ -2,7 +2,16 @@
 #ifndef VK_SNAPSHOTS_IMAGES_H
 #define VK_SNAPSHOTS_IMAGES_H
 
+#include "aio/sync.h"
 #include "snapshots/snapshots.h"
+
+/* A pull or import of an image that is not prepared. */
+struct vk_image_pull {
+    const char *name; /* on the host */
+    bool is_forced;
+    cc_group_fn run;
+    void *arg;
+};
 
 /* Implemented by images/images.h. Work continues when its caller is cancelled, and counts against the namespace. */
 struct vk_image_preparer {
@@ -16,6 +25,13 @@ struct vk_image_preparer {
      * image: the name that it may have been prepared from, or "". */
     CC_YIELDS int (*confirm)(void *ctx, const char *namespace, const char *prepared, const char *image,
                              struct cc_err *err);
+    /* Runs it. LIMIT if it would use the space that guests need; the host's copy then serves, unless it is forced. */
+    CC_YIELDS int (*pull)(void *ctx, const struct vk_image_pull *pull, struct cc_err *err);
+    /* A snapshot in the registry needs this pulled image, whose source may change. So the host's copy stays for good.
+     */
+    CC_YIELDS void (*keep)(void *ctx, const char *name);
+    /* Sets *has_garbage if the runtime then has files to collect. */
+    CC_YIELDS int (*remove_unused)(void *ctx, bool *has_garbage, struct cc_err *err);
     void *ctx;
 };
 /* Call before any image is needed. Its ctx is borrowed. */

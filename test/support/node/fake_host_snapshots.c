@@ -91,6 +91,31 @@ static int image_pull(void *ctx, const char *ref, bool force, struct cc_err *err
     return fake_call_end(host, &call, err);
 }
 
+static int image_remove(void *ctx, const char *name, struct cc_err *err) {
+    struct fake_host *host = ctx;
+    struct fake_image **slot = &host->images;
+    struct fake_call call;
+    int rc = fake_call_begin(host, &call, "image rm", NULL, err);
+
+    if (rc != 0)
+        return rc;
+    while (*slot && strcmp((*slot)->name, name) != 0)
+        slot = &(*slot)->next;
+    struct fake_image *image = *slot;
+
+    if (image)
+        *slot = image->next;
+    free(image);
+    return fake_call_end(host, &call, err);
+}
+
+static int collect(void *ctx, struct cc_err *err) {
+    struct fake_call call;
+    int rc = fake_call_begin(ctx, &call, "gc", NULL, err);
+
+    return rc != 0 ? rc : fake_call_end(ctx, &call, err);
+}
+
 void fake_host_set_hypervisor(struct fake_host *host, const char *hypervisor) {
     host->hypervisor = hypervisor;
 }
@@ -121,6 +146,8 @@ static const struct vk_runtime_ops runtime_ops = {
     .snapshot_import = fake_snapshot_import,
     .image_present = image_present,
     .image_pull = image_pull,
+    .image_remove = image_remove,
+    .collect = collect,
     .image_import = fake_image_import,
     .transfer_finish = fake_transfer_finish,
     .transfer_free = fake_transfer_free,

@@ -8,6 +8,7 @@
 #include <zlib.h>
 
 #include "base/text.h"
+#include "images/space.h"
 #include "obs/log.h"
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
@@ -396,6 +397,54 @@ static void a_crash_after_any_step_is_recovered(void) {
     ck_assert_int_gt(steps, 12);
 }
 
+/* Two passes, so far apart. True if files are left to collect. */
+static bool collect_after(int64_t ms) {
+    bool has_garbage = false;
+
+    cc_ignore(vk_images_port(a.images).remove_unused(a.images, &has_garbage, &err), "the images show the result");
+    ck_assert_int_eq(cc_sleep_ms(ms, NULL), 0);
+    cc_ignore(vk_images_port(a.images).remove_unused(a.images, &has_garbage, &err), "the images show the result");
+    return has_garbage;
+}
+
+static void only_unused_images_of_our_own_are_removed(void) {
+    static const char *const kept[] = {"https://i/of-admin", "https://i/of-vm", "https://i/of-snapshot",
+                                       "https://i/pushed"};
+    const char *prepared = boot(&a, IMAGE, false), *unused = boot(&a, "https://i/unused", false);
+
+    fake_host_add_image(a.host, kept[0], NULL);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kept); i++)
+        ck_assert_str_eq(boot(&a, kept[i], false), kept[i]);
+    fake_host_add_vm(a.host, &(struct fake_vm_spec){.name = "vm", .state = "stopped", .image = kept[1]});
+    fake_host_add_snapshot(a.host, &(struct fake_snapshot_spec){.name = "copy", .image = kept[2]});
+    vk_images_port(a.images).keep(a.images, kept[3]);
+    restart(&a);
+    ck_assert(!collect_after(VK_IMAGE_UNUSED_WHEN_SHORT_MS - 1));
+    fake_host_fail_nth(a.host, "snapshot inspect", 1, (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert(!collect_after(VK_IMAGE_UNUSED_MS));
+    ck_assert(collect_after(1));
+    ck_assert(!fake_host_has_image(a.host, prepared) && !fake_host_has_image(a.host, unused));
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kept); i++)
+        ck_assert_msg(fake_host_has_image(a.host, kept[i]), "%s", kept[i]);
+    ck_assert_int_eq(resume(&a, prepared), 0);
+    lose(prepared);
+    ck_assert(!collect_after(VK_IMAGE_UNUSED_MS));
+    ck_assert(fake_host_has_image(a.host, prepared));
+}
+
+static void a_short_disk_gets_no_new_image_and_is_freed_soon(void) {
+    const char *present = boot(&a, "https://i/present", false);
+
+    a.options.runtime_disk.reserve_bytes = INT64_MAX / 4;
+    restart(&a);
+    expect_failure("https://i/new", "no space left");
+    ck_assert_ptr_null(boot(&a, present, true));
+    ck_assert_str_eq(boot(&a, present, false), present);
+    ck_assert_int_eq(fake_host_calls(a.host, "image pull"), 1);
+    ck_assert(collect_after(VK_IMAGE_UNUSED_WHEN_SHORT_MS));
+    ck_assert(!fake_host_has_image(a.host, present));
+}
+
 static void (*const tests[])(void) = {
     a_second_host_does_not_prepare,
     racing_hosts_keep_both_results,
@@ -411,6 +460,8 @@ static void (*const tests[])(void) = {
     failures_name_their_cause,
     one_namespace_cannot_stall_another,
     a_crash_after_any_step_is_recovered,
+    only_unused_images_of_our_own_are_removed,
+    a_short_disk_gets_no_new_image_and_is_freed_soon,
 };
 
 static void run(void *index) {

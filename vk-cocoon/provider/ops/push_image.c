@@ -16,8 +16,11 @@ int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strm
         return err->code;
     if (record)
         name = record->image;
-    if (!vk_prepared_parse(name, &image))
+    if (!vk_prepared_parse(name, &image)) {
+        if (preparer)
+            preparer->keep(preparer->ctx, name);
         return 0;
+    }
     cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_PREPARED_IMAGE,
                   cc_arena_printf(&op->arena, VK_PREPARED_REPOSITORY ":%s", vk_prepared_tag(&image, &op->arena)));
     const char *source = cc_text_equal_fold(op->spec.mode, "run") ? op->spec.image : "";

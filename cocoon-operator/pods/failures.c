@@ -76,7 +76,7 @@ bool op_failures_note(struct op_failures *failures, const char *key, const struc
         entry->since = now;
         HASH_ADD_KEYPTR(hh, failures->entries, entry->key, strlen(entry->key), entry);
     }
-    entry->leaves_doubt = err->code == CC_OUTCOME_UNKNOWN || err->code == CC_TIMEOUT;
+    entry->leaves_doubt = cc_write_may_arrive_late(err);
     if (!is_due(entry, err, now))
         return false;
     free(entry->told);

@@ -142,3 +142,8 @@ bool cc_code_is_transient(int code) {
     return code == CC_TIMEOUT || code == CC_CANCELED || code == CC_UNAVAILABLE || code == CC_THROTTLED ||
            code == CC_OUTCOME_UNKNOWN || code == CC_IO || code == CC_CONFLICT;
 }
+
+bool cc_write_may_arrive_late(const struct cc_err *failure) {
+    return failure->code == CC_TIMEOUT || failure->code == CC_OUTCOME_UNKNOWN || failure->status == 502 ||
+           failure->status == 504;
+}

@@ -58,5 +58,7 @@ const char *cc_code_name(int code);
 
 /* True for TIMEOUT, CANCELED, UNAVAILABLE, THROTTLED, OUTCOME_UNKNOWN, IO, CONFLICT: trying again may help. */
 bool cc_code_is_transient(int code);
+/* A write to the API server or the registry that has failed like this may have taken effect, or may do so later. */
+bool cc_write_may_arrive_late(const struct cc_err *failure);
 
 #endif

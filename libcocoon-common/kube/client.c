@@ -132,6 +132,8 @@ int cc_kube_send_once(const struct cc_kube *kube, const struct cc_kube_call *cal
 static int64_t retry_wait_ms(const struct cc_kube_call *call, const struct cc_err *failure) {
     bool is_read = strcmp(call->exchange.method, "GET") == 0;
 
+    if (!is_read && cc_write_may_arrive_late(failure))
+        return 0;
     /* contract/04 C5.3: only when the server names a time. It has not carried the request out then, whatever the verb.
      */
     if (failure->status == 429 || failure->status >= 500)

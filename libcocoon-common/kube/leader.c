@@ -126,7 +126,7 @@ static int write_lease(struct election *election, struct cc_err *err) {
         rc = cc_kube_update(&election->kube, &election->ref, lease, &answer, err);
     else
         rc = cc_kube_create(&election->kube, &election->ref, lease, &answer, err);
-    election->unsure = rc == CC_CANCELED || rc == CC_TIMEOUT || rc == CC_OUTCOME_UNKNOWN;
+    election->unsure = rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(err));
     if (rc == 0)
         observe(election, answer);
     return rc;

@@ -122,7 +122,7 @@ CC_YIELDS static int store(struct op_pass *pass, int retries, struct cc_err *err
     int rc = op_pass_write_history(pass, merged, count, err);
     while (rc == CC_CONFLICT && retries-- > 0 && catch_up(pass))
         rc = op_pass_write_history(pass, merged, count, err);
-    for (size_t i = 0; i < pass->new_loss_count && (rc == 0 || rc == CC_OUTCOME_UNKNOWN || rc == CC_TIMEOUT); i++)
+    for (size_t i = 0; i < pass->new_loss_count && (rc == 0 || cc_write_may_arrive_late(err)); i++)
         announce(pass, &pass->new_losses[i]);
     pass->new_loss_count = 0;
     return rc == 0 ? 0 : cc_err_wrap(err, "record the loss of a guest");

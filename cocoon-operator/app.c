@@ -311,6 +311,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .metrics = app->metrics,
         .cluster_id = app->cluster_id,
         .late_write_ms = options.late_write_ms,
+        .requires_encryption = options.requires_encryption,
     };
     app->snapshot = has_snapshots ? op_snapshot_new(app->loop, &snapshot) : NULL;
 }
@@ -330,6 +331,8 @@ static void set_up_pools(struct app *app) {
         .snapshots = app->snapshots,
         .events = app->events,
         .metrics = app->metrics,
+        .nodes = op_hosts_virtual_nodes(app->hosts),
+        .refused_pods = {op_cocoonset_has_refused_pod, op_cocoonset_retry, app->cocoonset},
     };
     app->pool = op_pool_new(app->loop, &options);
 }
@@ -546,10 +549,10 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_cache_free(app->snapshots);
     cc_cache_free(app->pools);
     cc_cache_free(app->claims);
+    op_hosts_free(app->hosts);
     op_pool_free(app->pool);
     op_snapshot_free(app->snapshot);
     op_service_free(app->service);
-    op_hosts_free(app->hosts);
     op_hibernation_free(app->hibernation);
     op_base_sweeper_done(&app->bases);
     op_cocoonset_free(app->cocoonset);

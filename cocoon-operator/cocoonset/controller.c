@@ -64,7 +64,7 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
     if (after && op_is_being_orphaned(&after->meta))
         cc_json_set_new(controller->orphaned_sets, after->meta.uid, json_true());
     if (before && after && !op_set_is_edited(cc_cocoonset_of(before), cc_cocoonset_of(after)) &&
-        has_same_requests(&before->meta, &after->meta)) {
+        has_same_requests(&before->meta, &after->meta) && !op_change_is_hand_over(before, after)) {
         if (op_set_update_is_relevant(cc_cocoonset_of(before), cc_cocoonset_of(after)))
             on_status(controller, cc_cocoonset_of(before), cc_cocoonset_of(after));
         return;
@@ -180,4 +180,14 @@ int op_cocoonset_run(struct op_cocoonset *controller, struct cc_err *err) {
     };
     controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), controller->options.late_write_ms);
     return cc_controller_run(controller->loop, &options, err);
+}
+
+bool op_cocoonset_has_refused_pod(void *controller, const struct cc_object *set) {
+    const struct op_set_notes *notes = op_notes_find(&((struct op_cocoonset *)controller)->notes, cc_cocoonset_of(set));
+    return notes && notes->has_refused_pod;
+}
+
+void op_cocoonset_retry(void *controller, const struct cc_object *set) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    cc_work_queue_add(((struct op_cocoonset *)controller)->queue, cc_object_key(&set->meta, &arena), false);
 }

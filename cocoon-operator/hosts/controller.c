@@ -186,6 +186,10 @@ struct op_hosts *op_hosts_new(struct cc_loop *loop, const struct op_hosts_option
     return hosts;
 }
 
+struct cc_cache *op_hosts_virtual_nodes(const struct op_hosts *hosts) {
+    return hosts->virtual_nodes;
+}
+
 int op_hosts_run(struct op_hosts *hosts, struct cc_err *err) {
     struct cc_cache *caches[] = {hosts->virtual_nodes, hosts->nodes, hosts->guards};
     /* One after the other, so that a missing permission is logged by one cache only. */

@@ -10,6 +10,7 @@
 
 #define OP_CONDITION_RECONCILING "Reconciling"
 #define OP_CONDITION_STALLED "Stalled"
+#define OP_REASON_EVICTING "Evicting"
 #define OP_NODE_RESPONSE_MS 30000    /* a node that has not acknowledged a pod for so long is named */
 #define OP_WAIT_QUOTE_BYTES_MAX 1024 /* of a node's or the scheduler's message */
 

@@ -71,6 +71,8 @@ static enum op_health_state observe(struct op_claim_reconcile *reconcile) {
     struct op_health health = op_claimed_health(cc_cocoonset_of(reconcile->set), cc_pod_of(pod), &reconcile->arena);
     bool is_ready = pod && health.state == OP_HEALTH_READY;
     reconcile->status.pod_ip = is_ready ? cc_arena_strdup(&reconcile->arena, cc_pod_of(pod)->pod_ip) : "";
+    reconcile->status.losses = cc_cocoonset_of(reconcile->set)->status.losses;
+    reconcile->status.loss_count = cc_cocoonset_of(reconcile->set)->status.loss_count;
     cc_ready_condition_set(&reconcile->status.ready, is_ready, health.reason, health.message, cc_now_wall(),
                            &reconcile->arena);
     return health.state;

@@ -1,5 +1,6 @@
 #include "pool/context.h"
 
+#include "api/node.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -59,6 +60,16 @@ const struct cc_object *op_pool_main_pod(const struct op_pool *controller, const
     return pod;
 }
 
+struct op_health op_pool_health(const struct op_pool *controller, const struct cc_object *set, struct cc_arena *arena) {
+    const struct cc_cache *nodes = controller->options.nodes;
+    const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(controller, set);
+    const struct cc_object *node cc_cleanup(op_object_unref_p) =
+        pod && nodes ? cc_cache_get(nodes, "", cc_pod_of(pod)->node_name) : NULL;
+    if (node && cc_node_of(node)->unschedulable)
+        return (struct op_health){OP_HEALTH_LEAVING, CC_CLAIM_PENDING, "its host is cordoned"};
+    return op_warm_health(cc_cocoonset_of(set), cc_pod_of(pod), arena);
+}
+
 void op_pool_sets_of(const struct op_pool *controller, const struct cc_object *owner, struct cc_object_list *ret) {
     char *key cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", owner->meta.namespace, owner->meta.uid);
     cc_cache_by_index(controller->options.sets, controller->sets_by_owner, key, ret);
@@ -85,6 +96,20 @@ int op_delete_version(const struct op_pool *controller, const struct cc_kube_res
     const struct cc_kube_delete_options options = {object->meta.uid, -1, object->meta.resource_version};
     int rc = cc_kube_delete(controller->options.kube, &ref, &options, err);
     return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+int op_delete_warm_set(struct op_pool *controller, const struct cc_object *set, struct cc_err *err) {
+    const struct cc_object *cached cc_cleanup(op_object_unref_p) =
+        cc_cache_get(controller->options.sets, set->meta.namespace, set->meta.name);
+    if (cached != set || op_stock_is_reserved(&controller->stock, set))
+        return cc_err_set(err, CC_CONFLICT, "delete CocoonSet %s: it has changed", set->meta.name);
+    op_stock_reserve(&controller->stock, set);
+    int rc = op_delete_version(controller, &cc_cocoonset_resource, set, err);
+    if (rc != 0) {
+        op_stock_release(&controller->stock, set);
+        op_pool_offer(controller, set->meta.namespace, op_warm_owner(set)->name);
+    }
+    return rc;
 }
 
 json_t *op_status_change(const struct cc_object *object, json_t *take_present, json_t *take_wanted) {

@@ -5,10 +5,16 @@
 #include <uthash.h>
 
 #include "aio/fiber.h"
+#include "pool/health.h"
 #include "pool/options.h"
 #include "pool/stock.h"
 
 #define OP_POOL_BATCH_MS 250 /* a pool's reconcile waits so long for further changes, and for further claims */
+
+/* An unclaimed set is replaced when it is not ready for so long: after it was ready, and while its probe never passed.
+ */
+#define OP_POOL_RELAPSE_MS 30000
+#define OP_POOL_FIRST_PROBE_MS 3600000
 
 #define OP_EVENT_CLAIM_EXPIRED "ClaimExpired"
 #define OP_EVENT_EXPIRY_IGNORED "ExpiryIgnored"
@@ -30,12 +36,15 @@ struct op_pool {
     struct cc_loop *loop;
     struct op_pool_options options;
     bool is_running; /* else the handlers do nothing: a standby's queue would grow with every claim */
-    struct cc_work_queue *pool_queue, *claim_queue;
+    struct cc_work_queue *pool_queue, *claim_queue, *waiter_queue;
     struct op_failures *claim_failures;
     struct op_stock stock;
     struct op_pool_notes *pool_notes;
     struct op_claim_notes *claim_notes;
-    size_t sets_by_owner, unbound_by_pool, pools_by_snapshot;
+    struct op_waiter *waiters;
+    json_t
+        *ready_by; /* UIDs of unclaimed sets whose guests run and are not ready -> when they count as failed, in ns */
+    size_t sets_by_owner, unbound_by_pool, pools_by_snapshot, pools_by_namespace;
     struct cc_metric *desired, *ready, *waiting, *claimed;
 };
 
@@ -59,6 +68,8 @@ const struct cc_object *op_pool_snapshot(const struct op_pool *controller, const
 struct op_template op_pool_template(const struct op_pool *controller, const struct cc_cocoonpool *pool,
                                     struct cc_arena *arena);
 const struct cc_object *op_pool_main_pod(const struct op_pool *controller, const struct cc_object *set);
+/* op_warm_health, which also considers the set's host. */
+struct op_health op_pool_health(const struct op_pool *controller, const struct cc_object *set, struct cc_arena *arena);
 /* Of a pool or a claim, without those that are being deleted. */
 void op_pool_sets_of(const struct op_pool *controller, const struct cc_object *owner, struct cc_object_list *ret);
 
@@ -70,6 +81,10 @@ bool op_is_refusal(const struct cc_err *err);
 /* Deletes exactly that version, or returns CONFLICT. An object that is gone is no error. */
 CC_YIELDS CC_MUST_USE int op_delete_version(const struct op_pool *controller, const struct cc_kube_resource *kind,
                                             const struct cc_object *object, struct cc_err *err);
+/* The same for a set with an op_warm_owner. It stays reserved until the cache shows its deletion, so that it is neither
+ * counted nor handed out. */
+CC_YIELDS CC_MUST_USE int op_delete_warm_set(struct op_pool *controller, const struct cc_object *set,
+                                             struct cc_err *err);
 /* Takes both encoded statuses. A patch for that version of the object, or NULL if they are equal. New reference. */
 json_t *op_status_change(const struct cc_object *object, json_t *take_present, json_t *take_wanted);
 /* Keeps the earliest of several times. */

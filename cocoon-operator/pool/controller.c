@@ -1,12 +1,14 @@
 #include "pool/controller.h"
 
 #include "aio/sync.h"
+#include "api/node.h"
 #include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
 #include "pods/failures.h"
 #include "pool/claim.h"
 #include "pool/claim_state.h"
-#include "pool/health.h"
+#include "pool/give_way.h"
 #include "pool/refill.h"
 
 #define POOL_WORKERS 2
@@ -33,6 +35,10 @@ CC_NO_YIELD static const char *index_unbound_by_pool(const struct cc_object *obj
 
 CC_NO_YIELD static const char *index_by_snapshot(const struct cc_object *pool, struct cc_arena *arena) {
     return key_in(pool, cc_cocoonpool_of(pool)->from_snapshot, arena);
+}
+
+CC_NO_YIELD static const char *index_by_namespace(const struct cc_object *pool, struct cc_arena *arena CC_UNUSED) {
+    return pool->meta.namespace;
 }
 
 static void enqueue(struct cc_work_queue *queue, const char *namespace, const char *name, bool low_priority) {
@@ -76,12 +82,21 @@ static bool is_edit(const struct cc_object *before, const struct cc_object *afte
            before->meta.generation != after->meta.generation || before->meta.deletion.ns != after->meta.deletion.ns;
 }
 
+static void note_health(struct op_pool *controller, const char *uid, enum op_health_state state, bool has_changed) {
+    if (state == OP_HEALTH_READY)
+        json_object_del(controller->ready_by, uid);
+    else if (has_changed || (state == OP_HEALTH_PROBING && !json_object_get(controller->ready_by, uid)))
+        cc_json_set_int(controller->ready_by, uid,
+                        cc_mono_add_ms(cc_now_mono(), has_changed ? OP_POOL_RELAPSE_MS : OP_POOL_FIRST_PROBE_MS).ns);
+}
+
 static void restock(struct op_pool *controller, const struct cc_object *set, const char *pool_name) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(controller, set);
-    bool is_ready = op_warm_health(cc_cocoonset_of(set), cc_pod_of(pod), &arena).state == OP_HEALTH_READY;
+    enum op_health_state state = op_pool_health(controller, set, &arena).state;
+    bool has_changed = op_stock_set_ready(&controller->stock, set, state == OP_HEALTH_READY);
+    note_health(controller, set->meta.uid, state, has_changed);
     op_pool_touch(controller, set->meta.namespace, pool_name);
-    if (!op_stock_set_ready(&controller->stock, set, is_ready) || !is_ready)
+    if (!has_changed || state != OP_HEALTH_READY)
         return;
     struct op_pool_notes *notes = op_pool_notes_find(controller, set->meta.namespace, pool_name);
     if (notes)
@@ -100,10 +115,31 @@ static void enqueue_claim_of(const struct op_pool *controller, const struct cc_o
 
 static void follow(struct op_pool *controller, const struct cc_object *set) {
     const struct cc_owner_reference *pool = op_warm_owner(set);
-    if (pool)
+    if (pool) {
         restock(controller, set, pool->name);
-    else
+    } else {
         enqueue_claim_of(controller, set);
+        op_give_way_notice(controller, set);
+    }
+}
+
+static void follow_all_sets(struct op_pool *controller) {
+    struct cc_object_list sets cc_cleanup(cc_object_list_done);
+    cc_cache_list(controller->options.sets, &sets);
+    for (size_t i = 0; i < sets.count; i++) {
+        if (op_warm_owner(sets.items[i]))
+            follow(controller, sets.items[i]);
+        else
+            op_give_way_notice(controller, sets.items[i]);
+    }
+}
+
+CC_NO_YIELD static void on_node(void *ctx, const struct cc_object *before, const struct cc_object *after,
+                                bool initial CC_UNUSED) {
+    struct op_pool *controller = ctx;
+    if (controller->is_running &&
+        (before && cc_node_of(before)->unschedulable) != (after && cc_node_of(after)->unschedulable))
+        follow_all_sets(controller);
 }
 
 static bool stays_in_place(const struct cc_object *before, const struct cc_object *after) {
@@ -122,6 +158,7 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
     if (pool && !stays_in_place(before, after)) {
         op_stock_set_ready(&controller->stock, before, false);
         op_stock_release(&controller->stock, before);
+        json_object_del(controller->ready_by, before->meta.uid);
         op_pool_touch(controller, before->meta.namespace, pool->name);
     }
     if (before)
@@ -233,17 +270,23 @@ struct op_pool *op_pool_new(struct cc_loop *loop, const struct op_pool_options *
         loop, &(struct cc_work_queue_options){"cocoonpool", OP_POOL_BATCH_MS, BACKOFF_CAP_MS, options->metrics});
     controller->claim_queue = cc_work_queue_new(
         loop, &(struct cc_work_queue_options){"cocoonclaim", CLAIM_BACKOFF_FIRST_MS, BACKOFF_CAP_MS, options->metrics});
+    controller->waiter_queue = cc_work_queue_new(
+        loop, &(struct cc_work_queue_options){"capacity", OP_POOL_BATCH_MS, BACKOFF_CAP_MS, options->metrics});
+    controller->ready_by = json_object();
     if (options->metrics)
         declare_metrics(controller, options->metrics);
     controller->sets_by_owner = cc_cache_add_index(options->sets, index_by_owner);
     controller->unbound_by_pool = cc_cache_add_index(options->claims, index_unbound_by_pool);
     controller->pools_by_snapshot = cc_cache_add_index(options->pools, index_by_snapshot);
+    controller->pools_by_namespace = cc_cache_add_index(options->pools, index_by_namespace);
     cc_cache_add_handler(options->sets, on_set, controller);
     cc_cache_add_handler(options->pods, on_pod, controller);
     cc_cache_add_handler(options->pools, on_pool, controller);
     cc_cache_add_handler(options->claims, on_claim, controller);
     if (options->snapshots)
         cc_cache_add_handler(options->snapshots, on_snapshot, controller);
+    if (options->nodes)
+        cc_cache_add_handler(options->nodes, on_node, controller);
     return controller;
 }
 
@@ -257,11 +300,7 @@ static void take_over(struct op_pool *controller) {
     for (size_t i = 0; i < list.count; i++)
         op_pool_touch(controller, list.items[i]->meta.namespace, list.items[i]->meta.name);
     cc_object_list_done(&list);
-    cc_cache_list(controller->options.sets, &list);
-    for (size_t i = 0; i < list.count; i++)
-        if (op_warm_owner(list.items[i]))
-            follow(controller, list.items[i]);
-    cc_object_list_done(&list);
+    follow_all_sets(controller);
 }
 
 CC_YIELDS static int run_workers(void *arg, struct cc_err *err) {
@@ -271,15 +310,16 @@ CC_YIELDS static int run_workers(void *arg, struct cc_err *err) {
 
 int op_pool_run(struct op_pool *controller, struct cc_err *err) {
     struct cc_metrics *metrics = controller->options.metrics;
-    struct cc_controller_options both[] = {
+    struct cc_controller_options all[] = {
         {"cocoonclaim", "CocoonClaim", controller->claim_queue, CLAIM_WORKERS, op_claim_reconcile, controller, metrics},
         {"cocoonpool", "CocoonPool", controller->pool_queue, POOL_WORKERS, op_pool_reconcile, controller, metrics},
+        {"capacity", "CocoonSet", controller->waiter_queue, POOL_WORKERS, op_give_way_reconcile, controller, metrics},
     };
     struct cc_group group;
     take_over(controller);
     cc_group_init(&group, 0);
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(both); i++)
-        cc_ignore(cc_group_go(&group, both[i].name, run_workers, &both[i], NULL), "the error comes with the wait");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(all); i++)
+        cc_ignore(cc_group_go(&group, all[i].name, run_workers, &all[i], NULL), "the error comes with the wait");
     int rc = cc_group_wait(&group, err);
     controller->is_running = false;
     return rc;
@@ -291,6 +331,9 @@ void op_pool_free(struct op_pool *controller) {
     op_claim_notes_free_all(controller);
     while (controller->pool_notes)
         op_pool_notes_free(controller, controller->pool_notes);
+    op_give_way_free_all(controller);
+    json_decref(controller->ready_by);
+    cc_work_queue_free(controller->waiter_queue);
     op_stock_done(&controller->stock);
     op_failures_free(controller->claim_failures);
     cc_work_queue_free(controller->claim_queue);

@@ -75,6 +75,9 @@ static struct op_health with_name(const struct cc_cocoonset *set, struct op_heal
 static struct op_health judge_warm(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     const struct cc_condition *environment = condition_of(set, OP_CONDITION_ENVIRONMENT);
     const struct cc_condition *reconciling = condition_of(set, OP_CONDITION_RECONCILING);
+    if ((pod && (cc_pod_is_hibernated_by_eviction(pod) || cc_pod_is_discarded_by_eviction(pod))) ||
+        (reconciling && cc_text_equal(reconciling->reason, OP_REASON_EVICTING)))
+        return (struct op_health){OP_HEALTH_LEAVING, CC_CLAIM_PENDING, "it is being evicted"};
     if (reconciling && op_wait_kind_of(reconciling->reason) == OP_WAIT_NODE)
         return failed(reconciling->message);
     if (set->base.meta.generation != 1)
@@ -104,6 +107,9 @@ struct op_health op_warm_health(const struct cc_cocoonset *set, const struct cc_
 struct op_health op_claimed_health(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     if (cc_cocoonset_is_suspended(set))
         return with_name(set, (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_SUSPENDED, "it is suspended"}, arena);
-    return with_name(
-        set, pod ? combine(set, pod, cc_claim_judge(&set->base.meta, pod, arena)) : why_not_running(set, NULL), arena);
+    struct op_health health =
+        pod ? combine(set, pod, cc_claim_judge(&set->base.meta, pod, arena)) : why_not_running(set, NULL);
+    if (health.state == OP_HEALTH_READY && set->status.loss_count > 0)
+        health.message = "the guest is ready, but has lost memory; see status.stateLosses";
+    return with_name(set, health, arena);
 }

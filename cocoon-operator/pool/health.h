@@ -5,7 +5,14 @@
 #include "api/cocoonset.h"
 
 /* From best to worst. */
-enum op_health_state { OP_HEALTH_READY, OP_HEALTH_WAITING, OP_HEALTH_PROBING, OP_HEALTH_BLOCKED, OP_HEALTH_FAILED };
+enum op_health_state {
+    OP_HEALTH_READY,
+    OP_HEALTH_LEAVING, /* an unclaimed set that has to leave its host, and is cheaper to replace than to move */
+    OP_HEALTH_WAITING,
+    OP_HEALTH_PROBING,
+    OP_HEALTH_BLOCKED,
+    OP_HEALTH_FAILED,
+};
 struct op_health {
     enum op_health_state state;
     const char *reason, *message; /* for a claim's condition; static or in the arena */

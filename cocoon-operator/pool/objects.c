@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/env_report.h"
 
 #define SUFFIX_LENGTH 10
 
@@ -129,7 +130,31 @@ json_t *op_owner_patch(const struct cc_object *set, const struct cc_cocoonclaim 
                      owners(&cc_cocoonclaim_resource, &claim->base.meta));
 }
 
+static bool reads_sources(const struct cc_agent_spec *agent) {
+    json_t *env cc_cleanup(cc_json_decref_p) = parse(cc_text_or(agent->env, "[]"));
+    for (size_t i = 0; i < json_array_size(env); i++) {
+        const json_t *from = cc_json_member(json_array_get(env, i), "valueFrom");
+        if (cc_json_member(from, "secretKeyRef") || cc_json_member(from, "configMapKeyRef"))
+            return true;
+    }
+    return cc_env_is_declared(agent->env_from, NULL);
+}
+
+/* A Secret may have changed since the guest started. Nodes read all sources again for a claim that has any, so one
+ * without gets an empty source. Unlike a new field, that means the same to the daemons of 0.3.0. */
+static const char *with_fresh_sources(const struct cc_cocoonset *set, const char *text, struct cc_arena *arena) {
+    struct cc_claim_record record;
+    if (!reads_sources(&set->agent) || !cc_claim_record_parse(text, arena, &record) ||
+        cc_env_is_declared(record.env_from, record.env))
+        return text;
+    record.env_from = "[{}]";
+    cc_ignore(cc_claim_record_encode(&record, arena, &text, NULL), "labels alone are far below the limit");
+    return text;
+}
+
 json_t *op_hand_over_patch(const struct cc_cocoonpool *pool, const struct cc_object *set,
                            const struct cc_cocoonclaim *claim, const char *record) {
-    return add_claim(op_owner_patch(set, claim), pool, pool->base.meta.uid, claim, record);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    return add_claim(op_owner_patch(set, claim), pool, pool->base.meta.uid, claim,
+                     with_fresh_sources(cc_cocoonset_of(set), record, &arena));
 }

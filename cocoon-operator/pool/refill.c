@@ -7,9 +7,8 @@
 #include "kube/cached_patch.h"
 #include "kube/uuid.h"
 #include "meta/claim.h"
-#include "meta/env_report.h"
 #include "pods/live.h"
-#include "pool/health.h"
+#include "pool/give_way.h"
 #include "pool/sizing.h"
 
 #define WRITES_MAX 16 /* deletes, and creates, of one reconcile; other namespaces then get their turn */
@@ -32,8 +31,9 @@ struct refill {
     struct warm_set *sets;
     size_t set_count;
     struct op_pool_census census;
-    struct op_health worst; /* of the current sets */
-    const char *last_name, *failed_write;
+    struct op_health worst;          /* of the current sets */
+    const struct cc_object *blocked; /* one of them; NULL = none */
+    const char *last_name, *failed_write, *gives_way_to;
 };
 
 /* --- notes -------------------------------------------------------------------------------------------------------- */
@@ -61,17 +61,15 @@ static void warn(const struct refill *refill, const char *reason, const char *me
     op_pool_event(refill->controller, &cc_cocoonpool_resource, &refill->pool->base, CC_EVENT_WARNING, reason, message);
 }
 
-/* The variables of a claim are not in the snapshot's copy of the spec, so they are known only while its set exists. */
+/* A snapshot of 0.3.0 does not record the variables of a claim, so its set is consulted too. */
 static bool had_variables(const struct refill *refill) {
     const struct cc_object *object cc_cleanup(op_object_unref_p) = op_pool_snapshot(refill->controller, refill->pool);
     const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
-    struct cc_claim_record record;
     if (!snapshot)
         return false;
     const struct cc_object *set cc_cleanup(op_object_unref_p) =
         cc_cache_get(refill->controller->options.sets, object->meta.namespace, snapshot->status.set_name);
-    return snapshot->had_variables || (set && cc_claim_record_of(&set->meta, refill->arena, &record) &&
-                                       cc_env_is_declared(record.env_from, record.env));
+    return snapshot->had_variables || (set && cc_claim_has_variables(&set->meta));
 }
 
 static bool is_edited(const struct cc_cocoonpool *pool) {
@@ -135,16 +133,31 @@ CC_YIELDS static int check_unseen(struct refill *refill, struct cc_err *err) {
     return 0;
 }
 
+static bool is_overdue(struct refill *refill, const struct cc_object *set) {
+    const struct cc_mono due = {cc_json_int(refill->controller->ready_by, set->meta.uid, 0)};
+    if (!cc_mono_is_before(cc_now_mono(), due))
+        return due.ns != 0;
+    op_requeue_at(refill->result, due);
+    return false;
+}
+
 static struct warm_set classify(struct refill *refill, const struct cc_object *set) {
     static const enum op_warm_kind kinds[] = {[OP_HEALTH_READY] = OP_WARM_READY,
                                               [OP_HEALTH_WAITING] = OP_WARM_STARTING,
                                               [OP_HEALTH_PROBING] = OP_WARM_STARTING,
                                               [OP_HEALTH_BLOCKED] = OP_WARM_STARTING,
                                               [OP_HEALTH_FAILED] = OP_WARM_FAILED};
+    struct op_health health = op_pool_health(refill->controller, set, refill->arena);
+    if (health.state == OP_HEALTH_LEAVING)
+        return (struct warm_set){set, OP_WARM_LEAVING, ""};
     if (!cc_text_starts_with(cc_strmap_text(&set->meta.labels, CC_KEY_POOL_REVISION), refill->template.revision))
-        return (struct warm_set){set, OP_WARM_OUTDATED, ""};
-    const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(refill->controller, set);
-    struct op_health health = op_warm_health(cc_cocoonset_of(set), cc_pod_of(pod), refill->arena);
+        return (struct warm_set){
+            set, refill->pool->is_rolling && health.state == OP_HEALTH_READY ? OP_WARM_STAND_IN : OP_WARM_OUTDATED, ""};
+    if (is_overdue(refill, set))
+        health.state = OP_HEALTH_FAILED;
+    if (health.state == OP_HEALTH_BLOCKED &&
+        (!refill->blocked || strcmp(set->meta.name, refill->blocked->meta.name) < 0))
+        refill->blocked = set;
     if (health.state > refill->worst.state)
         refill->worst = health;
     return (struct warm_set){set, kinds[health.state], health.message};
@@ -177,29 +190,19 @@ static void take_census(struct refill *refill, const struct cc_object_list *sets
     }
     census->wanted = refill->pool->replicas;
     census->unseen = (int)json_object_size(refill->notes->unseen);
-    census->can_create = !refill->template.reason;
+    refill->gives_way_to =
+        cc_arena_strdup(refill->arena, op_gives_way_to(refill->controller, refill->pool->base.meta.namespace));
+    census->can_create = !refill->template.reason && !refill->gives_way_to;
     census->is_blocked = census->can_create && cc_text_equal(refill->pool->status.ready.reason, CC_CLAIM_BLOCKED);
     census->is_backoff_over = is_backoff_over(refill);
 }
 
 /* --- acting ------------------------------------------------------------------------------------------------------- */
 
-/* It stays reserved until the cache shows its deletion, so that it is neither counted nor handed out. */
 CC_YIELDS static int delete_set(struct refill *refill, const struct warm_set *set, struct cc_err *err) {
-    struct op_pool *controller = refill->controller;
-    const struct cc_object_meta *meta = &set->object->meta;
-    const struct cc_object *cached cc_cleanup(op_object_unref_p) =
-        cc_cache_get(controller->options.sets, meta->namespace, meta->name);
-    if (cached != set->object || op_stock_is_reserved(&controller->stock, cached))
-        return cc_err_set(err, CC_CONFLICT, "delete CocoonSet %s: it has changed", meta->name);
-    op_stock_reserve(&controller->stock, set->object);
-    int rc = op_delete_version(controller, &cc_cocoonset_resource, set->object, err);
-    if (rc != 0) {
-        op_stock_release(&controller->stock, set->object);
-        op_pool_offer(controller, meta->namespace, refill->pool->base.meta.name);
-    } else if (set->kind == OP_WARM_FAILED) {
+    int rc = op_delete_warm_set(refill->controller, set->object, err);
+    if (rc == 0 && set->kind == OP_WARM_FAILED)
         warn(refill, OP_EVENT_WARM_SET_FAILED, cc_arena_printf(refill->arena, "deleted %s", set->message));
-    }
     return rc;
 }
 
@@ -251,6 +254,10 @@ static struct cc_pair explain(const struct refill *refill) {
         return (struct cc_pair){CC_POOL_FULL, "all sets are ready"};
     if (refill->failed_write || refill->worst.state == OP_HEALTH_BLOCKED)
         return (struct cc_pair){CC_CLAIM_BLOCKED, cc_text_or(refill->failed_write, refill->worst.message)};
+    if (refill->gives_way_to)
+        return (struct cc_pair){
+            CC_CLAIM_BLOCKED, cc_arena_printf(refill->arena, "CocoonSet %s waits for quota or a host, and comes first",
+                                              refill->gives_way_to)};
     if (failures > 0)
         return (struct cc_pair){failures > 1 ? CC_CLAIM_TEMPLATE_FAILED : CC_POOL_REPLACING, refill->notes->failure};
     if (refill->worst.state == OP_HEALTH_PROBING)
@@ -277,7 +284,7 @@ CC_YIELDS static int write_status(struct refill *refill, struct cc_err *err) {
     struct cc_cocoonpool_status status = {
         .observed_generation = pool->base.meta.generation,
         .replicas = (int32_t)refill->set_count,
-        .ready_replicas = refill->census.sets[OP_WARM_READY],
+        .ready_replicas = refill->census.sets[OP_WARM_READY] + refill->census.sets[OP_WARM_STAND_IN],
         .waiting_claims = (int32_t)op_stock_count_waiting(&controller->stock, pool),
         .selector = cc_arena_printf(refill->arena, CC_KEY_POOL_NAME "=%s,!" CC_KEY_CLAIM_UID, ref.name),
         .ready = pool->status.ready,
@@ -305,6 +312,8 @@ CC_YIELDS static int run(struct refill *refill, struct cc_err *err) {
         return rc;
     op_pool_sets_of(refill->controller, &refill->pool->base, &sets);
     take_census(refill, &sets);
+    if (refill->blocked)
+        op_give_way_notice(refill->controller, refill->blocked);
     rc = resize(refill, err);
     if (rc == CC_CANCELED)
         return rc;

@@ -11,7 +11,16 @@
 #define OP_POOL_BACKOFF_CAP_MS INT64_C(300000)
 
 /* An unclaimed set is one of these. A pool that is too large deletes them in this order. */
-enum op_warm_kind { OP_WARM_OUTDATED, OP_WARM_FAILED, OP_WARM_STARTING, OP_WARM_READY, OP_WARM_KINDS };
+enum op_warm_kind {
+    OP_WARM_OUTDATED,
+    OP_WARM_FAILED,
+    OP_WARM_STARTING,
+    OP_WARM_READY,
+    /* These two do not count towards the pool's size. */
+    OP_WARM_LEAVING,
+    OP_WARM_STAND_IN, /* outdated and ready in a rolling update: it serves claims until a current set is ready */
+    OP_WARM_KINDS,
+};
 
 struct op_pool_census {
     int wanted;

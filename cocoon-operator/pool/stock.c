@@ -80,18 +80,35 @@ size_t op_stock_count_waiting(const struct op_stock *stock, const struct cc_coco
     return json_object_size(line_of(stock, pool));
 }
 
-/* Several revisions are current only if a snapshot is deleted during a roll-out. The newest is then used first. */
-static json_t *current_sets(const struct op_stock *stock, const struct op_template *template) {
-    json_t *revisions = find(stock->ready, template->pool, template->pool->base.meta.uid), *sets, *found = NULL;
-    const char *revision;
-    json_object_foreach (revisions, revision, sets)
-        if (cc_text_starts_with(revision, template->revision))
-            found = sets;
-    return found;
+static json_t *revisions_of(const struct op_stock *stock, const struct op_template *template) {
+    return find(stock->ready, template->pool, template->pool->base.meta.uid);
 }
 
 size_t op_stock_count_ready(const struct op_stock *stock, const struct op_template *template) {
-    return json_object_size(current_sets(stock, template));
+    json_t *revisions = revisions_of(stock, template), *sets;
+    const char *revision;
+    size_t count = 0;
+    json_object_foreach (revisions, revision, sets)
+        if (template->pool->is_rolling || cc_text_starts_with(revision, template->revision))
+            count += json_object_size(sets);
+    return count;
+}
+
+/* The oldest set of the newest revision that has this prefix and an unreserved set. */
+static const char *find_unreserved(const struct op_stock *stock, json_t *revisions, const char *prefix) {
+    const char *revision, *uid, *found = NULL;
+    json_t *sets, *name;
+    json_object_foreach (revisions, revision, sets) {
+        if (!cc_text_starts_with(revision, prefix))
+            continue;
+        json_object_foreach (sets, uid, name) {
+            if (cc_json_bool(stock->reserved, uid))
+                continue;
+            found = json_string_value(name);
+            break;
+        }
+    }
+    return found;
 }
 
 static bool is_among_first(json_t *line, size_t count, const struct cc_cocoonclaim *claim) {
@@ -108,15 +125,12 @@ static bool is_among_first(json_t *line, size_t count, const struct cc_cocooncla
 
 const char *op_stock_choose(const struct op_stock *stock, const struct op_template *template,
                             const struct cc_cocoonclaim *claim) {
-    json_t *sets = current_sets(stock, template), *name;
-    const char *uid;
     if (template->pool->waits_when_empty &&
-        !is_among_first(line_of(stock, template->pool), json_object_size(sets), claim))
+        !is_among_first(line_of(stock, template->pool), op_stock_count_ready(stock, template), claim))
         return NULL;
-    json_object_foreach (sets, uid, name)
-        if (!cc_json_bool(stock->reserved, uid))
-            return json_string_value(name);
-    return NULL;
+    json_t *revisions = revisions_of(stock, template);
+    const char *current = find_unreserved(stock, revisions, template->revision);
+    return current || !template->pool->is_rolling ? current : find_unreserved(stock, revisions, "");
 }
 
 void op_stock_wake(const struct op_stock *stock, const struct op_template *template, struct cc_work_queue *claims) {

@@ -29,7 +29,7 @@ size_t op_stock_count_waiting(const struct op_stock *stock, const struct cc_coco
 /* Includes reserved sets, whose claims are still in the line. */
 size_t op_stock_count_ready(const struct op_stock *stock, const struct op_template *template);
 /* The name of the oldest set that is not reserved, valid until the stock changes. NULL if there is none, or if the pool
- * makes claims wait and those before this one need all of its sets. */
+ * makes claims wait and those before this one need all of its sets. A rolling update falls back on outdated ones. */
 const char *op_stock_choose(const struct op_stock *stock, const struct op_template *template,
                             const struct cc_cocoonclaim *claim);
 /* Enqueues as many claims from the head of the line as there are sets. It skips those that are being reconciled, or

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "guest/record.h"
+#include "meta/encryption_mode.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
@@ -107,6 +108,12 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
         rc = op_snapshot_request(step->reconcile, member, NULL, err);
     if (rc != 0 || outwaits(step))
         return rc;
+    if (step->reconcile->options->requires_encryption && !cc_manifest_key(stored->manifest))
+        op_snapshot_event(step->reconcile, CC_EVENT_WARNING, CC_EVENT_SNAPSHOT_NOT_ENCRYPTED,
+                          cc_arena_printf(arena,
+                                          "the memory of pod %s is in plain text, because it was saved without "
+                                          "encryption; run the set on a node that encrypts, and replace this snapshot",
+                                          member->pod_name));
     member->state = CC_SNAPSHOT_READY;
     member->digest = cc_arena_strdup(arena, stored->digest);
     const char *image = cc_recorded_image(&stored->manifest->annotations);

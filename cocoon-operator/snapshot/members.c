@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/claim.h"
 #include "meta/pod_metadata.h"
 #include "meta/reclaim_index.h"
 #include "meta/records.h"
@@ -56,9 +57,11 @@ CC_YIELDS static int read_set(struct op_snapshot_reconcile *reconcile, const cha
     int rc = cc_kube_get(reconcile->options->kube, &ref, &json, err);
     if (rc == 0)
         rc = cc_cocoonset_decode(json, ret, err);
-    if (rc == 0)
-        reconcile->set_spec = json_deep_copy(cc_json_member(json, "spec"));
-    return rc == CC_NOT_FOUND ? 0 : rc;
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    reconcile->set_spec = json_deep_copy(cc_json_member(json, "spec"));
+    reconcile->had_claim_variables = cc_claim_has_variables(&(*ret)->meta);
+    return 0;
 }
 
 CC_YIELDS static int resolve_pod(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {

@@ -17,6 +17,7 @@ struct op_snapshot_options {
     struct cc_metrics *metrics;
     const char *cluster_id; /* NULL = unknown */
     int64_t late_write_ms;  /* for which a request that has timed out may still take effect */
+    bool requires_encryption;
 };
 
 #endif

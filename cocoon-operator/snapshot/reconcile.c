@@ -85,6 +85,8 @@ int op_snapshot_write(struct op_snapshot_reconcile *reconcile, struct cc_err *er
     json_t *patch cc_cleanup(cc_json_decref_p) =
         json_pack("{s:{s:s}, s:o}", "metadata", "resourceVersion", reconcile->snapshot->base.meta.resource_version,
                   "status", changes);
+    if (reconcile->set_spec && reconcile->had_claim_variables)
+        cc_json_set_bool(changes, "hadClaimVariables", true);
     if (reconcile->set_spec)
         cc_json_set_new(changes, "setSpec", cc_take(reconcile->set_spec));
     int rc = json_object_size(changes) > 0 ? send(reconcile, "status", patch, err) : 0;

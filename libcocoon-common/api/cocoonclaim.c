@@ -1,5 +1,6 @@
 #include "api/cocoonclaim.h"
 
+#include "api/cocoonset_internal.h"
 #include "api/decode_internal.h"
 #include "api/ready_condition.h"
 #include "base/alloc.h"
@@ -62,6 +63,7 @@ static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_
     ret->pod_ip = cc_api_text(json, "podIP", arena);
     ret->is_warm = cc_json_bool(json, "warm");
     ret->deadline = cc_api_time(json, "deadline");
+    ret->losses = cc_losses_decode(cc_json_member(json, "stateLosses"), arena, &ret->loss_count);
     ret->ready = cc_ready_condition_decode(json, arena);
 }
 
@@ -93,6 +95,8 @@ json_t *cc_cocoonclaim_status_encode(const struct cc_cocoonclaim_status *status)
         cc_json_set_bool(json, "warm", status->is_warm);
     if (cc_wall_is_set(status->deadline))
         cc_json_set_text(json, "deadline", cc_rfc3339_seconds(status->deadline, time));
+    cc_json_set_new(json, "stateLosses",
+                    status->loss_count > 0 ? cc_losses_encode(status->losses, status->loss_count) : json_null());
     cc_ready_condition_encode(&status->ready, json);
     return json;
 }

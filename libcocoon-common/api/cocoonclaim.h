@@ -2,7 +2,7 @@
 #ifndef CC_API_COCOONCLAIM_H
 #define CC_API_COCOONCLAIM_H
 
-#include "api/pod.h"
+#include "api/cocoonset.h"
 
 /* Label of a claimed set: the UID of the claim that took it. A restore from a backup does not change it. */
 #define CC_KEY_CLAIM_UID "cocoonset.cocoonstack.io/claim-uid"
@@ -37,6 +37,8 @@ struct cc_cocoonclaim_status {
     bool is_warm;
     struct cc_wall deadline;
     struct cc_condition ready;
+    const struct cc_loss_status *losses; /* those of its set */
+    size_t loss_count;
 };
 
 struct cc_cocoonclaim {

@@ -55,6 +55,7 @@ static int decode_spec(const json_t *spec, struct cc_cocoonpool *pool, struct cc
         return cc_err_set(err, CC_INVALID, "spec.template.spec: must be an object");
     pool->waits_when_empty = cc_text_equal(cc_json_text(spec, "whenEmpty"), "Wait");
     pool->starts_on_claim = cc_text_equal(cc_json_text(spec, "commandStart"), "OnClaim");
+    pool->is_rolling = cc_text_equal(cc_json_text(spec, "updateStrategy"), "Rolling");
     if (duration && !cc_duration_parse(json_string_value(duration), &pool->max_claim_s))
         pool->max_claim_s = -1;
     for (size_t i = 0; i < json_array_size(labels) && i < CC_POOL_CLAIM_LABELS_MAX; i++)

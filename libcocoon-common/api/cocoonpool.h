@@ -37,6 +37,7 @@ struct cc_cocoonpool {
     const char *hash; /* of warm_spec and starts_on_claim */
     const char *from_snapshot;
     struct cc_cocoonpool_status status;
+    bool is_rolling; /* spec.updateStrategy */
 };
 static inline const struct cc_cocoonpool *cc_cocoonpool_of(const struct cc_object *object) {
     return (const struct cc_cocoonpool *)object;

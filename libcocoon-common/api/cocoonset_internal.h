@@ -14,5 +14,8 @@ void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struc
                                  struct cc_cocoonset *set);
 /* Fills set->unreadable, after everything else is decoded. */
 void cc_cocoonset_find_unreadable(const json_t *spec, struct cc_cocoonset *set);
+/* status.stateLosses, in the arena, and as a new reference. */
+struct cc_loss_status *cc_losses_decode(const json_t *array, struct cc_arena *arena, size_t *ret_count);
+json_t *cc_losses_encode(const struct cc_loss_status *losses, size_t count);
 
 #endif

@@ -71,15 +71,13 @@ static void decode_guests(const json_t *array, struct cc_arena *arena, struct cc
     }
 }
 
-static void decode_losses(const json_t *array, struct cc_arena *arena, struct cc_cocoonset_status *ret) {
-    size_t count = json_array_size(array);
+struct cc_loss_status *cc_losses_decode(const json_t *array, struct cc_arena *arena, size_t *ret_count) {
+    size_t count = *ret_count = json_array_size(array);
+    struct cc_loss_status *losses = count > 0 ? CC_ARENA_ARRAY(arena, struct cc_loss_status, count) : NULL;
 
-    if (count == 0)
-        return;
-    ret->losses = CC_ARENA_ARRAY(arena, struct cc_loss_status, count);
     for (size_t i = 0; i < count; i++) {
         const json_t *item = json_array_get(array, i);
-        struct cc_loss_status *loss = &ret->losses[ret->loss_count++];
+        struct cc_loss_status *loss = &losses[i];
 
         loss->pod_name = cc_api_text(item, "podName", arena);
         loss->vm_name = cc_api_text(item, "vmName", arena);
@@ -88,6 +86,7 @@ static void decode_losses(const json_t *array, struct cc_arena *arena, struct cc
         loss->message = cc_api_text(item, "message", arena);
         loss->time = cc_api_time(item, "time");
     }
+    return losses;
 }
 
 void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, struct cc_cocoonset_status *ret) {
@@ -104,7 +103,7 @@ void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, stru
         ret->lacks_counters |= !cc_json_member(json, COUNTERS[i]);
     decode_agents(cc_json_member(json, "agents"), arena, ret);
     decode_guests(cc_json_member(json, "guests"), arena, ret);
-    decode_losses(cc_json_member(json, "stateLosses"), arena, ret);
+    ret->losses = cc_losses_decode(cc_json_member(json, "stateLosses"), arena, &ret->loss_count);
     decode_toolboxes(cc_json_member(json, "toolboxes"), arena, ret);
     cc_conditions_decode(cc_json_member(json, "conditions"), arena, &ret->conditions, &ret->condition_count);
 }
@@ -159,11 +158,11 @@ static json_t *encode_guests(const struct cc_cocoonset_status *status) {
     return array;
 }
 
-static json_t *encode_losses(const struct cc_cocoonset_status *status) {
+json_t *cc_losses_encode(const struct cc_loss_status *losses, size_t count) {
     json_t *array = json_array();
 
-    for (size_t i = 0; i < status->loss_count; i++) {
-        const struct cc_loss_status *loss = &status->losses[i];
+    for (size_t i = 0; i < count; i++) {
+        const struct cc_loss_status *loss = &losses[i];
         json_t *object = json_object();
         char time[CC_RFC3339_BYTES];
 
@@ -212,7 +211,7 @@ json_t *cc_cocoonset_status_encode(const struct cc_cocoonset_status *status) {
     set_list(object, "toolboxes", toolboxes);
     set_list(object, "conditions", conditions);
     set_list(object, "guests", encode_guests(status));
-    set_list(object, "stateLosses", encode_losses(status));
+    set_list(object, "stateLosses", cc_losses_encode(status->losses, status->loss_count));
     return object;
 }
 

@@ -147,7 +147,8 @@ int cc_cocoonsnapshot_decode(const json_t *json, struct cc_object **ret, struct 
     decode_captured(snapshot);
     const json_t *agent = cc_json_path(json, "status", "setSpec", "agent", NULL);
     snapshot->had_variables =
-        json_array_size(cc_json_member(agent, "env")) + json_array_size(cc_json_member(agent, "envFrom")) > 0;
+        json_array_size(cc_json_member(agent, "env")) + json_array_size(cc_json_member(agent, "envFrom")) > 0 ||
+        cc_json_bool(cc_json_member(json, "status"), "hadClaimVariables");
     decode_status(cc_json_member(json, "status"), &snapshot->base.arena, &snapshot->status);
     *ret = &snapshot->base;
     return 0;

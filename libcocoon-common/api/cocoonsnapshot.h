@@ -55,7 +55,7 @@ struct cc_cocoonsnapshot {
     struct cc_snapshot_member *planned;
     size_t planned_count;
     struct cc_snapshot_captured captured;
-    bool had_variables; /* status.setSpec has env or envFrom */
+    bool had_variables; /* the set or its claim had env or envFrom */
     struct cc_cocoonsnapshot_status status;
 };
 static inline const struct cc_cocoonsnapshot *cc_cocoonsnapshot_of(const struct cc_object *object) {

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "api/cocoonpool.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -87,14 +88,18 @@ int cc_claim_record_encode(const struct cc_claim_record *record, struct cc_arena
 
 /* --- from the set to the pod -------------------------------------------------------------------------------------- */
 
-bool cc_pod_has_variables(const struct cc_pod *pod) {
-    const struct cc_container *container = cc_pod_agent_container(pod);
+bool cc_claim_has_variables(const struct cc_object_meta *meta) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_claim_record record;
 
-    cc_claim_record_of(&pod->base.meta, &arena, &record);
+    return cc_claim_record_of(meta, &arena, &record) && cc_env_is_declared(record.env_from, record.env);
+}
+
+bool cc_pod_has_variables(const struct cc_pod *pod) {
+    const struct cc_container *container = cc_pod_agent_container(pod);
+
     return container &&
-           (cc_env_is_declared(container->env_from, container->env) || cc_env_is_declared(record.env_from, record.env));
+           (cc_env_is_declared(container->env_from, container->env) || cc_claim_has_variables(&pod->base.meta));
 }
 
 bool cc_is_pooled(const struct cc_object_meta *meta) {
@@ -125,6 +130,13 @@ void cc_claim_pod_metadata(const struct cc_object_meta *set, const struct cc_obj
         return;
     copy_annotation(set, CC_KEY_CLAIM_RECORD, present, metadata);
     cc_pod_metadata_labels(&record.labels, present, metadata);
+}
+
+void cc_pool_pod_label(const struct cc_object_meta *set, const struct cc_object_meta *present, json_t *metadata) {
+    const struct cc_owner_reference *owner = cc_object_controller(set);
+
+    cc_pod_metadata_put(metadata, present, "labels", CC_KEY_POOL_NAME,
+                        owner && cc_text_equal(owner->kind, cc_cocoonpool_resource.kind) ? owner->name : NULL);
 }
 
 void cc_claim_keep_labels(const struct cc_object_meta *present, json_t *metadata) {

@@ -44,6 +44,8 @@ bool cc_claim_record_parse(const char *text, struct cc_arena *arena, struct cc_c
 /* The record on a set or a pod. */
 bool cc_claim_record_of(const struct cc_object_meta *meta, struct cc_arena *arena, struct cc_claim_record *ret);
 
+/* That record has env or envFrom. */
+bool cc_claim_has_variables(const struct cc_object_meta *meta);
 /* The pod's container or its claim has env or envFrom. */
 bool cc_pod_has_variables(const struct cc_pod *pod);
 
@@ -54,6 +56,8 @@ bool cc_starts_on_claim(const struct cc_object_meta *meta);
 /* What the main pod takes from its set: both annotations and the claim's labels, in the manner of meta/pod_metadata.h.
  * It removes nothing, so a stale set does no harm. A claim that leaves the node nothing to do is not copied. */
 void cc_claim_pod_metadata(const struct cc_object_meta *set, const struct cc_object_meta *present, json_t *metadata);
+/* Likewise: the main pod has CC_KEY_POOL_NAME while a pool owns its set, for the selector of the scale subresource. */
+void cc_pool_pod_label(const struct cc_object_meta *set, const struct cc_object_meta *present, json_t *metadata);
 /* Takes the labels of the pod's claim out of a patch from spec.podMetadata, which they override. */
 void cc_claim_keep_labels(const struct cc_object_meta *present, json_t *metadata);
 

@@ -288,8 +288,10 @@ static int build_agent(const struct cc_cocoonset *set, int32_t slot, const struc
     *ret = build_pod(
         build_metadata(set, pod_name, cc_role_from_slot(slot), cc_arena_printf(arena, "%d", slot), &annotations), spec);
     add_metadata_of_set(set, NULL, arena, *ret);
-    if (slot == 0)
+    if (slot == 0) {
         cc_claim_pod_metadata(&set->base.meta, NULL, json_object_get(*ret, "metadata"));
+        cc_pool_pod_label(&set->base.meta, NULL, json_object_get(*ret, "metadata"));
+    }
     return 0;
 }
 

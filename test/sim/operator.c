@@ -14,6 +14,7 @@
 #include "oci/late_write.h"
 #include "kube/event_recorder.h"
 #include "kube/leader.h"
+#include "api/node.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
 #include "obs/metrics.h"
@@ -30,7 +31,7 @@ struct sim_operator_core {
     struct sim_daemon *daemon;
     struct cc_metrics *metrics;
     struct cc_event_recorder *events;
-    struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims;
+    struct cc_cache *sets, *pods, *hibernations, *snapshots, *pools, *claims, *nodes;
     size_t hibernations_by_pod;
     struct op_vm_locks vm_locks;
     struct op_base_sweeper bases;
@@ -121,6 +122,7 @@ static void set_up(struct sim_operator_core *core) {
 static void set_up_pools(struct sim_operator_core *core) {
     core->pools = new_cache(core, &cc_cocoonpool_resource, NULL);
     core->claims = new_cache(core, &cc_cocoonclaim_resource, NULL);
+    core->nodes = new_cache(core, &cc_node_resource, NULL);
     struct op_pool_options options = {
         .kube = &core->daemon->kube,
         .sets = core->sets,
@@ -130,10 +132,13 @@ static void set_up_pools(struct sim_operator_core *core) {
         .snapshots = core->snapshots,
         .events = core->events,
         .metrics = core->metrics,
+        .nodes = core->nodes,
+        .refused_pods = {op_cocoonset_has_refused_pod, op_cocoonset_retry, core->cocoonset},
     };
     core->pool = op_pool_new(core->daemon->world->loop, &options);
     cc_cache_start(core->pools);
     cc_cache_start(core->claims);
+    cc_cache_start(core->nodes);
 }
 
 CC_YIELDS static int sync_caches(struct sim_operator_core *core, struct cc_err *err) {
@@ -259,6 +264,7 @@ void sim_operator_free(struct sim_daemon *daemon) {
     cc_cache_free(core->snapshots);
     cc_cache_free(core->pools);
     cc_cache_free(core->claims);
+    cc_cache_free(core->nodes);
     op_pool_free(core->pool);
     op_snapshot_free(core->snapshot);
     op_hibernation_free(core->hibernation);

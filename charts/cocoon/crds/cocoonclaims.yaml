@@ -255,6 +255,38 @@ spec:
                 description: When the pool's maxClaimDuration ends for this claim.
                 type: string
                 format: date-time
+              stateLosses:
+                description: The losses of guest memory that the claim's set reports.
+                # BEGIN stateLosses, written by hack/sync-crds
+                type: array
+                items:
+                  type: object
+                  required:
+                  - podName
+                  properties:
+                    podName:
+                      description: Name of the pod.
+                      type: string
+                    vmName:
+                      description: Name of the VM.
+                      type: string
+                    vmID:
+                      description: Id of the VM that ran the lost guest, if known.
+                      type: string
+                    time:
+                      description: When the node or the operator noticed the loss.
+                      type: string
+                      format: date-time
+                    cause:
+                      description: One word, such as PodReplaced, SnapshotGone, ImageChanged, VMStopped, VMGone or OlderSnapshot.
+                      type: string
+                    message:
+                      description: What happened, and where a copy may be left.
+                      type: string
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - podName
+                # END
               conditions:
                 description: >-
                   Ready is true while the guest runs with all that the claim brings, and otherwise names the cause.

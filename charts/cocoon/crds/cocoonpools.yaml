@@ -73,6 +73,13 @@ spec:
                 type: string
                 default: Create
                 enum: [Create, Wait]
+              updateStrategy:
+                description: >-
+                  What claims get after an edit of the template. With Recreate, only sets of the new template. With
+                  Rolling, the ready sets of an earlier template serve until new ones are ready.
+                type: string
+                default: Recreate
+                enum: [Recreate, Rolling]
               maxClaimDuration:
                 description: >-
                   A claim and its set are deleted this long after the claim got the set, such as 24h. An edit applies

@@ -146,6 +146,9 @@ spec:
                 description: >-
                   The CocoonSet that the VMs belonged to.
                 type: string
+              hadClaimVariables:
+                description: True if that set had a claim with env or envFrom, whose values may be in the snapshot.
+                type: boolean
               setSpec:
                 description: >-
                   The spec of that set, from which kubectl cocoon fork makes a new one.

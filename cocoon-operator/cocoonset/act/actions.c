@@ -15,6 +15,7 @@
 #include "obs/log.h"
 #include "plan/decide.h"
 #include "plan/status.h"
+#include "plan/waiting.h"
 #include "pods/live.h"
 
 #define DELETE_ATTEMPTS 5 /* on a pod that is written to meanwhile */
@@ -258,8 +259,8 @@ void op_announce(struct op_pass *pass, const struct op_view *view, const struct 
                       CC_KEY_DISCARD_SNAPSHOT);
         break;
     case OP_NOTICE_EVICTING:
-        op_pass_wait_for(pass, "Evicting", "pod %s is being evicted from node %s; its guest %s", name, pod->node_name,
-                         describe_eviction(pass, pod));
+        op_pass_wait_for(pass, OP_REASON_EVICTING, "pod %s is being evicted from node %s; its guest %s", name,
+                         pod->node_name, describe_eviction(pass, pod));
         break;
     case OP_NOTICE_REPLACING_POD:
         op_drift_of(pass->set, guest->owned, &field);

@@ -21,6 +21,8 @@
 #include "obs/log.h"
 #include "plan/status.h"
 
+#define REFUSED_RETRY_MS 30000 /* nothing tells the operator when a quota has space again */
+
 struct job {
     struct op_pass *pass;
     struct op_creation *item;
@@ -286,12 +288,13 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
         cc_log_info("pod created", CC_KV("pod", ref.name),
                     CC_KV("restore", cc_json_text(annotations_of(job->pod), CC_KEY_RESTORE)));
     }
-    if (rc == CC_TIMEOUT || (rc != 0 && rc != CC_EXISTS && err->status == 504))
+    bool may_arrive = rc != 0 && rc != CC_EXISTS && cc_write_may_arrive_late(err);
+    if (may_arrive)
         op_late_create_note_timeout(pass, job->vm_name);
     if (rc == CC_EXISTS)
         job->failure.code = check_existing(job, &job->failure);
     /* The record stays as it is if a pod of ours may exist. */
-    if (rc == 0 || rc == CC_OUTCOME_UNKNOWN || rc == CC_TIMEOUT || rc == CC_CANCELED)
+    if (rc == 0 || may_arrive || rc == CC_CANCELED)
         job->snapshot = NULL;
     return rc == 0 || rc == CC_EXISTS ? 0 : name_guest(job, err);
 }
@@ -315,6 +318,16 @@ CC_YIELDS static int store(struct op_pass *pass, const struct job *first, bool w
     return rc == 0 && first->is_prepared && phase ? op_pass_confirm_set(pass, err) : rc;
 }
 
+static void note_refusal(struct op_pass *pass, bool is_refused) {
+    struct op_notes *all = &pass->controller->notes;
+    struct op_set_notes *notes = is_refused ? op_notes_put(all, pass->set) : op_notes_find(all, pass->set);
+
+    if (notes)
+        notes->has_refused_pod = is_refused;
+    if (is_refused)
+        op_pass_recheck_after(pass, REFUSED_RETRY_MS);
+}
+
 int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count, struct cc_err *err) {
     struct job *jobs cc_cleanup(cc_free_p) = cc_xcalloc(count, sizeof *jobs);
     json_t *starting cc_cleanup(cc_json_decref_p) = op_starting_pods_load(pass);
@@ -334,8 +347,10 @@ int op_create_pods(struct op_pass *pass, struct op_creation *items, size_t count
         rc = op_losses_flush(pass, err);
     if (rc == 0 && op_pass_is_overtaken(pass))
         rc = cc_err_set(err, CC_CONFLICT, "the spec was edited meanwhile");
-    if (rc == 0)
+    bool posts = rc == 0;
+    if (posts)
         rc = for_each(jobs, count, post, err);
+    note_refusal(pass, posts && rc != 0 && err->status == 403);
     if (rc == 0)
         rc = op_losses_flush(pass, err);
     if (rc == 0)

@@ -90,6 +90,8 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
         add_record(pass, owned, toolbox, metadata);
         cc_pod_network_metadata(pass->set, toolbox, meta, metadata);
     }
+    if (owned == pass->pods.main)
+        cc_pool_pod_label(&pass->set->base.meta, meta, metadata);
     if (pass->set->has_spec && cc_pod_is_managed(pod)) {
         cc_pod_metadata_disruption(pass->set, cc_os_can_hibernate(cc_pod_annotation(pod, CC_KEY_OS)), meta, metadata);
         op_owner_metadata(pass, meta, metadata);

@@ -4,7 +4,6 @@
 
 #include "cocoonset/pass/pass.h"
 
-#define OP_EVENT_SNAPSHOT_NOT_ENCRYPTED "SnapshotNotEncrypted"
 #define OP_EVENT_SNAPSHOT_NOT_SHARED "SnapshotNotShared"
 
 /* Names a pod whose node saves in plain text, at most once in ten minutes. */

@@ -38,6 +38,7 @@ struct op_set_notes {
     struct cc_mono pin_sweep_due;    /* see late_pins.h; 0 = none is pending */
     bool is_new;                     /* this process has added its finalizer; noted only before takeover_ends */
     bool has_displaced_pin;          /* this process has requested a copy of one, which the cache may lack */
+    bool has_refused_pod;            /* the API server has forbidden the last create of one */
     bool knows_checkpoints;          /* the cache has once agreed with the server about them */
 };
 

@@ -43,8 +43,9 @@ static void start(void) {
         t.caches[i] = cc_cache_new(
             t.loop, &(struct cc_cache_options){.kube = &t.kube, .selection = {.resource = kinds[i], .namespace = ""}});
     t.metrics = cc_metrics_new();
-    t.controller = op_pool_new(t.loop, &(struct op_pool_options){&t.kube, NULL, t.caches[0], t.caches[1], t.caches[2],
-                                                                 t.caches[3], t.caches[4], t.events, t.metrics});
+    t.controller =
+        op_pool_new(t.loop, &(struct op_pool_options){&t.kube, NULL, t.caches[0], t.caches[1], t.caches[2], t.caches[3],
+                                                      t.caches[4], t.events, .metrics = t.metrics});
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++)
         cc_cache_start(t.caches[i]);
     pass_ms(1);

@@ -1,5 +1,6 @@
 #include "provider/ops/eviction.h"
 
+#include "api/cocoonpool.h"
 #include "base/text.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
@@ -161,6 +162,19 @@ static bool is_published(struct vk_entry *entry) {
     return (!entry->published.endpoint || vk_endpoint_clear(entry)) && vk_lifecycle_flush(entry) != VK_WRITE_FAILED;
 }
 
+static bool has_patience(struct vk_entry *entry) {
+    if (entry->operator_wait_ends.ns == 0)
+        entry->operator_wait_ends = cc_mono_add_ms(cc_now_mono(), OPERATOR_WAIT_MS);
+    return cc_mono_is_before(cc_now_mono(), entry->operator_wait_ends);
+}
+
+/* The operator either deletes an unclaimed set or gives it to a claim, and the set's version decides between the two.
+ * Only an operator that does so sets the label. */
+static bool is_about_to_be_replaced(struct vk_op *op) {
+    return op->entry->vm && cc_strmap_has(&op->pod->base.meta.labels, CC_KEY_POOL_NAME) && has_patience(op->entry) &&
+           vk_set_is_unclaimed(op);
+}
+
 /* The operator deletes the tag of a guest that has resumed. If that is under way, it could delete the next push. An
  * operator that records the eviction has finished; one that stays silent is taken to be down. The guest keeps running.
  */
@@ -171,9 +185,7 @@ static int wait_for_operator(struct vk_op *op, struct cc_err *err) {
     if (!vk_registry(op->provider) || !entry->vm || !has_set(op) || cc_pod_is_hibernating(op->pod) ||
         cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED))
         return 0;
-    if (entry->operator_wait_ends.ns == 0)
-        entry->operator_wait_ends = cc_mono_add_ms(cc_now_mono(), OPERATOR_WAIT_MS);
-    if (!cc_mono_is_before(cc_now_mono(), entry->operator_wait_ends))
+    if (!has_patience(entry))
         return 0;
     if (vk_tag_look_up(op, CC_TAG_HIBERNATE, &tag, err) != 0)
         return cc_err_wrap(err, "reach the registry before vm %s is stopped", op->spec.vm_name);
@@ -212,6 +224,8 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
     bool is_new = !entry->is_evicted;
 
     track(op, vm);
+    if (is_new && entry->state.phase != VK_PHASE_HIBERNATING && is_about_to_be_replaced(op))
+        return hold(op, "its pool is about to replace the unclaimed guest", err);
     /* A hibernate that the last process began has passed this point. */
     if (is_new && entry->state.phase != VK_PHASE_HIBERNATING && wait_for_operator(op, err) != 0)
         return err->code;

@@ -1,5 +1,6 @@
 #include "provider/ops/pod_set.h"
 
+#include "api/cocoonpool.h"
 #include "api/cocoonset.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -59,6 +60,16 @@ bool vk_set_is_replaced(struct vk_op *op) {
     json_t *set cc_cleanup(cc_json_decref_p) = NULL;
 
     return read_set(op, &set, &(struct cc_err){0}) == 0 && is_another_set(op, set);
+}
+
+bool vk_set_is_unclaimed(struct vk_op *op) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || read_set(op, &set, &(struct cc_err){0}) != 0)
+        return false;
+    const json_t *owner = json_array_get(cc_json_path(set, "metadata", "ownerReferences", NULL), 0);
+
+    return cc_text_equal(cc_json_text(owner, "kind"), cc_cocoonpool_resource.kind);
 }
 
 int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err) {

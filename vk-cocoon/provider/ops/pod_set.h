@@ -10,6 +10,8 @@ CC_YIELDS bool vk_set_is_going(struct vk_op *op);
 /* Asks the API server; the pod must have a set. True: another one has its name, so no operator writes to this pod any
  * more. False also when that is unknown. */
 CC_YIELDS bool vk_set_is_replaced(struct vk_op *op);
+/* Asks the API server. True: a pool owns the set, so nobody has used its guests. False also when that is unknown. */
+CC_YIELDS bool vk_set_is_unclaimed(struct vk_op *op);
 /* Asks the API server. *ret: the set stays, and its spec.disruptionPolicy is not `discard`. An error means unknown. */
 CC_YIELDS CC_MUST_USE int vk_set_keeps_evicted_guests(struct vk_op *op, bool *ret, struct cc_err *err);
 /* Asks the API server; the pod must have a set. *ret: its status lists the pod's guest, or the set is gone. */

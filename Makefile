@@ -119,6 +119,7 @@ $(BUILD)/obj/vk-cocoon/%.o: EXTRA_CFLAGS = -Wconversion -Ivk-cocoon
 $(BUILD)/obj/kubectl-cocoon/%.o: EXTRA_CFLAGS = -Wconversion -Ikubectl-cocoon
 $(BUILD)/obj/test/cocoon-sim/%.o: EXTRA_CFLAGS = -Itest/cocoon-sim -Icocoon-qemu
 $(BUILD)/obj/test/sim/%.o: EXTRA_CFLAGS = -Itest -Itest/sim -Ivk-cocoon -Icocoon-operator
+$(BUILD)/obj/test/sim/rights.o: CPPFLAGS += -DCC_TEST_TEMPLATES='"$(CURDIR)/charts/cocoon/templates"'
 $(BUILD)/obj/test/support/%.o: EXTRA_CFLAGS = -Itest
 $(BUILD)/obj/test/support/fake_kube_schema.o: EXTRA_CFLAGS = -Itest -DCC_TEST_CRDS='"$(CURDIR)/charts/cocoon/crds"'
 $(BUILD)/obj/test/support/node/%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon

@@ -177,6 +177,12 @@ class Case:
         self.kubectl("drain", node.name, "--ignore-daemonsets", f"--timeout={seconds}s")
         expect(f"VMs on {node.name} when the drain has returned", sorted(node.vms()), [])
 
+    def limit_pods(self, count):
+        """With a ResourceQuota."""
+        hard = {"pods": str(count)}
+        self.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "pods"}, "spec": {"hard": hard}})
+        wait("the quota", PATIENCE, lambda: self.api.get(f"{self.core}/resourcequotas/pods")["status"].get("hard") == hard)
+
     def start(self, *manifests, stay_awake=False):
         """Applies sets, and returns {pod name: boot id} once they run. On a busy machine that may take longer than
         spec.idle allows, so such a set is kept awake until then, or with stay_awake until the test says otherwise."""

@@ -38,6 +38,21 @@ def fill_pool(case, pool):
     wait("the pool is full", PATIENCE, lambda: case.api.get(path).get("status", {}).get("readyReplicas") == pool["spec"]["replicas"])
 
 
+def await_pool(case, reason, ready, name="pool"):
+    def is_reached():
+        pool = case.api.get(f"{pools_of(case)}/{name}")
+        status = pool.get("status", {})
+        expect(f"the status {status}", (status.get("observedGeneration"), status.get("readyReplicas"), [
+            c["reason"] for c in status.get("conditions", [])]), (pool["metadata"]["generation"], ready, [reason]))
+        return True
+    wait(f"pool {name} is {reason}", PATIENCE, is_reached, 0.3)
+
+
+def warm_sets(case):
+    return [found["metadata"]["name"] for found in case.api.get(case.sets)["items"] if "deletionTimestamp" not in found["metadata"]
+            and any(owner["kind"] == "CocoonPool" for owner in found["metadata"].get("ownerReferences", []))]
+
+
 def await_claim(case, name, reason=None, words=""):
     """Until it is Ready, or not Ready for that reason. Returns its status."""
     def find():

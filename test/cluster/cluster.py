@@ -15,9 +15,12 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 import urllib.error
 import urllib.request
+
+import rights
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 # Images with a kernel: a plain container image does not boot.
@@ -210,7 +213,7 @@ class Node:
                         COCOON_SIM_SUBNET=self.subnet)
         sim = cluster.build / "cocoon-sim"
         vk_env = dict(
-            self.env, KUBECONFIG=str(cluster.kubeconfig), OCI_REGISTRY=cluster.oci_registry, VK_NODE_NAME=self.name,
+            self.env, KUBECONFIG=cluster.daemon_kubeconfig("vk-cocoon"), OCI_REGISTRY=cluster.oci_registry, VK_NODE_NAME=self.name,
             VK_ALLOWED_IMAGE_URLS="https://images.example",
             VK_GUEST_NETWORK="Off",  # these nodes share one network namespace, and would replace each other's tables
             VK_LATE_WRITE_SECONDS="0",  # each injected timeout would take a minute; the simulator tests that wait
@@ -369,6 +372,8 @@ class Cluster:
         self.registry = self.operator = None
         self.nodes, self.node_count = [], nodes
         self.forwarders = []
+        self.expected_refusals = []  # patterns for lines of rights.refusals(); any other fails stop()
+        self.accounts_lock = threading.Lock()
 
     # --- start and stop ---------------------------------------------------------------------------------------------
     def new_node(self, number):
@@ -382,8 +387,21 @@ class Cluster:
         return Daemon(name, [shutil.which("docker-registry"), "serve", config],
                       {k: v for k, v in self.env.items() if not k.startswith("REGISTRY_")}, self.dir / f"{name}.log")
 
+    def daemon_kubeconfig(self, daemon):
+        """The path of one with the chart's roles for "cocoon-operator" or "vk-cocoon"."""
+        with self.accounts_lock:
+            if self.kubeconfig.exists() and not (self.dir / f"{daemon}.own.kubeconfig").exists():
+                self.kubectl("create", "--validate=false", "-f", "-", input=rights.manifests(REPO))
+                for name in rights.DAEMONS:
+                    token = self.kubectl("-n", rights.NAMESPACE, "create", "token", name, "--duration=8760h").strip()
+                    path = self.dir / f"{name}.own.kubeconfig"
+                    path.touch(0o600)
+                    path.write_text(re.sub(r'token: ".*?"', f'token: "{token}"', self.kubeconfig.read_text()))
+        return str(self.dir / f"{daemon}.own.kubeconfig")
+
     def start_servers(self):
-        subprocess.run([REPO / "hack/kube", "start", self.dir / "kube"], check=True, env=self.env)
+        flags = f"{rights.audit_flags(self.dir)} {self.env.get('KUBE_APISERVER_FLAGS', '')}"
+        subprocess.run([REPO / "hack/kube", "start", self.dir / "kube"], check=True, env=dict(self.env, KUBE_APISERVER_FLAGS=flags))
         line = (self.dir / "kube/env").read_text().splitlines()[1]
         self.env["PATH"] = line.split("=", 1)[1].split(":$PATH")[0] + ":" + self.env["PATH"]
         self.env["KUBECONFIG"] = str(self.kubeconfig)
@@ -400,6 +418,8 @@ class Cluster:
         self.metrics_port, self.health_port = free_ports(2)
         env = dict(self.env, OCI_REGISTRY=self.oci_registry, LATE_WRITE_WAIT="1s",  # the simulator tests the full wait
                    OPERATOR_LOG_LEVEL=os.environ.get("OPERATOR_LOG_LEVEL", "info"))
+        if env["KUBECONFIG"] == str(self.kubeconfig):
+            env["KUBECONFIG"] = self.daemon_kubeconfig("cocoon-operator")
         self.operator = Daemon("cocoon-operator",
                                [self.build / "cocoon-operator", self.election_flag,
                                 f"--metrics-bind-address=127.0.0.1:{self.metrics_port}",
@@ -500,6 +520,8 @@ class Cluster:
             forwarder.kill()
             forwarder.wait()
         subprocess.run([REPO / "hack/kube", "stop", self.dir / "kube"], check=False, env=self.env)
+        problems += [f"the API server refused {request}" for request in rights.refusals(self.dir)
+                     if not any(re.search(pattern, request) for pattern in self.expected_refusals)]
         if remove:
             shutil.rmtree(self.dir, ignore_errors=True)
         if problems:

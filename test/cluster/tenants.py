@@ -128,13 +128,5 @@ class TenantCluster(SharedCluster):
             install_policies(self, *self.settings)
         self.agent, self.as_operator = Account(self, NODES, "vk-cocoon"), Account(self, SYSTEM, "cocoon-operator")
 
-    def start_daemons(self):
-        usual = self.env
-        self.env = dict(usual, KUBECONFIG=str(self.as_operator.kubeconfig))
-        try:
-            super().start_daemons()
-        finally:
-            self.env = usual
-
-    def add_node(self, **environment):
-        return super().add_node(**{"KUBECONFIG": str(self.agent.kubeconfig), **environment})
+    def daemon_kubeconfig(self, daemon):
+        return str((self.agent if daemon == "vk-cocoon" else self.as_operator).kubeconfig)

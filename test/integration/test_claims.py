@@ -70,6 +70,7 @@ def secrets_follow_their_guests(case):
 
 
 def missing_right_secret_and_key(case):
+    case.cluster.expected_refusals.append(f"vk-cocoon get {case.core}/secrets/late")
     case.add_node()
     fill_pool(case, cocoonpool(case))
     guests = case.boot_ids()

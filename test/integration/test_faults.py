@@ -297,24 +297,24 @@ class World(Cluster):
                 raise Mismatch(f"{daemon.name} ended with status {status}")
         api_port, registry_port = free_ports(2)
         secure = int((self.dir / "kube/apiserver.port").read_text())
-        token = (self.dir / "kube/tokens.csv").read_text().split(",")[0]
         common = {"host": "127.0.0.1", "seed": seed, "rate": rate}
-        kinds = {"api": {"port": api_port, "upstream": secure, "ca": str(self.dir / "kube/certs/apiserver.crt"), "token": token},
+        kinds = {"api": {"port": api_port, "upstream": secure, "ca": str(self.dir / "kube/certs/apiserver.crt")},
                  "registry": {"port": registry_port, "upstream": int(self.registry_url.rsplit(":", 1)[1])}}
         self.proxies = {}
         for name, options in kinds.items():
             options = {"name": name, **common, **options, "report": str(self.dir / f"{name}.json")}
             self.proxies[name] = Daemon(f"proxy-{name}", [sys.executable, ROOT / "test/cluster/fault_proxy.py", json.dumps(options)],
                                         self.env, self.dir / f"proxy-{name}.log").start()
-        broken = self.dir / "broken.kubeconfig"
-        broken.write_text(f"""apiVersion: v1
+        for daemon in self.daemons():
+            broken = self.dir / f"{daemon.name}.broken.kubeconfig"
+            token = pathlib.Path(daemon.env["KUBECONFIG"]).read_text().split('token: "')[1].split('"')[0]
+            broken.write_text(f"""apiVersion: v1
 kind: Config
 clusters: [{{name: t, cluster: {{server: "http://127.0.0.1:{api_port}"}}}}]
-users: [{{name: t, user: {{}}}}]
+users: [{{name: t, user: {{token: "{token}"}}}}]
 contexts: [{{name: t, context: {{cluster: t, user: t}}}}]
 current-context: t
 """)
-        for daemon in self.daemons():
             daemon.env = dict(daemon.env, KUBECONFIG=str(broken), OCI_REGISTRY=f"127.0.0.1:{registry_port}/cocoon")
         time.sleep(0.5)
         for daemon in self.daemons():

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "late_requests.h"
 #include "quotas.h"
+#include "rights.h"
 
 #define BODY_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define HELD_POLL_MS 50
@@ -79,6 +80,16 @@ static int refuse(const struct sim_passage *passage, struct cc_kube_answer *ret,
     }
 }
 
+/* How a request that takes effect later looks to the daemon. */
+static int give_up(struct sim_daemon *daemon, struct cc_kube_answer *ret, struct cc_err *err) {
+    uint64_t way = sim_random_below(&daemon->world->faults_random, 3);
+
+    if (way == 0)
+        return cc_err_set(err, CC_OUTCOME_UNKNOWN, "connection reset by peer");
+    answer_status(daemon, way == 1 ? 502 : 504, way == 1 ? "" : "Timeout", 0, ret);
+    return 0;
+}
+
 /* --- requests ----------------------------------------------------------------------------------------------------- */
 
 /* is_late: the server does not get it now. */
@@ -138,7 +149,8 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
         return rc;
     if (passage.way == SIM_WAY_REFUSED || (writes && daemon->is_read_only))
         return refuse(&passage, ret, err);
-    if (sim_quota_refuses(daemon->world, exchange->method, exchange->path)) {
+    if (!sim_rights_allow(daemon, exchange->method, exchange->path) ||
+        sim_quota_refuses(daemon->world, exchange->method, exchange->path)) {
         answer_status(daemon, 403, "Forbidden", 0, ret);
         return 0;
     }
@@ -146,10 +158,8 @@ static int port_open(void *ctx, const struct cc_kube_exchange *exchange, struct 
 
     if (writes)
         look_at_write(daemon, exchange, is_late);
-    if (is_late) {
-        answer_status(daemon, 504, "Timeout", 0, ret);
-        return 0;
-    }
+    if (is_late)
+        return give_up(daemon, ret, err);
     sim_clock_use(NULL);
     rc = server.ops->open(server.ctx, exchange, &answer, err);
     sim_daemon_use_clock(daemon);

@@ -88,7 +88,7 @@ CC_YIELDS static void await_signals(void *arg) {
     struct program *program = (struct program *)arg;
     int number;
 
-    if (cc_signal_wait_terminate(&number, NULL) == 0)
+    if (cc_signal_wait_interactive(&number, NULL) == 0)
         cc_fiber_cancel(program->main_fiber);
 }
 

@@ -298,11 +298,12 @@ def plugin(case):
         status, out, errors = user.run(*words, *arguments)
         expect_in(f"output of {arguments}", text, out + errors)
         expect("exit code and claims", (status, user.claims()), (code, []))
-    for arguments, stream in ((["empty"], "stderr"), (["pool", "--", *sh("echo started; sleep 999")], "stdout")):
-        process = user.spawn(*words, *arguments)
+    command = ["pool", "--", *sh("echo started; sleep 999")]
+    for arguments, stream, number in ((["empty"], "stderr", signal.SIGTERM), (command, "stdout", signal.SIGTERM), (command, "stdout", signal.SIGHUP)):
+        process = user.spawn("env", "--default-signal=HUP", *words, *arguments)
         getattr(process, stream).readline()
         expect("claims before the signal", len(user.claims()), 1)
-        process.terminate()
+        process.send_signal(number)
         expect_in("its output", "interrupted", process.communicate(timeout=PATIENCE)[1])
         expect("exit code and claims", (process.returncode, user.claims()), (1, []))
     pod = json.loads(user.run(*words, "cpool/pool", "--pod-label=tier=one", "-ojson")[1])["status"]["podName"]

@@ -103,7 +103,7 @@ static bool edit_pool(struct sim_world *world) {
     static const char *const edits[] = {
         "'replicas':0",
         "'replicas':1,'whenEmpty':'Wait'",
-        "'replicas':2,'whenEmpty':'Wait'",
+        "'replicas':2,'whenEmpty':'Wait','updateStrategy':'Rolling'",
         "'replicas':2,'whenEmpty':'Create'",
         "'replicas':3,'maxClaimDuration':null",
         "'maxClaimDuration':'90s'",

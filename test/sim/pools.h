@@ -53,6 +53,8 @@ CC_YIELDS void sim_pool_users_run(void *arg);
 CC_YIELDS void story_pool_claim(struct sim_world *world);
 CC_YIELDS void story_pool_empty(struct sim_world *world);
 CC_YIELDS void story_pool_edit(struct sim_world *world);
+CC_YIELDS void story_pool_gives_way(struct sim_world *world);
+CC_YIELDS void story_pool_drain(struct sim_world *world);
 CC_YIELDS void story_pool_late_hand_over(struct sim_world *world);
 CC_YIELDS void story_pool_late_create(struct sim_world *world);
 CC_YIELDS void story_pool_late_delete(struct sim_world *world);

@@ -395,6 +395,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"pool-claim", "a claim brings a Secret to a command, pauses and outlives its pool", 1, story_pool_claim},
     {"pool-empty", "claims find a pool empty, and expire", 1, story_pool_empty},
     {"pool-edit", "a claim follows an edit of the template", 1, story_pool_edit},
+    {"pool-gives-way", "a paused claim resumes when the refill has its quota", 1, story_pool_gives_way},
+    {"pool-drain", "a guest is claimed just as its pod is evicted", 2, story_pool_drain},
     {"pool-late-hand-over", "a hand-over arrives when another claim has the set", 1, story_pool_late_hand_over},
     {"pool-late-create", "a set is created for a claim that has another by then", 1, story_pool_late_create},
     {"pool-late-delete", "a pool's delete arrives when the set is claimed", 1, story_pool_late_delete},

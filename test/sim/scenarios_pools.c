@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "pools.h"
+#include "quotas.h"
 #include "scenarios.h"
 
 #define POLL_MS 10
@@ -64,6 +65,41 @@ void story_pool_empty(struct sim_world *world) {
     story_settle(world);
     if (sim_claim(world, 0))
         sim_violation(world, "m", "a claim outlives maxClaimDuration");
+    delete_all(world);
+}
+
+static bool is_claim_ready(const struct sim_world *world) {
+    return *sim_text(sim_claim(world, 0), "status", "podIP") != '\0';
+}
+
+void story_pool_gives_way(struct sim_world *world) {
+    fill(world, "'template':{'spec':{'hibernatePolicy':'release'}}");
+    claim(world, SIM_BRINGS_NOTHING);
+    sim_user_pause_claim(world, 0, true);
+    story_settle(world);
+    sim_quota_set(world, SIM_QUOTA_PODS, 0);
+    sim_user_pause_claim(world, 0, false);
+    for (int ms = 0; ms < 4 * STALE_MS && !is_claim_ready(world); ms += STEP_MS)
+        sim_sleep(world, STEP_MS);
+    if (!is_claim_ready(world))
+        sim_violation(world, "m", "an unclaimed guest keeps a claim from resuming");
+    sim_quota_remove(world, SIM_QUOTA_PODS);
+    delete_all(world);
+}
+
+void story_pool_drain(struct sim_world *world) {
+    sim_user_cordon(world, world->nodes[1].name, true);
+    fill(world, "'replicas':2");
+    world->operators[0].held = "/api/v1/"; /* pods and Nodes */
+    sim_user_cordon(world, world->nodes[1].name, false);
+    sim_user_drain(world, world->nodes[0].name);
+    sim_sleep(world, STEP_MS);
+    sim_user_claim(world, 0, SIM_BRINGS_NOTHING);
+    sim_sleep(world, STEP_MS);
+    world->operators[0].held = NULL;
+    story_settle(world);
+    if (world->options->crash_call == 0 && cc_json_path(sim_claim(world, 0), "status", "stateLosses", NULL))
+        sim_violation(world, "m", "a guest that was claimed during a drain was not saved");
     delete_all(world);
 }
 

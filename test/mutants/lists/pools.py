@@ -5,6 +5,19 @@ POOL = "cocoon-operator/pool/"
 
 MUTANTS = [
     {
+        "name": "pool-does-not-give-way",
+        "scenario": "pool-gives-way",
+        "why": "a paused claim never resumes",
+        "edits": [(POOL + "give_way.c", "? SHORT_OF_QUOTA : SHORT_OF_NOTHING", "? SHORT_OF_NOTHING : SHORT_OF_NOTHING")],
+    },
+    {
+        "name": "pool-evicted-guest-is-discarded",
+        "scenario": "pool-drain",
+        "why": "a guest that is claimed during a drain is lost",
+        "edits": [("vk-cocoon/provider/ops/eviction.c", "is_set_going = vk_set_is_going(op);",
+                   "is_set_going = vk_set_is_going(op) || vk_set_is_unclaimed(op);")],
+    },
+    {
         "name": "pool-hand-over-of-any-version",
         "scenario": "pool-late-hand-over",
         "why": "a guest serves two claims",

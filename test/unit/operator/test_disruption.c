@@ -413,19 +413,16 @@ static void eviction_without_a_registry_returns_to_the_node(void *arg) {
     }
 }
 
-static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {
+static void expect_deletion_to_outlast(struct fake_kube_fault fault, int code) {
     struct op_test t;
-    (void)arg;
     op_test_begin(&t, false);
     t.controller->options.late_write_ms = CC_LATE_WRITE_MS;
     op_put_set(&t, 1, SPEC(""), NULL);
-    fake_kube_fail(t.api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
-                                                    .method = "POST",
-                                                    .path = "/pods",
-                                                    .count = 1,
-                                                    .status = 504,
-                                                    .reason = "Timeout"});
-    ck_assert_int_eq(op_pass(&t), CC_OUTCOME_UNKNOWN);
+    fault.method = "POST";
+    fault.path = "/pods";
+    fault.count = 1;
+    fake_kube_fail(t.api, &fault);
+    ck_assert_int_eq(op_pass(&t), code);
     ck_assert_int_eq(fake_kube_request(t.api, "DELETE",
                                        "/apis/cocoonset.cocoonstack.io/v1/namespaces/ns/cocoonsets/demo", NULL, NULL,
                                        NULL),
@@ -436,6 +433,13 @@ static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {
     op_passes(&t, 3);
     ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 0);
     op_test_end(&t);
+}
+
+static void deletion_without_a_registry_outlasts_a_late_create(void *arg) {
+    (void)arg;
+    expect_deletion_to_outlast((struct fake_kube_fault){.status = 504, .reason = "Timeout"}, CC_OUTCOME_UNKNOWN);
+    expect_deletion_to_outlast((struct fake_kube_fault){.status = 502, .reason = ""}, CC_UNAVAILABLE);
+    expect_deletion_to_outlast((struct fake_kube_fault){.kind = FAKE_KUBE_LOST_BEFORE}, CC_OUTCOME_UNKNOWN);
 }
 
 static void create_is_not_repeated_without_a_registry(void *arg) {

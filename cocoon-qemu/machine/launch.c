@@ -14,6 +14,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cli/backend.h"
+#include "cli/vm.h"
 #include "cli/vm_record.h"
 #include "host/files.h"
 #include "host/monitor.h"

@@ -143,6 +143,14 @@ static void record_layer(const char *image_digest) {
     store_save(LAYERS, image_digest, layer);
 }
 
+/* Until the exit. It keeps a collection from removing files whose image is not yet recorded. */
+static void lock_layers(const char *directory, int operation) {
+    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        die("open %s: %m", directory);
+    lock_file(fd, operation);
+}
+
 int image_import(struct arguments *arguments) {
     expect_words(arguments, 1, "image import NAME < TAR");
     const char *name = arguments->words[0];
@@ -153,7 +161,7 @@ int image_import(struct arguments *arguments) {
     extract(name, parts[LAYER_DISK], "/.cocoon/cocoon-guest", create_part(directory));
     extract(name, parts[LAYER_DISK], "/boot/vmlinuz-cocoon", parts[LAYER_KERNEL]);
     extract(name, parts[LAYER_DISK], "/boot/initrd.img-cocoon", parts[LAYER_INITRAMFS]);
-    lock_file(open_file(directory, ".", O_RDONLY), LOCK_SH); /* against layers_collect, until the exit */
+    lock_layers(directory, LOCK_SH);
     for (enum layer_file file = 0; file < LAYER_FILES; file++)
         publish(parts[file], directory, digest, file);
     sync_path(directory);
@@ -174,7 +182,7 @@ int layers_collect(void) {
     json_t *used cc_cleanup(cc_json_decref_p) = json_object();
     char directory[PATH_BYTES], path[PATH_BYTES];
     store_dir(directory, LAYERS);
-    lock_file(open_file(directory, ".", O_RDONLY), LOCK_EX);
+    lock_layers(directory, LOCK_EX);
     store_lock();
     add_used(used, "images", "id");
     add_used(used, "vms", "image_digest");

@@ -395,6 +395,26 @@ def conforms_to_the_cocoon_cli(one, _two):
 
 
 @case
+def collects_only_layers_that_nothing_needs(one, two):
+    def keeps_a_layer():
+        two.cocoon("gc")
+        return any((two.root / "qemu/layers").glob("*.squashfs"))
+    expect("import", two.run("image", "import", "busybox", input=one.tar).stderr, b"")
+    expect("for an image", keeps_a_layer(), True)
+    boot(two)
+    for image in json.loads(two.cocoon("image", "list", "-o", "json")):
+        two.cocoon("image", "rm", image["name"])
+    expect("for a VM", keeps_a_layer(), True)
+    two.cocoon("snapshot", "save", "--name", "saved", "main")
+    two.cocoon("vm", "rm", "--force", "main")
+    expect("for a snapshot", keeps_a_layer(), True)
+    two.cocoon("vm", "clone", "--name", "copy", "saved")
+    is_intact(two, "copy")
+    clear([two])
+    expect("for nothing", keeps_a_layer(), False)
+
+
+@case
 def keeps_its_disk_over_a_crash(one, _two):
     before = one.ask("main", "md5sum", "/data")
     os.kill(one.record("main")["pid"], signal.SIGKILL)

@@ -1,6 +1,6 @@
 """A proxy that breaks one request in five: python3 fault_proxy.py '<JSON>' with
 
-    {"name": "api", "port": 1234, "host": "127.0.0.1", "upstream": 6443, "ca": path or null, "token": text or null,
+    {"name": "api", "port": 1234, "host": "127.0.0.1", "upstream": 6443, "ca": path or null,
      "seed": 7, "rate": 0.2, "report": path}
 
 Plain HTTP/1.1 in, HTTP or HTTPS out. Which request is broken, and how, follows from the seed, the verb and the number of
@@ -173,8 +173,6 @@ class Proxy:
     def send(self, writer, line, headers, body, is_watch):
         kept = [(k, v) for k, v in headers
                 if k.lower() not in ("transfer-encoding", "content-length", "expect", "connection", "authorization")]
-        if self.options.get("token"):
-            kept.append(("Authorization", f"Bearer {self.options['token']}"))
         elif header(headers, "authorization"):
             kept.append(("Authorization", header(headers, "authorization")))
         if body or line.split(" ")[0] in ("POST", "PUT", "PATCH"):

@@ -1,11 +1,16 @@
 /* cocoon-guest: process 1 and the agent of a guest with a plain container image. See docs/guest-program.md. */
+#include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "agent/session.h"
 #include "init/init.h"
 #include "process/variables.h"
+#include "service/join.h"
 #include "setup/setup.h"
+#include "stream/connect.h"
+#include "stream/terminal.h"
 #include "supervise/ensure.h"
 #include "supervise/log.h"
 #include "supervise/probe.h"
@@ -22,25 +27,47 @@ static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
     static const struct {
         const char *name;
         cg_verb *run;
-    } verbs[] = {
-        {"version", print_version}, {"setup", cg_setup}, {"env-write", cg_env_write}, {"env-remove", cg_env_remove},
-        {"ensure", cg_ensure},      {"logs", cg_logs},   {"probe", cg_probe}};
+        bool needs_init;
+    } verbs[] = {{"version", print_version, false},
+                 {"session", cg_join_service, false},
+                 {"terminal", cg_terminal, false},
+                 {"connect", cg_connect, false},
+                 {"setup", cg_setup, true},
+                 {"env-write", cg_env_write, true},
+                 {"env-remove", cg_env_remove, true},
+                 {"ensure", cg_ensure, true},
+                 {"logs", cg_logs, true},
+                 {"probe", cg_probe, true}};
 
     for (size_t i = 0; count > 0 && i < CG_LENGTH(verbs); i++) {
-        if (cg_equal(words[0], verbs[i].name))
+        if (cg_equal(words[0], verbs[i].name) && !(verbs[i].needs_init && guest->is_hosted))
             return verbs[i].run(guest, count - 1, words + 1);
     }
     fputs("cocoon-guest: unknown verb; use one of:", stderr);
     for (size_t i = 0; i < CG_LENGTH(verbs); i++)
-        fprintf(stderr, " %s", verbs[i].name);
+        if (!(verbs[i].needs_init && guest->is_hosted))
+            fprintf(stderr, " %s", verbs[i].name);
     fputs("\n", stderr);
     return CG_EXIT_USAGE;
+}
+
+/* In an image with its own init and agent, into which the node has copied this program. */
+static int run_hosted(size_t count, char **words) {
+    struct cg_guest guest = {
+        .image = {.workdir = "/", .user = ""}, .is_hosted = true, .null = open("/dev/null", O_RDWR | O_CLOEXEC)};
+
+    guest.state = guest.variables = guest.disk = guest.cgroups = guest.random = -1;
+    guest.wake_supervisor = guest.wake_dhcp = guest.output[0] = guest.output[1] = -1;
+    signal(SIGPIPE, SIG_IGN);
+    return run_verb(&guest, count, words);
 }
 
 /* The verbs that change a machine are reachable only through an init that has found itself in a guest. */
 int main(int argc, char **argv) {
     if (argc == 2 && cg_equal(argv[1], "version"))
         return print_version(NULL, 0, NULL);
+    if (argc > 2 && cg_equal(argv[1], "hosted"))
+        return run_hosted((size_t)argc - 2, argv + 2);
     cg_init(run_verb);
     fputs("cocoon-guest: refusing to run: not process 1 of a VM that was booted with cocoon.layers= and cocoon.cow=\n"
           "To call a verb in a guest, run: cocoon vm exec VM -- " CG_PROGRAM_PATH " VERB\n",

@@ -6,38 +6,26 @@
 #include <sys/socket.h>
 
 #include "agent/relay.h"
+#include "files/kubectl_cp.h"
+#include "process/streams.h"
 #include "system/entropy.h"
 #include "system/io.h"
 
 #define REQUEST_MS 60000
 #define CLOSE_MS 60000
 
-static bool open_pipes(int ours[3], int theirs[3]) {
-    for (int i = 0; i < 3; i++) {
-        int ends[2];
-
-        if (pipe2(ends, O_CLOEXEC) < 0)
-            return false;
-        ours[i] = ends[i == STDIN_FILENO];
-        theirs[i] = ends[i != STDIN_FILENO];
-    }
-    return true;
-}
-
-static void close_pipes(int ends[3]) {
-    for (int i = 0; i < 3; i++)
-        cg_close(&ends[i]);
-}
-
 static void serve_exec(const struct cg_guest *guest, struct cg_reader *reader, const struct cg_message *request,
                        cg_verb *built_in) {
-    struct cg_spawn spawn = {.argv = request->argv.items, .env = request->env.items, .streams = {-1, -1, -1}};
+    struct cg_spawn spawn = {.argv = request->argv.items,
+                             .env = request->env.items,
+                             .substitute = cg_kubectl_cp_tool(request->argv.items),
+                             .streams = {-1, -1, -1}};
     bool is_built_in = cg_equal(spawn.argv[0], CG_PROGRAM_PATH);
     struct cg_spawn_error error;
     struct cg_child child;
     int pipes[3] = {-1, -1, -1};
 
-    if (!open_pipes(pipes, spawn.streams) || (is_built_in && !cg_child_fork(spawn.streams, &child))) {
+    if (!cg_streams_open_pipes(pipes, spawn.streams) || (is_built_in && !cg_child_fork(spawn.streams, &child))) {
         cg_send_error(reader->fd, "create a process", strerror(errno));
     } else if (!is_built_in && !cg_spawn(guest, &spawn, &child, &error)) {
         cg_send_started(reader->fd, child.pid);
@@ -45,15 +33,15 @@ static void serve_exec(const struct cg_guest *guest, struct cg_reader *reader, c
         cg_send_exit(reader->fd, error.exit_code);
     } else if (child.pid == 0) {
         close(reader->fd);
-        close_pipes(pipes);
-        close_pipes(spawn.streams);
+        cg_streams_close(pipes);
+        cg_streams_close(spawn.streams);
         _exit(built_in(guest, request->argv.count - 1, request->argv.items + 1));
     } else {
-        close_pipes(spawn.streams);
+        cg_streams_close(spawn.streams);
         cg_relay(reader, &child, pipes);
     }
-    close_pipes(pipes);
-    close_pipes(spawn.streams);
+    cg_streams_close(pipes);
+    cg_streams_close(spawn.streams);
 }
 
 /* regen_machine_id is ignored: the CLI sets it for every clone, and only `setup` can tell a fork from a resume. */

@@ -23,7 +23,7 @@ static int open_cgroup(int parent, const char *name) {
 
 int cg_cgroups_create(const char *hierarchy) {
     int top CG_AUTO_CLOSE = open(hierarchy, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int parent = cg_write_text(top, "cgroup.subtree_control", CONTROLLERS) ? open_cgroup(top, "commands") : -1;
+    int parent = cg_write_text(top, "cgroup.subtree_control", CONTROLLERS) ? open_cgroup(top, CG_CGROUPS_NAME) : -1;
 
     if (parent >= 0 && !cg_write_text(parent, "cgroup.subtree_control", CONTROLLERS))
         cg_close(&parent);

@@ -4,6 +4,8 @@
 
 #include "system/guest.h"
 
+#define CG_CGROUPS_NAME "commands"
+
 /* Creates the parent of the commands' cgroups in a mounted hierarchy. Returns its descriptor, or -1 with errno. */
 int cg_cgroups_create(const char *hierarchy);
 /* Moves the caller into the named cgroup, or into an unused one if `name` is NULL. Best effort: root in the guest may

@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 
 #include "process/cgroup.h"
+#include "process/streams.h"
 #include "process/user.h"
 #include "process/variables.h"
 #include "system/io.h"
@@ -44,7 +45,7 @@ int cg_child_wait(struct cg_child *child) {
 }
 
 static struct cg_spawn_error describe(const char *operation, const char *object, const char *cause) {
-    struct cg_spawn_error error = {.exit_code = CG_EXIT_CANNOT_RUN};
+    struct cg_spawn_error error = {.exit_code = CG_EXIT_CANNOT_RUN, .cause = errno};
 
     snprintf(error.message, sizeof error.message, "cocoon-guest: %s \"%.300s\": %s\n", operation, object, cause);
     return error;
@@ -63,48 +64,86 @@ static void set_environment(const struct cg_guest *guest, const struct cg_spawn 
 
     gethostname(name, sizeof name);
     cg_variables_load(guest, &variables);
-    clearenv();
-    setenv("PATH", DEFAULT_PATH, true);
-    setenv("HOSTNAME", name, true);
-    setenv("HOME", user->home, true);
+    /* In a hosted guest, commands inherit the variables of its agent, as those of an exec do. */
+    if (!guest->is_hosted) {
+        clearenv();
+        setenv("HOSTNAME", name, true);
+    } else if (spawn->user) {
+        unsetenv("USER");
+        unsetenv("LOGNAME");
+    }
+    setenv("PATH", DEFAULT_PATH, false);
+    setenv("HOME", user->home, spawn->user != NULL);
+    if (spawn->is_terminal)
+        setenv("TERM", CG_TERMINAL_TYPE, true);
     put_variables(guest->image.env.items);
     put_variables(variables.items);
     put_variables(spawn->env);
+    if (spawn->run_id) {
+        char *directory CG_AUTO_FREE = getcwd(NULL, 0);
+
+        setenv("PWD", directory ? directory : ".", true);
+        setenv(CG_RUN_ID, spawn->run_id, true);
+    }
 }
 
 static bool become(const struct cg_user *user) {
     struct stat status;
 
-    /* Only a pipe's owner can open it again as /dev/stdout. */
+    /* Only the owner of a pipe or terminal can open it again as /dev/stdout. */
     for (int fd = 0; fd < 3; fd++) {
-        if (fstat(fd, &status) == 0 && S_ISFIFO(status.st_mode) && fchown(fd, user->uid, user->gid) < 0)
+        if (fstat(fd, &status) == 0 && (S_ISFIFO(status.st_mode) || isatty(fd)) && fchown(fd, user->uid, user->gid) < 0)
             return false;
     }
     return setgroups(user->group_count, user->groups) == 0 && setgid(user->gid) == 0 && setuid(user->uid) == 0;
 }
 
+static bool enter_directory(const char *workdir, const char *directory) {
+    if ((!directory || directory[0] != '/') && (!cg_make_path(workdir, S_IFDIR) || chdir(workdir) < 0))
+        return false;
+    return !directory || chdir(directory) == 0;
+}
+
+_Noreturn static void run_tool(cg_tool *tool, char *const *argv) {
+    closefrom(STDERR_FILENO + 1);
+    _exit(tool(argv));
+}
+
 /* Returns only after a failure. */
 static struct cg_spawn_error execute(const struct cg_guest *guest, const struct cg_spawn *spawn) {
-    const char *directory = spawn->directory ? spawn->directory : guest->image.workdir;
+    const char *account = spawn->user ? spawn->user : guest->image.user;
     struct cg_spawn_error error;
     struct cg_user user;
 
     cg_write_text(AT_FDCWD, "/proc/self/oom_score_adj", "0");
     cg_cgroup_enter(guest, spawn->cgroup);
-    signal(SIGPIPE, SIG_DFL);
-    if (!cg_user_find(guest->image.user, &user))
-        return describe("find the image's USER", guest->image.user, "not in /etc/passwd or /etc/group");
-    set_environment(guest, spawn, &user);
-    if ((!spawn->directory && !cg_make_path(directory, S_IFDIR)) || chdir(directory) < 0) {
-        error = describe("enter the working directory", directory, strerror(errno));
+    for (int number = 1; number <= SIGSYS; number++)
+        signal(number, SIG_DFL);
+    if (spawn->is_terminal)
+        ioctl(STDIN_FILENO, TIOCSCTTY, 0);
+    if (!cg_user_find(account, &user)) {
+        errno = EINVAL;
+        return describe(spawn->user ? "find the user" : "find the image's USER", account,
+                        "not in /etc/passwd or /etc/group");
+    }
+    if (!enter_directory(guest->image.workdir, spawn->directory)) {
+        error = describe("enter the working directory", spawn->directory ? spawn->directory : guest->image.workdir,
+                         strerror(errno));
         error.is_directory = true;
         return error;
     }
-    if (!become(&user))
-        return describe("become the image's USER", guest->image.user, strerror(errno));
+    set_environment(guest, spawn, &user);
+    bool is_agents_user = guest->is_hosted && user.uid == getuid() && user.gid == getgid();
+
+    if (!is_agents_user && !become(&user))
+        return describe("become the user", account, strerror(errno));
+    if (spawn->tool)
+        run_tool(spawn->tool, spawn->argv);
     execvp(spawn->argv[0], spawn->argv);
     bool is_missing = errno == ENOENT || errno == ENOTDIR;
 
+    if (is_missing && spawn->substitute)
+        run_tool(spawn->substitute, spawn->argv);
     error = describe("run", spawn->argv[0], is_missing ? "program or its interpreter not found" : strerror(errno));
     error.exit_code = is_missing ? CG_EXIT_NOT_FOUND : CG_EXIT_CANNOT_RUN;
     return error;

@@ -9,16 +9,26 @@
 #define CG_EXIT_CANNOT_RUN 126
 #define CG_EXIT_NOT_FOUND 127
 #define CG_EXIT_SIGNAL_BASE 128
+#define CG_RUN_ID "COCOON_RUN_ID"
+
+/* Runs in the command's process, as its user and with only its standard streams. Returns the exit code. */
+typedef int cg_tool(char *const *argv);
 
 struct cg_spawn {
     char *const *argv;
     char *const *env;      /* NAME=VALUE, which override all others; may be NULL */
-    const char *directory; /* NULL = WORKDIR, which is created if it is missing */
+    const char *directory; /* relative to WORKDIR, which is created if it is missing; may be NULL */
+    const char *user;      /* NULL = USER */
+    const char *run_id;    /* of a client's command, which gets CG_RUN_ID and PWD; may be NULL */
+    cg_tool *tool;         /* runs instead of the program; may be NULL */
+    cg_tool *substitute;   /* runs if the program is missing; may be NULL */
+    bool is_terminal;      /* the streams become its controlling terminal */
     const char *cgroup;    /* as for cg_cgroup_enter */
     int streams[3];        /* borrowed; each is above 2 */
 };
 struct cg_spawn_error {
     int exit_code;
+    int cause;         /* an errno */
     bool is_directory; /* the working directory is the cause */
     char message[512]; /* a line */
 };

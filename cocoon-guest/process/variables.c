@@ -38,7 +38,8 @@ bool cg_variables_parse(char *text, struct cg_words *into) {
 }
 
 void cg_variables_load(const struct cg_guest *guest, struct cg_words *into) {
-    char *text CG_AUTO_FREE = cg_read_file(guest->variables, FILE_NAME, CG_VARIABLES_BYTES_MAX, NULL);
+    const char *path = guest->is_hosted ? "/run/cocoon/" FILE_NAME : FILE_NAME;
+    char *text CG_AUTO_FREE = cg_read_file(guest->variables, path, CG_VARIABLES_BYTES_MAX, NULL);
 
     if (text)
         cg_variables_parse(text, into);

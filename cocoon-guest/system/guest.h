@@ -7,6 +7,7 @@
 
 struct cg_guest {
     struct cg_image image;
+    bool is_hosted;                 /* the image has its own init and agent; only `null` is open */
     int state;                      /* a directory in memory that no path leads to */
     int variables;                  /* /run/cocoon, in memory */
     int disk;                       /* the top of the writable disk, outside the root file system */
@@ -21,5 +22,8 @@ struct cg_guest {
  * `words` ends with NULL, and may be modified. */
 typedef int cg_verb(const struct cg_guest *guest, size_t count, char **words);
 #define CG_EXIT_USAGE 2
+/* The first byte of output of `session`, `terminal` and `connect`; see vk-cocoon/kubelet/guest_program.h. */
+#define CG_VERB_READY "+"
+#define CG_VERB_UNAVAILABLE "-"
 
 #endif

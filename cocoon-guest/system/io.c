@@ -35,6 +35,19 @@ bool cg_write_all(int fd, const void *data, size_t bytes) {
     return true;
 }
 
+bool cg_read_exactly(int fd, void *data, size_t bytes) {
+    for (size_t done = 0; done < bytes;) {
+        ssize_t count = read(fd, (char *)data + done, bytes - done);
+
+        if (count == 0)
+            errno = ENODATA;
+        if (count <= 0)
+            return false;
+        done += (size_t)count;
+    }
+    return true;
+}
+
 char *cg_read_all(int fd, size_t most, size_t *ret_bytes) {
     size_t bytes = 0, capacity = 1024;
     char *data = cg_resize(NULL, capacity);

@@ -1,5 +1,5 @@
 /* Files and time. Everything blocks, and a failure sets errno. `directory` is a descriptor or AT_FDCWD.
- * No process of this program has a signal handler, so calls are not interrupted. */
+ * No signal handler of this program returns, so calls are not interrupted. */
 #ifndef CG_SYSTEM_IO_H
 #define CG_SYSTEM_IO_H
 
@@ -13,6 +13,8 @@
 /* Sets *fd to -1, which it also accepts. Keeps errno. */
 void cg_close(int *fd);
 bool cg_write_all(int fd, const void *data, size_t bytes);
+/* ENODATA if the input ends early. */
+bool cg_read_exactly(int fd, void *data, size_t bytes);
 /* Reads to the end and appends a NUL; EFBIG beyond `most` bytes. The caller frees it. ret_bytes may be NULL. */
 char *cg_read_all(int fd, size_t most, size_t *ret_bytes);
 /* As cg_read_all. Only a regular file is read, since a FIFO could block for ever. */

@@ -1,0 +1,24 @@
+/* The headers of tar archives. It writes GNU's format, and also reads ustar and pax. A failure sets errno. */
+#ifndef CG_FILES_TAR_H
+#define CG_FILES_TAR_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define CG_TAR_EXTENSION_BYTES_MAX 65536
+
+enum { CG_TAR_END = 0, CG_TAR_FILE = '0', CG_TAR_HARD_LINK = '1', CG_TAR_SYMLINK = '2', CG_TAR_DIRECTORY = '5' };
+struct cg_tar_entry {
+    char type, name[PATH_MAX], target[PATH_MAX];
+    uint64_t mode, uid, gid, size, modified_s;
+};
+
+/* The caller then transfers `size` bytes of content, and the padding. A malformed header is EBADMSG. */
+bool cg_tar_read_header(int fd, struct cg_tar_entry *ret);
+bool cg_tar_read_padding(int fd, uint64_t size);
+bool cg_tar_write_header(int fd, const struct cg_tar_entry *entry);
+bool cg_tar_write_padding(int fd, uint64_t size);
+bool cg_tar_write_end(int fd);
+
+#endif

@@ -1,0 +1,126 @@
+#include "files/tree.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "files/tar.h"
+#include "files/write.h"
+#include "system/io.h"
+#include "system/text.h"
+
+/* `base` is the file's name in the directory `parent`; `name` is for archives and messages. */
+typedef bool visitor(int parent, const char *base, const char *name);
+
+/* Through descriptors, so that a link which replaces a directory meanwhile leads nowhere else. */
+static bool visit_children(int parent, const char *base, int flags, const char *name, visitor *visit) {
+    int fd = openat(parent, base, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags);
+    DIR *directory = fd < 0 ? NULL : fdopendir(fd);
+    bool is_ok = true;
+
+    if (!directory)
+        return cg_fail("open %s", name);
+    for (struct dirent *entry; is_ok && (entry = readdir(directory));) {
+        char *child CG_AUTO_FREE = cg_format("%s/%s", name, entry->d_name);
+
+        errno = ENAMETOOLONG;
+        if (!cg_equal(entry->d_name, ".") && !cg_equal(entry->d_name, ".."))
+            is_ok = strlen(child) < PATH_MAX ? visit(fd, entry->d_name, child) : cg_fail("open %s", child);
+    }
+    closedir(directory);
+    return is_ok;
+}
+
+static bool pack_entry(int parent, const char *base, int flags, const char *name, const struct stat *status) {
+    static struct cg_tar_entry entry; /* too large for each level of the recursion */
+    int fd CG_AUTO_CLOSE = -1;
+
+    entry = (struct cg_tar_entry){.type = CG_TAR_DIRECTORY,
+                                  .mode = status->st_mode & ALLPERMS,
+                                  .uid = status->st_uid,
+                                  .gid = status->st_gid,
+                                  .modified_s = (uint64_t)MAX(status->st_mtime, 0)};
+    cg_copy(entry.name, sizeof entry.name, name);
+    if (S_ISREG(status->st_mode)) {
+        entry.type = CG_TAR_FILE;
+        entry.size = (uint64_t)status->st_size;
+        if ((fd = openat(parent, base, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags)) < 0)
+            return false;
+    } else if (S_ISLNK(status->st_mode)) {
+        entry.type = CG_TAR_SYMLINK;
+        if (readlinkat(parent, base, entry.target, sizeof entry.target - 1) < 0)
+            return false;
+    } else if (!S_ISDIR(status->st_mode)) {
+        errno = EINVAL;
+        return parent != AT_FDCWD;
+    }
+    return cg_tar_write_header(STDOUT_FILENO, &entry) && cg_copy_bytes(fd, STDOUT_FILENO, entry.size) &&
+           cg_tar_write_padding(STDOUT_FILENO, entry.size);
+}
+
+static bool pack(int parent, const char *base, const char *name) {
+    bool is_top = parent == AT_FDCWD;
+    int flags = is_top ? 0 : O_NOFOLLOW;
+    struct stat status;
+
+    if (fstatat(parent, base, &status, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0 ||
+        !pack_entry(parent, base, flags, name, &status))
+        return (!is_top && errno == ENOENT) || cg_fail("read %s", is_top ? base : name);
+    return !S_ISDIR(status.st_mode) || visit_children(parent, base, flags, name, pack);
+}
+
+bool cg_tree_pack(const char *path, const char *name) {
+    return pack(AT_FDCWD, path, name) && cg_tar_write_end(STDOUT_FILENO);
+}
+
+static bool create(const struct cg_tar_entry *entry, const char *path) {
+    mode_t mode = (mode_t)entry->mode & ACCESSPERMS;
+
+    if (entry->type == CG_TAR_FILE)
+        return cg_write_replacing(path, entry->size, mode) && cg_tar_read_padding(STDIN_FILENO, entry->size);
+    if (entry->type == CG_TAR_DIRECTORY)
+        return mkdir(path, mode | S_IRWXU) == 0 || errno == EEXIST || cg_fail("mkdir %s", path);
+    errno = ENOTSUP;
+    if (entry->type != CG_TAR_SYMLINK && entry->type != CG_TAR_HARD_LINK)
+        return cg_fail("create %s, which is not a file, directory or link", path);
+    unlink(path);
+    return (entry->type == CG_TAR_SYMLINK ? symlink : link)(entry->target, path) == 0 || cg_fail("link %s", path);
+}
+
+bool cg_tree_unpack(bool keeps_times) {
+    struct cg_tar_entry entry;
+
+    while (cg_tar_read_header(STDIN_FILENO, &entry)) {
+        char *path CG_AUTO_FREE = cg_format("./%s", entry.name);
+        struct timespec times[] = {{.tv_nsec = UTIME_NOW}, {.tv_sec = (time_t)entry.modified_s}};
+
+        if (entry.type == CG_TAR_END)
+            return true;
+        errno = EINVAL;
+        if (strstr(path, "/../"))
+            return cg_fail("extract %s, whose name has ..", entry.name);
+        if (path[strlen(path) - 1] == '/')
+            path[strlen(path) - 1] = '\0';
+        if (!cg_make_parents(path) || !create(&entry, path))
+            return false;
+        if (keeps_times && entry.type == CG_TAR_FILE)
+            utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW);
+    }
+    return cg_fail("read the archive");
+}
+
+static bool remove_entry(int parent, const char *base, const char *name) {
+    if (unlinkat(parent, base, 0) == 0 || (errno == ENOENT && parent != AT_FDCWD))
+        return true;
+    if (errno != EISDIR)
+        return cg_fail("remove %s", name);
+    return visit_children(parent, base, O_NOFOLLOW, name, remove_entry) &&
+           (unlinkat(parent, base, AT_REMOVEDIR) == 0 || cg_fail("remove %s", name));
+}
+
+bool cg_tree_remove(const char *path) {
+    return remove_entry(AT_FDCWD, path, path);
+}

@@ -1,0 +1,62 @@
+/* One command of the service: its process, and the input, output and exit code that outlast connections. */
+#ifndef CG_SERVICE_JOB_H
+#define CG_SERVICE_JOB_H
+
+#include "process/spawn.h"
+#include "service/protocol.h"
+#include "system/waits.h"
+
+#define CG_TITLE_BYTES 256
+#define CG_NO_READER UINT64_MAX
+
+struct cg_job {
+    struct cg_job *next;
+    char id[CG_ID_BYTES]; /* also its CG_RUN_ID */
+    char client[CG_ID_BYTES], title[CG_TITLE_BYTES];
+    uint64_t origin; /* the session in which that client first sent it */
+    bool is_tool, is_background, is_terminal;
+
+    struct cg_child child;
+    int fds[3];
+    bool is_ready[3], has_exited;
+    struct cg_buffer streams[3];
+    int64_t deadline_ms; /* of the command; after its exit, of the wait for the end of its output */
+    bool has_input_ended, has_timed_out;
+    bool has_ended;    /* the output is complete, and the exit code is set */
+    bool is_forgotten; /* no client can open it; its output is discarded */
+    int exit_code, start_errno;
+    int64_t used_ms; /* when it ended, or its last channel closed */
+
+    /* These tell a repeated request from a new one. */
+    char writer[CG_ID_BYTES], signaller[CG_ID_BYTES];
+    uint64_t writer_begin;
+
+    /* Written by connections. */
+    size_t channels;
+    uint64_t delivered[3]; /* the furthest position that was sent */
+    uint64_t needed[3];    /* the lowest unacknowledged position of the readers; cg_job_watch resets it */
+};
+
+/* A job without a process. Release it with cg_job_free. */
+struct cg_job *cg_job_new(const struct cg_request *request);
+/* Blocks until the program is executed. A job that cannot start has ended, with the cause on its standard error. */
+void cg_job_start(const struct cg_guest *guest, struct cg_job *job, const struct cg_request *request);
+/* Ends a job without a process. */
+void cg_job_refuse(struct cg_job *job, int cause, const char *operation);
+void cg_job_free(struct cg_job *job);
+
+void cg_job_watch(struct cg_job *job, struct cg_waits *waits);
+/* After cg_waits_run. */
+void cg_job_step(const struct cg_guest *guest, struct cg_job *job);
+
+/* Skips what the same call has sent before. Returns false for a gap, for an overlap with another call's input, and
+ * beyond the window. */
+bool cg_job_take_input(struct cg_job *job, const char *call, const struct cg_packet *packet);
+/* Applies the request's size, signal and kill. */
+void cg_job_control(const struct cg_guest *guest, struct cg_job *job, const struct cg_request *request);
+/* A program keeps running, until its deadline. A tool is ended. */
+void cg_job_forget(struct cg_job *job);
+/* It is forgotten, and no process or channel needs it. */
+bool cg_job_is_unused(const struct cg_job *job);
+
+#endif

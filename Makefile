@@ -461,6 +461,7 @@ images: ## both container images into build/images, without a Docker daemon
 install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs
 	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(OPERATOR) $(NODE_AGENT) $(PLUGIN) packaging/completions/kubectl_complete-cocoon
 	install -D -m 755 -t $(DESTDIR)$(PREFIX)/bin $(BUILD)/cocoon-image $(BUILD)/cocoon-qemu
+	[ ! -e $(GUEST_PROGRAM) ] || install -m 755 -t $(DESTDIR)$(PREFIX)/bin $(GUEST_PROGRAM)
 	@if $(MAKE) --no-print-directory boot-layer; then install -v -D -m 644 -t $(DESTDIR)$(PREFIX)/share/cocoon $(BOOT_LAYER); \
 	else echo "warning: no boot layer was installed; without one, this host boots only images with their own kernel" >&2; fi
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 packaging/man/*.1

@@ -21,6 +21,7 @@
 #include "kube/config.h"
 #include "kube/event_recorder.h"
 #include "kube/http_transport.h"
+#include "kubelet/guest_program.h"
 #include "kubelet/kubelet.h"
 #include "network/host_network.h"
 #include "node/host_lock.h"
@@ -203,6 +204,11 @@ static int open_kubelet(struct app *app, struct cc_err *err) {
         .root_directory = options->root_directory,
     };
     app->kubelet_host = vk_kubelet_host_of(&app->kubelet_parts);
+    struct cc_err missing = {0};
+    if (vk_guest_program_load(&app->arena, &app->kubelet_host.guest_program, &missing) != 0)
+        cc_log_warn(
+            "guests with their own init get no terminals or client sessions; install cocoon-guest beside vk-cocoon",
+            CC_KV("error", missing.msg));
     app->figures = vk_figures_new(&app->figures_options, &app->kubelet_host, cc_now_wall());
     vk_figures_export(app->figures, app->metrics);
     struct vk_kubelet_options kubelet = {

@@ -53,6 +53,11 @@ static int plain_guest_command(const json_t *vm, int count, char **words, bool h
 
 /* A guest agent that knows a few commands. Nothing runs on the host: a fixup script writes to /etc. */
 static int built_in_command(const json_t *vm, int count, char **words, bool has_stdin) {
+    /* A plain image is only played, and the serial port of a QEMU guest is too slow for a copy of cocoon-guest. */
+    if ((count > 1 && cc_text_equal(words[0], "/.cocoon/cocoon-guest") &&
+         matches("^(session|terminal|connect)$", words[1])) ||
+        (count > 3 && cc_text_equal(words[3], "cocoon-load") && qemu_is(vm)))
+        return putchar('-'), 1;
     if (count > 1 && cc_text_equal(words[0], "/.cocoon/cocoon-guest"))
         return plain_guest_command(vm, count, words, has_stdin);
     if (count > 3 && cc_text_equal(words[3], "cocoon-setup"))

@@ -60,7 +60,8 @@ static void forward(void *ctx, const struct cc_http_server_request *request, str
     struct vk_kubelet_host host = {.ops = &ops};
     struct vk_session_target target = {.user = "u", .namespace = "ns", .pod = "p", .uid = "", .container = ""};
     client->sessions++;
-    vk_port_forward_serve(&host, &(struct vk_shares){.free = VK_FORWARD_NODE_PAIRS_MAX}, &target, request, response);
+    vk_port_forward_serve(&host, &(struct vk_forward_shares){.all.free = VK_FORWARD_NODE_PAIRS_MAX}, &target, request,
+                          response);
 }
 
 static void run(void *arg) {

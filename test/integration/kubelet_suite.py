@@ -92,7 +92,7 @@ class Certificates:
 
 class RealNode(Node):
     """Its CLI runs guest commands that begin with the word `guest`, and `tar` and `test` (for kubectl cp), for real, here: the simulated
-    guest knows but a few."""
+    guest knows but a few. Those commands get no terminal."""
 
     more_env = {}
 
@@ -100,7 +100,7 @@ class RealNode(Node):
         wrapper = self.dir / "cocoon-wrapper"
         wrapper.write_text('#!/bin/sh\ncase "$1 $2: $* " in\n"vm exec:"*" -- guest "*|"vm exec:"*" -- tar "*|"vm exec:"*" -- test "*)\n'
                            '    while [ "$1" != -- ]; do shift; done\n    shift\n    [ "$1" = guest ] && shift\n'
-                           '    exec "$@" ;;\nesac\n'
+                           '    exec "$@" ;;\n"vm exec:"*" terminal guest "*) printf -; exit 1 ;;\nesac\n'
                            f'exec {self.cluster.build / "cocoon-sim"} "$@"\n')
         wrapper.chmod(0o755)
         self.vk.env["VK_COCOON_BIN"] = str(wrapper)

@@ -294,7 +294,7 @@ def make_install():
                            f"VARIANT={os.environ.get('VARIANT') or 'release'}"], cwd=ROOT, capture_output=True, text=True)
     wanted = ["bin/cocoon-operator", "bin/vk-cocoon", "bin/kubectl-cocoon", "bin/kubectl_complete-cocoon", "share/man/man1/kubectl-cocoon.1",
               "share/man/man8/vk-cocoon.8", "lib/systemd/system/vk-cocoon.service", "share/cocoon/crds/cocoonsets.yaml",
-              "bin/cocoon-image", "bin/cocoon-qemu", "share/cocoon/boot-layer.tar",
+              "bin/cocoon-image", "bin/cocoon-guest", "bin/cocoon-qemu", "share/cocoon/boot-layer.tar",
               "share/bash-completion/completions/kubectl-cocoon", "share/doc/cocoon/vk-cocoon.env.example"]
     problems = [done.stderr] if done.returncode else [f"missing: {w}" for w in wanted if not (folder / "opt/cocoon" / w).exists()]
     if not problems and "/opt/cocoon/bin/vk-cocoon" not in (folder / "opt/cocoon/lib/systemd/system/vk-cocoon.service").read_text():

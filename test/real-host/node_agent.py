@@ -29,6 +29,7 @@ class NodeAgent:
     def install(self, build: pathlib.Path) -> None:
         self.install_program(build / "vk-cocoon")
         self.install_program(build / "cocoon-image")
+        self.host.write("/usr/local/bin/cocoon-guest", (build / "cocoon-guest").read_bytes(), "755")
         self.host.write("/usr/local/share/cocoon/boot-layer.tar", (build / "boot-layer.tar").read_bytes(), "644")
         self.host.write("/etc/systemd/system/vk-cocoon.service", (REPO / "packaging/vk-cocoon.service").read_bytes(), "644")
         self.host.run("systemctl daemon-reload")

@@ -10,6 +10,7 @@
 #include "base/arena.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "kubelet/guest_program.h"
 #include "kubelet/respond.h"
 #include "kubelet/session.h"
 #include "kubelet/spdy_link.h"
@@ -27,6 +28,7 @@ struct exec_job {
     struct vk_session *session;
     struct cc_process *process;
     bool is_stopping; /* the agent */
+    bool is_terminal; /* the process is `cocoon-guest terminal` */
     struct cc_arena arena;
     const char **argv;
     size_t argc;
@@ -108,13 +110,18 @@ static int pump_error(void *job, struct cc_err *err) {
     return pump(job, cc_process_error(((struct exec_job *)job)->process), VK_STDERR, err);
 }
 
+static int read_input(struct exec_job *job, char *bytes, size_t *ret_count) {
+    return job->is_terminal ? vk_session_read_terminal(job->session, bytes, VK_LINK_READ_BYTES, ret_count, NULL)
+                            : vk_session_read(job->session, bytes, VK_LINK_READ_BYTES, ret_count, NULL);
+}
+
 static void pump_in(void *arg) {
     struct exec_job *job = arg;
     char *bytes cc_cleanup(cc_free_p) = cc_xmalloc(VK_LINK_READ_BYTES);
     size_t count = 0;
     bool is_taken = true;
     int rc;
-    while ((rc = vk_session_read(job->session, bytes, VK_LINK_READ_BYTES, &count, NULL)) == 0 && count > 0) {
+    while ((rc = read_input(job, bytes, &count)) == 0 && count > 0) {
         /* A command that has closed its input may go on; the client's input then ends here. */
         is_taken = is_taken && cc_io_write_all(cc_process_in(job->process), bytes, count, NULL) == 0;
         if (!is_taken && !cc_fiber_is_canceled())
@@ -126,8 +133,11 @@ static void pump_in(void *arg) {
 
 /* Until the outputs have ended and the child was reaped. */
 static int stream(struct exec_job *job, int *ret_exit_code, struct cc_err *err) {
-    struct cc_fiber *input =
-        job->wants.channels[VK_STDIN] ? cc_fiber_start(cc_loop_current(), "exec stdin", pump_in, job) : NULL;
+    if (job->is_stopping)
+        cc_process_kill(job->process, SIGKILL);
+    struct cc_fiber *input = job->wants.channels[VK_STDIN] || job->is_terminal
+                                 ? cc_fiber_start(cc_loop_current(), "exec stdin", pump_in, job)
+                                 : NULL;
     struct cc_group outputs;
     struct cc_exit result = {0};
     cc_group_init(&outputs, 0);
@@ -157,6 +167,74 @@ static bool has_environment(struct exec_job *job) {
     return cc_text_equal(report.reason, CC_ENV_DELIVERED);
 }
 
+static enum vk_guest_state guest_state(const struct exec_job *job) {
+    const struct vk_kubelet_host *host = job->host;
+    return host->ops->guest_state ? host->ops->guest_state(host->ctx, job->target->namespace, job->target->pod)
+                                  : VK_GUEST_RUNS;
+}
+
+static int report_state(const struct exec_job *job, const char *consequence, struct cc_err *err) {
+    static const char *const texts[] = {[VK_GUEST_RUNS] = "runs",
+                                        [VK_GUEST_STARTING] = "is starting",
+                                        [VK_GUEST_HIBERNATED] = "was hibernated",
+                                        [VK_GUEST_EVICTED] = "was hibernated for an eviction",
+                                        [VK_GUEST_DELETED] = "was stopped because its pod was deleted",
+                                        [VK_GUEST_DOWN] = "has gone down"};
+    return cc_err_set(err, CC_UNAVAILABLE, "the guest of pod %s/%s %s; %s", job->target->namespace, job->target->pod,
+                      texts[guest_state(job)], consequence);
+}
+
+/* On an older node these words do nothing and succeed, from which the client learns that there is no service. */
+static bool is_client_session(const struct exec_job *job) {
+    static const char *const words[] = {"sh", "-c", ":", "cocoon-guest-session"};
+    bool matches = job->argc == CC_ARRAY_LENGTH(words) && job->wants.channels[VK_STDIN] && !job->wants.tty;
+    for (size_t i = 0; matches && i < job->argc; i++)
+        matches = cc_text_equal(job->argv[i], words[i]);
+    return matches;
+}
+
+/* What a guest cannot know: whether it was restored since the client's last session. */
+static int introduce(struct exec_job *job, const struct vk_vm *vm, struct cc_err *err) {
+    const struct vk_kubelet_host *host = job->host;
+    json_t *facts cc_cleanup(cc_json_decref_p) = json_object();
+    cc_json_set_text(facts, "run", cc_arena_printf(&job->arena, "%.100s %.100s", vm->id, cc_text_or(vm->started, "")));
+    cc_json_set_bool(facts, "hibernatesExactly",
+                     host->ops->hibernates_exactly && host->ops->hibernates_exactly(host->ctx));
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(facts);
+    const char *line = cc_arena_printf(&job->arena, "%s\n", text);
+    return vk_session_send(job->session, VK_STDOUT, line, strlen(line), err);
+}
+
+static int run_client_session(struct exec_job *job, const struct vk_vm *vm, int *ret_exit_code, struct cc_err *err) {
+    CC_DEADLINE_MS(VK_EXEC_CLIENT_SESSION_MS);
+    if (guest_state(job) != VK_GUEST_RUNS)
+        return report_state(job, "try again when the pod is ready", err);
+    int rc = vk_guest_program_start(job->host, job->target, vm, "session", (struct cc_words){0}, &job->process, err);
+    if (rc == CC_UNSUPPORTED) {
+        *ret_exit_code = 0;
+        return 0;
+    }
+    if (rc == 0)
+        rc = introduce(job, vm, err);
+    return rc != 0 ? rc : stream(job, ret_exit_code, err);
+}
+
+/* A terminal starts its command only at the first input frame, so after a failure the command can run without one. */
+static int run_program(struct exec_job *job, const struct vk_vm *vm, int *ret_exit_code, struct cc_err *err) {
+    struct vk_exec_options options = {.vm_id = vm->id, .argv = job->argv, .argc = job->argc};
+    struct cc_words words = {.items = job->argv, .count = job->argc};
+    job->is_terminal = job->wants.tty && !cc_text_equal(job->argv[0], VK_GUEST_PROGRAM) &&
+                       vk_guest_program_start(job->host, job->target, vm, "terminal", words, &job->process, NULL) == 0;
+    if (job->is_terminal)
+        return stream(job, ret_exit_code, err);
+    if (job->is_stopping || cc_fiber_is_canceled())
+        return cc_err_set(err, CC_CANCELED, "the session has ended");
+    if (!vk_vm_is_plain(vm) && has_environment(job))
+        vk_env_wrap_command(VK_ENV_DIRECTORY, &job->arena, &options);
+    int rc = job->host->ops->exec_start(job->host->ctx, &options, job->wants.channels[VK_STDIN], &job->process, err);
+    return rc != 0 ? rc : stream(job, ret_exit_code, err);
+}
+
 static int run_command(struct exec_job *job, int *ret_exit_code, struct cc_err *err) {
     const struct vk_session_target *target = job->target;
     const struct vk_vm *vm = job->host->ops->vm(job->host->ctx, target->namespace, target->pod);
@@ -167,17 +245,13 @@ static int run_command(struct exec_job *job, int *ret_exit_code, struct cc_err *
         return cc_err_set(err, CC_UNSUPPORTED,
                           "a macOS guest has no agent of cocoon: forward a port to its SSH server");
     }
-    struct vk_exec_options options = {.vm_id = vm->id, .argv = job->argv, .argc = job->argc};
-    if (!vk_vm_is_plain(vm) && has_environment(job))
-        vk_env_wrap_command(VK_ENV_DIRECTORY, &job->arena, &options);
-    int rc = job->host->ops->exec_start(job->host->ctx, &options, job->wants.channels[VK_STDIN], &job->process, err);
+    int rc = is_client_session(job) ? run_client_session(job, vm, ret_exit_code, err)
+                                    : run_program(job, vm, ret_exit_code, err);
     vk_vm_unref(vm);
-    if (rc == 0 && job->is_stopping)
-        cc_process_kill(job->process, SIGKILL);
-    if (rc == 0)
-        rc = stream(job, ret_exit_code, err);
-    cc_process_free(job->process);
-    job->process = NULL;
+    cc_process_free(cc_take(job->process));
+    /* The CLI has no other way to report a lost guest than an exit code of its own. */
+    if (rc == 0 && *ret_exit_code != 0 && guest_state(job) > VK_GUEST_STARTING)
+        return report_state(job, "the command's exit code is unknown", err);
     return rc;
 }
 

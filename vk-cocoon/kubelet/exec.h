@@ -8,6 +8,8 @@
 
 #define VK_EXEC_WORDS_MAX 4096   /* of one command */
 #define VK_EXEC_AUDIT_BYTES 1024 /* of a command in the log */
+/* A client's session carries many commands, so it has to be authorized again after so long. */
+#define VK_EXEC_CLIENT_SESSION_MS 600000
 
 /* Who asks for what. */
 struct vk_session_target {

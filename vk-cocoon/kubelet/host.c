@@ -54,6 +54,15 @@ static int begin_session(void *ctx, const char *namespace, const char *name, str
     return vk_provider_begin_session(((const struct vk_kubelet_parts *)ctx)->provider, namespace, name, ret, err);
 }
 
+static enum vk_guest_state guest_state(void *ctx, const char *namespace, const char *name) {
+    return vk_provider_guest_state(((const struct vk_kubelet_parts *)ctx)->provider, namespace, name);
+}
+
+static bool hibernates_exactly(void *ctx) {
+    struct vk_runtime runtime = vk_cocoon_cli_port(((const struct vk_kubelet_parts *)ctx)->cli);
+    return vk_runtime_require(&runtime, VK_FEATURE_HIBERNATE, NULL) == 0;
+}
+
 struct vk_kubelet_host vk_kubelet_host_of(struct vk_kubelet_parts *parts) {
     static const struct vk_kubelet_host_ops ops = {.all_pods = all_pods,
                                                    .pod = pod_of,
@@ -63,6 +72,8 @@ struct vk_kubelet_host vk_kubelet_host_of(struct vk_kubelet_parts *parts) {
                                                    .vm_logs = vm_logs,
                                                    .console = console_of,
                                                    .begin_session = begin_session,
-                                                   .end_session = vk_provider_end_session};
+                                                   .end_session = vk_provider_end_session,
+                                                   .guest_state = guest_state,
+                                                   .hibernates_exactly = hibernates_exactly};
     return (struct vk_kubelet_host){.ops = &ops, .ctx = parts};
 }

@@ -7,9 +7,11 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "kube/watch_cache.h"
+#include "provider/provider.h"
 #include "runtime/runtime.h"
 
 struct vk_entry;
+struct vk_guest_program;
 struct vk_kubelet_host_ops {
     /* References to all tracked pods. */
     void (*all_pods)(void *ctx, struct cc_object_list *ret);
@@ -28,13 +30,17 @@ struct vk_kubelet_host_ops {
     CC_YIELDS int (*begin_session)(void *ctx, const char *namespace, const char *name, struct vk_entry **ret,
                                    struct cc_err *err);
     void (*end_session)(struct vk_entry *session);
+    /* As vk_provider_guest_state. NULL = every guest runs. */
+    enum vk_guest_state (*guest_state)(void *ctx, const char *namespace, const char *name);
+    /* Whether a guest stops at the instant of its hibernate snapshot. NULL = it does not. */
+    bool (*hibernates_exactly)(void *ctx);
 };
 struct vk_kubelet_host {
     const struct vk_kubelet_host_ops *ops;
     void *ctx;
+    const struct vk_guest_program *guest_program; /* borrowed; NULL = this node has none to copy */
 };
 
-struct vk_provider;
 struct vk_cocoon_cli;
 /* The real one. Both may be NULL for as long as the daemon starts: there are no pods then. */
 struct vk_kubelet_parts {

@@ -21,7 +21,8 @@ struct vk_kubelet {
     struct vk_kubelet_options options;
     struct vk_auth *auth;
     struct cc_http_server *server;
-    struct vk_shares sessions, forwards;
+    struct vk_shares sessions;
+    struct vk_forward_shares forwards;
 };
 
 /* A request that is allowed. */
@@ -229,7 +230,8 @@ struct vk_kubelet *vk_kubelet_new(struct cc_loop *loop, const struct vk_kubelet_
                                            .header_bytes = VK_KUBELET_HEADER_BYTES_MAX};
     kubelet->options = *options;
     kubelet->sessions.free = VK_KUBELET_CONNECTIONS_MAX;
-    kubelet->forwards.free = VK_FORWARD_NODE_PAIRS_MAX;
+    kubelet->forwards.all.free = VK_FORWARD_NODE_PAIRS_MAX;
+    kubelet->forwards.loopback.free = VK_FORWARD_NODE_LOOPBACK_MAX;
     kubelet->auth = vk_auth_new(options->kube, options->node_name);
     kubelet->server = cc_http_server_new(loop, &limits);
     if (options->tls) {

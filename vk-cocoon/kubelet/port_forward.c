@@ -170,7 +170,7 @@ static void run(struct vk_forward *forward, bool is_websocket) {
         await_goodbye(forward);
 }
 
-void vk_port_forward_serve(const struct vk_kubelet_host *host, struct vk_shares *shares,
+void vk_port_forward_serve(const struct vk_kubelet_host *host, struct vk_forward_shares *shares,
                            const struct vk_session_target *target, const struct cc_http_server_request *request,
                            struct cc_http_server_response *response) {
     struct vk_forward forward = {.host = host, .shares = shares, .target = target, .response = response, .channel = -1};

@@ -28,12 +28,13 @@ struct vk_forward_pair {
     bool input_ended, is_reset, is_done; /* is_reset: the client gave its connection up */
     struct cc_event input_came, input_went;
     int fd;
+    struct cc_process *relay; /* `cocoon-guest connect`, which replaces fd; or NULL */
 };
 
 struct vk_forward {
     const struct vk_forward_ops *ops;
     const struct vk_kubelet_host *host;
-    struct vk_shares *shares;
+    struct vk_forward_shares *shares;
     const struct vk_session_target *target;
     const struct cc_http_server_response *response;
     struct vk_spdy_link link;

@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -10,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "kubelet/guest_program.h"
 #include "kubelet/port_forward_internal.h"
 
 #define ROOM_LOOK_MS 1000
@@ -45,6 +47,35 @@ static int guest_address(const struct vk_forward *forward, const char *port, str
     return 0;
 }
 
+/* Only a refusal leads here: the guest is up, and nothing listens on its address. */
+static int connect_loopback(struct vk_forward_pair *pair, struct cc_err *err) {
+    const struct vk_session_target *target = pair->forward->target;
+    const struct vk_kubelet_host *host = pair->forward->host;
+    struct cc_words port = {.items = (const char *[]){pair->port}, .count = 1};
+    CC_DEADLINE_MS(VK_FORWARD_PAIR_MS);
+    if (!vk_shares_take(&pair->forward->shares->loopback, target->namespace))
+        return cc_err_set(err, CC_LIMIT,
+                          "namespace %s has too many connections to the loopback of guests on this node; let the "
+                          "server listen on 0.0.0.0",
+                          target->namespace);
+    const struct vk_vm *vm = host->ops->vm(host->ctx, target->namespace, target->pod);
+    bool is_connected = vm && vk_guest_program_start(host, target, vm, "connect", port, &pair->relay, NULL) == 0;
+    vk_vm_unref(vm);
+    if (is_connected)
+        return 0;
+    vk_shares_release(&pair->forward->shares->loopback, target->namespace);
+    return cc_err_errno(err, ECONNREFUSED, "connect");
+}
+
+static int connect_failed(struct vk_forward_pair *pair, int cause, struct cc_err *err) {
+    return cause == ECONNREFUSED ? connect_loopback(pair, err) : cc_err_errno(err, cause, "connect");
+}
+
+static int await_connection(int fd, struct cc_err *err) {
+    CC_DEADLINE_MS(VK_FORWARD_CONNECT_MS);
+    return cc_io_wait(fd, CC_IO_WRITE, err);
+}
+
 static int connect_guest(struct vk_forward_pair *pair, struct cc_err *err) {
     struct sockaddr_storage address;
     socklen_t bytes = 0, size = sizeof(int);
@@ -59,13 +90,12 @@ static int connect_guest(struct vk_forward_pair *pair, struct cc_err *err) {
     if (connect(pair->fd, (struct sockaddr *)&address, bytes) == 0)
         return 0;
     if (errno != EINPROGRESS)
-        return cc_err_errno(err, errno, "connect");
-    CC_DEADLINE_MS(VK_FORWARD_CONNECT_MS);
-    rc = cc_io_wait(pair->fd, CC_IO_WRITE, err);
+        return connect_failed(pair, errno, err);
+    rc = await_connection(pair->fd, err);
     if (rc == CC_TIMEOUT)
         return cc_err_set(err, CC_TIMEOUT, "connect: no response within %d s", VK_FORWARD_CONNECT_MS / 1000);
     if (rc == 0 && (getsockopt(pair->fd, SOL_SOCKET, SO_ERROR, &failure, &size) != 0 || failure != 0))
-        return cc_err_errno(err, failure, "connect");
+        return connect_failed(pair, failure, err);
     return rc;
 }
 
@@ -80,9 +110,12 @@ static void send_to_guest(void *arg) {
             memcpy(bytes, pair->input.data, count);
             cc_buf_consume(&pair->input, count);
             cc_event_set(&pair->input_went);
-            rc = cc_io_write_all(pair->fd, bytes, count, NULL);
+            rc = cc_io_write_all(pair->relay ? cc_process_in(pair->relay) : pair->fd, bytes, count, NULL);
         } else if (pair->input_ended) {
-            shutdown(pair->fd, SHUT_WR);
+            if (pair->relay)
+                cc_process_close_in(pair->relay);
+            else
+                shutdown(pair->fd, SHUT_WR);
             return;
         } else {
             cc_event_clear(&pair->input_came);
@@ -100,7 +133,7 @@ static int copy(struct vk_forward_pair *pair, struct cc_err *err) {
     int rc = sender ? 0 : cc_err_set(err, CC_LIMIT, "too many connections");
     size_t count = 1;
     while (rc == 0 && count > 0 && !pair->is_reset) {
-        rc = cc_io_read(pair->fd, bytes, VK_LINK_SEND_BYTES, &count, err);
+        rc = cc_io_read(pair->relay ? cc_process_out(pair->relay) : pair->fd, bytes, VK_LINK_SEND_BYTES, &count, err);
         if (rc == 0 && count > 0)
             rc = pair->forward->ops->send(pair, bytes, count, err);
     }
@@ -151,6 +184,10 @@ static void serve_pair(struct vk_forward_pair *pair) {
 static void pair_main(void *arg) {
     struct vk_forward_pair *pair = arg;
     serve_pair(pair);
+    if (pair->relay) {
+        cc_process_free(cc_take(pair->relay));
+        vk_shares_release(&pair->forward->shares->loopback, pair->forward->target->namespace);
+    }
     cc_fd_close(pair->fd);
     pair->fd = -1;
     pair->input_ended = true;
@@ -162,6 +199,8 @@ static void pair_main(void *arg) {
 void vk_forward_give_up(struct vk_forward_pair *pair) {
     pair->is_reset = true;
     cc_event_set(&pair->complete);
+    if (pair->relay)
+        cc_process_kill(pair->relay, SIGKILL);
     if (pair->fd >= 0)
         shutdown(pair->fd, SHUT_RDWR);
 }
@@ -176,14 +215,14 @@ void vk_forward_reap(struct vk_forward *forward, bool all) {
         cc_fiber_join_p(&pair->fiber);
         *at = pair->next;
         forward->pair_count--;
-        vk_shares_release(forward->shares, forward->target->namespace);
+        vk_shares_release(&forward->shares->all, forward->target->namespace);
         cc_buf_done(&pair->input);
         free(pair);
     }
 }
 
 struct vk_forward_pair *vk_forward_pair_new(struct vk_forward *forward, const char *key, const char *port) {
-    if (!vk_shares_take(forward->shares, forward->target->namespace))
+    if (!vk_shares_take(&forward->shares->all, forward->target->namespace))
         return NULL;
     struct vk_forward_pair *pair = CC_NEW(struct vk_forward_pair);
     pair->forward = forward;
@@ -193,7 +232,7 @@ struct vk_forward_pair *vk_forward_pair_new(struct vk_forward *forward, const ch
     cc_buf_init(&pair->input, VK_FORWARD_BYTES + VK_LINK_READ_BYTES);
     pair->fiber = cc_fiber_start(cc_loop_current(), "port-forward", pair_main, pair);
     if (!pair->fiber) {
-        vk_shares_release(forward->shares, forward->target->namespace);
+        vk_shares_release(&forward->shares->all, forward->target->namespace);
         cc_buf_done(&pair->input);
         free(pair);
         return NULL;

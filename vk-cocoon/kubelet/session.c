@@ -11,6 +11,7 @@
 #include "kubelet/upgrade.h"
 
 #define ROOM_LOOK_MS 1000
+#define CTRL_D 4
 
 static bool is_set(const struct cc_http_server_request *request, const char *name) {
     char *text cc_cleanup(cc_free_p) = cc_http_server_query(request, name);
@@ -122,6 +123,45 @@ int vk_session_read(struct vk_session *session, void *bytes, size_t capacity, si
     cc_buf_consume(&session->input, *ret_count);
     cc_event_set(&session->input_went);
     return 0;
+}
+
+void vk_session_take_size(struct vk_session *session, const void *bytes, size_t count) {
+    vk_terminal_feed(&session->terminal, bytes, count);
+    cc_event_set(&session->input_came);
+}
+
+static int await_input(struct vk_session *session, struct cc_err *err) {
+    cc_event_clear(&session->input_came);
+    return cc_event_wait(&session->input_came, err);
+}
+
+/* A program may read its terminal's size only once, at its start. */
+static void await_size(struct vk_session *session) {
+    CC_DEADLINE_MS(VK_SESSION_SIZE_MS);
+    while (!session->terminal.is_resized && await_input(session, NULL) == 0)
+        continue;
+}
+
+int vk_session_read_terminal(struct vk_session *session, void *bytes, size_t capacity, size_t *ret_count,
+                             struct cc_err *err) {
+    char *typed = (char *)bytes + VK_TERMINAL_HEADER_BYTES;
+    size_t count = 0;
+    int rc = 0;
+    if (!session->has_typed)
+        await_size(session);
+    while (rc == 0 && session->has_typed && session->input.len == 0 && !session->terminal.is_resized &&
+           session->input_ended == session->has_typed_end)
+        rc = await_input(session, err);
+    session->has_typed = true;
+    if (rc == 0 && session->input.len > 0) {
+        rc = vk_session_read(session, typed, capacity - VK_TERMINAL_HEADER_BYTES, &count, err);
+    } else if (session->input_ended && !session->has_typed_end) {
+        session->has_typed_end = true;
+        typed[count++] = CTRL_D;
+    }
+    vk_terminal_header(&session->terminal, (uint16_t)count, bytes);
+    *ret_count = VK_TERMINAL_HEADER_BYTES + count;
+    return rc;
 }
 
 /* --- output

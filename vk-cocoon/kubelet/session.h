@@ -14,6 +14,7 @@
 #define VK_SESSION_STREAMS_MS 30000                  /* until all streams must be there */
 #define VK_SESSION_GOODBYE_MS 2000                   /* for the client to close after it has the status */
 #define VK_SESSION_STOP_MS 3000                      /* for the last output and the status, when the agent stops */
+#define VK_SESSION_SIZE_MS 500                       /* for the first size of a terminal */
 #define VK_SESSION_STREAMS_MAX 16                    /* opened by one client; further ones are refused */
 
 enum vk_channel { VK_STDIN, VK_STDOUT, VK_STDERR, VK_STATUS, VK_RESIZE, VK_CHANNELS };
@@ -49,6 +50,10 @@ CC_YIELDS CC_MUST_USE int vk_session_wait_ready(struct vk_session *session, stru
 /* Bytes of stdin; *ret_count 0 = end. */
 CC_YIELDS CC_MUST_USE int vk_session_read(struct vk_session *session, void *bytes, size_t capacity, size_t *ret_count,
                                           struct cc_err *err);
+/* The next frame of kubelet/terminal.h, with stdin or a new size. The first comes within VK_SESSION_SIZE_MS. There is
+ * no last one: the end of stdin becomes Ctrl-D. capacity: more than a header, and at most 64 KiB. */
+CC_YIELDS CC_MUST_USE int vk_session_read_terminal(struct vk_session *session, void *bytes, size_t capacity,
+                                                   size_t *ret_count, struct cc_err *err);
 /* At most VK_LINK_READ_BYTES to stdout or stderr; waits while the client takes nothing. What the client did not ask
  * for, or has reset, is dropped. */
 CC_YIELDS CC_MUST_USE int vk_session_send(struct vk_session *session, enum vk_channel channel, const void *bytes,

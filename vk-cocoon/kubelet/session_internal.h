@@ -5,6 +5,7 @@
 #include "aio/sync.h"
 #include "kubelet/session.h"
 #include "kubelet/spdy_link.h"
+#include "kubelet/terminal.h"
 
 struct vk_session_ops {
     CC_YIELDS int (*run)(struct vk_session *session, struct cc_err *err);
@@ -41,12 +42,15 @@ struct vk_session {
     struct cc_event ready;
     struct cc_buf input;
     bool input_ended;
+    struct vk_terminal terminal;
+    bool has_typed, has_typed_end; /* vk_session_read_terminal has returned a frame; the one for the end of stdin */
     struct cc_event input_came, input_went;
 };
 
 /* Appends to stdin, waiting for room. */
 CC_YIELDS CC_MUST_USE int vk_session_take_input(struct vk_session *session, const void *bytes, size_t count,
                                                 struct cc_err *err);
+void vk_session_take_size(struct vk_session *session, const void *bytes, size_t count);
 void vk_session_end_input(struct vk_session *session);
 
 extern const struct vk_session_ops vk_session_spdy, vk_session_websocket;

@@ -87,7 +87,8 @@ static int take_event(void *ctx, const struct cc_spdy_event *event, struct cc_er
         session->is_reset[channel] = true;
         return 0;
     }
-    /* Sizes of a terminal are read and dropped: the CLI has none. */
+    if (channel == VK_RESIZE)
+        vk_session_take_size(session, event->bytes, event->count);
     int rc = channel == VK_STDIN ? vk_session_take_input(session, event->bytes, event->count, err) : 0;
     if (rc == 0 && channel == VK_STDIN && event->is_final)
         vk_session_end_input(session);

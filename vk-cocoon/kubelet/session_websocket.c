@@ -82,6 +82,13 @@ static int close_session(struct vk_session *session, struct cc_err *err) {
 /* --- receiving
  * -------------------------------------------------------------------------------------------------------- */
 
+static int take_bytes(struct vk_session *session, const uint8_t *bytes, size_t count, struct cc_err *err) {
+    if (session->channel == VK_STDIN)
+        return vk_session_take_input(session, bytes, count, err);
+    vk_session_take_size(session, bytes, count);
+    return 0;
+}
+
 static int take_base64(struct vk_session *session, const uint8_t *bytes, size_t count, struct cc_err *err) {
     struct cc_buf text cc_cleanup(cc_buf_done);
     cc_buf_init(&text, VK_LINK_READ_BYTES + sizeof session->quantum);
@@ -95,7 +102,7 @@ static int take_base64(struct vk_session *session, const uint8_t *bytes, size_t 
     size_t decoded_bytes = 0;
     if (strlen(text.data) != whole || !cc_base64_decode(text.data, &decoded, &decoded_bytes))
         return cc_err_set(err, CC_PROTOCOL, "WebSocket: a message is not in base64");
-    return vk_session_take_input(session, decoded, decoded_bytes, err);
+    return take_bytes(session, decoded, decoded_bytes, err);
 }
 
 static int take_piece(void *ctx, const struct cc_websocket_event *event, struct cc_err *err) {
@@ -112,11 +119,11 @@ static int take_piece(void *ctx, const struct cc_websocket_event *event, struct 
         bytes++;
         count--;
     }
-    /* Sizes of a terminal, and channels that nobody knows, are read and dropped. */
-    if (session->channel != VK_STDIN || !session->wants.channels[VK_STDIN])
+    /* Other channels are read and dropped. */
+    if (!(session->channel == VK_STDIN && session->wants.channels[VK_STDIN]) &&
+        !(session->channel == VK_RESIZE && session->wants.tty))
         return 0;
-    int rc = session->is_base64 ? take_base64(session, bytes, count, err)
-                                : vk_session_take_input(session, bytes, count, err);
+    int rc = session->is_base64 ? take_base64(session, bytes, count, err) : take_bytes(session, bytes, count, err);
     if (rc == 0 && is_last && session->quantum_bytes > 0)
         rc = cc_err_set(err, CC_PROTOCOL, "WebSocket: a message is not in base64");
     return rc;

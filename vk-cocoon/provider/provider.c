@@ -366,6 +366,22 @@ int vk_provider_address(struct vk_provider *provider, const char *namespace, con
     return rc;
 }
 
+enum vk_guest_state vk_provider_guest_state(const struct vk_provider *provider, const char *namespace,
+                                            const char *name) {
+    const struct vk_entry *entry = vk_entry_find(provider, namespace, name);
+
+    if (!entry || !entry->pod)
+        return VK_GUEST_DELETED;
+    if (entry->state.vm == VK_VM_UP && entry->state.deletion == VK_DELETION_NONE)
+        return entry->state.phase == VK_PHASE_CREATING && entry->state.step != VK_STEP_PROBE ? VK_GUEST_STARTING
+                                                                                             : VK_GUEST_RUNS;
+    if (entry->is_evicted)
+        return VK_GUEST_EVICTED;
+    if (entry->state.deletion != VK_DELETION_NONE || entry->inbox.action == VK_ACTION_DELETE)
+        return VK_GUEST_DELETED;
+    return entry->vm || vk_entry_wants_hibernate(entry) ? VK_GUEST_HIBERNATED : VK_GUEST_DOWN;
+}
+
 void vk_provider_end_session(struct vk_entry *session) {
     if (!session)
         return;

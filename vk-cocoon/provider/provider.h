@@ -59,6 +59,18 @@ CC_YIELDS CC_MUST_USE int vk_provider_begin_session(struct vk_provider *provider
                                                     const char *name, struct vk_entry **ret, struct cc_err *err);
 void vk_provider_end_session(struct vk_entry *session); /* NULL is fine */
 
+/* What a session can expect of a pod's guest. It changes before this node stops the VM. */
+enum vk_guest_state {
+    VK_GUEST_RUNS,
+    VK_GUEST_STARTING, /* it may lack its clock, network or variables */
+    VK_GUEST_HIBERNATED,
+    VK_GUEST_EVICTED,
+    VK_GUEST_DELETED,
+    VK_GUEST_DOWN
+};
+enum vk_guest_state vk_provider_guest_state(const struct vk_provider *provider, const char *namespace,
+                                            const char *name);
+
 /* Where a connection to the pod goes now; "" while its guest has no address. The caller frees *ret. NOT_FOUND: it has
  * no VM. DENIED or UNAVAILABLE: the address of a static toolbox is refused, or could not be checked. */
 CC_YIELDS CC_MUST_USE int vk_provider_address(struct vk_provider *provider, const char *namespace, const char *name,

@@ -1,0 +1,133 @@
+#include "kubelet/guest_program.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <string.h>
+
+#include "aio/io.h"
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/file.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/vm_spec.h"
+
+#define DIGEST_DIGITS 16
+#define EXIT_UNKNOWN_VERB 2
+#define MESSAGE_BYTES 256
+enum { READY = '+', WANTS_COPY = '?' };
+
+/* Arguments: digest, size, verb and words. The copy is on the disk, since /run is often mounted noexec. It gets its
+ * name only if it is complete and runs on this guest's processor. */
+static const char LOADER[] =
+    "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
+    "[ -x $p ] || { mkdir -p $d && printf '?' && head -c $2 >$t && chmod 700 $t && [ $(wc -c <$t) = $2 ] && "
+    "$t version >/dev/null && "
+    "mv -f $t $p || { rm -f $t; printf -; exit 1; }; for f in $d/*; do [ $f = $p ] || rm -f $f; done; }; "
+    "shift 2; exec $p hosted \"$@\"";
+
+int vk_guest_program_load(struct cc_arena *arena, const struct vk_guest_program **ret, struct cc_err *err) {
+    char *self cc_cleanup(cc_free_p) = realpath("/proc/self/exe", NULL);
+    char digest[CC_SHA256_HEX_BYTES];
+
+    if (!self)
+        return cc_err_errno(err, errno, "resolve /proc/self/exe");
+    struct cc_buf file cc_cleanup(cc_buf_done);
+
+    cc_buf_init(&file, VK_GUEST_PROGRAM_BYTES_MAX);
+    int rc = cc_file_read(cc_arena_printf(arena, "%s/cocoon-guest", dirname(self)), &file, err);
+
+    if (rc != 0)
+        return rc;
+    struct vk_guest_program *program = CC_ARENA_NEW(arena, struct vk_guest_program);
+
+    cc_sha256_hex_of(file.data, file.len, digest);
+    *program =
+        (struct vk_guest_program){.bytes = memcpy(CC_ARENA_ARRAY(arena, char, file.len + 1), file.data, file.len),
+                                  .count = file.len,
+                                  .digest = cc_arena_strndup(arena, digest, DIGEST_DIGITS)};
+    *ret = program;
+    return 0;
+}
+
+static bool can_take_copy(const struct vk_kubelet_host *host, const struct vk_session_target *target) {
+    const struct cc_pod *pod = host->ops->pod(host->ctx, target->namespace, target->pod);
+    bool is_suitable =
+        pod && cc_pod_is_managed(pod) && cc_text_equal(cc_text_or(cc_pod_annotation(pod, CC_KEY_OS), "linux"), "linux");
+
+    cc_pod_unref(pod);
+    return is_suitable && host->guest_program;
+}
+
+/* copy NULL = the guest has booted with the program. */
+static struct vk_exec_options call_of(const struct vk_vm *vm, const struct vk_guest_program *copy, const char *verb,
+                                      struct cc_words words, struct cc_arena *arena) {
+    struct cc_strlist list = {0};
+
+    if (copy) {
+        const char *head[] = {"sh",          "-c",         LOADER,
+                              "cocoon-load", copy->digest, cc_arena_printf(arena, "%zu", copy->count)};
+
+        for (size_t i = 0; i < CC_ARRAY_LENGTH(head); i++)
+            cc_strlist_add(&list, arena, head[i]);
+    } else {
+        cc_strlist_add(&list, arena, VK_GUEST_PROGRAM);
+    }
+    cc_strlist_add(&list, arena, verb);
+    for (size_t i = 0; i < words.count; i++)
+        cc_strlist_add(&list, arena, words.items[i]);
+    return (struct vk_exec_options){.vm_id = vm->id, .argv = list.items, .argc = list.count};
+}
+
+static int explain_exit(struct cc_process *process, struct cc_err *err) {
+    char message[MESSAGE_BYTES] = "";
+    struct cc_exit result = {0};
+    size_t count = 0;
+    int rc = cc_io_read(cc_process_error(process), message, sizeof message - 1, &count, err);
+
+    if (rc == 0)
+        rc = cc_process_wait(process, &result, err);
+    if (rc != 0)
+        return rc;
+    message[strcspn(message, "\n")] = '\0';
+    char *text cc_cleanup(cc_free_p) = cc_utf8_publishable(message, sizeof message);
+
+    return cc_err_set(err, result.status == EXIT_UNKNOWN_VERB ? CC_UNSUPPORTED : CC_UNAVAILABLE, "%s",
+                      cc_text_or(text, "the guest did not respond"));
+}
+
+static int await_ready(struct cc_process *process, const struct vk_guest_program *copy, struct cc_err *err) {
+    CC_DEADLINE_MS(VK_GUEST_PROGRAM_START_MS);
+    size_t count = 0;
+    char reply = 0;
+    int rc = cc_io_read(cc_process_out(process), &reply, 1, &count, err);
+
+    if (rc == 0 && reply == WANTS_COPY && copy) {
+        cc_ignore(cc_io_write_all(cc_process_in(process), copy->bytes, copy->count, NULL), "the reply says why");
+        rc = cc_io_read(cc_process_out(process), &reply, 1, &count, err);
+    }
+    if (rc != 0 || reply == READY)
+        return rc;
+    return count == 0 ? explain_exit(process, err) : cc_err_set(err, CC_UNSUPPORTED, "the guest cannot run it");
+}
+
+int vk_guest_program_start(const struct vk_kubelet_host *host, const struct vk_session_target *target,
+                           const struct vk_vm *vm, const char *verb, struct cc_words words, struct cc_process **ret,
+                           struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct vk_guest_program *copy = vk_vm_is_plain(vm) ? NULL : host->guest_program;
+
+    *ret = NULL;
+    if (!vk_vm_is_plain(vm) && !can_take_copy(host, target))
+        return cc_err_set(err, CC_UNSUPPORTED, "this node has no cocoon-guest for pod %s", target->pod);
+    struct vk_exec_options call = call_of(vm, copy, verb, words, &arena);
+    int rc = host->ops->exec_start(host->ctx, &call, true, ret, err);
+
+    if (rc == 0)
+        rc = await_ready(*ret, copy, err);
+    if (rc == 0)
+        return 0;
+    cc_process_free(cc_take(*ret));
+    cc_err_wrap(err, "start cocoon-guest %s", verb);
+    return rc;
+}

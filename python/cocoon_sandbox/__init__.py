@@ -1,11 +1,13 @@
-"""Claim a microVM from a CocoonPool, and run commands in it.
+"""Run commands in microVMs. `cocoon_sandbox.aio` has the same calls as coroutines.
 
     with cocoon_sandbox.claim("ubuntu") as box:
         print(box.run(["uname", "-a"]).text)
 """
-from ._command import Result
-from ._errors import ApiError, CommandError, ConditionError, Error, OutputTooLarge, Timeout
-from ._sandbox import Sandbox, attach, claim
+from . import aio
+from ._errors import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Paused, Timeout,
+                      Unsupported)
+from ._results import FileInfo, Output, Result
+from ._sandbox import Process, Sandbox, attach, claim, create, sandboxes
 
-__all__ = ["ApiError", "CommandError", "ConditionError", "Error", "OutputTooLarge", "Result", "Sandbox", "Timeout",
-           "attach", "claim"]
+__all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error", "FileError", "FileInfo", "Output", "OutputTooLarge",
+           "Paused", "Process", "Result", "Sandbox", "Timeout", "Unsupported", "aio", "attach", "claim", "create", "sandboxes"]

@@ -1,21 +1,19 @@
 """Requests and watches in one namespace. `kubernetes` supplies credentials, TLS and connections. Its generated methods
 are not used, because their handling of merge patches and timeouts differs between releases."""
 import contextlib
-import functools
 import json
 import math
-import os
-import pathlib
 import re
 import time
 from collections.abc import Callable, Generator
 from typing import Any
 
 import urllib3
-from kubernetes import client, config
+from kubernetes import client
 
-from ._deadline import Deadline
-from ._errors import ApiError, ConditionError, Error, excerpt
+from ._access import access_of
+from ._deadline import Deadline, in_background
+from ._errors import ApiError, ConditionError, Disturbed, excerpt
 
 Object = dict[str, Any]
 GROUP = "cocoonset.cocoonstack.io"
@@ -23,7 +21,6 @@ REQUEST_SECONDS = 30
 TRANSIENT = (429, 500, 502, 503, 504)
 # Each write can be repeated: objects are named by the client, and patches set absolute values.
 RETRY = urllib3.Retry(total=5, backoff_factor=0.2, allowed_methods=None, status_forcelist=TRANSIENT, raise_on_status=False)
-POD_NAMESPACE = pathlib.Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 
 
 def checked_name(name: str) -> str:
@@ -49,44 +46,45 @@ def refusal(what: str, status: int, body: bytes) -> ApiError:
     return ApiError(f"{what}: HTTP {status}: {message}", status)
 
 
-@functools.cache
-def _default_client(files: str, _pid: int) -> tuple[client.ApiClient, str]:
-    """With its namespace. A forked process must not share connections, so it gets its own."""
-    settings = client.Configuration()
-    has_file = any(os.path.exists(os.path.expanduser(file)) for file in files.split(os.pathsep))
-    try:
-        if has_file or "KUBERNETES_SERVICE_HOST" not in os.environ:
-            config.load_kube_config(files, client_configuration=settings)
-            namespace = config.list_kube_config_contexts(files)[1]["context"].get("namespace") or "default"
-        else:
-            config.load_incluster_config(settings)
-            namespace = POD_NAMESPACE.read_text().strip()
-    except (config.ConfigException, OSError) as error:
-        raise Error(f"load the kubeconfig {files}: {error} Set KUBECONFIG, or pass api_client.") from error
-    return client.ApiClient(settings), namespace
+def _patiently(request: Callable[[], Object], deadline: Deadline) -> Object:
+    while True:
+        try:
+            found, deadline.state = request(), ""
+            return found
+        except (ApiError, Disturbed) as error:
+            if isinstance(error, ApiError) and error.status not in TRANSIENT:
+                raise
+            deadline.state = str(error)
+        time.sleep(min(0.5, deadline.step()))
+        deadline.step()
 
 
 class Api:
     """A path is `plural` or `plural/name` of Cocoon's API group."""
 
     def __init__(self, api_client: client.ApiClient | None, namespace: str | None) -> None:
-        default = "default"
-        if api_client is None:
-            api_client, default = _default_client(os.environ.get("KUBECONFIG") or "~/.kube/config", os.getpid())
-        self.client, self.namespace = api_client, checked_name(default if namespace is None else namespace)
-        self.server: str = api_client.configuration.host.rstrip("/")
+        self.access = access_of(api_client)
+        self.namespace = checked_name(self.access.namespace if namespace is None else namespace)
+        self.server: str = self.client.configuration.host.rstrip("/")
+
+    @property
+    def client(self) -> client.ApiClient:
+        return self.access.client
 
     def headers(self) -> dict[str, str]:
         """Refreshes a token that has expired."""
         credentials = self.client.configuration.auth_settings().values()
         return {**{key.lower(): value for key, value in self.client.default_headers.items()},
-                **{item["key"]: item["value"] for item in credentials if item["value"]}}
+                **{item["key"]: item["value"].strip() for item in credentials if item["value"]}}
 
-    def _open(self, method: str, path: str, **options: Any) -> Any:
+    def _open(self, method: str, path: str, may_renew: bool = True, **options: Any) -> Any:
         form = "application/merge-patch+json" if method == "PATCH" else "application/json"
         response = self.client.rest_client.pool_manager.request(
             method, f"{self.server}/apis/{GROUP}/v1/namespaces/{self.namespace}/{path}",
             headers={**self.headers(), "content-type": form}, redirect=False, **options)
+        if response.status == 401 and may_renew and self.access.renew():
+            response.close()
+            return self._open(method, path, False, **options)
         if response.status >= 300:
             raise refusal(f"{method} {path} in namespace {self.namespace}", response.status, response.data)
         return response
@@ -96,12 +94,20 @@ class Api:
             return dict(json.loads(self._open(method, path, body=body and json.dumps(body), retries=RETRY,
                                               timeout=REQUEST_SECONDS).data))
         except (urllib3.exceptions.HTTPError, json.JSONDecodeError) as error:
-            raise Error(f"{method} {path} in namespace {self.namespace}: {error}") from error
+            raise Disturbed(f"{method} {path} in namespace {self.namespace}: {error}") from error
 
-    def create(self, kind: str, name: str, spec: Object, is_random_name: bool) -> Object:
+    def get(self, path: str, deadline: Deadline) -> Object:
+        """Outlasts an outage of the API server."""
+        return _patiently(lambda: deadline.result(in_background(lambda: self.call("GET", path))), deadline)
+
+    def patch(self, path: str, body: Object, deadline: Deadline) -> Object:
+        """Likewise. A request is not abandoned at the deadline, because a late retry could undo the caller's next change."""
+        return _patiently(lambda: self.call("PATCH", path, body), deadline)
+
+    def create(self, kind: str, name: str, spec: Object, is_random_name: bool, labels: dict[str, str]) -> Object:
         plural = kind.lower() + "s"
         try:
-            return self.call("POST", plural, {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+            return self.call("POST", plural, {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name, "labels": labels}, "spec": spec})
         except ApiError as error:
             if error.status == 409 and is_random_name:
                 # The response to an earlier attempt may have been lost.

@@ -1,23 +1,17 @@
-"""One command in a guest. The scripts are constants: the caller's text reaches them only as arguments."""
+"""One command in an exec of its own, for guests without the command service. Everything here blocks.
+The scripts are constants: the caller's text reaches them only as arguments."""
 import contextlib
-import dataclasses
-import io
-import json
 import re
 import secrets
 from collections.abc import Callable, Sequence
-from typing import IO
 
-from ._api import Api
-from ._deadline import Deadline
-from ._errors import CommandError, Error, OutputTooLarge, Timeout, excerpt
-from ._session import CHUNK_BYTES, Session
+from ._deadline import STOP_SECONDS, Deadline
+from ._errors import ApiError, Disturbed, Error, excerpt
+from ._objects import Objects
+from ._session import STATUS, Session, exec_session, exit_code_of
+from ._streams import MESSAGE_BYTES_MAX, STDERR, STDOUT, Source
 
-Input = bytes | bytearray | memoryview | str | IO[bytes]
-Sink = Callable[[bytes], object]
-STDOUT, STDERR, STATUS = 1, 2, 3
-MESSAGE_BYTES_MAX = 1 << 16
-STOP_SECONDS = 30
+CANCEL_SECONDS = 0.2  # until the end of a cancelled deadline is noticed
 
 # Arguments: id, directory, bytes of input, command. The command starts only after the client has acknowledged the pid, so
 # the client can always stop it. `head` ends the input, which the protocol cannot. The shell's own "Killed" is dropped.
@@ -35,117 +29,68 @@ while found=$(grep -l "COCOON_RUN_ID=$1" /proc/[0-9]*/environ); [ -n "$found" ];
 done
 [ -z "$3" ] || rm -f "$3" """
 
-
-@dataclasses.dataclass(frozen=True)
-class Result:
-    """The exit code is 128 + N after signal N. The output is as the guest sent it."""
-    exit_code: int
-    stdout: bytes
-    stderr: bytes
-
-    @property
-    def text(self) -> str:
-        """Standard output as UTF-8, with invalid bytes replaced."""
-        return self.stdout.decode(errors="replace")
-
-
-class Source:
-    """Input whose size is known in advance. A file is read from its current position."""
-
-    def __init__(self, data: Input) -> None:
-        if isinstance(data, str):
-            data = data.encode()
-        self._file = io.BytesIO(data) if isinstance(data, (bytes, bytearray, memoryview)) else data
-        if not hasattr(self._file, "seek") or self._file.read(0) != b"":
-            raise TypeError("the input must be bytes, str or a seekable binary file")
-        start = self._file.tell()
-        self.left = max(self._file.seek(0, io.SEEK_END) - start, 0)
-        self._file.seek(start)
-
-    def read(self) -> bytes:
-        data = self._file.read(min(self.left, CHUNK_BYTES))
-        if not data:
-            raise Error(f"the input file ended {self.left} bytes early")
-        self.left -= len(data)
-        return data
+# Arguments: path, draft, size, mode. A broken connection looks like the end of the input, so the size is checked.
+WRITE = """[ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
+mode=${4:-$(stat -L -c %a "$1" 2>/dev/null || echo 644)}
+mkdir -p "${2%/*}/" && umask 077 && cat >"$2" && [ "$(wc -c <"$2")" -eq "$3" ] &&
+    chmod "$mode" "$2" && mv -f "$2" "$1" || { rm -f "$2"; exit 1; }"""
 
 
 class Command:
-    """Runs once. `limit` bounds each stream that has no sink."""
+    """Runs once. `sink` gets the stream and data of each chunk of output."""
 
-    def __init__(self, api: Api, pod: str, deadline: Deadline, limit: int = MESSAGE_BYTES_MAX,
-                 on_stdout: Sink | None = None, on_stderr: Sink | None = None) -> None:
-        self._api, self._pod, self._deadline, self._limit = api, pod, deadline, limit
-        self._sinks = {STDOUT: on_stdout, STDERR: on_stderr}
-        self._kept = {STDOUT: bytearray(), STDERR: bytearray(), STATUS: bytearray()}
-        self._id, self._pid = secrets.token_hex(16), ""
+    def __init__(self, objects: Objects, deadline: Deadline, sink: Callable[[tuple[int, bytes]], object]) -> None:
+        self._objects, self._deadline, self._sink = objects, deadline, sink
+        self._id, self._pid, self._is_killer = secrets.token_hex(16), "", False
 
-    def run(self, words: Sequence[str], source: Source, *, cwd: str = ".", check: bool = True, draft: str = "") -> Result:
+    def run(self, words: Sequence[str], source: Source, cwd: str = ".", draft: str = "") -> int:
         """After any error or interrupt, the command is killed and the guest's file `draft` is removed."""
-        with contextlib.closing(self._open(words, source, cwd)) as session:
+        words = ["sh", "-c", START, "sh", self._id, cwd, str(source.size), *words]
+        while True:
             try:
-                code = self._communicate(session, source)
-            except BaseException as error:
-                if isinstance(error, Timeout):
-                    error.stdout, error.stderr = bytes(self._kept[STDOUT]), bytes(self._kept[STDERR])
-                # Before the session closes, or the command would take that for the end of its input.
+                return self._attempt(words, source, draft)
+            except (Disturbed, ApiError) as error:
                 if self._pid:
+                    raise
+                self._objects.await_retry(error, self._deadline)
+
+    def _attempt(self, words: Sequence[str], source: Source, draft: str) -> int:
+        with contextlib.closing(exec_session(self._objects.api, self._objects.pod_name, words, self._deadline)) as session:
+            try:
+                return self._communicate(session, source)
+            except BaseException as error:
+                # Before the session closes, or the command would take that for the end of its input.
+                if self._pid and not self._is_killer:
                     self._stop(draft, error)
                 raise
-        if check and code:
-            raise CommandError(f"{self._deadline.what}: exit code {code}: {excerpt(self._kept[STDERR])}", code)
-        return Result(code, bytes(self._kept[STDOUT]), bytes(self._kept[STDERR]))
-
-    def _open(self, words: Sequence[str], source: Source, cwd: str) -> Session:
-        words = ["sh", "-c", START, "sh", self._id, cwd, str(source.left), *words]
-        if any("\0" in word for word in words):
-            raise ValueError("arguments and paths cannot contain a NUL character")
-        query = [(stream, "true") for stream in ("stdin", "stdout", "stderr")] + [("command", word) for word in words]
-        return Session(self._api, self._pod, "exec", query, self._deadline)
 
     def _communicate(self, session: Session, source: Source) -> int:
+        chunks, kept = source.chunks(), {STDOUT: b"", STDERR: b"", STATUS: b""}
         while not session.has_ended:
-            if self._pid and source.left and session.can_send:
-                session.send(source.read())
-            session.wait(self._deadline.step())
+            if data := next(chunks, b"") if self._pid and session.can_send else b"":
+                session.send(data)
+            session.wait(min(self._deadline.step(), 0 if data and session.can_send else CANCEL_SECONDS))
             for channel, data in session.exchange():
-                self._take(channel, data)
-                if not self._pid and re.fullmatch(rb"[0-9]{1,10}\n", self._kept[STDOUT]):
-                    self._pid = self._kept[STDOUT].decode().strip()
-                    self._kept[STDOUT].clear()
+                if self._pid and channel in (STDOUT, STDERR):
+                    self._sink((channel, data))
+                elif channel in kept:
+                    kept[channel] = (kept[channel] + data)[:MESSAGE_BYTES_MAX]
+                if not self._pid and re.fullmatch(rb"[0-9]{1,10}\n", kept[STDOUT]):
+                    self._pid, self._deadline.state = kept[STDOUT].decode().strip(), ""
                     session.send(b"\n")
                 self._deadline.step()  # a sink may be slow
-        code = self._exit_code()
+        code = exit_code_of(self._deadline.what, kept[STATUS])
         if not self._pid:
-            raise Error(f"{self._deadline.what}: the guest did not start a shell: {excerpt(self._kept[STDERR])}")
+            raise (Error if code == 127 else Disturbed)(f"{self._deadline.what}: the guest did not start a shell: {excerpt(kept[STDERR])}")
         return code
 
-    def _take(self, channel: int, data: bytes) -> None:
-        if self._pid and (sink := self._sinks.get(channel)):
-            sink(data)
-        elif channel in self._kept:
-            limit = self._limit if self._pid and channel != STATUS else MESSAGE_BYTES_MAX
-            if len(self._kept[channel]) + len(data) > limit:
-                raise OutputTooLarge(f"{self._deadline.what}: the output exceeds the limit of {limit} bytes")
-            self._kept[channel] += data
-
-    def _exit_code(self) -> int:
-        message = "the session ended without an exit code"
-        with contextlib.suppress(ValueError, LookupError, TypeError):
-            status = json.loads(self._kept[STATUS])
-            if status["status"] == "Success":
-                return 0
-            message = status["message"]
-            return int({cause["reason"]: cause["message"] for cause in status["details"]["causes"]}["ExitCode"])
-        raise Error(f"{self._deadline.what}: {message}")
-
     def _stop(self, draft: str, cause: BaseException) -> None:
-        """The guest's agent lets a command outlive its session, so this takes a second one."""
-        killer, nothing = Command(self._api, self._pod, Deadline("kill it", STOP_SECONDS)), Source(b"")
+        """The guest's agent may let a command outlive its session, so this takes a second one."""
+        killer = Command(self._objects, Deadline("kill it", STOP_SECONDS), len)
+        killer._is_killer = True
         try:
-            with contextlib.closing(killer._open(["sh", "-c", STOP, "sh", self._id, self._pid, draft], nothing, ".")) as session:
-                if code := killer._communicate(session, nothing):
-                    raise Error(f"kill it: exit code {code}")
+            if code := killer.run(["sh", "-c", STOP, "sh", self._id, self._pid, draft], Source(b"")):
+                raise Error(f"kill it: exit code {code}")
         except Error as error:
             if isinstance(cause, Error):
                 raise Error(f"{cause}; the command may still be running: {error}") from cause

@@ -1,14 +1,35 @@
 """The package's exceptions."""
+import errno
+import os
 
 QUOTE_MAX = 2048
+# Linux's numbers, where other systems have their own.
+ERRNOS = {11: errno.EAGAIN, 36: errno.ENAMETOOLONG, 38: errno.ENOSYS, 39: errno.ENOTEMPTY, 40: errno.ELOOP, 122: errno.EDQUOT}
 
 
 class Error(Exception):
-    """The base class. Raised itself for a broken connection or session."""
+    """The base class."""
 
     def __init__(self, message: str) -> None:
         # Messages quote guests, which must not control a terminal or forge a line of a log.
         super().__init__("".join(c if c.isprintable() else repr(c)[1:-1] for c in message[:2 * QUOTE_MAX]))
+
+
+class Disturbed(Error):
+    """A connection or session has failed, and a later one may work."""
+
+
+class Paused(Error):
+    """The sandbox is paused, so the call has done nothing."""
+
+
+class Unsupported(Error):
+    """The call needs a session with cocoon-guest, which this sandbox does not have."""
+
+
+class CommandLost(Error):
+    """The guest has lost a command that may have run. `stdout` and `stderr` hold its output so far."""
+    stdout = stderr = b""
 
 
 class ApiError(Error):
@@ -29,10 +50,36 @@ class ConditionError(Error):
 
 class CommandError(Error):
     """A checked command, or the transfer of a file, ended with `exit_code`."""
+    stdout = stderr = b""
 
     def __init__(self, message: str, exit_code: int = 1) -> None:
         super().__init__(message)
         self.exit_code = exit_code
+
+
+class FileError(CommandError, OSError):
+    """A file operation in the guest has failed with `errno`. It is also the matching built-in, such as FileNotFoundError."""
+
+    def __str__(self) -> str:
+        return str(self.args[0])
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return file_error, (str(self), self.errno, self.filename)
+
+
+FILE_ERRORS: dict[type, type] = {
+    kind: type(kind.__name__, (FileError, kind), {})
+    for kind in (FileNotFoundError, FileExistsError, PermissionError, IsADirectoryError, NotADirectoryError)}
+
+
+def file_error(message: str, number: int, path: str) -> FileError:
+    error: FileError = FILE_ERRORS.get(type(OSError(number, "")), FileError)(message)
+    error.errno, error.strerror, error.filename = number, os.strerror(number), path
+    return error
+
+
+def local_errno(number: int) -> int:
+    return ERRNOS.get(number, number)
 
 
 class Timeout(Error):
@@ -41,7 +88,8 @@ class Timeout(Error):
 
 
 class OutputTooLarge(Error):
-    """The guest sent more than `limit` bytes."""
+    """The guest sent more than `limit` bytes. `stdout` and `stderr` hold what was kept."""
+    stdout = stderr = b""
 
 
 def excerpt(output: bytes | bytearray) -> str:

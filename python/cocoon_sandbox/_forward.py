@@ -8,8 +8,10 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-from ._errors import Error, excerpt
-from ._session import CHUNK_BYTES, PING_SECONDS, Session
+from ._errors import ApiError, Disturbed, Error, excerpt
+from ._objects import TIMEOUT, Objects
+from ._session import PING_SECONDS, Session
+from ._streams import CHUNK_BYTES
 
 CONNECTIONS_MAX = 64
 # The protocol cannot pass on a half-close. After one, the connection ends when the guest has been silent for so long.
@@ -77,8 +79,22 @@ class _Forwarder:
                 self._connections.discard(local)
 
 
+def forward(objects: Objects, port: int, local_port: int) -> contextlib.AbstractContextManager[int]:
+    if not 0 < port < 65536:
+        raise ValueError(f"port must be from 1 to 65535, not {port}")
+
+    def connect() -> Session:
+        deadline = objects.deadline(f"forward port {port}", TIMEOUT)
+        while True:
+            try:
+                return Session(objects.api, objects.pod_name, "portforward", [("ports", str(port))], deadline)
+            except (ApiError, Disturbed) as error:
+                objects.await_retry(error, deadline)
+    return _listen(connect, local_port)
+
+
 @contextlib.contextmanager
-def forward(connect: Callable[[], Session], local_port: int) -> Iterator[int]:
+def _listen(connect: Callable[[], Session], local_port: int) -> Iterator[int]:
     stop, stopper = socket.socketpair()
     with stop, stopper, socket.create_server(("127.0.0.1", local_port)) as listener:
         thread = threading.Thread(target=_Forwarder(connect).accept, args=[listener, stop], daemon=True)

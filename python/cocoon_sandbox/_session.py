@@ -1,8 +1,13 @@
 """An exec or port-forward session: numbered channels on a WebSocket. The stream classes of `kubernetes` buffer without
 a limit and block in writes, so a guest could exhaust the caller's memory or outlast its timeout."""
+import contextlib
+import functools
+import json
+import os
 import selectors
 import socket
 import ssl
+import time
 from collections.abc import Iterator, Sequence
 from urllib.parse import urlencode
 
@@ -12,13 +17,30 @@ from websocket import ABNF
 
 from ._api import Api, checked_name, refusal
 from ._deadline import Deadline, in_background
-from ._errors import Error
+from ._errors import Disturbed
 
-CHUNK_BYTES = 1 << 16
+STATUS = 3
 FRAME_BYTES_MAX = 1 << 22
-FRAMES_AT_ONCE = 64
+BYTES_AT_ONCE = 1 << 18
 PING_SECONDS = 20  # load balancers close quiet connections
 WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+Selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
+
+
+@functools.cache
+def _xor_table(key: int) -> bytes:
+    return bytes(byte ^ key for byte in range(256))
+
+
+def _connect(api: Api, url: str, may_renew: bool = True) -> socket.socket:
+    try:
+        connected: socket.socket = ws_client.create_websocket(
+            api.client.configuration, url, {**api.headers(), "sec-websocket-protocol": "v4.channel.k8s.io"}).sock
+        return connected
+    except websocket.WebSocketBadStatusException as error:
+        if error.status_code == 401 and may_renew and api.access.renew():
+            return _connect(api, url, False)
+        raise
 
 
 class Session:
@@ -27,20 +49,19 @@ class Session:
     def __init__(self, api: Api, pod: str, route: str, query: Sequence[tuple[str, str]], deadline: Deadline) -> None:
         url = (f"ws{api.server.removeprefix('http')}/api/v1/namespaces/{api.namespace}/pods/{checked_name(pod)}/{route}?"
                + urlencode(query, errors="surrogateescape"))
-        headers = {**api.headers(), "sec-websocket-protocol": "v4.channel.k8s.io"}
-        opening = in_background(lambda: ws_client.create_websocket(api.client.configuration, url, headers).sock)
+        opening = in_background(lambda: _connect(api, url))
         try:
             self._socket: socket.socket = deadline.result(opening)
         except websocket.WebSocketBadStatusException as error:
             raise refusal(deadline.what, error.status_code, error.resp_body or b"") from None
         except (websocket.WebSocketException, OSError) as error:
-            raise Error(f"{deadline.what}: {error}") from error
+            raise Disturbed(f"{deadline.what}: {error}") from error
         except BaseException:
             opening.add_done_callback(lambda late: late.exception() or late.result().close())
             raise
         self._socket.setblocking(False)
-        self._frames = websocket.frame_buffer(self._read, True)
-        self._what, self._unsent, self._channel = deadline.what, b"", 0
+        self._what, self._channel, self._sent = deadline.what, 0, time.monotonic()
+        self._unsent, self._received, self._failure = bytearray(), bytearray(), ""
         self.has_ended = False
 
     def close(self) -> None:
@@ -50,54 +71,98 @@ class Session:
     def can_send(self) -> bool:
         return not self._unsent
 
-    def send(self, data: bytes) -> None:
-        """Queues data for channel 0, which is the input in both protocols."""
-        self._unsent += ABNF.create_frame(b"\0" + data, ABNF.OPCODE_BINARY).format()
+    def send(self, data: bytes | bytearray) -> None:
+        """Sends or queues data for channel 0, which is the input in both protocols."""
+        self._send_frame(ABNF.OPCODE_BINARY, bytearray(1) + data)
 
     def wait(self, seconds: float, source: socket.socket | None = None) -> bool:
         """Until exchange() has work, or `source` is readable. Returns whether it is."""
-        if isinstance(self._socket, ssl.SSLSocket) and self._socket.pending():
+        if self._failure or (isinstance(self._socket, ssl.SSLSocket) and self._socket.pending()):
             seconds = 0
-        with selectors.DefaultSelector() as selector:
+        with Selector() as selector:
             selector.register(self._socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if self._unsent else 0))
             if source:
                 selector.register(source, selectors.EVENT_READ)
             ready = selector.select(min(seconds, PING_SECONDS))
-        if not ready and seconds >= PING_SECONDS and self.can_send:
-            self._unsent = ABNF.create_frame(b"", ABNF.OPCODE_PING).format()
+        if self.can_send and time.monotonic() >= self._sent + PING_SECONDS:
+            self._send_frame(ABNF.OPCODE_PING, bytearray())
         return any(key.fileobj is source for key, _ in ready)
 
     def exchange(self) -> Iterator[tuple[int, bytes]]:
         """Sends what it can, and yields the channel and data of what has arrived."""
+        if self._failure:
+            raise Disturbed(f"{self._what}: the connection to the guest's node broke: {self._failure}")
         self._flush()
-        for _ in range(FRAMES_AT_ONCE):
-            try:
-                frame = self._frames.recv_frame()
-            except WOULD_BLOCK:
-                return
-            except (websocket.WebSocketException, OSError) as error:
-                raise Error(f"{self._what}: the connection broke: {error}") from error
-            data = frame.data if isinstance(frame.data, bytes) else b""
-            if frame.opcode == ABNF.OPCODE_CLOSE:
+        self._fill()
+        while frame := self._take_frame():
+            opcode, data = frame
+            if opcode == ABNF.OPCODE_CLOSE:
                 self.has_ended = True
                 return
-            if frame.opcode == ABNF.OPCODE_PING and self.can_send:
-                self._unsent = ABNF.create_frame(data, ABNF.OPCODE_PONG).format()
-            if frame.opcode == ABNF.OPCODE_BINARY and data:
-                self._channel, data = data[0], data[1:]
-            if frame.opcode in (ABNF.OPCODE_BINARY, ABNF.OPCODE_CONT) and data:
-                yield self._channel, data
+            if opcode == ABNF.OPCODE_PING and self.can_send:
+                self._send_frame(ABNF.OPCODE_PONG, data)
+            if opcode == ABNF.OPCODE_BINARY and data:
+                self._channel = data[0]
+                del data[:1]
+            if opcode in (ABNF.OPCODE_BINARY, ABNF.OPCODE_CONT) and data:
+                yield self._channel, bytes(data)
+
+    def _send_frame(self, opcode: int, data: bytearray) -> None:
+        """Masks `data` in place, which is faster than the library's way."""
+        mask, size = os.urandom(4), len(data)
+        for index, key in enumerate(mask[:size]):
+            data[index::4] = data[index::4].translate(_xor_table(key))
+        length = bytes([0x80 | size]) if size < 126 else b"\xfe" + size.to_bytes(2, "big") if size < 65536 else b"\xff" + size.to_bytes(8, "big")
+        self._unsent += bytes([0x80 | opcode]) + length + mask
+        self._unsent += data
+        self._sent = time.monotonic()
+        self._flush()
 
     def _flush(self) -> None:
         try:
             while self._unsent:
-                self._unsent = self._unsent[self._socket.send(self._unsent):]
+                del self._unsent[:self._socket.send(self._unsent)]
         except OSError:
             pass  # The socket is full, or broken. Reading reports the latter, after the peer's last frames.
 
-    def _read(self, count: int) -> bytes:
-        if (self._frames.length or 0) > FRAME_BYTES_MAX:
-            raise ConnectionError(f"a frame exceeds {FRAME_BYTES_MAX} bytes")
-        if data := self._socket.recv(count):
-            return data
-        raise ConnectionError("closed by the server")
+    def _fill(self) -> None:
+        wanted = len(self._received) + BYTES_AT_ONCE
+        try:
+            while len(self._received) < wanted:
+                if not (data := self._socket.recv(1 << 16)):
+                    raise ConnectionError("it was closed")
+                self._received += data
+        except WOULD_BLOCK:
+            pass
+        except OSError as error:
+            self._failure = str(error) or repr(error)
+
+    def _take_frame(self) -> tuple[int, bytearray] | None:
+        received = self._received
+        if len(received) < 2 or len(received) < (start := {126: 4, 127: 10}.get(received[1], 2)):
+            return None
+        size = int.from_bytes(received[2:start], "big") if start > 2 else received[1]
+        if size > FRAME_BYTES_MAX or received[1] & 0x80:
+            raise Disturbed(f"{self._what}: a WebSocket frame is masked, or exceeds {FRAME_BYTES_MAX} bytes")
+        if len(received) < start + size:
+            return None
+        frame = received[0] & 0x0f, received[start:start + size]
+        del received[:start + size]
+        return frame
+
+
+def exec_session(api: Api, pod: str, words: Sequence[str], deadline: Deadline) -> Session:
+    query = [(stream, "true") for stream in ("stdin", "stdout", "stderr")] + [("command", word) for word in words]
+    return Session(api, pod, "exec", query, deadline)
+
+
+def exit_code_of(what: str, sent: bytes) -> int:
+    """`sent` is the content of the channel STATUS."""
+    message = "the session ended without an exit code"
+    with contextlib.suppress(ValueError, LookupError, TypeError):
+        status = json.loads(sent)
+        if status["status"] == "Success":
+            return 0
+        message = status["message"]
+        return int({cause["reason"]: cause["message"] for cause in status["details"]["causes"]}["ExitCode"])
+    raise Disturbed(f"{what}: {message}")

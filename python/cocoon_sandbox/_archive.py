@@ -1,0 +1,163 @@
+"""Directories as streams in GNU tar's format. `tarfile` only codes the headers: its reader blocks, remembers every entry
+and takes extensions of any size."""
+import contextlib
+import logging
+import os
+import pathlib
+import re
+import stat
+import tarfile
+from collections.abc import Generator, Iterator
+from secrets import token_hex
+
+from ._errors import Error, OutputTooLarge
+from ._streams import CHUNK_BYTES, Sink, Source
+
+BLOCK = tarfile.BLOCKSIZE
+NAME_BYTES_MAX = 4096
+ENTRY_BYTES = 4096  # what each entry counts towards the limit, so that empty files cannot fill a disk
+WINDOWS_SPECIAL = re.compile(r"[\\:]|[. ]$|^(con|prn|aux|nul|com.|lpt.|conin\$|conout\$) *(\.|$)", re.IGNORECASE)
+log = logging.getLogger(__package__)
+
+
+def _pack_children(directory: str, prefix: str) -> Iterator[bytes]:
+    for name in sorted(os.listdir(directory)):
+        path, info = os.path.join(directory, name), tarfile.TarInfo(prefix + name)
+        status = os.lstat(path)
+        info.mode, info.mtime = status.st_mode & 0o777, max(int(status.st_mtime), 0)
+        if stat.S_ISDIR(status.st_mode):
+            info.type = tarfile.DIRTYPE
+            yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
+            yield from _pack_children(path, info.name + "/")
+        elif stat.S_ISLNK(status.st_mode):
+            info.type, info.linkname = tarfile.SYMTYPE, os.readlink(path)
+            yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
+        elif stat.S_ISREG(status.st_mode):
+            with open(path, "rb") as file:
+                source = Source(file)
+                info.size = source.size
+                yield info.tobuf(tarfile.GNU_FORMAT, "utf-8")
+                yield from source.chunks()
+            yield bytes(-info.size % BLOCK)
+
+
+def pack(directory: str) -> Iterator[bytes]:
+    """Links are copied as links. Devices, sockets and pipes are left out."""
+    yield from filter(None, _pack_children(directory, ""))
+    yield bytes(2 * BLOCK)
+
+
+def is_file_name(name: str) -> bool:
+    return name not in ("", ".", "..") and "/" not in name
+
+
+def _is_local_name(name: str) -> bool:
+    return is_file_name(name) and not (os.name == "nt" and WINDOWS_SPECIAL.search(name))
+
+
+class Extractor:
+    """Writes a hostile archive, whose top is called ".", to `target`. Close it to remove an unfinished file."""
+
+    def __init__(self, what: str, target: str, limit: int) -> None:
+        self._what, self._target, self._limit = what, pathlib.Path(target).resolve(), limit
+        self._used = 0
+        self._parser = self._parse()
+
+    def restart(self) -> Sink:
+        """Returns the sink for a new archive. What earlier ones have left on the disk still counts towards the limit."""
+        self.close()
+        self._received, self._skipped, self._is_complete = bytearray(), 0, False
+        self._parser = self._parse()
+        self._wanted = next(self._parser)
+        return self._feed
+
+    def _feed(self, data: bytes) -> None:
+        self._received += data
+        while len(self._received) >= self._wanted:
+            chunk = self._received[:self._wanted]
+            del self._received[:self._wanted]
+            self._wanted = self._parser.send(chunk)
+
+    def finish(self) -> None:
+        if not self._is_complete:
+            raise self._malformed("it ends early")
+        if self._skipped:
+            log.warning("%s: left out %d symbolic links that could lead outside the target", self._what, self._skipped)
+
+    def close(self) -> None:
+        self._parser.close()
+
+    def _malformed(self, cause: str) -> Error:
+        return Error(f"{self._what}: the guest's archive is refused: {cause}")
+
+    def _parse(self) -> Generator[int, bytearray, None]:
+        """Yields how many bytes it needs next."""
+        long: dict[bytes, str] = {}
+        while any(block := (yield BLOCK)):
+            try:
+                info = tarfile.TarInfo.frombuf(bytes(block), "utf-8", "surrogateescape")
+            except tarfile.TarError as error:
+                raise self._malformed(str(error)) from None
+            self._used += abs(info.size) + (0 if info.name == "." and not long else ENTRY_BYTES)
+            if self._used > self._limit:
+                raise OutputTooLarge(f"{self._what}: the files exceed the limit of {self._limit} bytes")
+            if info.type in (tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK) and 0 < info.size <= NAME_BYTES_MAX:
+                long[info.type] = (yield info.size + -info.size % BLOCK).partition(b"\0")[0].decode(errors="surrogateescape")
+            else:
+                info.name, info.linkname = long.pop(tarfile.GNUTYPE_LONGNAME, info.name), long.pop(tarfile.GNUTYPE_LONGLINK, info.linkname)
+                yield from self._create(info)
+        self._is_complete = True
+        yield tarfile.RECORDSIZE + BLOCK
+        raise self._malformed("data follows its end")
+
+    def _locate(self, name: str) -> pathlib.Path:
+        """Asks the file system about each parent, since it may ignore case and may have had links before."""
+        top, *parts = name.split("/")
+        path = self._target
+        if top != "." or not all(map(_is_local_name, parts)):
+            raise self._malformed(f"the name {name!r} could lead outside the target")
+        for part in parts:
+            if path.is_symlink() or not path.is_dir():
+                raise self._malformed(f"the parent of {name!r} is not a directory")
+            path /= part
+        return path
+
+    def _create(self, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
+        path = self._locate(info.name)
+        if info.type == tarfile.REGTYPE and info.size >= 0:
+            yield from self._write(path, info)
+        elif info.isdir():
+            if path.is_symlink():
+                path.unlink()
+            path.mkdir(info.mode & 0o755 | 0o700, parents=True, exist_ok=True)
+        elif not info.issym() or path == self._target:
+            raise self._malformed(f"{info.name!r} is not a file or directory")
+        elif self._stays_inside(path, info.linkname):
+            path.unlink(missing_ok=True)
+            path.symlink_to(info.linkname)
+        else:
+            self._skipped += 1
+
+    def _stays_inside(self, link: pathlib.Path, target: str) -> bool:
+        """Only a leading ".." has a known meaning: any other component may be, or become, a link."""
+        parts = [part for part in target.rstrip("/").split("/") if part != "."]
+        ups = parts.count("..")
+        return ups < len(link.relative_to(self._target).parts) and all(map(_is_local_name, parts[ups:]))
+
+    def _write(self, path: pathlib.Path, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
+        if path.exists() and not path.is_symlink() and not path.is_file():
+            raise Error(f"{self._what}: {path} exists and is not a regular file; choose another target")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        draft = path.with_name(f".cocoon-download-{token_hex(8)}")
+        try:
+            with open(draft, "xb", opener=lambda name, flags: os.open(name, flags, info.mode & 0o755 | 0o600)) as file:
+                for start in range(0, info.size, CHUNK_BYTES):
+                    file.write((yield min(CHUNK_BYTES, info.size - start)))
+            yield -info.size % BLOCK
+            with contextlib.suppress(OverflowError, OSError):
+                os.utime(draft, (info.mtime, info.mtime))
+            draft.replace(path)
+        except BaseException:
+            self._used -= info.size
+            draft.unlink(missing_ok=True)
+            raise

@@ -1,0 +1,72 @@
+"""What calls return. All of it comes from the guest."""
+import dataclasses
+import re
+import stat
+
+from ._errors import Error
+
+ENTRY = re.compile(rb"(\d{1,5}) (\d{1,10}) (\d{1,10}) (\d{1,19}) (-?\d{1,19}) (\d{1,9}) ([^\0]*)\0([^\0]*)\0")
+
+
+@dataclasses.dataclass(frozen=True)
+class Result:
+    """The exit code is 128 + N after signal N. If the program could not start, it is 126 or 127, and `errno` says why."""
+    exit_code: int
+    stdout: bytes
+    stderr: bytes
+    truncated: bool = False
+    errno: int = dataclasses.field(default=0, compare=False, repr=False)
+
+    @property
+    def text(self) -> str:
+        """Standard output as UTF-8, with invalid bytes replaced."""
+        return self.stdout.decode(errors="replace")
+
+
+@dataclasses.dataclass(frozen=True)
+class Output:
+    """The next output of a process. `exit_code` is None until its end. `truncated`: older output was discarded unread."""
+    exit_code: int | None
+    stdout: bytes
+    stderr: bytes
+    truncated: bool
+
+    @property
+    def text(self) -> str:
+        return self.stdout.decode(errors="replace")
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class FileInfo:
+    """`mode` is st_mode, with the type. `modified` is in seconds since 1970. `target` is that of a symbolic link."""
+    name: str
+    mode: int
+    uid: int
+    gid: int
+    size: int
+    modified: float
+    target: str
+
+    @property
+    def is_file(self) -> bool:
+        return stat.S_ISREG(self.mode)
+
+    @property
+    def is_dir(self) -> bool:
+        return stat.S_ISDIR(self.mode)
+
+    @property
+    def is_symlink(self) -> bool:
+        return stat.S_ISLNK(self.mode)
+
+
+def parse_entries(what: str, data: bytes) -> list[FileInfo]:
+    entries, position = [], 0
+    while match := ENTRY.match(data, position):
+        mode, uid, gid, size, seconds, nanoseconds = map(int, match.groups()[:6])
+        name, target = (text.decode(errors="surrogateescape") for text in match.groups()[6:])
+        entries.append(FileInfo(name, mode & 0xffff, uid, gid, size, seconds + nanoseconds / 1e9, target))
+        position = match.end()
+    if position != len(data):
+        raise Error(f"{what}: the guest sent a malformed entry")
+    return entries

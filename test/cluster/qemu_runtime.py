@@ -402,8 +402,8 @@ def collects_only_layers_that_nothing_needs(one, two):
     expect("import", two.run("image", "import", "busybox", input=one.tar).stderr, b"")
     expect("for an image", keeps_a_layer(), True)
     boot(two)
-    for image in json.loads(two.cocoon("image", "list", "-o", "json")):
-        two.cocoon("image", "rm", image["name"])
+    two.cocoon("image", "rm", "busybox")
+    two.run("image", "rm", "other-name")  # from an earlier case, if that has run
     expect("for a VM", keeps_a_layer(), True)
     two.cocoon("snapshot", "save", "--name", "saved", "main")
     two.cocoon("vm", "rm", "--force", "main")

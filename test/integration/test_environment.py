@@ -122,6 +122,7 @@ def edit_removes_the_file(case):
 
 
 def no_right_and_windows(case):
+    case.cluster.expected_refusals.append(f"vk-cocoon get {case.core}/secrets/keys")
     node = start_node(case, is_granted=False)
     case.start(cocoonset(agent={"envFrom": FROM_SECRET}),
                cocoonset("windows", agent={"os": "windows", "image": "https://images.example/windows.qcow2", "envFrom": FROM_SECRET}))

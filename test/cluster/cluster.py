@@ -399,6 +399,16 @@ class Cluster:
                     path.write_text(re.sub(r'token: ".*?"', f'token: "{token}"', self.kubeconfig.read_text()))
         return str(self.dir / f"{daemon}.own.kubeconfig")
 
+    def unexpected_refusals(self):
+        return [f"the API server refused {request}" for request in rights.refusals(self.dir)
+                if not any(re.search(pattern, request) for pattern in self.expected_refusals)]
+
+    def before_uninstall(self):
+        """No kubelet stops the daemons, so they outlive their roles. Refusals count only until then."""
+        if problems := self.unexpected_refusals():
+            raise Mismatch("; ".join(problems))
+        self.expected_refusals.append(".")
+
     def start_servers(self):
         flags = f"{rights.audit_flags(self.dir)} {self.env.get('KUBE_APISERVER_FLAGS', '')}"
         subprocess.run([REPO / "hack/kube", "start", self.dir / "kube"], check=True, env=dict(self.env, KUBE_APISERVER_FLAGS=flags))
@@ -520,8 +530,7 @@ class Cluster:
             forwarder.kill()
             forwarder.wait()
         subprocess.run([REPO / "hack/kube", "stop", self.dir / "kube"], check=False, env=self.env)
-        problems += [f"the API server refused {request}" for request in rights.refusals(self.dir)
-                     if not any(re.search(pattern, request) for pattern in self.expected_refusals)]
+        problems += self.unexpected_refusals()
         if remove:
             shutil.rmtree(self.dir, ignore_errors=True)
         if problems:

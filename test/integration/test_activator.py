@@ -401,6 +401,7 @@ def every_right_is_used(case):
 
 
 def operator_without_the_rights(case):
+    case.cluster.expected_refusals.append(r"cocoon-operator \w+ .*/(services|endpointslices)\b")
     cluster, path = case.cluster, "/apis/rbac.authorization.k8s.io/v1/clusterroles/cocoon-operator"
     wait("no set is left", PATIENCE, lambda: not case.api.must("GET", f"/apis/{SET}v1/cocoonsets")["items"], 0.2)
     with cluster.operator_stopped():

@@ -71,19 +71,19 @@ def helm(*words, check=True, env=None):
 class ChartCluster(Cluster):
     """The daemons run as who the chart says they are."""
 
+    def daemon_kubeconfig(self, daemon):
+        return str(self.kubeconfig_of("cocoon-node" if daemon == "vk-cocoon" else "cocoon-system", daemon))
+
     def start_daemons(self):
-        admin = self.kubeconfig
         self.metrics_port, self.health_port = free_ports(2)
         self.operator = Daemon("cocoon-operator",
                                [self.build / "cocoon-operator", "--leader-elect=false",
                                 f"--metrics-bind-address=127.0.0.1:{self.metrics_port}",
                                 f"--health-probe-bind-address=127.0.0.1:{self.health_port}"],
                                dict(self.env, OCI_REGISTRY=self.oci_registry,
-                                    KUBECONFIG=str(self.kubeconfig_of("cocoon-system", "cocoon-operator"))),
+                                    KUBECONFIG=self.daemon_kubeconfig("cocoon-operator")),
                                self.dir / "cocoon-operator.log").start()
-        self.kubeconfig = self.kubeconfig_of("cocoon-node", "vk-cocoon")
         self.nodes = [self.new_node(number) for number in range(1, self.node_count + 1)]
-        self.kubeconfig = admin
         for node in self.nodes:
             node.start()
         wait("the operator's /readyz", 20, lambda: http_get(f"http://127.0.0.1:{self.health_port}/readyz"))
@@ -502,6 +502,7 @@ class Suite:
         c = self.cluster
         c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "kept"},
                  "spec": {"agent": {"image": "x", "mode": "run"}}})
+        c.before_uninstall()
         self.helm("uninstall", "cocoon", "-n", "cocoon-system")
         expect("set", c.get("cocoonset", "kept")["metadata"].get("deletionTimestamp"), None)
         expect("definitions", len([d for d in c.get("crd")["items"] if "cocoonstack" in d["metadata"]["name"]]), 5)

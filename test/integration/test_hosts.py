@@ -242,6 +242,7 @@ class Suite:
     def test_an_uninstall_leaves_no_guard(self):
         c = self.cluster
         expect("guards before", len(c.guards(self.home)), 2)
+        c.before_uninstall()
         helm("uninstall", "cocoon", "-n", SYSTEM, env=c.env)
         wait("guards and budgets are gone", PATIENCE, lambda: not c.guards() and not c.budgets())
         c.kubectl("drain", host_of(self.home), "--ignore-daemonsets", f"--timeout={PATIENCE}s")

@@ -4,6 +4,7 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -35,6 +36,11 @@ int vk_nft_apply(const char *program, const char *script, struct cc_err *err) {
         return cc_err_wrap(err, "run nft");
     if (result.status == 0)
         return 0;
+    if (result.signal != 0)
+        return cc_err_set(err, CC_IO, "nft was ended by signal %d%s", result.signal,
+                          result.signal == SIGSEGV ? ", as happens when a newer nft has written a set on this host; "
+                                                     "set VK_NFT_BIN to nft 1.1.3 or later"
+                                                   : "");
     /* The error reaches pods' users. The rest of the output quotes rules, which may be another namespace's. */
     const char *cause = cc_text_or(strstr(output.data, "Error: "), output.data);
 

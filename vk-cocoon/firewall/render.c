@@ -48,7 +48,7 @@ static const struct vk_rendered_set *name_set(struct vk_render *render, const st
 
 const char *vk_render_addresses(struct vk_render *render, const struct cc_addresses *addresses) {
     if (!addresses || addresses->count == 0) {
-        vk_script_set(render->script, VK_TABLE_INET, "nobody", "ipv4_addr", 0);
+        vk_script_set(render->script, VK_TABLE_INET, "nobody", "ip daddr", 0);
         return "@nobody";
     }
     if (addresses->count == 1)
@@ -57,7 +57,7 @@ const char *vk_render_addresses(struct vk_render *render, const struct cc_addres
     struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
 
     if (!vk_script_set(render->script, VK_TABLE_INET, set->reference + 1,
-                       set->has_ranges ? "ipv4_addr; flags interval" : "ipv4_addr", 0))
+                       set->has_ranges ? "ip daddr; flags interval" : "ip daddr", 0))
         return set->reference;
     cc_buf_init(&elements, TEXT_BYTES_MAX);
     for (size_t i = 0; i < addresses->count; i++) {

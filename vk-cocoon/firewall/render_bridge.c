@@ -121,13 +121,13 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
 }
 
 void vk_render_bridge(struct vk_render *render) {
-    vk_script_map(render->script, VK_TABLE_BRIDGE, "ports", "iface_index");
-    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_ADMITTED, "iface_index", 0);
-    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_BOUND, "iface_index", 0);
-    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_SEALED, "iface_index", 0);
-    vk_script_set(render->script, VK_TABLE_BRIDGE, vk_counter_sets[VK_FORGED], "iface_index; counter", 0);
-    vk_script_set(render->script, VK_TABLE_BRIDGE, "destinations", "iface_index . ipv4_addr", 0);
-    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_MACS, "ether_addr", 0);
+    vk_script_map(render->script, VK_TABLE_BRIDGE, "ports", "iif");
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_ADMITTED, "iif", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_BOUND, "iif", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_SEALED, "iif", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, vk_counter_sets[VK_FORGED], "iif; counter", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, "destinations", "oif . ip daddr", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_MACS, "ether saddr", 0);
     vk_render_gate(render);
     render_ipv6(render);
     render_hooks(render);

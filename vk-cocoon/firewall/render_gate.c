@@ -83,7 +83,7 @@ void vk_render_gate(struct vk_render *render) {
         {write_from_host, VK_TABLE_INET, "gate_out", "type filter hook postrouting priority 200"},
     };
 
-    vk_script_set(render->script, VK_TABLE_BRIDGE, GUARDED, "iface_index", 0);
+    vk_script_set(render->script, VK_TABLE_BRIDGE, GUARDED, "iif", 0);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(chains); i++) {
         if (render->model->is_gate_closed)
             chains[i].write(render);

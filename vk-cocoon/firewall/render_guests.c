@@ -64,7 +64,7 @@ static void render_policies(struct vk_render *render, struct vk_firewall_guest *
 static void render_resolved(struct vk_render *render, const struct vk_domains *domains) {
     struct cc_buf elements cc_cleanup(cc_buf_done) = {0};
 
-    if (!vk_script_set(render->script, VK_TABLE_INET, domains->set, "ipv4_addr . inet_service; flags timeout",
+    if (!vk_script_set(render->script, VK_TABLE_INET, domains->set, "ip daddr . tcp dport; flags timeout",
                        domains->version))
         return;
     cc_buf_init(&elements, (size_t)VK_RESOLVED_MAX * ELEMENT_BYTES);
@@ -155,12 +155,12 @@ static void render_address(struct vk_render *render, const struct vk_firewall_gu
 void vk_render_guests(struct vk_render *render) {
     struct baseline *baselines = NULL;
 
-    vk_script_set(render->script, VK_TABLE_INET, "guests", "ipv4_addr", 0);
-    vk_script_set(render->script, VK_TABLE_INET, "listed", "ipv4_addr", 0);
+    vk_script_set(render->script, VK_TABLE_INET, "guests", "ip daddr", 0);
+    vk_script_set(render->script, VK_TABLE_INET, "listed", "ip daddr", 0);
     for (enum cc_direction direction = 0; direction < CC_DIRECTIONS; direction++) {
-        vk_script_map(render->script, VK_TABLE_INET, request_maps[direction], "ipv4_addr");
-        vk_script_map(render->script, VK_TABLE_INET, reply_maps[direction], "ipv4_addr");
-        vk_script_map(render->script, VK_TABLE_INET, baseline_maps[direction], "ipv4_addr");
+        vk_script_map(render->script, VK_TABLE_INET, request_maps[direction], "ip daddr");
+        vk_script_map(render->script, VK_TABLE_INET, reply_maps[direction], "ip daddr");
+        vk_script_map(render->script, VK_TABLE_INET, baseline_maps[direction], "ip daddr");
     }
     /* Also of a guest without an address: whether its chains load decides whether it starts. */
     VK_EACH_GUEST (guest, render->model) {

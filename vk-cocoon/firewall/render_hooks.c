@@ -10,7 +10,7 @@ static void chain(struct vk_render *render, const char *name, const char *hook) 
 
 static void render_counters(struct vk_render *render) {
     for (int i = 0; i < VK_FORGED; i++) {
-        vk_script_set(render->script, VK_TABLE_INET, vk_counter_sets[i], "ipv4_addr; counter", 0);
+        vk_script_set(render->script, VK_TABLE_INET, vk_counter_sets[i], "ip daddr; counter", 0);
         VK_RULE(render, "ip %s @%s", i % CC_DIRECTIONS == CC_EGRESS ? "saddr" : "daddr", vk_counter_sets[i]);
         if (i < VK_AUDITED_INGRESS)
             VK_RULE(render, "drop");

@@ -151,7 +151,7 @@ void vk_script_map(struct vk_script *script, enum vk_table table, const char *na
     struct vk_script_object *object = keep(script, MAP, table, name, "");
 
     if (needs_filling(script, object, "", 0))
-        cc_buf_printf(&script->sections[DECLARE], "add %s { type %s : verdict; }\n", object->key, type);
+        cc_buf_printf(&script->sections[DECLARE], "add %s { typeof %s : verdict; }\n", object->key, type);
 }
 
 bool vk_script_set(struct vk_script *script, enum vk_table table, const char *name, const char *type,
@@ -159,7 +159,7 @@ bool vk_script_set(struct vk_script *script, enum vk_table table, const char *na
     struct vk_script_object *object = keep(script, SET, table, name, "");
 
     if (!object->content)
-        cc_buf_printf(&script->sections[DECLARE], "add %s { type %s; }\n", object->key, type);
+        cc_buf_printf(&script->sections[DECLARE], "add %s { typeof %s; }\n", object->key, type);
     return needs_filling(script, object, "", version);
 }
 

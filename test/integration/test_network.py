@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import json
 import pathlib
+import re
 import shutil
 import socket
 import struct
@@ -255,6 +256,42 @@ def policies(case):
     case.kubectl("delete", "networkpolicy", "policy")
     await_enforcement(case, None)
     expect_paths(inward + others)
+
+
+def around_the_forward_hook(case):
+    """Imitates IPVS, which sends others' packets through the output hook, and an eBPF redirect to the bridge."""
+    host = add_host(case, VK_GUEST_ISOLATE_NAMESPACES="true", VK_GUEST_CIDRS="10.88.0.0/16")
+    case.start(cocoonset())
+    guest, stranger = *guests(case, "demo"), *guests(other_namespace(case), "demo")
+    friend, pod = (case.cluster.add_pod(case.namespace, name, {"role": name}) for name in ("friend", "other"))
+    peers = [{"podSelector": {"matchLabels": {"role": "friend"}}}, {"ipBlock": {"cidr": "10.88.0.0/16"}}]
+    set_policy(case, of_set("demo"), ingress=[{"from": peers}], egress=[{"to": peers}])
+    await_enforcement(case, ("True", "Enforced"))
+    listeners = {machine: listen(case, machine, 7000, "UDP") for machine in (guest, stranger, friend, pod)}
+    expect_paths([(friend, guest.address, 7000, "UDP"), (host.machine, guest.address, 7000, "UDP")])
+
+    with host.machine.socket(socket.SOCK_RAW, protocol=socket.IPPROTO_RAW) as output:
+        for source, target in ((pod, guest), (stranger, guest), (guest, pod), (guest, stranger), (friend, guest), (guest, friend)):
+            with contextlib.suppress(PermissionError):
+                output.sendto(udp_packet((source.address, 1), (target.address, 7000), b"relayed"), (target.address, 0))
+    wait("only the allowed packets are relayed", PATIENCE, lambda: [
+        (source, machine) for machine, listener in listeners.items() for source, data in listener.received if data == b"relayed"
+    ] == [(friend.address, guest), (guest.address, friend)])
+
+    def node_conditions():
+        return str(case.api.must("GET", f"/api/v1/nodes/{host.name}")["status"]["conditions"])
+    expect("a report without a cause", "bypassed" in node_conditions(), False)
+    host.machine.run("nft", "-f", "-", input="table netdev shortcut { chain pods { type filter hook ingress device eth0 priority 0; "
+                     f"ip saddr {pod.address} ether daddr set {guest.mac} fwd to {host.bridge}; }}; }}")
+    with pod.connect(guest.address, 7000, "UDP") as sender:
+        sender.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 0x7cc00050)  # the stamp of a packet that has been checked
+        sender.send(b"redirected")
+    wait("the Node names the setting", PATIENCE, lambda: "bpf.hostLegacyRouting=true" in node_conditions(), 0.5)
+    expect("the redirected packet arrived", (pod.address, b"redirected") in listeners[guest].received, False)
+    expect("the Node", node_report(case, host), ("True", "Enforce", "true"))
+    expect("sets that would crash an older nft", re.findall(r"(?:set|map) (\w+) {\s+type ", "".join(
+        host.machine.run("nft", "list", "table", family, "cocoon") for family in ("inet", "bridge"))), [])
+    expect_no_failed_update(host)
 
 
 def baseline(case):
@@ -620,4 +657,4 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
                         ipv6_forgery, rollback, gate_and_other_ports, gate_after_the_agent, unsupported_hosts,
-                        inherited_network, claim_labels], cluster_class=LabCluster))
+                        inherited_network, claim_labels, around_the_forward_hook], cluster_class=LabCluster))

@@ -40,6 +40,7 @@ struct vk_firewall {
     bool has_conntrack;          /* connections have been deleted, and the last attempt worked */
     bool has_inherited_launches; /* a CLI of the previous process may still be creating a VM */
     struct cc_mono started, retry_at, gate_until;
+    struct cc_mono bypass_report_until;
     int64_t retry_delay_ms;
     /* With the first the tables are outdated; with the others they are current but do not suffice. */
     struct vk_firewall_problem table_problem, host_problem, dns_problem;

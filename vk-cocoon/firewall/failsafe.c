@@ -87,10 +87,10 @@ static void write_inet(struct vk_batch *batch, const struct vk_model *model) {
                 vk_batch_element(batch, GUESTS, htonl(binding->address));
         }
     }
-    vk_batch_chain(batch, "input", NF_INET_LOCAL_IN, VK_AFTER_INET_CHAINS);
+    vk_batch_chain(batch, "input", NF_INET_LOCAL_IN, VK_AFTER_INET_INPUT);
     drop_addresses(batch, offsetof(struct iphdr, saddr));
     drop_link_local(batch);
-    vk_batch_chain(batch, "forward", NF_INET_FORWARD, VK_AFTER_INET_CHAINS);
+    vk_batch_chain(batch, "forward", NF_INET_FORWARD, VK_AFTER_INET_FORWARD);
     drop_addresses(batch, offsetof(struct iphdr, saddr));
     drop_addresses(batch, offsetof(struct iphdr, daddr));
 }

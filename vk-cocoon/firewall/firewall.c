@@ -64,6 +64,8 @@ static void run_timers(void *ctx) {
         bool is_check_due = ms % VK_FIREWALL_CHECK_MS == 0;
 
         cc_ignore(vk_update_verify(firewall, NULL), "the loop checks for cancellation");
+        if (is_check_due && vk_model_enforces(&firewall->model))
+            collect(firewall);
         if (is_check_due || firewall->model.is_gate_closed ||
             (firewall->table_problem.reason && !cc_mono_is_before(cc_now_mono(), firewall->retry_at)))
             vk_firewall_touch(firewall);

@@ -22,6 +22,7 @@ enum vk_counter {
     VK_AUDITED_INGRESS,
     VK_AUDITED_EGRESS,
     VK_FORGED,
+    VK_BYPASSED, /* sent to the bridge without passing the inet table */
     VK_COUNTERS,
 };
 

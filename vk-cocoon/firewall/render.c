@@ -5,7 +5,7 @@
 #define SINGLES_PER_RANGE 8
 
 const char *const vk_counter_sets[VK_COUNTERS] = {"dropped_ingress", "dropped_egress", "audited_ingress",
-                                                  "audited_egress", "forged"};
+                                                  "audited_egress",  "forged",         "bypassed"};
 
 struct vk_rendered_set {
     UT_hash_handle hh;

@@ -17,12 +17,13 @@
 #define VK_STAMP_FROM_PORT 0x7cc00010U
 #define VK_STAMP_TO_PORT 0x7cc00020U
 #define VK_STAMP_INET 0x7cc00030U
-#define VK_STAMP_FROM_NEW_PORT 0x7cc00040U /* these two are read by the gate */
+#define VK_STAMP_FROM_NEW_PORT 0x7cc00040U /* these two are read by the main tables */
 #define VK_STAMP_TO_BRIDGE 0x7cc00050U
 #define VK_AFTER_BRIDGE_CHAINS (-309)
-#define VK_AFTER_INET_CHAINS (-8)
+#define VK_AFTER_INET_FORWARD (-8)
+#define VK_AFTER_INET_INPUT 102
 
-/* Their elements count packets: by port in the bridge table for VK_FORGED, otherwise by address. */
+/* Their elements count packets: by port in the bridge table from VK_FORGED on, otherwise by address. */
 extern const char *const vk_counter_sets[VK_COUNTERS];
 
 /* What vk_script_finish returns. Of the model it changes only each guest's `chains`. */
@@ -39,7 +40,8 @@ struct vk_render {
     const char *agent_ports, *private;
 };
 #define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
-#define VK_STAMP(render, match, stamp) VK_RULE(render, match " meta priority set %x:%x", (stamp) >> 16, (stamp)&0xffff)
+#define VK_HALVES(stamp) (stamp) >> 16, (stamp)&0xffff
+#define VK_STAMP(render, match, stamp) VK_RULE(render, match " meta priority set %x:%x", VK_HALVES(stamp))
 #define VK_TCP_OR_UDP "meta l4proto { tcp, udp }"
 #define VK_DHCP_REQUEST "udp sport 68 udp dport 67"
 #define VK_DHCP_DISCOVERY "ip saddr 0.0.0.0 ip daddr 255.255.255.255 " VK_DHCP_REQUEST

@@ -51,6 +51,17 @@ static void render_hooks(struct vk_render *render) {
     chain(render, "postrouting", "type filter hook postrouting priority -310");
 }
 
+/* An eBPF program can redirect a packet straight to the bridge. DHCP servers do the same with a packet socket. */
+static void render_output(struct vk_render *render) {
+    if (vk_model_enforces(render->model)) {
+        VK_RULE(render, "meta priority %x:%x accept", VK_HALVES(VK_STAMP_TO_BRIDGE));
+        VK_RULE(render, VK_DHCP_REPLY " accept");
+        VK_RULE(render, "oif @" VK_SET_SEALED " oif . ip daddr @destinations oif @%s drop",
+                vk_counter_sets[VK_BYPASSED]);
+    }
+    chain(render, "output", "type filter hook output priority -310");
+}
+
 /* Nothing assigns IPv6 addresses, so a guest owns those whose interface identifier derives from its MAC (EUI-64). Audit
  * lets identifiers of other forms pass, which running guests may depend on. */
 static void write_ipv6_source_rules(struct vk_render *render, const char *mac) {
@@ -113,7 +124,8 @@ static void render_port(struct vk_render *render, const struct vk_firewall_guest
     vk_script_element(render->script, VK_TABLE_BRIDGE, "ports", index, name, 0);
     element(render, VK_SET_BOUND, index);
     element(render, VK_SET_MACS, binding->mac);
-    element(render, vk_counter_sets[VK_FORGED], index);
+    for (int i = VK_FORGED; i < VK_COUNTERS; i++)
+        element(render, vk_counter_sets[i], index);
     if (is_sealed)
         element(render, VK_SET_SEALED, index);
     if (address)
@@ -125,12 +137,14 @@ void vk_render_bridge(struct vk_render *render) {
     vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_ADMITTED, "iif", 0);
     vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_BOUND, "iif", 0);
     vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_SEALED, "iif", 0);
-    vk_script_set(render->script, VK_TABLE_BRIDGE, vk_counter_sets[VK_FORGED], "iif; counter", 0);
+    for (int i = VK_FORGED; i < VK_COUNTERS; i++)
+        vk_script_set(render->script, VK_TABLE_BRIDGE, vk_counter_sets[i], "iif; counter", 0);
     vk_script_set(render->script, VK_TABLE_BRIDGE, "destinations", "oif . ip daddr", 0);
     vk_script_set(render->script, VK_TABLE_BRIDGE, VK_SET_MACS, "ether saddr", 0);
     vk_render_gate(render);
     render_ipv6(render);
     render_hooks(render);
+    render_output(render);
     VK_EACH_GUEST (guest, render->model) {
         VK_EACH_BINDING (binding, guest) {
             if (binding->port != 0)

@@ -9,7 +9,6 @@
 #define FROM_NEW "iif != @" VK_SET_ADMITTED
 #define TO_NEW "oif != @" VK_SET_ADMITTED
 #define HAS_STAMP "meta priority %x:%x"
-#define HALVES(stamp) (stamp) >> 16, (stamp)&0xffff
 
 static void write_from(struct vk_render *render) {
     const struct vk_model *model = render->model;
@@ -29,7 +28,7 @@ static void write_from(struct vk_render *render) {
 
 static void write_to(struct vk_render *render) {
     VK_RULE(render, "%sgoto only_dhcp", render->model->gated.is_all ? "" : "oif @" GUARDED " ");
-    VK_RULE(render, HAS_STAMP " goto only_dhcp", HALVES(VK_STAMP_TO_BRIDGE));
+    VK_RULE(render, HAS_STAMP " goto only_dhcp", VK_HALVES(VK_STAMP_TO_BRIDGE));
     VK_STAMP(render, "", VK_STAMP_TO_PORT);
 }
 
@@ -55,7 +54,7 @@ static void write_to_host(struct vk_render *render) {
 
     VK_RULE(render, VK_DHCP_DISCOVERY " accept");
     for (size_t i = 0; i < names->count; i++)
-        VK_RULE(render, HAS_STAMP " iifname \"%s\" drop", HALVES(VK_STAMP_FROM_NEW_PORT), names->items[i]);
+        VK_RULE(render, HAS_STAMP " iifname \"%s\" drop", VK_HALVES(VK_STAMP_FROM_NEW_PORT), names->items[i]);
 }
 
 static void write_from_host(struct vk_render *render) {

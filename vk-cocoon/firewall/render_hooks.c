@@ -82,10 +82,11 @@ static void render_input(struct vk_render *render, const char *hosts) {
     /* Other hosts keep their guests from the Node's address, but do not know those of its bridges. */
     VK_RULE(render, "%s ip daddr %s ip daddr != %s fib daddr . iif type != local drop", render->agent_ports,
             vk_render_addresses(render, model->gateways), hosts);
-    chain(render, "input", "type filter hook input priority -10");
+    /* After IPVS, at 99, has taken a Service's packets, or has redirected them to a port of this host. */
+    chain(render, "input", "type filter hook input priority 101");
 }
 
-static void render_forward(struct vk_render *render, const char *hosts) {
+static void render_to_others(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ip daddr 255.255.255.255 udp sport 68 udp dport 67 accept");
     VK_RULE(render, "ip daddr %s %s %s", hosts, render->agent_ports, vk_render_denial(render, CC_EGRESS, true));
     VK_RULE(render, "jump metadata");
@@ -94,14 +95,16 @@ static void render_forward(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ip saddr vmap @egress_baseline");
     VK_RULE(render, "ip saddr vmap @egress");
     chain(render, "to_others", NULL);
+}
 
-    /* Two base chains, because a packet between two guests needs the verdicts of both. */
+static void write_egress(struct vk_render *render) {
     VK_RULE(render, ICMP_ERRORS);
     VK_RULE(render, "ct direction reply ip daddr vmap @egress_replies");
     VK_RULE(render, "ct direction reply accept");
     VK_RULE(render, "ip saddr @guests goto to_others");
-    chain(render, "forward_egress", "type filter hook forward priority -10");
+}
 
+static void write_ingress(struct vk_render *render) {
     VK_STAMP(render, "ip saddr @guests", VK_STAMP_INET);
     VK_STAMP(render, "ip daddr @guests", VK_STAMP_INET);
     VK_RULE(render, ICMP_ERRORS);
@@ -111,7 +114,31 @@ static void render_forward(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ct state new ip daddr @listed ip saddr != %s tcp flags & syn == 0 drop", render->private);
     VK_RULE(render, "ip daddr vmap @ingress_baseline");
     VK_RULE(render, "ip daddr vmap @ingress");
+}
+
+static void skip_own_packets(struct vk_render *render) {
+    VK_RULE(render, "meta nfproto != ipv4 accept");
+    VK_RULE(render, "ip saddr != @guests ip daddr != @guests accept");
+    VK_RULE(render, "fib saddr type local accept");
+}
+
+/* Two base chains on each hook, because a packet between two guests needs the verdicts of both. IPVS and transparent
+ * proxies send other machines' packets through the output hook. */
+static void render_transit(struct vk_render *render) {
+    write_egress(render);
+    chain(render, "forward_egress", "type filter hook forward priority -10");
+    write_ingress(render);
     chain(render, "forward_ingress", "type filter hook forward priority -9");
+
+    skip_own_packets(render);
+    write_egress(render);
+    chain(render, "output_egress", "type filter hook output priority -10");
+    skip_own_packets(render);
+    write_ingress(render);
+    chain(render, "output_ingress", "type filter hook output priority -9");
+
+    VK_STAMP(render, "ip daddr @guests", VK_STAMP_TO_BRIDGE);
+    chain(render, "postrouting", "type filter hook postrouting priority 199");
 }
 
 void vk_render_hooks(struct vk_render *render) {
@@ -126,5 +153,6 @@ void vk_render_hooks(struct vk_render *render) {
     render_dns(render);
     render_exceptions(render, "closed_host", vk_model_enforces(render->model));
     render_input(render, hosts);
-    render_forward(render, hosts);
+    render_to_others(render, hosts);
+    render_transit(render);
 }

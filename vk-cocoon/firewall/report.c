@@ -8,6 +8,11 @@
 #include "meta/guest_network.h"
 #include "obs/log.h"
 
+#define BYPASS_REPORT_MS 3600000
+#define ENFORCE_MESSAGE "the node enforces NetworkPolicies"
+#define BYPASS_MESSAGE                                                                                                 \
+    ENFORCE_MESSAGE ", and has dropped packets for guests that bypassed netfilter, allowed or not; with Cilium, set "  \
+                    "bpf.hostLegacyRouting=true"
 #define AUDIT_MESSAGE "the node only counts what NetworkPolicies would deny; set node.guestNetwork.mode=Enforce"
 
 const struct vk_firewall_problem vk_problem_off = {
@@ -87,7 +92,9 @@ static void report_node(const struct vk_firewall *firewall) {
     else if (cc_policy_source_state(firewall->source) == CC_POLICY_FORBIDDEN)
         options->on_status(options->ctx, false, vk_problem_forbidden.reason, vk_problem_forbidden.message);
     else if (vk_model_enforces(&firewall->model))
-        options->on_status(options->ctx, true, CC_GUEST_NETWORK_ENFORCE, "the node enforces NetworkPolicies");
+        options->on_status(options->ctx, true, CC_GUEST_NETWORK_ENFORCE,
+                           cc_mono_is_before(cc_now_mono(), firewall->bypass_report_until) ? BYPASS_MESSAGE
+                                                                                           : ENFORCE_MESSAGE);
     else
         options->on_status(options->ctx, true, CC_GUEST_NETWORK_AUDIT, AUDIT_MESSAGE);
 }
@@ -117,8 +124,9 @@ void vk_report_declare_metrics(struct vk_firewall *firewall) {
                                            "Transactions of nft by result.", updates);
 }
 
-static const char *const counter_labels[VK_COUNTERS][2] = {
-    {"ingress", "drop"}, {"egress", "drop"}, {"ingress", "audit"}, {"egress", "audit"}, {"egress", "drop"}};
+static const char *const counter_labels[VK_COUNTERS][2] = {{"ingress", "drop"},  {"egress", "drop"},
+                                                           {"ingress", "audit"}, {"egress", "audit"},
+                                                           {"egress", "drop"},   {"ingress", "drop"}};
 #define LABELS(pod, counter)                                                                                           \
     (const char *[]) {                                                                                                 \
         (pod)->base.meta.namespace, (pod)->base.meta.name, counter_labels[counter][0], counter_labels[counter][1]      \
@@ -137,7 +145,7 @@ CC_NO_YIELD static void count_element(void *ctx, const struct vk_nft_element *el
     VK_EACH_GUEST (guest, &reading->firewall->model) {
         VK_EACH_BINDING (binding, guest) {
             uint64_t *counted = &binding->counted[reading->counter];
-            bool is_its = reading->counter == VK_FORGED ? binding->port == vk_bytes_int(element->key, -1)
+            bool is_its = reading->counter >= VK_FORGED ? binding->port == vk_bytes_int(element->key, -1)
                                                         : binding->installed == binding->address &&
                                                               binding->address == vk_bytes_big_endian(element->key);
 
@@ -146,13 +154,15 @@ CC_NO_YIELD static void count_element(void *ctx, const struct vk_nft_element *el
             cc_metric_add(reading->firewall->denied, (double)(element->packets - *counted),
                           LABELS(guest->pod, reading->counter));
             *counted = element->packets;
+            if (reading->counter == VK_BYPASSED)
+                reading->firewall->bypass_report_until = cc_mono_add_ms(cc_now_mono(), BYPASS_REPORT_MS);
         }
     }
 }
 
 void vk_report_counters(struct vk_firewall *firewall) {
     for (enum vk_counter counter = 0; counter < VK_COUNTERS; counter++)
-        cc_ignore(vk_nft_read_set(firewall->nft_fd, counter == VK_FORGED ? VK_TABLE_BRIDGE : VK_TABLE_INET,
+        cc_ignore(vk_nft_read_set(firewall->nft_fd, counter >= VK_FORGED ? VK_TABLE_BRIDGE : VK_TABLE_INET,
                                   vk_counter_sets[counter], count_element, &(struct reading){firewall, counter}, NULL),
                   "the next reading catches up");
 }

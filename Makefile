@@ -302,6 +302,13 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_node.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
 	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
+.PHONY: frameworks-check
+frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
+	@hack/kube build > /dev/null && hack/kube helm > /dev/null && hack/default-image > /dev/null
+	@bin=$$(hack/python-frameworks) && FRAMEWORKS_BIN=$$bin VARIANT=$(VARIANT) test/frameworks/run.py $(ONLY) \
+		&& "$$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes \
+			--python-executable "$$bin/python" python/cocoon_sandbox python/examples
 .PHONY: real-host
 real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/real-host.md)
 	@test/real-host/real_host.py check

@@ -1,0 +1,99 @@
+"""The Inspect sandbox type `cocoon`, with one VM for each sample."""
+import errno
+import logging
+import os
+import pathlib
+from typing import Any, Literal, overload
+
+import yaml
+from inspect_ai.util import (ExecResult, OutputLimitExceededError, SandboxEnvironment, SandboxEnvironmentConfigType,
+                             SandboxEnvironmentLimits, SandboxTimeoutError, SandboxUnavailableError, sandboxenv)
+from pydantic import BaseModel, ConfigDict
+
+from .. import OutputTooLarge, Paused, Timeout, aio
+
+
+class CocoonConfig(BaseModel):
+    """Either `pool`, or `image` with optional `cpu` and `memory`. `timeout` limits the wait for a VM, in seconds."""
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    pool: str | None = None
+    image: str | None = None
+    cpu: int | str | None = None
+    memory: str | None = None
+    namespace: str | None = None
+    timeout: float = 600
+
+
+async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
+    if isinstance(config, str):
+        config = CocoonConfig.model_validate(yaml.safe_load(pathlib.Path(config).read_bytes()))
+    if isinstance(config, CocoonConfig):
+        if config.image and not config.pool:
+            return await aio.create(config.image, cpu=config.cpu, memory=config.memory, namespace=config.namespace, timeout=config.timeout)
+        if config.pool and not (config.image or config.cpu or config.memory):
+            return await aio.claim(config.pool, namespace=config.namespace, timeout=config.timeout)
+    raise ValueError("the sandbox `cocoon` needs a CocoonConfig or a cocoon.yaml with either `pool`, or `image` and its size")
+
+
+@sandboxenv(name="cocoon")
+class CocoonEnvironment(SandboxEnvironment):
+    """`box` is the sample's sandbox, for calls such as fork(): sandbox().as_type(CocoonEnvironment).box."""
+
+    def __init__(self, box: aio.Sandbox) -> None:
+        super().__init__()
+        self.box = box
+
+    @classmethod
+    def config_files(cls) -> list[str]:
+        return ["cocoon.yaml"]
+
+    @classmethod
+    def config_deserialize(cls, config: dict[str, Any]) -> BaseModel:
+        return CocoonConfig.model_validate(config)
+
+    @classmethod
+    async def sample_init(cls, task_name: str, config: SandboxEnvironmentConfigType | None,
+                          metadata: dict[str, str]) -> dict[str, SandboxEnvironment]:
+        box = await _start(config)
+        logging.getLogger(__name__).info("task %s has sandbox %s/%s", task_name, box.namespace, box.name)
+        return {"default": cls(box)}
+
+    @classmethod
+    async def sample_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None,
+                             environments: dict[str, SandboxEnvironment], interrupted: bool) -> None:
+        for environment in environments.values():
+            await environment.as_type(cls).box.delete()
+
+    async def exec(self, cmd: list[str], input: str | bytes | None = None, cwd: str | None = None, env: dict[str, str] | None = None,
+                   user: str | None = None, timeout: int | None = None, timeout_retry: bool = True,
+                   concurrency: bool = True) -> ExecResult[str]:
+        try:
+            done = await self.box.run(cmd, stdin=input or b"", cwd=cwd, env=env, user=user, timeout=timeout,
+                                      limit=SandboxEnvironmentLimits.MAX_EXEC_OUTPUT_SIZE)
+        except Timeout as error:
+            raise SandboxTimeoutError(str(error), (error.stdout + error.stderr).decode(errors="replace"), reason="unknown") from error
+        except OutputTooLarge as error:
+            raise OutputLimitExceededError(SandboxEnvironmentLimits.MAX_EXEC_OUTPUT_SIZE_STR,
+                                           (error.stdout + error.stderr).decode(errors="replace")) from error
+        except Paused as error:
+            raise SandboxUnavailableError(str(error)) from error
+        if done.errno == errno.EACCES:
+            raise PermissionError(done.errno, os.strerror(done.errno), cmd[0])
+        return ExecResult(done.exit_code == 0, done.exit_code, done.text, done.stderr.decode(errors="replace"))
+
+    async def write_file(self, file: str, contents: str | bytes, *, user: str | None = None) -> None:
+        await self.box.write(file, contents, in_place=True, user=user)
+
+    @overload
+    async def read_file(self, file: str, text: Literal[True] = True, *, user: str | None = None) -> str: ...
+
+    @overload
+    async def read_file(self, file: str, text: Literal[False], *, user: str | None = None) -> bytes: ...
+
+    async def read_file(self, file: str, text: bool = True, *, user: str | None = None) -> str | bytes:
+        try:
+            data = await self.box.read(file, user=user, limit=SandboxEnvironmentLimits.MAX_READ_FILE_SIZE)
+        except OutputTooLarge as error:
+            raise OutputLimitExceededError(SandboxEnvironmentLimits.MAX_READ_FILE_SIZE_STR, None) from error
+        return data.decode() if text else data

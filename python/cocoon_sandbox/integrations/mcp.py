@@ -1,0 +1,128 @@
+"""An MCP server over stdio that gives a model one sandbox. No tool reaches another sandbox, or this machine's files."""
+import argparse
+import asyncio
+import contextlib
+import dataclasses
+import os
+import signal
+import stat
+from collections.abc import AsyncIterator
+
+from mcp.server.mcpserver import MCPServer
+from mcp.server.mcpserver.exceptions import ToolError
+
+from .. import Error, Timeout, aio
+
+RESPONSE_BYTES = 64 << 10
+FILE_BYTES = 16 << 20
+
+
+@dataclasses.dataclass
+class CommandResult:
+    """`exit_code` is null after a timeout."""
+    exit_code: int | None
+    stdout: str
+    stderr: str
+    truncated: bool
+
+
+class Tools:
+    """The docstrings of the tools are what the model reads."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self._options, self._editing = options, asyncio.Lock()
+        self._opening: asyncio.Task[aio.Sandbox] | None = None
+
+    async def _open(self) -> aio.Sandbox:
+        options = self._options
+        if options.attach:
+            return await aio.attach(options.attach, namespace=options.namespace)
+        if options.pool:
+            return await aio.claim(options.pool, namespace=options.namespace)
+        return await aio.create(options.image, cpu=options.cpu, memory=options.memory, namespace=options.namespace)
+
+    @contextlib.asynccontextmanager
+    async def _sandbox(self) -> AsyncIterator[aio.Sandbox]:
+        """The first call starts the VM, since hosts start every server early and give it little time."""
+        if self._opening is None or (self._opening.done() and self._opening.exception()):
+            self._opening = asyncio.create_task(self._open())
+        try:
+            yield await asyncio.shield(self._opening)
+        except (Error, ValueError) as error:
+            raise ToolError(str(error)) from error
+
+    async def close(self) -> None:
+        if self._opening is not None:
+            self._opening.cancel()
+            box, = await asyncio.gather(self._opening, return_exceptions=True)
+            if isinstance(box, aio.Sandbox) and not self._options.attach:
+                await box.delete()
+
+    async def run_command(self, command: str, cwd: str = ".", timeout: float = 120) -> CommandResult:
+        """Runs a shell command in a Linux VM, and kills it after `timeout` seconds. Returns the first 64 KiB of each stream.
+        Files persist between calls; variables and the directory do not. For a server, use: setsid -f SERVER > LOG 2>&1"""
+        async with self._sandbox() as box:
+            try:
+                done = await box.shell(command, cwd=cwd, timeout=timeout, limit=RESPONSE_BYTES, truncate=True)
+            except Timeout as error:
+                return CommandResult(None, error.stdout.decode(errors="replace"), f"{error.stderr.decode(errors='replace')}\n{error}", True)
+            return CommandResult(done.exit_code, done.text, done.stderr.decode(errors="replace"), done.truncated)
+
+    async def read_file(self, path: str) -> str:
+        """Returns a UTF-8 file of up to 64 KiB from the VM. Read parts of a larger one with run_command."""
+        async with self._sandbox() as box:
+            return (await box.read(path, limit=RESPONSE_BYTES)).decode()
+
+    async def write_file(self, path: str, content: str) -> str:
+        """Creates or overwrites a file in the VM, with its directories."""
+        async with self._sandbox() as box, self._editing:
+            await box.write(path, content, in_place=True)
+        return f"Wrote {path}"
+
+    async def edit_file(self, path: str, old_text: str, new_text: str) -> str:
+        """Replaces `old_text`, which must occur exactly once, in a file in the VM."""
+        async with self._sandbox() as box, self._editing:
+            content, old = await box.read(path, limit=FILE_BYTES), old_text.encode()
+            if (count := content.count(old)) != 1:
+                raise ToolError(f"edit {path}: old_text occurs {count} times; quote a passage that occurs once")
+            await box.write(path, content.replace(old, new_text.encode()), in_place=True)
+        return f"Edited {path}"
+
+    async def list_directory(self, path: str = ".") -> str:
+        """Lists the mode, size and name of each entry of a directory in the VM."""
+        async with self._sandbox() as box:
+            lines = [f"{stat.filemode(entry.mode)} {entry.size} {entry.name}\n" for entry in await box.list(path, limit=RESPONSE_BYTES)]
+        return "".join(lines).encode(errors="replace").decode()
+
+
+async def _serve(options: argparse.Namespace) -> None:
+    server, tools, is_over = MCPServer("cocoon-sandbox", log_level="WARNING"), Tools(options), asyncio.Event()
+    for tool in (tools.run_command, tools.read_file, tools.write_file, tools.edit_file, tools.list_directory):
+        server.add_tool(tool)
+    if os.name == "posix":
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            asyncio.get_running_loop().add_signal_handler(number, is_over.set)
+    serving = asyncio.create_task(server.run_stdio_async())
+    serving.add_done_callback(lambda _: is_over.set())
+    try:
+        await is_over.wait()
+    finally:
+        await tools.close()
+    if not serving.done():
+        os._exit(0)  # the thread that reads standard input cannot be interrupted
+    serving.result()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="cocoon-sandbox-mcp", description=__doc__)
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument("--pool", help="claim a sandbox from this CocoonPool, and delete it at the end")
+    source.add_argument("--image", help="boot this container image, and delete the sandbox at the end")
+    source.add_argument("--attach", metavar="NAME", help="use this sandbox, and keep it")
+    parser.add_argument("--cpu", help="with --image: a quantity such as 2")
+    parser.add_argument("--memory", help="with --image: a quantity such as 4Gi")
+    parser.add_argument("-n", "--namespace", help="by default that of the kubeconfig")
+    options = parser.parse_args()
+    if (options.cpu or options.memory) and not options.image:
+        parser.error("--cpu and --memory need --image")
+    asyncio.run(_serve(options))

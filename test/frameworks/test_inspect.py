@@ -1,0 +1,40 @@
+"""Inspect's own checks of a sandbox provider, in a VM that the provider boots from an image."""
+import asyncio
+import os
+import shutil
+
+import pytest
+from cocoon_sandbox import attach
+from cocoon_sandbox.integrations.inspect_ai import CocoonConfig, CocoonEnvironment
+from inspect_ai.util._sandbox import self_check
+
+globals().update({name: check for name, check in vars(self_check).items() if name.startswith("test_")})
+
+# Inspect excuses these for its own Docker provider too.
+EXCUSED_FOR_ROOT = ("test_read_file_not_allowed", "test_write_text_file_without_permissions", "test_write_binary_file_without_permissions")
+
+
+@pytest.fixture(scope="module")
+def environment(tmp_path_factory):
+    config = tmp_path_factory.mktemp("task") / "cocoon.yaml"
+    config.write_text(f"image: {os.environ['GUEST_IMAGE']}\ncpu: 1\nmemory: 512Mi\n")
+    environments = asyncio.run(CocoonEnvironment.sample_init("check", str(config), {}))
+    # Without ps, the checks that a timeout leaves no process would pass in any case.
+    box = attach(environments["default"].box.name)
+    box.upload(shutil.which("busybox"), "/usr/local/bin/ps")
+    assert "ps aux" in box.run(["ps", "aux"]).text
+    yield environments["default"]
+    asyncio.run(CocoonEnvironment.sample_cleanup("check", str(config), environments, False))
+
+
+@pytest.fixture
+def sandbox_env(request, environment):
+    if request.node.originalname in EXCUSED_FOR_ROOT:
+        request.applymarker(pytest.mark.xfail(reason="root ignores file modes", strict=True))
+    return environment
+
+
+async def test_an_unclear_configuration_is_refused():
+    for config in (None, CocoonConfig(), CocoonConfig(pool="python", image="python"), CocoonConfig(pool="python", cpu=2)):
+        with pytest.raises(ValueError, match="either `pool`, or `image`"):
+            await CocoonEnvironment.sample_init("check", config, {})

@@ -280,10 +280,19 @@ def pool_guest_is_confirmed_once():
     expect("identity after a reboot and a move", identity(), (BOOT_ID, "fork", "fork"))
 
 
+def agent_survives_oom_kills():
+    os.makedirs("/run/systemd/system")
+    for origin in ("boot", "resume"):
+        set_up(1, origin=origin)
+        let_the_protection_end()
+    expect("the drop-in", read("/run/systemd/system/cocoon-agent.service.d/10-cocoon-oom.conf"), "[Service]\nOOMPolicy=continue")
+    expect("calls", read("/calls"), "systemctl daemon-reload")
+
+
 CASES = {case.__name__: case for case in (
     boot_changes_nothing, resume_is_the_same_machine, fork_is_another_machine_once, fork_of_a_template_with_a_transient_id,
     resume_without_a_record, two_nics_keep_their_names, firecracker_gets_its_mac, root_is_locked_after_boot_and_fork,
-    failures_are_reported_by_part, pool_guest_is_confirmed_once)}
+    failures_are_reported_by_part, pool_guest_is_confirmed_once, agent_survives_oom_kills)}
 
 
 def main():

@@ -22,6 +22,7 @@ RECORD=/run/cocoon-guest
 # On the disk, so that a guest which has rebooted keeps its identity in its next pod.
 CONFIRMED=/etc/cocoon-identity
 UNITS=/etc/systemd/network
+AGENT_DROP_INS=/run/systemd/system/cocoon-agent.service.d
 LINKS=/sys/class/net
 RNDRESEEDCRNG=0x5207
 # The cocoon CLI stops trying to replace the machine id 16 s after a clone.
@@ -359,6 +360,16 @@ lock_root() {
     echo "$vm" >$RECORD/root-locked || :
 }
 
+# --- the agent ---------------------------------------------------------------------------------------------------------
+
+# All commands share the agent's unit, which systemd would stop after one of them is killed for lack of memory.
+survive_oom_kills() {
+    [ -d /run/systemd/system ] && [ ! -e $RECORD/oom-policy ] || return 0
+    mkdir -p $AGENT_DROP_INS && printf '[Service]\nOOMPolicy=continue\n' >$AGENT_DROP_INS/10-cocoon-oom.conf || return 0
+    # A reload takes long, and readiness does not depend on it.
+    { systemctl daemon-reload && echo continue >$RECORD/oom-policy; } &
+}
+
 main() {
     name='' vm='' origin=resume time=0 nics='' status=0
     writes_network=false keeps_nics=false is_cloud_image=false locks_root=false confirms=false
@@ -391,6 +402,7 @@ main() {
     set_identity
     if set_network; then echo "$vm" >$RECORD/vm; else fail $NETWORK; fi
     ! $locks_root || lock_root || fail $PASSWORD
+    survive_oom_kills
     exit $status
 }
 

@@ -16,6 +16,7 @@ from ._errors import CommandLost, Error, Unsupported, excerpt, file_error, local
 from ._guest import Guest
 from ._objects import TIMEOUT, random_name
 from ._programs import Path, User, operand, user_field
+from ._protocol import Fields
 from ._results import FileInfo, parse_entries
 from ._streams import MESSAGE_BYTES_MAX, Collector, Input, Sink, Source
 from ._waiting import from_thread, offload
@@ -42,7 +43,7 @@ class _Operation:
 
     async def once(self, tool: str, *words: int | None, chunks: Iterator[bytes] | None = None, sink: Sink | None = None) -> bytes:
         collector = self._collector(sink)
-        request = [("tool", 1), ("arg", tool), ("arg", self.path), *(("arg", word) for word in words), user_field(self._user)]
+        request: Fields = [("tool", 1), ("arg", tool), ("arg", self.path), *(("arg", word) for word in words), user_field(self._user)]
         with collector.added_to_errors():
             ended = await Call(self._guest, self.deadline, request, feeder=Feeder(chunks) if chunks else None, collector=collector).run()
         if 0 < ended.code <= ERRNO_MAX:

@@ -57,7 +57,7 @@ class Session:
         except (websocket.WebSocketException, OSError) as error:
             raise Disturbed(f"{deadline.what}: {error}") from error
         except BaseException:
-            opening.add_done_callback(lambda late: late.exception() or late.result().close())
+            opening.add_done_callback(lambda late: None if late.exception() else late.result().close())
             raise
         self._socket.setblocking(False)
         self._what, self._channel, self._sent = deadline.what, 0, time.monotonic()

@@ -19,6 +19,7 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "base/text.h"
 
 #define ARCHIVE "files.tar"
 #define ROOT "shell/root"
@@ -91,7 +92,7 @@ void guest_shell_copy_env(const json_t *vm) {
 /* In the guest's root directory. */
 static void mount_files(void) {
     static const char *const shared[] = {"/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives"};
-    static const char *const own[] = {"dev", "etc", "proc", "root", "run", "tmp"};
+    static const char *const own[] = {"dev", "dev/pts", "etc", "proc", "root", "run", "tmp"};
     static const char *const devices[] = {"/dev/null", "/dev/zero", "/dev/urandom"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(own); i++)
         mkdir(own[i], 0755);
@@ -107,6 +108,9 @@ static void mount_files(void) {
         close(must(creat(devices[i] + 1, 0666), devices[i]));
         must(mount(devices[i], devices[i] + 1, NULL, MS_BIND, NULL), devices[i]);
     }
+    must(mount("devpts", "dev/pts", "devpts", MS_NOSUID | MS_NOEXEC, "newinstance,ptmxmode=666"), "/dev/pts");
+    unlink("dev/ptmx");
+    must(symlink("pts/ptmx", "dev/ptmx"), "/dev/ptmx");
     must(mount("proc", "proc", "proc", MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL), "/proc");
 }
 
@@ -165,7 +169,7 @@ CC_NORETURN static void become_program(const char *root, int count, char **words
     must(chdir("/"), root);
     for (int capability = 0; prctl(PR_CAPBSET_READ, capability) >= 0; capability++)
         must(prctl(PR_CAPBSET_DROP, capability), "drop capabilities");
-    /* As with cocoon-agent, it leads a process group and outlives a CLI that is killed. */
+    /* As with an older cocoon-agent, it leads a process group and outlives a CLI that is killed. */
     setpgid(0, 0);
     signal(SIGPIPE, SIG_DFL);
     if (!has_stdin)
@@ -182,11 +186,12 @@ int guest_shell_run(const json_t *vm, int count, char **words, bool has_stdin) {
     char root[PATH_BYTES];
     pid_t init = find_init(vm, locate(root, vm, ROOT));
     /* This process stays outside: the leak check of a sanitizer does not work across PID namespaces. */
+    int cli = must(syscall(SYS_pidfd_open, getpid(), 0), "the CLI's process");
     pid_t child = must(fork(), "fork");
     if (child > 0)
         return status_of(child);
     must(setns(must(syscall(SYS_pidfd_open, init, 0), "process 1"), OWN_NAMESPACES | CLONE_NEWNET), "enter");
-    child = must(fork(), "fork");
+    child = cc_text_equal(env_or("COCOON_SIM_AGENT", ""), "strict") ? strict_agent_fork(cli) : must(fork(), "fork");
     if (child == 0)
         become_program(root, count, words, has_stdin);
     _exit(status_of(child));

@@ -150,6 +150,8 @@ char *guest_env_load(const json_t *vm);
 /* --- guest_shell.c ------------------------------------------------------------------------------------------------ */
 /* Runs a program of the host in a guest that is a process, and returns its exit status. */
 int guest_shell_run(const json_t *vm, int count, char **words, bool has_stdin);
+/* Returns 0 in the command's process. The caller's becomes its agent, and exits with its code. cli: a pidfd. */
+pid_t strict_agent_fork(int cli);
 /* Adds the guest's files to the snapshot in the directory. */
 void guest_shell_save(const json_t *vm, const char *directory);
 /* Before the guest starts: its files become those of its snapshot, or none. */

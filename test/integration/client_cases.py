@@ -1,5 +1,5 @@
 """The installed Python client and `kubectl cocoon claim` on real servers, as a user with only the role `edit`.
-test_client.py runs this."""
+client_features.py runs these cases."""
 import concurrent.futures
 import contextlib
 import datetime
@@ -19,14 +19,14 @@ import cocoon_sandbox
 import kubernetes
 import urllib3
 import yaml
-from cocoon_sandbox import ApiError, CommandError, ConditionError, Error, OutputTooLarge, Result, Timeout, attach, claim
+from cocoon_sandbox import ApiError, CommandError, ConditionError, Error, OutputTooLarge, Paused, Result, Timeout, attach, claim
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, expect, expect_in, run_suite
+from cases import PATIENCE, expect, expect_in
 from claims import claims_of, cocoonpool, fill_pool
-from cluster import REPO, Mismatch, enter_namespace, wait
+from cluster import REPO, Mismatch, wait
 from real_guests import kubelet_access
-from tenants import TenantCluster, User
+from tenants import User
 from test_claims import grant_secrets
 
 MIB = 1 << 20
@@ -64,8 +64,8 @@ class Tenant(User):
         return self.api.must("GET", claims_of(self.case))["items"]
 
 
-def start(case, **spec):
-    case.add_node()
+def start(case, node=None, **spec):
+    case.add_node(**node or {})
     fill_pool(case, cocoonpool(case, **spec))
     grant_secrets(case)
     case.api.must("POST", f"{case.core}/secrets", {"metadata": {"name": "keys"}, "stringData": {"A": "secret", "B": "secret"}})
@@ -111,13 +111,15 @@ def package(_):
     expect("it is installed, and typed", (installed.is_relative_to(sys.prefix), (installed / "py.typed").exists()), (True, True))
     expect("its version", importlib.metadata.version("cocoon-sandbox"),
            yaml.safe_load((REPO / "charts/cocoon/Chart.yaml").read_text())["appVersion"])
+    needed = next(item for item in importlib.metadata.requires("cocoon-sandbox") if item.startswith("kubernetes"))
+    expect("releases that send no token", sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])
     rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/api-reference.md").read_text(), re.M)
-    expect("the reasons that are errors", cocoon_sandbox._sandbox.ERROR_REASONS, set(re.findall(r"\w+", " ".join(rows))))
+    expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(re.findall(r"\w+", " ".join(rows))))
 
 
-def commands(case):
+def commands(case, sessions=True):
     user = start(case, claimLabels=["tier"])
-    with user.claim(env={"A": ODD}, secrets=["keys"], config_maps=["map"], pod_labels={"tier": "one"}) as box:
+    with user.claim(env={"A": ODD}, secrets=["keys"], config_maps=["map"], pod_labels={"tier": "one"}, sessions=sessions) as box:
         expect("variables", box.run(["printenv", "A", "B", "C"]).text, f"{ODD}\nsecret\nmap\n")
         expect("the label", case.pods()[box.pod_name]["metadata"]["labels"]["tier"], "one")
         expect("streams", box.run(sh("cat; pwd >&2; exit 7"), stdin=b"\0\xff\n", cwd="/tmp"), Result(7, b"\0\xff\n", b"/tmp\n"))
@@ -133,14 +135,20 @@ def commands(case):
         expect("the exit code", error.exit_code, 3)
         raised(TypeError, "list of arguments", box.run, "ls -l")
         raised(ValueError, "NUL", box.run, ["echo", "a\0b"])
+        expect("env", box.run(["printenv", "A", "D"], env={"A": "own", "D": ODD}).text, f"own\n{ODD}\n")
+        expect("a script", box.shell("-x 2>&-; [[ -n $BASH ]] && printenv PWD", cwd="tmp").text, "/tmp\n")
+        expect("kept output", raised(OutputTooLarge, "5 bytes", box.run, ["seq", "99999"], limit=5).stdout, b"1\n2\n3")
+        expect("truncated", box.shell("seq 999999; echo end >&2; exit 3", limit=5, truncate=True), Result(3, b"1\n2\n3", b"end\n", True))
+        expect("the node's log names commands", "printenv" in case.nodes[0].vk.log.read_text(), not sessions)
         case.nodes[0].faults("vm.exec * fail dial agent: EOF\n")
-        raised(Error, "did not start a shell", box.run, ["true"])
+        other = attach(box.name, sessions=sessions, **user.access)
+        wait("a timeout names the cause", PATIENCE, lambda: raised(Timeout, "dial agent: EOF", other.run, ["true"], timeout=2))
     case.await_deleted(box.set_name)
     box.delete()
 
 
-def commands_are_ended(case):
-    with start(case).claim() as box:
+def commands_are_ended(case, sessions=True):
+    with start(case).claim(sessions=sessions) as box:
         box.run(sh("setsid tail -f /dev/null >/dev/null 2>&1 &"))
         script = sh("trap '' TERM; (setsid sleep 999 &); env -i sleep 999 & echo started; exec env -i sleep 999")
         # On a busy machine, the time may be over before the command has started.
@@ -158,14 +166,14 @@ def commands_are_ended(case):
             raised(OutputTooLarge, "1000 bytes", box.run, sh(flood), limit=1000)
         expect("processes, with that of an earlier command", [processes(box, name) for name in ("sleep", "yes", "tail")], [0, 0, 1])
 
-        def break_agent(_):
-            case.nodes[0].faults("vm.exec * fail dial agent: EOF\n")
+        def pause(_):
+            box.pause()
             raise Timeout("late")
-        raised(Error, "may still be running", box.run, script, on_stdout=break_agent)
+        raised(Error, "may still be running", box.run, script, on_stdout=pause)
 
 
-def files(case):
-    with start(case).claim() as box:
+def files(case, sessions=True):
+    with start(case).claim(sessions=sessions) as box:
         for path, data in (("/tmp/large", os.urandom(100 * MIB)), (f"{ODD}/{ODD}", b"\0\r\n"), ("-", b"dash"), ("/empty", b"")):
             box.write(path, io.BytesIO(data))
             expect(f"{path!r} comes back unchanged", box.read(path) == data, True)
@@ -178,7 +186,7 @@ def files(case):
             raised(CommandError, words, box.write, path, bytes(MIB))
 
 
-def interrupted_writes(case):
+def interrupted_writes_without_sessions(case):
     user = start(case)
     with user.claim() as box:
         box.write("/tmp/d/file", "old")
@@ -188,7 +196,7 @@ def interrupted_writes(case):
                 class Stalls(io.BytesIO):
                     def read(self, count):
                         return super().read(count) if self.tell() < {MIB} else sys.stdin.buffer.read()
-                cocoon_sandbox.attach("{box.name}").write("/tmp/d/file", Stalls(bytes({2 * MIB})))""")
+                cocoon_sandbox.attach("{box.name}", sessions=False).write("/tmp/d/file", Stalls(bytes({2 * MIB})))""")
             wait("a part has arrived", PATIENCE, lambda: box.run(["find", "/tmp/d", "-size", "+60k"]).stdout, 0.5)
             end(writer)
             expect("the writer has failed", writer.wait() != 0, True)
@@ -223,7 +231,7 @@ def pause_and_snapshot(case):
         box.write("/root/file", "kept")
         box.pause()
         expect("it is in the registry", bool(case.snapshot_digest(box.pod_name)), True)
-        raised(Error, box.name, box.run, ["true"])
+        raised(Paused, box.name, box.run, ["true"])
         attach(box.name, **user.access).resume()
         expect("file and Secret", box.run(sh('cat /root/file; echo " $A"')).text, "kept secret\n")
         expect("the boot id", case.boot_ids()[box.pod_name], guest)
@@ -311,7 +319,4 @@ def plugin(case):
     expect("completion", user.run(REPO / "packaging/completions/kubectl_complete-cocoon", "claim", "")[1], "empty\npool\n:4\n")
 
 
-if __name__ == "__main__":
-    enter_namespace()
-    sys.exit(run_suite([readme, package, commands, commands_are_ended, files, interrupted_writes, ports, pause_and_snapshot,
-                        failed_claims, bad_connection, plugin], prepare=prepare, cluster_class=TenantCluster))
+CASES = [readme, package, commands, commands_are_ended, files, ports, pause_and_snapshot, failed_claims, bad_connection, plugin]

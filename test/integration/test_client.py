@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Installs the Python client into two new virtual environments outside the checkout: from a wheel with the newest
-`kubernetes`, and from a git URL with the oldest. Then runs client_cases.py in the first. Words on the command line choose cases."""
+`kubernetes`, and from a git URL with the oldest. Then runs client_features.py in the first. Words on the command line choose cases."""
 import concurrent.futures
 import os
 import pathlib
@@ -32,16 +32,16 @@ def install_from_git(directory):
     for words in (["init", "-q"], ["add", "."], ["commit", "-q", "--no-gpg-sign", "-m", "Test"]):
         subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=test@example.com", *words], cwd=repository, check=True)
     oldest = [f"{name}=={version}.*" for name, version in re.findall(
-        r'"(kubernetes|urllib3|websocket-client)>=([\d.]+)"', (PACKAGE / "pyproject.toml").read_text())]
+        r'"(kubernetes|urllib3|websocket-client)>=([\d.]+)[,"]', (PACKAGE / "pyproject.toml").read_text())]
     pip_of_new(directory / "git")("install", "--no-compile", f"git+{repository.as_uri()}#subdirectory=python", *oldest)
 
 
-def main():
+def main(script=HERE / "client_features.py", installs=(install_wheel, install_from_git)):
     os.environ.pop("PYTHONPATH", None)
     with tempfile.TemporaryDirectory(prefix="cocoon-client-") as name, concurrent.futures.ThreadPoolExecutor() as threads:
         directory = pathlib.Path(name)
-        list(threads.map(lambda install: install(directory), (install_wheel, install_from_git)))
-        return subprocess.call([directory / "wheel/bin/python", HERE / "client_cases.py", *sys.argv[1:]], cwd=directory,
+        list(threads.map(lambda install: install(directory), installs))
+        return subprocess.call([directory / "wheel/bin/python", script, *sys.argv[1:]], cwd=directory,
                                env=dict(os.environ, OTHER_PYTHON=str(directory / "git/bin/python")))
 
 

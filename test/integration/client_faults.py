@@ -1,0 +1,202 @@
+"""The Python client under disturbances, without sessions, and beside release 0.3.0. A snapshot of a process guest has none of
+its processes, so commands that survive one are in client_real_vms.py."""
+import http.server
+import subprocess
+import sys
+import threading
+import time
+
+from client_cases import (PATIENCE, REPO, commands, commands_are_ended, expect, expect_in, files, interrupted_writes_without_sessions, prepare,
+                          processes, raised, sh, start, wait)
+from client_tools import Proxy, append_through_cuts, begin, in_background, previous_client
+from cocoon_sandbox import CommandLost, Error, Paused, Result, Unsupported, attach, claim
+
+from cases import run_suite
+from claims import await_claim
+from cluster import enter_namespace
+from tenants import TenantCluster
+
+STRICT = {"COCOON_SIM_AGENT": "strict"}
+
+
+def calls_wait_for_a_drain(case):
+    user, drained = start(case), threading.Event()
+    with user.claim() as box:
+        def use():
+            count = 0
+            while not drained.wait(0.05):
+                count += 1
+                expect("the file", box.read("/file"), b"kept")
+            return count
+        box.write("/file", "kept")
+        using = in_background(use)
+        case.drain(case.nodes[0])
+        waiting = [in_background(lambda sessions=sessions: attach(box.name, sessions=sessions, **user.access).shell("echo x >> /once"))
+                   for sessions in (True, False)]
+        case.await_condition("PodUnschedulable", name=box.set_name)
+        expect("calls that have ended while the guest has no host", [call.result() for call in (using, *waiting) if call.done()], [])
+        case.add_node()
+        expect("the commands", ([call.result().exit_code for call in waiting], box.read("/once")), ([0, 0], b"x\nx\n"))
+        drained.set()
+        expect("reads were made", using.result() > 0, True)
+
+
+def resume_waits_for_the_registry(case):
+    class Unavailable(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_error(503)
+        do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
+
+        def log_message(self, *_):
+            pass
+    with start(case).claim() as box:
+        box.write("/file", "kept")
+        box.pause()
+        for snapshot in case.nodes[0].snapshots():
+            case.nodes[0].cocoon("snapshot", "rm", snapshot)
+        case.cluster.registry.kill()
+        try:
+            with http.server.ThreadingHTTPServer(("127.0.0.1", int(case.cluster.registry_url.rpartition(":")[2])), Unavailable) as server:
+                in_background(server.serve_forever)
+                resuming = in_background(box.resume)
+                time.sleep(20)
+                await_claim(case, box.name, "GuestFailed")
+                server.shutdown()
+        finally:
+            case.cluster.registry.start()
+        resuming.result()
+        expect("the file", box.read("/file"), b"kept")
+
+
+def idle_guests_resume(case):
+    user = start(case, template={"hibernatePolicy": "release", "idle": {"suspendAfter": "10s"}})
+    with user.claim() as box:
+        box.write("/file", "kept")
+        box.start(["sleep", "999"])
+        both = (box, attach(box.name, sessions=False, **user.access))
+        for each in both:
+            case.await_phase("Suspended", box.set_name)
+            wait("the pod is released", PATIENCE, lambda: not case.pods(box.set_name))
+            expect("the file", each.run(["cat", "/file"]).text, "kept")
+        box.pause()
+        for each in both:
+            raised(Paused, "resume()", each.run, ["true"])
+
+
+def no_false_exit_codes(case):
+    user = start(case)
+    case.add_node()
+    with user.claim() as box:
+        def drain():
+            case.drain(case.vm_of(case.pods()[box.pod_name])[0])
+        for stop, words in ((box.pause, "was hibernated;"), (drain, "was hibernated for an eviction"), (box.delete, "its pod was deleted")):
+            running = begin(box, f"echo x >> /{stop.__name__}; sleep 999")
+            single = begin(attach(box.name, sessions=False, **user.access), "sleep 999")
+            kubectl = user.spawn("kubectl", "exec", box.pod_name, "--", *sh("echo started; sleep 999"))
+            kubectl.stdout.readline()
+            stop()
+            expect_in("kubectl's error", words, kubectl.communicate(timeout=PATIENCE)[1])
+            raised(Error, words, single.result)
+            if stop == box.delete:
+                raised(Error, "the sandbox was deleted", running.result)
+            else:
+                box.resume()
+                raised(CommandLost, "not started again", running.result)
+                expect("its runs", box.read(f"/{stop.__name__}"), b"x\n")
+
+
+def node_agent_is_away(case):
+    user = start(case)
+    with user.claim() as box:
+        running = begin(box, "echo one; until [ -e /go ]; do sleep 0.2; done; echo two; exit 7")
+        single = begin(attach(box.name, sessions=False, **user.access), "tail -f /dev/null")
+        case.nodes[0].vk.kill()
+        time.sleep(3)
+        case.nodes[0].vk.start()
+        box.write("/go", "")
+        expect("the result", running.result(), Result(7, b"one\ntwo\n", b""))
+        raised(Error, "the guest's node", single.result)
+        expect("the command without a session", processes(box, "tail"), 0)
+
+
+def guest_enforces_the_timeout(case):
+    user = start(case, node=STRICT)
+    with user.claim() as box:
+        client = user.spawn(sys.executable, "-c", f"import cocoon_sandbox, os; box = cocoon_sandbox.attach('{box.name}'); box.run(['true']);"
+                                                  "box.shell('setsid sleep 999 & echo; wait', timeout=20, on_stdout=lambda _: os._exit(3))")
+        expect("the client has died", client.wait(5 * PATIENCE), 3)
+        wait("its command runs", PATIENCE, lambda: processes(box, "sleep"))
+        wait("its command has ended", PATIENCE, lambda: not processes(box, "sleep"), 1)
+
+
+def connections_are_cut(case):
+    proxy = Proxy(start(case, node=STRICT))
+    with claim("pool", **proxy.access) as box:
+        append_through_cuts(box, proxy)
+
+
+def unconfirmed_command_is_not_repeated(case):
+    user = start(case)
+    proxy = Proxy(user)
+    with user.claim() as box:
+        other = attach(box.name, **proxy.access)
+        begin(other, "sleep 999")  # keeps the session open
+        proxy.lose(responses=True)
+        running = in_background(lambda: other.shell("echo x >> /once"))
+        wait("it has run", PATIENCE, lambda: box.read("/once"))
+        box.pause()
+        box.resume()
+        proxy.restore()
+        raised(CommandLost, "not started again", running.result)
+        expect("its runs", other.read("/once"), b"x\n")
+
+
+def commands_without_sessions(case):
+    commands(case, sessions=False)
+
+
+def ended_without_sessions(case):
+    commands_are_ended(case, sessions=False)
+
+
+def files_without_sessions(case):
+    files(case, sessions=False)
+
+
+STORY = """if True:
+    import cocoon_sandbox
+    with cocoon_sandbox.claim("pool", env={"A": "a"}) as box:
+        box.write("/file", "kept")
+        box.pause()
+        box.resume()
+        result = box.run(["sh", "-c", "cat; printf $A; exit 3"], stdin=box.read("/file"))
+        print(hasattr(box, "shell"), result.exit_code, result.text)"""
+
+
+def variable_turns_sessions_off(case):
+    expect("the story", start(case).run("env", "COCOON_SANDBOX_SESSIONS=0", sys.executable, "-c", STORY), (0, "True 3 kepta\n", ""))
+    expect("sessions in the node's log", "cocoon-guest-session" in case.nodes[0].vk.log.read_text(), False)
+
+
+def previous_client_on_this_node(case):
+    path = previous_client(case.cluster.dir / "previous").parent
+    expect("the story", start(case).run("env", f"PYTHONPATH={path}", sys.executable, "-c", STORY), (0, "False 3 kepta\n", ""))
+
+
+def this_client_on_the_previous_node(case):
+    previous = subprocess.check_output([REPO / "hack/previous-release", "0.3.0"], text=True).strip()
+    user, agent = start(case), case.nodes[0].vk
+    agent.stop()
+    agent.argv = [f"{previous}/vk-cocoon"]
+    agent.start()
+    expect("the story", user.run(sys.executable, "-c", STORY), (0, "True 3 kepta\n", ""))
+    with user.claim() as box:
+        raised(Unsupported, "0.4.0", box.start, ["true"])
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([calls_wait_for_a_drain, idle_guests_resume, no_false_exit_codes, node_agent_is_away, guest_enforces_the_timeout,
+                        connections_are_cut, unconfirmed_command_is_not_repeated, commands_without_sessions, ended_without_sessions,
+                        files_without_sessions, interrupted_writes_without_sessions, variable_turns_sessions_off, previous_client_on_this_node,
+                        this_client_on_the_previous_node], [resume_waits_for_the_registry], prepare, TenantCluster))

@@ -116,7 +116,8 @@ class Objects:
 
     def diagnose(self, error: Error, what: str) -> str:
         """After a session could not be opened. Raises if waiting is useless, wakes an idle set, and describes the state."""
-        if isinstance(error, ApiError) and error.status not in (*NO_POD, *TRANSIENT):
+        # A node that has just started responds with 401 until it has the client CA. The next request tests our own credentials.
+        if isinstance(error, ApiError) and error.status not in (401, *NO_POD, *TRANSIENT):
             raise error
         try:
             found = self.api.call("GET", self.path)
@@ -133,6 +134,8 @@ class Objects:
         except (ApiError, Disturbed) as second:
             if isinstance(second, ApiError) and second.status == 404:
                 raise ApiError(f"{what}: the sandbox was deleted", 404) from None
+            if isinstance(second, ApiError) and second.status == 401:
+                raise
             return f"{error}; {second}"
 
     def await_retry(self, error: Error, deadline: Deadline) -> None:

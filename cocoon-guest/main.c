@@ -1,7 +1,9 @@
 /* cocoon-guest: process 1 and the agent of a guest with a plain container image. See docs/guest-program.md. */
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "agent/session.h"
@@ -58,6 +60,11 @@ static int run_hosted(size_t count, char **words) {
 
     guest.state = guest.variables = guest.disk = guest.cgroups = guest.random = -1;
     guest.wake_supervisor = guest.wake_dhcp = guest.output[0] = guest.output[1] = -1;
+    /* Before Linux 5.3 no command could be started, so the node has to use the image's agent. */
+    if (syscall(SYS_pidfd_open, -1, 0) < 0 && errno == ENOSYS) {
+        fputs(CG_VERB_UNAVAILABLE, stdout);
+        return 1;
+    }
     signal(SIGPIPE, SIG_IGN);
     return run_verb(&guest, count, words);
 }

@@ -14,14 +14,17 @@
 
 #define DIGEST_DIGITS 16
 #define EXIT_UNKNOWN_VERB 2
+#define EXIT_CANNOT_RUN 126
+#define EXIT_NOT_FOUND 127
 #define MESSAGE_BYTES 256
 enum { READY = '+', WANTS_COPY = '?' };
 
 /* Arguments: digest, size, verb and words. The copy is on the disk, since /run is often mounted noexec. It gets its
- * name only if it is complete and runs on this guest's processor. */
+ * name only if it is complete and runs on this guest's processor. A crash of the guest may leave it empty. */
 static const char LOADER[] =
     "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
-    "[ -x $p ] || { mkdir -p $d && printf '?' && head -c $2 >$t && chmod 700 $t && [ $(wc -c <$t) = $2 ] && "
+    "[ -x $p ] && [ -s $p ] || "
+    "{ mkdir -p $d && printf '?' && head -c $2 >$t && chmod 700 $t && [ $(wc -c <$t) = $2 ] && "
     "$t version >/dev/null && "
     "mv -f $t $p || { rm -f $t; printf -; exit 1; }; for f in $d/*; do [ $f = $p ] || rm -f $f; done; }; "
     "shift 2; exec $p hosted \"$@\"";
@@ -91,8 +94,10 @@ static int explain_exit(struct cc_process *process, struct cc_err *err) {
         return rc;
     message[strcspn(message, "\n")] = '\0';
     char *text cc_cleanup(cc_free_p) = cc_utf8_publishable(message, sizeof message);
+    bool is_final =
+        result.status == EXIT_UNKNOWN_VERB || result.status == EXIT_CANNOT_RUN || result.status == EXIT_NOT_FOUND;
 
-    return cc_err_set(err, result.status == EXIT_UNKNOWN_VERB ? CC_UNSUPPORTED : CC_UNAVAILABLE, "%s",
+    return cc_err_set(err, is_final ? CC_UNSUPPORTED : CC_UNAVAILABLE, "%s",
                       cc_text_or(text, "the guest did not respond"));
 }
 

@@ -102,8 +102,8 @@ def readme(case):
         expect("claims", user.claims(), [])
     grant_secrets(case)
     user.kubectl("create", "secret", "generic", "api-keys", "--from-literal=KEY=value")
-    lines = "".join(re.findall(r"```python\n(.*?)```", (REPO / "docs/pools.md").read_text(), re.S))
-    expect("the lines of docs/pools.md", user.run(os.environ["OTHER_PYTHON"], "-I", "-c", lines), (0, "0 a\nb\n\n", ""))
+    lines = "".join(re.findall(r"```python\n(.*?)```", (REPO / "docs/client.md").read_text(), re.S))
+    expect("the lines of docs/client.md", user.run(os.environ["OTHER_PYTHON"], "-I", "-c", lines), (0, "0 a\nb\n\nHELLO\n", ""))
 
 
 def package(_):

@@ -173,7 +173,7 @@ class Proxy:
     def send(self, writer, line, headers, body, is_watch):
         kept = [(k, v) for k, v in headers
                 if k.lower() not in ("transfer-encoding", "content-length", "expect", "connection", "authorization")]
-        elif header(headers, "authorization"):
+        if header(headers, "authorization"):
             kept.append(("Authorization", header(headers, "authorization")))
         if body or line.split(" ")[0] in ("POST", "PUT", "PATCH"):
             kept.append(("Content-Length", str(len(body))))

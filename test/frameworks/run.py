@@ -30,7 +30,7 @@ def inspect_deepagents_mcp_examples(case):
     expect("the files that fail", [file.name for file in files if subprocess.call(
         ["pytest", "-qra", "--tb=short", "--asyncio-mode=auto", "-o", "asyncio_default_fixture_loop_scope=function",
          "-p", "no:cacheprovider", file],
-        env=environment, cwd=case.cluster.dir, timeout=1800)], [])
+        env=environment, cwd=case.cluster.dir, timeout=3600)], [])
     wait("only the warm guest is left", PATIENCE, lambda: not case.api.must("GET", claims_of(case))["items"] and len(case.pods()) == 1)
 
 

@@ -644,7 +644,7 @@ START_TEST(forward__leaves_sessions_to_others) {
 END_TEST
 
 static void leaves_connections_to_others(void *arg CC_UNUSED) {
-    struct vk_shares shares = {.free = 8};
+    struct vk_forward_shares shares = {.all.free = 8};
     struct vk_forward own = {
         .shares = &shares, .target = &(struct vk_session_target){"u", "ns", "p", "", ""}, .is_gone = true};
     struct vk_forward other = own;
@@ -655,8 +655,8 @@ static void leaves_connections_to_others(void *arg CC_UNUSED) {
     ck_assert_ptr_null(vk_forward_pair_new(&other, "k", "80"));
     vk_forward_reap(&own, true);
     vk_forward_reap(&other, true);
-    ck_assert_int_eq(shares.free, 8);
-    ck_assert_ptr_null(shares.taken);
+    ck_assert_int_eq(shares.all.free, 8);
+    ck_assert_ptr_null(shares.all.taken);
 }
 START_TEST(forward__leaves_connections_to_others) {
     cc_test_run(leaves_connections_to_others, NULL);

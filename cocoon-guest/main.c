@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -69,10 +70,21 @@ static int run_hosted(size_t count, char **words) {
     return run_verb(&guest, count, words);
 }
 
+/* Gives a complete copy of this program its name. Doing that here saves the first call two processes. */
+static int install(const char *self, const char *size, const char *path) {
+    struct stat status;
+    uint64_t bytes;
+
+    return !cg_parse_number(size, INT64_MAX, &bytes) || stat(self, &status) < 0 || status.st_size != (off_t)bytes ||
+           rename(self, path) < 0;
+}
+
 /* The verbs that change a machine are reachable only through an init that has found itself in a guest. */
 int main(int argc, char **argv) {
     if (argc == 2 && cg_equal(argv[1], "version"))
         return print_version(NULL, 0, NULL);
+    if (argc == 4 && cg_equal(argv[1], "install"))
+        return install(argv[0], argv[2], argv[3]);
     if (argc > 2 && cg_equal(argv[1], "hosted"))
         return run_hosted((size_t)argc - 2, argv + 2);
     cg_init(run_verb);

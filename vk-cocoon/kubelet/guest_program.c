@@ -21,13 +21,11 @@ enum { READY = '+', WANTS_COPY = '?' };
 
 /* Arguments: digest, size, verb and words. The copy is on the disk, since /run is often mounted noexec. It gets its
  * name only if it is complete and runs on this guest's processor. A crash of the guest may leave it empty. */
-static const char LOADER[] =
-    "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
-    "[ -x $p ] && [ -s $p ] || "
-    "{ mkdir -p $d && printf '?' && head -c $2 >$t && chmod 700 $t && [ $(wc -c <$t) = $2 ] && "
-    "$t version >/dev/null && "
-    "mv -f $t $p || { rm -f $t; printf -; exit 1; }; for f in $d/*; do [ $f = $p ] || rm -f $f; done; }; "
-    "shift 2; exec $p hosted \"$@\"";
+static const char LOADER[] = "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
+                             "[ -x $p ] && [ -s $p ] || "
+                             "{ mkdir -p $d && printf '?' && head -c $2 >$t && chmod 700 $t && $t install $2 $p "
+                             "|| { rm -f $t; printf -; exit 1; }; for f in $d/*; do [ $f = $p ] || rm -f $f; done; }; "
+                             "shift 2; exec $p hosted \"$@\"";
 
 int vk_guest_program_load(struct cc_arena *arena, const struct vk_guest_program **ret, struct cc_err *err) {
     char *self cc_cleanup(cc_free_p) = realpath("/proc/self/exe", NULL);

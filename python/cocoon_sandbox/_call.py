@@ -26,21 +26,25 @@ class Feeder:
         """position None: after the input that the command already has."""
         self._chunks, self._closes, self._position = chunks, closes, position
         self._kept: collections.deque[tuple[int, int, bytes]] = collections.deque()
-        self._begin, self._consumed, self._is_exhausted = 0, 0, False
+        self._begin, self._consumed, self._is_exhausted, self._is_interrupted = 0, 0, False, False
         self.is_held = False  # by a congested link, whose end no frame announces
 
     def taken(self, channel: Channel) -> int:
         """How many bytes of this input the command has consumed."""
         return 0 if self._position is None else channel.consumed - self._begin
 
-    def repeat(self, number: int) -> list[bytes]:
-        return [frame(kind, number, position, data) for kind, position, data in self._kept]
+    def interrupt(self) -> None:
+        self._is_interrupted = bool(self._kept)
 
     def advance(self, number: int, channel: Channel, link: Link) -> None:
+        if (self._position is None or self._is_interrupted) and not channel.ends:
+            return
         if self._position is None:
-            if not channel.ends:
-                return
             self._begin = self._position = channel.ends[STDIN]
+        if self._is_interrupted:
+            # What the guest lacks, and one chunk before it, by which the guest checks that no other call has written since.
+            arrived, self._is_interrupted = min(channel.ends[STDIN], self._position), False
+            link.send(*(frame(kind, number, position, data) for kind, position, data in self._kept if position + len(data) >= arrived))
         self._consumed = min(max(self._consumed, channel.consumed), self._position)
         while len(self._kept) > 1 and self._kept[1][1] <= self._consumed:
             self._kept.popleft()
@@ -143,7 +147,9 @@ class Call:
             return None
         try:
             self._last, self._origin = connection, self._origin or connection.number
-            link.send(self._opening(number), *(self._feeder.repeat(number) if self._feeder else ()))
+            link.send(self._opening(number))
+            if self._feeder:
+                self._feeder.interrupt()
             channel = await self._exchange(link, number, goal)
             return channel
         finally:

@@ -302,6 +302,7 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_node.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
 	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_client.py
 .PHONY: frameworks-check
 frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
@@ -380,7 +381,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_client bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release

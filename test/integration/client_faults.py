@@ -69,7 +69,8 @@ def resume_waits_for_the_registry(case):
 
 
 def idle_guests_resume(case):
-    user = start(case, template={"hibernatePolicy": "release", "idle": {"suspendAfter": "10s"}})
+    """The threshold is above the traffic with which the test watches the guest."""
+    user = start(case, template={"hibernatePolicy": "release", "idle": {"suspendAfter": "10s", "networkThreshold": "1Mi"}})
     with user.claim() as box:
         box.write("/file", "kept")
         box.start(["sleep", "999"])

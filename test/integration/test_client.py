@@ -38,6 +38,7 @@ def install_from_git(directory):
 
 def main(script=HERE / "client_features.py", installs=(install_wheel, install_from_git)):
     os.environ.pop("PYTHONPATH", None)
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # or each client would compile `kubernetes` again
     with tempfile.TemporaryDirectory(prefix="cocoon-client-") as name, concurrent.futures.ThreadPoolExecutor() as threads:
         directory = pathlib.Path(name)
         list(threads.map(lambda install: install(directory), installs))

@@ -1,0 +1,146 @@
+"""The Python client and kubectl on real VMs of cocoon-qemu, as a user with the role `edit`. test/cluster/qemu_client.py runs this."""
+import contextlib
+import sys
+
+from client_cases import PATIENCE, Tenant, expect, expect_in, processes, raised, sh, wait
+from client_tools import Proxy, append_through_cuts, begin, check_kubectl_terminal, in_background, make_tree, read_until, tree_of
+from cocoon_sandbox import CommandLost, Result, Timeout, attach, create
+
+import plain_images
+from cases import run_suite
+from cluster import enter_namespace, http_get
+from plain_guests import ImageCluster
+from tenants import TenantCluster
+
+AWAIT_GO = "until [ -e /go ]; do sleep 0.5; done"
+
+
+class Cluster(TenantCluster, ImageCluster):
+    def __init__(self, directory):
+        super().__init__(directory)
+        self.images = {}
+
+
+@contextlib.contextmanager
+def booted(case, build=plain_images.busybox):
+    if build not in case.cluster.images:
+        case.cluster.images[build] = case.cluster.publish(build)[0]
+    case.add_node()
+    user = Tenant(case)
+    with create(case.cluster.images[build], cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
+        yield user, box
+
+
+def command_outlasts_everything(case):
+    with booted(case) as (_, box):
+        script = 'n=0; while [ $n -lt 300 ] || [ ! -e /go ]; do n=$((n + 1)); echo $n; sleep 0.2; done; echo $n > /last; exit 42'
+        output = bytearray()
+        running = begin(box, script, on_stdout=output.extend, timeout=None)
+
+        def continues(after):
+            before = output.count(b"\n")
+            wait(f"output after {after}", 5 * PATIENCE, lambda: output.count(b"\n") > before + 10 or running.done())
+            expect("its result", running.done() and running.result(), False)
+        continues("the start")
+        box.pause()
+        box.resume()
+        continues("a pause")
+        second = case.add_node()
+        draining, count = in_background(lambda: case.drain(case.nodes[0])), 0
+        while not draining.done():
+            box.run(sh(f"echo {(count := count + 1)} >> /during"), check=True)
+        draining.result()
+        case.await_running_on(second, box.name)
+        continues("a drain")
+        second.vk.kill()
+        second.vk.start()
+        continues("a kill -9")
+        box.write("/go", "")
+        code, last = running.result().exit_code, int(box.read("/last"))
+        expect("exit code and lines", (code, output.decode()), (42, "".join(f"{n + 1}\n" for n in range(last))))
+        expect("the commands during the drain", list(map(int, box.read("/during").split())), list(range(1, count + 1)))
+        expect("losses", case.losses(), {})
+        print(f"     {last} lines, each once, and exit code {code}; {count} more commands during the drain, each once")
+
+
+def connections_are_cut(case):
+    with booted(case) as (user, box):
+        proxy = Proxy(user)
+        append_through_cuts(attach(box.name, **proxy.access), proxy)
+
+
+def forks_and_rollbacks(case):
+    with booted(case) as (user, box):
+        process, running = box.start(["tee"]), begin(box, f"{AWAIT_GO}; cat /go; touch /done")
+        with box.fork() as fork:
+            raised(CommandLost, "does not know", fork.process, process.id)
+            fork.write("/go", "fork")
+            wait("the fork's copy of the command has ended", PATIENCE, lambda: fork.stat("/done"), 0.5)
+            expect("the fork's copy of the process, and the source's call", (processes(fork, "tee"), running.done()), (1, False))
+        box.write("/go", "source")
+        process.write("still here")
+        expect("the source", (running.result().text, read_until(process, b"here")), ("source", b"still here"))
+
+        # The snapshot knows the session, and the client never hears that the command ran: only the set's status shows it.
+        proxy = Proxy(user)
+        other = attach(box.name, **proxy.access)
+        sleeping = begin(other, "sleep 9999")
+        snapshot = box.snapshot()
+        other.run(["true"])
+        proxy.lose(responses=True)
+        unconfirmed = in_background(lambda: other.shell("echo x >> /once"))
+        wait("it has run", PATIENCE, lambda: box.read("/once"))
+        case.edit(box.name, restore={"snapshotName": snapshot})
+        wait("the rollback", 5 * PATIENCE, lambda: case.cocoonset(box.name)["status"].get("restore", {}).get("phase") == "Completed", 0.5)
+        proxy.restore()
+        for call in (unconfirmed, sleeping):
+            raised(CommandLost, "rolled back", call.result)
+        raised(FileNotFoundError, "/once", box.read, "/once")
+        expect("the copy of a lost command", processes(box, "sleep"), 0)
+        raised(CommandLost, "not started again", box.shell, "echo x >> /once; sync; reboot -f; sleep 999")
+        expect("its runs", box.read("/once"), b"x\n")
+
+
+def users_and_limits(case):
+    with booted(case) as (user, box):
+        box.write("/etc/passwd", "root:x:0:0::/root:\napp:x:7:8::/tmp:\n")
+        expect("a user", box.shell("echo $(id -u) $(id -G) $HOME > /dev/stdout", user="app"), Result(0, b"7 8 /tmp\n", b""))
+        box.write("/tmp/own", "old", user="app")
+        box.write("/tmp/own", "new", in_place=True)
+        expect("another user's file", (box.stat("/tmp/own").uid, box.read("/tmp/own", user=7)), (7, b"new"))
+        box.write("/secret", "kept", mode=0o600)
+        for call in (box.read, box.remove, lambda path, user: box.write(path, "", in_place=True, user=user)):
+            raised(PermissionError, "/secret", call, "/secret", user="app")
+        for script in ("/.cocoon/cocoon-guest hosted session", "ls /proc/$PPID/fd", "/.cocoon/cocoon-guest session"):
+            expect(f"{script} as that user fails", box.shell(script, user="app").exit_code in (1, 2), True)
+        expect_in("a verb of process 1", b"unknown verb", box.shell("/.cocoon/cocoon-guest hosted setup").stderr)
+
+        def interrupt(_):
+            raise Timeout("now")
+        raised(Timeout, "now", box.shell, "env -i /bin/setsid /bin/sh -c 'echo; exec /bin/sleep 999' & wait", on_stdout=interrupt)
+        wait("a child without session and variables has ended", PATIENCE, lambda: not processes(box, "sleep"))
+        server = box.start(["httpd", "-f", "-p", "127.0.0.1:8000", "-h", "/tmp"])
+        expect("a greedy command, and its neighbour", (box.run(["dd", "if=/dev/zero", "of=/dev/null", "bs=450M", "count=1"]).exit_code, server.poll()), (137, None))
+        with box.forward(8000) as port:
+            expect("a server on loopback", wait("the page", PATIENCE, lambda: http_get(f"http://127.0.0.1:{port}/own")), "new")
+        check_kubectl_terminal(user, box.pod_name)
+
+
+def image_without_tar_or_shell(case):
+    with booted(case, plain_images.server) as (user, box):
+        source = make_tree(case.cluster.dir / "tree")
+        user.kubectl("cp", str(source), f"{box.pod_name}:/srv")
+        user.kubectl("cp", "--no-preserve", str(source / "large"), f"{box.pod_name}:one")
+        user.kubectl("cp", f"{box.pod_name}:/srv/tree", str(case.cluster.dir / "back"))
+        user.kubectl("cp", f"{box.pod_name}:one", str(case.cluster.dir / "one"))
+        box.download("tree", case.cluster.dir / "downloaded")
+        expect("the copies", [tree_of(case.cluster.dir / name) for name in ("back", "downloaded")], [tree_of(source)] * 2)
+        expect("one file, and its owner", ((case.cluster.dir / "one").read_bytes() == (source / "large").read_bytes(), box.stat("one").uid), (True, 1234))
+        expect_in("a copy beyond the USER's rights", "Permission denied", user.run("kubectl", "cp", source / "none", f"{box.pod_name}:/etc/x")[2])
+        expect_in("the image's defaults", "user 1234:4321\ndirectory /srv\n", box.run([plain_images.WITNESS, "self"]).text)
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([], [users_and_limits, image_without_tar_or_shell, forks_and_rollbacks, command_outlasts_everything, connections_are_cut],
+                       cluster_class=Cluster))

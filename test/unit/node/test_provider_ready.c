@@ -93,6 +93,17 @@ static void fork_in_mode_run_is_set_up(struct provider_bench *bench) {
 }
 BENCH_TEST(fork_in_mode_run_is_set_up)
 
+/* The first probe precedes the setup, and with it the lease. The next one is still under way when the setup ends. */
+static void fork_is_ready_with_its_lifecycle(struct provider_bench *bench) {
+    prepare(bench, true);
+    fake_host_set_latency(bench->host, "ping", 50);
+    provider_bench_make(bench, "demo-0", FORKED);
+    for (int ms = 0; ms < 5000 && !cc_text_equal(state(bench), "ready"); ms++)
+        provider_bench_sleep(1);
+    expect_ready(bench);
+}
+BENCH_TEST(fork_is_ready_with_its_lifecycle)
+
 static void boot_skips_the_setup_and_its_wake_does_not(struct provider_bench *bench) {
     prepare(bench, true);
     provider_bench_make(bench, "demo-0", BOOTED);
@@ -524,6 +535,7 @@ int main(void) {
 
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, ready__fork_in_mode_run_is_set_up);
+    tcase_add_test(tcase, ready__fork_is_ready_with_its_lifecycle);
     tcase_add_test(tcase, ready__boot_skips_the_setup_and_its_wake_does_not);
     tcase_add_test(tcase, ready__windows_wake_gets_its_static_address);
     tcase_add_test(tcase, ready__adopted_fork_is_set_up);

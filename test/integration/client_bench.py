@@ -73,7 +73,7 @@ def compare(label, connect, rounds, has_bars):
         report(f"{label}: {name}", [[timed(call, box) for box in boxes] for _ in range(count)], bar if has_bars else None)
 
 
-def process_guests(case):
+def new_guests(case):
     user = start(case)
 
     def first_call(client):
@@ -83,6 +83,10 @@ def process_guests(case):
             user.kubectl("exec", box.pod_name, "--", "uname")  # cocoon-sim makes a guest's namespaces at its first program
             return timed(true, box)
     report("process guest: first call ever, which copies cocoon-guest", [list(map(first_call, clients(case))) for _ in range(11)], 1.2)
+
+
+def process_guests(case):
+    user = start(case)
     with user.claim() as box:
         compare("process guest", lambda: [client.attach(box.name, **user.access) for client in clients(case)], 100, True)
 
@@ -111,7 +115,7 @@ def real_vm(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    status = run_suite([], [process_guests, large_file, real_vm], cluster_class=MixedCluster)
+    status = run_suite([], [new_guests, process_guests, large_file, real_vm], cluster_class=MixedCluster)
     (REPO / "build/bench_client.json").write_text(json.dumps(bench.rows))
     print(f"bench_client: {bench.missed} bars missed")
     sys.exit(status or int(bench.missed > 0))

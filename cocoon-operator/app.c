@@ -30,6 +30,7 @@
 #include "kube/event_recorder.h"
 #include "kube/http_transport.h"
 #include "kube/leader.h"
+#include "kube/refusal.h"
 #include "kube/uuid.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
@@ -427,7 +428,9 @@ CC_YIELDS static int sync_caches(struct app *app, struct cc_err *err) {
 CC_YIELDS static int prepare(struct app *app, struct cc_err *err) {
     CC_DEADLINE_MS(OP_SYNC_LIMIT_MS);
     app->cluster_id = app->options->cluster_id;
-    int rc = cc_text_is_empty(app->cluster_id) ? op_cluster_id_read(&app->kube, &app->arena, &app->cluster_id, err) : 0;
+    int rc = cc_kube_await_roles(&app->kube, err); /* a refusal below turns features off */
+    if (rc == 0 && cc_text_is_empty(app->cluster_id))
+        rc = op_cluster_id_read(&app->kube, &app->arena, &app->cluster_id, err);
     bool has_snapshots = false, has_pools = false;
     if (rc == 0)
         rc = op_is_served(&app->kube, &cc_cocoonsnapshot_resource,

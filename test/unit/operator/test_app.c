@@ -211,6 +211,8 @@ struct scene {
     char health[40];
     char *kubeconfig;
     int lists, leases;
+    int early_refusals; /* so many requests get 403, as from a server that is starting */
+    bool was_id_read;
     bool lists_fail, pod_watch_fails;
     const char *refused_path; /* the end of it; NULL = all kinds are served */
     int refused_status, refused_requests;
@@ -245,6 +247,10 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
     struct scene *scene = ctx;
 
     response->content_type = "application/json";
+    if (scene->early_refusals-- > 0) {
+        response->status = 403;
+        return;
+    }
     if (cc_text_contains(request->path, "/leases")) {
         scene->leases++;
         if (scene->grants_lease)
@@ -254,6 +260,7 @@ CC_YIELDS static void answer(void *ctx, const struct cc_http_server_request *req
         return;
     }
     if (cc_text_ends_with(request->path, "/namespaces/kube-system")) {
+        scene->was_id_read = true;
         cc_buf_puts(&response->body, "{\"kind\":\"Namespace\",\"metadata\":{\"uid\":\"c1\"}}");
         return;
     }
@@ -458,6 +465,15 @@ START_TEST(app__ready_without_an_optional_crd_or_the_permission) {
 }
 END_TEST
 
+START_TEST(app__waits_until_the_server_has_loaded_its_roles) {
+    struct scene scene = {.early_refusals = 1};
+
+    run_without_lease(&scene, watch_until_ready);
+    ck_assert_int_eq(scene.ready_after, 200);
+    ck_assert(scene.was_id_read);
+}
+END_TEST
+
 static void watch_leader(void *arg) {
     struct scene *scene = arg;
 
@@ -528,6 +544,7 @@ int main(void) {
     tcase_add_test(tests, app__a_taken_port_is_1);
     tcase_add_test(tests, app__ready_once_synced_and_stops_cleanly);
     tcase_add_test(tests, app__not_ready_but_alive_while_a_cache_cannot_sync);
+    tcase_add_test(tests, app__waits_until_the_server_has_loaded_its_roles);
     tcase_add_loop_test(tests, app__ready_without_an_optional_crd_or_the_permission, 0, 6);
     tcase_add_test(tests, app__leads_and_says_so);
     suite_add_tcase(suite, tests);

@@ -17,6 +17,8 @@
 #include "machine/agent.h"
 #include "machine/relay.h"
 
+#define RETRY_MS 20
+#define RELAY_END_MS 5000
 #define INPUT_CHUNK_BYTES 32768
 
 static int session;
@@ -51,8 +53,14 @@ static void *send_input(void *unused) {
 static void open_session(const json_t *vm) {
     char directory[PATH_BYTES], line[1];
     guest_dir(directory, vm);
-    relay_ensure(directory);
-    session = socket_connect(directory, AGENT_SOCKET);
+    /* A dying relay closes its socket before it releases its lock. */
+    for (int waited_ms = 0;; waited_ms += RETRY_MS) {
+        relay_ensure(directory);
+        session = socket_connect(directory, AGENT_SOCKET);
+        if (session >= 0 || waited_ms >= RELAY_END_MS)
+            break;
+        pause_ms(RETRY_MS);
+    }
     if (session < 0 || !read_line(session, line, sizeof line))
         die("exec: the agent of vm %s does not respond; `vm logs` shows its console", vm_name(vm));
     socket_set_timeout(session, 0);

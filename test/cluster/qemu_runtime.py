@@ -356,6 +356,12 @@ def replaces_a_relay_that_died(one, _two):
         os.kill(processes(one, "cocoon-relay")[0], signal.SIGKILL)
         busy.stdout.read()
         expect("exit status", busy.wait(), 1)
+    with open(folder(one) / "relay.lock") as lock:  # as the dying relay holds it on a busy machine
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with session(one, "echo here") as early:
+            time.sleep(1)
+            lock.close()
+            expect("the next command", early.stdout.read(), b"here\n")
     is_intact(one)
 
 

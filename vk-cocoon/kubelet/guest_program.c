@@ -23,7 +23,7 @@ enum { READY = '+', WANTS_COPY = '?' };
  * name only if it is complete and runs on this guest's processor. A crash of the guest may leave it empty. */
 static const char LOADER[] = "d=/var/lib/cocoon-guest; p=$d/$1; t=$d/.new$$; "
                              "[ -x $p ] && [ -s $p ] || "
-                             "{ mkdir -p $d && printf '?' && head -c $2 >$t && chmod 700 $t && $t install $2 $p "
+                             "{ printf '?' && mkdir -p $d && head -c $2 >$t && chmod 700 $t && $t install $2 $p "
                              "|| { rm -f $t; printf -; exit 1; }; for f in $d/*; do [ $f = $p ] || rm -f $f; done; }; "
                              "shift 2; exec $p hosted \"$@\"";
 

@@ -307,7 +307,7 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null && hack/default-image > /dev/null
-	@bin=$$(hack/python-frameworks) && FRAMEWORKS_BIN=$$bin VARIANT=$(VARIANT) test/frameworks/run.py $(ONLY) \
+	@bin=$$(hack/python-frameworks) && FRAMEWORKS_BIN=$$bin VARIANT=$(VARIANT) ONLY="$(ONLY)" test/frameworks/run.py \
 		&& "$$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes \
 			--python-executable "$$bin/python" python/cocoon_sandbox python/examples
 .PHONY: real-host

@@ -66,8 +66,8 @@ class Host(Node):
         self.machine = add_machine(self.address, f"{self.subnet}.0/24")
         self.vk = HostDaemon(self.machine, self.vk)
         self.vk.env.update(VK_NODE_IP=self.address, VK_PEER_ADDR=":12501", VK_METRICS_ADDR=f":{self.metrics_port}",
-                           VK_GUEST_NETWORK="Enforce", VK_GUEST_METADATA_CIDRS=f"{METADATA}/32", VK_GUEST_DNS_UPSTREAMS=RESOLVER,
-                           COCOON_CNI_CONF_DIR=str(self.root))
+                           VK_GUEST_NETWORK="Enforce", VK_GUEST_METADATA_CIDRS=f"{METADATA}/32", VK_GUEST_DNS_UPSTREAMS=RESOLVER)
+        self.vk.env.setdefault("COCOON_CNI_CONF_DIR", str(self.root))  # a host with cocoon-qemu has its own
         (self.root / "30-guests.conflist").write_text(json.dumps({"name": "cocoon-dhcp", "plugins": [{"type": "bridge", "bridge": self.bridge}]}))
 
     def forward(self, source, target, port):

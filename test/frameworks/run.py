@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs this folder's tests against real guests, as a user with the role `edit`, in a network namespace without a way out.
-FRAMEWORKS_BIN is what hack/python-frameworks prints. Arguments are parts of the names of test files."""
+FRAMEWORKS_BIN is what hack/python-frameworks prints. ONLY has parts of the names of test files."""
 import os
 import pathlib
 import subprocess
@@ -26,7 +26,7 @@ def inspect_deepagents_mcp_examples(case):
     fill_pool(case, cocoonpool(case, "python", template={"agent": agent_of(image, mode="run"), "snapshotPolicy": "never"}))
     environment = {"PATH": f"{os.environ['FRAMEWORKS_BIN']}:{os.defpath}", "HOME": case.cluster.dir, "KUBECONFIG": user.kubeconfig,
                    "GUEST_IMAGE": image, "LANGSMITH_TRACING": "false", "PYTHONPYCACHEPREFIX": HERE.parents[1] / "build/bytecode"}
-    files = [file for file in sorted(HERE.glob("test_*.py")) if any(word in file.name for word in sys.argv[1:] or [""])]
+    files = [file for file in sorted(HERE.glob("test_*.py")) if any(word in file.name for word in os.environ.get("ONLY", "").split() or [""])]
     expect("the files that fail", [file.name for file in files if subprocess.call(
         ["pytest", "-qra", "--tb=short", "--asyncio-mode=auto", "-o", "asyncio_default_fixture_loop_scope=function",
          "-p", "no:cacheprovider", file],

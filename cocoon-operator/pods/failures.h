@@ -8,6 +8,7 @@
 #include "base/error.h"
 
 #define OP_EVENT_RECONCILE_FAILED "ReconcileFailed"
+#define OP_EVENT_SNAPSHOT_NOT_ENCRYPTED "SnapshotNotEncrypted"
 #define OP_FAILURE_PATIENCE_MS 5000 /* what may pass by itself is told after so long */
 #define OP_FAILURE_REPEAT_MS 60000  /* the same message is told again after so long: events of one object are scarce */
 

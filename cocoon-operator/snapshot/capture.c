@@ -4,11 +4,11 @@
 
 #include "base/text.h"
 #include "guest/record.h"
-#include "meta/encryption_mode.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
 #include "oci/reference.h"
+#include "pods/failures.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
@@ -109,7 +109,7 @@ CC_YIELDS static int complete(struct step *step, const struct op_stored *stored,
     if (rc != 0 || outwaits(step))
         return rc;
     if (step->reconcile->options->requires_encryption && !cc_manifest_key(stored->manifest))
-        op_snapshot_event(step->reconcile, CC_EVENT_WARNING, CC_EVENT_SNAPSHOT_NOT_ENCRYPTED,
+        op_snapshot_event(step->reconcile, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_ENCRYPTED,
                           cc_arena_printf(arena,
                                           "the memory of pod %s is in plain text, because it was saved without "
                                           "encryption; run the set on a node that encrypts, and replace this snapshot",

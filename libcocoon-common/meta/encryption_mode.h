@@ -12,8 +12,6 @@
 /* A label of a key's Secret: the namespace whose snapshots it encrypts. */
 #define CC_KEY_SNAPSHOT_KEY_OF "cocoonstack.io/snapshot-key-of"
 
-#define CC_EVENT_SNAPSHOT_NOT_ENCRYPTED "SnapshotNotEncrypted"
-
 enum cc_encryption_mode { CC_ENCRYPTION_OFF, CC_ENCRYPTION_DECRYPT_ONLY, CC_ENCRYPTION_ENCRYPT };
 /* NULL and "" are Off. INVALID. */
 CC_MUST_USE int cc_encryption_mode_parse(const char *text, enum cc_encryption_mode *ret, struct cc_err *err);

@@ -6,6 +6,7 @@
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "plan/status.h"
+#include "pods/failures.h"
 
 #define REPEAT_MS 600000 /* events are limited for each object, and others matter more */
 
@@ -27,7 +28,7 @@ static void warn(struct op_pass *pass, const struct cc_pod *pod) {
         return;
     if (notes)
         notes->next_plain_warning = cc_mono_add_ms(cc_now_mono(), REPEAT_MS);
-    op_pass_event(pass, CC_EVENT_WARNING, CC_EVENT_SNAPSHOT_NOT_ENCRYPTED,
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_ENCRYPTED,
                   "pod %s: node %s saves snapshots in plain text; its agent needs release 0.3.0 or later, and "
                   "SNAPSHOT_ENCRYPTION=Encrypt",
                   pod->base.meta.name, pod->node_name);

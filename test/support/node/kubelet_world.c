@@ -203,7 +203,8 @@ void kubelet_world_open(struct kubelet_world *world) {
                                                         .exec_start = host_exec,
                                                         .vm_logs = host_logs,
                                                         .console = host_console};
-    *world = (struct kubelet_world){.kube = {.transport = {&kube_ops, world}}, .host = {&host_ops, world}};
+    *world =
+        (struct kubelet_world){.kube = {.transport = {&kube_ops, world}}, .host = {.ops = &host_ops, .ctx = world}};
 }
 
 void kubelet_world_close(struct kubelet_world *world) {

@@ -10,7 +10,7 @@
 #define TO_NEW "oif != @" VK_SET_ADMITTED
 #define HAS_STAMP "meta priority %x:%x"
 
-static void write_from(struct vk_render *render) {
+CC_NO_YIELD static void write_from(struct vk_render *render) {
     const struct vk_model *model = render->model;
 
     VK_STAMP(render, "", VK_STAMP_FROM_PORT);
@@ -26,30 +26,30 @@ static void write_from(struct vk_render *render) {
     }
 }
 
-static void write_to(struct vk_render *render) {
+CC_NO_YIELD static void write_to(struct vk_render *render) {
     VK_RULE(render, "%sgoto only_dhcp", render->model->gated.is_all ? "" : "oif @" GUARDED " ");
     VK_RULE(render, HAS_STAMP " goto only_dhcp", VK_HALVES(VK_STAMP_TO_BRIDGE));
     VK_STAMP(render, "", VK_STAMP_TO_PORT);
 }
 
-static void write_only_dhcp(struct vk_render *render) {
+CC_NO_YIELD static void write_only_dhcp(struct vk_render *render) {
     VK_STAMP(render, "", VK_STAMP_TO_PORT);
     VK_RULE(render, VK_DHCP_REPLY " accept");
     VK_RULE(render, "drop");
 }
 
-static void write_between_ports(struct vk_render *render) {
+CC_NO_YIELD static void write_between_ports(struct vk_render *render) {
     VK_RULE(render, VK_DHCP_DISCOVERY " accept");
     VK_RULE(render, FROM_NEW " oif @" GUARDED " drop");
     VK_RULE(render, TO_NEW " iif @" GUARDED " goto only_dhcp");
 }
 
-static void write_mark(struct vk_render *render) {
+CC_NO_YIELD static void write_mark(struct vk_render *render) {
     VK_STAMP(render, FROM_NEW, VK_STAMP_FROM_NEW_PORT);
 }
 
 /* With br_netfilter, this also sees the packets between two new ports. */
-static void write_to_host(struct vk_render *render) {
+CC_NO_YIELD static void write_to_host(struct vk_render *render) {
     const struct cc_strlist *names = &render->model->gated.names;
 
     VK_RULE(render, VK_DHCP_DISCOVERY " accept");
@@ -57,7 +57,7 @@ static void write_to_host(struct vk_render *render) {
         VK_RULE(render, HAS_STAMP " iifname \"%s\" drop", VK_HALVES(VK_STAMP_FROM_NEW_PORT), names->items[i]);
 }
 
-static void write_from_host(struct vk_render *render) {
+CC_NO_YIELD static void write_from_host(struct vk_render *render) {
     const struct cc_strlist *names = &render->model->gated.names;
 
     for (size_t i = 0; i < names->count; i++) {
@@ -68,7 +68,7 @@ static void write_from_host(struct vk_render *render) {
 
 void vk_render_gate(struct vk_render *render) {
     static const struct {
-        void (*write)(struct vk_render *render);
+        CC_NO_YIELD void (*write_rules)(struct vk_render *render);
         enum vk_table table;
         const char *name, *hook;
     } chains[] = {
@@ -85,7 +85,7 @@ void vk_render_gate(struct vk_render *render) {
     vk_script_set(render->script, VK_TABLE_BRIDGE, GUARDED, "iif", 0);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(chains); i++) {
         if (render->model->is_gate_closed)
-            chains[i].write(render);
+            chains[i].write_rules(render);
         vk_render_chain(render, chains[i].table, chains[i].name, chains[i].hook);
     }
     for (const struct vk_port *port = render->model->ports; port; port = port->hh.next) {

@@ -17,6 +17,8 @@ from cluster import REPO, enter_namespace, wait
 from encryption import ENCRYPT
 from network_lab import INTERNET, LabCluster
 from network_status import DEFAULT_DENY, await_enforcement, doctor_report
+from rights import NAMESPACE
+from tenants import render
 
 DAEMONS = ("cocoon-operator", "vk-cocoon")
 NO_HISTORY = 77  # exit status of hack/previous-release
@@ -141,7 +143,7 @@ def roll_back_and_upgrade(case, guests):
 @contextlib.contextmanager
 def pool_and_encrypted_snapshots(cluster):
     """The earlier release fills a namespace and a node of their own, and the body upgrades the operator."""
-    cluster.api.must("POST", "/api/v1/namespaces", {"metadata": {"name": "cocoon-keys"}})
+    cluster.apply(render(["encryption"], "encryption.mode=Encrypt", "registry.url=registry.example", f"node.namespace={NAMESPACE}"))
     with Case(cluster, "stored") as case:
         node = case.add_node(**ENCRYPT)
         expect_program(node.vk, pathlib.Path(os.environ["PREVIOUS_RELEASE"]))

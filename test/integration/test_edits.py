@@ -206,7 +206,7 @@ def force_pull(case):
     expect("the first clone", clone("first"), old)
     new = publish_template()
     expect("the templates differ", new != old, True)
-    expect("a clone without forcePull", clone("cached"), old)
+    expect("a clone of a guest's tag without forcePull", clone("unforced"), new)
     expect("a clone with forcePull", clone("forced", forcePull=True), new)
 
 

@@ -278,7 +278,7 @@ unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS))
 deps:
 	@hack/deps
 .PHONY: up down env up-test
-up: ## a lasting installation on this machine, with real VMs; IMAGE=name, COCOON_DATA=directory (docs/local.md)
+up: ## a lasting installation on this machine, with real VMs; IMAGE=name, COCOON_DATA=directory (docs/reference/local.md)
 	@hack/deps up
 	@python3 -B -m local up --build=$(BUILD)
 # A variable that happens to be in the environment must not delete anything.
@@ -311,7 +311,7 @@ frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MC
 		&& "$$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes \
 			--python-executable "$$bin/python" python/cocoon_sandbox python/examples
 .PHONY: real-host
-real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/real-host.md)
+real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/internals/real-host.md)
 	@test/real-host/real_host.py check
 	@hack/deps real-host
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
@@ -350,7 +350,7 @@ faults: deps ## every state machine with one request in five broken, on real ser
 	@VARIANT=$(VARIANT) python3 test/integration/test_faults.py --all
 .PHONY: faults
 
-policy-conformance: deps ## NetworkPolicy verdicts and real packets against cyclonus; needs CYCLONUS_CASES (docs/testing.md)
+policy-conformance: deps ## NetworkPolicy verdicts and real packets against cyclonus; needs CYCLONUS_CASES (docs/internals/testing.md)
 	@$(MAKE) --no-print-directory -j$(shell nproc) all $(BUILD)/policy-verdicts VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) test/network-policy/conformance.py $(ONLY)
@@ -409,10 +409,10 @@ bench-cost: deps ## CPU, API requests and memory beside the last release, and by
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=release
 	@hack/kube build > /dev/null
 	@python3 test/cluster/bench_cost.py
-plot-cost: ## draws docs/cost-by-size.svg from the last run of bench-cost
+plot-cost: ## draws docs/reference/cost-by-size.svg from the last run of bench-cost
 	@test -s build/cost_by_size.csv || { echo "plot-cost: no measurements; run make bench-cost first"; exit 1; }
 	@hack/deps plot
-	@gnuplot -c test/bench/cost_by_size.gnuplot build/cost_by_size.csv docs/cost-by-size.svg
+	@gnuplot -c test/bench/cost_by_size.gnuplot build/cost_by_size.csv docs/reference/cost-by-size.svg
 sim: ## SEEDS random runs of the whole system under faults, on all cores; FIRST=seed, VARIANT=asan
 	@$(MAKE) --no-print-directory -j$(shell nproc) $(SIMULATOR)
 	@$(SIMULATOR) --runs $(or $(SEEDS),500) $(if $(FIRST),--first $(FIRST))

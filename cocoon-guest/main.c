@@ -1,4 +1,4 @@
-/* cocoon-guest: process 1 and the agent of a guest with a plain container image. See docs/guest-program.md. */
+/* cocoon-guest: process 1 and the agent of a guest with a plain image. See docs/internals/guest-program.md. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

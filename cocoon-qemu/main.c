@@ -1,5 +1,5 @@
-/* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/qemu.md). vk-cocoon detects features from
- * the help, so that lists only the flags that are honoured. */
+/* cocoon-qemu: the verbs of the cocoon CLI that vk-cocoon uses, on QEMU (docs/reference/qemu.md). vk-cocoon detects
+ * features from the help, so that lists only the flags that are honoured. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -17,7 +17,7 @@ registry:
 # "" = the UID of the namespace kube-system. Do not change it while guests are hibernated.
 clusterId: ""
 
-# docs/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
+# docs/reference/encryption.md. Back the keys up: without them, snapshots and their backups cannot be read.
 encryption:
   # Encrypt: with a key for each namespace, and in format v3. DecryptOnly: new snapshots are plain. "Off": no access to keys.
   mode: "Off"
@@ -132,7 +132,7 @@ node:
   snapshotFormat: auto
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
-  # What pods may name on a host (docs/isolation.md). An item is VALUE or NAMESPACE=VALUE.
+  # What pods may name on a host (docs/reference/isolation.md). An item is VALUE or NAMESPACE=VALUE.
   allowed:
     vmNames: []      # besides the names of their namespace
     directories: []  # for clone-from-dir; empty: none
@@ -148,7 +148,7 @@ node:
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
   # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
   defaultNetwork: auto
-  # docs/guest-network.md. The operator and the activator follow these too, so also set them for agents under systemd.
+  # docs/reference/guest-network.md. The operator and the activator follow these too, so also set them for agents under systemd.
   guestNetwork:
     # Enforce: NetworkPolicies and the baseline apply. Audit: what they would deny is only counted. "Off": no rules at all.
     mode: Audit
@@ -179,7 +179,7 @@ node:
   podAnnotations: {}
   podLabels: {}
   priorityClassName: system-node-critical
-  extraEnv: []                # any variable of docs/configuration.md, e.g. [{name: VK_NODE_CPU, value: "64"}]
+  extraEnv: []                # any variable of docs/reference/configuration.md, e.g. [{name: VK_NODE_CPU, value: "64"}]
   maxUnavailable: 1           # agents restarted at once by an upgrade; VMs keep running
   service: true               # a headless Service for the metrics
 

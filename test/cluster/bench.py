@@ -1,4 +1,4 @@
-"""make bench: the numbers to hold (docs/performance.md), each with its bar and `ok` or `MISSED`; exit 1 when one is missed.
+"""make bench: the numbers to hold (docs/reference/performance.md), each with its bar and `ok` or `MISSED`; exit 1 when one is missed.
 Durations are real and the machine is shared: bars on time are generous, ratios are taken in one run."""
 import json
 import os

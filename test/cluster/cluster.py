@@ -488,7 +488,7 @@ class Cluster:
         return http_get(f"http://127.0.0.1:{port}/metrics")
 
     def observe(self):
-        """What docs/observability.md is held to (hack/check-observability): lines "event <daemon> <type> <reason>" and
+        """What docs/reference/observability.md is held to (hack/check-observability): lines "event <daemon> <type> <reason>" and
         "metric <daemon> <family>{<label names>}" for all that the daemons show by now. Best effort: one may be dead."""
         lines = set()
         for name, daemon in [("operator", None)] + [("node", node) for node in self.nodes]:

@@ -34,7 +34,7 @@ class Scenario:
         self.format = "v3" if cluster.env.get("SNAPSHOT_FORMAT") == "v3" else "v1"
         self.replicas = 2
         self.toolboxes = ["shell"]
-        self.left_nodes = set()  # where a guest moved away from: its copy there stays for a day (docs/lifecycle.md)
+        self.left_nodes = set()  # where a guest moved away from: its copy there stays for a day (docs/internals/lifecycle.md)
         self.before_snapshot = {}  # VM name -> its counter just before the CocoonSnapshot was requested
         self.watch = GuestWatch(cluster)
         self.stages = [("create", self.create), ("suspend", self.suspend), ("wake", self.wake),

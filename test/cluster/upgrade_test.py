@@ -75,7 +75,7 @@ def expect_reachable(case):
 
 
 def remove_rules(node):
-    """The step of docs/upgrade-0.2.md before a rollback."""
+    """The step of docs/reference/upgrade-0.2.md before a rollback."""
     node.vk.env["VK_GUEST_NETWORK"] = "Off"
     upgrade_node(node)
     wait("the tables are removed", PATIENCE, lambda: not node.machine.run("nft", "list", "tables"))
@@ -194,7 +194,7 @@ def upgrade_sets(case):
         case.expect_kept({pod: boot_id for pod, boot_id in guests.items() if pod.startswith("running-")})
         expect_reachable(case)
 
-    # In the order of docs/upgrade.md: CRDs, operator, nodes.
+    # In the order of docs/reference/upgrade.md: CRDs, operator, nodes.
     subprocess.run([BUILD / "cocoon-operator", "apply-crds", REPO / "charts/cocoon/crds"], env=cluster.env, check=True,
                    capture_output=True)
     with hibernated_by_previous_release(case, "halfway"):

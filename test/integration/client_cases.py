@@ -102,8 +102,8 @@ def readme(case):
         expect("claims", user.claims(), [])
     grant_secrets(case)
     user.kubectl("create", "secret", "generic", "api-keys", "--from-literal=KEY=value")
-    lines = "".join(re.findall(r"```python\n(.*?)```", (REPO / "docs/client.md").read_text(), re.S))
-    expect("the lines of docs/client.md", user.run(os.environ["OTHER_PYTHON"], "-I", "-c", lines), (0, "0 a\nb\n\nHELLO\n", ""))
+    lines = "".join(re.findall(r"```python\n(.*?)```", (REPO / "docs/reference/client.md").read_text(), re.S))
+    expect("the lines of docs/reference/client.md", user.run(os.environ["OTHER_PYTHON"], "-I", "-c", lines), (0, "0 a\nb\n\nHELLO\n", ""))
 
 
 def package(_):
@@ -113,7 +113,7 @@ def package(_):
            yaml.safe_load((REPO / "charts/cocoon/Chart.yaml").read_text())["appVersion"])
     needed = next(item for item in importlib.metadata.requires("cocoon-sandbox") if item.startswith("kubernetes"))
     expect("releases that send no token", sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])
-    rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/api-reference.md").read_text(), re.M)
+    rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/reference/api.md").read_text(), re.M)
     expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(re.findall(r"\w+", " ".join(rows))))
 
 

@@ -3,7 +3,7 @@
 run beside the cluster with the tokens of the chart's own service accounts, and the audit log shows what they asked for.
 Prints `N passed, M failed`.
 
-usage: test/integration/test_chart.py [NAME]     VARIANT=release|asan; CHART_UPDATE_DOCS=1 writes docs/kubectl-cocoon.md anew"""
+usage: test/integration/test_chart.py [NAME]     VARIANT=release|asan; CHART_UPDATE_DOCS=1 writes docs/reference/kubectl-cocoon.md anew"""
 import json
 import os
 import pathlib
@@ -210,12 +210,12 @@ class Suite:
         expect("rows that nothing uses", sorted(key for key in keys if f'"{key}"' not in source and key not in selectors), [])
         decoded = {f"spec.{name}" for name in re.findall(r'\(spec, "(\w+)"', (REPO / "libcocoon-common/api/pod.c").read_text())}
         expect("fields of pods that the table lacks", sorted(decoded - {row.key for row in ROWS if row.kind == "Pod"}), [])
-        offered = (REPO / "docs/api-reference.md").read_text().split("### Set by you")[1].split("###")[0]
+        offered = (REPO / "docs/reference/api.md").read_text().split("### Set by you")[1].split("###")[0]
         expect("annotations that the reference offers to users", sorted(re.findall(r"^\| (\w+) \| `(\S+)`", offered, re.M)),
                sorted((row.kind, row.key) for row in ROWS if (row.place, row.writer) == ("annotation", "user")))
 
     def test_the_threat_model_names_existing_tests(self):
-        rows = re.findall(r"^\|.*\| cannot \|.*\|(.*)\|$", (REPO / "docs/security.md").read_text(), re.M)
+        rows = re.findall(r"^\|.*\| cannot \|.*\|(.*)\|$", (REPO / "docs/reference/security.md").read_text(), re.M)
         named = [re.findall(r"`(\w+):(\w+)`", row) for row in rows]
         expect("each limit names a test", bool(named) and all(named), True)
         expect("tests that do not exist", [(suite, case) for suite, case in sum(named, []) if not any(
@@ -234,9 +234,9 @@ class Suite:
             expect(setting, bound_to(setting), name)
 
     def test_alerts_and_dashboard_use_what_the_daemons_export(self):
-        """Names, and the values of labels, by docs/observability.md, which is held to the source."""
+        """Names, and the values of labels, by docs/reference/observability.md, which is held to the source."""
         rows = {}
-        for line in (REPO / "docs/observability.md").read_text().splitlines():
+        for line in (REPO / "docs/reference/observability.md").read_text().splitlines():
             if found := re.match(r"\| `([a-z_]+)`(?:, `([a-z_]+)`)* \|", line):
                 rows[found.group(1)] = line
         problems = []
@@ -441,8 +441,8 @@ class Suite:
         return text
 
     def check_document(self, texts):
-        """docs/kubectl-cocoon.md shows what these commands print; ids, digests, sizes and ages are those of its own run."""
-        path = REPO / "docs/kubectl-cocoon.md"
+        """docs/reference/kubectl-cocoon.md shows what these commands print; ids, digests, sizes and ages are those of its own run."""
+        path = REPO / "docs/reference/kubectl-cocoon.md"
         document = path.read_text()
         for name, text in texts.items():
             pattern = re.compile(rf"(<!-- {name} -->\n```\n)(.*?)(```)", re.S)
@@ -454,7 +454,7 @@ class Suite:
                 continue
             have, want = ([re.sub(r"\d+[smh]\S*|sha256:\S+|\s*[\d.]+[KMG]i|\s+", " ", line).strip() for line in t.splitlines()]
                           for t in (text, found.group(2)))
-            expect(f"docs/kubectl-cocoon.md, block {name} (CHART_UPDATE_DOCS=1 writes it anew)", want, have)
+            expect(f"docs/reference/kubectl-cocoon.md, block {name} (CHART_UPDATE_DOCS=1 writes it anew)", want, have)
         if os.environ.get("CHART_UPDATE_DOCS"):
             path.write_text(document)
 

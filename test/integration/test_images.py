@@ -152,7 +152,7 @@ def backup(case):
     guests = case.boot_ids()
     take(case, "early", "demo")
     shell = user_shell(case, scene.dir / "backup")
-    shell(block("backup.md", "Back up"))
+    shell(block("reference/backup.md", "Back up"))
     named = [json.loads(path.read_text())["annotations"].get("cocoonstack.snapshot.prepared-image")
              for path in scene.dir.glob("backup/vk-*/manifest.json")]
     expect("images of the snapshots", named, [f"prepared-images:plain-{digits}"] * 2)
@@ -160,7 +160,7 @@ def backup(case):
     scene.source.kill()
     for path in [blob_file(case.cluster.dir, digits), *scene.node.root.glob("sim/images/*.json")]:
         path.unlink()
-    shell(block("backup.md", "Restore"))
+    shell(block("reference/backup.md", "Restore"))
     case.await_running()
     case.expect_kept(guests)
 

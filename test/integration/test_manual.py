@@ -62,13 +62,13 @@ def back_up(case, backup):
     for name in SETS:
         work(case, name)
     shell = user_shell(case, backup)
-    shell(block("backup.md", "Back up"))
+    shell(block("reference/backup.md", "Back up"))
     return shell, guests
 
 
 def restore(case, backup, guests, newer=()):
     """newer: the pods whose host has a snapshot with a second step of work."""
-    user_shell(case, backup)(block("backup.md", "Restore"))
+    user_shell(case, backup)(block("reference/backup.md", "Restore"))
     for name in SETS:
         case.await_running(name)
     case.expect_kept(guests)
@@ -86,7 +86,7 @@ def new_cluster(case, settings=V3, number=100):
         if settings == ENCRYPT:
             expect("manifests are encrypted", {"+aes256gcm" in path.read_text() for path in backup.glob("*/manifest.json")}, {True})
             for heading, where in (("Back up the keys", case.cluster), ("Restore the keys", cluster), ("Restore the keys", case.cluster)):
-                bash(block("encryption.md", heading), case.cluster.dir, dict(where.env, KEYS="keys.json"))
+                bash(block("reference/encryption.md", heading), case.cluster.dir, dict(where.env, KEYS="keys.json"))
         cluster.start_daemons()
         node = Node(cluster, number)  # both clusters' bridges are in one network namespace
         node.vk.env.update(settings, VK_NODE_POOL=case.pool, KUBECONFIG=str(cluster.agent.kubeconfig))
@@ -109,7 +109,7 @@ def deleted_namespace(case):
     for name in SETS:
         case.await_running(name)
         work(case, name)
-    expect_in("a restore over existing sets", "already has CocoonSets", shell(block("backup.md", "Restore"), status=1))
+    expect_in("a restore over existing sets", "already has CocoonSets", shell(block("reference/backup.md", "Restore"), status=1))
     case.suspend("released")
     case.api.must("DELETE", case.core)
     wait("the namespace is gone", 2 * PATIENCE, lambda: not case.api.get(case.core), 0.5)
@@ -125,13 +125,13 @@ def overwritten_tag(case):
     case.add_node(**V3)
     guests = case.start(cocoonset("released", hibernatePolicy="release"))
     shell = user_shell(case, case.cluster.dir / "older backup")
-    shell(block("backup.md", "Back up"))
+    shell(block("reference/backup.md", "Back up"))
     shell("kubectl cocoon wake --all --wait")
     case.await_running("released")
     work(case, "released")
     case.suspend("released")
     shell("kubectl delete cocoonset released --cascade=orphan")
-    shell(block("backup.md", "Restore"))
+    shell(block("reference/backup.md", "Restore"))
     [kept] = shell("kubectl get cocoonsnapshots -o jsonpath={.items[*].metadata.name}").split()
     await_snapshot(case, kept)
     case.start(cocoonset("newer", fromSnapshot=kept))
@@ -142,11 +142,11 @@ def template(case):
     case.add_node(**V3)
     guests = case.start(cocoonset("builder"))
     work(case, "builder")
-    user_shell(case)(block("images.md", "A template"))
+    user_shell(case)(block("reference/images.md", "A template"))
     case.delete(name="builder")
     with Case(case.cluster, "clones") as other:
         other.add_node(VK_NODE_POOL="default")
-        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("images.md", "A template", "yaml"))
+        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("reference/images.md", "A template", "yaml"))
         other.await_running("from-template")
         other.expect_kept({"from-template-0": guests["builder-0"]})
         expect("work in the clone", steps(other, None), {"from-template-0": 1})
@@ -180,9 +180,9 @@ def helm_upgrade(case):
         helm(f"helm install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds -f build/images/values.yaml"
              " --set registry.url=registry.example/snapshots,activator.enabled=true")
         new = push_images("3")
-        helm(block("upgrade.md", "Upgrading"))
+        helm(block("reference/upgrade.md", "Upgrading"))
         expect_installed(new)
-        helm(block("upgrade.md", "Rolling back"))
+        helm(block("reference/upgrade.md", "Rolling back"))
         expect_installed(old)
 
 

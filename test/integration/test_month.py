@@ -179,9 +179,9 @@ def rotated_key(case, held):
 def backup(case, held):
     held.create()
     shell = user_shell(case, case.cluster.dir / "backup")
-    shell(block("backup.md", "Back up"))
+    shell(block("reference/backup.md", "Back up"))
     case.kubectl("delete", "cocoonpools,cocoonclaims,cocoonsets,cocoonsnapshots", "--all")
-    shell(block("backup.md", "Restore"))
+    shell(block("reference/backup.md", "Restore"))
 
 
 def taken_back(case, held):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """What the two real daemons show while a set is put to sleep and woken: every family and every event has a row in
-docs/observability.md, and the expositions are such that Prometheus takes them.
+docs/reference/observability.md, and the expositions are such that Prometheus takes them.
 
 VARIANT chooses the build (default release), KEEP=1 leaves logs and state behind."""
 import importlib.machinery
@@ -35,7 +35,7 @@ def document():
     sys.dont_write_bytecode = True
     module = importlib.util.module_from_spec(importlib.util.spec_from_loader("check_observability", loader))
     loader.exec_module(module)
-    events, metrics, problems = module.read_document((ROOT / "docs/observability.md").read_text())
+    events, metrics, problems = module.read_document((ROOT / "docs/reference/observability.md").read_text())
     if problems:
         raise Mismatch("; ".join(problems))
     return events, metrics
@@ -139,7 +139,7 @@ class Run:
                 if metrics.get((words[1], name)) != tuple(label for label in labels.split(",") if label):
                     unknown.append(line)
         if unknown:
-            raise Mismatch(f"no such row in docs/observability.md: {'; '.join(unknown)}")
+            raise Mismatch(f"no such row in docs/reference/observability.md: {'; '.join(unknown)}")
 
     def tells_of_the_work(self):
         wanted = ["event operator Normal Hibernated", "event operator Normal WokenActive", "event node Normal Hibernated",

@@ -229,10 +229,10 @@ def backup_and_restore(case):
     before = take(case, "one", env=[{"name": "A", "value": "b"}])
     guest, shell = guest_of(case, before), user_shell(case, case.cluster.dir / "backup")
     wait("the refill", PATIENCE, lambda: sets_of(case, "CocoonPool"))
-    shell(block("backup.md", "Back up"))
+    shell(block("reference/backup.md", "Back up"))
     case.kubectl("delete", "cocoonpool/pool", "cocoonclaim/one")
     wait("no set is left", PATIENCE, lambda: not case.api.must("DELETE", case.sets)["items"], 0.5)
-    shell(block("backup.md", "Restore"))
+    shell(block("reference/backup.md", "Restore"))
     after = await_claim(case, "one")
     expect("the set and its guest", (list(sets_of(case, "CocoonClaim")), guest_of(case, after)), ([before["setName"]], guest))
 

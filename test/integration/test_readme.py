@@ -250,7 +250,7 @@ def anchors_of(path):
 
 def links():
     problems = []
-    for document in sorted([*(ROOT / "docs").glob("*.md"), ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]):
+    for document in sorted([*(ROOT / "docs").rglob("*.md"), ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]):
         for target, anchor in re.findall(r"\]\(([^)#]*)(?:#([^)]*))?\)", document.read_text()):
             path = document.parent / target if target else document
             if "://" not in target and (not path.exists() or anchor and anchor not in anchors_of(path)):
@@ -263,7 +263,7 @@ def pictures_of_values():
     values = (ROOT / "charts/cocoon/values.yaml").read_text()
     top = re.findall(r"^(\w+):", values, re.M)
     problems = []
-    for document in [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]:
+    for document in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]:
         for name in re.findall(rf"`((?:{'|'.join(top)})\.[a-zA-Z.]+)`", document.read_text()):
             leaf = name.rsplit(".", 1)[1]
             if not re.search(rf"^ +{leaf}:|[{{ ]{leaf}:", values, re.M):

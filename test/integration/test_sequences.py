@@ -109,7 +109,7 @@ def back_up_a_claim(case, between=""):
     fill_pool(case, cocoonpool(case, replicas=0))
     name, backup = claim(case, "one")["setName"], case.cluster.dir / f"backup-{case.namespace}"
     guests, shell = case.boot_ids(), user_shell(case, backup)
-    shell(block("backup.md", "Back up").replace("--timeout=1h\n", f"--timeout=1h\n{between}\n"))
+    shell(block("reference/backup.md", "Back up").replace("--timeout=1h\n", f"--timeout=1h\n{between}\n"))
     return name, guests, backup, shell
 
 

@@ -178,7 +178,7 @@ def packets(case):
 
 if __name__ == "__main__":
     if not os.environ.get("CYCLONUS_CASES"):
-        print("skipped: CYCLONUS_CASES is not set (docs/testing.md)")
+        print("skipped: CYCLONUS_CASES is not set (docs/internals/testing.md)")
         sys.exit(0)
     enter_namespace()
     sys.exit(run_suite([], [rules, packets], cluster_class=LabCluster))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The main job on the real cocoon CLI and Cloud Hypervisor; see docs/real-host.md.
+"""The main job on the real cocoon CLI and Cloud Hypervisor; see docs/internals/real-host.md.
 
   real_host.py                  starts a cluster and a host, and runs the stages; KEEP=1 then waits for Ctrl-C
   real_host.py check            says which inputs are missing
@@ -49,7 +49,7 @@ def check_inputs() -> None:
     if os.geteuid() != 0 or platform.machine() != "x86_64":
         missing.append("  it needs root on an x86-64 machine")
     if missing:
-        sys.exit("\n".join(["make real-host cannot run (docs/real-host.md):", *missing]))
+        sys.exit("\n".join(["make real-host cannot run (docs/internals/real-host.md):", *missing]))
 
 
 def chosen(names: list[str]) -> list[str]:

@@ -44,7 +44,7 @@ static bool differs(const json_t *one, const json_t *other, const char *field) {
                        cc_json_path(other, "spec", "agent", field, NULL));
 }
 
-/* No set knows of the snapshots of a slot that the backup lacks, so they are its user's to delete (docs/backup.md). */
+/* No set knows of the snapshots of a slot that the backup lacks, so they are its user's to delete. */
 static void delete_tags(struct sim_world *world, const struct sim_vm *vm) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist tags = {0};

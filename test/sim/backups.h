@@ -4,7 +4,7 @@
 
 #include "sim.h"
 
-/* A new reference; NULL unless all guests of the set are hibernated, which docs/backup.md requires. */
+/* A new reference; NULL unless all guests of the set are hibernated, which docs/reference/backup.md requires. */
 json_t *sim_backup_take(struct sim_world *world, const char *set);
 /* A set that still exists must be suspended. It is lost first, without its finalizer, and its guests must resume with
  * their newest memory. Those of a set that was deleted must have that of the backup, or the status reports the loss.

@@ -497,7 +497,7 @@ bool sim_was_forced_on(const struct sim_daemon *node, const char *pod);
 /* An agent that ran all the time removes the VM of such a pod; one that began anew may never have heard of it. */
 bool sim_may_have_stray(const struct sim_daemon *node, const char *pod);
 bool sim_user_delete_node(struct sim_world *world, const char *name);
-/* Where a pod asks for it: the VM that a forced deletion has left is removed by hand (docs/troubleshooting.md). */
+/* Where a pod asks for it: the VM that a forced deletion has left is removed by hand. */
 void sim_user_remove_strays(struct sim_world *world);
 void sim_singles_remove_strays(struct sim_world *world);
 bool sim_asks_to_remove_stray(const json_t *pod);

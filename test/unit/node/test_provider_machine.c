@@ -1,4 +1,4 @@
-/* Goal: vk_next_action is right for every combination of state, goal and event, and docs/architecture.md shows it. */
+/* Goal: vk_next_action is right for every combination of state, goal and event, and architecture.md shows it. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,7 +182,7 @@ struct diagram {
 
 /* Lines of the form `Up --> Saved: hibernate, check-vm`. An action in parentheses began in another state. */
 static void read_diagram(struct diagram *ret) {
-    FILE *file = fopen("docs/architecture.md", "re");
+    FILE *file = fopen("docs/internals/architecture.md", "re");
     char line[400], *rest = NULL;
 
     ck_assert_ptr_nonnull(file);

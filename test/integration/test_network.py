@@ -81,7 +81,7 @@ def expect_paths(opened=(), closed=()):
 
 def expect_no_failed_update(*hosts):
     for host in hosts:
-        expect("rejected transactions", [line for line in host.vk.log.read_text().splitlines() if "nft exited" in line], [])
+        expect("rejected transactions", re.findall(".*(?:nft exited|nftables refused|encode nftables|send to nftables).*", host.vk.log.read_text()), [])
 
 
 def listen(case, machine, port, protocol="TCP", address=""):
@@ -289,8 +289,6 @@ def around_the_forward_hook(case):
     wait("the Node names the setting", PATIENCE, lambda: "bpf.hostLegacyRouting=true" in node_conditions(), 0.5)
     expect("the redirected packet arrived", (pod.address, b"redirected") in listeners[guest].received, False)
     expect("the Node", node_report(case, host), ("True", "Enforce", "true"))
-    expect("sets that would crash an older nft", re.findall(r"(?:set|map) (\w+) {\s+type ", "".join(
-        host.machine.run("nft", "list", "table", family, "cocoon") for family in ("inet", "bridge"))), [])
     expect_no_failed_update(host)
 
 
@@ -479,6 +477,8 @@ def flushed_tables(case):
         connection.send(b"still")
         expect("an allowed connection afterwards", connection.recv(5), b"still")
     case.await_running("starting")
+    expect("sets that would crash an older nft", re.findall(r"(?:set|map) (\w+) {\s+type ", "".join(
+        host.machine.run("nft", "list", "table", family, "cocoon") for family in ("inet", "bridge"))), [])
     host.machine.run("nft", "--check", "-f", "-", input=host.machine.run("nft", "list", "ruleset").replace("cocoon", "copy"))
     case.kubectl("delete", "networkpolicy", "policy")
     expect_paths([(pod, guest.address, 7003, "UDP"),
@@ -602,8 +602,41 @@ def reused_address(case):
         case.delete(name=name)
         wait("the lease is released", PATIENCE, lambda: not host.leases())
     expect("addresses", len(set(addresses)), 1)
-    wait("no rule names the address", PATIENCE, lambda: addresses[0] not in host.machine.run("nft", "list", "ruleset"))
+    wait("no rule names the address", PATIENCE, lambda: not any(
+        addresses[0] in host.machine.run("nft", "list", "table", family, name)
+        for family in ("inet", "bridge") for name in ("cocoon", "cocoon_failsafe")))
     expect_no_failed_update(host)
+
+
+def connection_while_unassigned(case):
+    """Another machine uses the address between two guests. The second guest must not inherit its connection."""
+    host = add_host(case)
+    set_policy(case, ingress=[])
+    case.start(cocoonset("first"))
+    address = guests(case, "first")[0].address
+    case.delete(name="first")
+    wait("the address is free", PATIENCE, lambda: not host.leases() and address not in host.machine.run("nft", "list", "set", "inet", "cocoon", "guests"))
+    host.machine.sysctl("netfilter/nf_conntrack_udp_timeout", 600)
+    server = case.stack.enter_context(case.cluster.internet.socket(socket.SOCK_DGRAM))
+    server.bind((INTERNET, 7012))
+    server.connect((address, 7012))
+
+    def client_on(machine):
+        client = case.stack.enter_context(machine.socket(socket.SOCK_DGRAM))
+        client.bind(("", 7012))
+        client.connect((INTERNET, 7012))
+        return client
+    container = Machine.create(address)
+    plug(host, container)
+    client = client_on(container)
+    wait("the container's request", PATIENCE, lambda: arrives(client, server))
+    container.ip("link delete eth0")
+    host.machine.ip(f"neighbour flush dev {host.bridge}")
+    case.start(cocoonset("second"))
+    (guest,) = guests(case, "second")
+    client = client_on(guest)
+    expect("the address, and whether the server reaches it", (guest.address, arrives(server, client)), (address, False))
+    wait("a response to the guest's own request", PATIENCE, lambda: arrives(client, server) and arrives(server, client))
 
 
 def add_breakable_host(case):
@@ -657,4 +690,4 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([refusal, no_gap, policies, audit_and_fixed_rules, baseline, reused_address, forgery, flushed_tables,
                         ipv6_forgery, rollback, gate_and_other_ports, gate_after_the_agent, unsupported_hosts,
-                        inherited_network, claim_labels, around_the_forward_hook], cluster_class=LabCluster))
+                        inherited_network, claim_labels, around_the_forward_hook, connection_while_unassigned], cluster_class=LabCluster))

@@ -1,194 +1,156 @@
 #include "firewall/batch.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
+#include <libmnl/libmnl.h>
+#include <libnftnl/chain.h>
+#include <libnftnl/table.h>
 #include <limits.h>
 #include <linux/netfilter.h>
-#include <linux/netfilter/nfnetlink.h>
-#include <string.h>
+#include <linux/netfilter/nf_tables.h>
 
-#define TABLE_OWNER 2U /* NFT_TABLE_F_OWNER, which older headers lack */
+#include "base/alloc.h"
+#include "base/assert.h"
 
-static void put_text(struct vk_batch *batch, uint16_t type, const char *text) {
-    vk_netlink_put(&batch->message, type, text, strlen(text) + 1);
+#define MESSAGE_BYTES 65536 /* batch_rules.c and batch_sets.c limit what they put into one */
+#define TABLE_OWNER 2U      /* NFT_TABLE_F_OWNER, which older headers lack */
+
+static char *end_message(struct vk_batch *batch) {
+    cc_buf_append(&batch->bytes, batch->message, batch->message->nlmsg_len);
+    return (char *)batch->message;
 }
 
-static void put_number(struct vk_batch *batch, uint16_t type, uint32_t number) {
-    vk_netlink_put(&batch->message, type, &(uint32_t){htonl(number)}, sizeof number);
+struct nlmsghdr *vk_batch_message(struct vk_batch *batch, uint16_t type, uint16_t flags) {
+    return nftnl_nlmsg_build_hdr(end_message(batch), type, batch->family, flags, batch->line);
 }
 
-static size_t nest(struct vk_batch *batch, uint16_t type) {
-    return vk_netlink_put(&batch->message, type | NLA_F_NESTED, NULL, 0);
+CC_NO_YIELD static void encode_table(struct vk_batch *batch, uint16_t type) {
+    struct nftnl_table *table = nftnl_table_alloc();
+
+    cc_assert(table && nftnl_table_set_str(table, NFTNL_TABLE_NAME, batch->table.text) == 0);
+    if (vk_syntax_take(&batch->syntax, "{ flags owner; }"))
+        nftnl_table_set_u32(table, NFTNL_TABLE_FLAGS, TABLE_OWNER);
+    nftnl_table_nlmsg_build_payload(vk_batch_message(batch, type, 0), table);
+    nftnl_table_free(table);
 }
 
-static void put_value(struct vk_batch *batch, uint16_t type, const void *value, size_t bytes) {
-    size_t data = nest(batch, type);
+/* Both families number their hooks in this order. */
+static void read_hook(struct vk_syntax *syntax, struct nftnl_chain *chain) {
+    static const char *const hooks[] = {"prerouting", "input", "forward", "output", "postrouting"};
+    uint32_t hook = 0;
 
-    vk_netlink_put(&batch->message, NFTA_DATA_VALUE, value, bytes);
-    vk_netlink_end_nest(&batch->message, data);
+    cc_assert(nftnl_chain_set_str(chain, NFTNL_CHAIN_TYPE, vk_syntax_name(syntax).text) == 0);
+    vk_syntax_expect(syntax, "hook");
+    while (hook < CC_ARRAY_LENGTH(hooks) && !vk_syntax_take(syntax, hooks[hook]))
+        hook++;
+    nftnl_chain_set_u32(chain, NFTNL_CHAIN_HOOKNUM, hook);
+    vk_syntax_expect(syntax, "priority");
+    int32_t sign = vk_syntax_take(syntax, "-") ? -1 : 1;
+
+    nftnl_chain_set_s32(chain, NFTNL_CHAIN_PRIO, sign * (int32_t)vk_syntax_number(syntax, INT32_MAX));
+    vk_syntax_expect(syntax, "; }");
 }
 
-static void end_message(struct vk_batch *batch) {
-    cc_buf_append(&batch->bytes, &batch->message, batch->message.header.nlmsg_len);
+CC_NO_YIELD static void encode_chain(struct vk_batch *batch, uint16_t type) {
+    struct nftnl_chain *chain = nftnl_chain_alloc();
+
+    cc_assert(chain && nftnl_chain_set_str(chain, NFTNL_CHAIN_TABLE, batch->table.text) == 0 &&
+              nftnl_chain_set_str(chain, NFTNL_CHAIN_NAME, batch->name.text) == 0);
+    if (vk_syntax_take(&batch->syntax, "{ type"))
+        read_hook(&batch->syntax, chain);
+    nftnl_chain_nlmsg_build_payload(vk_batch_message(batch, type, type == NFT_MSG_NEWCHAIN ? NLM_F_CREATE : 0), chain);
+    nftnl_chain_free(chain);
 }
 
-/* Ends the previous one. Every kind of message names its table in the same attribute. */
-static void next_message(struct vk_batch *batch, uint8_t type, uint16_t flags) {
-    struct nfgenmsg head = {.nfgen_family = batch->family};
+static const struct command {
+    const char *words;
+    CC_NO_YIELD void (*encode)(struct vk_batch *batch, uint16_t type);
+    uint16_t type;
+} commands[] = {
+    {"add rule", vk_batch_rule, NFT_MSG_NEWRULE},
+    {"flush chain", vk_batch_rule, NFT_MSG_DELRULE},
+    {"add element", vk_batch_elements, NFT_MSG_NEWSETELEM},
+    {"delete element", vk_batch_elements, NFT_MSG_DELSETELEM},
+    {"flush set", vk_batch_elements, NFT_MSG_DELSETELEM},
+    {"add chain", encode_chain, NFT_MSG_NEWCHAIN},
+    {"delete chain", encode_chain, NFT_MSG_DELCHAIN},
+    {"add set", vk_batch_set, NFT_MSG_NEWSET},
+    {"add map", vk_batch_set, NFT_MSG_NEWSET},
+    {"delete set", vk_batch_set, NFT_MSG_DELSET},
+    {"delete map", vk_batch_set, NFT_MSG_DELSET},
+    {"add table", encode_table, NFT_MSG_NEWTABLE},
+    {"delete table", encode_table, NFT_MSG_DELTABLE},
+};
 
-    end_message(batch);
-    vk_netlink_init(&batch->message, NFNL_SUBSYS_NFTABLES << 8 | type, flags, &head, sizeof head);
-    put_text(batch, NFTA_TABLE_NAME, batch->table);
+static void encode_line(struct vk_batch *batch) {
+    struct vk_syntax *syntax = &batch->syntax;
+
+    batch->line++;
+    for (const struct command *command = commands; command < commands + CC_ARRAY_LENGTH(commands); command++) {
+        if (!vk_syntax_take(syntax, command->words))
+            continue;
+        batch->family = vk_syntax_take(syntax, "bridge") ? NFPROTO_BRIDGE : NFPROTO_INET;
+        if (batch->family == NFPROTO_INET)
+            vk_syntax_expect(syntax, "inet");
+        batch->table = vk_syntax_name(syntax);
+        if (command->encode != encode_table)
+            batch->name = vk_syntax_name(syntax);
+        command->encode(batch, command->type);
+        break;
+    }
+    vk_syntax_expect(syntax, "\n");
 }
 
-static void delimit(struct vk_batch *batch, uint16_t type) {
-    struct nfgenmsg head = {.res_id = htons(NFNL_SUBSYS_NFTABLES)};
-
-    vk_netlink_init(&batch->message, type, 0, &head, sizeof head);
-}
-
-void vk_batch_begin(struct vk_batch *batch) {
-    *batch = (struct vk_batch){0};
-    cc_buf_init(&batch->bytes, INT_MAX / 2);
-    delimit(batch, NFNL_MSG_BATCH_BEGIN);
-}
-
-struct cc_buf vk_batch_finish(struct vk_batch *batch) {
-    end_message(batch);
-    delimit(batch, NFNL_MSG_BATCH_END);
-    end_message(batch);
-    return batch->bytes;
-}
-
-/* The kernel runs the transaction within send, and responds only with errors. */
-int vk_batch_send(int fd, const struct cc_buf *bytes, struct cc_err *err) {
+/* The kernel runs the transaction within send, and responds only with errors. All are read, so that none is left for
+ * the next transaction. They reach pods' users, and so do not quote the rule, which may be another namespace's. */
+static int transact(int fd, const struct cc_buf *bytes, struct cc_err *err) {
     struct {
         struct nlmsghdr header;
         int32_t error;
     } response = {0};
+    int size = (int)bytes->len, refusal = 0, failure = 0;
+    uint32_t line = 0;
 
-    cc_ignore(setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &(int){(int)bytes->len}, sizeof(int)),
-              "send reports a buffer that is too small");
+    if (setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &size, sizeof size) != 0)
+        cc_ignore(setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size), "send reports a buffer that is too small");
     if (send(fd, bytes->data, bytes->len, 0) < 0)
-        return cc_err_errno(err, errno, "send to nftables");
-    if (recv(fd, &response, sizeof response, MSG_DONTWAIT) >= 0)
-        return cc_err_errno(err, -response.error, "nftables");
-    return errno == EAGAIN ? 0 : cc_err_errno(err, errno, "receive from nftables");
+        failure = errno;
+    for (;;) {
+        int error = recv(fd, &response, sizeof response, MSG_DONTWAIT) < 0 ? errno : 0;
+
+        if (error == 0 && refusal == 0) {
+            refusal = -response.error;
+            line = response.header.nlmsg_seq;
+        }
+        if (error != 0 && error != EAGAIN)
+            failure = error;
+        if (error != 0 && error != ENOBUFS)
+            break;
+    }
+    if (refusal != 0)
+        cc_err_errno(err, refusal, "nftables refused command %u", line);
+    else if (failure != 0)
+        cc_err_errno(err, failure, "send to nftables");
+    return refusal != 0 || failure != 0 ? (err->code = CC_IO) : 0;
 }
 
-void vk_batch_table(struct vk_batch *batch, uint8_t family, const char *name) {
-    batch->family = family;
-    batch->table = name;
-    next_message(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
-    put_number(batch, NFTA_TABLE_FLAGS, TABLE_OWNER);
+static void batch_done(struct vk_batch *batch) {
+    cc_buf_done(&batch->bytes);
+    cc_arena_done(&batch->arena);
+    free(batch->message);
 }
 
-void vk_batch_set(struct vk_batch *batch, const char *name, enum vk_key_type type) {
-    /* For `nft list`: a record of type 0 says that the keys are in host (1) or network (2) byte order. */
-    uint8_t byte_order[2 + sizeof(uint32_t)] = {0, sizeof(uint32_t)};
+int vk_batch_apply(int fd, const char *script, struct cc_err *err) {
+    struct vk_batch batch cc_cleanup(batch_done) = {.syntax.rest = script, .message = cc_xcalloc(1, MESSAGE_BYTES)};
 
-    memcpy(byte_order + 2, &(uint32_t){type == VK_KEY_INTERFACE ? 1 : 2}, sizeof(uint32_t));
-    next_message(batch, NFT_MSG_NEWSET, NLM_F_CREATE);
-    put_text(batch, NFTA_SET_NAME, name);
-    put_number(batch, NFTA_SET_ID, 0);
-    put_number(batch, NFTA_SET_KEY_TYPE, type);
-    put_number(batch, NFTA_SET_KEY_LEN, sizeof(uint32_t));
-    vk_netlink_put(&batch->message, NFTA_SET_USERDATA, byte_order, sizeof byte_order);
-    next_message(batch, NFT_MSG_DELSETELEM, 0);
-    put_text(batch, NFTA_SET_ELEM_LIST_SET, name);
-}
+    cc_buf_init(&batch.bytes, INT_MAX / 2);
+    nftnl_batch_begin((char *)batch.message, 0);
+    while (*batch.syntax.rest)
+        encode_line(&batch);
+    if (batch.syntax.has_failed)
+        return cc_err_set(err, CC_INVALID, "encode nftables command %u: unknown syntax", batch.line);
+    nftnl_batch_end(end_message(&batch), 0);
+    end_message(&batch);
+    int rc = cc_buf_check(&batch.bytes, "nftables transaction", err);
 
-void vk_batch_element(struct vk_batch *batch, const char *set, uint32_t key) {
-    next_message(batch, NFT_MSG_NEWSETELEM, NLM_F_CREATE);
-    put_text(batch, NFTA_SET_ELEM_LIST_SET, set);
-    size_t list = nest(batch, NFTA_SET_ELEM_LIST_ELEMENTS), item = nest(batch, NFTA_LIST_ELEM);
-
-    put_value(batch, NFTA_SET_ELEM_KEY, &key, sizeof key);
-    vk_netlink_end_nest(&batch->message, item);
-    vk_netlink_end_nest(&batch->message, list);
-}
-
-void vk_batch_chain(struct vk_batch *batch, const char *name, uint32_t hook, int32_t priority) {
-    batch->chain = name;
-    next_message(batch, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
-    put_text(batch, NFTA_CHAIN_NAME, name);
-    put_text(batch, NFTA_CHAIN_TYPE, "filter");
-    size_t place = nest(batch, NFTA_CHAIN_HOOK);
-
-    put_number(batch, NFTA_HOOK_HOOKNUM, hook);
-    put_number(batch, NFTA_HOOK_PRIORITY, (uint32_t)priority);
-    vk_netlink_end_nest(&batch->message, place);
-    next_message(batch, NFT_MSG_DELRULE, 0);
-    put_text(batch, NFTA_RULE_CHAIN, name);
-}
-
-void vk_batch_begin_rule(struct vk_batch *batch) {
-    next_message(batch, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
-    put_text(batch, NFTA_RULE_CHAIN, batch->chain);
-    batch->expressions = nest(batch, NFTA_RULE_EXPRESSIONS);
-}
-
-struct expression {
-    size_t item, data;
-};
-
-static struct expression begin_expression(struct vk_batch *batch, const char *name) {
-    size_t item = nest(batch, NFTA_LIST_ELEM);
-
-    put_text(batch, NFTA_EXPR_NAME, name);
-    return (struct expression){item, nest(batch, NFTA_EXPR_DATA)};
-}
-
-static void end_expression(struct vk_batch *batch, struct expression expression) {
-    vk_netlink_end_nest(&batch->message, expression.data);
-    vk_netlink_end_nest(&batch->message, expression.item);
-    vk_netlink_end_nest(&batch->message, batch->expressions);
-}
-
-void vk_batch_load_meta(struct vk_batch *batch, enum nft_meta_keys key) {
-    struct expression expression = begin_expression(batch, "meta");
-
-    put_number(batch, NFTA_META_DREG, NFT_REG_1);
-    put_number(batch, NFTA_META_KEY, key);
-    end_expression(batch, expression);
-}
-
-void vk_batch_load_payload(struct vk_batch *batch, enum nft_payload_bases base, uint32_t offset, uint32_t bytes) {
-    struct expression expression = begin_expression(batch, "payload");
-
-    put_number(batch, NFTA_PAYLOAD_DREG, NFT_REG_1);
-    put_number(batch, NFTA_PAYLOAD_BASE, base);
-    put_number(batch, NFTA_PAYLOAD_OFFSET, offset);
-    put_number(batch, NFTA_PAYLOAD_LEN, bytes);
-    end_expression(batch, expression);
-}
-
-void vk_batch_compare(struct vk_batch *batch, enum nft_cmp_ops op, const void *value, size_t bytes) {
-    struct expression expression = begin_expression(batch, "cmp");
-
-    put_number(batch, NFTA_CMP_SREG, NFT_REG_1);
-    put_number(batch, NFTA_CMP_OP, op);
-    put_value(batch, NFTA_CMP_DATA, value, bytes);
-    end_expression(batch, expression);
-}
-
-void vk_batch_look_up(struct vk_batch *batch, const char *set, bool is_member) {
-    struct expression expression = begin_expression(batch, "lookup");
-
-    put_number(batch, NFTA_LOOKUP_SREG, NFT_REG_1);
-    put_text(batch, NFTA_LOOKUP_SET, set);
-    put_number(batch, NFTA_LOOKUP_FLAGS, is_member ? 0 : NFT_LOOKUP_F_INV);
-    end_expression(batch, expression);
-}
-
-void vk_batch_drop(struct vk_batch *batch) {
-    struct expression expression = begin_expression(batch, "immediate");
-
-    put_number(batch, NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT);
-    size_t data = nest(batch, NFTA_IMMEDIATE_DATA), verdict = nest(batch, NFTA_DATA_VERDICT);
-
-    put_number(batch, NFTA_VERDICT_CODE, NF_DROP);
-    vk_netlink_end_nest(&batch->message, verdict);
-    vk_netlink_end_nest(&batch->message, data);
-    end_expression(batch, expression);
+    return rc == 0 ? transact(fd, &batch.bytes, err) : rc;
 }

@@ -1,42 +1,47 @@
-/* One nftables transaction as netlink messages, for tables that belong to the sending socket and so are closed to the
- * program nft. Names are borrowed until vk_batch_finish. Nothing yields. */
+/* One nftables transaction, from a script in nft's syntax, encoded by libnftnl.
+ *
+ * libnftables is not used: it reads all tables of the host first, and crashes on sets that a newer release has written.
+ * Only the words that our renderers write are known here. A unit test compares the result with that of nft. */
 #ifndef VK_FIREWALL_BATCH_H
 #define VK_FIREWALL_BATCH_H
 
+#include "base/arena.h"
 #include "base/buf.h"
-#include "firewall/netlink.h"
+#include "base/strmap.h"
+#include "firewall/syntax.h"
 
-#include <linux/netfilter/nf_tables.h>
+/* Blocks while the kernel computes, and may run on any thread. fd: a NETLINK_NETFILTER socket that nothing else uses
+ * meanwhile. A set of ranges is filled once, by the script that declares it. err is required.
+ * After an error nothing is applied. INVALID: an unknown word. IO: the kernel has refused the transaction. */
+CC_MUST_USE int vk_batch_apply(int fd, const char *script, struct cc_err *err);
 
+/* The rest is for the batch_*.c files. Each function reads its part of the script from `syntax`. */
 struct vk_batch {
+    struct vk_syntax syntax;
     struct cc_buf bytes;
-    struct vk_netlink_request message; /* the one that is being written */
-    size_t expressions;                /* their offset in it */
-    uint8_t family;
-    const char *table, *chain;
+    struct nlmsghdr *message; /* the last one, which is not in `bytes` yet */
+    uint32_t line, sets;
+    struct cc_arena arena;
+    struct cc_strlist sets_of_ranges;
+    /* Of the present command. */
+    uint16_t family;
+    struct vk_word table, name;
 };
-/* The numbers by which nft knows these types. */
-enum vk_key_type { VK_KEY_IPV4 = 7, VK_KEY_INTERFACE = 20 };
+struct vk_key_type {
+    enum vk_value_type type;
+    uint32_t bytes;
+};
+#define VK_ANONYMOUS_SET "__set%d"
 
-void vk_batch_begin(struct vk_batch *batch);
-/* The caller calls cc_buf_done. */
-struct cc_buf vk_batch_finish(struct vk_batch *batch);
-/* fd: a NETLINK_NETFILTER socket. After an error nothing is applied; close the socket, which may hold more errors. */
-CC_MUST_USE int vk_batch_send(int fd, const struct cc_buf *bytes, struct cc_err *err);
-
-/* Each creates its object if it is missing. Sets and chains belong to the last table, and are emptied. */
-void vk_batch_table(struct vk_batch *batch, uint8_t family, const char *name);
-void vk_batch_set(struct vk_batch *batch, const char *name, enum vk_key_type type);
-void vk_batch_chain(struct vk_batch *batch, const char *name, uint32_t hook, int32_t priority);
-/* key: an address in network byte order, or an interface's index in the host's. */
-void vk_batch_element(struct vk_batch *batch, const char *set, uint32_t key);
-
-/* A rule of the last chain: begin, pairs of a load and a test of the loaded value, and drop. */
-void vk_batch_begin_rule(struct vk_batch *batch);
-void vk_batch_load_meta(struct vk_batch *batch, enum nft_meta_keys key);
-void vk_batch_load_payload(struct vk_batch *batch, enum nft_payload_bases base, uint32_t offset, uint32_t bytes);
-void vk_batch_compare(struct vk_batch *batch, enum nft_cmp_ops op, const void *value, size_t bytes);
-void vk_batch_look_up(struct vk_batch *batch, const char *set, bool is_member);
-void vk_batch_drop(struct vk_batch *batch);
+/* Ends the previous message. */
+struct nlmsghdr *vk_batch_message(struct vk_batch *batch, uint16_t type, uint16_t flags);
+/* type: the NFT_MSG_ that adds or deletes the object. */
+CC_NO_YIELD void vk_batch_rule(struct vk_batch *batch, uint16_t type);
+CC_NO_YIELD void vk_batch_set(struct vk_batch *batch, uint16_t type);
+CC_NO_YIELD void vk_batch_elements(struct vk_batch *batch, uint16_t type);
+/* From after the opening brace. Returns the set's id. */
+uint32_t vk_batch_anonymous_set(struct vk_batch *batch, struct vk_key_type key);
+/* Of a field such as `ip daddr`. */
+struct vk_key_type vk_batch_key_type(struct vk_batch *batch);
 
 #endif

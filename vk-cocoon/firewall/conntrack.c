@@ -11,6 +11,8 @@
 
 struct scan {
     struct vk_connection_filter filter;
+    vk_address_fn on_kept;
+    void *ctx;
     int list_fd, delete_fd;
     struct cc_err failure;
 };
@@ -39,10 +41,13 @@ CC_NO_YIELD static void delete_if_matching(void *ctx, struct vk_bytes message) {
     struct scan *scan = ctx;
     struct vk_bytes attributes = vk_netlink_attributes(message, sizeof(struct nfgenmsg));
     struct vk_bytes original = vk_netlink_find(attributes, CTA_TUPLE_ORIG),
-                    zone = vk_netlink_find(attributes, CTA_ZONE);
+                    reply = vk_netlink_find(attributes, CTA_TUPLE_REPLY), zone = vk_netlink_find(attributes, CTA_ZONE);
 
-    if (!original.data || !matches(&scan->filter, original, vk_netlink_find(attributes, CTA_TUPLE_REPLY)))
+    if (!original.data || !matches(&scan->filter, original, reply)) {
+        scan->on_kept(scan->ctx, field(original, CTA_TUPLE_IP, CTA_IP_V4_SRC));
+        scan->on_kept(scan->ctx, field(reply, CTA_TUPLE_IP, CTA_IP_V4_SRC));
         return;
+    }
     struct vk_netlink_request request;
     struct cc_err err = {0};
 
@@ -64,8 +69,9 @@ static int run_scan(void *ctx, struct cc_err *err) {
     return rc != 0 || scan->failure.code == 0 ? rc : cc_err_set(err, CC_IO, "%s", scan->failure.msg);
 }
 
-int vk_conntrack_delete(const int fds[2], struct vk_connection_filter filter, struct cc_err *err) {
-    struct scan scan = {.filter = filter, .list_fd = fds[0], .delete_fd = fds[1]};
+int vk_conntrack_delete(const int fds[2], struct vk_connection_filter filter, vk_address_fn on_kept, void *ctx,
+                        struct cc_err *err) {
+    struct scan scan = {.filter = filter, .on_kept = on_kept, .ctx = ctx, .list_fd = fds[0], .delete_fd = fds[1]};
 
     return cc_work(run_scan, &scan, err) == 0 ? 0 : cc_err_wrap(err, "delete tracked connections");
 }

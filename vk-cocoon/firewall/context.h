@@ -6,6 +6,7 @@
 #include "firewall/failsafe.h"
 #include "firewall/firewall.h"
 #include "firewall/model.h"
+#include "firewall/unused.h"
 
 #define VK_FIREWALL_FIBERS 5
 
@@ -22,10 +23,12 @@ struct vk_firewall {
     struct vk_model model;
     struct vk_script *script;
     struct vk_failsafe failsafe;
-    struct cc_policy_source *source; /* NULL in mode Off */
+    struct vk_unused unused;
+    struct cc_address_builder released; /* by the ports that this update has found gone */
+    struct cc_policy_source *source;    /* NULL in mode Off */
     const struct cc_addresses *guest_ranges;
     /* Kept open, because closing a netfilter socket waits for the kernel to free old rules. -1 = not open. */
-    int route_fd, link_events_fd, nft_fd, conntrack_fds[2];
+    int route_fd, link_events_fd, nft_fd, transaction_fd, conntrack_fds[2];
     struct cc_fiber *fibers[VK_FIREWALL_FIBERS];
     vk_enforcement_fn on_change;
     void *change_ctx;

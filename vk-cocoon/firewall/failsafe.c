@@ -1,115 +1,91 @@
 #include "firewall/failsafe.h"
 
-#include <arpa/inet.h>
-#include <linux/if_packet.h>
-#include <linux/netfilter.h>
-#include <linux/netfilter_bridge.h>
-#include <net/if_arp.h>
-#include <netinet/ip.h>
-
 #include "base/file.h"
 #include "firewall/batch.h"
 #include "firewall/render.h"
 #include "obs/log.h"
 
 #define TABLE VK_TABLE_NAME "_failsafe"
-#define GUESTS "guests"
+#define BRIDGE "bridge " TABLE
+#define INET "inet " TABLE
+#define UNSTAMPED "meta priority != %x:%x"
+#define SCRIPT_BYTES_MAX (SIZE_MAX / 4)
 
-static void begin_unstamped(struct vk_batch *batch, uint32_t stamp) {
-    vk_batch_begin_rule(batch);
-    vk_batch_load_meta(batch, NFT_META_PRIORITY);
-    vk_batch_compare(batch, NFT_CMP_NEQ, &stamp, sizeof stamp);
+static void begin_set(struct cc_buf *script, const char *set, const char *type) {
+    cc_buf_printf(script, "add set %s { typeof %s; }\nflush set %s\n", set, type, set);
 }
 
-static void drop_ports(struct vk_batch *batch, bool is_gate_closed, uint32_t stamp, enum nft_meta_keys port) {
-    begin_unstamped(batch, stamp);
-    vk_batch_load_meta(batch, port);
-    vk_batch_look_up(batch, VK_SET_BOUND, true);
-    vk_batch_drop(batch);
-    if (!is_gate_closed)
-        return;
-    begin_unstamped(batch, stamp);
-    vk_batch_load_meta(batch, port);
-    vk_batch_look_up(batch, VK_SET_ADMITTED, false);
-    vk_batch_drop(batch);
+static void begin_chain(struct cc_buf *script, const char *table, const char *hook, int priority) {
+    cc_buf_printf(script, "add chain %s %s { type filter hook %s priority %d; }\nflush chain %s %s\n", table, hook,
+                  hook, priority, table, hook);
 }
 
-static void write_bridge(struct vk_batch *batch, const struct vk_model *model) {
-    vk_batch_table(batch, NFPROTO_BRIDGE, TABLE);
-    vk_batch_set(batch, VK_SET_BOUND, VK_KEY_INTERFACE);
-    vk_batch_set(batch, VK_SET_ADMITTED, VK_KEY_INTERFACE);
+static void drop_ports(struct cc_buf *script, const char *hook, bool is_gate_closed, uint32_t stamp, const char *port) {
+    begin_chain(script, BRIDGE, hook, VK_AFTER_BRIDGE_CHAINS);
+    cc_buf_printf(script, "add rule " BRIDGE " %s " UNSTAMPED " %s @" VK_SET_BOUND " drop\n", hook, VK_HALVES(stamp),
+                  port);
+    if (is_gate_closed)
+        cc_buf_printf(script, "add rule " BRIDGE " %s " UNSTAMPED " %s != @" VK_SET_ADMITTED " drop\n", hook,
+                      VK_HALVES(stamp), port);
+}
+
+static void write_bridge(struct cc_buf *script, const struct vk_model *model) {
+    cc_buf_puts(script, "add table " BRIDGE " { flags owner; }\n");
+    begin_set(script, BRIDGE " " VK_SET_BOUND, "iif");
+    begin_set(script, BRIDGE " " VK_SET_ADMITTED, "iif");
     VK_EACH_GUEST (guest, model) {
         VK_EACH_BINDING (binding, guest) {
             if (binding->port != 0)
-                vk_batch_element(batch, VK_SET_BOUND, (uint32_t)binding->port);
+                cc_buf_printf(script, "add element " BRIDGE " " VK_SET_BOUND " { %d }\n", binding->port);
         }
     }
     for (const struct vk_port *port = model->ports; port && model->is_gate_closed; port = port->hh.next) {
         if (port->is_admitted)
-            vk_batch_element(batch, VK_SET_ADMITTED, (uint32_t)port->link.index);
+            cc_buf_printf(script, "add element " BRIDGE " " VK_SET_ADMITTED " { %d }\n", port->link.index);
     }
-    vk_batch_chain(batch, "prerouting", NF_BR_PRE_ROUTING, VK_AFTER_BRIDGE_CHAINS);
-    drop_ports(batch, model->is_gate_closed, VK_STAMP_FROM_PORT, NFT_META_IIF);
-    vk_batch_chain(batch, "postrouting", NF_BR_POST_ROUTING, VK_AFTER_BRIDGE_CHAINS);
-    drop_ports(batch, model->is_gate_closed, VK_STAMP_TO_PORT, NFT_META_OIF);
+    drop_ports(script, "prerouting", model->is_gate_closed, VK_STAMP_FROM_PORT, "iif");
+    drop_ports(script, "postrouting", model->is_gate_closed, VK_STAMP_TO_PORT, "oif");
 }
 
-static void drop_addresses(struct vk_batch *batch, uint32_t offset) {
-    begin_unstamped(batch, VK_STAMP_INET);
-    vk_batch_load_meta(batch, NFT_META_NFPROTO);
-    vk_batch_compare(batch, NFT_CMP_EQ, &(uint8_t){NFPROTO_IPV4}, sizeof(uint8_t));
-    vk_batch_load_payload(batch, NFT_PAYLOAD_NETWORK_HEADER, offset, sizeof(uint32_t));
-    vk_batch_look_up(batch, GUESTS, true);
-    vk_batch_drop(batch);
-}
-
-/* Frames for these MACs reach the host without passing the bridge's hooks. IP never uses them. */
-static void drop_link_local(struct vk_batch *batch) {
-    static const uint8_t prefix[] = {0x01, 0x80, 0xc2, 0, 0};
-
-    vk_batch_begin_rule(batch);
-    vk_batch_load_meta(batch, NFT_META_PKTTYPE);
-    vk_batch_compare(batch, NFT_CMP_EQ, &(uint8_t){PACKET_MULTICAST}, sizeof(uint8_t));
-    vk_batch_load_meta(batch, NFT_META_IIFTYPE);
-    vk_batch_compare(batch, NFT_CMP_EQ, &(uint16_t){ARPHRD_ETHER}, sizeof(uint16_t));
-    vk_batch_load_payload(batch, NFT_PAYLOAD_LL_HEADER, 0, sizeof prefix);
-    vk_batch_compare(batch, NFT_CMP_EQ, prefix, sizeof prefix);
-    vk_batch_drop(batch);
+static void drop_addresses(struct cc_buf *script, const char *hook, const char *field) {
+    cc_buf_printf(script, "add rule " INET " %s " UNSTAMPED " %s @guests drop\n", hook, VK_HALVES(VK_STAMP_INET),
+                  field);
 }
 
 /* The bridge table does not suffice: an unfiltered packet could wait for ARP until the main tables are back. */
-static void write_inet(struct vk_batch *batch, const struct vk_model *model) {
-    vk_batch_table(batch, NFPROTO_INET, TABLE);
-    vk_batch_set(batch, GUESTS, VK_KEY_IPV4);
+static void write_inet(struct cc_buf *script, const struct vk_model *model) {
+    cc_buf_puts(script, "add table " INET " { flags owner; }\n");
+    begin_set(script, INET " guests", "ip daddr");
     VK_EACH_GUEST (guest, model) {
         VK_EACH_BINDING (binding, guest) {
             if (binding->address != 0)
-                vk_batch_element(batch, GUESTS, htonl(binding->address));
+                cc_buf_printf(script, "add element " INET " guests { " VK_DOTTED " }\n", VK_OCTETS(binding->address));
         }
     }
-    vk_batch_chain(batch, "input", NF_INET_LOCAL_IN, VK_AFTER_INET_INPUT);
-    drop_addresses(batch, offsetof(struct iphdr, saddr));
-    drop_link_local(batch);
-    vk_batch_chain(batch, "forward", NF_INET_FORWARD, VK_AFTER_INET_FORWARD);
-    drop_addresses(batch, offsetof(struct iphdr, saddr));
-    drop_addresses(batch, offsetof(struct iphdr, daddr));
+    begin_chain(script, INET, "input", VK_AFTER_INET_INPUT);
+    drop_addresses(script, "input", "ip saddr");
+    /* Frames for these MACs reach the host without passing the bridge's hooks. IP never uses them. */
+    cc_buf_puts(script, "add rule " INET
+                        " input meta pkttype multicast ether daddr 01:80:c2:00:00:00-01:80:c2:00:00:ff drop\n");
+    begin_chain(script, INET, "forward", VK_AFTER_INET_FORWARD);
+    drop_addresses(script, "forward", "ip saddr");
+    drop_addresses(script, "forward", "ip daddr");
 }
 
 void vk_failsafe_update(struct vk_failsafe *failsafe, const struct vk_model *model) {
-    struct vk_batch batch;
+    struct cc_buf wanted;
     struct cc_err err = {0};
 
-    vk_batch_begin(&batch);
-    write_bridge(&batch, model);
-    write_inet(&batch, model);
-    struct cc_buf wanted = vk_batch_finish(&batch);
+    cc_buf_init(&wanted, SCRIPT_BYTES_MAX);
+    write_bridge(&wanted, model);
+    write_inet(&wanted, model);
     bool is_same =
         wanted.len == failsafe->installed.len && memcmp(wanted.data, failsafe->installed.data, wanted.len) == 0;
 
     cc_buf_done(&failsafe->installed);
     failsafe->installed = wanted;
     failsafe->is_open = failsafe->is_open || vk_netlink_open(NETLINK_NETFILTER, 0, &failsafe->fd, &err) == 0;
-    if (failsafe->is_open && (is_same || vk_batch_send(failsafe->fd, &wanted, &err) == 0))
+    if (failsafe->is_open && (is_same || vk_batch_apply(failsafe->fd, wanted.data, &err) == 0))
         return;
     if (!failsafe->has_warned)
         cc_log_warn("cannot install the tables " TABLE ", which need Linux 5.12; a flush of nftables leaves guests "

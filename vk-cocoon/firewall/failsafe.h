@@ -1,7 +1,7 @@
 /* Drops the guests' traffic while the main tables are missing, as after another program's `nft flush ruleset`.
  *
  * Since Linux 5.12 a table can belong to a netlink socket: a flush skips it, no other socket can change it, and it ends
- * with its socket. The main tables cannot, since nft writes them and they must outlive the agent. So they stamp the
+ * with its socket. The main tables cannot, since they must outlive the agent. So they stamp the
  * guests' packets, and two small tables of that kind drop those without a stamp. Nothing yields. */
 #ifndef VK_FIREWALL_FAILSAFE_H
 #define VK_FIREWALL_FAILSAFE_H

@@ -244,6 +244,7 @@ struct vk_firewall *vk_firewall_new(struct cc_loop *loop, const struct vk_firewa
         .route_fd = -1,
         .link_events_fd = -1,
         .nft_fd = -1,
+        .transaction_fd = -1,
         .conntrack_fds = {-1, -1},
         .has_stale_links = true,
         .has_stale_hosts = true,
@@ -277,11 +278,13 @@ void vk_firewall_free(struct vk_firewall *firewall) {
     cc_policy_source_free(firewall->source);
     vk_model_done(&firewall->model);
     vk_failsafe_done(&firewall->failsafe);
+    vk_unused_done(&firewall->unused);
     vk_script_free(firewall->script);
     cc_addresses_unref(firewall->guest_ranges);
     cc_fd_close(firewall->route_fd);
     cc_fd_close(firewall->link_events_fd);
     cc_fd_close(firewall->nft_fd);
+    cc_fd_close(firewall->transaction_fd);
     cc_fd_close(firewall->conntrack_fds[0]);
     cc_fd_close(firewall->conntrack_fds[1]);
     free(firewall);

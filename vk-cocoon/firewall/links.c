@@ -130,15 +130,15 @@ int vk_bridge_configure(int fd, int bridge, bool filters, struct cc_err *err) {
     struct br_boolopt_multi no_learning = {1U << BR_BOOLOPT_NO_LL_LEARN, 1U << BR_BOOLOPT_NO_LL_LEARN};
 
     init_request(&request, RTM_NEWLINK, NLM_F_ACK, bridge);
-    size_t info = vk_netlink_put(&request, IFLA_LINKINFO, NULL, 0);
+    struct nlattr *info = mnl_attr_nest_start(&request.header, IFLA_LINKINFO);
 
     vk_netlink_put(&request, IFLA_INFO_KIND, "bridge", sizeof "bridge");
-    size_t data = vk_netlink_put(&request, IFLA_INFO_DATA, NULL, 0);
+    struct nlattr *data = mnl_attr_nest_start(&request.header, IFLA_INFO_DATA);
 
     vk_netlink_put(&request, IFLA_BR_MULTI_BOOLOPT, &no_learning, sizeof no_learning);
     if (filters)
         vk_netlink_put(&request, IFLA_BR_NF_CALL_IPTABLES, &(uint8_t){1}, 1);
-    vk_netlink_end_nest(&request, data);
-    vk_netlink_end_nest(&request, info);
+    mnl_attr_nest_end(&request.header, data);
+    mnl_attr_nest_end(&request.header, info);
     return vk_netlink_call(fd, &request, NULL, NULL, err) == 0 ? 0 : cc_err_wrap(err, "configure the guests' bridge");
 }

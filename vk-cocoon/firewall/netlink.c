@@ -10,41 +10,15 @@
 
 #define RESPONSE_BYTES 32768 /* the most that the kernel puts into one datagram of a dump */
 
-static size_t aligned(size_t count) {
-    return (count + 3) & ~(size_t)3;
-}
-
-static size_t used(const struct vk_netlink_request *request) {
-    return request->header.nlmsg_len - sizeof request->header;
-}
-
-static void append(struct vk_netlink_request *request, const void *data, size_t count) {
-    cc_assert(used(request) + aligned(count) <= sizeof request->body);
-    if (count > 0)
-        memcpy(request->body + used(request), data, count);
-    request->header.nlmsg_len += (uint32_t)aligned(count);
-}
-
 void vk_netlink_init(struct vk_netlink_request *request, uint16_t type, uint16_t flags, const void *head,
                      size_t count) {
     *request = (struct vk_netlink_request){
         .header = {.nlmsg_len = sizeof request->header, .nlmsg_type = type, .nlmsg_flags = NLM_F_REQUEST | flags}};
-    append(request, head, count);
+    memcpy(mnl_nlmsg_put_extra_header(&request->header, count), head, count);
 }
 
-size_t vk_netlink_put(struct vk_netlink_request *request, uint16_t type, const void *data, size_t count) {
-    struct nlattr attribute = {.nla_len = (uint16_t)(sizeof attribute + count), .nla_type = type};
-    size_t offset = used(request);
-
-    append(request, &attribute, sizeof attribute);
-    append(request, data, count);
-    return offset;
-}
-
-void vk_netlink_end_nest(struct vk_netlink_request *request, size_t offset) {
-    uint16_t length = (uint16_t)(used(request) - offset);
-
-    memcpy(request->body + offset, &length, sizeof length);
+void vk_netlink_put(struct vk_netlink_request *request, uint16_t type, const void *data, size_t count) {
+    cc_assert(mnl_attr_put_check(&request->header, sizeof *request, type, count, data));
 }
 
 int vk_netlink_open(int protocol, uint32_t groups, int *ret, struct cc_err *err) {
@@ -58,7 +32,7 @@ int vk_netlink_open(int protocol, uint32_t groups, int *ret, struct cc_err *err)
 }
 
 struct vk_bytes vk_netlink_attributes(struct vk_bytes message, size_t head_bytes) {
-    size_t skipped = aligned(head_bytes);
+    size_t skipped = NLMSG_ALIGN(head_bytes);
 
     return skipped < message.count ? (struct vk_bytes){message.data + skipped, message.count - skipped}
                                    : (struct vk_bytes){0};
@@ -101,17 +75,12 @@ int vk_netlink_call(int fd, const struct vk_netlink_request *request, vk_netlink
 }
 
 struct vk_bytes vk_netlink_next(struct vk_bytes *rest, uint16_t type) {
-    struct nlattr attribute;
+    while (mnl_attr_ok((const void *)rest->data, (int)rest->count)) {
+        const struct nlattr *attribute = (const void *)rest->data;
 
-    while (rest->count >= sizeof attribute) {
-        memcpy(&attribute, rest->data, sizeof attribute);
-        if (attribute.nla_len < sizeof attribute || attribute.nla_len > rest->count)
-            break;
-        struct vk_bytes value = {rest->data + sizeof attribute, attribute.nla_len - sizeof attribute};
-
-        *rest = vk_netlink_attributes(*rest, attribute.nla_len);
-        if ((attribute.nla_type & NLA_TYPE_MASK) == type)
-            return value;
+        *rest = vk_netlink_attributes(*rest, mnl_attr_get_len(attribute));
+        if (mnl_attr_get_type(attribute) == type)
+            return (struct vk_bytes){mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)};
     }
     return (struct vk_bytes){0};
 }

@@ -2,7 +2,7 @@
 #ifndef VK_FIREWALL_NETLINK_H
 #define VK_FIREWALL_NETLINK_H
 
-#include <linux/netlink.h>
+#include <libmnl/libmnl.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -24,10 +24,8 @@ struct vk_netlink_request {
 
 /* flags: NLM_F_DUMP or NLM_F_ACK. head: the family's fixed header. */
 void vk_netlink_init(struct vk_netlink_request *request, uint16_t type, uint16_t flags, const void *head, size_t count);
-/* Returns the attribute's offset. Asserts that it fits. */
-size_t vk_netlink_put(struct vk_netlink_request *request, uint16_t type, const void *data, size_t count);
-/* Extends the attribute at that offset over all that were put after it. */
-void vk_netlink_end_nest(struct vk_netlink_request *request, size_t offset);
+/* Asserts that it fits. */
+void vk_netlink_put(struct vk_netlink_request *request, uint16_t type, const void *data, size_t count);
 
 /* groups: notifications to receive, which makes the socket non-blocking. The caller closes *ret. */
 CC_MUST_USE int vk_netlink_open(int protocol, uint32_t groups, int *ret, struct cc_err *err);

@@ -1,5 +1,6 @@
 #include "firewall/nft.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
@@ -9,17 +10,19 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "aio/io.h"
 #include "aio/process.h"
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "firewall/batch.h"
 #include "obs/log.h"
 
 #define OUTPUT_BYTES 4096
 #define READ_ATTEMPTS 10
 
 /* From a file: if the agent were killed while writing to a pipe, nft would apply half of the script. */
-int vk_nft_apply(const char *program, const char *script, struct cc_err *err) {
+CC_YIELDS static int run_program(const char *program, const char *script, struct cc_err *err) {
     int fd cc_cleanup(cc_fd_close_p) = memfd_create("nft", MFD_CLOEXEC);
     char *self cc_cleanup(cc_free_p) = realpath("/proc/self", NULL);
     size_t length = strlen(script);
@@ -39,13 +42,29 @@ int vk_nft_apply(const char *program, const char *script, struct cc_err *err) {
     if (result.signal != 0)
         return cc_err_set(err, CC_IO, "nft was ended by signal %d%s", result.signal,
                           result.signal == SIGSEGV ? ", as happens when a newer nft has written a set on this host; "
-                                                     "set VK_NFT_BIN to nft 1.1.3 or later"
+                                                     "unset VK_NFT_BIN"
                                                    : "");
     /* The error reaches pods' users. The rest of the output quotes rules, which may be another namespace's. */
     const char *cause = cc_text_or(strstr(output.data, "Error: "), output.data);
 
     cc_log_debug("nft failed", CC_KV("output", output.data));
     return cc_err_set(err, CC_IO, "nft exited with status %d: %.*s", result.status, (int)strcspn(cause, "\n"), cause);
+}
+
+struct transaction {
+    int fd;
+    const char *script;
+};
+
+static int run_transaction(void *ctx, struct cc_err *err) {
+    const struct transaction *transaction = ctx;
+
+    return vk_batch_apply(transaction->fd, transaction->script, err);
+}
+
+int vk_nft_apply(int fd, const char *program, const char *script, struct cc_err *err) {
+    return *program ? run_program(program, script, err)
+                    : cc_work(run_transaction, &(struct transaction){fd, script}, err);
 }
 
 struct query {
@@ -94,6 +113,7 @@ CC_NO_YIELD static void read_elements(void *ctx, struct vk_bytes message) {
         struct vk_bytes counter = vk_netlink_find(vk_netlink_find(item, NFTA_SET_ELEM_EXPR), NFTA_EXPR_DATA);
         struct vk_nft_element element = {
             .key = vk_netlink_find(vk_netlink_find(item, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE),
+            .has_counter = counter.data != NULL,
             .packets = vk_bytes_big_endian(vk_netlink_find(counter, NFTA_COUNTER_PACKETS)),
             .remaining_ms = (int64_t)vk_bytes_big_endian(vk_netlink_find(item, NFTA_SET_ELEM_EXPIRATION)),
         };
@@ -105,4 +125,28 @@ CC_NO_YIELD static void read_elements(void *ctx, struct vk_bytes message) {
 int vk_nft_read_set(int fd, enum vk_table table, const char *set, vk_nft_element_fn fn, void *ctx, struct cc_err *err) {
     return dump(fd, (struct query){table, NFT_MSG_GETSETELEM, NFTA_SET_ELEM_LIST_TABLE, NFTA_SET_ELEM_LIST_SET, set},
                 read_elements, &(struct reader){fn, ctx}, err);
+}
+
+CC_NO_YIELD static void note_count(void *is_uncounted, const struct vk_nft_element *element) {
+    *(bool *)is_uncounted = element->has_counter && element->packets == 0;
+}
+
+bool vk_nft_is_uncounted(int fd, const char *table, const char *set, uint32_t address) {
+    struct nfgenmsg head = {.nfgen_family = NFPROTO_INET};
+    struct vk_netlink_request request;
+    bool is_uncounted = false;
+
+    vk_netlink_init(&request, NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETSETELEM, NLM_F_ACK, &head, sizeof head);
+    vk_netlink_put(&request, NFTA_SET_ELEM_LIST_TABLE, table, strlen(table) + 1);
+    vk_netlink_put(&request, NFTA_SET_ELEM_LIST_SET, set, strlen(set) + 1);
+    struct nlattr *list = mnl_attr_nest_start(&request.header, NFTA_SET_ELEM_LIST_ELEMENTS);
+    struct nlattr *item = mnl_attr_nest_start(&request.header, NFTA_LIST_ELEM);
+    struct nlattr *key = mnl_attr_nest_start(&request.header, NFTA_SET_ELEM_KEY);
+
+    mnl_attr_put_u32(&request.header, NFTA_DATA_VALUE, htonl(address));
+    mnl_attr_nest_end(&request.header, key);
+    mnl_attr_nest_end(&request.header, item);
+    mnl_attr_nest_end(&request.header, list);
+    return vk_netlink_call(fd, &request, read_elements, &(struct reader){note_count, &is_uncounted}, NULL) == 0 &&
+           is_uncounted;
 }

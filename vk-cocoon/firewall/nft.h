@@ -1,5 +1,4 @@
-/* Our tables in the kernel. They are written by the program nft, and read over netlink, which needs no process.
- * fd is a NETLINK_NETFILTER socket. */
+/* Writes and reads our tables in the kernel. fd is a NETLINK_NETFILTER socket. */
 #ifndef VK_FIREWALL_NFT_H
 #define VK_FIREWALL_NFT_H
 
@@ -8,14 +7,16 @@
 
 #define VK_NFT_MS 20000
 
-/* One transaction. NOT_FOUND: the program is missing. IO: it failed. TIMEOUT: after VK_NFT_MS. */
-CC_YIELDS CC_MUST_USE int vk_nft_apply(const char *program, const char *script, struct cc_err *err);
+/* One transaction: by vk_batch_apply on a worker thread, or by that nft program unless it is "".
+ * IO: it was refused. NOT_FOUND: the program is missing. TIMEOUT: the program took VK_NFT_MS. */
+CC_YIELDS CC_MUST_USE int vk_nft_apply(int fd, const char *program, const char *script, struct cc_err *err);
 
 /* *ret is false also when the chain or its table is missing. */
 CC_MUST_USE int vk_nft_has_rules(int fd, enum vk_table table, const char *chain, bool *ret, struct cc_err *err);
 
 struct vk_nft_element {
     struct vk_bytes key;
+    bool has_counter;
     uint64_t packets;
     int64_t remaining_ms;
 };
@@ -23,5 +24,7 @@ typedef CC_NO_YIELD void (*vk_nft_element_fn)(void *ctx, const struct vk_nft_ele
 /* fn may see an element twice. NOT_FOUND: the set or its table is missing. */
 CC_MUST_USE int vk_nft_read_set(int fd, enum vk_table table, const char *set, vk_nft_element_fn fn, void *ctx,
                                 struct cc_err *err);
+/* True only if that set of an inet table has the address, in host byte order, and has counted no packet for it. */
+bool vk_nft_is_uncounted(int fd, const char *table, const char *set, uint32_t address);
 
 #endif

@@ -101,14 +101,16 @@ static int bind_nic(struct vk_firewall *firewall, struct vk_firewall_guest *gues
     return 0;
 }
 
-static void drop_ended_bindings(const struct vk_model *model, struct vk_firewall_guest *guest) {
+static void drop_ended_bindings(struct vk_firewall *firewall, struct vk_firewall_guest *guest) {
     for (struct vk_binding **slot = &guest->bindings; *slot;) {
         struct vk_binding *binding = *slot;
-        const struct vk_port *port = vk_model_port(model, binding->port);
+        const struct vk_port *port = vk_model_port(&firewall->model, binding->port);
 
         if (binding->port != 0 ? port && port->is_bound : !guest->has_new_vm) {
             slot = &binding->next;
         } else {
+            if (binding->port != 0 && binding->address != 0)
+                cc_addresses_add(&firewall->released, binding->address, binding->address);
             *slot = binding->next;
             free(binding);
         }
@@ -170,7 +172,7 @@ int vk_ports_bind(struct vk_firewall *firewall, struct cc_err *err) {
 
     model->clock++;
     VK_EACH_GUEST (guest, model)
-        drop_ended_bindings(model, guest);
+        drop_ended_bindings(firewall, guest);
     VK_EACH_GUEST (guest, model) {
         for (size_t i = 0; guest->vm && i < guest->vm->nic_count; i++) {
             if (bind_nic(firewall, guest, &guest->vm->nics[i], err) != 0)

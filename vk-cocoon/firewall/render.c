@@ -19,12 +19,9 @@ void vk_render_chain(struct vk_render *render, enum vk_table table, const char *
     cc_buf_clear(&render->rules);
 }
 
-#define DOTTED "%u.%u.%u.%u"
-#define OCTETS(address) (address) >> 24, (address) >> 16 & 255, (address) >> 8 & 255, (address)&255
-
 const char *vk_render_range(struct vk_render *render, uint32_t first, uint32_t last) {
-    return first == last ? cc_arena_printf(&render->arena, DOTTED, OCTETS(first))
-                         : cc_arena_printf(&render->arena, DOTTED "-" DOTTED, OCTETS(first), OCTETS(last));
+    return first == last ? cc_arena_printf(&render->arena, VK_DOTTED, VK_OCTETS(first))
+                         : cc_arena_printf(&render->arena, VK_DOTTED "-" VK_DOTTED, VK_OCTETS(first), VK_OCTETS(last));
 }
 
 static const struct vk_rendered_set *name_set(struct vk_render *render, const struct cc_addresses *addresses) {
@@ -64,10 +61,10 @@ const char *vk_render_addresses(struct vk_render *render, const struct cc_addres
         struct cc_address_range range = addresses->ranges[i];
 
         for (; !set->has_ranges && range.first < range.last; range.first++)
-            cc_buf_printf(&elements, DOTTED ",", OCTETS(range.first));
+            cc_buf_printf(&elements, VK_DOTTED ",", VK_OCTETS(range.first));
         if (range.first < range.last)
-            cc_buf_printf(&elements, DOTTED "-", OCTETS(range.first));
-        cc_buf_printf(&elements, DOTTED ",", OCTETS(range.last));
+            cc_buf_printf(&elements, VK_DOTTED "-", VK_OCTETS(range.first));
+        cc_buf_printf(&elements, VK_DOTTED ",", VK_OCTETS(range.last));
     }
     vk_script_fill(render->script, VK_TABLE_INET, set->reference + 1, elements.data);
     return set->reference;

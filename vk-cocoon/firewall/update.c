@@ -26,6 +26,7 @@ static int inspect_host(struct vk_firewall *firewall, struct cc_err *err) {
     if (open_socket(&firewall->link_events_fd, NETLINK_ROUTE, RTMGRP_LINK | RTMGRP_IPV4_IFADDR, err) != 0 ||
         open_socket(&firewall->route_fd, NETLINK_ROUTE, 0, err) != 0 ||
         open_socket(&firewall->nft_fd, NETLINK_NETFILTER, 0, err) != 0 ||
+        open_socket(&firewall->transaction_fd, NETLINK_NETFILTER, 0, err) != 0 ||
         open_socket(&firewall->conntrack_fds[0], NETLINK_NETFILTER, 0, err) != 0 ||
         open_socket(&firewall->conntrack_fds[1], NETLINK_NETFILTER, 0, err) != 0 || vk_ports_list(firewall, err) != 0 ||
         (!firewall->is_recovered && vk_recover_ports(firewall, err) != 0))
@@ -54,7 +55,7 @@ static int delete_connections(struct vk_firewall *firewall, struct cc_address_bu
     const struct cc_addresses *set = cc_addresses_finish(addresses);
     struct vk_connection_filter filter = {only_public ? NULL : set, only_public ? set : NULL, firewall->model.private};
     struct cc_err err = {0};
-    int rc = vk_conntrack_delete(firewall->conntrack_fds, filter, &err);
+    int rc = vk_unused_scan(&firewall->unused, firewall->conntrack_fds, filter, &err);
 
     cc_addresses_unref(set);
     firewall->has_conntrack = rc == 0;
@@ -70,7 +71,11 @@ static void clean_addresses(struct vk_firewall *firewall) {
 
     VK_EACH_GUEST (guest, &firewall->model) {
         VK_EACH_BINDING (binding, guest) {
-            if (binding->address != 0 && binding->address != binding->cleaned)
+            if (binding->address == 0 || binding->address == binding->cleaned)
+                continue;
+            if (vk_unused_take(&firewall->unused, binding->address))
+                binding->cleaned = binding->address;
+            else
                 cc_addresses_add(&addresses, binding->address, binding->address);
         }
     }
@@ -96,6 +101,21 @@ static void end_unlisted_connections(struct vk_firewall *firewall) {
         return;
     VK_EACH_GUEST (guest, &firewall->model)
         guest->has_stale_connections = false;
+}
+
+/* So that their next guests need no scan. Not in a later update: a container may have the address by then. */
+static void clean_released_addresses(struct vk_firewall *firewall) {
+    const struct cc_addresses *released cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&firewall->released);
+    struct cc_address_builder addresses = {0};
+
+    for (size_t i = 0; i < released->count && firewall->has_conntrack; i++) {
+        for (uint64_t address = released->ranges[i].first; address <= released->ranges[i].last; address++) {
+            if (!vk_model_guest_at(&firewall->model, (uint32_t)address))
+                cc_addresses_add(&addresses, (uint32_t)address, (uint32_t)address);
+        }
+    }
+    if (addresses.count > 0)
+        cc_ignore(delete_connections(firewall, &addresses, false), "the next update scans again");
 }
 
 static void prepare_host(struct vk_firewall *firewall) {
@@ -126,7 +146,7 @@ static int apply(struct vk_firewall *firewall, struct cc_err *err) {
         guest->rendered_version = guest->domains.version;
     if (!*script)
         return 0;
-    int rc = vk_nft_apply(firewall->options.settings->nft_binary, script, err);
+    int rc = vk_nft_apply(firewall->transaction_fd, firewall->options.settings->nft_binary, script, err);
 
     cc_metric_add(firewall->updates, 1, (const char *[]){rc == 0 ? "ok" : "failed"});
     if (rc == 0)
@@ -173,7 +193,7 @@ static void note_failure(struct vk_firewall *firewall, const struct cc_err *err)
     firewall->retry_delay_ms = delay_ms < VK_FIREWALL_CHECK_MS ? delay_ms : VK_FIREWALL_CHECK_MS;
     firewall->retry_at = cc_mono_add_ms(cc_now_mono(), firewall->retry_delay_ms);
     vk_problem_set(&firewall->table_problem, "NftablesUnavailable", err->msg,
-                   "vk-cocoon needs the program nft, CAP_NET_ADMIN, and Linux 5.7 or later with nftables for bridges");
+                   "vk-cocoon needs CAP_NET_ADMIN, and Linux 5.7 or later with nftables for bridges");
 }
 
 static void update(struct vk_firewall *firewall) {
@@ -191,6 +211,7 @@ static void update(struct vk_firewall *firewall) {
         rc = install(firewall, &err);
     if (rc != 0)
         note_failure(firewall, &err);
+    clean_released_addresses(firewall);
     vk_report_changes(firewall);
 }
 
@@ -242,7 +263,7 @@ void vk_update_remove_tables(struct vk_firewall *firewall) {
     struct cc_err err = {0};
 
     if (open_socket(&firewall->nft_fd, NETLINK_NETFILTER, 0, NULL) == 0 && count_tables(firewall) > 0 &&
-        vk_nft_apply(firewall->options.settings->nft_binary, vk_script_removal, &err) != 0)
+        vk_nft_apply(firewall->nft_fd, firewall->options.settings->nft_binary, vk_script_removal, &err) != 0)
         vk_problem_set(&firewall->table_problem, "TablesNotRemoved", err.msg,
                        "run `nft delete table bridge cocoon` and `nft delete table inet cocoon` on the host");
 }

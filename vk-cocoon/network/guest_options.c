@@ -135,7 +135,7 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
                                   struct vk_guest_network_options *ret, struct cc_err *err) {
     struct reader reader = {variable, ctx, arena};
 
-    *ret = (struct vk_guest_network_options){.nft_binary = text_of(&reader, "VK_NFT_BIN", "/usr/sbin/nft")};
+    *ret = (struct vk_guest_network_options){.nft_binary = text_of(&reader, "VK_NFT_BIN", "")};
     int rc = read_mode(&reader, &ret->mode, err);
 
     if (!rc)

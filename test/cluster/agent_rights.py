@@ -73,6 +73,16 @@ def agent_pods(case):
                 expect_in(path, row.key, refusal(response))
     for field, value in (("ownerReferences", None), ("finalizers", ["example.com/hold"])):
         expect_in("refusal", field, refusal(attempt(bound, "PATCH", own, {"metadata": {field: value}})))
+    # The policies skip their validations for a report, so nothing else may pass together with one.
+    for notes in ({}, {f"note-{number}": "x" for number in range(300)}):
+        case.api.merge(own, {"metadata": {"annotations": {VM + "hibernate": "true", VM + "id": "x", **notes}}})
+        for path in (own, own + "/status"):
+            report = {VM + "id": None, VM + "ip": "10.0.0.1"}
+            allowed(attempt(bound, "PATCH", path, {"metadata": {"annotations": report}}))
+            refusal(attempt(bound, "PATCH", path, {"metadata": {"annotations": report, "labels": {"app": "x"}}}))
+            for key, value in (("hibernate", None), ("hibernate", "false"), ("unknown", "")):
+                patch = {"metadata": {"annotations": {**report, VM + key: value}}}
+                expect_in(path, VM + key, refusal(attempt(bound, "PATCH", path, patch)))
 
 
 def agent_nodes(case):

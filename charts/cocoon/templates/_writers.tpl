@@ -48,6 +48,21 @@
 dyn(object).?{{ replace "." ".?" . }} == dyn(oldObject).?{{ replace "." ".?" . }}
 {{- end }}
 
+{{/* CEL: does this request update only a pod's status and the node's annotations? The argument is the table.
+     The API server converts both pods once for a policy's match conditions, and three more times if they match. So the
+     policies do not match such a report when their validations would accept it. The bound keeps within CEL's cost limit. */}}
+{{- define "cocoon.cel.isReport" -}}
+{{- $keys := include "cocoon.cel.keys" (list . "Pod" "annotation" "writer" "node") -}}
+request.operation == 'UPDATE' &&
+{{- range list "spec" "metadata.ownerReferences" "metadata.finalizers" "metadata.labels" }}
+{{ include "cocoon.cel.unchanged" . }} &&
+{{- end }}
+[dyn(object.metadata).?annotations.orValue({})].all(now, [dyn(oldObject.metadata).?annotations.orValue({})].all(before,
+size(now) + size(before) <= 256 && (now == before ||
+now.all(k, now[?k] == before[?k] || k in {{ $keys }}) &&
+before.all(k, k in now || k in {{ $keys }}))))
+{{- end }}
+
 {{/* A binding, and its policy up to "spec:". Arguments: the root, the name. */}}
 {{- define "cocoon.policy" -}}
 apiVersion: admissionregistration.k8s.io/v1

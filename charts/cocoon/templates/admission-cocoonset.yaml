@@ -34,7 +34,7 @@ spec:
   # Positions, for the messages; a set of more toolboxes than a node has seats is not looked at beyond these.
   - name: indexes
     expression: >-
-      {{ until 256 | toJson }}.filter(i, i < size(variables.toolboxes))
+      size(variables.toolboxes) == 0 ? [] : {{ until 256 | toJson }}.filter(i, i < size(variables.toolboxes))
   - name: items
     expression: >-
       variables.indexes.map(i,

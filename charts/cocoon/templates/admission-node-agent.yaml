@@ -1,12 +1,17 @@
 {{- /* Limits the account vk-cocoon to one host, which RBAC cannot do. These policies exempt no namespace. */}}
 
 {{- /* The start of a policy's spec, up to the variables `host` and `node`: the Node that the token names, and its virtual
-       Node. Both are '' for a token that names none. Arguments: the root, the API group, operations, resources. */}}
+       Node. Both are '' for a token that names none. Arguments: the root, the API group, operations, resources.
+       The policy for pods does not match an agent's report on one of its own pods. */}}
 {{- define "cocoon.agent.spec" -}}
 {{- $root := index . 0 }}
 {{- $name := printf "%s$(HOST_NODE_NAME)%s" $root.Values.node.namePrefix $root.Values.node.nameSuffix }}
 {{- range $root.Values.node.extraEnv }}{{ if eq .name "VK_NODE_NAME" }}{{ $name = .value | default "" }}{{ end }}{{ end }}
-{{- $isNameKnown := and $name (not (contains "$(" (replace "$(HOST_NODE_NAME)" "" $name))) -}}
+{{- $isNameKnown := and $name (not (contains "$(" (replace "$(HOST_NODE_NAME)" "" $name))) }}
+{{- $host := "''" }}
+{{- if and $isNameKnown (ne (toString $root.Values.admission.bindAgentsToHosts) "false") }}
+{{- $host = "request.userInfo.?extra[?'authentication.kubernetes.io/node-name'].orValue([''])[0]" }}
+{{- end -}}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -18,14 +23,17 @@ spec:
       resources: [{{ index . 3 }}]
   matchConditions:
   - name: by-a-node-agent
-    expression: request.userInfo.username == 'system:serviceaccount:{{ include "cocoon.node.namespace" $root }}:vk-cocoon'
+    expression: >-
+      request.userInfo.username == 'system:serviceaccount:{{ include "cocoon.node.namespace" $root }}:vk-cocoon'
+      {{- if hasPrefix "pods" (index . 3) }} &&
+      !(has(oldObject.spec.nodeName) && ({{ $host }} == '' ?
+      'vm.cocoonstack.io/name' in dyn(oldObject.metadata).?annotations.orValue({}) :
+      oldObject.spec.nodeName == {{ toJson $name }}.replace('$(HOST_NODE_NAME)', {{ $host }})) &&
+      {{- include "cocoon.writers" $root | fromJson | include "cocoon.cel.isReport" | nindent 6 }})
+      {{- end }}
   variables:
   - name: host
-    {{- if and $isNameKnown (ne (toString $root.Values.admission.bindAgentsToHosts) "false") }}
-    expression: request.userInfo.?extra[?'authentication.kubernetes.io/node-name'].orValue([''])[0]
-    {{- else }}
-    expression: "''"
-    {{- end }}
+    expression: {{ quote $host }}
   - name: node
     expression: >-
       variables.host == '' ? '' : {{ toJson $name }}.replace('$(HOST_NODE_NAME)', variables.host)

@@ -34,6 +34,12 @@ spec:
       (request.operation == 'CREATE' ? [object.metadata] : [object.metadata, oldObject.metadata]).exists(m,
       m.?labels.orValue({}).exists(k, {{ $isOurs }}) ||
       m.?annotations.orValue({}).exists(k, {{ $isOurs }}))
+  - name: not-a-report-of-a-node-agent
+    expression: >-
+      !(request.userInfo.username == 'system:serviceaccount:{{ include "cocoon.node.namespace" $ }}:vk-cocoon' &&
+      !('system:nodes' in request.userInfo.?groups.orValue([])) &&
+      {{- include "cocoon.cel.isReport" $table | nindent 6 }} &&
+      authorizer.group('').resource('pods').subresource('status').check('patch').allowed())
   {{- end }}
   variables:
   # Writers are recognised by a right in all namespaces, which no owner of one namespace can grant. That covers the garbage

@@ -1,8 +1,9 @@
-"""make bench-cost: CPU, API requests and memory of this build beside the previous release, in turn on the same real servers,
-and the cost of a set in a small and in a large namespace.
+"""make bench-cost: CPU, API requests and memory of this build beside the previous release, and the cost of a set in a small and in a
+large namespace. Each operator has an API server of its own, with the CRDs and admission policies of its release.
 
-BENCH_COST_PARTS=operator,node,scale selects; BENCH_COST_SIZES=20,200,2000 are the numbers of sets of `scale`, which compares
-the last two; BENCH_COST_ROUNDS=3 of each build give a median; BENCH_PROFILE=folder records this build with perf."""
+BENCH_COST_PARTS=operator,node,scale selects; BENCH_COST_SETS=100 is the number of sets of `operator`; BENCH_COST_SIZES=20,200,2000
+are those of `scale`, which compares the last two; BENCH_COST_ROUNDS=5 of each build give a median; BENCH_PROFILE=folder records
+this build with perf."""
 import collections
 import concurrent.futures
 import contextlib
@@ -13,24 +14,24 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 import bench
 from api import Api
 from bench import cpu_ms, in_turns, memory, previous_release, requests_by_verb, row
 from bench_burst import is_ready, manifest as bare_pod
-from cluster import IMAGE, REPO, Cluster, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
+from cluster import IMAGE, REPO, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
 from played_nodes import PODS, SET, PlayedNodes, follow
-from server_cost import GO_DEFAULTS, server_cost
+from release_cluster import THIS_BUILD, ReleaseCluster
+from server_cost import server_cost
 
 SETS_PATH = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 STEPS = ("create", "suspend", "unsuspend", "delete")
-SETS, VMS_OF_A_SET, NODE_PODS, STARTS = 100, 3, 30, 7
+VMS_OF_A_SET, NODE_PODS, STARTS, WARM_UP_SETS = 3, 30, 7, 5
+SETS = int(os.environ.get("BENCH_COST_SETS", "100"))
 PARTS = os.environ.get("BENCH_COST_PARTS", "operator,node,scale").split(",")
 SIZES = [int(size) for size in os.environ.get("BENCH_COST_SIZES", "20,200,2000").split(",")]
-ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "3"))
-THIS_BUILD = REPO / "build/release"
+ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "5"))
 MAX_GROWTH = 1.1  # of CPU and memory, from one release to the next
 TAIL_S = 1.2  # covers the reconcile that follows a write after one second
 
@@ -63,10 +64,11 @@ def start_cpu_ms(daemon, port):
 
 
 class Operators:
-    """Takes sets of a main agent and two sub-agents through the four steps, with one operator after the other."""
+    """Takes sets of a main agent and two sub-agents through the four steps, with the operator of the cluster's release."""
 
     def __init__(self, cluster):
-        self.cluster, self.api, self.nodes = cluster, Api(cluster.dir / "kube"), PlayedNodes(cluster)
+        cluster.install_policies()
+        self.cluster, self.api, self.nodes = cluster, cluster.api, PlayedNodes(cluster, cluster.api_of("vk-cocoon"))
         self.api_server = int((cluster.dir / "kube/kube-apiserver.pid").read_text())
         self.states, self.runs = {}, 0
         follow(self.api, SETS_PATH, self.on_set)
@@ -103,14 +105,16 @@ class Operators:
         """Of operators, in the registry's access log."""
         return self.cluster.registry.log.read_text(errors="replace").count('"" "cocoon-operator')
 
-    def measure(self, folder, count):
+    def measure(self, count):
+        folder = self.cluster.folder
         metrics_port, health_port = free_ports(2)
         self.runs += 1
         names = [f"cost{self.runs}-{number}" for number in range(count)]
         operator = self.cluster.operator = Daemon("cocoon-operator", [
             folder / "cocoon-operator", "--leader-elect=false", f"--metrics-bind-address=127.0.0.1:{metrics_port}",
             f"--health-probe-bind-address=127.0.0.1:{health_port}"],
-            dict(self.cluster.env, OCI_REGISTRY=self.cluster.oci_registry), self.cluster.dir / "cocoon-operator.log")
+            dict(self.cluster.env, OCI_REGISTRY=self.cluster.oci_registry, KUBECONFIG=self.cluster.daemon_kubeconfig("cocoon-operator")),
+            self.cluster.dir / "cocoon-operator.log")
         self.cluster.metrics_port = metrics_port
         figures = {"start": start_cpu_ms(operator, health_port), "server": 0}
         before = server_cost(self.cluster, self.api)
@@ -186,17 +190,29 @@ def ratio(what, before, after, key, unit, bar=None):
     row(f"{what}: {before[key]:.3g} -> {after[key]:.3g} {unit}", after[key] / before[key], "ratio", bar)
 
 
-def compare_operators(operators, previous):
-    before, after = in_turn(previous, lambda folder: operators.measure(folder, SETS))
+def compare_operators(previous, present):
+    runs = {previous: [], present: []}
+    for operators in runs:
+        operators.measure(WARM_UP_SETS)
+    for operators in in_turns(ROUNDS, runs):
+        runs[operators].append(operators.measure(SETS))
+    before, after = ({key: statistics.median(run[key] for run in side) for key in side[0]} for side in runs.values())
+
+    def by_round(what, key, unit, bar=None):
+        ratios = [new[key] / old[key] for old, new in zip(*runs.values(), strict=True)]
+        row(f"{what}: {before[key]:.3g} -> {after[key]:.3g} {unit} ({min(ratios):.2f} to {max(ratios):.2f})",
+            statistics.median(ratios), "ratio", bar)
+    print(f"{SETS} sets; medians of {ROUNDS} rounds, with the lowest and highest ratio of a round")
     for step in STEPS:
-        ratio(f"operator, CPU for a set, {step}", before, after, step, "ms", MAX_GROWTH)
+        by_round(f"operator, CPU for a set, {step}", step, "ms", 0.7)
+    by_round("operator, peak memory", "memory", "MiB", 0.85)
+    by_round("operator, CPU of a start", "start", "ms", MAX_GROWTH)
+    by_round("API server, CPU for a set", "server", "ms", 0.8)
+    by_round("API server, allocated for a set", "allocated, MiB", "MiB")
     for step, bar in zip(STEPS, (None, 8, 10, None), strict=True):
         row(f"operator, API requests for a set, {step} (before: {before[f'{step} requests']:.3g})", after[f"{step} requests"], "", bar)
     for step, bar in zip(STEPS, (None, None, 4, None), strict=True):
         row(f"operator, registry requests for a VM, {step} (before: {before[f'{step} registry']:.3g})", after[f"{step} registry"], "", bar)
-    ratio("API server, CPU for a set", before, after, "server", "ms")
-    ratio("operator, CPU of a start", before, after, "start", "ms", MAX_GROWTH)
-    ratio("operator, peak memory", before, after, "memory", "MiB", MAX_GROWTH)
 
 
 def compare_nodes(nodes, previous):
@@ -211,10 +227,10 @@ def compare_nodes(nodes, previous):
 
 
 def compare_sizes(operators):
-    figures = {size: operators.measure(THIS_BUILD, size) for size in SIZES}
+    figures = {size: operators.measure(size) for size in SIZES}
     small, large = SIZES[-2:]
     # Before and after the large run, so that a change in the machine's load cancels out.
-    again = operators.measure(THIS_BUILD, small)
+    again = operators.measure(small)
     ratio(f"API server, CPU for a set, two runs of {small} sets", figures[small], again, "server", "ms")
     figures[small] = {key: (value + again[key]) / 2 for key, value in figures[small].items()}
     lines = [f"{size},{cost['operator']:.2f},{cost['server']:.1f}\n" for size, cost in figures.items()]
@@ -226,24 +242,34 @@ def compare_sizes(operators):
     row(f"  objects read for lists (before: {figures[small]['objects read for lists']:.3g})", figures[large]["objects read for lists"], "")
 
 
-def main():
-    previous = previous_release()
-    cluster = Cluster(tempfile.mkdtemp(prefix="cocoon-cost-"))
-    cluster.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount", COCOON_SIM_GUEST="idle")
-    cluster.env.update(GO_DEFAULTS)
+@contextlib.contextmanager
+def servers(folder):
+    cluster = ReleaseCluster(folder)
+    cluster.env.update(COCOON_SIM_GUEST="idle")
     try:
         cluster.start_servers()
-        if "node" in PARTS:  # first, since the played nodes would take these pods too
-            compare_nodes(Nodes(cluster), previous)
-        operators = Operators(cluster)
-        if "operator" in PARTS:
-            compare_operators(operators, previous)
-        if "scale" in PARTS:
-            compare_sizes(operators)
-    except Mismatch as mismatch:
-        sys.exit(f"MISMATCH: {mismatch}\n{cluster.logs_tail()}")
+        yield cluster
+    except Mismatch:
+        print(cluster.logs_tail(), file=sys.stderr)
+        raise
     finally:
         cluster.stop()
+
+
+def main():
+    previous = previous_release()
+    try:
+        if "node" in PARTS:  # without the policies, which refuse a pod that belongs to no set
+            with servers(THIS_BUILD) as cluster:
+                compare_nodes(Nodes(cluster), previous)
+        if "operator" in PARTS:
+            with servers(previous) as old, servers(THIS_BUILD) as new:
+                compare_operators(Operators(old), Operators(new))
+        if "scale" in PARTS:
+            with servers(THIS_BUILD) as cluster:
+                compare_sizes(Operators(cluster))
+    except Mismatch as mismatch:
+        sys.exit(f"MISMATCH: {mismatch}")
     print(f"bench-cost: {bench.missed} bars missed")
     sys.exit(int(bench.missed > 0))
 

@@ -57,8 +57,10 @@ def status(address):
 
 
 class PlayedNodes:
-    def __init__(self, cluster):
-        self.api, self.registry = Api(cluster.dir / "kube"), cluster.oci_registry.split("/", 1)
+    def __init__(self, cluster, agent=None):
+        """agent: the Api for the nodes' requests; by default an administrator's."""
+        self.scheduler = Api(cluster.dir / "kube")
+        self.api, self.registry = agent or self.scheduler, cluster.oci_registry.split("/", 1)
         self.work, self.local = queue.Queue(), threading.local()
         self.goals, self.problems = {}, []
         self.send("POST", f"{self.registry[1]}/blobs", "/blobs/uploads/")
@@ -107,8 +109,8 @@ class PlayedNodes:
         name, number = pod["metadata"]["name"], int(pod["metadata"]["uid"][:8], 16)
         address = f"10.{number % 200 + 10}.{number // 200 % 250}.{number // 50000 % 250 + 1}"
         if not pod["spec"].get("nodeName"):
-            self.api.must("POST", f"{PODS}/{name}/binding", {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": name},
-                                                             "target": {"apiVersion": "v1", "kind": "Node", "name": "played"}})
+            self.scheduler.must("POST", f"{PODS}/{name}/binding", {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": name},
+                                                                   "target": {"apiVersion": "v1", "kind": "Node", "name": "played"}})
         self.report(pod, "creating")
         self.annotate(pod, id=f"{number:013d}{int(pod['metadata']['resourceVersion']):013d}", ip=address)
         self.write_status(pod, address)

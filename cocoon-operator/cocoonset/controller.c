@@ -42,6 +42,12 @@ static bool has_same_requests(const struct cc_object_meta *a, const struct cc_ob
     return true;
 }
 
+/* The reconcile that adds the finalizer ends there, and the next one creates the main. */
+static bool has_gained_finalizer(const struct cc_object_meta *before, const struct cc_object_meta *after) {
+    return !cc_strlist_has(&before->finalizers, CC_FINALIZER_SET) &&
+           cc_strlist_has(&after->finalizers, CC_FINALIZER_SET);
+}
+
 /* The reconcile that writes Suspended has just probed every snapshot, and one more would only repeat that. */
 static void on_status(struct op_cocoonset *controller, const struct cc_cocoonset *before,
                       const struct cc_cocoonset *after) {
@@ -64,7 +70,8 @@ CC_NO_YIELD static void on_set(void *ctx, const struct cc_object *before, const 
     if (after && op_is_being_orphaned(&after->meta))
         cc_json_set_new(controller->orphaned_sets, after->meta.uid, json_true());
     if (before && after && !op_set_is_edited(cc_cocoonset_of(before), cc_cocoonset_of(after)) &&
-        has_same_requests(&before->meta, &after->meta) && !op_change_is_hand_over(before, after)) {
+        has_same_requests(&before->meta, &after->meta) && !has_gained_finalizer(&before->meta, &after->meta) &&
+        !op_change_is_hand_over(before, after)) {
         if (op_set_update_is_relevant(cc_cocoonset_of(before), cc_cocoonset_of(after)))
             on_status(controller, cc_cocoonset_of(before), cc_cocoonset_of(after));
         return;

@@ -485,9 +485,11 @@ static void events_drive_the_loop(void *arg) {
     (void)arg;
     op_test_begin(&t, true);
     struct cc_fiber *worker cc_cleanup(cc_fiber_join_p) = cc_fiber_start(cc_loop_current(), "run", run_controller, &t);
-    put_named_set(&t, "demo", SPEC);
-    ck_assert_int_eq(cc_sleep_ms(1500, NULL), 0);
+    op_put(&t, api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet',"
+                        "'metadata':{'namespace':'ns','name':'demo'},'spec':" SPEC "}"));
+    ck_assert_int_eq(cc_sleep_ms(100, NULL), 0);
     ck_assert(op_has_pod(&t, "demo-0"));
+    ck_assert_int_eq(cc_sleep_ms(1400, NULL), 0);
     ck_assert_str_eq(op_phase(&t), "Pending");
     op_set_state(&t, "demo-0", P_RUNS, 1);
     ck_assert_int_eq(cc_sleep_ms(100, NULL), 0);

@@ -266,9 +266,8 @@ $(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $
 # Programs with flags and libraries of their own bring their rules.
 include $(sort $(wildcard */rules.mk))
 
-# Builds and runs the unit tests of one variant. ONLY=layer/test_file limits it: make unit ONLY=base/test_time
 .PHONY: unit
-unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS))
+unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS)) ## the unit tests of one VARIANT, or ONLY=base/test_time
 	@hack/run-unit $(BUILD) $(ONLY)
 
 -include $(shell find $(BUILD)/obj -name '*.d' 2>/dev/null)
@@ -286,7 +285,7 @@ down: ## hibernates its guests and stops it; DELETE_DATA=1 deletes them and all 
 	@python3 -B -m local down $(if $(filter command line,$(origin DELETE_DATA)),--delete="$$DELETE_DATA")
 env: ## prints the variables for kubectl and the Python client: eval "$$(make -s env)"
 	@python3 -B -m local env
-up-test: ## make up and make down in their own namespaces, as root; ONLY=stages limits it
+up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
 	@hack/deps up-test
 	@test/local/up_test.py $(BUILD) $(ONLY)
 demo: deps ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan; GUEST=qemu: real guests
@@ -486,4 +485,4 @@ install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, co
 clean: ## removes build/
 	rm -rf build
 help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(firstword $(MAKEFILE_LIST)) | sort | awk -F ':.*## ' '{printf "  %-16s %s\n", $$1, $$2}'
+	@hack/help

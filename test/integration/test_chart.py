@@ -3,7 +3,7 @@
 run beside the cluster with the tokens of the chart's own service accounts, and the audit log shows what they asked for.
 Prints `N passed, M failed`.
 
-usage: test/integration/test_chart.py [NAME]     VARIANT=release|asan; CHART_UPDATE_DOCS=1 writes docs/reference/kubectl-cocoon.md anew"""
+usage: test/integration/test_chart.py [NAME]     VARIANT=release|asan; CHART_UPDATE_DOCS=1 writes test/integration/plugin_output.md anew"""
 import json
 import os
 import pathlib
@@ -441,8 +441,8 @@ class Suite:
         return text
 
     def check_document(self, texts):
-        """docs/reference/kubectl-cocoon.md shows what these commands print; ids, digests, sizes and ages are those of its own run."""
-        path = REPO / "docs/reference/kubectl-cocoon.md"
+        """test/integration/plugin_output.md shows what these commands print; ids, digests, sizes and ages are those of its own run."""
+        path = REPO / "test/integration/plugin_output.md"
         document = path.read_text()
         for name, text in texts.items():
             pattern = re.compile(rf"(<!-- {name} -->\n```\n)(.*?)(```)", re.S)
@@ -454,7 +454,7 @@ class Suite:
                 continue
             have, want = ([re.sub(r"\d+[smh]\S*|sha256:\S+|\s*[\d.]+[KMG]i|\s+", " ", line).strip() for line in t.splitlines()]
                           for t in (text, found.group(2)))
-            expect(f"docs/reference/kubectl-cocoon.md, block {name} (CHART_UPDATE_DOCS=1 writes it anew)", want, have)
+            expect(f"test/integration/plugin_output.md, block {name} (CHART_UPDATE_DOCS=1 writes it anew)", want, have)
         if os.environ.get("CHART_UPDATE_DOCS"):
             path.write_text(document)
 

@@ -4,7 +4,7 @@ Windows. Words on the command line choose cases.
 
 A macOS guest is launched once, kept up, adopted over a restart of its node agent, refuses to hibernate without harm, and
 goes with its set. A guest with a static NIC answers at its own address. A guest survives a reboot during its push. With an
-older CLI guests still hibernate and the Node says so. Every manifest of README.md and examples/ runs."""
+older CLI guests still hibernate and the Node says so. Every manifest of docs/reference/cocoonset.md and examples/ runs."""
 import json
 import os
 import pathlib
@@ -274,8 +274,8 @@ class Test:
 
     def manifests(self):
         """Applied as they stand, on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""
-        texts = [block for block in re.findall(r"```yaml\n(.*?)```", (REPO / "README.md").read_text(), re.S) if "kind: " in block]
-        expect("the README has a manifest", bool(texts), True)
+        texts = [block for block in re.findall(r"```yaml\n(.*?)```", (REPO / "docs/reference/cocoonset.md").read_text(), re.S) if "kind: " in block]
+        expect("the page has a manifest", bool(texts), True)
         texts += [path.read_text() for path in sorted((REPO / "examples").glob("*.yaml"))
                   if path.name != "locked-down.yaml"]  # test_network_status.py runs it, on a host with a firewall
         objects = json.loads(self.cluster.kubectl("create", "--dry-run=client", "-o", "jsonpath={@},", "-f", "-",

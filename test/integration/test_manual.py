@@ -142,14 +142,14 @@ def template(case):
     case.add_node(**V3)
     guests = case.start(cocoonset("builder"))
     work(case, "builder")
-    user_shell(case)(block("reference/images.md", "A template"))
+    user_shell(case)(block("reference/images.md", "A golden snapshot"))
     case.delete(name="builder")
     with Case(case.cluster, "clones") as other:
         other.add_node(VK_NODE_POOL="default")
-        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("reference/images.md", "A template", "yaml"))
-        other.await_running("from-template")
-        other.expect_kept({"from-template-0": guests["builder-0"]})
-        expect("work in the clone", steps(other, None), {"from-template-0": 1})
+        User(other.cluster, other.namespace).kubectl("apply", "-f", "-", input=block("reference/images.md", "A golden snapshot", "yaml"))
+        other.await_running("from-golden")
+        other.expect_kept({"from-golden-0": guests["builder-0"]})
+        expect("work in the clone", steps(other, None), {"from-golden-0": 1})
 
 
 def helm_upgrade(case):

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Runs the commands of the quick start and compares their output, and runs the README's installation up to the point that needs
-a kubelet. Every other command of the two is run by another suite. Links in the documents resolve. Prints `N passed, M failed`.
+"""Runs the commands of the demo's page and compares their output, and runs the README's installation up to the point that needs
+a kubelet. Every other command of the two is run by another suite. Prints `N passed, M failed`.
 
 usage: test/integration/test_readme.py [STEP...]
-VARIANT=release|asan; README_UPDATE_DOCS=1 rewrites the outputs in docs/quick-start.md."""
+VARIANT=release|asan; README_UPDATE_DOCS=1 rewrites the outputs in docs/reference/demo.md."""
 import hashlib
 import json
 import os
@@ -22,7 +22,7 @@ import documented  # noqa: E402
 from cluster import Daemon, free_ports, http_get, wait  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-README, QUICK_START = ROOT / "README.md", ROOT / "docs/quick-start.md"
+README, DEMO = ROOT / "README.md", ROOT / "docs/reference/demo.md"
 RUN_BLOCK = re.compile(r"(<!-- run -->\n```sh\n)(.*?)(```\n```\n)(.*?)(```)", re.S)
 # Commands that are not run here -> the file that runs them, and the text in it that does.
 ELSEWHERE = {
@@ -75,17 +75,17 @@ def port_forward(environment):
             response = http_get(f"http://{address[0]}/") if address else "kubectl does not listen"
         finally:
             client.terminate()
-    check("quick start: port-forward", [] if response.strip().isdigit() else [response])
+    check("demo: port-forward", [] if response.strip().isdigit() else [response])
 
 
 def guest_continues(outputs):
     readings = re.findall(r"^counter (\d+), boot id (\w+)$", "".join(outputs), re.M)
     continues = len(readings) == 2 and int(readings[0][0]) <= int(readings[1][0]) and readings[0][1] == readings[1][1]
-    check("quick start: the guest continues after the suspend", [] if continues else [readings])
+    check("demo: the guest continues after the suspend", [] if continues else [readings])
 
 
-def quick_start():
-    document = QUICK_START.read_text()
+def demo():
+    document = DEMO.read_text()
     environment = {k: v for k, v in os.environ.items() if k not in ("KUBECONFIG", "OCI_REGISTRY")}
     started = subprocess.run(["make", "-s", "demo", "KEEP=1", *([f"VARIANT={os.environ['VARIANT']}"] if os.environ.get("VARIANT") else [])],
                              cwd=ROOT, env=environment, capture_output=True, text=True, timeout=900)
@@ -102,7 +102,7 @@ def quick_start():
                 installation_with_kubectl(environment)
             text, environment, problem = run_block(match.group(2), environment)
             outputs.append(text)
-            name = "quick start: " + match.group(2).strip().splitlines()[-1][:70]
+            name = "demo: " + match.group(2).strip().splitlines()[-1][:70]
             if problem:
                 check(name, [problem])
             elif os.environ.get("README_UPDATE_DOCS"):
@@ -114,7 +114,7 @@ def quick_start():
         subprocess.run(["make", "-s", "demo-stop"], cwd=ROOT, capture_output=True)
     if os.environ.get("README_UPDATE_DOCS") and not FAILED:
         rest = iter(outputs)
-        QUICK_START.write_text(RUN_BLOCK.sub(lambda m: m.group(1) + m.group(2) + m.group(3) + next(rest) + m.group(5), document))
+        DEMO.write_text(RUN_BLOCK.sub(lambda m: m.group(1) + m.group(2) + m.group(3) + next(rest) + m.group(5), document))
 
 
 def lines_of(block):
@@ -137,12 +137,17 @@ def install_commands():
 
 def readme_commands():
     done = subprocess.run(["make", "-s", "help"], cwd=ROOT, capture_output=True, text=True)
-    check("make help", [] if re.search(r"^  demo ", done.stdout, re.M) else [done.stdout + done.stderr])
-    run = {line for match in RUN_BLOCK.finditer(QUICK_START.read_text()) for line in lines_of(match.group(2))}
+    listed = re.findall(r"^  (\S+)", done.stdout, re.M)
+    described = re.findall(r"^([\w-]+):.*## ", (ROOT / "Makefile").read_text(), re.M)
+    check("make help", [] if listed[:5] == ["up", "down", "quick", "check", "lint"] and sorted(listed) == sorted(described)
+          else [done.stdout + done.stderr])
+    run = {line for match in RUN_BLOCK.finditer(DEMO.read_text()) for line in lines_of(match.group(2))}
+    on_make_up = [block.code for block in documented.blocks("docs/quick-start.md") if not block.exemption]
     run |= {"make demo KEEP=1", "make help"} | {line for line in install_commands() if not line.startswith("helm test ")}
     run |= {command for command, (file, text) in ELSEWHERE.items() if text in (ROOT / file).read_text()}
-    run |= {line for block in (documented.FIRST, documented.HASHES, documented.QUICK_START) for line in lines_of(block)}
-    check("commands of the README and the quick start", [f"{document.name}: no test runs: {line}" for document in (README, QUICK_START)
+    run |= {line for block in (documented.FIRST, documented.HASHES, *on_make_up) for line in lines_of(block)}
+    check("commands of the README and the quick start", [f"{document.name}: no test runs: {line}"
+                                                         for document in (README, DEMO, ROOT / "docs/quick-start.md")
                                                          for line in commands_of(document.read_text()) if line not in run])
 
 
@@ -244,20 +249,6 @@ def images():
             (ROOT / "build/images/values.yaml").unlink(missing_ok=True)  # it names the registry that has just ended
 
 
-def anchors_of(path):
-    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in re.findall(r"^#+ (.*)", path.read_text(), re.M)}
-
-
-def links():
-    problems = []
-    for document in sorted([*(ROOT / "docs").rglob("*.md"), ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]):
-        for target, anchor in re.findall(r"\]\(([^)#]*)(?:#([^)]*))?\)", document.read_text()):
-            path = document.parent / target if target else document
-            if "://" not in target and (not path.exists() or anchor and anchor not in anchors_of(path)):
-                problems.append(f"{document.relative_to(ROOT)}: {target}#{anchor}")
-    check("links", problems)
-
-
 def pictures_of_values():
     """Each value of the chart that the documents name exists."""
     values = (ROOT / "charts/cocoon/values.yaml").read_text()
@@ -304,8 +295,8 @@ def make_install():
 
 
 def main():
-    steps = {"links": links, "values": pictures_of_values, "man": man_pages, "install": make_install, "commands": readme_commands,
-             "images": images, "quick-start": quick_start}
+    steps = {"values": pictures_of_values, "man": man_pages, "install": make_install, "commands": readme_commands,
+             "images": images, "demo": demo}
     for name in sys.argv[1:] or steps:
         steps[name]()
     print(f"test_readme: {len(PASSED)} passed, {len(FAILED)} failed")

@@ -15,6 +15,7 @@ from lab_dns import DnsServer  # noqa: E402
 ROUTER, ADDRESS, PUBLIC_ADDRESS, STUB_RESOLVER = "192.168.50.1", "192.168.50.2", "198.51.100.2", "127.0.0.53"
 INTERNET, PRIVATE = "203.0.113.10", [ROUTER, "10.1.2.3", "172.20.0.9", "100.64.0.9", "169.254.7.7"]
 NAME, PORT = "www.example.test", 8080
+SITES = ["example.com", "example.org"]  # as in docs/security.md
 OWNER, STRANGER = 54321, 54322
 
 
@@ -23,7 +24,7 @@ def outside(script):
 
 
 def serve(resolver):
-    DnsServer(resolver, {NAME: [INTERNET]})
+    DnsServer(resolver, {name: [INTERNET] for name in (NAME, *SITES)})
     return socket.create_server(("", PORT), backlog=1024)
 
 

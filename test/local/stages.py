@@ -4,12 +4,14 @@ import json
 import os
 import re
 import signal
+import socket
 import sys
 import time
 
 import documented
 import isolation
-from machine import ROUTER
+import reader
+from machine import INTERNET, ROUTER, SITES
 
 from cluster import IMAGE, Mismatch, wait
 from scenario import expect
@@ -111,12 +113,23 @@ def first(m):
 
 
 def hashes(m):
-    """the README's 100 MiB in memory and on disk, through make down and make up"""
+    """the quick start's 100 MiB in memory and on disk, through make down and make up"""
     ensure_up(m)
-    output = m.shell("make() { TIMEFORMAT=\"make $1 took %0R s\"; time command make \"$@\"; }\n" + documented.HASHES + 'kubectl delete cocoonclaim "$box"')
+    output = m.shell("make() { TIMEFORMAT=\"make $1 took %0R s\"; time command make \"$@\"; }\n" + documented.HASHES)
     print("     " + ", ".join(re.findall(r"^make \w+ took .*", output, re.M)))
     found = re.findall(r"^([0-9a-f]{64})  (\w+)$", output, re.M)
     expect("hashes", found, [(found[0][0], place) for place in ("memory", "data") * 2])
+
+
+def manual(m):
+    """the blocks of the README and the manual, in their order"""
+    ensure_up(m)
+    with socket.create_server((INTERNET, 443)):
+        sites = [f"{name}:443" for name in SITES]
+        expect("what a guest without a domain list reaches", isolation.reached(m, "kubectl cocoon claim python 2> /dev/null --", sites), sites)
+        for page in documented.PAGES:
+            reader.follow(m, page)
+    m.shell("kubectl delete cocoonset/app networkpolicy/app secret/api-keys; kubectl delete cocoonsnapshots --all")
 
 
 def twice(m):
@@ -227,7 +240,7 @@ def power_loss(m):
     m.boot()
     contains(m.run("make up"), f"pod default/{pod} lost its memory")
     expect("the file", m.shell(f"kubectl exec {claim(m)} -- cat /root/file"), "written")
-    contains(m.run("export KUBECACHEDIR=/run/kubectl\n" + documented.QUICK_START), "\n42\n")
+    contains(m.run("export KUBECACHEDIR=/run/kubectl\n" + documented.QUICK_START + "kubectl cocoon doctor; make down"), "\n42\n")
 
 
 def delete(m):
@@ -261,4 +274,4 @@ exec {m.build}/cocoon-sim "$@"
     expect("the boot id", m.shell(f"kubectl exec {pod} -- boot-id"), boot_id)
 
 
-ALL = [refusals, first, hashes, twice, isolated, failing_save, interrupted, image, reboot, power_loss, delete, cli]
+ALL = [refusals, first, hashes, manual, twice, isolated, failing_save, interrupted, image, reboot, power_loss, delete, cli]

@@ -38,8 +38,8 @@ def node(s: Session) -> None:
 
 
 def boot(s: Session) -> None:
-    """the README's first CocoonSet, with smaller guests; each takes a command as soon as it is Ready"""
-    text = manual.blocks("README.md", "A first CocoonSet", "yaml")[0]
+    """the reference's first CocoonSet, with smaller guests; each takes a command as soon as it is Ready"""
+    text = manual.blocks("docs/reference/cocoonset.md", "Pods of a set", "yaml")[0]
     manifest = json.loads(s.cluster.kubectl("create", "--dry-run=client", "-o", "json", "-f", "-", input=text))
     agent, toolboxes = manifest["spec"]["agent"], manifest["spec"]["toolboxes"]
     for guest in (agent, *toolboxes):

@@ -138,7 +138,7 @@ def overwritten_tag(case):
     expect("a fork of the kept snapshot", (case.boot_ids()["newer-0"], steps(case, "newer")), (guests["released-0"], {"newer-0": 1}))
 
 
-def template(case):
+def golden_snapshot(case):
     case.add_node(**V3)
     guests = case.start(cocoonset("builder"))
     work(case, "builder")
@@ -188,5 +188,5 @@ def helm_upgrade(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([new_cluster, new_cluster_encrypted, deleted_namespace, overwritten_tag, template, helm_upgrade],
+    sys.exit(run_suite([new_cluster, new_cluster_encrypted, deleted_namespace, overwritten_tag, golden_snapshot, helm_upgrade],
                        cluster_class=ClusterWithKeys))

@@ -22,6 +22,7 @@
 #include "cluster_id.h"
 #include "cocoonset/controller.h"
 #include "hibernation/controller.h"
+#include "fleet/fleet.h"
 #include "hosts/controller.h"
 #include "http/server.h"
 #include "http/url.h"
@@ -76,6 +77,7 @@ struct app {
     struct op_cocoonset *cocoonset;
     struct op_hibernation *hibernation;
     struct op_hosts *hosts;
+    struct op_fleet *fleet;
     struct op_service *service;
     struct op_snapshot *snapshot;
     struct op_pool *pool;
@@ -96,6 +98,20 @@ static void fail(struct app *app, const char *what, const struct cc_err *err) {
 static const char *user_agent(struct app *app) {
     char *text cc_cleanup(cc_free_p) = cc_user_agent_new(PROGRAM);
     return cc_arena_strdup(&app->arena, text);
+}
+
+static struct op_fleet *new_fleet(struct app *app) {
+    struct op_fleet_options fleet = {
+        .kube = &app->kube,
+        .pods = app->pods,
+        .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
+        .node_namespace = app->options->node_namespace,
+        .guest_range = app->options->guest_range,
+        .host_labels = app->options->host_labels,
+        .approved_names = app->options->approved_names,
+        .api_address = getenv("KUBERNETES_SERVICE_HOST"),
+    };
+    return op_fleet_new(app->loop, &fleet);
 }
 
 static int set_up_kube(struct app *app, struct cc_err *err) {
@@ -292,6 +308,7 @@ static void set_up_controllers(struct app *app, bool has_snapshots) {
         .has_registry = app->has_registry,
     };
     app->hosts = op_hosts_new(app->loop, &hosts);
+    app->fleet = new_fleet(app);
     struct op_service_options service = {
         .kube = &app->kube,
         .sets = app->sets,
@@ -459,6 +476,10 @@ CC_YIELDS static int run_hosts(void *arg, struct cc_err *err) {
     return op_hosts_run(((struct app *)arg)->hosts, err);
 }
 
+CC_YIELDS static int run_fleet(void *arg, struct cc_err *err) {
+    return op_fleet_run(((struct app *)arg)->fleet, err);
+}
+
 CC_YIELDS static int run_service(void *arg, struct cc_err *err) {
     return op_service_run(((struct app *)arg)->service, err);
 }
@@ -485,6 +506,7 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     cc_ignore(cc_group_go(&group, "bases", op_base_sweeper_run, &app->bases, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "cocoonhibernations", run_hibernation, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "hosts", run_hosts, app, NULL), "the error comes with the wait");
+    cc_ignore(cc_group_go(&group, "fleet", run_fleet, app, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "services", run_service, app, NULL), "the error comes with the wait");
     if (app->snapshot)
         cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, app, NULL), "the error comes with the wait");
@@ -553,6 +575,7 @@ CC_YIELDS static void tear_down(struct app *app) {
     cc_cache_free(app->pools);
     cc_cache_free(app->claims);
     op_hosts_free(app->hosts);
+    op_fleet_free(app->fleet);
     op_pool_free(app->pool);
     op_snapshot_free(app->snapshot);
     op_service_free(app->service);

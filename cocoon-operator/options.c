@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/host_table.h"
 #include "base/time.h"
 #include "kube/watch_cache.h"
 
@@ -38,6 +39,10 @@ static const struct flag flags[] = {
     {"namespace-cache-mib", NULL, FLAG_COUNT, FIELD(namespace_cache_mib)},
     {"latest-retention", "LATEST_RETENTION", FLAG_DURATION, FIELD(latest_retention)},
     {"retention-namespace", "RETENTION_NAMESPACE", FLAG_NAMESPACE, FIELD(retention_namespace)},
+    {"node-namespace", NULL, FLAG_TEXT, FIELD(node_namespace)},
+    {"guest-range", NULL, FLAG_TEXT, FIELD(guest_range)},
+    {"host-labels", NULL, FLAG_TEXT, FIELD(host_labels)},
+    {"approve-certificates", NULL, FLAG_TEXT, FIELD(approved_names)},
     {"kubeconfig", NULL, FLAG_TEXT, FIELD(kubeconfig)},
 };
 
@@ -65,6 +70,10 @@ const char *op_options_usage(void) {
            "  --namespace-cache-mib N              for a namespace's large objects of a kind, 0 = any (default 16)\n"
            "  --latest-retention DURATION          of a deleted set's :latest (LATEST_RETENTION, default for ever)\n"
            "  --retention-namespace NAME           of the ConfigMaps that record those tags (RETENTION_NAMESPACE)\n"
+           "  --guest-range CIDR                   give each VM host a subnet of it\n"
+           "  --host-labels KEY=VALUE,...          of the Nodes that get one (default all)\n"
+           "  --approve-certificates PATTERN       of virtual Nodes with this name, in which * is their host's\n"
+           "  --node-namespace NAME                of the node agents; required for subnets and certificates\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
            "  --version, --help\n"
            "environment:\n"
@@ -213,6 +222,20 @@ static int check_text(const struct op_options *options, const struct flag *flag,
                                   : "the name of a namespace");
 }
 
+static int check_fleet(const struct op_options *options, struct cc_err *err) {
+    bool approves = !cc_text_is_empty(options->approved_names), has_range = !cc_text_is_empty(options->guest_range);
+    struct cc_address_range range;
+
+    if (has_range && cc_host_range_parse(options->guest_range, &range, err) != 0)
+        return cc_err_wrap(err, "--guest-range");
+    if (approves && !cc_text_contains(options->approved_names, "*"))
+        return cc_err_set(err, CC_INVALID, "--approve-certificates is \"%s\": must have a * for the name of the host",
+                          options->approved_names);
+    if ((approves || has_range) && !cc_name_is_dns1123_subdomain(cc_text_or(options->node_namespace, "")))
+        return cc_err_set(err, CC_INVALID, "--guest-range and --approve-certificates need --node-namespace=NAME");
+    return 0;
+}
+
 int op_options_check(const struct op_options *options, struct cc_err *err) {
     int rc = check_count("cocoonset-concurrency", "COCOONSET_CONCURRENCY", options->cocoonset_concurrency, err);
     if (rc == 0)
@@ -229,7 +252,7 @@ int op_options_check(const struct op_options *options, struct cc_err *err) {
         rc = check_text(options, &flags[i], err);
     if (rc == 0 && op_options_latest_retention_s(options) > 0 && cc_text_is_empty(options->retention_namespace))
         rc = cc_err_set(err, CC_INVALID, "--latest-retention needs --retention-namespace (RETENTION_NAMESPACE)");
-    return rc;
+    return rc != 0 ? rc : check_fleet(options, err);
 }
 
 int32_t op_options_discard_retention_s(const struct op_options *options) {

@@ -21,18 +21,19 @@ struct op_options {
     const char *lease_namespace;   /* NULL or "": that of the pod's service account */
     int64_t cocoonset_concurrency; /* as given, also below 1: op_options_check refuses that */
     int64_t hibernation_concurrency;
-    int64_t namespace_cache_mib;           /* 0 = no limit */
-    const char *cluster_id;                /* NULL or "" = the UID of namespace kube-system */
-    const char *guard_namespace;           /* NULL or "" = drains of hosts are not guarded */
-    const char *activator_namespace;       /* NULL or "" = no activator holds connections */
-    const char *discard_retention;         /* NULL or "" = the default */
-    const char *endpoints_delay;           /* likewise */
-    const char *late_write_wait;           /* likewise */
-    const char *latest_retention;          /* NULL or "" = for ever */
-    const char *retention_namespace;       /* required with that */
-    const char *kubeconfig;                /* --kubeconfig, NULL when not given */
-    const char *registry;                  /* OCI_REGISTRY as set, "" when unset */
-    const char *log_level, *log_format;    /* "" = default */
+    int64_t namespace_cache_mib;     /* 0 = no limit */
+    const char *cluster_id;          /* NULL or "" = the UID of namespace kube-system */
+    const char *guard_namespace;     /* NULL or "" = drains of hosts are not guarded */
+    const char *activator_namespace; /* NULL or "" = no activator holds connections */
+    const char *discard_retention;   /* NULL or "" = the default */
+    const char *endpoints_delay;     /* likewise */
+    const char *late_write_wait;     /* likewise */
+    const char *latest_retention;    /* NULL or "" = for ever */
+    const char *retention_namespace; /* required with that */
+    const char *node_namespace, *guest_range, *host_labels, *approved_names; /* as in fleet/context.h */
+    const char *kubeconfig;                                                  /* --kubeconfig, NULL when not given */
+    const char *registry;                                                    /* OCI_REGISTRY as set, "" when unset */
+    const char *log_level, *log_format;                                      /* "" = default */
     const char *service_account_directory; /* NULL = that of a pod; tests have their own */
 };
 

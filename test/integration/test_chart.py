@@ -54,7 +54,8 @@ UNUSED = {
     (AGENT, "nodes", "watch"): "the same",
 }
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
-NOT_KEYS = {"virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
+NOT_KEYS = {"cocoonstack.io/vm-host-not-ready", "authentication.kubernetes.io/node-name",
+            "virtual-kubelet.io/provider", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable",
             "node.kubernetes.io/out-of-service", "kubernetes.io/kubelet-serving", "client.authentication.k8s.io/exec",
             "karpenter.sh/disrupted", "karpenter.sh/disruption", "vm.cocoonstack.io/Managed", "vm.cocoonstack.io/Unmanaged",
             "vm.cocoonstack.io/NetworkPolicyEnforced", "cocoonstack.io/unreadable", "cocoonstack.io/", "cocoonset.cocoonstack.io/"}

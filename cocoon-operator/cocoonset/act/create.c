@@ -15,6 +15,7 @@
 #include "cocoonset/pass/status_writes.h"
 #include "meta/encryption_mode.h"
 #include "meta/pod_factory.h"
+#include "meta/host_fitness.h"
 #include "meta/pod_network.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
@@ -96,6 +97,10 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     if (pass->controller->options.requires_firewall)
         cc_pod_require_firewall(job->pod);
+    /* A static toolbox needs no VM. */
+    if (!cc_text_equal(cc_json_text(annotations_of(job->pod), CC_KEY_MANAGED), "true"))
+        cc_json_append_new(json_object_get(spec, "tolerations"),
+                           json_pack("{s:s, s:s}", "key", CC_KEY_HOST_NOT_READY, "operator", "Exists"));
 }
 
 /* A later request could come after the node has resumed the guest. A snapshot without an epoch may be of the Go node,

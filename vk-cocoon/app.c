@@ -14,6 +14,7 @@
 #include "base/version.h"
 #include "cli_check.h"
 #include "guest_network.h"
+#include "host_check.h"
 #include "host_shutdown.h"
 #include "http/server.h"
 #include "http/url.h"
@@ -58,6 +59,8 @@ struct app {
     struct vk_host_namespaces_options namespaces;
     struct vk_cocoon_cli *cli;
     struct vk_cli_check cli_check;
+    struct vk_host_check host_check;
+    struct cc_fiber *host_checker;
     struct vk_macos_cli *macos;
     struct vk_host_network *network;
     struct vk_guest_network guest_network;
@@ -374,9 +377,31 @@ static const char *host_path(struct app *app, const char *path) {
     return cc_arena_strdup(&app->arena, cc_text_or(found, path));
 }
 
+static const char *variable(const struct app *app, const char *name, const char *fallback) {
+    return cc_text_or(vk_environment_text(&app->arguments->environment, name), fallback);
+}
+
+static void start_host_check(struct app *app) {
+    app->host_check = (struct vk_host_check){
+        .root = host_path(app, "/"),
+        .cli = app->options.cocoon_binary,
+        .macos_cli = app->options.cocoon_macos_binary,
+        .hypervisor = variable(app, "COCOON_CH_BINARY", "cloud-hypervisor"),
+        .firecracker = variable(app, "COCOON_FC_BINARY", "firecracker"),
+        .search_path = variable(app, "PATH", ""),
+        .root_directory = app->options.root_directory,
+        .cni_directory = variable(app, "COCOON_CNI_CONF_DIR", "/etc/cni/net.d"),
+        .namespaces = app->options.host_namespaces ? &app->namespaces : NULL,
+    };
+    vk_host_check_run(&app->host_check);
+    app->host_checker = cc_fiber_start(app->loop, "host check", vk_host_check_loop, &app->host_check);
+    if (cc_text_contains(variable(app, "COCOON_DNS", ""), "169.254.20.10"))
+        cc_log_warn("COCOON_DNS names NodeLocal DNSCache, which guests with a domain list cannot use; set "
+                    "node.guestNetwork.clusterDNS instead");
+}
+
 static void open_guest_network(struct app *app) {
     const struct vk_options *options = &app->options;
-    const char *cni_directory = vk_environment_text(&app->arguments->environment, "COCOON_CNI_CONF_DIR");
     struct vk_firewall_options firewall = {
         .settings = &options->guest_network,
         .kube = &app->kube,
@@ -389,11 +414,12 @@ static void open_guest_network(struct app *app) {
         .leases_path = options->leases_path,
         .default_network = options->default_network,
         .run_directory = host_path(app, "/run"),
-        .cni_directory = host_path(app, cc_text_or(cni_directory, "/etc/cni/net.d")),
+        .cni_directory = host_path(app, app->host_check.cni_directory),
         .kubelet_port = (uint16_t)options->kubelet_port,
         .metrics_port = (uint16_t)cc_http_server_port(app->server),
         .peer_port = (uint16_t)options->peer_port,
     };
+    app->guest_network.host_root = app->host_check.root;
     vk_guest_network_open(&app->guest_network, app->loop, vk_peers_nodes(app->peers), firewall);
 }
 
@@ -463,7 +489,8 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .version = cc_version(),
                      .kubelet_port = options->kubelet_port,
                      .runtime = &app->cli_check.status,
-                     .firewall = &app->guest_network.condition},
+                     .firewall = &app->guest_network.condition,
+                     .host = &app->host_check.condition},
         .capacity = *capacity,
         .storage = read_storage,
         .held_bytes = held_bytes,
@@ -532,6 +559,7 @@ static int start_parts(struct app *app, struct cc_err *err) {
     if (rc)
         return rc;
 
+    start_host_check(app);
     open_node(app, &capacity);
     /* Before any of its pods is touched: they would be another agent's (decision 69). */
     rc = vk_node_controller_check_name(app->node, err);
@@ -591,6 +619,7 @@ CC_YIELDS static void hibernate_if_host_shuts_down(struct app *app) {
 /* The Lease is renewed while operations end; Node and Lease stay at the server (7.3). */
 static void stop_parts(struct app *app) {
     app->is_stopping = true;
+    cc_fiber_join_p(&app->host_checker);
     if (app->provider)
         vk_provider_quiesce(app->provider);
     if (app->provider && !app->is_failed && app->options.hibernates_on_shutdown)

@@ -31,6 +31,7 @@ void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loo
                                  .firewall = network->firewall,
                                  .events = firewall.events,
                                  .network = firewall.settings,
+                                 .host_root = network->host_root,
                                  .port = firewall.settings->dns_port};
     struct cc_err err = {0};
 

@@ -8,6 +8,7 @@
 
 /* Zeroed storage is closed. It must not move while it is open. */
 struct vk_guest_network {
+    const char *host_root; /* the host's "/" for this process; borrowed, and set by the caller */
     struct vk_firewall *firewall;
     struct vk_dns *dns;
     struct vk_peer_nodes *nodes;

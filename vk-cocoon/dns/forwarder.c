@@ -240,7 +240,9 @@ int vk_dns_start(const struct vk_dns_options *options, struct vk_dns **ret, stru
     struct vk_dns *dns = CC_NEW(struct vk_dns);
     dns->resolver = (struct vk_dns_resolver){
         .clients = {.loop = options->loop, .firewall = options->firewall, .events = options->events},
-        .public.servers = network->dns_upstreams.count ? network->dns_upstreams : vk_dns_system_servers(&dns->arena),
+        .public.servers = network->dns_upstreams.count ? network->dns_upstreams
+                                                       : vk_dns_system_servers(options->host_root, &dns->arena),
+        .denies_with_nxdomain = network->denies_with_nxdomain,
         .cluster.servers = network->cluster_dns,
         .cluster_domain = network->cluster_dns.count ? network->cluster_domain : NULL,
     };

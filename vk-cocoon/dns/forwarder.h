@@ -25,7 +25,8 @@ struct vk_dns_options {
     struct vk_firewall *firewall;
     struct cc_event_recorder *events;
     const struct vk_guest_network_options *network;
-    uint16_t port; /* on every IPv4 address of the host */
+    const char *host_root; /* the host's "/" for this process; NULL = ours */
+    uint16_t port;         /* on every IPv4 address of the host */
 };
 
 struct vk_dns;

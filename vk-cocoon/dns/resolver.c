@@ -138,5 +138,7 @@ struct vk_dns_response vk_dns_resolve(struct vk_dns_resolver *resolver, const st
     if (rc == 0)
         return lookup.response;
     report(&lookup, rc, &err);
-    return (struct vk_dns_response){.code = rc == CC_DENIED ? ns_r_refused : ns_r_servfail};
+    if (rc != CC_DENIED)
+        return (struct vk_dns_response){.code = ns_r_servfail};
+    return (struct vk_dns_response){.code = resolver->denies_with_nxdomain ? ns_r_nxdomain : ns_r_refused};
 }

@@ -147,6 +147,8 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
     if (!rc)
         rc = read_name(&reader, "VK_ACTIVATOR_NAMESPACE", "", &ret->activator_namespace, err);
     if (!rc)
+        rc = read_switch(&reader, "VK_GUEST_DNS_NXDOMAIN", &ret->denies_with_nxdomain, err);
+    if (!rc)
         rc = read_dns_port(&reader, &ret->dns_port, err);
     return rc ? rc : read_lists(&reader, ret, err);
 }

@@ -38,6 +38,7 @@ struct vk_guest_network_options {
     /* DNS servers are single addresses, and their port is 53 unless given. */
     struct vk_destinations dns_upstreams; /* VK_GUEST_DNS_UPSTREAMS; empty = those of the host */
     struct vk_destinations cluster_dns;   /* VK_GUEST_CLUSTER_DNS; empty = guests do not resolve Services */
+    bool denies_with_nxdomain;            /* VK_GUEST_DNS_NXDOMAIN */
     uint16_t dns_port;                    /* VK_GUEST_DNS_PORT: where the forwarder listens */
     const char *cluster_domain;           /* VK_GUEST_CLUSTER_DOMAIN */
     const char *activator_namespace;      /* VK_ACTIVATOR_NAMESPACE; "" = there is no activator */

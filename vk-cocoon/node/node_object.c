@@ -7,6 +7,7 @@
 #include "base/quantity.h"
 #include "base/text.h"
 #include "meta/guest_network.h"
+#include "meta/host_fitness.h"
 #include "meta/keys.h"
 #include "meta/runtime.h"
 
@@ -17,7 +18,7 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-#define CONDITIONS_MAX 8
+#define CONDITIONS_MAX 9
 
 struct condition {
     const char *type, *status, *reason, *message;
@@ -27,6 +28,7 @@ struct conditions {
     size_t count;
 };
 
+static const struct condition starting = {"Ready", "False", "KubeletNotReady", "vk-cocoon is starting"};
 static const struct condition fixed_conditions[] = {
     {"DiskPressure", "False", "KubeletHasNoDiskPressure", "vk-cocoon has no disk pressure"},
     {"MemoryPressure", "False", "KubeletHasSufficientMemory", "vk-cocoon has sufficient memory"},
@@ -97,7 +99,7 @@ static struct condition ready_condition(const struct vk_node_runtime *runtime) {
     if (runtime && *runtime->problem)
         return (struct condition){"Ready", "False", "CocoonTooOld", runtime->problem};
     if (runtime && runtime->is_starting)
-        return (struct condition){"Ready", "False", "KubeletNotReady", "vk-cocoon is starting"};
+        return starting;
     return (struct condition){"Ready", "True", "KubeletReady", "vk-cocoon is ready"};
 }
 
@@ -116,6 +118,9 @@ static struct conditions wanted_conditions(const struct vk_node_identity *identi
     if (firewall && firewall->status)
         wanted.items[wanted.count++] =
             (struct condition){CC_NODE_CONDITION_GUEST_FIREWALL, firewall->status, firewall->reason, firewall->message};
+    if (identity->host && identity->host->status)
+        wanted.items[wanted.count++] = (struct condition){CC_NODE_CONDITION_HOST_READY, identity->host->status,
+                                                          identity->host->reason, identity->host->message};
     return wanted;
 }
 
@@ -127,7 +132,11 @@ static bool condition_agrees(const json_t *have, const struct condition *wanted)
 
 /* have: the server's conditions, NULL when there is no Node yet. */
 static json_t *build_conditions(const struct vk_node_identity *identity, const json_t *have, struct cc_wall now) {
-    const struct conditions all = wanted_conditions(identity);
+    struct conditions all = wanted_conditions(identity);
+    /* Pending pods would be bound to a new Node before the operator has tainted it. The next check makes it Ready. */
+    if (!have && identity->host && cc_text_equal(identity->host->status, "False") &&
+        cc_text_equal(all.items[0].status, "True"))
+        all.items[0] = starting;
     char buffer[CC_RFC3339_BYTES];
     const char *text = cc_rfc3339_seconds(now, buffer);
     json_t *array = json_array();

@@ -42,6 +42,7 @@ struct vk_node_identity {
     const struct vk_node_runtime *runtime; /* borrowed, may change between two writes; NULL = Ready, and no more */
     /* Condition GuestFirewallReady, and a label while it is True. Borrowed likewise; NULL or no status = neither. */
     const struct vk_node_condition *firewall;
+    const struct vk_node_condition *host; /* condition VMHostReady, likewise */
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

@@ -1,0 +1,132 @@
+/* The condition VMHostReady, and the host's name servers, on a directory that stands for the host. */
+#include "host_check.h"
+
+#include <check.h>
+#include <stdlib.h>
+
+#include "aio/process.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "dns/upstream.h"
+#include "support/fiber_test.h"
+
+/* The directory is also found under its own path below itself, so that its programs can be run. */
+#define COMPLETE_HOST                                                                                                  \
+    "mkdir -p bin dev etc run cni firmware oci/blobs proc/sys/net/ipv4 \"./${PWD%/*}\"; ln -s / \"./$PWD\"\n"          \
+    "erofs() { printf '#!/bin/sh\\n%s\\n' \"$1\" > bin/mkfs.erofs; chmod +x bin/mkfs.erofs; }\n"                       \
+    "erofs 'echo \"mkfs.erofs (erofs-utils) 1.8.6\"'; printf '\\4\\0\\0\\0Go\\0\\0' > bin/cocoon\n"                    \
+    "touch dev/kvm bin/cloud-hypervisor bin/mkfs.ext4\n"
+
+static const struct host {
+    const char *change, *status, *reason, *message;
+} hosts[] = {
+    {"", "True", "HostReady", ""},
+    {"rm dev/kvm", "False", "NoKVM", "nested"},
+    {"rm dev/kvm; echo '#!/bin/sh' > bin/cocoon", "True", "HostReady", ""},
+    {"rm bin/cloud-hypervisor", "False", "NoHypervisor", "hosts.prepare"},
+    {"mv bin/cloud-hypervisor bin/firecracker", "True", "HostReady", ""},
+    {"mv bin/cloud-hypervisor bin/cocoon-macos", "True", "Degraded", "cloud-hypervisor is missing"},
+    {"mv bin/cloud-hypervisor run; ln -s /run/cloud-hypervisor bin", "True", "HostReady", ""},
+    {"rm bin/mkfs.erofs", "False", "MissingProgram", "mkfs.erofs 1.8"},
+    {"erofs 'echo mkfs.erofs 1.7.1'", "False", "MissingProgram", "mkfs.erofs 1.8"},
+    {"erofs 'exit 1'", "False", "MissingProgram", "mkfs.erofs 1.8"},
+    {"erofs 'echo mkfs.erofs 1.10'", "True", "HostReady", ""},
+    {"erofs 'exit 1'; touch oci/blobs/a.erofs", "True", "Degraded", "mkfs.erofs 1.8"},
+    {"rm bin/mkfs.erofs; touch firmware/CLOUDHV.fd", "True", "Degraded", "mkfs.erofs 1.8"},
+    {"rm bin/mkfs.ext4", "False", "MissingProgram", "mkfs.ext4"},
+    {"echo 0 > proc/sys/net/ipv4/ip_forward", "True", "Degraded", "ip_forward"},
+    {"printf 'no subnet' > cni/cocoon-host.problem", "False", "NetworkNotReady", "no subnet"},
+};
+
+static void shell(const char *root, const char *script, const char *more) {
+    const char *argv[] = {"sh", "-ec", "cd \"$0\"; eval \"$1\"; eval \"$2\"", root, script, more, NULL};
+    struct cc_buf out cc_cleanup(cc_buf_done);
+    struct cc_exit exit = {0};
+
+    cc_buf_init(&out, 4096);
+    ck_assert_int_eq(cc_process_run(argv, NULL, 0, &out, NULL, &exit, NULL), 0);
+    ck_assert_msg(exit.status == 0, "%s", out.data);
+}
+
+static void check_host(void *arg) {
+    const struct host *host = &hosts[*(int *)arg];
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    char root[] = "/tmp/cocoon-host-check-XXXXXX";
+
+    ck_assert_ptr_nonnull(mkdtemp(root));
+    struct vk_host_check check = {.root = root,
+                                  .cli = "/bin/cocoon",
+                                  .macos_cli = "/bin/cocoon-macos",
+                                  .hypervisor = "cloud-hypervisor",
+                                  .firecracker = "firecracker",
+                                  .search_path = cc_arena_printf(&arena, "/nowhere:%s/bin", root),
+                                  .root_directory = root,
+                                  .cni_directory = "/cni"};
+
+    shell(root, COMPLETE_HOST, host->change);
+    vk_host_check_run(&check);
+    shell(root, "rm -r \"$0\"", "");
+    ck_assert_str_eq(check.condition.reason, host->reason);
+    ck_assert_str_eq(check.condition.status, host->status);
+    ck_assert_msg(cc_text_contains(check.condition.message, host->message), "%s", check.condition.message);
+}
+
+START_TEST(host_check__is_false_only_if_no_guest_can_run) {
+    cc_test_run(check_host, &_i);
+}
+END_TEST
+
+static const char *ready_of(const json_t *node) {
+    return cc_json_text(json_array_get(cc_json_path(node, "status", "conditions", NULL), 0), "status");
+}
+
+START_TEST(host_check__a_new_node_is_not_ready_before_it_can_be_tainted) {
+    struct vk_node_condition host = {"False", "NoKVM", "none"};
+    struct vk_node_identity identity = {
+        .name = "n", .ip = "192.0.2.1", .pool = "p", .cpu_class = "", .version = "v", .host = &host};
+    struct vk_capacity capacity = {0};
+    json_t *node cc_cleanup(cc_json_decref_p) = vk_node_build(&identity, &capacity, (struct cc_wall){1});
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        vk_node_status_patch(&identity, &capacity, node, false, (struct cc_wall){1});
+
+    ck_assert_str_eq(ready_of(node), "False");
+    ck_assert_str_eq(ready_of(patch), "True");
+}
+END_TEST
+
+static void read_servers(void *arg) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    char root[] = "/tmp/cocoon-host-check-XXXXXX";
+
+    (void)arg;
+    ck_assert_ptr_nonnull(mkdtemp(root));
+    shell(root, COMPLETE_HOST "ln -s /run/stub etc/resolv.conf",
+          "printf '#nameserver 192.0.2.9\\nnameserver\\nnameserver ::1\\nnameserver\\t 192.0.2.1\\r\\n"
+          "nameserver 192.0.2.2 # last' > run/stub");
+    struct vk_destinations servers = vk_dns_system_servers(root, &arena);
+
+    shell(root, "rm -r \"$0\"", "");
+    ck_assert_uint_eq(servers.count, 2);
+    ck_assert_uint_eq(servers.items[0].first, 0xc0000201);
+    ck_assert_uint_eq(servers.items[1].first, 0xc0000202);
+}
+
+START_TEST(host_check__public_names_go_to_the_hosts_servers) {
+    cc_test_run(read_servers, NULL);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("host_check");
+    TCase *tests = tcase_create("all");
+    tcase_set_timeout(tests, 60);
+    tcase_add_loop_test(tests, host_check__is_false_only_if_no_guest_can_run, 0, CC_ARRAY_LENGTH(hosts));
+    tcase_add_test(tests, host_check__a_new_node_is_not_ready_before_it_can_be_tainted);
+    tcase_add_test(tests, host_check__public_names_go_to_the_hosts_servers);
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? 0 : 1;
+}

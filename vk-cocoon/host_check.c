@@ -1,0 +1,145 @@
+#include "host_check.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <glob.h>
+#include <stdio.h>
+#include <sys/utsname.h>
+
+#include "aio/process.h"
+#include "base/file.h"
+#include "base/text.h"
+#include "meta/host_fitness.h"
+#include "obs/log.h"
+#include "runtime/host_files.h"
+
+#define HEAD_BYTES 8192 /* of a program, with its ELF notes */
+#define VERSION_MS 30000
+#define REMEDY "; install it, or let the chart do that with hosts.prepare"
+
+static bool exists(const struct vk_host_check *check, const char *path) {
+    int fd cc_cleanup(cc_fd_close_p) = vk_host_open(check->root, path, O_PATH);
+
+    return fd >= 0;
+}
+
+/* NULL when it is missing. */
+static const char *find_program(const struct vk_host_check *check, const char *name, struct cc_arena *arena) {
+    if (strchr(name, '/'))
+        return exists(check, name) ? name : NULL;
+    for (char *rest = cc_arena_strdup(arena, check->search_path); rest;) {
+        const char *path = cc_arena_printf(arena, "%s/%s", strsep(&rest, ":"), name);
+
+        if (exists(check, path))
+            return path;
+    }
+    return NULL;
+}
+
+/* Only the needs of cocoon itself, a Go program, are known. A wrapper may set another PATH, and cocoon-qemu emulates.
+ */
+static bool is_cocoon(const struct vk_host_check *check, struct cc_arena *arena) {
+    static const char build_id_note[] = {4, 0, 0, 0, 'G', 'o', 0, 0};
+    const char *path = find_program(check, check->cli, arena);
+    char *head = cc_arena_alloc(arena, HEAD_BYTES);
+
+    return path && memmem(head, vk_host_read(check->root, path, head, HEAD_BYTES), build_id_note, sizeof build_id_note);
+}
+
+/* Older releases refuse the flag, or print their version. An unknown version counts as new. */
+CC_YIELDS static bool is_erofs_old(const struct vk_host_check *check, const char *path) {
+    struct cc_process_options options = {.argv = (const char *const[]){path, "--version", NULL}};
+    struct vk_host_namespaces *host = NULL;
+    struct cc_buf out cc_cleanup(cc_buf_done);
+    struct cc_exit exit = {0};
+    struct cc_err err = {0};
+
+    cc_buf_init(&out, (size_t)4 * HEAD_BYTES);
+    if (check->namespaces && vk_host_namespaces_open(check->namespaces, &host, &err) != 0)
+        return false;
+    options.before_exec = host ? vk_host_namespaces_enter : NULL;
+    options.before_exec_ctx = host;
+    CC_DEADLINE_MS(VERSION_MS);
+    int rc = cc_process_run_with(&options, NULL, 0, &out, NULL, &exit, &err);
+
+    vk_host_namespaces_close(host);
+    return rc == 0 && (exit.status > 0 || fnmatch("mkfs.erofs* 1.[0-7][!0-9]*", out.data, 0) == 0);
+}
+
+static bool has_data(const struct vk_host_check *check, const char *pattern, struct cc_arena *arena) {
+    glob_t found = {0};
+    int status = glob(cc_arena_printf(arena, "%s/%s", check->root_directory, pattern), GLOB_NOSORT, NULL, &found);
+
+    globfree(&found);
+    return status == 0;
+}
+
+static struct vk_node_condition finding(bool stops_all, const char *reason, const char *message) {
+    return (struct vk_node_condition){stops_all ? "False" : "True", stops_all ? reason : "Degraded", message};
+}
+
+/* The status is NULL if nothing is missing. */
+CC_YIELDS static struct vk_node_condition check_programs(struct vk_host_check *check, struct cc_arena *arena) {
+    bool has_macos = find_program(check, check->macos_cli, arena);
+    bool has_firecracker = find_program(check, check->firecracker, arena);
+    bool has_firmware = has_data(check, "firmware/CLOUDHV.fd", arena);
+    /* Cloud images need the firmware and no mkfs.erofs, and an older cocoon makes layers with an older one. */
+    bool has_other_way = has_macos || has_firmware || has_data(check, "oci/blobs/*.erofs", arena);
+    const char *erofs = find_program(check, "mkfs.erofs", arena);
+    struct utsname system = {0};
+
+    if (!has_firecracker && !find_program(check, check->hypervisor, arena))
+        return finding(!has_macos, "NoHypervisor", cc_arena_printf(arena, "%s is missing" REMEDY, check->hypervisor));
+    check->has_erofs = erofs && (check->has_erofs || !is_erofs_old(check, erofs));
+    if (!check->has_erofs)
+        return finding(!has_other_way, "MissingProgram", "container images need mkfs.erofs 1.8 or later" REMEDY);
+    if (!find_program(check, "mkfs.ext4", arena))
+        return finding(!has_other_way, "MissingProgram", "container images need mkfs.ext4" REMEDY);
+    if (uname(&system) == 0 && cc_text_equal(system.machine, "aarch64") && !has_firmware)
+        return finding(!has_other_way && !has_firecracker, "NoFirmware",
+                       "on arm64, install EDK2 as firmware/CLOUDHV.fd in COCOON_ROOT_DIR, and a Cloud Hypervisor that "
+                       "was built with fw_cfg");
+    return (struct vk_node_condition){0};
+}
+
+CC_YIELDS static struct vk_node_condition examine(struct vk_host_check *check, struct cc_arena *arena) {
+    const struct vk_node_condition ready = {"True", "HostReady", "nothing is known to keep guests from running"};
+    const char *problem_file = cc_arena_printf(arena, "%s/" CC_NETWORK_PROBLEM_FILE, check->cni_directory);
+    char *text = cc_arena_alloc(arena, VK_NODE_PROBLEM_BYTES);
+
+    if (vk_host_read(check->root, problem_file, text, VK_NODE_PROBLEM_BYTES) > 0)
+        return finding(true, "NetworkNotReady", text);
+    if (!is_cocoon(check, arena))
+        return ready;
+    int kvm cc_cleanup(cc_fd_close_p) = vk_host_open(check->root, "/dev/kvm", O_RDWR);
+
+    if (kvm < 0)
+        return finding(true, "NoKVM",
+                       cc_arena_printf(arena,
+                                       "open /dev/kvm: %s; enable virtualization, nested on a cloud machine, and load "
+                                       "the module kvm_intel or kvm_amd",
+                                       strerror(errno)));
+    struct vk_node_condition missing = check_programs(check, arena);
+
+    if (missing.status)
+        return missing;
+    if (vk_host_read(check->root, "/proc/sys/net/ipv4/ip_forward", text, 2) > 0 && *text == '0')
+        return finding(false, NULL, "guests reach only this host; set the sysctl net.ipv4.ip_forward to 1");
+    return ready;
+}
+
+void vk_host_check_run(struct vk_host_check *check) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_node_condition found = examine(check, &arena);
+
+    if (!cc_text_equal(found.reason, "HostReady") && !cc_text_equal(found.message, check->message))
+        cc_log_warn("the host is not ready for guests", CC_KV("reason", found.reason), CC_KV("error", found.message));
+    snprintf(check->message, sizeof check->message, "%s", found.message);
+    check->condition = (struct vk_node_condition){found.status, found.reason, check->message};
+}
+
+void vk_host_check_loop(void *check) {
+    while (cc_sleep_ms(VK_HOST_CHECK_MS, NULL) == 0)
+        vk_host_check_run(check);
+}

@@ -1,0 +1,30 @@
+/* Checks whether the host can run a guest, for the Node's condition VMHostReady (meta/host_fitness.h).
+ *
+ * False keeps new guests away, so it needs a cause that stops all of them. A cause that may stop only some is reported
+ * with True and the reason Degraded. */
+#ifndef VK_HOST_CHECK_H
+#define VK_HOST_CHECK_H
+
+#include "node/node_object.h"
+#include "runtime/host_namespaces.h"
+
+#define VK_HOST_CHECK_MS 10000
+
+/* The caller sets the fields up to `namespaces`, which are borrowed, and zeroes the rest. Paths are the host's. */
+struct vk_host_check {
+    const char *root;                                       /* the host's "/" for this process */
+    const char *cli, *macos_cli, *hypervisor, *firecracker; /* each a path, or a name to find in search_path */
+    const char *search_path, *root_directory, *cni_directory;
+    const struct vk_host_namespaces_options *namespaces; /* NULL = this process is in them */
+
+    struct vk_node_condition condition;
+    char message[VK_NODE_PROBLEM_BYTES];
+    bool has_erofs; /* once true, the program is not run again */
+};
+
+/* Checks once and updates the condition. */
+CC_YIELDS void vk_host_check_run(struct vk_host_check *check);
+/* Does so every VK_HOST_CHECK_MS, until the fiber is cancelled. */
+CC_YIELDS void vk_host_check_loop(void *check);
+
+#endif

@@ -8,8 +8,8 @@
 #define DIGITS "0123456789"
 
 const char *kc_check_name(enum kc_check check) {
-    static const char *const names[KC_CHECK_COUNT] = {"crds",     "operator", "nodes",      "cli", "kubelet",
-                                                      "registry", "network",  "back-to-go", "keys"};
+    static const char *const names[KC_CHECK_COUNT] = {"crds",     "operator", "nodes",      "cli",  "kubelet",
+                                                      "registry", "network",  "back-to-go", "keys", "sandbox"};
 
     return names[check];
 }
@@ -194,6 +194,8 @@ static const struct flag flags[] = {
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
     {"keys", .offset = AT(keys)},
+    {"sandbox", .offset = AT(sandbox)},
+    {"node-pool", .offset = AT(node_pool)},
     {"back-to-go", .is_switch = true, .offset = AT(back_to_go)},
     {"client", .is_switch = true, .offset = AT(client)},
     {"kubeconfig", .offset = AT(connection.kubeconfig)},
@@ -452,6 +454,8 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
     if (arguments->keys &&
         (command != KC_DOCTOR || arguments->skip[KC_CHECK_REGISTRY] || !cc_name_is_dns1123_subdomain(arguments->keys)))
         return cc_err_set(err, CC_INVALID, "--keys belongs to doctor, takes a namespace and needs the check registry");
+    if (arguments->sandbox ? command != KC_DOCTOR : arguments->node_pool != NULL)
+        return cc_err_set(err, CC_INVALID, "--sandbox belongs to doctor, and --node-pool to --sandbox");
     if (arguments->back_to_go && command != KC_DOCTOR)
         return cc_err_set(err, CC_INVALID, "--back-to-go belongs to doctor");
     if (arguments->dry_run && command == KC_DOCTOR)

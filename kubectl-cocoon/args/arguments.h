@@ -43,8 +43,9 @@ enum kc_check {
     KC_CHECK_NETWORK,    /* not without KC_CHECK_NODES */
     KC_CHECK_BACK_TO_GO, /* only with --back-to-go */
     KC_CHECK_KEYS,       /* only with --keys */
+    KC_CHECK_SANDBOX,    /* only with --sandbox */
 };
-#define KC_CHECK_COUNT (KC_CHECK_KEYS + 1)
+#define KC_CHECK_COUNT (KC_CHECK_SANDBOX + 1)
 const char *kc_check_name(enum kc_check check);
 
 /* kubectl's flags that override the kubeconfig. */
@@ -84,13 +85,14 @@ struct kc_arguments {
     enum kc_output output;
     bool all_namespaces, all, no_headers;
     bool wait, watch, dry_run;
-    const char *field_manager; /* NULL or "" = the default */
-    bool wake;                 /* hibernate --wake */
-    bool source_is_pod;        /* snapshot: the first name is that of a pod */
-    bool direct_kubelet;       /* doctor */
-    const char *keys;          /* doctor: their namespace; NULL = not checked */
-    bool back_to_go;           /* doctor */
-    bool client;               /* version --client; the plugin has no other version to print */
+    const char *field_manager;       /* NULL or "" = the default */
+    bool wake;                       /* hibernate --wake */
+    bool source_is_pod;              /* snapshot: the first name is that of a pod */
+    bool direct_kubelet;             /* doctor */
+    const char *keys;                /* doctor: their namespace; NULL = not checked */
+    const char *sandbox, *node_pool; /* doctor: an image to boot, and where; each may be NULL */
+    bool back_to_go;                 /* doctor */
+    bool client;                     /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
     int64_t timeout_ms;         /* of --wait; always positive */
     int64_t request_timeout_ms; /* 0 = the client's own limit */

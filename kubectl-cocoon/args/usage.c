@@ -44,6 +44,8 @@ const char *kc_usage(void) {
            "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
            "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
            "      --keys NAMESPACE     doctor: also name the snapshots that are plain, or need an old or missing key\n"
+           "      --sandbox IMAGE      doctor: also boot, hibernate and resume a guest in the namespace cocoon-test\n"
+           "      --node-pool NAME     doctor: the node pool of that guest\n"
            "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"
            "\n"
            "As in kubectl:\n"

@@ -6,6 +6,7 @@
 #include "oci/registry.h"
 
 #define KC_DOCTOR_REPOSITORY "cocoon-doctor" /* below the registry's base; names of VMs begin with "vk-" */
+#define KC_DOCTOR_SANDBOX_NAMESPACE "cocoon-test"
 #define KC_DOCTOR_KUBELET_MS 10000
 
 /* Each check reports through kc_doctor_add, also its errors. */
@@ -15,6 +16,8 @@ CC_YIELDS void kc_doctor_check_operator(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_nodes(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_registry(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_network(struct kc_doctor *doctor);
+/* Creates a CocoonSet and deletes it. Each step may take --timeout. */
+CC_YIELDS void kc_doctor_check_sandbox(struct kc_doctor *doctor);
 /* One failure for each CocoonSet, of any namespace, whose guests the Go operator may not find. */
 CC_YIELDS void kc_doctor_check_back_to_go(struct kc_doctor *doctor);
 CC_YIELDS void kc_doctor_check_keys(struct kc_doctor *doctor, const struct cc_registry *registry);

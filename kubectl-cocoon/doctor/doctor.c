@@ -66,6 +66,10 @@ int kc_doctor(struct kc_app *app, struct cc_err *err) {
         return rc;
     if (!app->arguments.skip[KC_CHECK_REGISTRY])
         kc_doctor_check_registry(&doctor);
+    if (app->arguments.sandbox && kc_doctor_count(&doctor, KC_FAILED) > 0)
+        kc_doctor_add(&doctor, KC_CHECK_SANDBOX, KC_SKIPPED, NULL, "another check has failed");
+    else if (app->arguments.sandbox)
+        kc_doctor_check_sandbox(&doctor);
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "interrupted");
     for (enum kc_check check = KC_CHECK_CRDS; check < KC_CHECK_COUNT; check++) {

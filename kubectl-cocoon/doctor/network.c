@@ -48,8 +48,9 @@ static bool has(const json_t *condition, const char *field, const char *value) {
 
 static void report_node(struct kc_doctor *doctor, const char *name, const json_t *condition) {
     const char *remedy =
-        "Enforce and spec.egress need the nft program (package nftables), the kernel modules nf_tables, "
-        "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release";
+        "Enforce and spec.egress need the kernel modules nf_tables, "
+        "nf_conntrack_netlink and br_netfilter, and the ClusterRole vk-cocoon of this release; with VK_NFT_BIN, also "
+        "that program (package nftables)";
 
     if (json_is_null(condition))
         remedy = "upgrade its vk-cocoon to 0.3.0 or later";

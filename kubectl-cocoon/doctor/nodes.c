@@ -10,6 +10,7 @@
 #include "http/client.h"
 #include "http/url.h"
 #include "meta/encryption_mode.h"
+#include "meta/host_fitness.h"
 #include "meta/keys.h"
 
 #define PROBES_AT_ONCE 32
@@ -20,7 +21,7 @@ struct node {
     const char *name, *address; /* address: "" when it has no InternalIP */
     int port;
     bool is_cordoned, encrypts;
-    struct cc_condition ready, hibernate, features; /* all strings "" when absent */
+    struct cc_condition ready, hibernate, features, host; /* all strings "" when absent */
     /* The result of the kubelet probe. */
     int rc;
     struct cc_err why;
@@ -33,6 +34,7 @@ struct survey {
     struct cc_arena arena;
     struct node *first, *last;
     int count;
+    bool has_tunnel;               /* the API server is that of k3s or RKE2; read only after a probe has failed */
     struct cc_http_client *direct; /* NULL = through the API server */
 };
 
@@ -75,6 +77,7 @@ static int add_node(void *ctx, const json_t *json, struct cc_err *err) {
     node->encrypts = agent && cc_text_equal(agent, cc_json_text(cc_json_member(status, "nodeInfo"), "kubeletVersion"));
     node->ready = read_condition(status, "Ready", arena);
     node->hibernate = read_condition(status, "VMHibernateAvailable", arena);
+    node->host = read_condition(status, CC_NODE_CONDITION_HOST_READY, arena);
     node->features = read_condition(status, "CLIFeaturesAvailable", arena);
     *(survey->last ? &survey->last->next : &survey->first) = node;
     survey->last = node;
@@ -96,6 +99,17 @@ static bool has_old_cli(const struct node *node) {
 }
 
 /* Each check_* of one node returns true when it found no problem. */
+static bool check_host(struct kc_doctor *doctor, const struct node *node) {
+    bool is_unfit = cc_text_equal(node->host.status, "False");
+
+    if (!is_unfit && !cc_text_equal(node->host.reason, "Degraded"))
+        return true;
+    kc_doctor_add(doctor, KC_CHECK_NODES, is_unfit ? KC_FAILED : KC_WARNING,
+                  "correct that on the host; it is detected without a restart", "Node %s %s: %s", node->name,
+                  is_unfit ? "gets no new guests" : "may not run every guest", node->host.message);
+    return false;
+}
+
 static bool check_ready(struct kc_doctor *doctor, const struct node *node) {
     const struct cc_condition *ready = &node->ready;
     const char *remedy = "read the log of its vk-cocoon " AGENT_LOG;
@@ -105,7 +119,7 @@ static bool check_ready(struct kc_doctor *doctor, const struct node *node) {
             kc_doctor_add(doctor, KC_CHECK_NODES, KC_WARNING,
                           "after the maintenance, `kubectl uncordon` it or its host",
                           "Node %s is cordoned, so it gets no new VMs", node->name);
-        return !node->is_cordoned;
+        return check_host(doctor, node) && !node->is_cordoned;
     }
     if (has_old_cli(node))
         remedy = "install a newer cocoon CLI on the host";
@@ -187,6 +201,19 @@ CC_YIELDS static int probe_kubelet(void *arg, struct cc_err *err) {
     return 0;
 }
 
+CC_YIELDS static bool has_tunnel(struct kc_app *app) {
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    struct kc_response response;
+    struct cc_err err = {0};
+
+    if (kc_get_path(app, "/version", KC_CALL_MS, &response, &err) != 0 ||
+        cc_json_parse(response.message, strlen(response.message), KC_RESPONSE_BYTES_MAX, &json, &err) != 0)
+        return false;
+    const char *version = cc_json_text(json, "gitVersion");
+
+    return cc_text_contains(version, "+k3s") || cc_text_contains(version, "+rke2");
+}
+
 CC_YIELDS static void probe_kubelets(struct survey *survey) {
     struct cc_http_client_options options = {
         .tls = {.insecure = true}, .user_agent = "kubectl-cocoon", .proxy_url = ""};
@@ -201,6 +228,11 @@ CC_YIELDS static void probe_kubelets(struct survey *survey) {
             node->rc = rc;
     }
     cc_ignore(cc_group_wait(&group, NULL), "each probe stores its own result");
+    bool has_failure = false;
+
+    for (const struct node *node = survey->first; node; node = node->next)
+        has_failure |= node->response.status >= 500;
+    survey->has_tunnel = has_failure && !survey->direct && has_tunnel(survey->doctor->app);
     cc_http_client_free(cc_take(survey->direct));
 }
 
@@ -237,11 +269,16 @@ static const char *proxy_remedy(const struct node *node) {
         return "give kube-apiserver a --kubelet-client-certificate that chains to its --client-ca-file";
     if (cc_text_contains(response->message, "x509"))
         return "give the node a serving certificate of the CA in --kubelet-certificate-authority: node.tlsSecret or "
-               "node.servingCertificateRequest";
+               "node.servingCertificateRequest; node.approveCertificates also approves that, and EKS needs "
+               "node.hostKubeletCertificate";
     if (cc_text_contains(response->message, "lookup "))
         return "start kube-apiserver with --kubelet-preferred-address-types=InternalIP";
     if (response->status == 500 && !response->is_status)
         return "vk-cocoon needs to create TokenReviews and SubjectAccessReviews; read its log " AGENT_LOG;
+    if (node->survey->has_tunnel)
+        return "set `egress-selector-mode: disabled` on the servers of k3s or RKE2, whose tunnel knows no virtual "
+               "Node; "
+               "then let them reach node.kubeletPort";
     return "check that vk-cocoon runs, that VK_NODE_IP is the host's address, and that firewalls let the control plane "
            "reach node.kubeletPort";
 }

@@ -1,0 +1,12 @@
+/* Copies the programs from the image to the host. */
+#ifndef CH_PROGRAMS_INSTALL_H
+#define CH_PROGRAMS_INSTALL_H
+
+#include "system/host.h"
+
+/* Each directory appears whole or not at all, so it can be repeated after a crash. An installed hypervisor stays: a
+ * snapshot may not open in another version, and those in the registry are not known here. EXISTS, with nothing changed,
+ * on a host whose guests or snapshots were made with other programs. */
+CC_YIELDS CC_MUST_USE int ch_programs_install(const struct ch_host *host, struct cc_err *err);
+
+#endif

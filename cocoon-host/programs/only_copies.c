@@ -1,0 +1,97 @@
+#include "programs/only_copies.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/keys.h"
+#include "meta/vm_spec.h"
+#include "oci/http_registry.h"
+#include "oci/snapshot.h"
+#include "system/command.h"
+#include "system/guests.h"
+
+/* Fork baselines, downloads and captures, also under the short names of vk-cocoon's runtime/snapshot_names.h. The
+ * agent removes these too when no pod uses them. */
+static bool is_working_copy(const char *name) {
+    static const char *const patterns[] = {CC_FORK_PREFIX "vk-*", "vk-pulled-+([0-9a-f])", "vk-*" CC_IMPORT_SUFFIX,
+                                           "vk-*" CC_CAPTURE_SUFFIX, "V[FIC]-*"};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(patterns); i++)
+        if (fnmatch(patterns[i], name, FNM_EXTMATCH) == 0)
+            return true;
+    return false;
+}
+
+static int note_running(void *running, const json_t *item, struct cc_err *err) {
+    struct cc_object *object = NULL;
+
+    (void)err;
+    if (cc_pod_decode(item, &object, NULL) != 0)
+        return 0;
+    const struct cc_pod *pod = cc_pod_of(object);
+
+    if (cc_pod_is_managed(pod) && cc_pod_is_ready(pod) && !cc_pod_is_hibernating(pod) &&
+        !cc_object_is_deleting(&object->meta) && *cc_pod_annotation(pod, CC_KEY_VM_ID))
+        cc_json_set_bool(running, cc_pod_annotation(pod, CC_KEY_VM_NAME), true);
+    cc_object_unref(object);
+    return 0;
+}
+
+CC_YIELDS static bool is_in_registry(const struct ch_host *host, const char *name, const char *id) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_http_registry_options options = {.user_agent = "cocoon-host"};
+    const char *base = cc_text_or(getenv("OCI_REGISTRY"), "none"), *repository, *tag;
+    struct cc_http_registry *http = NULL;
+    struct cc_err err = {0};
+    bool is_there = false;
+
+    if (cc_text_is_empty(id) || cc_text_equal(base, "none") || !cc_ref_is_relative(name) ||
+        cc_registry_base_parse(base, &arena, &options.base, &err) != 0 ||
+        cc_http_registry_new(host->loop, &options, &http, &err) != 0)
+        return false;
+    struct cc_registry registry = cc_http_registry_port(http);
+
+    cc_ref_split(name, &arena, &repository, &tag);
+    for (const char *const *each = CH_WORDS(CC_TAG_HIBERNATE, tag); *each && !is_there; each++) {
+        struct cc_snapshot_identity found = {0};
+
+        is_there = cc_snapshot_identify(&registry, repository, *each, &arena, &found, &err) == 0 &&
+                   cc_text_equal(found.snapshot_id, id) &&
+                   cc_snapshot_check_blobs(&registry, repository, *each, &err) == 0;
+    }
+    cc_http_registry_free(http);
+    return is_there;
+}
+
+int ch_check_no_only_copies(const struct ch_host *host, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *cli = ch_path(host, CH_TOOLS "/bin/cocoon", &arena), *text = "";
+    struct ch_command list = {.argv = CH_WORDS(cli, "snapshot", "list", "-o", "json"), .root = host->host_root};
+    struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = ""};
+    json_t *snapshots cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *running cc_cleanup(cc_json_decref_p) = json_object();
+    int rc = ch_check_no_snapshots(host, err);
+
+    if (rc != CC_EXISTS)
+        return rc;
+    rc = ch_run(list, &arena, &text, err);
+    if (rc != 0)
+        return rc;
+    if (cc_json_parse(text, strlen(text), CH_COMMAND_BYTES_MAX, &snapshots, NULL) != 0 || !json_array_size(snapshots))
+        return cc_err_set(err, CC_EXISTS, "the CLI lists no snapshot, but %s/snapshot has files: move or delete them",
+                          host->root_directory);
+    rc = cc_kube_list(&host->kube, &pods, note_running, NULL, running, NULL, err);
+    for (size_t i = 0; rc == 0 && i < json_array_size(snapshots); i++) {
+        const json_t *snapshot = json_array_get(snapshots, i);
+        const char *name = cc_json_text_dup(snapshot, "name", &arena), *id = cc_json_text_dup(snapshot, "id", &arena);
+
+        if (!is_working_copy(name) && !(*name && cc_json_bool(running, name)) && !is_in_registry(host, name, id))
+            rc = cc_err_set(err, CC_EXISTS,
+                            "this host may have the only copy of snapshot %s: resume its guest and drain the host, or "
+                            "discard it there with `COCOON_ROOT_DIR=%s %s snapshot rm %s`",
+                            name, host->root_directory, cli, id);
+    }
+    return rc;
+}

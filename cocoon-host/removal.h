@@ -1,0 +1,13 @@
+/* Takes all that the chart has put on a node off it again. */
+#ifndef CH_REMOVAL_H
+#define CH_REMOVAL_H
+
+#include "system/host.h"
+
+#define CH_REMOVAL_WAIT_MS 120000 /* for the agent and `cocoon-host network` to end */
+
+/* EXISTS, with nothing changed, while the host has a guest or the only copy of a snapshot, or its agent runs. It can be
+ * repeated after a crash. The data of a host that the chart has not prepared is left alone. */
+CC_YIELDS CC_MUST_USE int ch_remove(const struct ch_host *host, struct cc_err *err);
+
+#endif

@@ -23,7 +23,33 @@ encryption:
   mode: "Off"
   keyNamespace: cocoon-keys   # created for the keys alone, and never deleted
 
-imagePullSecrets: []          # [{name: ...}], for both images
+imagePullSecrets: []          # [{name: ...}], for all images
+
+# A ResourceQuota for the system priority classes in both namespaces, without which GKE refuses the daemons' pods.
+priorityClassQuota: false
+
+# docs/reference/hosts.md
+hosts:
+  # Install the CLI, the hypervisor and the guests' network on each VM host, and a tunnel on every node. Each host gets a /22
+  # of the first of node.guestNetwork.cidrs. It replaces node.cocoonBinary, and is not for hosts that were prepared by hand.
+  prepare: false
+  image:                      # from `make host-image`
+    repository: localhost/cocoon/cocoon-host
+    tag: ""
+    digest: ""
+    pullPolicy: IfNotPresent
+  # On every node, and not mounted noexec on VM hosts. A removal empties it, so its name must contain `cocoon`.
+  directory: /var/lib/cocoon-host
+  mtu: 1400                   # of guests: at least 50 below that of the nodes. Snapshots resume only with their own
+  # The nodes whose pods reach guests. It must include the VM hosts and the activator's nodes.
+  nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: amd64}
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 512Mi}
+
+test:
+  # A container image with `sh`. `helm test` then boots it, runs a command, hibernates and resumes, in a namespace cocoon-test.
+  image: ""
 
 crds:
   # Bring the CRDs up to date before each upgrade, by a hook Job. Helm itself only installs them the first time. They are
@@ -98,7 +124,7 @@ node:
   namespace: cocoon-node
   # Set to false if it exists already, and label it pod-security.kubernetes.io/enforce=privileged.
   createNamespace: true
-  # Hosts with the cocoon CLI carry this label.
+  # VM hosts carry this label.
   nodeSelector: {cocoonstack.io/vm-host: "true"}
   # Dedicate hosts to VMs with this taint: their kubelet offers the same memory to other pods (examples/dedicated-hosts.yaml).
   tolerations:
@@ -160,7 +186,8 @@ node:
     allow: []                 # exceptions to metadataCIDRs and protectHost: ADDRESS[/PREFIX][:PORT]
     clusterDNS: ""            # the address of the cluster's DNS Service; guests then resolve Services
     clusterDomain: cluster.local
-    dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: its own
+    dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's
+    nxdomain: false           # a denied name gets NXDOMAIN, not REFUSED, for which musl waits until its timeout
     dnsPort: 12553            # on the host: where the agent receives the guests' queries
   # Paths of the host. rootDirectory must be the same on all of them.
   cocoonBinary: /usr/local/bin/cocoon
@@ -171,6 +198,11 @@ node:
   tlsSecret: ""
   # Request that certificate from the cluster (signer kubernetes.io/kubelet-serving). The requests need approval.
   servingCertificateRequest: false
+  # Request it, and let the operator approve each agent's request for its own host. Needs Kubernetes 1.30. The operator's
+  # account can then approve the serving certificate of any kubelet.
+  approveCertificates: false
+  # Or use the certificate and key of the host's kubelet, from this file of the host, as EKS needs.
+  hostKubeletCertificate: ""
   resources:
     requests: {cpu: 100m, memory: 64Mi}
     limits: {memory: 512Mi}

@@ -8,7 +8,7 @@
 {{- define "cocoon.guestNetwork.env" -}}
 {{- $g := .Values.node.guestNetwork | default dict -}}
 - {name: VK_GUEST_NETWORK, value: {{ include "cocoon.guestNetwork.mode" . | quote }}}
-{{- range $key, $name := dict "isolateNamespaces" "VK_GUEST_ISOLATE_NAMESPACES" "protectHost" "VK_GUEST_PROTECT_HOST" "clusterDNS" "VK_GUEST_CLUSTER_DNS" "clusterDomain" "VK_GUEST_CLUSTER_DOMAIN" "dnsPort" "VK_GUEST_DNS_PORT" }}
+{{- range $key, $name := dict "isolateNamespaces" "VK_GUEST_ISOLATE_NAMESPACES" "protectHost" "VK_GUEST_PROTECT_HOST" "clusterDNS" "VK_GUEST_CLUSTER_DNS" "clusterDomain" "VK_GUEST_CLUSTER_DOMAIN" "nxdomain" "VK_GUEST_DNS_NXDOMAIN" "dnsPort" "VK_GUEST_DNS_PORT" }}
 {{- with get $g $key }}
 - {name: {{ $name }}, value: {{ . | quote }}}
 {{- end }}

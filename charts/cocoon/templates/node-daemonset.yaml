@@ -1,4 +1,6 @@
 {{- if .Values.node.enabled }}
+{{- $prepared := "" }}
+{{- if include "cocoon.hosts.enabled" . }}{{ $prepared = .Values.hosts.directory }}{{ end }}
 {{- $n := .Values.node -}}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -49,6 +51,14 @@ spec:
             # Never onto one of the virtual Nodes themselves.
             - matchExpressions:
               - {key: type, operator: NotIn, values: [virtual-kubelet]}
+      {{- if $prepared }}
+      initContainers:
+      - name: install
+        {{- include "cocoon.hosts.container" . | nindent 8 }}
+        args: [install, "--directory={{ $prepared }}"]
+        env: {{- include "cocoon.hosts.env" . | nindent 8 }}
+        volumeMounts: {{- include "cocoon.hosts.mounts" . | nindent 8 }}
+      {{- end }}
       containers:
       - name: vk-cocoon
         image: {{ include "cocoon.image" (list $n.image .) | quote }}
@@ -75,7 +85,7 @@ spec:
         {{- if $n.peerAllowPlaintext }}
         - {name: VK_PEER_ALLOW_PLAINTEXT, value: "true"}
         {{- end }}
-        {{- if $n.servingCertificateRequest }}
+        {{- if or $n.servingCertificateRequest $n.approveCertificates }}
         - {name: VK_SERVING_CSR, value: "1"}
         {{- end }}
         - {name: VK_LOG_LEVEL, value: {{ $n.logLevel | quote }}}
@@ -105,11 +115,19 @@ spec:
         - {name: {{ $name }}, value: {{ join "," . | quote }}}
         {{- end }}
         {{- end }}
-        {{- with $n.defaultNetwork }}
+        {{- with and $prepared (eq ($n.defaultNetwork | default "auto") "auto") | empty | ternary $n.defaultNetwork "cocoon-guests" }}
         - {name: VK_DEFAULT_NETWORK, value: {{ . | quote }}}
         {{- end }}
         {{- include "cocoon.guestNetwork.env" . | nindent 8 }}
+        {{- with $prepared }}
+        - {name: VK_COCOON_BIN, value: "{{ . }}/tools/bin/cocoon"}
+        - {name: PATH, value: "{{ . }}/tools/bin:{{ . }}/hypervisor:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+        - {name: COCOON_CNI_CONF_DIR, value: "{{ . }}/cni"}
+        - {name: COCOON_CNI_BIN_DIR, value: "{{ . }}/tools/cni"}
+        - {name: COCOON_LOG_DIR, value: "{{ $n.rootDirectory }}/log"}
+        {{- else }}
         - {name: VK_COCOON_BIN, value: {{ $n.cocoonBinary | quote }}}
+        {{- end }}
         - {name: COCOON_ROOT_DIR, value: {{ $n.rootDirectory | quote }}}
         - {name: COCOON_RUN_DIR, value: "{{ $n.rootDirectory }}/run"}
         - {name: VK_STAGING_DIR, value: "{{ $n.rootDirectory }}/vk-staging"}
@@ -120,6 +138,9 @@ spec:
         {{- if $n.tlsSecret }}
         - {name: VK_TLS_CERT, value: /etc/cocoon/vk/tls/tls.crt}
         - {name: VK_TLS_KEY, value: /etc/cocoon/vk/tls/tls.key}
+        {{- else if $n.hostKubeletCertificate }}
+        - {name: VK_TLS_CERT, value: {{ $n.hostKubeletCertificate | quote }}}
+        - {name: VK_TLS_KEY, value: {{ $n.hostKubeletCertificate | quote }}}
         {{- end }}
         {{- include "cocoon.registry.env" . | nindent 8 }}
         {{- with $n.extraEnv }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -154,6 +175,9 @@ spec:
         - {name: cgroup, mountPath: /sys/fs/cgroup, readOnly: true}
         {{- if $n.tlsSecret }}
         - {name: tls, mountPath: /etc/cocoon/vk/tls, readOnly: true}
+        {{- else if $n.hostKubeletCertificate }}
+        # The whole directory, at the same path: the kubelet rotates the file as an absolute link.
+        - {name: tls, mountPath: {{ dir $n.hostKubeletCertificate | quote }}, readOnly: true}
         {{- end }}
         {{- include "cocoon.registry.mounts" . | nindent 8 }}
       volumes:
@@ -163,9 +187,16 @@ spec:
         hostPath: {path: {{ $n.networkRunDirectory }}, type: DirectoryOrCreate}
       - name: cgroup
         hostPath: {path: /sys/fs/cgroup, type: Directory}
-      {{- with $n.tlsSecret }}
+      {{- with $prepared }}
+      - name: host
+        hostPath: {path: {{ . | quote }}, type: DirectoryOrCreate}
+      {{- end }}
+      {{- if $n.tlsSecret }}
       - name: tls
-        secret: {secretName: {{ . }}}
+        secret: {secretName: {{ $n.tlsSecret }}}
+      {{- else if $n.hostKubeletCertificate }}
+      - name: tls
+        hostPath: {path: {{ dir $n.hostKubeletCertificate | quote }}, type: Directory}
       {{- end }}
       {{- include "cocoon.registry.volumes" . | nindent 6 }}
 ---

@@ -59,6 +59,16 @@ spec:
         {{- with $o.namespaceCacheMiB }}
         - --namespace-cache-mib={{ . | int }}
         {{- end }}
+        {{- if or (include "cocoon.hosts.enabled" .) .Values.node.approveCertificates }}
+        - --node-namespace={{ include "cocoon.node.namespace" . }}
+        {{- end }}
+        {{- if include "cocoon.hosts.enabled" . }}
+        - --guest-range={{ include "cocoon.hosts.range" . }}
+        - --host-labels={{ range $key, $value := .Values.node.nodeSelector }}{{ $key }}={{ $value }},{{ end }}
+        {{- end }}
+        {{- if .Values.node.approveCertificates }}
+        - --approve-certificates={{ .Values.node.namePrefix }}*{{ .Values.node.nameSuffix }}
+        {{- end }}
         env:
         - {name: OPERATOR_LOG_LEVEL, value: {{ $o.logLevel | quote }}}
         - {name: LOG_FORMAT, value: {{ $o.logFormat | quote }}}

@@ -64,6 +64,7 @@ rules:
   resources: [endpointslices]
   verbs: [get, list, watch, create, update, delete]
 # Hosts and their virtual Nodes: passes on a cordon, and sets the annotations that keep autoscalers from removing a host.
+# Taints a virtual Node whose host cannot run guests.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch, patch]

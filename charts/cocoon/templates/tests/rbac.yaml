@@ -1,5 +1,5 @@
 {{- $labels := include "cocoon.labels" . -}}
-# The account of the `helm test` pods. It can only read, and exists only while they run.
+# The account of the `helm test` pods. It exists only while they run, and writes only as sandbox.yaml allows.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

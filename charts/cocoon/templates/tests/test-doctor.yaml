@@ -32,7 +32,12 @@ spec:
     imagePullPolicy: {{ $o.image.pullPolicy }}
     command: [/usr/local/bin/kubectl-cocoon]
     # Right after an installation, the leader and the virtual Nodes may need a few more seconds.
+    {{- with (.Values.test | default dict).image }}
+    args: [doctor, "--namespace={{ $.Release.Namespace }}", --direct-kubelet, --wait, --timeout=3m,
+           {{ printf "--sandbox=%s" . | quote }}, {{ printf "--node-pool=%s" $.Values.node.pool | quote }}]
+    {{- else }}
     args: [doctor, "--namespace={{ .Release.Namespace }}", --direct-kubelet, --wait, --timeout=45s]
+    {{- end }}
     env:
     {{- include "cocoon.registry.env" . | nindent 4 }}
     {{- with $o.extraEnv }}{{ toYaml . | nindent 4 }}{{ end }}

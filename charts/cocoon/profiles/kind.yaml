@@ -1,0 +1,11 @@
+# After recommended.yaml, for kind on Linux with /dev/kvm. Not run on it.
+# registry.url must be reachable from pods, so use the registry's address in the Docker network `kind`, not localhost.
+operator:
+  replicas: 1
+  tolerations:
+  - {key: node.kubernetes.io/unschedulable, operator: Exists, effect: NoSchedule}
+activator:
+  replicas: 1
+node:
+  approveCertificates: false  # its API server does not verify kubelets
+  guestNetwork: {clusterDNS: 10.96.0.10}

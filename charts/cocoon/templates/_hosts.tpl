@@ -1,0 +1,89 @@
+{{/* `hosts` is absent after `helm upgrade --reuse-values`. */}}
+{{- define "cocoon.hosts.enabled" -}}
+{{- if (.Values.hosts | default dict).prepare }}yes{{ end -}}
+{{- end }}
+
+{{- define "cocoon.hosts.range" -}}
+{{- if not .Values.hosts.directory }}
+{{- fail "hosts.prepare needs the chart's default values: upgrade with --reset-then-reuse-values, not --reuse-values" }}
+{{- else if eq .Values.hosts.directory (clean .Values.node.rootDirectory) }}
+{{- fail "hosts.directory must differ from node.rootDirectory" }}
+{{- else if not .Values.node.enabled }}
+{{- fail "hosts.prepare needs node.enabled: hosts without the DaemonSet are prepared by hand" }}
+{{- end }}
+{{- $range := first (.Values.node.guestNetwork.cidrs | default list) | default "" }}
+{{- if not (regexMatch "^[1-9][0-9]{0,2}([.][0-9]{1,3}){3}/([89]|1[0-9]|2[0-2])$" $range) }}
+{{- fail "hosts.prepare gives each host a /22 of the first entry of node.guestNetwork.cidrs: set that to an unused IPv4 range from /8 to /22, such as 10.92.0.0/14" }}
+{{- end }}
+{{- $range -}}
+{{- end }}
+
+{{/* What the containers of cocoon-host share. */}}
+{{- define "cocoon.hosts.container" -}}
+image: {{ include "cocoon.image" (list .Values.hosts.image .) | quote }}
+imagePullPolicy: {{ .Values.hosts.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+resources: {{- toYaml .Values.hosts.resources | nindent 2 }}
+# Privileged: it writes the host's network sysctls, and runs programs in the host's root directory.
+securityContext: {privileged: true, runAsUser: 0, readOnlyRootFilesystem: true}
+{{- end }}
+
+{{- define "cocoon.hosts.env" -}}
+- {name: COCOON_ROOT_DIR, value: {{ .Values.node.rootDirectory | quote }}}
+- {name: LOG_FORMAT, value: {{ .Values.node.logFormat | quote }}}
+{{- end }}
+
+{{- define "cocoon.hosts.mounts" -}}
+- {name: host, mountPath: {{ .Values.hosts.directory | quote }}}
+- {name: root, mountPath: {{ .Values.node.rootDirectory | quote }}, mountPropagation: HostToContainer}
+{{- end }}
+
+{{/* A DaemonSet of cocoon-host, up to its list of volumes. Arguments: the root, the name, and In or NotIn for the
+     nodes with the label that asks for a removal. */}}
+{{- define "cocoon.hosts.daemonSet" -}}
+{{- $root := index . 0 }}{{ $name := index . 1 -}}
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ include "cocoon.node.namespace" $root }}
+  labels: {{- include "cocoon.labels" $root | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: {{ $name }}}
+  updateStrategy:
+    rollingUpdate: {maxUnavailable: 10%}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: {{ $name }}
+        {{- include "cocoon.labels" $root | nindent 8 }}
+    spec:
+      serviceAccountName: cocoon-host
+      {{- with $root.Values.imagePullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- with $root.Values.node.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      hostNetwork: true
+      enableServiceLinks: false
+      nodeSelector: {{- toYaml $root.Values.hosts.nodeSelector | nindent 8 }}
+      tolerations:
+      - operator: Exists
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - {key: type, operator: NotIn, values: [virtual-kubelet]}
+              - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+              - {key: cocoonstack.io/vm-host, operator: {{ index . 2 }}, values: [remove]}
+      volumes:
+      - name: host
+        hostPath: {path: {{ $root.Values.hosts.directory | quote }}, type: DirectoryOrCreate}
+      - name: root
+        hostPath: {path: {{ $root.Values.node.rootDirectory | quote }}, type: DirectoryOrCreate}
+      - name: xtables-lock
+        hostPath: {path: /run/xtables.lock, type: FileOrCreate}
+{{- end }}

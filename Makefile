@@ -315,7 +315,7 @@ real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERV
 	@hack/deps real-host
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null && hack/kube helm > /dev/null
-	@VARIANT=$(VARIANT) test/real-host/real_host.py
+	@$(if $(CHART),hack/deps image &&) VARIANT=$(VARIANT) test/real-host/$(if $(CHART),chart,real_host).py
 demo-env: ## prints the variables for a shell that talks to it: eval "$$(make -s demo-env)"
 	@python3 test/cluster/demo.py env
 demo-stop: ## ends what `make demo KEEP=1` left
@@ -380,7 +380,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_client bench_network bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_client bench_network bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
@@ -457,12 +457,16 @@ e2e: deps ## the chart on a real kubelet, with both daemons as Pods; says so whe
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build kubelet kube-proxy > /dev/null
 	@hack/kube helm > /dev/null
-	@VARIANT=$(VARIANT) python3 test/e2e/e2e.py
+	@for story in $(or $(ONLY),e2e prepared by_hand); do VARIANT=$(VARIANT) python3 test/e2e/$$story.py || exit; done
 images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/image build/images
-.PHONY: e2e images
+host-image: ## the image with which the chart prepares hosts; downloads COCOON and CLOUD_HYPERVISOR unless these are paths
+	@hack/deps image
+	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-host build/release/cocoon-launcher VARIANT=release
+	@hack/image build/images cocoon-host
+.PHONY: e2e images host-image
 
 # --- installation ------------------------------------------------------------------------------------------------------
 install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs

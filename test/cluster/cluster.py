@@ -357,6 +357,7 @@ class QemuNode(Node):
 class Cluster:
     registry_host = "127.0.0.1"
     election_flag = "--leader-elect=false"
+    operator_flags = ()
     crds = REPO / "charts/cocoon/crds"
 
     def __init__(self, directory, variant="release", nodes=1):
@@ -431,7 +432,7 @@ class Cluster:
         if env["KUBECONFIG"] == str(self.kubeconfig):
             env["KUBECONFIG"] = self.daemon_kubeconfig("cocoon-operator")
         self.operator = Daemon("cocoon-operator",
-                               [self.build / "cocoon-operator", self.election_flag,
+                               [self.build / "cocoon-operator", self.election_flag, *self.operator_flags,
                                 f"--metrics-bind-address=127.0.0.1:{self.metrics_port}",
                                 f"--health-probe-bind-address=127.0.0.1:{self.health_port}"],
                                env, self.dir / "cocoon-operator.log").start()

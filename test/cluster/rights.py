@@ -44,6 +44,6 @@ def refusals(directory):
                 daemon = entry.get("userAgent", "").split("/")[0]
                 is_refused = (entry.get("annotations", {}).get("authorization.k8s.io/decision") == "forbid"
                               or "cocoonstack.io' denied request" in entry["responseStatus"].get("message", ""))
-                if is_refused and daemon in (*DAEMONS, "cocoon-activator"):
+                if is_refused and daemon in (*DAEMONS, "cocoon-activator", "cocoon-host"):
                     found.add(f"{daemon} {entry['verb']} {entry['requestURI'].split('?')[0]}")
     return sorted(found)

@@ -33,6 +33,11 @@ def say(text):
 
 
 class Walk:
+    stages = ("install", "main_job", "the_agents_token", "examples", "upgrade_of_the_schema", "agent_restarts", "the_host_shuts_down",
+              "the_host_is_drained", "operator_restarts_amid_a_suspend",
+              "a_node_without_the_binary", "a_missing_secret", "uninstall", "install_again", "incremental_snapshots",
+              "wake_on_a_connection", "no_request_was_denied")
+
     def __init__(self, machine):
         self.machine = machine
         self.scenario = Scenario(machine, lambda text: say("  " + text), PATIENCE)
@@ -69,15 +74,19 @@ class Walk:
         return [p for p in self.machine.get("pods", "-n", namespace)["items"] if not p["metadata"].get("deletionTimestamp")
                 and p["metadata"].get("labels", {}).get("app.kubernetes.io/name") in ("cocoon-operator", "vk-cocoon")]
 
-    # --- stages -----------------------------------------------------------------------------------------------------------
-    def install(self):
-        """The first installation has an older CRD, without status.toolboxes (F28)."""
+    def write_values(self):
         m = self.machine
         self.values.write_text(json.dumps({
             "registry": {"url": m.oci_registry},
             "operator": {"image": {"repository": f"{PREFIX}/cocoon-operator", "tag": TAG},
                          "tolerations": [{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}]},
             "node": {"image": {"repository": f"{PREFIX}/vk-cocoon", "tag": TAG}, **m.nodes[0].chart_values()}}))
+
+    # --- stages -----------------------------------------------------------------------------------------------------------
+    def install(self):
+        """The first installation has an older CRD, without status.toolboxes (F28)."""
+        m = self.machine
+        self.write_values()
         old = m.dir / "old-chart"
         shutil.copytree(CHART, old)
         crd = old / "crds/cocoonsets.yaml"
@@ -323,12 +332,6 @@ class Walk:
         say(f"  {count} requests of the chart's accounts, none denied")
 
 
-STAGES = ("install", "main_job", "the_agents_token", "examples", "upgrade_of_the_schema", "agent_restarts", "the_host_shuts_down",
-          "the_host_is_drained", "operator_restarts_amid_a_suspend",
-          "a_node_without_the_binary", "a_missing_secret", "uninstall", "install_again", "incremental_snapshots",
-          "wake_on_a_connection", "no_request_was_denied")
-
-
 def start(machine):
     say("etcd, kube-apiserver, controller-manager, scheduler, registry")
     machine.start_control_plane([OPERATOR, AGENT, ACTIVATOR, *JOBS])
@@ -339,16 +342,23 @@ def start(machine):
     say("kubelet and kube-proxy")
     machine.start_kubelet()
     machine.nodes.append(VMHost(machine).start())
+    return machine
 
 
-def main():
+def run_stages(begin_story, machine_class=Machine, download=lambda: None):
+    """begin_story(machine) returns an object with a method for each stage. download() runs while there is a way out."""
+    if not os.environ.get("E2E_MACHINE"):
+        if reason := why_not():
+            print(f"e2e: skipped: {reason}\ne2e: 0 passed, 0 failed")
+            return 0
+        download()
+    enter_machine()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="cocoon-e2e-"))
-    machine = Machine(directory, os.environ.get("VARIANT") or "release")
+    machine = machine_class(directory, os.environ.get("VARIANT") or "release")
     passed = failed = 0
     try:
-        start(machine)
-        walk = Walk(machine)
-        for name in STAGES:
+        walk = begin_story(machine)
+        for name in walk.stages:
             begin = time.monotonic()
             say(name.replace("_", " "))
             getattr(walk, name)()
@@ -369,9 +379,4 @@ def main():
 
 
 if __name__ == "__main__":
-    reason = "" if os.environ.get("E2E_MACHINE") else why_not()
-    if reason:
-        print(f"e2e: skipped: {reason}\ne2e: 0 passed, 0 failed")
-        sys.exit(0)
-    enter_machine()
-    sys.exit(main())
+    sys.exit(run_stages(lambda machine: Walk(start(machine))))

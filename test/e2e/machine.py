@@ -88,6 +88,7 @@ class VMHost(Node):
 
 class Machine(Cluster):
     registry_host = ADDRESS
+    labels = "cocoonstack.io/vm-host=true"
 
     def __init__(self, directory, variant):
         super().__init__(directory, variant)
@@ -116,8 +117,8 @@ class Machine(Cluster):
         self.env["KUBE_APISERVER_FLAGS"] = (
             f"--bind-address 0.0.0.0 --advertise-address {ADDRESS} --endpoint-reconciler-type lease --allow-privileged=true "
             f"--kubelet-preferred-address-types=InternalIP --audit-policy-file={policy} --audit-log-path={self.audit} "
-            "--enable-admission-plugins=OwnerReferencesPermissionEnforcement")
-        self.env["KUBE_CONTROLLER_FLAGS"] = f"--root-ca-file={self.dir}/kube/certs/apiserver.crt"
+            "--enable-admission-plugins=OwnerReferencesPermissionEnforcement " + self.env.get("KUBE_APISERVER_FLAGS", ""))
+        self.env["KUBE_CONTROLLER_FLAGS"] = f"--root-ca-file={self.dir}/kube/certs/apiserver.crt " + self.env.get("KUBE_CONTROLLER_FLAGS", "")
         self.start_servers()
         self.kubectl("delete", "crd", "--all")  # the chart brings them
 
@@ -160,6 +161,8 @@ default_runtime_name = "runc"
 runtime_type = "io.containerd.runc.v2"
 [{plugin}.containerd.runtimes.runc.options]
 SystemdCgroup = false
+[{plugin}.registry.mirrors."{self.oci_registry.split("/")[0]}"]
+endpoint = ["{self.registry_url}"]
 [{plugin}.cni]
 bin_dir = "/usr/lib/cni"
 conf_dir = "{network}"
@@ -179,6 +182,11 @@ conf_dir = "{network}"
         out = self.dir / "images"
         env = dict(self.env, BUILD=str(self.build.relative_to(REPO)), IMAGE_TAG=tag, IMAGE_PREFIX=prefix)
         printed = subprocess.run([REPO / "hack/image", out], env=env, check=True, capture_output=True, text=True, cwd=REPO).stdout
+        self.import_images(out)
+        self.load_pause_image()
+        return printed
+
+    def load_pause_image(self):
         pause = self.dir / "pause"
         pause.mkdir()
         subprocess.run(["gcc", "-O2", "-static", "-s", "-o", pause / "pause", REPO / "test/e2e/pause.c"], check=True)
@@ -190,12 +198,14 @@ conf_dir = "{network}"
         container = call("from", "scratch")
         call("copy", "-q", container, str(pause / "pause"), "/pause")
         call("config", "--entrypoint", '["/pause"]', container)
-        call("commit", "-q", "--rm", container, f"oci-archive:{out}/pause.tar:localhost/pause:e2e")
-        for archive in sorted(out.glob("*.tar")):
-            self.ctr("image", "import", "--snapshotter", "native", archive)
-        return printed
+        call("commit", "-q", "--rm", container, f"oci-archive:{pause}/pause.tar:localhost/pause:e2e")
+        self.import_images(pause)
 
-    def start_kubelet(self):
+    def import_images(self, folder):
+        for archive in sorted(folder.glob("*.tar")):
+            self.ctr("image", "import", "--snapshotter", "native", archive)
+
+    def start_kubelet(self, *flags):
         bin_dir = subprocess.run([REPO / "hack/kube", "build", "kubelet", "kube-proxy"], check=True, capture_output=True,
                                  text=True, env=self.env).stdout.strip()
         # Without cgroupsPerQOS the code that resizes pods crashes the kubelet. From 1.35 on it cannot be turned off.
@@ -210,7 +220,7 @@ conf_dir = "{network}"
             "authorization": {"mode": "AlwaysAllow"}, "evictionHard": {"memory.available": "0%"},
             "imageGCHighThresholdPercent": 100, "nodeStatusUpdateFrequency": "5s", "maxPods": 50, "registerWithTaints": []}))
         kubelet = self.run("kubelet", f"{bin_dir}/kubelet", "--config", config, "--kubeconfig", self.kubeconfig,
-                           "--hostname-override", HOST, "--node-ip", ADDRESS, "--node-labels", "cocoonstack.io/vm-host=true",
+                           "--hostname-override", HOST, "--node-ip", ADDRESS, "--node-labels", self.labels, *flags,
                            "--root-dir", "/var/lib/kubelet", "--cert-dir", self.dir / "kubelet-certs", "--v", "2")
         self.supervisor = threading.Thread(target=self.supervise, args=(kubelet,), daemon=True)
         self.supervisor.start()

@@ -59,7 +59,7 @@ def chosen(names: list[str]) -> list[str]:
 
 
 def prepare(host: Host, cluster: ControlPlane) -> None:
-    say("preparing the host with the commands of docs/install.md")
+    say("preparing the host with the commands of docs/reference/hosts.md")
     host.write("cocoon", pathlib.Path(os.environ["COCOON"]).read_bytes())
     host.write("cloud-hypervisor-static", pathlib.Path(os.environ["CLOUD_HYPERVISOR"]).read_bytes())
     host.run(manual.host_commands())

@@ -11,7 +11,7 @@ from cluster import Daemon, Mismatch, wait
 from host_disk import ADDRESS
 
 CLUSTER_ADDRESS = "10.91.0.1"
-GUEST_SUBNET = "10.90.1.0/24"  # as in docs/install.md
+GUEST_SUBNET = "10.90.1.0/24"  # as in docs/reference/hosts.md
 GUEST_GATEWAY = "10.90.1.1"
 PATIENCE = 600
 
@@ -32,7 +32,7 @@ class Host:
         self.dir = directory
         self.qemu = None
 
-    def start(self, disk: pathlib.Path, is_emulated: bool) -> None:
+    def start(self, disk: pathlib.Path, is_emulated: bool, may_reboot: bool = False) -> None:
         (self.dir / "ssh_config").write_text(
             f'Host host\nHostName {ADDRESS}\nUser root\nIdentityFile "{disk}/key"\nIdentitiesOnly yes\nBatchMode yes\n'
             f'UserKnownHostsFile "{disk}/known_hosts"\nConnectTimeout 60\nServerAliveInterval 60\nLogLevel ERROR\n'
@@ -42,7 +42,7 @@ class Host:
         # sometimes stops taking interrupts.
         processor = "-accel tcg -smp 1 -cpu EPYC,family=18,+svm,+npt" if is_emulated else "-accel kvm -smp 2 -cpu host"
         self.qemu = Daemon("qemu", [
-            "qemu-system-x86_64", *processor.split(), "-M", "q35", "-m", "6G", "-nodefaults", "-no-reboot",
+            "qemu-system-x86_64", *processor.split(), "-M", "q35", "-m", "6G", "-nodefaults", *([] if may_reboot else ["-no-reboot"]),
             "-display", "none", "-serial", f"file:{self.dir}/console.log", "-device", "virtio-rng-pci",
             "-kernel", disk / "vmlinuz", "-initrd", disk / "initrd.img",
             "-append", "root=/dev/vda rw rootflags=noinit_itable console=ttyS0 net.ifnames=0 mitigations=off panic=1",
@@ -60,7 +60,7 @@ class Host:
             self.qemu.kill()
 
     def argv(self, script: str) -> list[str]:
-        return ["ssh", "-F", str(self.dir / "ssh_config"), "host", f"export COCOON_DNS={GUEST_GATEWAY}\n{script}"]
+        return ["ssh", "-F", str(self.dir / "ssh_config"), "host", f"export COCOON_CNI_CONF_DIR=/etc/cocoon/cni COCOON_DNS={GUEST_GATEWAY}\n{script}"]
 
     def run(self, script: str, data: bytes = b"") -> str:
         done = subprocess.run(self.argv("set -e\n" + script), input=data, capture_output=True, timeout=3 * PATIENCE, check=False)

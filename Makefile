@@ -452,7 +452,7 @@ fuzz: ## libFuzzer on every parser, FUZZ_S seconds each; ONLY=name limits it
 fuzz-build: $(if $(ONLY),$(BUILD)/fuzz/$(ONLY),$(FUZZERS))
 .PHONY: fuzz fuzz-build
 
-e2e: deps ## the chart on a real kubelet, with both daemons as Pods; says so where the machine cannot
+e2e: deps ## the chart on a real kubelet, if the machine can run one; ONLY=e2e, prepared or by_hand
 	@hack/deps e2e
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build kubelet kube-proxy > /dev/null

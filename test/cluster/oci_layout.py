@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import shutil
+import shutil
 import stat
 import subprocess
 import tarfile
@@ -88,6 +89,12 @@ def push(layout, reference):
     """To a test registry. Returns the reference."""
     copy(f"oci:{layout}:latest", f"docker://{reference}")
     return reference
+
+
+def allow_plain_pushes(folder):
+    """With that folder first on the PATH, hack/push-images accepts a test registry that is not on loopback."""
+    (folder / "skopeo").write_text(f'#!/bin/sh\nexec {shutil.which("skopeo")} "$@" --dest-tls-verify=false\n')
+    (folder / "skopeo").chmod(0o755)
 
 
 def unpack(layout, bundle):

@@ -3,6 +3,7 @@
 upgrade, a reboot and the removal. The API server verifies kubelets, and FORWARD drops by default. The CLI is cocoon-qemu.
 
 A wrapper of helm adds what only this machine needs, and one of pip keeps it offline."""
+import atexit
 import json
 import os
 import pathlib
@@ -84,12 +85,12 @@ class Story:
             values["node"]["cgroupParent"] = "pids/cocoon.slice"
             cli = self.script("cli", f'for procs in /sys/fs/cgroup/*/cgroup.procs; do echo $$ > "$procs"; done 2> /dev/null\nexec {cli} "$@"')
         (self.folder / "values.json").write_text(json.dumps(values))
-        (self.folder / "registries.conf").write_text(f'[[registry]]\nlocation = "{machine.oci_registry.split("/")[0]}"\ninsecure = true\n')
+        oci_layout.allow_plain_pushes(self.folder)
         self.script("helm", f'[ "$1" != install ] || set -- "$@" -f {self.folder}/values.json\nexec {output_of(REPO / "hack/kube", "helm")} "$@"')
         self.script("pip", f'exec {python} -m pip "$@" --no-deps --no-index --find-links {python.parents[1]}/wheels --target {self.folder}/site')
         self.script("python3", f'PYTHONPATH={self.folder}/site exec {python} "$@"')
         return dict(machine.env, PATH=f"{self.folder}:{machine.build}:{machine.env['PATH']}", REGISTRY=machine.oci_registry, HOST=HOST,
-                    COCOON=str(cli), CLOUD_HYPERVISOR="none", CONTAINERS_REGISTRIES_CONF=str(self.folder / "registries.conf"), MAKEFLAGS="")
+                    COCOON=str(cli), CLOUD_HYPERVISOR="none", MAKEFLAGS="", MAKELEVEL="")
 
     def shell(self, script):
         done = subprocess.run(["sh", "-ec", script], cwd=REPO, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -115,6 +116,8 @@ class Story:
         commands = block("README.md", "Install").replace("python:3.12", self.image).replace("\\\n", " ").splitlines()
         expect("there are at most six commands", len(commands) <= 6, True)
         expect("those of docs/install.md", block("docs/install.md", "Install"), block("README.md", "Install"))
+        for name in ("cocoon-host.tar", "values.yaml"):  # they fit only this machine
+            atexit.register((REPO / "build/images" / name).unlink, missing_ok=True)
         for command in commands:
             printed = self.shell(command)
             say(f"  {' '.join(command.split()[:3])} ...: {printed.splitlines()[-1][:100]}")

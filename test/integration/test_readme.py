@@ -63,7 +63,7 @@ def run_block(text, environment):
 
 def installation_with_kubectl(environment):
     """The README's other steps are run by images()."""
-    script = "\n".join(line.replace("HOST", "cocoon-node-1") for line in install_commands() if line.startswith("kubectl "))
+    script = "\n".join(line.replace("$HOST", "cocoon-node-1") for line in install_commands() if line.startswith("kubectl "))
     text, _, problem = run_block(script, environment)
     check("README: the kubectl commands of the installation", [problem or text] if problem or "labeled" not in text else [])
 
@@ -221,8 +221,8 @@ def images():
     check("hack/push-images refuses what is not a registry", wrong_registries())
     helm = subprocess.run([ROOT / "hack/kube", "helm"], check=True, capture_output=True, text=True).stdout.strip()
     host = f"127.0.0.1:{free_ports(1)[0]}"
-    script = "\n".join(line for line in install_commands() if not line.startswith(("kubectl ", "helm test ")))
-    script = script.replace("registry.example", host).replace("helm install ", f"{shlex.quote(helm)} template ")
+    script = "\n".join(line for line in install_commands() if not line.startswith(("kubectl ", "pip ", "python3 ")))
+    script = script.replace("helm install ", f"{shlex.quote(helm)} template ")
     with tempfile.TemporaryDirectory(prefix="cocoon-images-") as name:
         folder = pathlib.Path(name)
         (folder / "registry.yml").write_text(
@@ -230,16 +230,17 @@ def images():
         registry = Daemon("registry", ["docker-registry", "serve", folder / "registry.yml"], os.environ, folder / "registry.log").start()
         try:
             wait("the registry", 60, lambda: http_get(f"http://{host}/v2/"))
-            text, _, problem = run_block(script, dict(os.environ, VARIANT="release"))
+            text, _, problem = run_block(script, dict(os.environ, VARIANT="release", REGISTRY=f"{host}/acme", COCOON="/bin/true",
+                                                      CLOUD_HYPERVISOR="/bin/true"))
             named = sorted(set(re.findall(r'^ +image: "?([^"\s]+)', text, re.M)))
-            if not problem and [image.split("@")[0] for image in named] != [f"{host}/acme/{name}" for name in PROGRAMS]:
+            if not problem and [image.split("@")[0] for image in named] != [f"{host}/acme/{name}" for name in ("cocoon-host", *PROGRAMS)]:
                 problem = f"the chart names {named}"
             if not problem and f"{host}/acme/snapshots" not in text:
                 problem = "the chart does not name the registry for snapshots"
             check("README: build, push, render the chart", [problem] if problem else [])
             if problem:
                 return
-            for name, image in zip(PROGRAMS, named, strict=True):
+            for name, image in zip(PROGRAMS, named[1:], strict=True):
                 pull(image, folder / name)
                 check(f"{name} image: its programs start", programs_start(folder / name, PROGRAMS[name] + TOOLS.get(name, [])))
                 check(f"{name} image: licences and package records", records_are_complete(folder / name))
@@ -247,6 +248,7 @@ def images():
         finally:
             registry.kill()
             (ROOT / "build/images/values.yaml").unlink(missing_ok=True)  # it names the registry that has just ended
+            (ROOT / "build/images/cocoon-host.tar").unlink(missing_ok=True)
 
 
 def pictures_of_values():

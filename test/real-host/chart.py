@@ -19,7 +19,7 @@ from cases import SET, expect_in  # noqa: E402
 from cluster import REPO, Daemon, Mismatch, enter_namespace, wait  # noqa: E402
 from control_plane import SYSTEM, ControlPlane  # noqa: E402
 from kubelet_host import NAME  # noqa: E402
-from oci_layout import push, tar_of, write_layout  # noqa: E402
+from oci_layout import allow_plain_pushes, push, tar_of, write_layout  # noqa: E402
 from plain_images import busybox_entries  # noqa: E402
 from real_host import VARIANT, check_inputs  # noqa: E402
 from scenario import expect  # noqa: E402
@@ -46,7 +46,7 @@ class Story:
 
     def helm(self, verb, hypervisor, cli):
         """With a new image of these programs."""
-        images, env = self.dir / "images", dict(os.environ, CONTAINERS_REGISTRIES_CONF=self.dir / "registries.conf")
+        images, env = self.dir / "images", dict(os.environ, PATH=f"{self.dir}:{os.environ['PATH']}")
         output_of(REPO / "hack/image", images, "cocoon-host", env=dict(env, CLOUD_HYPERVISOR=hypervisor, COCOON=cli))
         output_of(REPO / "hack/push-images", self.cluster.oci_registry, images, env=env)
         output_of(output_of(REPO / "hack/kube", "helm"), verb, "cocoon", REPO / "charts/cocoon", "-n", SYSTEM, "--create-namespace", "--skip-crds",
@@ -80,7 +80,7 @@ class Story:
                                                 "--endpoint-reconciler-type=lease")
         cluster.env["KUBE_CONTROLLER_FLAGS"] += f" --root-ca-file={self.dir}/kube/certs/apiserver.crt --node-monitor-grace-period=10m"
         cluster.start_servers()
-        (self.dir / "registries.conf").write_text(f'[[registry]]\nlocation = "{cluster.oci_registry.split("/")[0]}"\ninsecure = true\n')
+        allow_plain_pushes(self.dir)
         self.image, pause = (push(write_layout(self.dir / name, [tar_of(busybox_entries())], {"Cmd": command}), f"{cluster.oci_registry}/{name}:1")
                              for name, command in (("server", SERVER), ("pause", ["/bin/sleep", "9999999"])))
         kubelet_host.join(self.host, pathlib.Path(output_of(REPO / "hack/kube", "build", "kubelet", "kube-proxy")), cluster.kubeconfig, pair, pause)

@@ -1,6 +1,6 @@
 """A scheduler and nodes that exist only as API writes, for benchmarks of the operator with thousands of pods.
 
-Each pod gets the writes that vk-cocoon makes for it, in the same order, and each hibernate pushes a manifest to the registry."""
+Each pod gets the writes that vk-cocoon 0.3.0 makes for it, in the same order, and each hibernate pushes a manifest to the registry."""
 import hashlib
 import http.client
 import json

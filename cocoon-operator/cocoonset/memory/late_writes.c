@@ -67,7 +67,7 @@ bool op_late_writes_are_pending(struct op_pass *pass) {
 bool op_late_copies_are_pending(struct op_pass *pass) {
     const struct cc_cocoonset *set = pass->set;
     bool uses_snapshots = !cc_text_is_empty(set->from_snapshot) || !cc_text_is_empty(set->restore_status.phase) ||
-                          set->checkpoints.interval_s > 0 || pass->snapshots.count > 0;
+                          set->checkpoints.interval_s > 0 || pass->snapshots.count > 0 || op_memory_is_restored(pass);
 
     if (!op_memory_is_on(pass) || !uses_snapshots || !op_is_in_takeover(pass))
         return op_late_writes_are_pending(pass);

@@ -15,7 +15,8 @@ CC_YIELDS void op_late_writes_end(struct op_pass *pass);
 CC_YIELDS CC_MUST_USE int op_late_writes_await(struct op_pass *pass, struct cc_err *err);
 /* A tag that is deleted now may come back. If so, another reconcile is scheduled. */
 bool op_late_writes_are_pending(struct op_pass *pass);
-/* The same, or an earlier leader may have sent the copy for a fork, a rollback or a failover, which leaves no mark. */
+/* The same, or an earlier leader may have sent the copy for a fork, a rollback, a failover or a set that was restored
+ * from a backup, which leaves no mark. */
 bool op_late_copies_are_pending(struct op_pass *pass);
 
 #endif

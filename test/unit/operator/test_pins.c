@@ -742,6 +742,19 @@ static void a_deletion_outlasts_the_copy_of_an_earlier_leader(void) {
     ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
 }
 
+static void a_deletion_outlasts_the_recovery_of_an_earlier_leader(void) {
+    record_sub_agent("earlier", hibernate(RELEASE ",'snapshotPolicy':'never'"));
+    restart();
+    t.controller->takeover_ends = cc_mono_add_ms(cc_now_mono(), CC_LATE_WRITE_MS);
+    delete_set();
+    op_passes(&t, 3);
+    push("hibernate", "1.3", "demo");
+    ck_assert_int_eq(cc_sleep_ms(CC_LATE_WRITE_MS, NULL), 0);
+    op_passes(&t, 3);
+    ck_assert_uint_eq(fake_kube_count(t.api, "cocoonsets"), 0);
+    ck_assert_uint_eq(cc_memory_registry_tag_count(t.store), 0);
+}
+
 static void a_released_set_without_a_record_finds_its_guest(void) {
     const char *digest = push("hibernate", "2.2", "demo");
     op_put_set(&t, 1, "{'suspend':true," RELEASE "}", NULL);
@@ -889,6 +902,7 @@ static void (*const cases[])(void) = {
     a_create_is_not_repeated_with_checkpoints,
     a_clean_up_outlasts_the_copy_of_an_earlier_leader,
     a_deletion_outlasts_the_copy_of_an_earlier_leader,
+    a_deletion_outlasts_the_recovery_of_an_earlier_leader,
     a_lost_pod_stops_the_clean_up_of_a_resume,
     a_late_write_does_not_outlive_its_set,
     a_slot_that_only_the_record_knows_goes_with_its_set,

@@ -97,10 +97,6 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
         cc_json_set_text(json_object_get(spec, "nodeSelector"), CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     if (pass->controller->options.requires_firewall)
         cc_pod_require_firewall(job->pod);
-    /* A static toolbox needs no VM. */
-    if (!cc_text_equal(cc_json_text(annotations_of(job->pod), CC_KEY_MANAGED), "true"))
-        cc_json_append_new(json_object_get(spec, "tolerations"),
-                           json_pack("{s:s, s:s}", "key", CC_KEY_HOST_NOT_READY, "operator", "Exists"));
 }
 
 /* A later request could come after the node has resumed the guest. A snapshot without an epoch may be of the Go node,
@@ -197,6 +193,10 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
     if (is_managed && op_late_create_is_pending(pass, item->pod_name, job->vm_name))
         return 0;
     cc_json_set_text(annotations_of(job->pod), CC_KEY_VM_NAME, job->vm_name);
+    /* A static toolbox needs no VM. */
+    if (!is_managed)
+        cc_json_append_new(cc_json_path(job->pod, "spec", "tolerations", NULL),
+                           json_pack("{s:s, s:s}", "key", CC_KEY_HOST_NOT_READY, "operator", "Exists"));
     job->is_prepared = !is_managed || !op_pass_registry(pass);
     if (!job->is_prepared)
         job->failure.code = choose_source(job, &job->failure);

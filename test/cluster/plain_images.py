@@ -40,7 +40,7 @@ def busybox_entries():
     libraries = re.findall(r"/\S+", subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout)
     applets = set(subprocess.check_output([program, "--list"], text=True).split()) - {"busybox"}
     return [entry("bin/"), entry("tmp/", mode=0o1777), entry("bin/busybox", pathlib.Path(program).read_bytes(), mode=0o755),
-            *(hard_link(f"bin/{name}", "bin/busybox") for name in sorted(applets)),
+            *(hard_link(f"bin/{name}", "bin/busybox", mode=0o755) for name in sorted(applets)),
             *(entry(path[1:], pathlib.Path(path).read_bytes(), mode=0o755) for path in libraries)]
 
 

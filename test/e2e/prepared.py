@@ -142,12 +142,13 @@ class Story:
 
     def upgrade(self):
         """To the values for GKE and EKS. The agent then serves the kubelet's certificate."""
-        pids, profiles = self.shell("pidof qemu-system-x86_64"), "charts/cocoon/profiles"
+        state = "pidof qemu-system-x86_64; kubectl get secret -n cocoon-node cocoon-host-network -o jsonpath={.data}"
+        before, profiles = self.shell(state), "charts/cocoon/profiles"
         self.shell(f"helm upgrade cocoon charts/cocoon -n cocoon-system --reset-then-reuse-values -f {profiles}/gke.yaml -f {profiles}/eks.yaml "
                    f"--set node.hostKubeletCertificate={self.pair},node.logFormat=text --wait\n"
                    "kubectl rollout status -n cocoon-node daemonset/vk-cocoon --timeout=300s")
         self.expect_kept()
-        expect("the guest's process", self.shell("pidof qemu-system-x86_64"), pids)
+        expect("the guest's process and the hosts' table", self.shell(state), before)
         expect_in("the certificate", "CN = kubelet", self.shell(f"openssl s_client -nameopt oneline -connect {ADDRESS}:10350 || true"))
 
     def reboot(self):

@@ -155,6 +155,18 @@ class Suite:
         text = helm("template", "c", CHART, "--set", "registry.url=oci://x.example/y/").stdout
         expect("both daemons and the test pod get the plain form", text.count('{name: OCI_REGISTRY, value: "x.example/y"}'), 3)
 
+    def test_profiles(self):
+        def rendered(*words, check=True):
+            return helm("template", "c", CHART, "--set=registry.url=none", *words, check=check)
+        recommended, default = f"-f{CHART}/profiles/recommended.yaml", rendered().stdout
+        expect("what the default values have of them", re.findall("cocoon-host-network|initContainers|/approval|ResourceQuota|--sandbox", default), [])
+        for overlay, part in {"k3s": "10.43.0.10", "kind": "10.96.0.10", "gke": "kind: ResourceQuota", "eks": "/var/lib/kubelet/pki"}.items():
+            text = rendered(recommended, f"-f{CHART}/profiles/{overlay}.yaml").stdout
+            expect(f"{overlay} has {part}, and the right to approve", (part in text, "/approval" in text), (True, overlay in ("k3s", "gke")))
+        for setting, part in {"node.guestNetwork.cidrs={10.92.0.0/24}": "from /8 to /22", "node.enabled=false": "by hand",
+                              "hosts.directory=/opt": "directory", "hosts.directory=/var/lib/cocoon": "must differ"}.items():
+            expect(f"the refusal of {setting} says {part}", part in rendered(recommended, f"--set={setting}", check=False).stderr, True)
+
     def test_values_turn_the_handling_of_hosts_off(self):
         def present(*settings):
             text = helm("template", "c", CHART, "--set", ",".join(("registry.url=none", *settings))).stdout

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "aio/fiber.h"
 #include "aio/io.h"
@@ -323,6 +324,9 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
                   .budget_mib = app->options.memory_budget_mib},
         .pull_budget_mib = app->options.pull_budget_mib,
         .pushes_at_once = (size_t)app->options.pushes_at_once,
+        /* The spools of any two guests fit into as much as the host has memory. */
+        .spare_push_bytes =
+            app->options.has_default_pushes ? (int64_t)sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE) : 0,
         .pulls_at_once = (size_t)app->options.pulls_at_once,
         .peer_restores_at_once = (size_t)app->options.peer_restores_at_once,
         .staging_directory = app->options.staging_directory,

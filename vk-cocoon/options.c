@@ -292,6 +292,8 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
         int rc = read_int(reader, numbers[i].name, numbers[i].fallback, 0, numbers[i].max, numbers[i].ret, err);
         if (rc)
             return rc;
+        if (numbers[i].ret == &options->pushes_at_once)
+            options->has_default_pushes = options->pushes_at_once == 0 || !*text_of(reader, numbers[i].name, "");
         if (numbers[i].zero_is_default && *numbers[i].ret == 0)
             *numbers[i].ret = numbers[i].fallback;
     }

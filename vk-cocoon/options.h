@@ -79,6 +79,7 @@ struct vk_options {
     int64_t cache_mib, cache_free_percent, local_copies_mib;
     int64_t late_write_s, pre_copy_s;
     int64_t pushes_at_once, pulls_at_once, peer_restores_at_once; /* decision 58 */
+    bool has_default_pushes;
     const char *cocoon_binary, *cocoon_macos_binary;
     const char *root_directory, *leases_path, *staging_directory, *snapshot_directory, *cgroup_parent;
     const char *control_socket;  /* NULL = off (decision 73) */

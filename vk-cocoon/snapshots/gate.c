@@ -81,7 +81,17 @@ void vk_gate_leave(struct vk_gate *gate, const char *namespace) {
     struct vk_share *share = *find(gate, namespace);
 
     cc_assert(share);
-    cc_semaphore_release(&gate->slots, 1);
+    if (gate->is_narrow && !gate->withholds_slot)
+        gate->withholds_slot = true;
+    else
+        cc_semaphore_release(&gate->slots, 1);
     cc_semaphore_release(&share->places, 1);
     vk_gate_share_unref(gate, namespace);
+}
+
+void vk_gate_set_narrow(struct vk_gate *gate, bool is_narrow) {
+    if (!is_narrow && gate->withholds_slot)
+        cc_semaphore_release(&gate->slots, 1);
+    gate->withholds_slot = is_narrow && (gate->withholds_slot || cc_semaphore_try_acquire(&gate->slots, 1));
+    gate->is_narrow = is_narrow;
 }

@@ -5,6 +5,7 @@
 
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "oci/spool.h"
 #include "snapshots/incremental.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -123,12 +124,21 @@ int vk_push_verified(struct vk_snapshots *snapshots, struct cc_snapshot_push_opt
     return rc;
 }
 
+/* One push leaves the link idle during its save, and the processors while the registry commits. */
+static struct vk_gate *push_gate(struct vk_snapshots *snapshots) {
+    if (snapshots->spare_push_bytes > 0)
+        vk_gate_set_narrow(&snapshots->push_gate,
+                           !snapshots->has_registry ||
+                               !cc_spool_has_space(snapshots->spool_directory, snapshots->spare_push_bytes));
+    return &snapshots->push_gate;
+}
+
 bool vk_snapshots_slot_try(struct vk_snapshots *snapshots, const char *namespace) {
-    return vk_gate_try_enter(&snapshots->push_gate, namespace);
+    return vk_gate_try_enter(push_gate(snapshots), namespace);
 }
 
 int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, const char *namespace, struct cc_err *err) {
-    int rc = vk_gate_enter(&snapshots->push_gate, namespace, err);
+    int rc = vk_gate_enter(push_gate(snapshots), namespace, err);
 
     if (rc != 0)
         cc_ignore(cc_err_wrap(err, "wait for the push gate"), "the code is kept");
@@ -136,11 +146,11 @@ int vk_snapshots_slot_acquire(struct vk_snapshots *snapshots, const char *namesp
 }
 
 void vk_snapshots_slot_release(struct vk_snapshots *snapshots, const char *namespace) {
-    vk_gate_leave(&snapshots->push_gate, namespace);
+    vk_gate_leave(push_gate(snapshots), namespace);
 }
 
 bool vk_snapshots_is_pushing(const struct vk_snapshots *snapshots) {
-    return snapshots->push_gate.slots.free < snapshots->push_gate.size;
+    return snapshots->push_gate.slots.free + snapshots->push_gate.withholds_slot < snapshots->push_gate.size;
 }
 
 struct vk_push_progress vk_snapshots_progress(const struct vk_snapshots *snapshots) {

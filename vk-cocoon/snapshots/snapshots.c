@@ -54,7 +54,9 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     vk_gate_init(&snapshots->pull_gate, options->pulls_at_once > 0 ? options->pulls_at_once : VK_PULLS_AT_ONCE);
     vk_gate_init(&snapshots->peer_gate,
                  options->peer_restores_at_once > 0 ? options->peer_restores_at_once : VK_PEER_RESTORES_AT_ONCE);
-    vk_gate_init(&snapshots->push_gate, options->pushes_at_once > 0 ? options->pushes_at_once : VK_PUSHES_AT_ONCE);
+    vk_gate_init(&snapshots->push_gate, (options->pushes_at_once > 0 ? options->pushes_at_once : VK_PUSHES_AT_ONCE) +
+                                            (options->spare_push_bytes > 0));
+    snapshots->spare_push_bytes = options->spare_push_bytes;
     vk_gate_init(&snapshots->prefetch_gate, 1);
     snapshots->pulls = cc_flights_new(loop);
     snapshots->images = cc_flights_new(loop);

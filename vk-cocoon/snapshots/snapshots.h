@@ -21,6 +21,7 @@ struct vk_snapshots_options {
     const char *spool_directory;        /* created 0700 and swept here (decision 70) */
     /* Of this node at once, the others wait (decision 58); 0 = the defaults below. */
     size_t pushes_at_once, pulls_at_once, peer_restores_at_once;
+    int64_t spare_push_bytes;       /* one more push may begin while the spool has so much space; 0 = never */
     struct cc_transfer_knobs knobs; /* how snapshots are written; zeroed: v1 */
     int64_t pull_budget_mib;        /* <= 0 = 2048 */
     const char *staging_directory;  /* of peer restores, which are swept here; "" or NULL = none */

@@ -86,6 +86,7 @@ START_TEST(options__rest_has_the_defaults_of_the_table) {
     ck_assert_int_eq(options.chunk_size_mib, 0);
     ck_assert_int_eq(options.transfer_concurrency, 8);
     ck_assert_int_eq(options.pushes_at_once, 1); /* decision 58 */
+    ck_assert(options.has_default_pushes);
     ck_assert_int_eq(options.pulls_at_once, 2);
     ck_assert_int_eq(options.peer_restores_at_once, 2);
     ck_assert_int_eq(options.memory_budget_mib, 9216);
@@ -275,6 +276,7 @@ START_TEST(options__malformed_numbers_are_fatal_with_their_range) {
                                &options, &err),
                      CC_OK);
     ck_assert_int_eq(options.pushes_at_once, 3);
+    ck_assert(!options.has_default_pushes);
     ck_assert_int_eq(options.pulls_at_once, 2);
     ck_assert_int_eq(options.peer_restores_at_once, 64);
     ck_assert_int_eq(options.transfer_concurrency, 8);

@@ -477,7 +477,14 @@ START_TEST(push__one_at_a_time) {
 }
 END_TEST
 
-static void two_at_once(void *arg) {
+static struct concurrency {
+    size_t asked;
+    int64_t spare_bytes;
+    size_t expected;
+} concurrencies[] = {{2, 0, 2}, {1, 1, 2}, {1, INT64_MAX, 1}};
+
+static void several_at_once(void *arg) {
+    const struct concurrency *concurrency = arg;
     struct pusher pushers[] = {{NAME, -1}, {"vk-b", -1}, {"vk-c", -1}};
     struct cc_fiber *fibers[3];
 
@@ -486,10 +493,10 @@ static void two_at_once(void *arg) {
         .registry = &registry,
         .node_name = "node-a",
         .spool_directory = spool,
-        .pushes_at_once = 2,
+        .pushes_at_once = concurrency->asked,
+        .spare_push_bytes = concurrency->spare_bytes,
     };
 
-    (void)arg;
     start(1);
     vk_snapshots_free(snapshots);
     ck_assert_int_eq(vk_snapshots_new(cc_loop_current(), &options, &snapshots, NULL), 0);
@@ -499,7 +506,7 @@ static void two_at_once(void *arg) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fibers); i++)
         fibers[i] = cc_fiber_start(cc_loop_current(), "push", push_one, &pushers[i]);
     ck_assert_int_eq(cc_sleep_ms(500, NULL), 0);
-    ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), 2);
+    ck_assert_uint_eq(fake_host_calls(host, "snapshot export"), concurrency->expected);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fibers); i++) {
         cc_fiber_join(fibers[i]);
         ck_assert_int_eq(pushers[i].rc, 0);
@@ -509,7 +516,7 @@ static void two_at_once(void *arg) {
 }
 
 START_TEST(push__as_many_at_once_as_is_asked_for) {
-    cc_test_run_virtual(two_at_once, NULL);
+    cc_test_run_virtual(several_at_once, &concurrencies[_i]);
 }
 END_TEST
 
@@ -852,7 +859,7 @@ int main(void) {
     tcase_add_test(cases, push__unreadable_registry_is_a_failure);
     tcase_add_test(cases, push__fails_when_an_accepted_manifest_lacks_a_blob);
     tcase_add_test(cases, push__one_at_a_time);
-    tcase_add_test(cases, push__as_many_at_once_as_is_asked_for);
+    tcase_add_loop_test(cases, push__as_many_at_once_as_is_asked_for, 0, CC_ARRAY_LENGTH(concurrencies));
     tcase_add_test(cases, push__cancelled_in_the_middle);
     tcase_add_test(cases, spool__is_private_and_swept);
     tcase_add_test(cases, spool__is_no_link);

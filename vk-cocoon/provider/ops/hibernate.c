@@ -203,6 +203,7 @@ static int push_and_remove(struct vk_op *op, struct cc_err *err) {
             return 0;
         return vk_op_fail(op, "HibernatePushFailed", rc);
     }
+    vk_push_slot_release(op->entry);
     if (is_cancelled(op))
         return cancel_hibernate(op, err);
     bool was_cleared = commit(op->entry);

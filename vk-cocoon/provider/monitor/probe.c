@@ -201,8 +201,12 @@ void vk_probe_start(struct vk_entry *entry) {
     if (!entry->pod || cc_object_is_deleting(&entry->pod->base.meta))
         return;
     *probe = (struct vk_probe){.active = true, .serial = serial};
-    /* Otherwise the prober makes the first probe, and the worker sets the guest up while the rules are installed. */
-    if (!awaits_rules(entry)) {
+    /* Until its setup a clone has its source's address, so the worker would wait for the probe's timeout. The end of
+     * the setup brings the probe forward. Nor does the worker wait for the network rules. */
+    if (entry->vm && entry->state.setup == VK_SETUP_PENDING && vk_clone_needs_setup(entry->pod, entry->vm)) {
+        probe->interval_ns = PROBE_MS * CC_NS_PER_MS;
+        cc_event_clear(&entry->is_probe_due);
+    } else if (!awaits_rules(entry)) {
         if (!probe_once(entry, &outcome) || probe->serial != serial)
             return;
         cc_ignore(judge(probe, &outcome), "the first result is not a flip");

@@ -6,7 +6,7 @@
 #include "provider/state/entry.h"
 
 /* Probes once, then goes on in a fiber until the pod has no VM, or until the next call. While the guest's network rules
- * are being installed, the fiber makes the first probe too. */
+ * are being installed, or its post-clone setup is pending, the fiber makes the first probe too. */
 CC_YIELDS void vk_probe_start(struct vk_entry *entry);
 /* Probes once more unless the guest counts as ready, since the last probe may be from before it had its network. */
 CC_YIELDS void vk_probe_refresh(struct vk_entry *entry);

@@ -137,7 +137,8 @@ static void hanging_agent_blocks_nothing(struct provider_bench *bench) {
 
     fake_host_fail_always(bench->host, "guest agent", (struct fake_fault){.kind = FAKE_HANG});
     start(bench, RUN_POD "," CC_KEY_AGENT_TIMEOUT "=99999999999999999999", 0);
-    expect_after(bench, 100, "creating");
+    expect_after(bench, 1100, "creating");
+    began = cc_mono_add_ms(began, 1000); /* for which the first status is deferred */
     hibernate_and_wake(bench);
     ck_assert_int_lt(cc_mono_diff_ms(cc_now_mono(), began), 1000);
     expect_after(bench, 66000, "ready");

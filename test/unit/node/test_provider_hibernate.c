@@ -891,10 +891,10 @@ END_TEST
 static void wakes_from_the_local_copy(struct provider_bench *bench) {
     make_asleep(bench, RUN_POD);
     ask_awake(bench);
-    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), fake_host_vm_id(bench->host, N));
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm clone name=" N " snapshot=" N " "), 1);
     ck_assert(fake_host_has_snapshot(bench->host, N));
     is_awake(bench);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), fake_host_vm_id(bench->host, N));
     ck_assert_ptr_nonnull(cc_memory_registry_tag(bench->store, N, "hibernate"));
     ck_assert(provider_bench_has_event(bench, "Normal Woken: cloned from " N));
     ck_assert_double_eq(provider_bench_metric(bench, metrics(bench)->wake, "ok", NULL, NULL), 1);

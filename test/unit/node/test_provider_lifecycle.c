@@ -599,7 +599,9 @@ static void body_is_uid_and_status(struct provider_bench *bench) {
     for (size_t i = 0; (patch = fake_kube_request_at(bench->server, "PATCH", "/pods/demo-0/status", i)); i++) {
         ck_assert_str_eq(patch->content_type, "application/strategic-merge-patch+json");
         ck_assert_uint_eq(json_object_size(patch->body), 2);
-        ck_assert_uint_eq(json_object_size(json_object_get(patch->body, "metadata")), 2);
+        /* The first one also names the VM. */
+        ck_assert_uint_eq(json_object_size(json_object_get(patch->body, "metadata")), i == 0 ? 3 : 2);
+        ck_assert(i > 0 || cc_json_path(patch->body, "metadata", "annotations", CC_KEY_VM_ID, NULL));
         ck_assert_ptr_nonnull(cc_json_path(patch->body, "metadata", "resourceVersion", NULL));
         ck_assert_ptr_nonnull(cc_json_path(patch->body, "metadata", "uid", NULL));
         ck_assert_ptr_nonnull(json_object_get(patch->body, "status"));

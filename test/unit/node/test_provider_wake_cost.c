@@ -28,14 +28,14 @@ static void expect_ready(struct provider_bench *bench) {
     ck_assert_str_eq(provider_bench_condition(bench, POD, "Ready"), "True");
 }
 
-/* `creating`, the VM's id, the status, `ready`. */
-static void takes_four_writes_and_one_manifest(struct provider_bench *bench) {
+/* `creating`, the status with the VM's id, `ready`. */
+static void takes_three_writes_and_one_manifest(struct provider_bench *bench) {
     hibernate(bench);
     fake_host_set_latency(bench->host, "vm clone", 100);
     fake_host_set_latency(bench->host, "guest agent", 20);
     wake(bench, 3000);
     expect_ready(bench);
-    ck_assert_uint_eq(fake_kube_requests(bench->server, NULL, "/pods/"), 4);
+    ck_assert_uint_eq(fake_kube_requests(bench->server, NULL, "/pods/"), 3);
     ck_assert_int_eq(cc_memory_registry_calls(bench->store, CC_REGISTRY_OP_COUNT), 1);
 }
 
@@ -86,6 +86,42 @@ static void probe_follows_the_setup_at_once(struct provider_bench *bench) {
     expect_ready(bench);
 }
 
+static void new_pod_takes_three_writes(struct provider_bench *bench) {
+    fake_host_set_latency(bench->host, "vm run", 100);
+    provider_bench_make(bench, POD, RUN_POD);
+    provider_bench_sleep(3000);
+    expect_ready(bench);
+    ck_assert_str_eq(provider_bench_annotation(bench, POD, CC_KEY_VM_ID), fake_host_vm_id(bench->host, N));
+    ck_assert_uint_eq(fake_kube_requests(bench->server, "PATCH", "/pods/"), 3);
+}
+
+static void id_is_written_before_a_hibernate(struct provider_bench *bench) {
+    hibernate(bench);
+    fake_host_set_latency(bench->host, "guest agent", 5000);
+    wake(bench, 100);
+    ck_assert_str_eq(provider_bench_annotation(bench, POD, CC_KEY_VM_ID), "");
+    ck_assert_int_eq(provider_bench_change(bench, POD, CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep(100);
+    int id = provider_bench_patch_position(bench, false, CC_KEY_VM_ID "\":\"");
+
+    ck_assert_int_ge(id, 0);
+    ck_assert_int_lt(id, provider_bench_patch_position(bench, false, "hibernating"));
+}
+
+static void setup_does_not_wait_for_a_probe(struct provider_bench *bench) {
+    fake_host_set_static_nics(bench->host, true);
+    fake_host_require_setup(bench->host, true);
+    hibernate(bench);
+    size_t pings = fake_host_calls(bench->host, "ping");
+
+    fake_host_set_latency(bench->host, "vm exec", 200);
+    wake(bench, 100);
+    ck_assert(fake_host_vm_lacks_setup(bench->host, N));
+    ck_assert_uint_eq(fake_host_calls(bench->host, "ping"), pings);
+    provider_bench_sleep(101);
+    expect_ready(bench);
+}
+
 static void deliver(struct provider_bench *bench, const struct cc_pod *take_pod) {
     fake_kube_forget_requests(bench->server);
     vk_provider_observe(bench->provider, take_pod);
@@ -121,10 +157,17 @@ static void status_is_repaired_after_a_restore_of_etcd(struct provider_bench *be
 }
 
 static void (*const cases[])(struct provider_bench *bench) = {
-    takes_four_writes_and_one_manifest,    slow_wake_shows_in_the_status,
-    unseen_id_is_cleared_before_the_clone, other_manifest_is_pulled,
-    other_local_copy_is_verified,          probe_follows_the_setup_at_once,
-    lagging_watch_causes_no_write,         status_is_repaired_after_a_restore_of_etcd,
+    takes_three_writes_and_one_manifest,
+    slow_wake_shows_in_the_status,
+    unseen_id_is_cleared_before_the_clone,
+    other_manifest_is_pulled,
+    other_local_copy_is_verified,
+    probe_follows_the_setup_at_once,
+    lagging_watch_causes_no_write,
+    status_is_repaired_after_a_restore_of_etcd,
+    new_pod_takes_three_writes,
+    id_is_written_before_a_hibernate,
+    setup_does_not_wait_for_a_probe,
 };
 
 START_TEST(wake_cost__holds) {

@@ -367,6 +367,7 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
         rc = look_for_suspect(op, work, err);
     if (rc != 0 || work->vm) {
         work->label = "an earlier attempt";
+        work->was_found = true;
         return rc;
     }
     if (work->path != VK_PATH_RESTORE)
@@ -446,11 +447,17 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     else
         vk_guest_set_needs_identity(entry, work->path != VK_PATH_RUN);
     /* An agent that responds at once saves the write of a status that is Running and not Ready. */
-    if (work->path == VK_PATH_RUN || work->is_restore)
+    bool may_be_quick = work->path == VK_PATH_RUN || work->is_restore;
+
+    if (may_be_quick)
         vk_refresh_defer_status(entry);
     vk_entry_bind(entry, work->vm, setup_of_new(op, work));
     vk_vm_unref(cc_take(work->vm));
-    vk_endpoint_show(entry);
+    /* Not for a guest that can need the post-clone script: after a crash, its mark says whether it does. */
+    if (may_be_quick && !work->was_found && !vk_clone_needs_setup(op->pod, entry->vm) && vk_endpoint_is_clear(entry))
+        vk_endpoint_defer(entry);
+    else
+        vk_endpoint_show(entry);
     vk_probe_start(entry);
     if (work->path == VK_PATH_RUN)
         vk_ready_begin_if_needed(op, VK_STEP_CLASSIFY, false);

@@ -355,6 +355,7 @@ int vk_op_create(struct vk_op *op, struct cc_err *err) {
     entry->published.may_be_overwritten |= *cc_pod_annotation(op->pod, CC_KEY_LIFECYCLE_STATE) != '\0';
     if (had_vm)
         return succeed(op, true);
+    vk_refresh_defer_status(entry);
     enum vk_write written = vk_phase_publish_for(entry, VK_PHASE_CREATING, reason_of_last_attempt(entry), "");
     int rc = 0;
 

@@ -23,19 +23,19 @@ static void copy_annotation(json_t *patch, const struct cc_pod *pod, const char 
     cc_patch_annotation(patch, key, cc_strmap_get(&pod->base.meta.annotations, key));
 }
 
-/* extras: further annotations as a JSON object, or NULL. */
-static int write_endpoint(struct vk_entry *entry, const void *extras, struct cc_err *err) {
+/* NULL = nothing is to be written. Otherwise the caller frees *ret_shown, which is as from describe. */
+static json_t *patch_of(struct vk_entry *entry, const json_t *extras, char **ret_shown) {
+    entry->published.defers_endpoint = false;
     if (!entry->pod || !cc_pod_is_managed(entry->pod))
-        return 0;
+        return NULL;
     const char *ip = vk_address_of(entry), *known = entry->published.endpoint;
     char *wanted cc_cleanup(cc_free_p) = describe(entry->pod, ip);
 
     if (wanted && (!entry->vm || !cc_text_equal(entry->vm->id, vk_entry_annotation(entry, CC_KEY_VM_ID))))
-        return 0; /* the id of a VM that has vanished stays until the worker has accounted for it */
+        return NULL; /* the id of a VM that has vanished stays until the worker has accounted for it */
     if (!extras && (wanted ? cc_text_equal(wanted, known) : !known))
-        return 0;
-    char *uid cc_cleanup(cc_free_p) = cc_xstrdup(entry->pod->base.meta.uid);
-    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(uid);
+        return NULL;
+    json_t *patch = cc_patch_annotations(entry->pod->base.meta.uid);
 
     copy_annotation(patch, entry->pod, CC_KEY_VM_ID);
     /* An unknown address is written as the empty string, so that an old one does not stay. */
@@ -47,11 +47,40 @@ static int write_endpoint(struct vk_entry *entry, const void *extras, struct cc_
         copy_annotation(patch, entry->pod, CC_KEY_VNC_PORT);
     if (extras)
         json_object_update(cc_json_path(patch, "metadata", "annotations", NULL), (json_t *)extras);
-    int rc = vk_patch_pod(entry, NULL, patch, NULL, err);
+    *ret_shown = cc_take(wanted);
+    return patch;
+}
 
-    if (vk_entry_is(entry, uid))
-        vk_text_replace(&entry->published.endpoint, rc == 0 ? wanted : "");
+CC_YIELDS static int send_patch(struct vk_entry *entry, const char *subresource, const json_t *patch, const char *shown,
+                                json_t **ret_pod, struct cc_err *err) {
+    char *uid cc_cleanup(cc_free_p) = cc_xstrdup(entry->pod->base.meta.uid);
+    int rc = vk_patch_pod(entry, subresource, patch, ret_pod, err);
+
+    if (vk_entry_is(entry, uid)) {
+        vk_text_replace(&entry->published.endpoint, rc == 0 ? shown : "");
+        /* The next attempt at the status must carry the id too. */
+        entry->published.defers_endpoint |= rc != 0 && subresource;
+    }
     return rc;
+}
+
+/* extras: further annotations as a JSON object, or NULL. */
+static int write_endpoint(struct vk_entry *entry, const void *extras, struct cc_err *err) {
+    char *shown cc_cleanup(cc_free_p) = NULL;
+    json_t *patch cc_cleanup(cc_json_decref_p) = patch_of(entry, extras, &shown);
+
+    return patch ? send_patch(entry, NULL, patch, shown, NULL, err) : 0;
+}
+
+int vk_endpoint_patch_status(struct vk_entry *entry, json_t *body, json_t **ret_pod, struct cc_err *err) {
+    char *shown cc_cleanup(cc_free_p) = NULL;
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        entry->published.defers_endpoint ? patch_of(entry, NULL, &shown) : NULL;
+
+    if (!patch)
+        return vk_patch_pod(entry, "status", body, ret_pod, err);
+    json_object_update(body, patch);
+    return send_patch(entry, "status", body, shown, ret_pod, err);
 }
 
 static bool publish(struct vk_entry *entry, const json_t *extras) {
@@ -62,18 +91,32 @@ void vk_endpoint_sync(struct vk_entry *entry) {
     publish(entry, NULL);
 }
 
-void vk_endpoint_show(struct vk_entry *entry) {
+static void annotate(struct vk_entry *entry) {
     char port[16];
 
-    if (!cc_pod_is_managed(entry->pod))
-        return;
     snprintf(port, sizeof port, "%d", entry->vnc_port);
     vk_entry_annotate(entry, CC_KEY_VM_ID, entry->vm->id);
     vk_entry_annotate(entry, CC_KEY_IP, vk_address_of(entry));
     vk_entry_annotate(entry, CC_KEY_POST_CLONE_STATE, vk_setup_mark(entry->state.setup));
     if (vk_vm_is_macos(entry->vm))
         vk_entry_annotate(entry, CC_KEY_VNC_PORT, entry->vnc_port != 0 ? port : NULL);
+}
+
+void vk_endpoint_show(struct vk_entry *entry) {
+    if (!cc_pod_is_managed(entry->pod))
+        return;
+    annotate(entry);
     publish(entry, NULL);
+}
+
+void vk_endpoint_defer(struct vk_entry *entry) {
+    annotate(entry);
+    entry->published.defers_endpoint = true;
+}
+
+void vk_endpoint_end_deferral(struct vk_entry *entry) {
+    if (entry->published.defers_endpoint)
+        publish(entry, NULL);
 }
 
 static const char *const cleared_keys[] = {CC_KEY_VM_ID, CC_KEY_IP, CC_KEY_POST_CLONE_STATE};

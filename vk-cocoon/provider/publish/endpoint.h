@@ -8,9 +8,17 @@
 
 /* Writes what differs from the last write, a lease that has moved for example. */
 CC_YIELDS void vk_endpoint_sync(struct vk_entry *entry);
+/* As vk_patch_pod for the status. A deferred endpoint is added to the body. */
+CC_YIELDS CC_MUST_USE int vk_endpoint_patch_status(struct vk_entry *entry, json_t *body, json_t **ret_pod,
+                                                   struct cc_err *err);
+/* Writes an endpoint that is still deferred. */
+CC_YIELDS void vk_endpoint_end_deferral(struct vk_entry *entry);
 
 /* The rest is for the worker. */
 CC_YIELDS void vk_endpoint_show(struct vk_entry *entry);
+/* As vk_endpoint_show, after vk_refresh_defer_status, for a managed pod that shows no VM: the write becomes part of the
+ * next status. Until then the pod looks as it does during the CLI's call, so no other phase or operation may begin. */
+void vk_endpoint_defer(struct vk_entry *entry);
 /* Removes id, address and mark. False when that is not known to have been written. */
 CC_YIELDS bool vk_endpoint_clear(struct vk_entry *entry);
 /* Notes whether the response to a lifecycle write has any of the three. pod NULL = it was not read. */

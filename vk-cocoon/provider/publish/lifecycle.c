@@ -94,6 +94,8 @@ enum vk_write vk_lifecycle_flush(struct vk_entry *entry) {
     if (lacks_ready_status(entry) &&
         vk_publish(entry, "status before ready", VK_WRITE_ATTEMPTS, write_ready_status, NULL) != 0)
         return VK_WRITE_FAILED;
+    if (entry->state.phase != VK_PHASE_CREATING)
+        vk_endpoint_end_deferral(entry);
     if (vk_lifecycle_is_pending(entry))
         cc_ignore(vk_publish(entry, "lifecycle state", VK_WRITE_ATTEMPTS, write_intent, NULL), "it stays pending");
     return vk_lifecycle_is_pending(entry) ? VK_WRITE_FAILED : entry->published.result;

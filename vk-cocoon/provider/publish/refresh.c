@@ -17,11 +17,13 @@
 /* Bits of published.refresh. */
 enum { RUNNING = 1, STATUS = 2, PENDING_ANNOTATIONS = 4 };
 
-static int write_status_if_due(struct vk_entry *entry, const void *unused, struct cc_err *err) {
-    bool is_deferred = entry->state.phase == VK_PHASE_CREATING &&
-                       cc_mono_is_before(cc_now_mono(), entry->published.status_deferred_until);
+static bool is_deferred(const struct vk_entry *entry) {
+    return entry->state.phase == VK_PHASE_CREATING &&
+           cc_mono_is_before(cc_now_mono(), entry->published.status_deferred_until);
+}
 
-    return is_deferred ? 0 : vk_status_write(entry, unused, err);
+static int write_status_if_due(struct vk_entry *entry, const void *unused, struct cc_err *err) {
+    return is_deferred(entry) ? 0 : vk_status_write(entry, unused, err);
 }
 
 static void refresh_once(struct vk_entry *entry) {
@@ -34,10 +36,13 @@ static void refresh_once(struct vk_entry *entry) {
         vk_env_annotation_flush(entry);
         vk_lifecycle_flush(entry);
     }
-    vk_endpoint_sync(entry);
+    if (!published->defers_endpoint)
+        vk_endpoint_sync(entry);
     /* The drift pass repeats a failed write, so only the first failure is logged. */
     published->status_failed =
         vk_publish(entry, published->status_failed ? NULL : "status", 1, write_status_if_due, NULL) != 0;
+    if (!is_deferred(entry))
+        vk_endpoint_end_deferral(entry);
 }
 
 static void run(void *argument) {

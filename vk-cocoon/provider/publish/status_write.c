@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "provider/host/address.h"
+#include "provider/publish/endpoint.h"
 #include "provider/publish/enforcement.h"
 #include "provider/publish/patch.h"
 #include "provider/publish/status.h"
@@ -79,7 +80,7 @@ static int write_once(struct vk_entry *entry, bool is_forced, struct cc_err *err
     body = vk_status_patch(&status, entry->pod->base.meta.uid, stored_pod(entry), node_ip);
     if (enforcement)
         cc_json_append_new(cc_json_path(body, "status", "conditions", NULL), enforcement);
-    int rc = vk_patch_pod(entry, "status", body, &response, err);
+    int rc = vk_endpoint_patch_status(entry, body, &response, err);
 
     if (rc == 0 && response && cc_pod_decode(response, &newest, NULL) == 0)
         note_response(entry, cc_pod_of(newest));

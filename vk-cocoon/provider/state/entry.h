@@ -71,6 +71,7 @@ struct vk_published {
     struct cc_mutex lock;  /* held for each write, so that the last to arrive is the last that was true */
     uint64_t serial;       /* of the intent that needs no further write */
     enum vk_write result;  /* of that one */
+    bool defers_endpoint;  /* vk_endpoint_defer */
     uint64_t ready_serial; /* of the `ready` whose status is written */
     char *progress;        /* replaces the message of intent progress_serial */
     uint64_t progress_serial;

@@ -119,6 +119,7 @@ void vk_entry_untrack(struct vk_entry *entry) {
     entry->activity.is_idle = entry->activity.is_wanted = false;
     entry->probe = (struct vk_probe){.serial = entry->probe.serial + 1};
     vk_text_replace(&entry->published.endpoint, NULL);
+    entry->published.defers_endpoint = false;
     cc_pod_unref(cc_take(entry->published.unwatched));
     entry->published.pending_reports = 0;
     entry->environment_delay_ms = 0;

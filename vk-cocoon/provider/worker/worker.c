@@ -19,6 +19,7 @@
 #include "provider/ops/recover.h"
 #include "provider/ops/shutdown.h"
 #include "provider/ops/wake.h"
+#include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
 #include "provider/publish/lifecycle.h"
 #include "provider/publish/refresh.h"
@@ -118,6 +119,8 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
     op.origin = event == VK_ON_CREATE ? "create" : "update";
     cc_vm_spec_parse(&op.pod->base.meta.annotations, &op.spec);
     entry->inbox.action = action;
+    if (action != VK_ACTION_SET_UP && action != VK_ACTION_ECHO)
+        vk_endpoint_end_deferral(entry);
     int rc = actions[action].run(&op, err);
 
     /* The push queue points to the entry, so a place in it must not outlast the hibernate that waits there. */

@@ -380,7 +380,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_wake bench_claims bench_client bench_network bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_hibernates bench_claims bench_client bench_network bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release

@@ -1,7 +1,7 @@
 """make bench-cost: CPU, API requests and memory of this build beside the previous release, and the cost of a set in a small and in a
 large namespace. Each operator has an API server of its own, with the CRDs and admission policies of its release.
 
-BENCH_COST_PARTS=operator,node,scale selects; BENCH_COST_SETS=100 is the number of sets of `operator`; BENCH_COST_SIZES=20,200,2000
+BENCH_COST_PARTS=operator,node,unhashed,scale selects; BENCH_COST_SETS=100 is the number of sets of `operator`; BENCH_COST_SIZES=20,200,2000
 are those of `scale`, which compares the last two; BENCH_COST_ROUNDS=5 of each build give a median; BENCH_PROFILE=folder records
 this build with perf."""
 import collections
@@ -21,6 +21,7 @@ from api import Api
 from bench import cpu_ms, in_turns, memory, previous_release, requests_by_verb, row
 from bench_burst import is_ready, manifest as bare_pod
 from cluster import IMAGE, REPO, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
+from contenders import ratio_rows, spread_row
 from played_nodes import PODS, SET, PlayedNodes, follow
 from release_cluster import THIS_BUILD, ReleaseCluster
 from server_cost import server_cost
@@ -29,7 +30,7 @@ SETS_PATH = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 STEPS = ("create", "suspend", "unsuspend", "delete")
 VMS_OF_A_SET, NODE_PODS, STARTS, WARM_UP_SETS = 3, 30, 7, 5
 SETS = int(os.environ.get("BENCH_COST_SETS", "100"))
-PARTS = os.environ.get("BENCH_COST_PARTS", "operator,node,scale").split(",")
+PARTS = os.environ.get("BENCH_COST_PARTS", "operator,node,unhashed,scale").split(",")
 SIZES = [int(size) for size in os.environ.get("BENCH_COST_SIZES", "20,200,2000").split(",")]
 ROUNDS = int(os.environ.get("BENCH_COST_ROUNDS", "5"))
 MAX_GROWTH = 1.1  # of CPU and memory, from one release to the next
@@ -179,11 +180,11 @@ class Nodes:
 
 
 def in_turn(previous, measure):
-    """Medians of (previous release, this build). Which of them goes first alternates."""
+    """{figure: its rounds} of (previous release, this build). Which of them goes first alternates."""
     results = {previous: [], THIS_BUILD: []}
     for folder in in_turns(ROUNDS, results):
         results[folder].append(measure(folder))
-    return [{key: statistics.median(run[key] for run in runs) for key in runs[0]} for runs in results.values()]
+    return [{key: [run[key] for run in runs] for key in runs[0]} for runs in results.values()]
 
 
 def ratio(what, before, after, key, unit, bar=None):
@@ -215,15 +216,13 @@ def compare_operators(previous, present):
         row(f"operator, registry requests for a VM, {step} (before: {before[f'{step} registry']:.3g})", after[f"{step} registry"], "", bar)
 
 
-def compare_nodes(nodes, previous):
-    before, after = in_turn(previous, lambda folder: nodes.measure(folder, True))
-    ratio("vk-cocoon, CPU for a pod", before, after, "cpu", "ms", MAX_GROWTH)
-    row(f"vk-cocoon, API requests for a pod (before: {before['requests']:.3g})", after["requests"], "", 6)
-    ratio("vk-cocoon, CPU of a start", before, after, "start", "ms", MAX_GROWTH)
-    ratio("vk-cocoon, peak memory", before, after, "memory", "MiB", MAX_GROWTH)
-    before, after = in_turn(previous, lambda folder: nodes.measure(folder, False))
-    ratio("vk-cocoon, CPU for a pod whose VM name has no hash", before, after, "cpu", "ms", MAX_GROWTH)
-    row(f"vk-cocoon, API requests for such a pod (before: {before['requests']:.3g})", after["requests"], "", 6)
+def compare_nodes(nodes, previous, is_hashed):
+    before, after = in_turn(previous, lambda folder: nodes.measure(folder, is_hashed))
+    pod = "a pod" if is_hashed else "a VM name without a hash"
+    spread_row(f"vk-cocoon, requests for {pod}", after["requests"], "", 5 if is_hashed else 6)
+    spread_row("  0.3.0", before["requests"], "")
+    for what, key, unit in ((f"CPU for {pod}", "cpu", "ms"), ("CPU of a start", "start", "ms"), ("peak memory", "memory", "MiB")):
+        ratio_rows(f"vk-cocoon, {what}", before[key], after[key], unit, MAX_GROWTH)
 
 
 def compare_sizes(operators):
@@ -259,9 +258,11 @@ def servers(folder):
 def main():
     previous = previous_release()
     try:
-        if "node" in PARTS:  # without the policies, which refuse a pod that belongs to no set
+        if node_parts := [part for part in PARTS if part in ("node", "unhashed")]:  # without the policies, which refuse a pod that belongs to no set
             with servers(THIS_BUILD) as cluster:
-                compare_nodes(Nodes(cluster), previous)
+                nodes = Nodes(cluster)
+                for part in node_parts:
+                    compare_nodes(nodes, previous, part == "node")
         if "operator" in PARTS:
             with servers(previous) as old, servers(THIS_BUILD) as new:
                 compare_operators(Operators(old), Operators(new))

@@ -1,40 +1,37 @@
-"""make bench, waking on a connection: the time to the first byte beside 0.2.0, and what 1,000
-idle-suspended sets cost with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets."""
+"""make bench, waking on a connection: the time to the first byte beside 0.3.0, and what 1,000 idle-suspended sets cost
+with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets; BENCH_TRACE=1 prints each wake's requests."""
 import concurrent.futures
 import contextlib
 import hashlib
 import json
 import os
+import statistics
 import sys
 import tempfile
 import time
 
-import bench
 from activators import SYSTEM, ActivatorCluster, endpoints_of, send_request, slices_path
-from bench import idle, in_turns, memory, previous_release, row
-from bench_scale import SET_PATH, percentile
+from bench import idle, memory, row
+from bench_scale import SET_PATH
 from cases import cocoonset
-from cluster import REPO, Mismatch, Node, enter_namespace, wait
+from cluster import Mismatch, enter_namespace, wait
+from contenders import ENFORCE, ROUNDS, both_builds, finish, ratio_rows, spread_row
 from played_nodes import PODS, STARTED, PlayedNodes, follow
+from timeline import Timeline
 
-WAKE_SETS = int(os.environ.get("BENCH_WAKE_SETS", "50"))
+WAKE_SETS = int(os.environ.get("BENCH_WAKE_SETS", "15"))
 IDLE_SETS = int(os.environ.get("BENCH_IDLE_SETS", "1000"))
 MODEL = "idle-model"
+MODES = ("off", "enforce")
+GATE_SECONDS = 3.1  # the gate has opened by then, so that each wake has to close it
 
 
 class BenchCluster(ActivatorCluster):
     """Only the API server: no controller removes the pods of the played nodes."""
 
-    def __init__(self, number, release=None):
+    def __init__(self):
         super().__init__(tempfile.mkdtemp(prefix="cocoon-wake-"))
-        self.number, self.activator_subnet = number, f"10.98.{number}"
         self.env.update(KUBE_PARTS="apiserver", KUBE_APISERVER_FLAGS="--disable-admission-plugins=ServiceAccount")
-        if release:
-            programs = (release / "cocoon-operator", release / "vk-cocoon", self.build / "cocoon-sim")
-            self.crds, self.build = release / "crds", self.dir / "bin"
-            self.build.mkdir()
-            for program in programs:
-                (self.build / program.name).symlink_to(program)
 
     @contextlib.contextmanager
     def running(self):
@@ -63,76 +60,62 @@ class IdleNodes(PlayedNodes):
         self.annotate(pod, activity=f"idle {STARTED} {stored['metadata']['annotations']['vm.cocoonstack.io/id']}")
 
 
-def create_idle_sets(cluster, names):
+def create_idle_sets(cluster, names, pool_of=lambda name: "default"):
     """Returns when they are all suspended."""
     phases = {}
     follow(cluster.api, SET_PATH, lambda _, found: phases.update({found["metadata"]["name"]: found.get("status", {}).get("phase")}))
     for name in names:
-        cluster.api.must("POST", SET_PATH, cocoonset(name, idle={"suspendAfter": "10s"},
+        cluster.api.must("POST", SET_PATH, cocoonset(name, nodePool=pool_of(name), idle={"suspendAfter": "10s"},
                                                      service={"ports": [{"port": 80, "targetPort": 8080}]}))
     wait(f"{len(names)} sets are suspended", 600, lambda: all(phases.get(name) == "Suspended" for name in names), 0.5)
 
 
 class Wakes:
-    """Idle sets on one node, woken one after the other."""
+    """Idle sets on a node without rules, and on one that enforces the baseline and a policy."""
 
     def __init__(self, cluster):
-        self.api, self.node, self.times = cluster.api, Node(cluster, cluster.number), cluster.dir / "cli-times"
-        self.totals, self.calls = [], []
-        self.node.vk.env["COCOON_SIM_TIMES"] = str(self.times)
-        cluster.nodes.append(self.node.start())
-        wait(f"node {self.node.name} Ready", 30, lambda: cluster.node_is_ready(self.node.name))
-        follow(self.api, PODS, self.bind)
-        create_idle_sets(cluster, [f"wake-{number}" for number in range(WAKE_SETS)])
+        self.cluster, self.api, self.times = cluster, cluster.api, cluster.dir / "cli-times"
+        self.api.must("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {"metadata": {"name": "web"}, "spec": {
+            "podSelector": {}, "ingress": [{"ports": [{"port": 8080}]}], "egress": [{"ports": [{"port": 443}]}]}})
+        for mode in MODES:
+            cluster.add_node(VK_NODE_POOL=mode, COCOON_SIM_TIMES=str(self.times), **(ENFORCE if mode == "enforce" else {}))
+        create_idle_sets(cluster, [f"{mode}-{number}" for mode in MODES for number in range(WAKE_SETS)], lambda name: name.split("-")[0])
 
-    def bind(self, kind, pod):
-        if kind == "ADDED" and pod["metadata"]["name"].startswith("wake-"):
-            self.api.must("POST", f"{PODS}/{pod['metadata']['name']}/binding", {
-                "metadata": {"name": pod["metadata"]["name"]}, "target": {"kind": "Node", "name": self.node.name}})
-
-    def wake_next(self):
-        name = f"wake-{len(self.totals)}"
+    def added_ms(self, name):
+        """From the connection to the first byte, without the CLI's clone."""
         endpoint = endpoints_of(self.api.must("GET", f"{slices_path('default')}/{name}-cocoon"))[0]
         self.times.write_text("")
-        begin = time.monotonic()
+        begin = time.time()
         with send_request(endpoint) as connection:
             if connection.recv(1) != b"H":
                 raise Mismatch(f"{name}: no response")
-            self.totals.append((time.monotonic() - begin) * 1000)
-            self.calls.append([line.split() for line in self.times.read_text().splitlines()])
-        if sum(verb == "vm.clone" for verb, _ in self.calls[-1]) != 1:
-            raise Mismatch(f"{name}: not one clone, but {self.calls[-1]}")
+            end, calls = time.time(), [line.split() for line in self.times.read_text().splitlines()]
+        clones = [float(ms) for verb, ms in calls if verb == "vm.clone"]
+        if len(clones) != 1:
+            raise Mismatch(f"{name}: not one clone, but {calls}")
         # Or it would go idle again during a later measurement.
         self.api.merge(f"{SET_PATH}/{name}", {"spec": {"idle": None}})
-        time.sleep(0.15)
-
-    def cli_ms(self, is_clone):
-        return [sum(float(ms) for verb, ms in calls if (verb == "vm.clone") == is_clone) for calls in self.calls]
-
-    def added_ms(self, share):
-        return percentile([total - clone for total, clone in zip(self.totals, self.cli_ms(True), strict=True)], share)
-
-    def remove(self):
-        self.api.must("DELETE", SET_PATH)
-        wait("the sets are gone", 120, lambda: not self.api.must("GET", SET_PATH)["items"], 0.5)
-        self.node.vk.stop()
+        if os.environ.get("BENCH_TRACE"):
+            Timeline(self.cluster).show(f"{self.cluster.build}: {name}: {calls}", begin, end)
+        return (end - begin) * 1000 - clones[0]
 
 
-def first_bytes(cluster):
-    """0.2.0 has a cluster of its own, so that the two can alternate wake by wake."""
-    with BenchCluster(2, previous_release("0.2.0")).running() as previous, concurrent.futures.ThreadPoolExecutor() as pool:
-        before, after = pool.map(Wakes, (previous, cluster))
-        for wakes in in_turns(WAKE_SETS, (before, after)):
-            wakes.wake_next()
-    row(f"{WAKE_SETS} wakes from the local copy: load average meanwhile", os.getloadavg()[0], "")
-    for name, wakes, bars in (("0.2.0", before, (None, None)), ("this build", after, (150, 500))):
-        row(f"{name}: the CLI's clone: median", percentile(wakes.cli_ms(True), 0.5), "ms")
-        row("  connection to first byte, without the clone: median", wakes.added_ms(0.5), "ms", bars[0])
-        row("  the same: p99", wakes.added_ms(0.99), "ms", bars[1])
-        row("  of that in other calls of the CLI: median", percentile(wakes.cli_ms(False), 0.5), "ms")
-    row("time added to a wake, against 0.2.0", after.added_ms(0.5) / before.added_ms(0.5), "ratio", 0.4)
-    if IDLE_SETS:
-        after.remove()
+def first_bytes():
+    """A round's figure is the median of its share of the wakes."""
+    with both_builds(Wakes) as both:
+        times = {(contender, mode): [] for contender in both for mode in MODES}
+        for number in range(WAKE_SETS):
+            for (contender, mode), found in times.items():
+                time.sleep(GATE_SECONDS / len(times))
+                found.append(contender.call("added_ms", f"{mode}-{number}"))
+    count = min(ROUNDS, WAKE_SETS)
+    old_off, old, new_off, new = ([statistics.median(found[WAKE_SETS * number // count:WAKE_SETS * (number + 1) // count])
+                                   for number in range(count)] for found in times.values())
+    ratio_rows("added to a wake in Enforce", old, new, "ms", 0.5)
+    row("  this build's slowest", max(times[both[1], "enforce"]), "ms", 500)
+    ratio_rows("added to a wake in Off", old_off, new_off, "ms")
+    spread_row("the firewall: Enforce less Off", [a - b for a, b in zip(new, new_off, strict=True)], "ms", 15)
+    spread_row("  0.3.0", [a - b for a, b in zip(old, old_off, strict=True)], "ms")
 
 
 def vm_name(set_name):
@@ -177,16 +160,14 @@ def idle_sets(cluster):
 
 def main():
     try:
-        with BenchCluster(1).running() as cluster:
-            if WAKE_SETS:
-                first_bytes(cluster)
-            if IDLE_SETS:
+        if WAKE_SETS:
+            first_bytes()
+        if IDLE_SETS:
+            with BenchCluster().running() as cluster:
                 idle_sets(cluster)
     except Mismatch as mismatch:
         sys.exit(f"MISMATCH: {mismatch}")
-    (REPO / "build/bench_wake.json").write_text(json.dumps(bench.rows))
-    print(f"bench_wake: {bench.missed} bars missed")
-    sys.exit(int(bench.missed > 0))
+    finish("bench_wake")
 
 
 if __name__ == "__main__":

@@ -15,7 +15,8 @@
 
 #define LOCK_POLL_MS 250
 /* By name, because an administrator may have chosen a directory that holds other files too. */
-#define DATA "{run,log,oci,cloudimg,cloudhypervisor,firecracker,qemu,cni,snapshot.removed,vk-staging,vk-cocoon*}"
+#define DATA                                                                                                           \
+    "{run,log,metering,oci,cloudimg,cloudhypervisor,firecracker,qemu,cni,snapshot.removed,vk-staging,vk-cocoon*}"
 /* The hypervisor goes last: it marks the data as the chart's. */
 #define PROGRAMS "{" CH_CNI "," CH_SPARE_TOOLS "," CH_TOOLS "," CH_HYPERVISOR "}"
 
@@ -42,11 +43,18 @@ static int remove_matches(const char *directory, const char *pattern, struct cc_
 static int remove_data(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
     const char *snapshots = cc_arena_printf(arena, "%s/snapshot", host->root_directory);
     const char *removed = cc_arena_printf(arena, "%s.removed", snapshots);
+    struct cc_strlist unknown = {0};
     int rc = ch_remove_tree(removed, err);
 
     if (rc == 0 && rename(snapshots, removed) != 0 && errno != ENOENT)
         rc = cc_err_errno(err, errno, "rename %s", snapshots);
-    return rc != 0 ? rc : remove_matches(host->root_directory, DATA, err);
+    if (rc == 0)
+        rc = remove_matches(host->root_directory, DATA, err);
+    if (rc == 0)
+        rc = ch_find(host->root_directory, "*", arena, &unknown, err);
+    for (size_t i = 0; i < unknown.count; i++)
+        cc_log_warn("kept, because it is not known as the CLI's; if it is, delete it", CC_KV("path", unknown.items[i]));
+    return rc;
 }
 
 /* The agent's lock keeps new guests and snapshots away until the caller closes *ret_lock. */

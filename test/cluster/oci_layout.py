@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import shutil
-import shutil
 import stat
 import subprocess
 import tarfile

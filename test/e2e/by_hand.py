@@ -32,9 +32,10 @@ class Story(Walk):
         self.machine.import_images(out)
 
     def set_up(self):
+        """Without the table that belongs to the new agent's process."""
         host = self.machine.nodes[0]
         return subprocess.check_output(f"ip -br -4 address; ip -4 rule; ip -4 route show table all; bridge link | grep {host.bridge}; "
-                                       "iptables -S FORWARD; iptables -S INPUT; nft list tables | sort; "
+                                       "iptables -S FORWARD; iptables -S INPUT; nft list tables | grep -v cocoon_addresses | sort; "
                                        f"cat {host.binary} {self.machine.dir}/cni/*; find /var/lib/cocoon-host", shell=True, text=True)
 
     def install_the_release(self):
@@ -48,6 +49,7 @@ class Story(Walk):
         self.helm("install", "cocoon", old / "charts/cocoon", "-n", "cocoon-system", "--create-namespace", "-f", self.values,
                   "--set=operator.image.tag=old,node.image.tag=old", "--wait")
         self.scenario.create()
+        self.await_firewall()
 
     def upgrade(self):
         def version():

@@ -74,6 +74,9 @@ class Walk:
         return [p for p in self.machine.get("pods", "-n", namespace)["items"] if not p["metadata"].get("deletionTimestamp")
                 and p["metadata"].get("labels", {}).get("app.kubernetes.io/name") in ("cocoon-operator", "vk-cocoon")]
 
+    def await_firewall(self):
+        self.machine.kubectl("wait", "node", self.machine.nodes[0].name, "--for=condition=GuestFirewallReady", f"--timeout={PATIENCE}s")
+
     def write_values(self):
         m = self.machine
         self.values.write_text(json.dumps({
@@ -109,6 +112,7 @@ class Walk:
         self.scenario.create()
         self.scenario.suspend()
         self.scenario.wake()
+        self.await_firewall()
         for program in ("cocoon-operator", "vk-cocoon"):
             say(f"  {program}: {', '.join(f'{kib / 1024:.1f} MiB' for kib in self.resident(program))} resident")
 

@@ -164,6 +164,7 @@ class Suite:
             text = rendered(recommended, f"-f{CHART}/profiles/{overlay}.yaml").stdout
             expect(f"{overlay} has {part}, and the right to approve", (part in text, "/approval" in text), (True, overlay in ("k3s", "gke")))
         for setting, part in {"node.guestNetwork.cidrs={10.92.0.0/24}": "from /8 to /22", "node.enabled=false": "by hand",
+                              "node.extraEnv[0].name=COCOON_CNI_CONF_DIR": "remove it from node.extraEnv",
                               "hosts.directory=/opt": "directory", "hosts.directory=/var/lib/cocoon": "must differ"}.items():
             expect(f"the refusal of {setting} says {part}", part in rendered(recommended, f"--set={setting}", check=False).stderr, True)
 

@@ -1,6 +1,15 @@
 {{- if .Values.node.enabled }}
 {{- $prepared := "" }}
 {{- if include "cocoon.hosts.enabled" . }}{{ $prepared = .Values.hosts.directory }}{{ end }}
+{{- $path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" }}
+{{- $extraEnv := list }}
+{{- range .Values.node.extraEnv }}
+{{- if and $prepared (has .name (list "VK_COCOON_BIN" "COCOON_CNI_CONF_DIR" "COCOON_CNI_BIN_DIR" "COCOON_LOG_DIR")) }}
+{{- fail (printf "hosts.prepare sets %s: remove it from node.extraEnv, or keep preparing the hosts by hand" .name) }}
+{{- else if and $prepared (eq .name "PATH") }}{{ $path = .value | default $path }}
+{{- else }}{{ $extraEnv = append $extraEnv . }}
+{{- end }}
+{{- end }}
 {{- $n := .Values.node -}}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -121,7 +130,7 @@ spec:
         {{- include "cocoon.guestNetwork.env" . | nindent 8 }}
         {{- with $prepared }}
         - {name: VK_COCOON_BIN, value: "{{ . }}/tools/bin/cocoon"}
-        - {name: PATH, value: "{{ . }}/tools/bin:{{ . }}/hypervisor:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+        - {name: PATH, value: {{ printf "%s/tools/bin:%s/hypervisor:%s" . . $path | quote }}}
         - {name: COCOON_CNI_CONF_DIR, value: "{{ . }}/cni"}
         - {name: COCOON_CNI_BIN_DIR, value: "{{ . }}/tools/cni"}
         - {name: COCOON_LOG_DIR, value: "{{ $n.rootDirectory }}/log"}
@@ -143,7 +152,7 @@ spec:
         - {name: VK_TLS_KEY, value: {{ $n.hostKubeletCertificate | quote }}}
         {{- end }}
         {{- include "cocoon.registry.env" . | nindent 8 }}
-        {{- with $n.extraEnv }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- with $extraEnv }}{{ toYaml . | nindent 8 }}{{ end }}
         ports:
         - {name: kubelet, containerPort: {{ $n.kubeletPort }}, hostPort: {{ $n.kubeletPort }}, protocol: TCP}
         - {name: metrics, containerPort: {{ $n.metricsPort }}, hostPort: {{ $n.metricsPort }}, protocol: TCP}

@@ -85,6 +85,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .registry = daemon->world->has_registry ? &daemon->registry : NULL,
         .node_name = daemon->name,
         .spool_directory = daemon->spool,
+        .pushes_at_once = daemon->world->writes_v3 ? 2 : 1, /* a real node has either, by its free space */
         .peers = sim_peer_port(daemon),
         .keys = {daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &daemon->kube, SIM_KEY_NAMESPACE},
         .writes_v3 = daemon->world->writes_v3,

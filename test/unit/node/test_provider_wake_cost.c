@@ -2,6 +2,7 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "base/alloc.h"
 #include "meta/keys.h"
 #include "provider/publish/refresh.h"
 #include "support/node/provider_bench.h"
@@ -108,6 +109,21 @@ static void id_is_written_before_a_hibernate(struct provider_bench *bench) {
     ck_assert_int_lt(id, provider_bench_patch_position(bench, false, "hibernating"));
 }
 
+static void guest_survives_a_crash_before_its_id_is_written(struct provider_bench *bench) {
+    hibernate(bench);
+    fake_host_set_latency(bench->host, "guest agent", 500);
+    wake(bench, 100);
+    char *id cc_cleanup(cc_free_p) = cc_xstrdup(fake_host_vm_id(bench->host, N));
+
+    provider_bench_stop(bench);
+    ck_assert_str_eq(provider_bench_annotation(bench, POD, CC_KEY_VM_ID), "");
+    ck_assert_int_eq(provider_bench_start(bench, &(struct cc_err){0}), 0);
+    provider_bench_sleep(10000);
+    expect_ready(bench);
+    ck_assert_str_eq(provider_bench_annotation(bench, POD, CC_KEY_VM_ID), id);
+    ck_assert_str_eq(fake_host_vm_id(bench->host, N), id);
+}
+
 static void setup_does_not_wait_for_a_probe(struct provider_bench *bench) {
     fake_host_set_static_nics(bench->host, true);
     fake_host_require_setup(bench->host, true);
@@ -167,6 +183,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     status_is_repaired_after_a_restore_of_etcd,
     new_pod_takes_three_writes,
     id_is_written_before_a_hibernate,
+    guest_survives_a_crash_before_its_id_is_written,
     setup_does_not_wait_for_a_probe,
 };
 

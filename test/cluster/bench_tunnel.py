@@ -18,6 +18,7 @@ ROUNDS, STREAM_MIB, PORT, BAR = 5, 2048, 7000, 0.8
 
 def mib_per_second(source, target):
     wait("a connection", PATIENCE, lambda: source.reaches(target.address, 8080))
+    time.sleep(1)  # cocoon-host has just been started or stopped
     with target.entered():
         server = socket.create_server(("", PORT))
     with (server, source.connect(target.address, PORT) as client, server.accept()[0] as accepted,

@@ -41,6 +41,7 @@ class Waits:
         self.cluster, self.api, self.client = cluster, cluster.api, importlib.import_module("cocoon_sandbox")
         os.environ["KUBECONFIG"] = str(User(cluster, "default").kubeconfig)
         self.timeline, self.times, self.has_vms = Timeline(cluster), {}, False
+        self.claimed = set()
         self.add_pool("processes")
         self.measure(False)  # opens the connections
 
@@ -52,7 +53,9 @@ class Waits:
     def await_only_warm_guest(self, others=0):
         def is_quiet():
             sets = self.api.must("GET", SET_PATH)["items"]
-            return (len(sets) == 1 + others and len(warm_sets(types.SimpleNamespace(api=self.api, sets=SET_PATH))) == 1
+            # The pool still owns a claimed set for a moment.
+            self.warm = set(warm_sets(types.SimpleNamespace(api=self.api, sets=SET_PATH))) - self.claimed
+            return (len(sets) == 1 + others and sum(found["metadata"]["name"] in self.warm for found in sets) == 1
                     and all(found.get("status", {}).get("phase") == "Running" for found in sets))
         wait("the pool is full", 600, is_quiet)
 
@@ -76,7 +79,7 @@ class Waits:
 
     def measure(self, does_all):
         """{operation: {part: ms}}. The pool is refilled during the claim, as it is for a user."""
-        self.times = {}
+        self.times, self.claimed = {}, self.warm
         if not self.has_vms:  # cocoon-sim makes a guest's namespaces at its first program
             self.node.cocoon("vm", "exec", self.node.records("vms")[0]["id"], "--", "uname")
         with self.timed(CLAIM):

@@ -44,6 +44,21 @@ void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const 
         warn(ret, "base could not be read; if that persists, delete its tag", &err);
 }
 
+bool vk_base_read_locked(struct vk_snapshots *snapshots, const char *repository, const char *tag, struct vk_base *ret) {
+    char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s:%s", repository, tag);
+
+    if (vk_gate_enter(&snapshots->base_gate, name, &(struct cc_err){0}) != 0)
+        return false;
+    vk_base_read(snapshots, repository, tag, ret);
+    return true;
+}
+
+void vk_base_unlock(struct vk_snapshots *snapshots, const struct vk_base *base) {
+    char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s:%s", base->repository, base->tag);
+
+    vk_gate_leave(&snapshots->base_gate, name);
+}
+
 void vk_base_done(struct vk_base *base) {
     cc_base_tag_done(&base->found);
 }

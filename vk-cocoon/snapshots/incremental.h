@@ -19,6 +19,11 @@ struct vk_base {
 /* The caller calls vk_base_done. */
 CC_YIELDS void vk_base_read(struct vk_snapshots *snapshots, const char *repository, const char *tag,
                             struct vk_base *ret);
+/* The same for a base that several guests may replace. It waits until this node's other pushes have unlocked that base,
+ * so that only the first uploads it. False, with nothing read or locked, if that wait is cancelled or times out. */
+CC_YIELDS CC_MUST_USE bool vk_base_read_locked(struct vk_snapshots *snapshots, const char *repository, const char *tag,
+                                               struct vk_base *ret);
+void vk_base_unlock(struct vk_snapshots *snapshots, const struct vk_base *base);
 void vk_base_done(struct vk_base *base);
 /* The name of its key, borrowed; NULL when it is absent or plain. */
 const char *vk_base_key(const struct vk_base *base);

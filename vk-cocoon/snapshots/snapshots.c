@@ -58,6 +58,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
                                             (options->spare_push_bytes > 0));
     snapshots->spare_push_bytes = options->spare_push_bytes;
     vk_gate_init(&snapshots->prefetch_gate, 1);
+    vk_gate_init_capped(&snapshots->base_gate, SIZE_MAX, 1);
     snapshots->pulls = cc_flights_new(loop);
     snapshots->images = cc_flights_new(loop);
     *ret = snapshots;

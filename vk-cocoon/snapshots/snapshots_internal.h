@@ -26,6 +26,7 @@ struct vk_snapshots {
     int64_t pull_budget_mib;
     struct vk_peer_port peers;
     struct vk_gate push_gate, pull_gate, peer_gate, prefetch_gate;
+    struct vk_gate base_gate; /* one slot for each shared base */
     int64_t spare_push_bytes;
     struct vk_push_progress progress;
     bool writes_v3;

@@ -117,7 +117,8 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
     /* It consists of packs already, so it is its own base. */
     if (vk_base_key(&template))
         return open_for(op, &template, target);
-    vk_base_read(snapshots_of(op), repository, base_tag, &base);
+    if (!vk_base_read_locked(snapshots_of(op), repository, base_tag, &base))
+        return NULL;
     if (base.is_known && base.found.kind != CC_BASE_TAG_OTHER && !is_made_from(&base, template.found.digest)) {
         struct cc_strmap annotations = {0};
         struct cc_snapshot_owner owner;
@@ -135,6 +136,7 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
         vk_base_replace(snapshots_of(op), &base, &content, NULL);
         vk_base_write_end(op->provider, record, &base, true);
     }
+    vk_base_unlock(snapshots_of(op), &base);
     return is_made_from(&base, template.found.digest) && !vk_base_key(&base)
                ? vk_base_open(snapshots_of(op), &base, target, op->spec.vm_name)
                : NULL;
@@ -186,9 +188,11 @@ static struct cc_page_table *open_baseline(struct vk_op *op) {
               "without it the registry's base is the best there is");
     if (!baseline && !is_fork)
         return NULL;
-    vk_base_read(snapshots_of(op), main, CC_TAG_FORK_BASE, &base);
+    if (!vk_base_read_locked(snapshots_of(op), main, CC_TAG_FORK_BASE, &base))
+        return NULL;
     if (is_own(op, &base) && baseline && !(is_made_from(&base, baseline->id) && has_same_encryption(op, &base)))
         push_baseline(op, &base, baseline);
+    vk_base_unlock(snapshots_of(op), &base);
     return is_own(op, &base) ? open_for(op, &base, op->spec.vm_name) : NULL;
 }
 

@@ -57,10 +57,10 @@ static const struct verb {
     CC_YIELDS int (*run)(const struct ch_host *host, struct cc_err *err);
     bool needs_cluster;
 } verbs[] = {
-    {"install", install, false},
-    {"network", ch_network_run, true},
-    {"status", ch_status_read, false},
-    {"remove", ch_remove, true},
+    {"install", .run = install, .needs_cluster = false},
+    {"network", .run = ch_network_run, .needs_cluster = true},
+    {"status", .run = ch_status_read, .needs_cluster = false},
+    {"remove", .run = ch_remove, .needs_cluster = true},
 };
 
 struct program {

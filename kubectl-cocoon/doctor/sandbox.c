@@ -108,17 +108,22 @@ static const struct step {
     CC_YIELDS int (*check)(struct trial *trial, struct cc_err *err); /* until it passes; may be NULL */
     const char *remedy;
 } steps[] = {
-    {"create", create, NULL, "create the namespace " KC_DOCTOR_SANDBOX_NAMESPACE ", and check your rights in it"},
-    {"boot", NULL, check_running,
-     "choose an image with sh that the hosts can pull (test.image), and check that a virtual Node of the node pool has "
-     "1 CPU, 512Mi and 10Gi free"},
-    {"run a command", NULL, check_output,
-     "for a certificate error set node.approveCertificates, or node.hostKubeletCertificate on EKS; on k3s and RKE2 "
-     "set `egress-selector-mode: disabled`; else let the control plane reach node.kubeletPort"},
-    {"hibernate", suspend, check_suspended, "check that the hosts may push to registry.url, and have free disk space"},
-    {"resume", resume, check_running,
-     "check that the hosts may pull from registry.url, and have the same hypervisor, CPU model and MTU"},
-    {"keep its memory", NULL, check_output, "read the log of its vk-cocoon, and the events in that namespace"},
+    {"create", .start = create,
+     .remedy = "create the namespace " KC_DOCTOR_SANDBOX_NAMESPACE ", and check your rights in it"},
+    {"boot", .check = check_running,
+     .remedy = "choose an image with sh that the hosts can pull (test.image), and check that a virtual Node of the "
+               "node pool has "
+               "1 CPU, 512Mi and 10Gi free"},
+    {"run a command", .check = check_output,
+     .remedy =
+         "for a certificate error set node.approveCertificates, or node.hostKubeletCertificate on EKS; on k3s and RKE2 "
+         "set `egress-selector-mode: disabled`; else let the control plane reach node.kubeletPort"},
+    {"hibernate", .start = suspend, .check = check_suspended,
+     .remedy = "check that the hosts may push to registry.url, and have free disk space"},
+    {"resume", .start = resume, .check = check_running,
+     .remedy = "check that the hosts may pull from registry.url, and have the same hypervisor, CPU model and MTU"},
+    {"keep its memory", .check = check_output,
+     .remedy = "read the log of its vk-cocoon, and the events in that namespace"},
 };
 
 CC_YIELDS static int run_step(struct trial *trial, const struct step *step, struct cc_err *err) {

@@ -308,8 +308,6 @@ static void read_statement(struct rule *rule) {
         load_value(rule, VK_VALUE_PORT, sizeof(uint16_t));
         ADD(rule, "redir", {NFTNL_EXPR_REDIR_REG_PROTO_MIN, NFT_REG_1},
             {NFTNL_EXPR_REDIR_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED});
-    } else if (vk_syntax_take(rule->syntax, "masquerade")) {
-        ADD(rule, "masq", {NFTNL_EXPR_MASQ_FLAGS, 0});
     } else if (vk_syntax_take(rule->syntax, "limit rate")) {
         read_limit(rule);
     } else if (!take_verdict(rule)) {

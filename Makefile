@@ -59,7 +59,7 @@ LAUNCHER ?= $(if $(filter callgraph,$(VARIANT))$(findstring ccache,$(CC)),,$(she
 
 LIB_SOURCES      := $(sort $(wildcard libcocoon-common/*/*.c libcocoon-common/*/*/*.c))
 OPERATOR_SOURCES := $(sort $(wildcard cocoon-operator/*.c cocoon-operator/*/*.c cocoon-operator/*/*/*.c))
-NODE_SOURCES     := $(sort $(wildcard vk-cocoon/*.c vk-cocoon/*/*.c vk-cocoon/*/*/*.c))
+NODE_SOURCES     := $(filter-out vk-cocoon/programs/%,$(sort $(wildcard vk-cocoon/*.c vk-cocoon/*/*.c vk-cocoon/*/*/*.c)))
 PLUGIN_SOURCES   := $(sort $(wildcard kubectl-cocoon/*.c kubectl-cocoon/*/*.c))
 SIM_SOURCES      := $(sort $(wildcard test/cocoon-sim/*.c))
 UNIT_SOURCES     := $(sort $(wildcard test/unit/*/test_*.c))
@@ -117,7 +117,7 @@ $(BUILD)/obj/libcocoon-common/%.o: EXTRA_CFLAGS = -Wconversion
 $(BUILD)/obj/cocoon-operator/%.o: EXTRA_CFLAGS = -Wconversion -Icocoon-operator
 $(BUILD)/obj/vk-cocoon/%.o: EXTRA_CFLAGS = -Wconversion -Ivk-cocoon
 $(BUILD)/obj/kubectl-cocoon/%.o: EXTRA_CFLAGS = -Wconversion -Ikubectl-cocoon
-$(BUILD)/obj/test/cocoon-sim/%.o: EXTRA_CFLAGS = -Itest/cocoon-sim -Icocoon-qemu
+$(BUILD)/obj/test/cocoon-sim/%.o: EXTRA_CFLAGS = -Itest/cocoon-sim -Ivk-cocoon/programs/qemu
 $(BUILD)/obj/test/sim/%.o: EXTRA_CFLAGS = -Itest -Itest/sim -Ivk-cocoon -Icocoon-operator
 $(BUILD)/obj/test/sim/rights.o: CPPFLAGS += -DCC_TEST_TEMPLATES='"$(CURDIR)/charts/cocoon/templates"'
 $(BUILD)/obj/test/support/%.o: EXTRA_CFLAGS = -Itest
@@ -176,7 +176,7 @@ $(NODE_AGENT): $(BUILD)/obj/vk-cocoon/main.o $(NODE_LIB) $(LIB)
 $(PLUGIN): $(BUILD)/obj/kubectl-cocoon/main.o $(PLUGIN_LIB) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LDLIBS)
-$(COCOON_SIM): $(call objects,$(SIM_SOURCES) $(sort $(wildcard $(patsubst %,cocoon-qemu/%/*.c,host store cli)))) $(LIB)
+$(COCOON_SIM): $(call objects,$(SIM_SOURCES) $(sort $(wildcard $(patsubst %,vk-cocoon/programs/qemu/%/*.c,host store cli)))) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -Wl,--wrap=print_json,--wrap=archive_export,--wrap=archive_import,--wrap=sync_path \
 		-o $@ $^ $(LDLIBS)
@@ -264,7 +264,7 @@ $(BUILD)/fuzz/%: $(BUILD)/obj/test/fuzz/fuzz_%.o $(FUZZ_SHARED) $(SUPPORT_LIB) $
 .SECONDARY:
 
 # Programs with flags and libraries of their own bring their rules.
-include $(sort $(wildcard */rules.mk))
+include $(sort $(wildcard vk-cocoon/programs/*/rules.mk))
 
 .PHONY: unit
 unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS)) ## the unit tests of one VARIANT, or ONLY=base/test_time
@@ -279,12 +279,12 @@ deps:
 .PHONY: up down env up-test
 up: ## a lasting installation on this machine, with real VMs; IMAGE=name, COCOON_DATA=directory (docs/reference/local.md)
 	@hack/deps up
-	@python3 -B -m local up --build=$(BUILD)
+	@PYTHONPATH=packaging python3 -B -m local up --build=$(BUILD)
 # A variable that happens to be in the environment must not delete anything.
 down: ## hibernates its guests and stops it; DELETE_DATA=1 deletes them and all its data
-	@python3 -B -m local down $(if $(filter command line,$(origin DELETE_DATA)),--delete="$$DELETE_DATA")
+	@PYTHONPATH=packaging python3 -B -m local down $(if $(filter command line,$(origin DELETE_DATA)),--delete="$$DELETE_DATA")
 env: ## prints the variables for kubectl and the Python client: eval "$$(make -s env)"
-	@python3 -B -m local env
+	@PYTHONPATH=packaging python3 -B -m local env
 up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
 	@hack/deps up-test
 	@test/local/up_test.py $(BUILD) $(ONLY)

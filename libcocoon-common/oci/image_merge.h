@@ -27,7 +27,7 @@ enum cc_merge_exit {
     CC_MERGE_REJECTED = 12,  /* damaged, for another platform or beyond a limit: no retry helps */
 };
 
-/* Limits that the caller can check before it downloads. The others are in cocoon-image/bounds.h. */
+/* Limits that the caller can check before it downloads. The others are in cocoon-image's bounds.h. */
 #define CC_MERGE_CONFIG_BYTES_MAX (1 << 20)
 #define CC_MERGE_LAYERS_MAX 256
 #define CC_MERGE_BYTES_MAX (INT64_C(64) << 30) /* of all layers together, compressed or not */

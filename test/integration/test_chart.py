@@ -215,7 +215,7 @@ class Suite:
             r"(field|label|annotation) (user|operator|node|admin|kubernetes) (|remove|restore|=\w+)",
             f"{row.place} {row.writer} {row.users}")], [])
         source = "".join(path.read_text() for top in ("libcocoon-common", "cocoon-operator", "vk-cocoon")
-                         for path in (REPO / top).rglob("*.[ch]"))
+                         for path in (REPO / top).rglob("*.[ch]") if REPO / "vk-cocoon/programs" not in path.parents)
         named = {key for key in re.findall(r'"((?:[a-z0-9-]+\.)+(?:io|sh|com)/[\w.-]*)"', source)
                  if not re.search(r"/(v1\w*|finalizer)$", key)}
         keys = {row.key for row in ROWS if row.place != "field"}

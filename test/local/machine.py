@@ -79,7 +79,7 @@ class Machine:
 
     def shell(self, script, **options):
         """With the variables of `make env`."""
-        return self.run(f'eval "$({sys.executable} -B -m local env)"; export KUBECACHEDIR=/run/kubectl\n{script}', **options)
+        return self.run(f'eval "$(PYTHONPATH=packaging {sys.executable} -B -m local env)"; export KUBECACHEDIR=/run/kubectl\n{script}', **options)
 
     def get(self, words):
         return json.loads(self.shell(f"kubectl get {words} -o json"))

@@ -18,7 +18,7 @@ from cluster import REPO, Mismatch
 
 
 def fill_caches(build):
-    sys.path.append(str(REPO))
+    sys.path.append(str(REPO / "packaging"))
     from local.build import missing_parts
     from local.data import Data
     with tempfile.TemporaryDirectory(dir="/var/tmp") as empty:

@@ -1,4 +1,4 @@
-IMAGE_SOURCES := $(sort $(wildcard cocoon-image/*.c))
+IMAGE_SOURCES := $(sort $(wildcard vk-cocoon/programs/image/*.c))
 COCOON_IMAGE  := $(BUILD)/cocoon-image
 IMAGE_LIB     := $(BUILD)/libimage.a
 # The shared libarchive would bring libxml2 and ICU into the node's container image. Its tar reader needs neither.
@@ -9,19 +9,19 @@ IMAGE_TEST_INPUTS     := $(call objects,$(IMAGE_SUPPORT_SOURCES)) $(IMAGE_LIB) $
 
 all: $(COCOON_IMAGE)
 
-$(BUILD)/obj/cocoon-image/%.o: EXTRA_CFLAGS = -Wconversion
-$(BUILD)/obj/test/unit/image/%.o: EXTRA_CFLAGS = -Itest -Icocoon-image
-$(BUILD)/obj/test/support/image/%.o: EXTRA_CFLAGS = -Itest -Icocoon-image
-$(BUILD)/obj/test/fuzz/fuzz_image_%.o: EXTRA_CFLAGS = -Itest -Icocoon-image
+$(BUILD)/obj/vk-cocoon/programs/image/%.o: EXTRA_CFLAGS = -Wconversion
+$(BUILD)/obj/test/unit/image/%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/image
+$(BUILD)/obj/test/support/image/%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/image
+$(BUILD)/obj/test/fuzz/fuzz_image_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/image
 
 define link_image
 	@mkdir -p $(@D)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ $(LIBARCHIVE) $(1) -Wl,--as-needed $(LDLIBS)
 endef
-$(IMAGE_LIB): $(call objects,$(filter-out cocoon-image/main.c,$(IMAGE_SOURCES)))
+$(IMAGE_LIB): $(call objects,$(filter-out vk-cocoon/programs/image/main.c,$(IMAGE_SOURCES)))
 	$(archive)
-$(COCOON_IMAGE): $(BUILD)/obj/cocoon-image/main.o $(IMAGE_LIB) $(LIB)
+$(COCOON_IMAGE): $(BUILD)/obj/vk-cocoon/programs/image/main.o $(IMAGE_LIB) $(LIB)
 	$(call link_image)
 $(BUILD)/unit/image/%: $(BUILD)/obj/test/unit/image/%.o $(IMAGE_TEST_INPUTS)
 	$(call link_image,$(CHECK_LIBS))

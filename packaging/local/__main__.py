@@ -47,6 +47,7 @@ def unprivileged(options: argparse.Namespace) -> None:
         parts = build.missing_parts(data, options.build, options.image)
     words = [*build.as_root(), os.path.realpath(sys.executable), "-B", "-m", "local", options.verb, f"--data={data.root}",
              f"--image={options.image}", f"--delete={options.delete}", f"--parts={json.dumps(parts)}"]
+    os.chdir(REPO / "packaging")  # sudo drops PYTHONPATH
     os.execvp(words[0], words)
 
 

@@ -1,15 +1,15 @@
-HOST_SOURCES  := $(filter-out cocoon-host/launcher/%,$(sort $(wildcard cocoon-host/*.c cocoon-host/*/*.c)))
+HOST_SOURCES  := $(filter-out vk-cocoon/programs/host/launcher/%,$(sort $(wildcard vk-cocoon/programs/host/*.c vk-cocoon/programs/host/*/*.c)))
 COCOON_HOST   := $(BUILD)/cocoon-host
 HOST_LAUNCHER := $(BUILD)/cocoon-launcher
 
 all: $(COCOON_HOST) $(if $(filter /%,$(shell $(CC) -print-file-name=libc.a 2>/dev/null)),$(HOST_LAUNCHER))
-$(BUILD)/obj/cocoon-host/%.o: EXTRA_CFLAGS = -Wconversion -Icocoon-host
+$(BUILD)/obj/vk-cocoon/programs/host/%.o: EXTRA_CFLAGS = -Wconversion -Ivk-cocoon/programs/host
 $(COCOON_HOST): $(call objects,$(HOST_SOURCES)) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -o $@ $^ -Wl,--as-needed $(LDLIBS)
 # It runs on any distribution, so it is static in every variant.
-$(HOST_LAUNCHER): $(BUILD)/obj/static/cocoon-host/launcher/launcher.o
+$(HOST_LAUNCHER): $(BUILD)/obj/static/vk-cocoon/programs/host/launcher/launcher.o
 	$(say) LINK $@
 	$(QUIET)$(CC) -static -s -o $@ $^
 # The assembler embeds the script, so the compiler does not list it as a dependency.
-$(BUILD)/obj/cocoon-host/network/filter.o: cocoon-host/network/filter.nft
+$(BUILD)/obj/vk-cocoon/programs/host/network/filter.o: vk-cocoon/programs/host/network/filter.nft

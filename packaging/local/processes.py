@@ -49,7 +49,7 @@ class Process:
         write(self.spec, text)
         with open(self.lock, "w") as lock, open(self.log, "a") as log:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            subprocess.Popen([os.path.realpath(sys.executable), "-I", "-S", REPO / "local/keeper.py", self.spec, self.log],
+            subprocess.Popen([os.path.realpath(sys.executable), "-I", "-S", REPO / "packaging/local/keeper.py", self.spec, self.log],
                              stdin=lock, stdout=log, stderr=log, cwd=self.directory, env={}, start_new_session=True)
 
     def wait_until_ready(self, obstacle: Callable[[], str]) -> None:

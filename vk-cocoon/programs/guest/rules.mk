@@ -1,9 +1,9 @@
 # cocoon-guest runs in images that have no libraries, so it is the same static program in every variant. Its tests link
 # a second set of objects, with the variant's flags.
-GUEST_SOURCES := $(sort $(wildcard cocoon-guest/*.c cocoon-guest/*/*.c))
+GUEST_SOURCES := $(sort $(wildcard vk-cocoon/programs/guest/*.c vk-cocoon/programs/guest/*/*.c))
 GUEST_PROGRAM := $(BUILD)/cocoon-guest
 GUEST_LIB     := $(BUILD)/libguest.a
-GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Icocoon-guest $(WARNINGS) -Wconversion -O2 -D_FORTIFY_SOURCE=3 \
+GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Ivk-cocoon/programs/guest $(WARNINGS) -Wconversion -O2 -D_FORTIFY_SOURCE=3 \
 	-fstack-protector-strong -fPIE
 
 # Some distributions have no static libraries. The daemons still build there.
@@ -19,10 +19,10 @@ $(GUEST_PROGRAM): $(GUEST_SOURCES:%.c=$(BUILD)/obj/static/%.o)
 	$(say) LINK $@
 	$(QUIET)$(CC) -static -s -Wl,--gc-sections,-z,relro,-z,now -o $@ $^ -ljansson
 
-$(BUILD)/obj/cocoon-guest/%.o: EXTRA_CFLAGS = -Wconversion -Icocoon-guest
-$(BUILD)/obj/test/unit/guest/%.o: EXTRA_CFLAGS = -Itest -Icocoon-guest
-$(BUILD)/obj/test/fuzz/fuzz_guest_%.o: EXTRA_CFLAGS = -Itest -Icocoon-guest
-$(GUEST_LIB): $(call objects,$(filter-out cocoon-guest/main.c,$(GUEST_SOURCES)))
+$(BUILD)/obj/vk-cocoon/programs/guest/%.o: EXTRA_CFLAGS = -Wconversion -Ivk-cocoon/programs/guest
+$(BUILD)/obj/test/unit/guest/%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/guest
+$(BUILD)/obj/test/fuzz/fuzz_guest_%.o: EXTRA_CFLAGS = -Itest -Ivk-cocoon/programs/guest
+$(GUEST_LIB): $(call objects,$(filter-out vk-cocoon/programs/guest/main.c,$(GUEST_SOURCES)))
 	$(archive)
 $(BUILD)/unit/guest/%: $(BUILD)/obj/test/unit/guest/%.o $(GUEST_LIB) $(SUPPORT_LIB) $(LIB)
 	$(link_fuzz)

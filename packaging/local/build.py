@@ -15,8 +15,8 @@ from .data import Data
 OURS = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "cocoon-image", "cocoon-guest", "cocoon-qemu")
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
 DEBIAN = {"etcd": "etcd-server", "docker-registry": "docker-registry"}
-SOURCES = (*OURS, "libcocoon-common", "charts", "python/cocoon_sandbox", "Makefile", "hack/boot-layer",
-           "hack/initramfs.py", "hack/python-client", "local/chart.py", "local/programs.py")
+SOURCES = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "libcocoon-common", "charts", "python/cocoon_sandbox", "Makefile",
+           "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py")
 # Paths by the name of a program, "boot-layer", "python" or "image"; and the digest of the "sources". Absent means installed.
 Parts = dict[str, str]
 

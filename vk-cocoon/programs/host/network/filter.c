@@ -8,7 +8,7 @@
 #define DELETE_OURS DELETE("ip cocoon_host") DELETE("netdev cocoon_host")
 
 __asm__(".pushsection .rodata\n"
-        "ch_filter_tables: .incbin \"cocoon-host/network/filter.nft\"\n"
+        "ch_filter_tables: .incbin \"vk-cocoon/programs/host/network/filter.nft\"\n"
         ".byte 0\n"
         ".popsection");
 extern const char ch_filter_tables[] __attribute__((visibility("hidden")));

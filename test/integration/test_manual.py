@@ -173,8 +173,8 @@ def helm_upgrade(case):
         (cluster.dir / "build/images").mkdir(parents=True)
         (cluster.dir / "charts").symlink_to(REPO / "charts")
         previous = cluster.dir / "previous.tgz"
-        if subprocess.run(["git", "archive", "-o", previous, "d1577f12:charts"], cwd=REPO, check=False).returncode:
-            print("the history lacks 0.3.0: upgrading from this chart with other images")
+        if subprocess.run(["git", "archive", "-o", previous, "70f2d9cc:charts"], cwd=REPO, check=False).returncode:
+            print("the history lacks 0.4.0: upgrading from this chart with other images")
             previous = "charts/cocoon"
         old = push_images("2")
         helm(f"helm install cocoon {previous} -n {SYSTEM} --create-namespace --skip-crds -f build/images/values.yaml"

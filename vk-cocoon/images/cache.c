@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 
-static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {"names",   "recipes", "results",
+static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {"names",   "recipes", "targets", "results",
                                                               "origins", "rejects", "copies"};
 
 void vk_image_cache_init(struct vk_image_cache *cache, struct vk_journal journal) {

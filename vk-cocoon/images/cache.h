@@ -12,6 +12,7 @@
 enum vk_image_table {
     VK_IMAGE_NAMES,   /* a user's name -> the name to boot or pull */
     VK_IMAGE_RECIPES, /* a user's name -> the merge version and boot layer with which it was resolved */
+    VK_IMAGE_TARGETS, /* a user's name -> the digest of the manifest or index that it referred to then */
     VK_IMAGE_RESULTS, /* a source tag -> its result (images/store.h) */
     VK_IMAGE_ORIGINS, /* a prepared image -> the name of its source, with the digest */
     VK_IMAGE_REJECTS, /* a source tag -> why the merge rejected it; forgotten at a restart */

@@ -1,5 +1,7 @@
 #include "images/images.h"
 
+#include <string.h>
+
 #include "base/alloc.h"
 #include "base/text.h"
 #include "images/build.h"
@@ -20,12 +22,20 @@ struct vk_images {
     struct cc_event build_ended;
 };
 
+/* What the host's earlier result for a name is worth. */
+enum standing {
+    UNUSABLE, /* there is none, or the pull is forced */
+    CURRENT,
+    OUTDATED, /* the boot layer has changed; the result serves if the new preparation fails */
+    MOVED,    /* the tag has moved; the result serves only if the source is unreadable */
+};
+
 /* The argument of a flight. */
 struct job {
     struct cc_arena arena;
     struct vk_images *images;
     const char *namespace, *image, *prepared;
-    bool force;
+    enum standing standing;
 };
 
 static void free_job(void *arg) {
@@ -42,7 +52,7 @@ CC_YIELDS static int share_job(const char *key, cc_group_fn run, const struct jo
     job->namespace = cc_arena_strdup(&job->arena, request->namespace);
     job->image = cc_arena_strdup(&job->arena, request->image);
     job->prepared = cc_arena_strdup(&job->arena, request->prepared);
-    job->force = request->force;
+    job->standing = request->standing;
     return cc_flights_do(job->images->flights, key, VK_IMAGE_WORK_MS, run, job, free_job, err);
 }
 
@@ -209,27 +219,64 @@ CC_YIELDS static int ask_source(struct job *job, struct cc_err *err) {
     vk_image_cache_set(cache, VK_IMAGE_NAMES, job->image,
                        source.is_artifact || vk_prepared_parse(result, NULL) ? result : source.pull_name);
     vk_image_cache_set(cache, VK_IMAGE_RECIPES, job->image, recipe_of(job));
+    vk_image_cache_set(cache, VK_IMAGE_TARGETS, job->image, source.target);
     vk_image_cache_save(cache);
     return 0;
+}
+
+static bool is_from_own_registry(struct job *job, const char *prepared) {
+    const struct vk_image_sources *sources = &job->images->options.sources;
+    const char *origin = cached(job, VK_IMAGE_ORIGINS, prepared);
+    struct vk_image_ref ref;
+
+    return sources->own && origin && vk_image_ref_parse(origin, &job->arena, &ref, NULL) == 0 &&
+           vk_image_ref_below(&ref, &sources->own_base);
+}
+
+/* A boot follows `latest`, the tag of an image with its own kernel, and every tag of the snapshot registry. */
+CC_YIELDS static enum standing check_tag(struct job *job, char ret_target[CC_DIGEST_BYTES]) {
+    const char *known = cached(job, VK_IMAGE_NAMES, job->image);
+    bool is_outdated = !cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->image), recipe_of(job));
+    struct vk_image_ref ref;
+    struct cc_err why;
+
+    if (!vk_prepared_parse(known, NULL) || vk_image_ref_parse(job->image, &job->arena, &ref, NULL) != 0)
+        return UNUSABLE;
+    if (strchr(ref.reference, ':') && !is_outdated)
+        return CURRENT;
+    bool follows = is_outdated || !vk_image_is_plain(known) || cc_text_equal(ref.reference, CC_TAG_LATEST);
+    /* The deletion of our own image must not select a stranger's at Docker Hub. */
+    bool own_only = !follows || (ref.relative && is_from_own_registry(job, known));
+    CC_DEADLINE_MS(VK_IMAGE_TAG_CHECK_MS);
+    int rc = vk_image_source_peek(&job->images->options.sources, &ref, own_only, ret_target, &why);
+    const char *target = cached(job, VK_IMAGE_TARGETS, job->image);
+
+    if (rc != 0 && rc != CC_NOT_FOUND && rc != CC_CANCELED)
+        cc_log_warn("tag not checked, the image boots from the earlier result", CC_KV("image", job->image),
+                    CC_KV("error", why.msg));
+    if (rc != 0)
+        return CURRENT;
+    if (target && !cc_text_equal(target, ret_target))
+        return MOVED;
+    return is_outdated || !target ? OUTDATED : CURRENT; /* 0.4.0 recorded no targets */
 }
 
 /* Leaves its result in VK_IMAGE_NAMES. */
 CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
     struct job *job = arg;
     const char *known = cached(job, VK_IMAGE_NAMES, job->image);
-    /* An image with its own kernel follows its tag at each boot, whether or not it has to be merged. */
-    bool is_current =
-        vk_image_is_plain(known) && cc_text_equal(cached(job, VK_IMAGE_RECIPES, job->image), recipe_of(job));
 
     /* The runtime's pull follows the tag, so the verdict on an unchanged image has to follow it too. */
     if (!vk_prepared_parse(known, NULL))
         return ask_source(job, err);
-    int rc = !job->force && is_current ? reuse(job, known, err) : CC_NOT_FOUND;
+    int rc = job->standing == CURRENT ? reuse(job, known, err) : CC_NOT_FOUND;
 
     if (rc != CC_NOT_FOUND)
         return rc;
     rc = ask_source(job, err);
-    if (rc != 0 && !job->force && !is_current && reuse(job, known, &(struct cc_err){0}) == 0) {
+    bool may_serve = job->standing == OUTDATED || (job->standing == MOVED && rc == CC_UNSUPPORTED);
+
+    if (rc != 0 && may_serve && reuse(job, known, &(struct cc_err){0}) == 0) {
         cc_log_warn("image not prepared again, it boots from the earlier result", CC_KV("image", job->image),
                     CC_KV("error", err->msg));
         return 0;
@@ -243,13 +290,17 @@ CC_YIELDS static int run_resolve(void *arg, struct cc_err *err) {
 CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
                              const char **ret, struct cc_err *err) {
     struct vk_images *images = ctx;
+    struct job request = {.images = images, .namespace = namespace, .image = image};
+    char target[CC_DIGEST_BYTES] = "";
 
     *ret = image;
     if (!images->options.merger.merge)
         return 0;
+    request.standing = force ? UNUSABLE : check_tag(&request, target);
+    cc_arena_done(&request.arena);
     /* One flight for each namespace: a shared one could be waiting behind another namespace's images. */
-    int rc = share_job(cc_arena_printf(arena, "%s %s %s", force ? "force" : "keep", namespace, image), run_resolve,
-                       &(struct job){.images = images, .namespace = namespace, .image = image, .force = force}, err);
+    int rc = share_job(cc_arena_printf(arena, "%d %s %s %s", (int)request.standing, target, namespace, image),
+                       run_resolve, &request, err);
 
     *ret = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, image, arena);
     return rc == 0 && !*ret ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;

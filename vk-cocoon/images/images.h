@@ -12,6 +12,7 @@
 #define VK_PREPARATIONS_PER_NAMESPACE 2
 #define VK_IMAGE_FETCHES_AT_ONCE 2 /* from the snapshot registry; a resume never waits for a preparation's slot */
 #define VK_IMAGE_WORK_MS (INT64_C(60) * 60 * 1000) /* for one preparation or fetch */
+#define VK_IMAGE_TAG_CHECK_MS 5000                 /* after that, a guest boots from the earlier result for its tag */
 #define VK_IMAGE_RESERVE_BYTES (INT64_C(1) << 30)
 
 /* All that it points to is borrowed until vk_images_free. */

@@ -43,6 +43,12 @@ CC_YIELDS static int get(struct vk_image_source *source, const char *reference, 
     return source->registry.ops->get_manifest(source->registry.ctx, source->repository, reference, ret, err);
 }
 
+/* rc: of the snapshot registry. Registries report an unknown repository in all three ways. An outage must not select a
+ * stranger's image. */
+static bool leads_to_docker_hub(const struct vk_image_ref *ref, int rc) {
+    return ref->relative && (rc == CC_NOT_FOUND || rc == CC_DENIED || rc == CC_INVALID);
+}
+
 /* Chooses the registry, and reads what the name refers to. */
 CC_YIELDS static int locate(struct vk_image_source *source, struct cc_manifest_bytes *ret, struct cc_err *err) {
     const struct vk_image_sources *sources = source->sources;
@@ -60,8 +66,7 @@ CC_YIELDS static int locate(struct vk_image_source *source, struct cc_manifest_b
             ref->repository = cc_arena_printf(&source->arena, "%s%s%s", path, *path ? "/" : "", ref->relative);
             source->pull_name = vk_image_ref_format(ref, &source->arena);
         }
-        /* Registries report an unknown repository in all three ways. An outage must not select a stranger's image. */
-        if (!ref->relative || (rc != CC_NOT_FOUND && rc != CC_DENIED && rc != CC_INVALID))
+        if (!leads_to_docker_hub(ref, rc))
             return rc;
     }
     source->repository = ref->repository;
@@ -78,6 +83,8 @@ CC_YIELDS static int resolve(struct vk_image_source *source, struct cc_err *err)
         if (rc != 0)
             return unreadable(source, rc, err);
         cc_digest_of(bytes.body.data, bytes.body.len, source->digest);
+        if (depth == 0)
+            memcpy(source->target, source->digest, sizeof source->target);
         rc = vk_image_manifest_parse(bytes.body.data, bytes.body.len, &source->arena, &source->manifest, err);
         source->is_artifact = rc == CC_UNSUPPORTED && !source->handle && source->ref.relative;
         if (rc != 0 || !source->manifest.child)
@@ -103,6 +110,27 @@ void vk_image_source_close(struct vk_image_source *source) {
     if (source->handle)
         source->sources->others.close(cc_take(source->handle));
     cc_arena_done(&source->arena);
+}
+
+CC_YIELDS static int head(const struct cc_registry *registry, const char *repository, const char *reference,
+                          char ret[CC_DIGEST_BYTES], struct cc_err *err) {
+    bool is_present = false;
+    int rc =
+        repository ? registry->ops->has_manifest(registry->ctx, repository, reference, &is_present, ret, NULL, err) : 0;
+
+    return rc == 0 && !is_present ? cc_err_set(err, CC_NOT_FOUND, "not found in the registry") : rc;
+}
+
+int vk_image_source_peek(const struct vk_image_sources *sources, const struct vk_image_ref *ref, bool own_only,
+                         char ret[CC_DIGEST_BYTES], struct cc_err *err) {
+    struct vk_image_source source cc_cleanup(vk_image_source_close) = {.sources = sources, .ref = *ref};
+    const char *own = own_repository(&source);
+    int rc = head(sources->own, own, ref->reference, ret, err);
+
+    if (own_only || (own && !leads_to_docker_hub(ref, rc)))
+        return rc;
+    rc = sources->others.open(sources->others.ctx, ref, &source.registry, &source.handle, err);
+    return rc != 0 ? rc : head(&source.registry, ref->repository, ref->reference, ret, err);
 }
 
 struct download {

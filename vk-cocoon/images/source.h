@@ -23,6 +23,7 @@ struct vk_image_source {
     bool is_artifact;       /* the snapshot registry has a cloud image or the like under the name; no manifest then */
     const char *pull_name;  /* for `cocoon image pull` */
     const char *pinned;     /* the full name with the digest */
+    char target[CC_DIGEST_BYTES]; /* of what the name refers to, which may be an index */
     char digest[CC_DIGEST_BYTES];
     struct vk_image_manifest manifest;
 };
@@ -31,6 +32,10 @@ struct vk_image_source {
 CC_YIELDS CC_MUST_USE int vk_image_source_open(struct vk_image_source *source, const struct vk_image_sources *sources,
                                                const char *name, struct cc_err *err);
 CC_YIELDS void vk_image_source_close(struct vk_image_source *source);
+/* The target that the name has now, by HEAD, which Docker Hub does not count as a pull. ret is "" if the registry sends
+ * no digest. own_only: no other registry than the snapshot registry is asked. NOT_FOUND, and a registry's errors. */
+CC_YIELDS CC_MUST_USE int vk_image_source_peek(const struct vk_image_sources *sources, const struct vk_image_ref *ref,
+                                               bool own_only, char ret[CC_DIGEST_BYTES], struct cc_err *err);
 /* Writes all blobs into the file without gaps, and verifies their digests. UNSUPPORTED as above. */
 CC_YIELDS CC_MUST_USE int vk_image_source_download(const struct vk_image_source *source,
                                                    const struct vk_image_file *into, struct cc_err *err);

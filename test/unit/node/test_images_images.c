@@ -206,6 +206,58 @@ static void only_force_follows_the_tag(void) {
     ck_assert_pstr_eq(boot(&a, IMAGE, false), newer);
 }
 
+static int hang(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
+                const char *reference CC_UNUSED, struct cc_err *error) {
+    return cc_sleep_ms(2 * VK_IMAGE_WORK_MS, error);
+}
+
+static void a_boot_follows_latest_while_its_registry_responds(void) {
+    fake_image_push(source, REPOSITORY, "latest", CC_MERGE_PLAIN, "files");
+    const char *name = boot(&a, "python", false);
+
+    fake_image_push(source, REPOSITORY, "latest", CC_MERGE_PLAIN, "newer");
+    const char *newer = boot(&a, "python", false);
+
+    ck_assert_str_ne(newer, name);
+    restart(&a);
+    cc_memory_registry_forget_calls(source);
+    ck_assert(resume(&a, name) == 0 && cc_memory_registry_calls(source, CC_REGISTRY_OP_COUNT) == 0);
+    ck_assert_pstr_eq(boot(&a, "python", false), newer);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 0);
+    fake_image_push(source, REPOSITORY, "latest", CC_MERGE_REJECTED, "noise");
+    expect_failure("python", "not a tar");
+    cc_memory_registry_set_hook(source, hang, NULL);
+    CC_DEADLINE_MS(6000);
+    ck_assert_pstr_eq(boot(&a, "python", false), newer);
+}
+
+static void a_boot_follows_any_tag_of_the_snapshot_registry(void) {
+    const char *of_hub = boot(&a, IMAGE, false);
+    char digest[CC_DIGEST_BYTES];
+
+    fake_image_push(own, "python", "3.12", CC_MERGE_PLAIN, "first");
+    ck_assert_int_eq(own_port.ops->has_manifest(own_port.ctx, "python", "3.12", &(bool){0}, digest, NULL, &err), 0);
+    const char *first = boot(&a, IMAGE, false);
+
+    ck_assert_str_ne(first, of_hub);
+    ck_assert_pstr_eq(boot(&a, "own.example/cocoon/" IMAGE, false), first);
+    fake_image_push(own, "python", "3.12", CC_MERGE_PLAIN, "second");
+    const char *second = boot(&a, "own.example/cocoon/" IMAGE, false);
+
+    ck_assert_str_ne(second, first);
+    ck_assert_pstr_eq(boot(&a, IMAGE, false), second);
+    ck_assert_pstr_eq(boot(&a, cc_arena_printf(&arena, "own.example/cocoon/" IMAGE "@%s", digest), false), first);
+}
+
+static void a_deleted_tag_does_not_lead_to_docker_hub(void) {
+    fake_image_push(source, REPOSITORY, "latest", CC_MERGE_PLAIN, "theirs");
+    fake_image_push(own, "python", "latest", CC_MERGE_PLAIN, "ours");
+    const char *name = boot(&a, "python", false);
+
+    cc_memory_registry_drop_tag(own, "python", "latest");
+    ck_assert_str_eq(boot(&a, "python", false), name);
+}
+
 static void a_new_boot_layer_applies_once_the_source_is_up(void) {
     const char *name = boot(&a, IMAGE, false);
 
@@ -449,6 +501,9 @@ static void (*const tests[])(void) = {
     a_second_host_does_not_prepare,
     racing_hosts_keep_both_results,
     only_force_follows_the_tag,
+    a_boot_follows_latest_while_its_registry_responds,
+    a_boot_follows_any_tag_of_the_snapshot_registry,
+    a_deleted_tag_does_not_lead_to_docker_hub,
     a_new_boot_layer_applies_once_the_source_is_up,
     a_node_without_a_boot_layer_only_resumes,
     a_resume_takes_only_the_recorded_bytes,

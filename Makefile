@@ -27,7 +27,7 @@ CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 CFLAGS   := -std=gnu11 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS)
 LDFLAGS  := -pthread
 LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
-	-Wl,--as-needed -lssl -lresolv -lzstd -lnftnl -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
+	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
 
 ifeq ($(VARIANT),release)
 CFLAGS  += -O2 -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE -fno-plt

@@ -1,64 +1,52 @@
 #include "firewall/batch.h"
 
 #include <errno.h>
-#include <libmnl/libmnl.h>
-#include <libnftnl/chain.h>
-#include <libnftnl/table.h>
 #include <limits.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
 
 #include "base/alloc.h"
-#include "base/assert.h"
 
 #define MESSAGE_BYTES 65536 /* batch_rules.c and batch_sets.c limit what they put into one */
 #define TABLE_OWNER 2U      /* NFT_TABLE_F_OWNER, which older headers lack */
 
-static char *end_message(struct vk_batch *batch) {
-    cc_buf_append(&batch->bytes, batch->message, batch->message->nlmsg_len);
-    return (char *)batch->message;
-}
-
-struct nlmsghdr *vk_batch_message(struct vk_batch *batch, uint16_t type, uint16_t flags) {
-    return nftnl_nlmsg_build_hdr(end_message(batch), type, batch->family, flags, batch->line);
-}
-
 CC_NO_YIELD static void encode_table(struct vk_batch *batch, uint16_t type) {
-    struct nftnl_table *table = nftnl_table_alloc();
-
-    cc_assert(table && nftnl_table_set_str(table, NFTNL_TABLE_NAME, batch->table.text) == 0);
+    vk_batch_begin(batch, batch->message, type, 0);
+    mnl_attr_put_strz(batch->message, NFTA_TABLE_NAME, batch->table.text);
     if (vk_syntax_take(&batch->syntax, "{ flags owner; }"))
-        nftnl_table_set_u32(table, NFTNL_TABLE_FLAGS, TABLE_OWNER);
-    nftnl_table_nlmsg_build_payload(vk_batch_message(batch, type, 0), table);
-    nftnl_table_free(table);
+        vk_batch_put_number(batch->message, NFTA_TABLE_FLAGS, TABLE_OWNER);
+    vk_batch_append(batch, batch->message);
 }
 
 /* Both families number their hooks in this order. */
-static void read_hook(struct vk_syntax *syntax, struct nftnl_chain *chain) {
+static void read_hook(struct vk_syntax *syntax, struct nlmsghdr *chain) {
     static const char *const hooks[] = {"prerouting", "input", "forward", "output", "postrouting"};
     uint32_t hook = 0;
 
-    cc_assert(nftnl_chain_set_str(chain, NFTNL_CHAIN_TYPE, vk_syntax_name(syntax).text) == 0);
+    mnl_attr_put_strz(chain, NFTA_CHAIN_TYPE, vk_syntax_name(syntax).text);
     vk_syntax_expect(syntax, "hook");
     while (hook < CC_ARRAY_LENGTH(hooks) && !vk_syntax_take(syntax, hooks[hook]))
         hook++;
-    nftnl_chain_set_u32(chain, NFTNL_CHAIN_HOOKNUM, hook);
+    if (hook == CC_ARRAY_LENGTH(hooks))
+        vk_syntax_fail(syntax);
     vk_syntax_expect(syntax, "priority");
     int32_t sign = vk_syntax_take(syntax, "-") ? -1 : 1;
+    struct nlattr *nest = mnl_attr_nest_start(chain, NFTA_CHAIN_HOOK);
 
-    nftnl_chain_set_s32(chain, NFTNL_CHAIN_PRIO, sign * (int32_t)vk_syntax_number(syntax, INT32_MAX));
+    vk_batch_put_number(chain, NFTA_HOOK_HOOKNUM, hook);
+    vk_batch_put_number(chain, NFTA_HOOK_PRIORITY, (uint32_t)(sign * (int32_t)vk_syntax_number(syntax, INT32_MAX)));
+    mnl_attr_nest_end(chain, nest);
     vk_syntax_expect(syntax, "; }");
 }
 
 CC_NO_YIELD static void encode_chain(struct vk_batch *batch, uint16_t type) {
-    struct nftnl_chain *chain = nftnl_chain_alloc();
-
-    cc_assert(chain && nftnl_chain_set_str(chain, NFTNL_CHAIN_TABLE, batch->table.text) == 0 &&
-              nftnl_chain_set_str(chain, NFTNL_CHAIN_NAME, batch->name.text) == 0);
+    vk_batch_begin(batch, batch->message, type, type == NFT_MSG_NEWCHAIN ? NLM_F_CREATE : 0);
+    mnl_attr_put_strz(batch->message, NFTA_CHAIN_TABLE, batch->table.text);
+    mnl_attr_put_strz(batch->message, NFTA_CHAIN_NAME, batch->name.text);
     if (vk_syntax_take(&batch->syntax, "{ type"))
-        read_hook(&batch->syntax, chain);
-    nftnl_chain_nlmsg_build_payload(vk_batch_message(batch, type, type == NFT_MSG_NEWCHAIN ? NLM_F_CREATE : 0), chain);
-    nftnl_chain_free(chain);
+        read_hook(&batch->syntax, batch->message);
+    vk_batch_append(batch, batch->message);
 }
 
 static const struct command {
@@ -134,23 +122,31 @@ static int transact(int fd, const struct cc_buf *bytes, struct cc_err *err) {
 }
 
 static void batch_done(struct vk_batch *batch) {
-    cc_buf_done(&batch->bytes);
     cc_arena_done(&batch->arena);
     free(batch->message);
+    free(batch->rule);
 }
 
-int vk_batch_apply(int fd, const char *script, struct cc_err *err) {
-    struct vk_batch batch cc_cleanup(batch_done) = {.syntax.rest = script, .message = cc_xcalloc(1, MESSAGE_BYTES)};
+int vk_batch_encode(const char *script, struct cc_buf *into, struct cc_err *err) {
+    struct vk_batch batch cc_cleanup(batch_done) = {.syntax.rest = script,
+                                                    .bytes = into,
+                                                    .message = cc_xcalloc(1, MESSAGE_BYTES),
+                                                    .rule = cc_xcalloc(1, MESSAGE_BYTES)};
 
-    cc_buf_init(&batch.bytes, INT_MAX / 2);
-    nftnl_batch_begin((char *)batch.message, 0);
+    vk_batch_mark(&batch, NFNL_MSG_BATCH_BEGIN);
     while (*batch.syntax.rest)
         encode_line(&batch);
     if (batch.syntax.has_failed)
         return cc_err_set(err, CC_INVALID, "encode nftables command %u: unknown syntax", batch.line);
-    nftnl_batch_end(end_message(&batch), 0);
-    end_message(&batch);
-    int rc = cc_buf_check(&batch.bytes, "nftables transaction", err);
+    vk_batch_mark(&batch, NFNL_MSG_BATCH_END);
+    return cc_buf_check(into, "nftables transaction", err);
+}
 
-    return rc == 0 ? transact(fd, &batch.bytes, err) : rc;
+int vk_batch_apply(int fd, const char *script, struct cc_err *err) {
+    struct cc_buf bytes cc_cleanup(cc_buf_done) = {0};
+
+    cc_buf_init(&bytes, INT_MAX / 2);
+    int rc = vk_batch_encode(script, &bytes, err);
+
+    return rc == 0 ? transact(fd, &bytes, err) : rc;
 }

@@ -1,9 +1,12 @@
-/* One nftables transaction, from a script in nft's syntax, encoded by libnftnl.
+/* One nftables transaction, from a script in nft's syntax. The messages follow the kernel's nf_tables.h.
  *
  * libnftables is not used: it reads all tables of the host first, and crashes on sets that a newer release has written.
+ * Nor is libnftnl, which would put the program under the GPL.
  * Only the words that our renderers write are known here. A unit test compares the result with that of nft. */
 #ifndef VK_FIREWALL_BATCH_H
 #define VK_FIREWALL_BATCH_H
+
+#include <libmnl/libmnl.h>
 
 #include "base/arena.h"
 #include "base/buf.h"
@@ -14,17 +17,20 @@
  * meanwhile. A set of ranges is filled once, by the script that declares it. err is required.
  * After an error nothing is applied. INVALID: an unknown word. IO: the kernel has refused the transaction. */
 CC_MUST_USE int vk_batch_apply(int fd, const char *script, struct cc_err *err);
+/* Appends the messages that vk_batch_apply sends. Pure. INVALID: an unknown word. LIMIT: that of `into`. */
+CC_MUST_USE int vk_batch_encode(const char *script, struct cc_buf *into, struct cc_err *err);
 
 /* The rest is for the batch_*.c files. Each function reads its part of the script from `syntax`. */
 struct vk_batch {
     struct vk_syntax syntax;
-    struct cc_buf bytes;
-    struct nlmsghdr *message; /* the last one, which is not in `bytes` yet */
+    struct cc_buf *bytes;
+    /* Buffers for one message each. A rule has its own, because its anonymous sets are sent before it. */
+    struct nlmsghdr *message, *rule;
     uint32_t line, sets;
     struct cc_arena arena;
     struct cc_strlist sets_of_ranges;
     /* Of the present command. */
-    uint16_t family;
+    uint8_t family;
     struct vk_word table, name;
 };
 struct vk_key_type {
@@ -33,8 +39,16 @@ struct vk_key_type {
 };
 #define VK_ANONYMOUS_SET "__set%d"
 
-/* Ends the previous message. */
-struct nlmsghdr *vk_batch_message(struct vk_batch *batch, uint16_t type, uint16_t flags);
+/* Starts a message of the present command in one of the two buffers. It is sent only if it is appended. */
+void vk_batch_begin(const struct vk_batch *batch, struct nlmsghdr *message, uint16_t type, uint16_t flags);
+void vk_batch_append(struct vk_batch *batch, const struct nlmsghdr *message);
+/* type: NFNL_MSG_BATCH_BEGIN or NFNL_MSG_BATCH_END. */
+void vk_batch_mark(struct vk_batch *batch, uint16_t type);
+void vk_batch_put_number(struct nlmsghdr *message, uint16_t attribute, uint32_t number);
+void vk_batch_put_value(struct nlmsghdr *message, uint16_t attribute, struct vk_value value);
+/* For a jump or goto, it reads the chain's name. */
+void vk_batch_put_verdict(struct nlmsghdr *message, uint16_t attribute, int code, struct vk_syntax *syntax);
+
 /* type: the NFT_MSG_ that adds or deletes the object. */
 CC_NO_YIELD void vk_batch_rule(struct vk_batch *batch, uint16_t type);
 CC_NO_YIELD void vk_batch_set(struct vk_batch *batch, uint16_t type);

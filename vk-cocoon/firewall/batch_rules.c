@@ -1,14 +1,10 @@
 /* Rules: matches and statements as the kernel's expressions. */
 #include <netinet/in.h>
 
-#include <libmnl/libmnl.h>
-#include <libnftnl/expr.h>
-#include <libnftnl/rule.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
 
-#include "base/assert.h"
 #include "firewall/batch.h"
 
 #define STATEMENTS_MAX 32
@@ -76,7 +72,8 @@ static const struct field {
 struct rule {
     struct vk_batch *batch;
     struct vk_syntax *syntax;
-    struct nftnl_rule *encoded;
+    struct nlmsghdr *message;
+    struct nlattr *expression, *expression_data; /* the last one, whose length is not written yet */
     bool is_tested[CC_ARRAY_LENGTH(protocol_tests)];
 };
 
@@ -111,21 +108,24 @@ struct setting {
     uint32_t number;
 };
 
-/* The rule owns the result. */
-static struct nftnl_expr *add(struct rule *rule, const char *name, const struct setting *settings) {
-    struct nftnl_expr *expression = nftnl_expr_alloc(name);
+static void end_expression(struct rule *rule) {
+    if (!rule->expression)
+        return;
+    mnl_attr_nest_end(rule->message, rule->expression_data);
+    mnl_attr_nest_end(rule->message, rule->expression);
+}
 
-    cc_assert(expression);
+/* Returns the rule's message. Attributes that are put there belong to this expression, until the next is added. */
+static struct nlmsghdr *add(struct rule *rule, const char *name, const struct setting *settings) {
+    end_expression(rule);
+    rule->expression = mnl_attr_nest_start(rule->message, NFTA_LIST_ELEM);
+    mnl_attr_put_strz(rule->message, NFTA_EXPR_NAME, name);
+    rule->expression_data = mnl_attr_nest_start(rule->message, NFTA_EXPR_DATA);
     for (; settings->attribute != 0; settings++)
-        nftnl_expr_set_u32(expression, settings->attribute, settings->number);
-    nftnl_rule_add_expr(rule->encoded, expression);
-    return expression;
+        vk_batch_put_number(rule->message, settings->attribute, settings->number);
+    return rule->message;
 }
 #define ADD(rule, name, ...) add(rule, name, (const struct setting[]){__VA_ARGS__, {0}})
-
-static void put(struct nftnl_expr *expression, uint16_t attribute, struct vk_value value) {
-    cc_assert(nftnl_expr_set(expression, attribute, value.bytes, value.count) == 0);
-}
 
 static void load(struct rule *rule, struct field field, uint32_t target) {
     static const uint32_t bases[] = {[LINK] = NFT_PAYLOAD_LL_HEADER,
@@ -133,28 +133,28 @@ static void load(struct rule *rule, struct field field, uint32_t target) {
                                      [TRANSPORT] = NFT_PAYLOAD_TRANSPORT_HEADER};
 
     if (field.source == META)
-        ADD(rule, "meta", {NFTNL_EXPR_META_DREG, target}, {NFTNL_EXPR_META_KEY, field.place});
+        ADD(rule, "meta", {NFTA_META_DREG, target}, {NFTA_META_KEY, field.place});
     else if (field.source == CONNTRACK)
-        ADD(rule, "ct", {NFTNL_EXPR_CT_DREG, target}, {NFTNL_EXPR_CT_KEY, field.place});
+        ADD(rule, "ct", {NFTA_CT_DREG, target}, {NFTA_CT_KEY, field.place});
     else if (field.source == ROUTES)
-        ADD(rule, "fib", {NFTNL_EXPR_FIB_DREG, target}, {NFTNL_EXPR_FIB_FLAGS, field.place},
-            {NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE});
+        ADD(rule, "fib", {NFTA_FIB_DREG, target}, {NFTA_FIB_FLAGS, field.place},
+            {NFTA_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE});
     else if (field.source == EXTENSION)
-        nftnl_expr_set_u8(ADD(rule, "exthdr", {NFTNL_EXPR_EXTHDR_DREG, target}, {NFTNL_EXPR_EXTHDR_OFFSET, 0},
-                              {NFTNL_EXPR_EXTHDR_LEN, 1}, {NFTNL_EXPR_EXTHDR_FLAGS, NFT_EXTHDR_F_PRESENT}),
-                          NFTNL_EXPR_EXTHDR_TYPE, (uint8_t)field.place);
+        mnl_attr_put_u8(ADD(rule, "exthdr", {NFTA_EXTHDR_DREG, target}, {NFTA_EXTHDR_OFFSET, 0}, {NFTA_EXTHDR_LEN, 1},
+                            {NFTA_EXTHDR_FLAGS, NFT_EXTHDR_F_PRESENT}),
+                        NFTA_EXTHDR_TYPE, (uint8_t)field.place);
     else
-        ADD(rule, "payload", {NFTNL_EXPR_PAYLOAD_DREG, target}, {NFTNL_EXPR_PAYLOAD_BASE, bases[field.source]},
-            {NFTNL_EXPR_PAYLOAD_OFFSET, field.place}, {NFTNL_EXPR_PAYLOAD_LEN, field.key.bytes});
+        ADD(rule, "payload", {NFTA_PAYLOAD_DREG, target}, {NFTA_PAYLOAD_BASE, bases[field.source]},
+            {NFTA_PAYLOAD_OFFSET, field.place}, {NFTA_PAYLOAD_LEN, field.key.bytes});
 }
 
 static void load_value(struct rule *rule, enum vk_value_type type, uint32_t bytes) {
-    put(ADD(rule, "immediate", {NFTNL_EXPR_IMM_DREG, NFT_REG_1}), NFTNL_EXPR_IMM_DATA,
-        vk_syntax_value(rule->syntax, type, bytes));
+    vk_batch_put_value(ADD(rule, "immediate", {NFTA_IMMEDIATE_DREG, NFT_REG_1}), NFTA_IMMEDIATE_DATA,
+                       vk_syntax_value(rule->syntax, type, bytes));
 }
 
 static void compare(struct rule *rule, enum nft_cmp_ops op, struct vk_value value) {
-    put(ADD(rule, "cmp", {NFTNL_EXPR_CMP_SREG, NFT_REG_1}, {NFTNL_EXPR_CMP_OP, op}), NFTNL_EXPR_CMP_DATA, value);
+    vk_batch_put_value(ADD(rule, "cmp", {NFTA_CMP_SREG, NFT_REG_1}, {NFTA_CMP_OP, op}), NFTA_CMP_DATA, value);
 }
 
 static void compare_range(struct rule *rule, bool is_negated, struct vk_value first, struct vk_value last) {
@@ -163,29 +163,28 @@ static void compare_range(struct rule *rule, bool is_negated, struct vk_value fi
         compare(rule, NFT_CMP_LTE, last);
         return;
     }
-    struct nftnl_expr *range =
-        ADD(rule, "range", {NFTNL_EXPR_RANGE_SREG, NFT_REG_1}, {NFTNL_EXPR_RANGE_OP, NFT_RANGE_NEQ});
+    struct nlmsghdr *range = ADD(rule, "range", {NFTA_RANGE_SREG, NFT_REG_1}, {NFTA_RANGE_OP, NFT_RANGE_NEQ});
 
-    put(range, NFTNL_EXPR_RANGE_FROM_DATA, first);
-    put(range, NFTNL_EXPR_RANGE_TO_DATA, last);
+    vk_batch_put_value(range, NFTA_RANGE_FROM_DATA, first);
+    vk_batch_put_value(range, NFTA_RANGE_TO_DATA, last);
 }
 
 /* op: how the masked value relates to zero. */
 static void compare_bits(struct rule *rule, enum nft_cmp_ops op, struct vk_value mask) {
     struct vk_value zero = {.count = mask.count};
-    struct nftnl_expr *bitwise = ADD(rule, "bitwise", {NFTNL_EXPR_BITWISE_SREG, NFT_REG_1},
-                                     {NFTNL_EXPR_BITWISE_DREG, NFT_REG_1}, {NFTNL_EXPR_BITWISE_LEN, mask.count});
+    struct nlmsghdr *bitwise = ADD(rule, "bitwise", {NFTA_BITWISE_SREG, NFT_REG_1}, {NFTA_BITWISE_DREG, NFT_REG_1},
+                                   {NFTA_BITWISE_LEN, mask.count});
 
-    put(bitwise, NFTNL_EXPR_BITWISE_MASK, mask);
-    put(bitwise, NFTNL_EXPR_BITWISE_XOR, zero);
+    vk_batch_put_value(bitwise, NFTA_BITWISE_MASK, mask);
+    vk_batch_put_value(bitwise, NFTA_BITWISE_XOR, zero);
     compare(rule, op, zero);
 }
 
-static struct nftnl_expr *look_up(struct rule *rule, const char *set, bool is_negated) {
-    struct nftnl_expr *lookup = ADD(rule, "lookup", {NFTNL_EXPR_LOOKUP_SREG, NFT_REG_1},
-                                    {NFTNL_EXPR_LOOKUP_FLAGS, is_negated ? NFT_LOOKUP_F_INV : 0});
+static struct nlmsghdr *look_up(struct rule *rule, const char *set, bool is_negated) {
+    struct nlmsghdr *lookup =
+        ADD(rule, "lookup", {NFTA_LOOKUP_SREG, NFT_REG_1}, {NFTA_LOOKUP_FLAGS, is_negated ? NFT_LOOKUP_F_INV : 0});
 
-    cc_assert(nftnl_expr_set_str(lookup, NFTNL_EXPR_LOOKUP_SET, set) == 0);
+    mnl_attr_put_strz(lookup, NFTA_LOOKUP_SET, set);
     return lookup;
 }
 
@@ -222,8 +221,8 @@ static void read_comparison(struct rule *rule, struct vk_key_type key) {
     if (vk_syntax_take(syntax, "@")) {
         look_up(rule, vk_syntax_name(syntax).text, is_negated);
     } else if (vk_syntax_take(syntax, "{")) {
-        nftnl_expr_set_u32(look_up(rule, VK_ANONYMOUS_SET, is_negated), NFTNL_EXPR_LOOKUP_SET_ID,
-                           vk_batch_anonymous_set(rule->batch, key));
+        vk_batch_put_number(look_up(rule, VK_ANONYMOUS_SET, is_negated), NFTA_LOOKUP_SET_ID,
+                            vk_batch_anonymous_set(rule->batch, key));
     } else {
         struct vk_value value = vk_syntax_value(syntax, key.type, key.bytes);
 
@@ -255,7 +254,7 @@ static void read_match(struct rule *rule) {
     }
     load(rule, field, NFT_REG_1);
     if (vk_syntax_take(syntax, "vmap @")) {
-        nftnl_expr_set_u32(look_up(rule, vk_syntax_name(syntax).text, false), NFTNL_EXPR_LOOKUP_DREG, NFT_REG_VERDICT);
+        vk_batch_put_number(look_up(rule, vk_syntax_name(syntax).text, false), NFTA_LOOKUP_DREG, NFT_REG_VERDICT);
     } else if (vk_syntax_take(syntax, "&")) {
         compare_bits(rule, NFT_CMP_EQ, vk_syntax_value(syntax, key.type, key.bytes));
         vk_syntax_expect(syntax, "== 0");
@@ -278,11 +277,8 @@ static bool take_verdict(struct rule *rule) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(verdicts); i++) {
         if (!vk_syntax_take(rule->syntax, verdicts[i].word))
             continue;
-        struct nftnl_expr *verdict = ADD(rule, "immediate", {NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT},
-                                         {NFTNL_EXPR_IMM_VERDICT, (uint32_t)verdicts[i].code});
-
-        if (verdicts[i].code == NFT_JUMP || verdicts[i].code == NFT_GOTO)
-            cc_assert(nftnl_expr_set_str(verdict, NFTNL_EXPR_IMM_CHAIN, vk_syntax_name(rule->syntax).text) == 0);
+        vk_batch_put_verdict(ADD(rule, "immediate", {NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT}), NFTA_IMMEDIATE_DATA,
+                             verdicts[i].code, rule->syntax);
         return true;
     }
     return false;
@@ -290,24 +286,23 @@ static bool take_verdict(struct rule *rule) {
 
 static void read_limit(struct rule *rule) {
     struct vk_syntax *syntax = rule->syntax;
-    struct nftnl_expr *limit = ADD(rule, "limit", {NFTNL_EXPR_LIMIT_TYPE, NFT_LIMIT_PKTS},
-                                   {NFTNL_EXPR_LIMIT_FLAGS, vk_syntax_take(syntax, "over") ? NFT_LIMIT_F_INV : 0});
+    struct nlmsghdr *limit = ADD(rule, "limit", {NFTA_LIMIT_TYPE, NFT_LIMIT_PKTS},
+                                 {NFTA_LIMIT_FLAGS, vk_syntax_take(syntax, "over") ? NFT_LIMIT_F_INV : 0});
 
-    nftnl_expr_set_u64(limit, NFTNL_EXPR_LIMIT_RATE, vk_syntax_number(syntax, UINT32_MAX));
-    nftnl_expr_set_u64(limit, NFTNL_EXPR_LIMIT_UNIT, 1);
+    mnl_attr_put_u64(limit, NFTA_LIMIT_RATE, htobe64(vk_syntax_number(syntax, UINT32_MAX)));
+    mnl_attr_put_u64(limit, NFTA_LIMIT_UNIT, htobe64(1));
     vk_syntax_expect(syntax, "/second burst");
-    nftnl_expr_set_u32(limit, NFTNL_EXPR_LIMIT_BURST, (uint32_t)vk_syntax_number(syntax, UINT32_MAX));
+    vk_batch_put_number(limit, NFTA_LIMIT_BURST, (uint32_t)vk_syntax_number(syntax, UINT32_MAX));
     vk_syntax_expect(syntax, "packets");
 }
 
 static void read_statement(struct rule *rule) {
     if (vk_syntax_take(rule->syntax, "meta priority set")) {
         load_value(rule, VK_VALUE_PRIORITY, sizeof(uint32_t));
-        ADD(rule, "meta", {NFTNL_EXPR_META_SREG, NFT_REG_1}, {NFTNL_EXPR_META_KEY, NFT_META_PRIORITY});
+        ADD(rule, "meta", {NFTA_META_SREG, NFT_REG_1}, {NFTA_META_KEY, NFT_META_PRIORITY});
     } else if (vk_syntax_take(rule->syntax, "redirect to :")) {
         load_value(rule, VK_VALUE_PORT, sizeof(uint16_t));
-        ADD(rule, "redir", {NFTNL_EXPR_REDIR_REG_PROTO_MIN, NFT_REG_1},
-            {NFTNL_EXPR_REDIR_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED});
+        ADD(rule, "redir", {NFTA_REDIR_REG_PROTO_MIN, NFT_REG_1}, {NFTA_REDIR_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED});
     } else if (vk_syntax_take(rule->syntax, "limit rate")) {
         read_limit(rule);
     } else if (!take_verdict(rule)) {
@@ -316,14 +311,18 @@ static void read_statement(struct rule *rule) {
 }
 
 void vk_batch_rule(struct vk_batch *batch, uint16_t type) {
-    struct rule rule = {.batch = batch, .syntax = &batch->syntax, .encoded = nftnl_rule_alloc()};
-    bool is_new = type == NFT_MSG_NEWRULE;
+    struct rule rule = {.batch = batch, .syntax = &batch->syntax, .message = batch->rule};
 
-    cc_assert(rule.encoded && nftnl_rule_set_str(rule.encoded, NFTNL_RULE_TABLE, batch->table.text) == 0 &&
-              nftnl_rule_set_str(rule.encoded, NFTNL_RULE_CHAIN, batch->name.text) == 0);
-    for (int i = 0; is_new && i < STATEMENTS_MAX && *batch->syntax.rest && *batch->syntax.rest != '\n'; i++)
-        read_statement(&rule);
-    nftnl_rule_nlmsg_build_payload(vk_batch_message(batch, type, is_new ? NLM_F_CREATE | NLM_F_APPEND : 0),
-                                   rule.encoded);
-    nftnl_rule_free(rule.encoded);
+    vk_batch_begin(batch, rule.message, type, type == NFT_MSG_NEWRULE ? NLM_F_CREATE | NLM_F_APPEND : 0);
+    mnl_attr_put_strz(rule.message, NFTA_RULE_TABLE, batch->table.text);
+    mnl_attr_put_strz(rule.message, NFTA_RULE_CHAIN, batch->name.text);
+    if (type == NFT_MSG_NEWRULE) {
+        struct nlattr *expressions = mnl_attr_nest_start(rule.message, NFTA_RULE_EXPRESSIONS);
+
+        for (int i = 0; i < STATEMENTS_MAX && *batch->syntax.rest && *batch->syntax.rest != '\n'; i++)
+            read_statement(&rule);
+        end_expression(&rule);
+        mnl_attr_nest_end(rule.message, expressions);
+    }
+    vk_batch_append(batch, rule.message);
 }

@@ -125,6 +125,10 @@ struct cc_activity_status {
     const char *suspend_reason, *wake_request;
     struct cc_wall last_activity;
 };
+struct cc_fork_spec {
+    const char *family;      /* "" = the set is no fork */
+    struct cc_wall deadline; /* not set = none */
+};
 #define CC_SERVICE_PORTS_MAX 16
 struct cc_service_port {
     const char *name;
@@ -152,6 +156,7 @@ struct cc_cocoonset {
     size_t toolbox_count;
     struct cc_cocoonset_status status;
     const char *from_snapshot;
+    struct cc_fork_spec fork;
     struct cc_restore_request restore;
     struct cc_checkpoint_spec checkpoints;
     struct cc_restore_status origin_status, restore_status; /* status.fromSnapshot and status.restore */

@@ -1,4 +1,4 @@
-/* The fields of a CocoonSet for idleness, expiry and its Service. */
+/* The fields of a CocoonSet for idleness, expiry, forks and its Service. */
 #include "api/cocoonset_internal.h"
 #include "api/decode_internal.h"
 #include "base/date_time.h"
@@ -91,6 +91,8 @@ void cc_cocoonset_sandbox_decode(const json_t *spec, const json_t *status, struc
         set->idle.suspend_after_s > 0 && !cc_json_path(spec, "idle", "networkThreshold", NULL);
     set->expiry = decode_expiry(cc_json_member(spec, "lifecycle"), arena);
     set->expiry_status = decode_expiry(cc_json_member(status, "expiry"), arena);
+    const json_t *fork = cc_json_member(spec, "fork");
+    set->fork = (struct cc_fork_spec){cc_api_text(fork, "family", arena), cc_api_time(fork, "deadline")};
     set->activity =
         (struct cc_activity_status){cc_api_text(status, "suspendReason", arena),
                                     cc_api_text(status, "wakeRequest", arena), cc_api_time(status, "lastActivityTime")};

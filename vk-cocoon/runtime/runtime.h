@@ -70,6 +70,7 @@ struct vk_snapshot_record {
     struct cc_arena arena;
     const char *id, *name, *image, *image_digest, *image_type, *hypervisor, *description;
     int64_t created_unix_s; /* 0 unknown */
+    int64_t memory_bytes;   /* 0 unknown */
 };
 void vk_snapshot_record_free(struct vk_snapshot_record *record);
 CC_DEFINE_CLEANUP(struct vk_snapshot_record, vk_snapshot_record_free)

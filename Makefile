@@ -22,7 +22,10 @@ else
 LLHTTP_CPPFLAGS := -isystem $(LLHTTP_INCLUDE_DIR)
 LLHTTP_OBJECTS  := $(patsubst %,$(BUILD)/obj/llhttp/llhttp_%.o,api http llhttp)
 endif
-WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 -Werror
+# A newer compiler's warnings stop developers, but not users. The export passes the choice on to recursive builds.
+WERROR   ?= $(if $(filter up images host-image install,$(MAKECMDGOALS)),,-Werror)
+export WERROR
+WARNINGS := -Wall -Wextra -Wshadow -Wmissing-prototypes -Wstrict-prototypes -Wvla -Wundef -Wformat=2 $(WERROR)
 CPPFLAGS := -D_GNU_SOURCE -Ilibcocoon-common -isystem /usr/include/uthash
 CFLAGS   := -std=gnu11 -g -fno-omit-frame-pointer -fno-common -pthread $(WARNINGS)
 LDFLAGS  := -pthread
@@ -30,7 +33,7 @@ LDLIBS   := $(shell pkg-config --libs $(PKGS) 2>/dev/null) -lev -lm \
 	-Wl,--as-needed -lssl -lresolv -lzstd -lmnl -lmbedtls -lmbedx509 -lmbedcrypto -Wl,--no-as-needed
 
 ifeq ($(VARIANT),release)
-CFLAGS  += -O2 -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE -fno-plt
+CFLAGS  += -O2 -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE -fno-plt
 LDFLAGS += -pie -Wl,-z,relro,-z,now
 else ifeq ($(VARIANT),asan)
 CFLAGS  += -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -DCC_ASAN
@@ -278,6 +281,7 @@ deps:
 	@hack/deps
 .PHONY: up down env up-test
 up: ## a lasting installation on this machine, with real VMs; IMAGE=name, COCOON_DATA=directory (docs/reference/local.md)
+	@hack/preflight
 	@hack/deps up
 	@PYTHONPATH=packaging python3 -B -m local up --build=$(BUILD)
 # A variable that happens to be in the environment must not delete anything.
@@ -288,6 +292,9 @@ env: ## prints the variables for kubectl and the Python client: eval "$$(make -s
 up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
 	@hack/deps up-test
 	@test/local/up_test.py $(BUILD) $(ONLY)
+.PHONY: first-machine
+first-machine: deps ## make up, check and images as a user of a bare Debian 13; needs root; ONLY=stages, RIG=folder keeps it
+	@test/first-machine/run.py $(ONLY)
 demo: deps ## the main job on real servers, narrated; KEEP=1 leaves it running, VARIANT=asan; GUEST=qemu: real guests
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null
@@ -359,7 +366,9 @@ policy-conformance: deps ## NetworkPolicy verdicts and real packets against cycl
 .PHONY: quick
 quick: deps ## the unit tests near your uncommitted changes, tree rules, a few simulator seeds; SINCE=commit
 	@hack/quick
-check: deps ## unit tests, tree rules, the simulator, and the core of the integration tests on real servers
+check: ## unit tests, tree rules, the simulator, and the core of the integration tests on real servers
+	@hack/preflight check
+	@hack/deps
 	@hack/check
 check-long: deps ## the other integration tests; sampled crash points; unit tests, simulator and demo under the sanitizers
 	@hack/deps image
@@ -466,7 +475,11 @@ host-image: ## the image with which the chart prepares hosts; downloads COCOON a
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-host build/release/cocoon-launcher VARIANT=release
 	@hack/image build/images cocoon-host
-.PHONY: e2e images host-image
+release: ## the three images, the chart, the client's wheel and their checksums, into build/dist
+	@hack/deps image
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
+	@hack/release
+.PHONY: e2e images host-image release
 
 # --- installation ------------------------------------------------------------------------------------------------------
 install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs

@@ -220,6 +220,7 @@ static void decode_container_statuses(const json_t *array, struct cc_arena *aren
         struct cc_container_status *status = &pod->container_statuses[pod->container_status_count++];
 
         status->name = cc_api_text(item, "name", arena);
+        status->image_id = cc_api_text(item, "imageID", arena);
         status->ready = cc_json_bool(item, "ready");
         status->restart_count = cc_api_int32(item, "restartCount", 0);
         status->last_started_at = cc_api_time(last, "startedAt");

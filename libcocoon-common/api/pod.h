@@ -50,6 +50,7 @@ struct cc_container_status {
     struct cc_wall started_at;
     int32_t restart_count;
     struct cc_wall last_started_at, last_finished_at; /* of lastState.terminated */
+    const char *image_id;
 };
 
 /* metav1.Condition and pod and node conditions alike. */

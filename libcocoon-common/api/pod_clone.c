@@ -90,6 +90,7 @@ static void copy_status(struct cc_pod *pod, const struct cc_pod *from, struct cc
         copy_array(from->container_statuses, from->container_status_count, sizeof *from->container_statuses, arena);
     for (size_t i = 0; i < pod->container_status_count; i++) {
         copy_text(&pod->container_statuses[i].name, arena);
+        copy_text(&pod->container_statuses[i].image_id, arena);
         copy_text(&pod->container_statuses[i].reason, arena);
         copy_text(&pod->container_statuses[i].message, arena);
     }

@@ -60,6 +60,7 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
     if (input->has_vm) {
         ret->phase = "Running";
         ret->pod_ip = cc_text_or(input->ip, "");
+        ret->image_id = input->image_id;
         ret->initialized = true;
         ret->ready = input->probe_ready && cc_text_equal(input->lifecycle, CC_STATE_READY);
         ret->ready_message = cc_text_or(input->probe_message, "");
@@ -142,6 +143,7 @@ bool vk_status_differs(const struct vk_status *status, const struct cc_pod *serv
     if (!cc_text_is_empty(node_ip) && !cc_text_equal(server->host_ip, node_ip))
         return true;
     return !container || container->ready != status->ready || container->state != status->state ||
+           !cc_text_equal(container->image_id, status->image_id) ||
            container->restart_count != status->times.restart_count ||
            (status->state == CC_STATE_WAITING && !cc_text_equal(container->reason, status->state_reason));
 }
@@ -205,6 +207,7 @@ static json_t *container_json(const struct vk_status *status) {
         break;
     }
     cc_json_set_text(container, "name", status->container);
+    cc_json_set_text_nonempty(container, "imageID", status->image_id);
     cc_json_set_bool(container, "ready", status->ready);
     cc_json_set_new(container, "state", state);
     if (status->times.restart_count > 0) {

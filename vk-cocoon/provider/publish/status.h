@@ -12,13 +12,14 @@ struct vk_status {
     enum cc_container_state state;
     const char *state_reason, *state_message;
     int exit_code;
+    const char *image_id;          /* NULL without a VM */
     const char *binding, *vm_name; /* type and message of the condition of state/binding.h; NULL = none */
     struct vk_status_memory times;
 };
 struct vk_status_input {
     const struct cc_pod *pod;
     bool has_vm, wants_sleep;
-    const char *ip, *lifecycle;
+    const char *ip, *lifecycle, *image_id;
     bool probe_ready;
     const char *probe_message;
     struct vk_program_verdict program;

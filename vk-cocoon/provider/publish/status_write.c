@@ -9,6 +9,16 @@
 #include "provider/publish/patch.h"
 #include "provider/publish/status.h"
 #include "provider/state/network_rules.h"
+#include "runtime/image_name.h"
+
+/* Only a prepared image's name is published. That of another may be a private URL from a shared snapshot. */
+static const char *image_id_of(const struct vk_entry *entry) {
+    const struct cc_container *container = cc_pod_agent_container(entry->pod);
+
+    if (entry->vm && vk_prepared_parse(entry->vm->image, NULL))
+        return entry->vm->image;
+    return container ? container->image : NULL;
+}
 
 static void build(struct vk_entry *entry, struct vk_status *ret) {
     vk_status_remember_restarts(&entry->published.times, vk_entry_newest(entry, entry->pod));
@@ -16,6 +26,7 @@ static void build(struct vk_entry *entry, struct vk_status *ret) {
                                               .has_vm = entry->vm != NULL,
                                               .wants_sleep = vk_entry_wants_hibernate(entry),
                                               .ip = vk_address_of(entry),
+                                              .image_id = image_id_of(entry),
                                               .lifecycle = vk_phase_name(entry->state.phase),
                                               .probe_ready = entry->probe.result == VK_PROBE_READY,
                                               .probe_message = entry->probe.message,

@@ -16,6 +16,7 @@
 #include "cluster/requests.h"
 #include "commands/commands.h"
 #include "doctor/doctor.h"
+#include "images/images.h"
 #include "kube/http_transport.h"
 #include "obs/log.h"
 #include "view/output.h"
@@ -41,6 +42,10 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_claim(app, err);
     case KC_SNAPSHOTS:
         return kc_snapshots(app, err);
+    case KC_IMAGE_LOAD:
+        return kc_image_load(app, err);
+    case KC_IMAGE_UNUSED:
+        return kc_image_unused(app, err);
     case KC_DOCTOR:
         return kc_doctor(app, err);
     case KC_VERSION:
@@ -98,13 +103,16 @@ CC_YIELDS static void main_fiber(void *arg) {
 
     program->main_fiber = cc_fiber_current();
     struct cc_fiber *signals = cc_fiber_start(program->app.loop, "signals", await_signals, program);
-    int rc = connect_and_run(&program->app, &err);
+    bool is_load = program->app.arguments.command == KC_IMAGE_LOAD;
+    int rc = is_load ? run_command(&program->app, &err) : connect_and_run(&program->app, &err);
     cc_fiber_cancel(signals);
     cc_fiber_join(signals);
     if (rc != 0) {
         fprintf(stderr, "%s\n", rc == CC_CANCELED ? "interrupted" : kc_error_text(&err, &program->app.arena));
         program->app.exit_code = rc == CC_TIMEOUT && program->app.wait_timed_out ? KC_EXIT_TIMEOUT : KC_EXIT_FAILED;
     }
+    if (is_load && rc == CC_NOT_FOUND)
+        program->app.exit_code = KC_EXIT_NO_IMAGE;
 }
 
 /* The library's log goes to standard error. */

@@ -7,6 +7,7 @@
 #define KC_EXIT_FAILED 1
 #define KC_EXIT_USAGE 2
 #define KC_EXIT_TIMEOUT 3
+#define KC_EXIT_NO_IMAGE 3 /* of `image load`, which never waits */
 
 /* The program. */
 int kc_main(int argc, char **argv);

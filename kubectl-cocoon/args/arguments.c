@@ -335,6 +335,7 @@ static const struct command {
     {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET...", &set_type},
     {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
     {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
+    {"image", KC_IMAGE_LOAD, 1, 3, NULL, "load SOURCE [NAME[:TAG]], or unused", NULL},
     {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
     {"version", KC_VERSION, 0, 0, NULL, "no argument", NULL},
     {"help", KC_HELP, 0, 1, NULL, "[COMMAND]", NULL},
@@ -476,6 +477,18 @@ static int check_claim(const struct kc_arguments *arguments, struct cc_err *err)
     return 0;
 }
 
+/* The first name after `image` chooses the command. */
+static int check_image(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
+    if (!cc_text_equal(arguments->names[0], arguments->name_count == 1 ? "unused" : "load"))
+        return cc_err_set(err, CC_INVALID, "image takes %s", command->syntax);
+    if (arguments->dry_run || arguments->output != KC_OUTPUT_TEXT)
+        return cc_err_set(err, CC_INVALID, "image has no --dry-run or -o; it prints one reference on each line");
+    arguments->name_count--;
+    memmove(arguments->names, arguments->names + 1, (size_t)arguments->name_count * sizeof *arguments->names);
+    arguments->command = arguments->name_count == 0 ? KC_IMAGE_UNUSED : KC_IMAGE_LOAD;
+    return 0;
+}
+
 static int finish(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     arguments->command = command->command;
     if (arguments->watch && command->command != KC_STATUS) {
@@ -483,6 +496,8 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
         arguments->wait = true;
     }
     int rc = check_names(command, arguments, err);
+    if (rc == 0 && command->command == KC_IMAGE_LOAD)
+        rc = check_image(command, arguments, err);
     if (rc == 0)
         rc = check_flags(arguments, err);
     if (rc == 0)

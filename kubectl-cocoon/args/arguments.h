@@ -25,6 +25,8 @@ enum kc_command {
     KC_FORK,
     KC_CLAIM,
     KC_SNAPSHOTS,
+    KC_IMAGE_LOAD,
+    KC_IMAGE_UNUSED,
     KC_DOCTOR,
     KC_VERSION,
     KC_HELP,

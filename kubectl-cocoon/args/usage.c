@@ -18,6 +18,9 @@ const char *kc_usage(void) {
            "  claim POOL [-- COMMAND...]\n"
            "                     take a guest from a pool; with a command, run it and delete the guest\n"
            "  snapshots SET      list a set's tags in the registry, and its CocoonSnapshots\n"
+           "  image load SOURCE [NAME[:TAG]]\n"
+           "                     copy an archive, or an image of the local Docker or Podman, to the registry\n"
+           "  image unused       list the prepared images that no guest or snapshot needs\n"
            "  doctor             check the installation, and name the remedy for each failure\n"
            "  version, help\n"
            "Names may have a type: cocoonset/demo, cs/demo, pod/demo-1, csnap/before, node/host-1-cocoon.\n"
@@ -40,7 +43,7 @@ const char *kc_usage(void) {
            "      --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
            "                           claim: the guest's variables and labels; each may be repeated\n"
            "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"
-           "      --registry BASE      snapshots, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
+           "      --registry BASE      snapshots, image, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
            "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
            "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
            "      --keys NAMESPACE     doctor: also name the snapshots that are plain, or need an old or missing key\n"
@@ -53,6 +56,6 @@ const char *kc_usage(void) {
            "  --certificate-authority, --client-certificate, --client-key, --tls-server-name,\n"
            "  --insecure-skip-tls-verify, -v (from 6 on, requests are logged)\n"
            "\n"
-           "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out.\n"
+           "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out or no such SOURCE.\n"
            "After the command of a claim, it is that of the command.\n";
 }

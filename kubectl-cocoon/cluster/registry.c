@@ -14,3 +14,15 @@ int kc_registry_open(struct kc_app *app, const char *base, struct cc_http_regist
 
     return rc ? rc : cc_http_registry_new(app->loop, &options, ret, err);
 }
+
+int kc_registry_open_own(struct kc_app *app, struct cc_registry_base *ret_base, struct cc_http_registry **ret,
+                         struct cc_err *err) {
+    const char *base = kc_registry_base(app);
+
+    if (!base || !*base)
+        return cc_err_set(err, CC_INVALID,
+                          "no registry is given; set OCI_REGISTRY or --registry to the cluster's registry.url");
+    int rc = cc_registry_base_parse(base, &app->arena, ret_base, err);
+
+    return rc ? rc : kc_registry_open(app, base, ret, err);
+}

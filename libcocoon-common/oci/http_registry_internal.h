@@ -133,6 +133,12 @@ CC_YIELDS CC_MUST_USE int cc_registry_send_retrying(struct cc_registry_session *
                                                     struct cc_registry_fetch *fetch, struct cc_http_response **ret,
                                                     struct cc_err *err);
 
+/* --- http_registry.c --------------------------------------------------------------------------------------------- */
+
+/* Adds the strings of the array `field` from all pages of /v2/PATH. A 404 for the first page is an empty list. */
+CC_YIELDS CC_MUST_USE int cc_registry_list(struct cc_registry_session *session, const char *path, const char *field,
+                                           struct cc_arena *arena, struct cc_strlist *into, struct cc_err *err);
+
 /* --- registry_token.c -------------------------------------------------------------------------------------------- */
 
 void cc_registry_forget_tokens(struct cc_http_registry *registry);

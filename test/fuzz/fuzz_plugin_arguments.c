@@ -38,7 +38,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     /* Without a name these commands change every set of the namespace. */
     if (arguments.command == KC_SUSPEND || arguments.command == KC_WAKE)
         fuzz_require(arguments.name_count > 0 || arguments.all || arguments.selector);
-    for (int i = 0; arguments.command != KC_HELP && i < arguments.name_count; i++)
+    /* Its names are a path and an image, and reach no API server. */
+    fuzz_require(arguments.command != KC_IMAGE_LOAD || arguments.name_count == 1 || arguments.name_count == 2);
+    for (int i = 0; arguments.command != KC_HELP && arguments.command != KC_IMAGE_LOAD && i < arguments.name_count; i++)
         fuzz_require(cc_name_is_dns1123_subdomain(arguments.names[i]));
     return 0;
 }

@@ -166,8 +166,8 @@ static const char *next_link(const struct cc_http_response *response, struct cc_
     return NULL;
 }
 
-static CC_YIELDS int read_tags(struct cc_http_response *response, struct cc_arena *arena, struct cc_strlist *ret,
-                               struct cc_err *err) {
+static CC_YIELDS int read_names(struct cc_http_response *response, const char *field, struct cc_arena *arena,
+                                struct cc_strlist *ret, struct cc_err *err) {
     struct cc_buf body cc_cleanup(cc_buf_done);
     json_t *root cc_cleanup(cc_json_decref_p) = NULL;
     cc_buf_init(&body, TAG_PAGE_BYTES_MAX);
@@ -176,20 +176,20 @@ static CC_YIELDS int read_tags(struct cc_http_response *response, struct cc_aren
         rc = cc_json_parse(body.data, body.len, TAG_PAGE_BYTES_MAX, &root, err);
     if (rc)
         return rc;
-    const json_t *tags = cc_json_member(root, "tags");
-    if (!json_is_object(root) || (tags && !json_is_array(tags)))
-        return cc_err_set(err, CC_PROTOCOL, "the tag list is not a JSON object with an array of tags");
-    for (size_t i = 0; i < json_array_size(tags); i++) {
-        const char *tag = json_string_value(json_array_get(tags, i));
-        if (!tag)
-            return cc_err_set(err, CC_PROTOCOL, "the tag list contains a non-string entry");
-        cc_strlist_add(ret, arena, tag);
+    const json_t *names = cc_json_member(root, field);
+    if (!json_is_object(root) || (names && !json_is_array(names)))
+        return cc_err_set(err, CC_PROTOCOL, "the list is not a JSON object with an array of %s", field);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        if (!name)
+            return cc_err_set(err, CC_PROTOCOL, "the list of %s contains a non-string entry", field);
+        cc_strlist_add(ret, arena, name);
     }
     return 0;
 }
 
 /* One page; *url becomes the next one's or NULL. */
-static CC_YIELDS int list_page(struct cc_registry_session *session, const char **url, bool is_first,
+static CC_YIELDS int list_page(struct cc_registry_session *session, const char **url, bool is_first, const char *field,
                                struct cc_arena *arena, struct cc_strlist *ret, struct cc_err *err) {
     struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = NULL;
     struct cc_registry_fetch fetch = {.method = "GET", .url = *url, .accept = "application/json"};
@@ -201,9 +201,10 @@ static CC_YIELDS int list_page(struct cc_registry_session *session, const char *
         return 0;
     }
     if (cc_http_status(response) != 200)
-        return cc_registry_status_error(session->registry, response, "list tags", false, NULL, err);
+        return cc_registry_status_error(session->registry, response, cc_arena_printf(&session->arena, "list %s", field),
+                                        false, NULL, err);
     const char *next = next_link(response, &session->arena);
-    rc = read_tags(response, arena, ret, err);
+    rc = read_names(response, field, arena, ret, err);
     if (rc)
         return rc;
     if (!next) {
@@ -211,6 +212,19 @@ static CC_YIELDS int list_page(struct cc_registry_session *session, const char *
         return 0;
     }
     return cc_registry_resolve(session->registry, fetch.url, next, &session->arena, url, err);
+}
+
+int cc_registry_list(struct cc_registry_session *session, const char *path, const char *field, struct cc_arena *arena,
+                     struct cc_strlist *into, struct cc_err *err) {
+    const char *url =
+        cc_arena_printf(&session->arena, "%s/v2/%s", cc_registry_origin(session->registry, &session->arena), path);
+    int rc = 0;
+    for (int page = 0; rc == 0 && url; page++) {
+        if (page == TAG_PAGES_MAX)
+            return cc_err_set(err, CC_LIMIT, "more than %d pages", TAG_PAGES_MAX);
+        rc = list_page(session, &url, page == 0, field, arena, into, err);
+    }
+    return rc;
 }
 
 static CC_YIELDS int list_tags(void *ctx, const char *repository, struct cc_arena *arena, struct cc_strlist *ret,
@@ -221,14 +235,9 @@ static CC_YIELDS int list_tags(void *ctx, const char *repository, struct cc_aren
     int rc = cc_registry_session_open(registry, repository, CC_REGISTRY_PULL, &session, err);
     if (rc)
         return rc;
-    const char *url = cc_arena_printf(&session.arena, "%s/v2/%s/tags/list",
-                                      cc_registry_origin(registry, &session.arena), session.repository);
     struct cc_strlist tags = {0};
-    for (int page = 0; rc == 0 && url; page++) {
-        if (page == TAG_PAGES_MAX)
-            return cc_err_set(err, CC_LIMIT, "tags of %s: more than %d pages", repository, TAG_PAGES_MAX);
-        rc = list_page(&session, &url, page == 0, arena, &tags, err);
-    }
+    rc = cc_registry_list(&session, cc_arena_printf(&session.arena, "%s/tags/list", session.repository), "tags", arena,
+                          &tags, err);
     if (rc) {
         cc_err_wrap(err, "tags of %s", repository);
         return rc;

@@ -1,0 +1,24 @@
+/* Finds the image that a user names on their own machine, and runs the programs that read it. */
+#ifndef KC_IMAGES_SOURCE_H
+#define KC_IMAGES_SOURCE_H
+
+#include "cluster/context.h"
+
+#define KC_TOOL_OUTPUT_BYTES_MAX 65536 /* the rest is dropped */
+
+/* Strings are in the app's arena. */
+struct kc_image_source {
+    const char *directory; /* private; it is removed with its files */
+    const char *location;  /* TRANSPORT:PATH, for skopeo */
+    const char *name;      /* what the engine or the archive calls it, else the file's name; not validated */
+};
+/* The caller closes it after an error too. NOT_FOUND: no file and no engine has it. INVALID: the file is no image. */
+CC_YIELDS CC_MUST_USE int kc_image_source_open(struct kc_app *app, const char *given, struct kc_image_source *ret,
+                                               struct cc_err *err);
+void kc_image_source_close(struct kc_image_source *source);
+
+/* *ret_output (may be NULL) is in the app's arena. UNSUPPORTED: the program is not installed. IO: it has failed. */
+CC_YIELDS CC_MUST_USE int kc_run_tool(struct kc_app *app, const char *const *argv, const char **ret_output,
+                                      struct cc_err *err);
+
+#endif

@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+"""`kubectl cocoon image` with real skopeo and a real registry. Docker and Podman are scripts. Words choose cases."""
+import gzip
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cases import PATIENCE, expect, expect_in, run_suite  # noqa: E402
+from cluster import enter_namespace, wait  # noqa: E402
+from oci_layout import copy, entry, tar_of, write_layout  # noqa: E402
+from tenants import TenantCluster  # noqa: E402
+from test_images import Scene  # noqa: E402
+
+
+class Administrator:
+    def __init__(self, case):
+        self.cluster, self.dir = case.cluster, pathlib.Path(tempfile.mkdtemp(dir=case.cluster.dir))
+        (self.dir / "tmp").mkdir()
+        for tool in ("skopeo", "gzip"):
+            (self.dir / tool).symlink_to(shutil.which(tool))
+
+    def image(self, *words, code=0):
+        env = dict(self.cluster.env, OCI_REGISTRY=self.cluster.oci_registry, PATH=self.dir, TMPDIR=self.dir / "tmp")
+        done = subprocess.run([self.cluster.build / "kubectl-cocoon", "image", *words], env=env, cwd=self.dir,
+                              capture_output=True, text=True, check=False)
+        expect(f"exit status of {words}: {done.stderr}", done.returncode, code)
+        expect("temporary files", os.listdir(self.dir / "tmp"), [])
+        expect("output of a failure", bool(code and done.stdout), False)
+        return done.stderr if code else done.stdout.replace(self.cluster.oci_registry + "/", "").split()
+
+    def build(self, file, kind="docker-archive", name=""):
+        """Each call makes another image."""
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.dir))
+        write_layout(folder, [tar_of([entry("unique", bytes(folder))])])
+        copy(f"oci:{folder}:latest", f"{kind}:{folder}/result{name and ':' + name}")
+        return (folder / "result").replace(self.dir / file)
+
+    def install_engine(self, program, name):
+        (self.dir / program).write_text(f"""#!/bin/sh
+case "$*" in
+"image inspect -- {name}") ;;
+"save -o $3 -- {name}") /bin/cp {self.build(program + '.tar')} "$3" ;;
+*) echo No such image >&2; exit 1 ;;
+esac""")
+        (self.dir / program).chmod(0o755)
+
+
+def sources(case):
+    admin = Administrator(case)
+    admin.install_engine("docker", "web:latest")
+    admin.install_engine("podman", "localhost/team/api:2")
+    (admin.dir / "web").mkdir()
+    (admin.dir / "packed.tar.gz").write_bytes(gzip.compress(admin.build("plain").read_bytes()))
+    for words, name in ((["web"], "web:latest"), (["localhost/team/api:2"], "team/api:2"),
+                        ([admin.build("a b:c.tar", name="app:dev")], "app:dev"), (["packed.tar.gz"], "packed:latest"),
+                        ([admin.build("oci.tar", "oci-archive"), "other:1"], "other:1"),
+                        ([admin.build("layout", "oci"), f"{case.cluster.oci_registry}/full"], "full:latest")):
+        [loaded] = admin.image("load", *words)
+        expect("name", loaded.split("@")[0], name)
+        copy(f"docker://{case.cluster.oci_registry}/{name.split(':')[0]}@{loaded.split('@')[1]}", f"dir:{admin.dir}/back")
+    expect_in("an unknown image", "docker: No such image", admin.image("load", "absent", code=3))
+    expect_in("no archive", "expected one image", admin.image("load", "docker", code=1))
+    expect_in("a reserved name in the archive", "reserved",
+              admin.image("load", admin.build("vm.tar", name="vk-a-b-0:hibernate"), code=1))
+    for name in ("prepared-images:x", "a/prepared-images", "vk-a-b-0", "a/../vk-a", "App", "a.example/b", "a@sha256:1"):
+        expect_in(name, "after the source", admin.image("load", "plain", name, code=1))
+    for words in ([], ["load"], ["unused", "x"], ["load", "plain", "--dry-run"]):
+        admin.image(*words, code=2)
+    (admin.dir / "skopeo").unlink()
+    expect_in("without skopeo", "skopeo is not installed", admin.image("load", "plain", code=1))
+
+
+def unused(case):
+    admin, scene, registry, tags = Administrator(case), Scene(case), f"docker://{case.cluster.oci_registry}", {}
+    for name in ("running", "paused", "golden", "deleted"):
+        admin.image("load", admin.build(name))
+        tags[name] = "prepared-images:plain-" + scene.boot(name, name).split(":")[1]
+        case.edit(name, snapshotPolicy="never")
+    case.suspend("paused")
+    case.suspend("golden")
+    copy(f"{registry}/{case.vm_name('golden-0')}:hibernate", f"{registry}/shared/base:v1")
+    for tag in ("v1", "v2"):
+        expect_in("over a snapshot", "holds a snapshot", admin.image("load", "running", f"shared/base:{tag}", code=1))
+    expect("while all are used", admin.image("unused"), [])
+    for name in ("golden", "deleted"):
+        case.delete(name=name)
+        case.await_deleted(name)
+    expect("after two deletions", admin.image("unused"), [tags["deleted"]])
+    expect_in("as a tenant", "Forbidden", admin.image("unused", f"--kubeconfig={scene.user.kubeconfig}", code=1))
+
+    scene.node.vk.kill()
+    erase = ("patch", "pod/running-0", "--subresource=status", "--type=json", "-p",
+             '[{"op": "replace", "path": "/status/containerStatuses/0/imageID", "value": ""}]')
+    expect("a tenant may write imageID", scene.user.api.call(
+        "PUT", f"/api/v1/namespaces/{case.namespace}/pods/running-0/status", case.pods()["running-0"])[0], 403)
+    case.kubectl(*erase)
+    expect_in("the status that 0.4.0 writes", "does not report its image", admin.image("unused", code=1))
+    scene.node.vk.start()
+    wait("the image is reported", PATIENCE, lambda: case.pods()["running-0"]["status"]["containerStatuses"][0]["imageID"])
+    expect("after the upgrade", admin.image("unused"), [tags["deleted"]])
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([sources, unused], cluster_class=TenantCluster))

@@ -6,7 +6,7 @@
 FROM debian:bookworm-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc make pkg-config git ca-certificates libev-dev \
     libcurl4-openssl-dev libjansson-dev libyaml-dev libssl-dev zlib1g-dev libzstd-dev node-llhttp uthash-dev \
-    libmbedtls-dev libarchive-dev libnftnl-dev libmnl-dev nftables python3 mmdebstrap && rm -rf /var/lib/apt/lists/*
+    libmbedtls-dev libarchive-dev libmnl-dev nftables python3 mmdebstrap && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN git config --global --add safe.directory /src \
@@ -17,7 +17,7 @@ RUN git config --global --add safe.directory /src \
 FROM scratch AS cocoon-operator
 LABEL org.opencontainers.image.title="cocoon-operator" \
       org.opencontainers.image.description="Turns CocoonSets into Pods that can hibernate" \
-      org.opencontainers.image.licenses="MIT"
+      org.opencontainers.image.licenses="MIT AND LGPL-2.1-or-later AND LicenseRef-bundled-packages"
 COPY --from=build /out/cocoon-operator/ /
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/cocoon-operator"]
@@ -26,6 +26,6 @@ ENTRYPOINT ["/usr/bin/cocoon-operator"]
 FROM scratch AS vk-cocoon
 LABEL org.opencontainers.image.title="vk-cocoon" \
       org.opencontainers.image.description="Virtual kubelet that runs Pods as cocoon microVMs" \
-      org.opencontainers.image.licenses="MIT"
+      org.opencontainers.image.licenses="MIT AND GPL-2.0-only AND LGPL-2.1-or-later AND LicenseRef-bundled-packages"
 COPY --from=build /out/vk-cocoon/ /
 ENTRYPOINT ["/usr/bin/vk-cocoon"]

@@ -3,8 +3,8 @@
 GUEST_SOURCES := $(sort $(wildcard vk-cocoon/programs/guest/*.c vk-cocoon/programs/guest/*/*.c))
 GUEST_PROGRAM := $(BUILD)/cocoon-guest
 GUEST_LIB     := $(BUILD)/libguest.a
-GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Ivk-cocoon/programs/guest $(WARNINGS) -Wconversion -O2 -D_FORTIFY_SOURCE=3 \
-	-fstack-protector-strong -fPIE
+GUEST_CFLAGS  := -std=gnu11 -D_GNU_SOURCE -Ivk-cocoon/programs/guest $(WARNINGS) -Wconversion -O2 \
+	-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fPIE
 
 # Some distributions have no static libraries. The daemons still build there.
 ifeq ($(words $(filter /%,$(foreach name,libc.a libjansson.a,$(shell $(CC) -print-file-name=$(name) 2>/dev/null)))),2)

@@ -47,12 +47,12 @@ def enter_namespace():
     for listener in outer:
         listener.set_inheritable(True)
     os.environ["CLUSTER_NAMESPACE"] = "1"
+    os.environ["PATH"] += ":/usr/sbin:/sbin"  # Debian gives these only to root
     os.environ["CLUSTER_OUTER_FDS"] = " ".join(str(listener.fileno()) for listener in outer)
     flags = ["-n"] if os.geteuid() == 0 else ["-rn"]
-    try:
-        os.execvp("unshare", ["unshare", *flags, sys.executable, *sys.argv])
-    except FileNotFoundError:
-        sys.exit("unshare is missing (package util-linux)")
+    if subprocess.call([REPO / "hack/preflight", "namespaces"]):
+        sys.exit(1)
+    os.execvp("unshare", ["unshare", *flags, sys.executable, *sys.argv])
 
 
 def crowding():

@@ -1,0 +1,233 @@
+#!/usr/bin/env python3
+"""The scripts that meet a new machine first: hack/preflight on described systems, the downloads of hack/kube from a
+server on loopback, and hack/check. They need no cluster. Arguments are those of unittest.
+
+`make first-machine` tests hack/deps, with the real apt."""
+import functools
+import gzip
+import hashlib
+import http.server
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from cluster import REPO  # noqa: E402
+from oci_layout import entry, tar_of  # noqa: E402
+
+JAMMY = 'PRETTY_NAME="Ubuntu 22.04.5 LTS"\nID=ubuntu\nVERSION_ID="22.04"\n'
+CONFIG = "".join(f"CONFIG_{name}=y\n" for name in """TUN BRIDGE BRIDGE_NETFILTER NF_CT_NETLINK NF_TABLES NF_TABLES_INET
+                 NF_TABLES_BRIDGE NFT_CT NFT_FIB_INET NFT_NAT NFT_MASQ NFT_REDIR NFT_REJECT_INET""".split())
+
+
+class Scratch(unittest.TestCase):
+    """The PATH has only these tools, and the stand-ins of a test."""
+    TOOLS = """bash sed tr sort grep gzip awk cat tail dirname basename mkdir mktemp rm mv chmod flock sha256sum tar
+               date nproc tee sleep wc env"""
+
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="cocoon-tooling-")))
+        self.env = {"PATH": f"{self.root}/bin", "HOME": str(self.root), "TMPDIR": str(self.root)}
+        self.uname()
+        for name in self.TOOLS.split():
+            (self.root / "bin" / name).symlink_to(shutil.which(name))
+
+    def write(self, name, content=""):
+        path = self.root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)
+        path.write_bytes(content if isinstance(content, bytes) else content.encode())
+        return path
+
+    def program(self, name, script=""):
+        self.write(name, f"#!/bin/sh\n{script}\n").chmod(0o755)
+
+    def uname(self, machine="x86_64", release="6.8.0"):
+        self.program("bin/uname", f"case $1 in -r) echo {release};; -m) echo {machine};; *) echo Linux {machine};; esac")
+
+    def call(self, words, status, *parts):
+        done = subprocess.run(words, env=self.env, cwd=self.root, capture_output=True, text=True, timeout=300)
+        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
+        for part in parts:
+            self.assertIn(part, done.stdout + done.stderr)
+        return done
+
+
+class Preflight(Scratch):
+    def setUp(self):
+        super().setUp()
+        self.env["COCOON_DATA"] = "~/data/new"
+        self.write("etc/os-release", 'ID=debian\nVERSION_ID="13"\n')
+        self.write("boot/config-6.8.0", CONFIG)
+        self.write("proc/meminfo", "MemTotal: 1990000 kB\n")
+        self.write("dev/net/tun")
+        self.program("bin/id", "echo 1000")
+        self.program("bin/sudo", "exit 1")
+        self.program("bin/df", "echo 9000 /")
+
+    def check(self, status, *parts, purpose="up"):
+        return self.call([REPO / "hack/preflight", purpose, self.root], status, *parts).stderr
+
+    def test_releases(self):
+        for release in ("ID=debian\nVERSION_ID=12", "ID=debian\nVERSION_ID=13", "ID=ubuntu\nVERSION_ID=24.04"):
+            self.write("etc/os-release", release)
+            self.assertEqual(self.check(0), "")
+        for release in (JAMMY, "ID=debian\nVERSION_ID=11", "ID=linuxmint\nVERSION_ID=21\nUBUNTU_CODENAME=jammy"):
+            self.write("etc/os-release", release)
+            self.check(1, "too old", "Ubuntu 24.04")
+        for release in ("ID=fedora\nVERSION_ID=42", "ID=ubuntu\nVERSION_ID=26.04", "ID=debian", ""):
+            self.write("etc/os-release", release)
+            self.check(0, "continuing")
+
+    def test_architecture(self):
+        self.uname(machine="aarch64")
+        self.check(1, "aarch64", "x86-64")
+
+    def test_kernel_options(self):
+        wsl = re.sub(r"(CONFIG_(NFT_FIB_INET|NF_TABLES_BRIDGE))=y", r"# \1 is not set", CONFIG)
+        self.write("proc/config.gz", gzip.compress(wsl.encode()))
+        self.check(1, "lacks CONFIG_NF_TABLES_BRIDGE CONFIG_NFT_FIB_INET,", "WSL2")
+
+    def test_kernel_modules(self):
+        self.write("boot/config-6.8.0", re.sub(r"(NFT_FIB_INET|NF_TABLES_BRIDGE|TUN)=y", r"\1=m", CONFIG))
+        self.check(0)
+        self.write("lib/modules/6.8.0/modules.dep", "kernel/drivers/net/tun.ko.zst:\n")
+        self.check(1, "not installed: nft_fib_inet.")
+        self.write("sys/module/nft_fib_inet/refcnt")
+        self.check(0)
+
+    def test_unknown_kernel_goes_on(self):
+        self.uname(release="5.10.0-custom")
+        self.check(0, "not checked")
+
+    def test_memory_of_a_container(self):
+        self.write("sys/fs/cgroup/memory.max", "max\n")
+        self.check(0)
+        self.write("sys/fs/cgroup/memory.max", f"{1 << 30}\n")
+        self.check(1, "1024 MiB of memory")
+
+    def test_folders_of_one_file_system_add_up(self):
+        self.program("bin/df", "echo 4000 /")
+        self.check(1, "4000 MiB free, and needs 5376 MiB")
+        (self.root / "data").mkdir()
+        self.program("bin/df", 'case "$*" in */data) echo 4000 /data;; *) echo 4000 /;; esac')
+        self.check(0)
+
+    def test_only_a_new_installation_is_refused(self):
+        self.uname(release="5.4.0")
+        self.write("proc/meminfo", "MemTotal: 524288 kB\n")
+        self.program("bin/df", "echo 0 /")
+        (self.root / "dev/net/tun").unlink()
+        (self.root / "bin/sudo").unlink()
+        self.check(1, "5.7 or later", "512 MiB of memory", "0 MiB free", "modprobe tun", "Install sudo")
+        self.write("data/new/cocoon-local.json")
+        self.assertNotIn("MiB", self.check(0, "warning: /dev/net/tun"))
+
+    def test_what_tests_need(self):
+        self.program("bin/unshare", "echo Operation not permitted >&2; exit 1")
+        self.write("proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1\n")
+        self.check(1, "not permitted", "unprivileged_userns=0", "modprobe br_netfilter", purpose="check")
+        self.env["PYTHONPATH"] = str(REPO / "test/cluster")
+        self.call([sys.executable, "-Bc", "import cluster; cluster.enter_namespace()"], 1, "systems.md")
+        self.program("bin/unshare")
+        (self.root / "proc/sys/net/bridge").mkdir(parents=True)
+        self.check(0, purpose="check")
+
+    def test_tools_of_a_distribution_without_apt(self):
+        for name in "gcc make pkg-config git ip nft python3 curl openssl etcd docker-registry mmdebstrap".split():
+            self.program(f"bin/{name}")
+        self.call([REPO / "hack/deps", "up"], 1, "yourself: skopeo\n")
+        self.program("bin/skopeo")
+        self.call([REPO / "hack/deps", "up"], 0)
+
+
+class Mirror(http.server.SimpleHTTPRequestHandler):
+    def log_message(self, *_):
+        self.server.paths.append(self.path)
+
+
+class Downloads(Scratch):
+    TOOLS = Scratch.TOOLS + " curl"
+    PROGRAMS = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl"]
+    KUBE, FOLDER = REPO / "hack/kube", "v1.30.1/bin/linux/amd64"
+
+    def setUp(self):
+        super().setUp()
+        self.server = self.enterContext(
+            http.server.HTTPServer(("127.0.0.1", 0), functools.partial(Mirror, directory=self.root)))
+        self.server.paths = []
+        threading.Thread(target=self.server.serve_forever, args=(0.01,)).start()
+        self.addCleanup(self.server.shutdown)
+        url = f"http://127.0.0.1:{self.server.server_port}"
+        self.env |= {"KUBE_RELEASES_URL": url, "HELM_RELEASES_URL": url, "KUBE_VERSION": "1.30.1"}
+        self.program("bin/go", '[ "$1" = version ] && echo go1.26.0')  # it fails to compile
+        for name in self.PROGRAMS:
+            content = self.write(f"{self.FOLDER}/{name}", f"#!/bin/sh\necho {name}\n").read_bytes()
+            self.write(f"{self.FOLDER}/{name}.sha256", hashlib.sha256(content).hexdigest())
+        self.helm = f"helm-v{re.search('prebuilt_helm=([0-9.]+)', self.KUBE.read_text())[1]}-linux-amd64.tar.gz"
+        self.publish_helm("linux-amd64/helm")
+
+    def publish_helm(self, member):
+        content = self.write(self.helm, gzip.compress(tar_of([entry(member, b"#!/bin/sh\necho helm\n")]))).read_bytes()
+        self.write(f"{self.helm}.sha256sum", f"{hashlib.sha256(content).hexdigest()}  {self.helm}\n")
+
+    def cached(self):
+        return sorted(path.name for path in self.root.glob(".cache/cocoon-dev/*/bin/*"))
+
+    def test_downloads_once(self):
+        for _ in range(2):
+            folder = self.call([self.KUBE, "build"], 0).stdout.strip()
+            for name in self.PROGRAMS:
+                self.call([f"{folder}/{name}"], 0, name)
+            self.call([self.call([self.KUBE, "helm"], 0).stdout.strip()], 0, "helm")
+            self.assertEqual(len(self.server.paths), 10)
+
+    def test_follows_a_failing_conda(self):
+        self.program("bin/conda", "exit 1")
+        self.call([self.KUBE, "build"], 0)
+        self.assertEqual(self.cached(), self.PROGRAMS)
+
+    def test_wrong_content_is_discarded(self):
+        self.write(f"{self.FOLDER}/kubectl", "truncated")
+        self.write(self.helm, "truncated")
+        self.call([self.KUBE, "build"], 1, "discarding", "from source")
+        self.call([self.KUBE, "helm"], 1, "discarding", "from source")
+        self.publish_helm("another/name")
+        self.call([self.KUBE, "helm"], 1, "from source")
+        self.assertEqual(self.cached(), self.PROGRAMS[:3])
+
+    def test_needs_a_checksum(self):
+        checksum = self.write(f"{self.FOLDER}/kube-apiserver.sha256")
+        self.call([self.KUBE, "build"], 1, "discarding", "from source")
+        checksum.unlink()
+        self.call([self.KUBE, "build"], 1, "404", "from source")
+        self.assertEqual(self.cached(), [])
+
+    def test_needs_https_except_for_127_0_0_1(self):
+        self.env["KUBE_RELEASES_URL"] = f"http://localhost:{self.server.server_port}"
+        self.call([self.KUBE, "build"], 1, "cannot download")
+        self.assertEqual(self.server.paths, [])
+
+
+class Check(Scratch):
+    def test_a_suite_that_cannot_run_fails(self):
+        for script in (REPO / "hack").iterdir():
+            self.program(f"hack/{script.name}")
+        for name in ("bin/make", "bin/python3", "test/sim/conformance", "test/integration/test_real_vm.py"):
+            self.program(name)
+        shutil.copy(REPO / "hack/check", self.root / "hack")
+        self.write("test/integration/test_new.py")
+        self.call(["hack/check"], 1, "FAILED: test_new (exit 126)", "FAILED: test_network (exit 127)")
+
+
+if __name__ == "__main__":
+    result = unittest.main(exit=False).result
+    failed = len(result.failures + result.errors)
+    print(f"{result.testsRun - failed} passed, {failed} failed")
+    sys.exit(bool(failed))

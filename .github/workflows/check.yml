@@ -1,0 +1,49 @@
+# Each step is a make target, so a failure can be reproduced without GitHub.
+name: check
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+env:
+  # The runner's user owns the checkout, and the steps run as root.
+  GIT_CONFIG_COUNT: 1
+  GIT_CONFIG_KEY_0: safe.directory
+  GIT_CONFIG_VALUE_0: "*"
+
+jobs:
+  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # Debian 12 with git and make. Other versions of clang format the code differently.
+    container: buildpack-deps:bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make lint
+
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: buildpack-deps:bookworm
+      # For namespaces, the runner's /dev/kvm and kernel modules, and temporary files outside overlayfs.
+      options: --privileged --init --volume /lib/modules:/lib/modules:ro --volume /tmp --volume /var/tmp
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests build earlier releases
+          persist-credentials: false
+      # It also loads br_netfilter, which make check needs.
+      - run: make up-test ONLY=first
+      - run: make check
+        if: ${{ !cancelled() }}

@@ -14,7 +14,7 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
-#include "runtime/image_name.h"
+#include "plain_images.h"
 #include "sim.h"
 #include "support/node/fake_host_internal.h"
 
@@ -367,10 +367,9 @@ static void note_clone(struct sim_world *world, struct sim_vm *vm, struct fake_v
 
 /* contract/07 5.3: a guest is what its pod asks for, also when it comes from a snapshot. A fork is what its main is. */
 static void note_restore(struct sim_world *world, struct sim_vm *vm, const struct fake_vm *live, size_t host) {
-    const char *wanted = sim_annotation(sim_pod(world, vm->pod), CC_KEY_IMAGE), *image = live->record->image;
+    const char *wanted = sim_annotation(sim_pod(world, vm->pod), CC_KEY_IMAGE);
+    const char *image = sim_source_of_image(world, live->record->image);
 
-    if (vk_prepared_parse(image, NULL))
-        image = SIM_PLAIN_IMAGE;
     if (world->has_registry && !vm->is_of_any_image && !is_pod_leaving(world, vm) && *image && !sim_is_base(wanted) &&
         !cc_text_equal(image, wanted))
         sim_violation(world, "a", "vm %s came up on node-%zu as a guest of %s, and its pod asks for %s", vm->name, host,

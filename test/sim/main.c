@@ -28,7 +28,7 @@ struct arguments {
     int way;
     bool lists_calls;
     unsigned jobs;
-    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool, is_local;
+    bool has_seed, trace, hashes, is_brief, wants_conformance, wants_self_test, is_dense, has_pool, is_local, is_plain;
     const char *scenario, *crash_points;
 };
 
@@ -43,6 +43,7 @@ static void usage(FILE *to) {
           "       sim --conformance                         the simulated API server against the one of $KUBECONFIG\n"
           "       sim --self-test                           every rule broken by hand, once\n"
           "       --dense aims the users at two sets, with most features on and more late requests\n"
+          "       --plain gives every seed plain images, instead of one in four\n"
           "       --pools gives every seed a pool and claims, instead of one in eight\n"
           "       --local gives no seed a registry, and every seed forced deletions\n"
           "       --max-failures N stops after N failures (default 10); --brief prints no progress and no table\n",
@@ -112,6 +113,7 @@ static struct sim_options options_of(const struct arguments *arguments, uint64_t
     return (struct sim_options){.seed = seed,
                                 .is_dense = arguments->is_dense,
                                 .has_pool = arguments->has_pool,
+                                .is_plain = arguments->is_plain,
                                 .is_local = arguments->is_local};
 }
 
@@ -198,9 +200,9 @@ static int run_many(const struct arguments *arguments) {
         if (campaign.failed_count > 0 && !arguments->is_brief)
             show_last_events(options_of(arguments, campaign.failed_seeds[0]));
         for (size_t i = 0; i < campaign.failed_count; i++)
-            printf("replay: sim --seed %" PRIu64 " --trace%s%s%s\n", campaign.failed_seeds[i],
+            printf("replay: sim --seed %" PRIu64 " --trace%s%s%s%s\n", campaign.failed_seeds[i],
                    arguments->is_dense ? " --dense" : "", arguments->has_pool ? " --pools" : "",
-                   arguments->is_local ? " --local" : "");
+                   arguments->is_local ? " --local" : "", arguments->is_plain ? " --plain" : "");
         printf("sim: %" PRIu64 " passed, %" PRIu64 " failed\n", sums.passed, sums.failed);
     }
     free(campaign.hashes);
@@ -221,14 +223,17 @@ static uint64_t number(const char *text) {
 }
 
 static void parse(int argc, char **argv, struct arguments *ret) {
-    static const struct option options[] = {
-        {"seed", 1, NULL, 's'},         {"runs", 1, NULL, 'n'},         {"first", 1, NULL, 'f'},
-        {"jobs", 1, NULL, 'j'},         {"trace", 0, NULL, 't'},        {"hashes", 0, NULL, 'x'},
-        {"crash-points", 1, NULL, 'c'}, {"scenario", 1, NULL, 'o'},     {"call", 1, NULL, 'k'},
-        {"way", 1, NULL, 'w'},          {"max-failures", 1, NULL, 'm'}, {"help", 0, NULL, 'h'},
-        {"brief", 0, NULL, 'b'},        {"dense", 0, NULL, 'L'},        {"pools", 0, NULL, 'P'},
-        {"local", 0, NULL, 'R'},        {"conformance", 0, NULL, 'C'},  {"self-test", 0, NULL, 'S'},
-        {"sample", 1, NULL, 'p'},       {"list-calls", 0, NULL, 'l'},   {0}};
+    static const struct option options[] = {{"seed", 1, NULL, 's'},         {"runs", 1, NULL, 'n'},
+                                            {"first", 1, NULL, 'f'},        {"jobs", 1, NULL, 'j'},
+                                            {"trace", 0, NULL, 't'},        {"hashes", 0, NULL, 'x'},
+                                            {"crash-points", 1, NULL, 'c'}, {"scenario", 1, NULL, 'o'},
+                                            {"call", 1, NULL, 'k'},         {"way", 1, NULL, 'w'},
+                                            {"max-failures", 1, NULL, 'm'}, {"help", 0, NULL, 'h'},
+                                            {"brief", 0, NULL, 'b'},        {"dense", 0, NULL, 'L'},
+                                            {"pools", 0, NULL, 'P'},        {"local", 0, NULL, 'R'},
+                                            {"conformance", 0, NULL, 'C'},  {"self-test", 0, NULL, 'S'},
+                                            {"sample", 1, NULL, 'p'},       {"list-calls", 0, NULL, 'l'},
+                                            {"plain", 0, NULL, 'I'},        {0}};
     struct timespec now;
     int option;
 
@@ -278,6 +283,9 @@ static void parse(int argc, char **argv, struct arguments *ret) {
             break;
         case 'L':
             ret->is_dense = true;
+            break;
+        case 'I':
+            ret->is_plain = true;
             break;
         case 'P':
             ret->has_pool = true;

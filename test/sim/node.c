@@ -13,6 +13,7 @@
 #include "pods/pod_list.h"
 #include "pre_copy.h"
 #include "provider/provider.h"
+#include "plain_images.h"
 #include "sim.h"
 #include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
@@ -30,7 +31,6 @@ struct sim_node_core {
     struct cc_metrics *metrics;
     struct cc_event_recorder *provider_events, *pod_events;
     struct vk_snapshots *snapshots;
-    struct fake_merger merger;
     struct vk_images *images;
     struct vk_provider *provider;
     struct vk_node_controller *node;
@@ -162,7 +162,7 @@ static void open_images(struct sim_node_core *core) {
         .sources = {vk_snapshots_registry(core->snapshots),
                     {"own.example", ""},
                     fake_registries(daemon->world->image_source)},
-        .merger = daemon->world->image_source ? fake_merger_port(&core->merger, "") : (struct vk_merger){0},
+        .merger = sim_plain_images_merger(daemon),
         .spool.directory = daemon->spool,
         .runtime_disk.directory = daemon->spool,
         .journal = {load_image_journal, store_image_journal, daemon},

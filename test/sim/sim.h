@@ -34,7 +34,7 @@
 #define SIM_MESSAGE_BYTES 512
 #define SIM_HALF_CALLS_MAX 64
 #define SIM_LAG_MAX_MS 20000      /* of one watch event */
-#define SIM_PLAIN_IMAGE "r/plain" /* the only one that nodes prepare */
+#define SIM_PLAIN_IMAGE "r/plain" /* the one that nodes prepare in scenarios */
 #define SIM_BASES 2               /* images that guests are cloned from */
 #define SIM_SEATS 6               /* pods a node takes */
 #define SIM_STATIC_IP "10.99.0.1" /* of the machine behind static toolboxes */
@@ -63,7 +63,7 @@ struct sim_options {
     uint64_t seed;
     bool trace;                          /* print the timeline as it happens */
     bool is_dense;                       /* two sets, most features and more late requests: finds rare faults sooner */
-    bool has_pool;                       /* else the seed decides */
+    bool has_pool, is_plain;             /* else the seed decides */
     bool is_local;                       /* no registry, and forced deletions; else the seed decides */
     const struct sim_scenario *scenario; /* NULL = random users and faults */
     uint64_t crash_call;                 /* scenario: this call (1 = first) goes another way; 0 = none */
@@ -424,7 +424,8 @@ struct sim_world {
     struct sim_late_order late_order;
     struct sim_late_request *late_requests;
     struct sim_quota quotas[SIM_QUOTA_COUNT];
-    unsigned tag_clones;     /* sets of tag_clones.c so far */
+    unsigned tag_clones; /* sets of tag_clones.c so far */
+    struct sim_plain_images *plain_images;
     struct sim_pools *pools; /* NULL = the operators know no pools */
 
     bool user_errs; /* a user's next request is refused by the API server */

@@ -12,6 +12,7 @@
 #include "base/alloc.h"
 #include "pools.h"
 #include "quotas.h"
+#include "plain_images.h"
 #include "runtimes.h"
 #include "sim.h"
 #include "tag_clones.h"
@@ -147,6 +148,7 @@ static void build(struct sim_world *world) {
     }
     sim_guests_build(world);
     sim_pools_build(world);
+    sim_plain_images_build(world);
     for (size_t i = 0; i < world->operator_count; i++)
         sim_daemon_init(world, &world->operators[i], SIM_OPERATOR, i);
 }
@@ -170,6 +172,7 @@ static void tear_down(struct sim_world *world) {
     cc_memory_registry_free(world->image_source);
     cc_memory_registry_free(world->store);
     sim_pools_free(world);
+    sim_plain_images_free(world);
     sim_ledger_free(world);
     free(world->writers);
     json_decref(world->named);
@@ -190,6 +193,8 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *runtimes = cc_fiber_start(world->loop, "runtimes", sim_runtimes_run, world);
     struct cc_fiber *pools =
         world->pools ? cc_fiber_start(world->loop, "users of pools", sim_pool_users_run, world) : NULL;
+    struct cc_fiber *images =
+        world->image_source ? cc_fiber_start(world->loop, "authors of images", sim_plain_images_run, world) : NULL;
     struct cc_fiber *disasters;
 
     sim_faults_draw(world);
@@ -207,6 +212,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&quotas);
     cc_fiber_join_p(&runtimes);
     cc_fiber_join_p(&pools);
+    cc_fiber_join_p(&images);
     sim_users_settle(world);
     sim_named_settle(world);
     sim_macos_settle(world);

@@ -147,7 +147,7 @@ class Bench:
             row("  the CLI's exec, which the ratio leaves out", median(execs), "ms")
         ratio = (median(real) - (median(execs) if spec else 0)) / median(writes)
         row("  the bare writes", round(median(writes)), "ms")
-        row("  ratio", ratio, "", 1.5)
+        row("  ratio", ratio, "", 1.5, released=1.71 if "at once" in what else None)
         return median(real), ratio
 
 

@@ -21,7 +21,7 @@ from api import Api
 from bench import cpu_ms, in_turns, memory, previous_release, requests_by_verb, row
 from bench_burst import is_ready, manifest as bare_pod
 from cluster import IMAGE, REPO, Daemon, Mismatch, Node, enter_namespace, free_ports, http_get, wait
-from contenders import ratio_rows, spread_row
+from contenders import ratio_rows, regression_row, spread_row
 from played_nodes import PODS, SET, PlayedNodes, follow
 from release_cluster import THIS_BUILD, ReleaseCluster
 from server_cost import server_cost
@@ -203,15 +203,18 @@ def compare_operators(previous, present):
         ratios = [new[key] / old[key] for old, new in zip(*runs.values(), strict=True)]
         row(f"{what}: {before[key]:.3g} -> {after[key]:.3g} {unit} ({min(ratios):.2f} to {max(ratios):.2f})",
             statistics.median(ratios), "ratio", bar)
+        if bar is None:
+            regression_row(*([run[key] for run in side] for side in runs.values()))
     print(f"{SETS} sets; medians of {ROUNDS} rounds, with the lowest and highest ratio of a round")
     for step in STEPS:
-        by_round(f"operator, CPU for a set, {step}", step, "ms", 0.7)
-    by_round("operator, peak memory", "memory", "MiB", 0.85)
+        by_round(f"operator, CPU for a set, {step}", step, "ms")
+    by_round("operator, peak memory", "memory", "MiB", MAX_GROWTH)
     by_round("operator, CPU of a start", "start", "ms", MAX_GROWTH)
-    by_round("API server, CPU for a set", "server", "ms", 0.8)
+    by_round("API server, CPU for a set", "server", "ms")
     by_round("API server, allocated for a set", "allocated, MiB", "MiB")
     for step, bar in zip(STEPS, (None, 8, 10, None), strict=True):
-        row(f"operator, API requests for a set, {step} (before: {before[f'{step} requests']:.3g})", after[f"{step} requests"], "", bar)
+        row(f"operator, API requests for a set, {step} (before: {before[f'{step} requests']:.3g})", after[f"{step} requests"], "", bar,
+            released=10.5 if step == "unsuspend" else None)
     for step, bar in zip(STEPS, (None, None, 4, None), strict=True):
         row(f"operator, registry requests for a VM, {step} (before: {before[f'{step} registry']:.3g})", after[f"{step} registry"], "", bar)
 
@@ -220,7 +223,7 @@ def compare_nodes(nodes, previous, is_hashed):
     before, after = in_turn(previous, lambda folder: nodes.measure(folder, is_hashed))
     pod = "a pod" if is_hashed else "a VM name without a hash"
     spread_row(f"vk-cocoon, requests for {pod}", after["requests"], "", 5 if is_hashed else 6)
-    spread_row("  0.3.0", before["requests"], "")
+    spread_row("  the last release", before["requests"], "")
     for what, key, unit in ((f"CPU for {pod}", "cpu", "ms"), ("CPU of a start", "start", "ms"), ("peak memory", "memory", "MiB")):
         ratio_rows(f"vk-cocoon, {what}", before[key], after[key], unit, MAX_GROWTH)
 

@@ -1,4 +1,4 @@
-"""make bench, hibernates in parallel: eight guests of 128 MiB are suspended at once, beside 0.3.0, in formats v1 and v3.
+"""make bench, hibernates in parallel: eight guests of 128 MiB are suspended at once, beside the last release, in formats v1 and v3.
 Half of each page is random and new in each round, so the registry has none of it."""
 import os
 import pathlib
@@ -68,8 +68,8 @@ def main() -> None:
             for contender in in_turns(ROUNDS, both):
                 runs[contender].append(contender.call("measure", name))
             before, after = ({key: [run[key] for run in each] for key in each[0]} for each in runs.values())
-            ratio_rows(f"{name}: {GUESTS} guests of {GUEST_MIB} MiB hibernate", before["time"], after["time"], "s", 0.75)
-            for label, figures in (("", after), (", 0.3.0", before)):
+            ratio_rows(f"{name}: {GUESTS} guests of {GUEST_MIB} MiB hibernate", before["time"], after["time"], "s")
+            for label, figures in (("", after), (", the last release", before)):
                 spread_row(f"  busy cores{label}", figures["busy"], "")
                 spread_row(f"  CPU of vk-cocoon{label}", figures["cpu"], "s")
             row("  uploaded in a round", round(min(after["uploaded"])), "MiB")

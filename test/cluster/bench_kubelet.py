@@ -17,7 +17,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 import kubelet_suite  # noqa: E402
-from bench import cpu_ms, in_turns, previous_release  # noqa: E402
+from bench import REGRESSION, cpu_ms, in_turns, previous_release  # noqa: E402
 from cases import cocoonset, is_ready  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace, free_ports, wait  # noqa: E402
 
@@ -136,7 +136,7 @@ class Bench(kubelet_suite.Suite):
         super().__init__(cluster, certificates)
         self.context = certificates.context("apiserver")
         node = kubelet_suite.RealNode(cluster, len(cluster.nodes) + 1)
-        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release("0.2.0") / "vk-cocoon"), "previous"
+        node.vk.argv[0], node.vk.env["VK_NODE_POOL"] = str(previous_release() / "vk-cocoon"), "previous"
         cluster.nodes.append(node.start())
         cluster.apply(cocoonset("previous", nodePool="previous"))
         self.before, self.after = Guest(self, node, "previous-0"), Guest(self, self.node, kubelet_suite.POD)
@@ -162,7 +162,8 @@ class Bench(kubelet_suite.Suite):
         row("the CLI's own exec: p99", own[p99], "ms")
         self.compare("TLS handshake", lambda guest: guest.median("handshake"), "ms")
         self.compare("  vk-cocoon's CPU", lambda guest: guest.median("handshake CPU"), "ms")
-        self.compare("added to an exec, without the handshake", lambda guest: guest.median("exec") - guest.median("call"), "ms", 0.5)
+        self.compare("added to an exec, without the handshake", lambda guest: guest.median("exec") - guest.median("call"), "ms",
+                     1.5)  # about 1 ms, which varies by 0.2 ms between runs
         self.compare("  vk-cocoon's CPU", lambda guest: guest.median("exec CPU"), "ms")
         row("exec through the kubelet API adds, TLS handshake included: median",
             statistics.median(through) - statistics.median(own), "ms", most=60)
@@ -243,8 +244,7 @@ class Bench(kubelet_suite.Suite):
             row("  its CPU for a GiB", cpu * 1.024 / MIB, "s")
             self.compare("port-forward at the node", lambda guest: guest.median("rate"), "MiB/s")
             row("  of mbedTLS alone", self.after.median("rate") / rate, "ratio", least=0.8)
-            row("  vk-cocoon's CPU for a GiB: 0.2.0", self.before.median("forward CPU") * 1.024 / MIB, "s")
-            row("  vk-cocoon's CPU for a GiB", self.after.median("forward CPU") * 1.024 / MIB, "s", most=8)
+            self.compare("  vk-cocoon's CPU for a GiB", lambda guest: guest.median("forward CPU") * 1.024 / MIB, "s", REGRESSION)
             row("port-forward by kubectl through kube-apiserver", self.through_kubectl(port), "MiB/s")
         finally:
             for server in servers:

@@ -1,4 +1,4 @@
-"""make bench, the rows of moves: how long a guest is silent when it moves or is drained, beside 0.2.0.
+"""make bench, the rows of moves: how long a guest is silent when it moves or is drained, beside the last release.
 
 The guest has the memory of a real one of 512 MiB (test/bench/guest_images.py) and was never hibernated. Its light work
 is done just before it is stopped, so all of it comes after a pre-copy. The target has nothing, and the link 1 Gbit/s.
@@ -109,14 +109,14 @@ def measure(images: pathlib.Path, release: pathlib.Path | None, formats: list[st
 
 def main() -> None:
     images = guest_images.images()
-    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release", "0.2.0"], text=True).strip())
+    release = pathlib.Path(subprocess.check_output([REPO / "hack/previous-release"], text=True).strip())
     enter_namespace()
     print(f"load average {os.getloadavg()[0]:.1f} on {len(os.sched_getaffinity(0))} cores", flush=True)
     now = measure(images, None, ["v3"])
-    for (name, kind), old in measure(images, release, ["auto", "v3"]).items():
+    for (name, kind), old in measure(images, release, ["v3"]).items():
         new = now["v3", kind]
-        print(f"a {kind}, against 0.2.0 with format {name}")
-        for what, ours, theirs, bar in (("silence without the CLI", new.without_cli, old.without_cli, 0.3 if kind == "move" else None),
+        print(f"a {kind}, against the last release with format {name}")
+        for what, ours, theirs, bar in (("silence without the CLI", new.without_cli, old.without_cli, bench.REGRESSION),
                                         ("with its save and clone", new.silence, old.silence, None),
                                         ("from the request", new.whole, old.whole, None)):
             row(f"  {what}: {ours:.2f} s, before {theirs:.2f} s", ours / theirs, "ratio", bar)

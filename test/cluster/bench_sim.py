@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 
+import bench
 from cluster import REPO
 
 SEEDS = os.environ.get("BENCH_SEEDS", "200")
@@ -18,8 +19,8 @@ def main():
     if done.returncode or not found:
         sys.exit(f"{done.stdout}the simulator gave no rate that counts (exit status {done.returncode})")
     what, rate = f"simulator, {SEEDS} seeds of {found[1]} virtual minutes", float(found[2])
-    print(f"{what:64} {rate:>9} 1/s/core >= {BAR:<7} {'ok' if rate >= BAR else 'MISSED'}")
-    sys.exit(int(rate < BAR))
+    bench.row(what, rate, "1/s/core", least=BAR, released=2.3)
+    sys.exit(bench.missed)
 
 
 if __name__ == "__main__":

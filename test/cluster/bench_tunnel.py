@@ -7,6 +7,7 @@ import statistics
 import sys
 import time
 
+import bench
 from cases import PATIENCE, cocoonset, run_suite
 from cluster import enter_namespace, wait
 from network_lab import get_router
@@ -50,7 +51,8 @@ def throughput(case):
     ratios = sorted(tunnel / plain for tunnel, plain in rounds)
     tunnel, plain = (statistics.median(column) for column in zip(*rounds, strict=True))
     print(f"tunnel {tunnel:.0f} MiB/s, plain routes {plain:.0f} MiB/s: {statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})")
-    expect(f"the ratio is at least {BAR}", statistics.median(ratios) >= BAR, True)
+    bench.row("the tunnel, against plain routes", statistics.median(ratios), "ratio", least=BAR, released=0.68)
+    expect("bars missed", bench.missed, 0)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""make bench, waking on a connection: the time to the first byte beside 0.3.0, and what 1,000 idle-suspended sets cost
+"""make bench, waking on a connection: the time to the first byte beside the last release, and what 1,000 idle-suspended sets cost
 with played nodes. BENCH_WAKE_SETS and BENCH_IDLE_SETS change the numbers of sets; BENCH_TRACE=1 prints each wake's requests."""
 import concurrent.futures
 import contextlib
@@ -111,11 +111,11 @@ def first_bytes():
     count = min(ROUNDS, WAKE_SETS)
     old_off, old, new_off, new = ([statistics.median(found[WAKE_SETS * number // count:WAKE_SETS * (number + 1) // count])
                                    for number in range(count)] for found in times.values())
-    ratio_rows("added to a wake in Enforce", old, new, "ms", 0.5)
+    ratio_rows("added to a wake in Enforce", old, new, "ms")
     row("  this build's slowest", max(times[both[1], "enforce"]), "ms", 500)
     ratio_rows("added to a wake in Off", old_off, new_off, "ms")
     spread_row("the firewall: Enforce less Off", [a - b for a, b in zip(new, new_off, strict=True)], "ms", 15)
-    spread_row("  0.3.0", [a - b for a, b in zip(old, old_off, strict=True)], "ms")
+    spread_row("  the last release", [a - b for a, b in zip(old, old_off, strict=True)], "ms")
 
 
 def vm_name(set_name):

@@ -1,5 +1,5 @@
-"""For benchmarks in which this build and 0.3.0 take turns. Each has a process, a network namespace and a cluster of its
-own, with its CRDs and admission policies, so that both can enforce network rules."""
+"""For benchmarks in which this build and the last release take turns. Each has a process, a network namespace and a cluster of
+its own, with its CRDs and admission policies, so that both can enforce network rules."""
 import contextlib
 import ctypes
 import json
@@ -39,7 +39,7 @@ class BuildCluster(ActivatorCluster):
             archive = subprocess.check_output(["git", "-C", REPO, "archive", folder.name.removeprefix("release-"), "charts", "python"])
             subprocess.run(["tar", "-xC", self.dir], input=archive, check=True)
             self.build.mkdir()
-            for program in (folder / "cocoon-operator", folder / "vk-cocoon", THIS_BUILD / "cocoon-sim"):
+            for program in (folder / "cocoon-operator", folder / "vk-cocoon", folder / "cocoon-guest", THIS_BUILD / "cocoon-sim"):
                 (self.build / program.name).symlink_to(program)
 
     def install(self) -> None:
@@ -98,8 +98,8 @@ class Contender:
 
 @contextlib.contextmanager
 def both_builds(subject_of: Callable[[BuildCluster], object]) -> Iterator[list[Contender]]:
-    """[0.3.0, this build]. It forks, so no thread may have been started."""
-    both = [Contender(folder, subject_of) for folder in (bench.previous_release("0.3.0"), THIS_BUILD)]
+    """[the last release, this build]. It forks, so no thread may have been started."""
+    both = [Contender(folder, subject_of) for folder in (bench.previous_release(), THIS_BUILD)]
     try:
         for contender in both:
             contender.result()
@@ -119,10 +119,19 @@ def spread_row(what: str, rounds: Sequence[float], unit: str, bar: float | None 
     bench.row(f"{what} ({min(rounds):.{digits}f} to {max(rounds):.{digits}f})", round(median) if median >= 100 else median, unit, bar)
 
 
+def regression_row(before: Sequence[float], after: Sequence[float]) -> None:
+    """Rounds vary on a shared machine, so a regression is clear when three quarters of them show it."""
+    ratios = sorted(new / old for old, new in zip(before, after, strict=True))
+    bench.row("  lower quartile of the rounds' ratios", ratios[len(ratios) // 4], "ratio", bench.REGRESSION)
+
+
 def ratio_rows(what: str, before: Sequence[float], after: Sequence[float], unit: str, bar: float | None = None) -> None:
+    """bar: for the median ratio, in place of regression_row."""
     spread_row(what, after, unit)
-    spread_row("  0.3.0", before, unit)
+    spread_row("  the last release", before, unit)
     spread_row("  against that", [new / old for old, new in zip(before, after, strict=True)], "ratio", bar)
+    if bar is None:
+        regression_row(before, after)
 
 
 def finish(name: str) -> None:

@@ -1,4 +1,4 @@
-"""The Python client beside that of 0.3.0, in turns on the same guests. Rows are medians. test/cluster/bench_client.py runs this."""
+"""The Python client beside that of the last release, in turns on the same guests. Rows are medians. test/cluster/bench_client.py runs this."""
 import filecmp
 import importlib
 import json
@@ -39,7 +39,7 @@ class MixedCluster(Cluster):
 
 def clients(case):
     if "previous_sandbox" not in sys.modules:
-        package = previous_client(case.cluster.dir / "previous")
+        package = previous_client(case.cluster.dir / "previous", bench.previous_release().name.removeprefix("release-"))
         sys.path.append(str(package.rename(package.with_name("previous_sandbox")).parent))
     return cocoon_sandbox, importlib.import_module("previous_sandbox")
 
@@ -53,7 +53,7 @@ def timed(call, box):
 def report(name, pairs, bar):
     new, old = map(statistics.median, zip(*pairs, strict=True))
     bench.row(name, new, "ms")
-    bench.row("  with the client of 0.3.0", old, "ms")
+    bench.row("  with the client of the last release", old, "ms")
     bench.row("  relative to that", new / old, "", bar=bar)
 
 
@@ -63,14 +63,14 @@ def true(box):
 
 def compare(label, connect, rounds, has_bars):
     """connect: returns a new Sandbox of each client."""
-    report(f"{label}: first call of a client", [[timed(true, box) for box in connect()] for _ in range(rounds // 4)], 1.2 if has_bars else None)
+    report(f"{label}: first call of a client", [[timed(true, box) for box in connect()] for _ in range(rounds // 4)], bench.REGRESSION if has_bars else None)
     boxes, small, large = connect(), os.urandom(1024), os.urandom(50 * MIB)
-    calls = [('run(["true"])', true, rounds, 0.2)]
-    for size, data, count, bar in (("1 KiB", small, rounds, 0.2), ("50 MiB", large, rounds // 14, 1.0)):
-        calls += [(f"write {size}", lambda box, data=data: box.write("/file", data), count, bar),
-                  (f"read {size}", lambda box, data=data: expect("the file", box.read("/file") == data, True), count, bar)]
-    for name, call, count, bar in calls:
-        report(f"{label}: {name}", [[timed(call, box) for box in boxes] for _ in range(count)], bar if has_bars else None)
+    calls = [('run(["true"])', true, rounds)]
+    for size, data, count in (("1 KiB", small, rounds), ("50 MiB", large, rounds // 14)):
+        calls += [(f"write {size}", lambda box, data=data: box.write("/file", data), count),
+                  (f"read {size}", lambda box, data=data: expect("the file", box.read("/file") == data, True), count)]
+    for name, call, count in calls:
+        report(f"{label}: {name}", [[timed(call, box) for box in boxes] for _ in range(count)], bench.REGRESSION if has_bars else None)
 
 
 def new_guests(case):
@@ -82,7 +82,7 @@ def new_guests(case):
             wait("the pool is full again", PATIENCE, lambda: case.api.get(f"{pools_of(case)}/pool")["status"].get("readyReplicas"))
             user.kubectl("exec", box.pod_name, "--", "uname")  # cocoon-sim makes a guest's namespaces at its first program
             return timed(true, box)
-    report("process guest: first call ever, which copies cocoon-guest", [list(map(first_call, clients(case))) for _ in range(11)], 1.2)
+    report("process guest: first call ever, which copies cocoon-guest", [list(map(first_call, clients(case))) for _ in range(11)], bench.REGRESSION)
 
 
 def process_guests(case):

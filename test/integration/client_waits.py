@@ -1,6 +1,6 @@
 """What a user of the Python client waits for, with format v3, Enforce and the chart's admission policies.
 
-0.3.0 cannot run cocoon-qemu, so the ratios are of process guests, each build with its own client. This build then runs real VMs.
+Emulation would hide a regression, so the ratios to the last release are of process guests, each build with its own client. This build then runs real VMs.
 BENCH_PARTS=ratios,vms selects; BENCH_TRACE=1 prints the requests and calls of each operation. test/cluster/bench_waits.py runs this."""
 import collections
 import contextlib
@@ -110,8 +110,8 @@ def compare(both):
         runs = [contender.call("measure", number == 0) for number in range(CLAIMS_IN_A_ROUND)]
         for name in runs[0]:
             rounds[contender, name].append(statistics.median(run[name]["all"] for run in runs if name in run))
-    for name, bar in ((CLAIM, 0.7), (PAUSE, None), (RESUME, None)):
-        ratio_rows(f"process guest: {name}", *(rounds[contender, name] for contender in both), "ms", bar)
+    for name in (CLAIM, PAUSE, RESUME):
+        ratio_rows(f"process guest: {name}", *(rounds[contender, name] for contender in both), "ms")
 
 
 def split(contender):

@@ -11,12 +11,14 @@
 #include "base/text.h"
 #include "meta/claim.h"
 #include "runtime/command_calls.h"
+#include "runtime/guest_calls.h"
 #include "support/fake_kube_internal.h"
 
 #define SEEDS_PER_POOL 8
 #define EXTRA_SEATS 1
 #define COLLECTOR_MAX_MS 10000
 #define NAME_WORD 3  /* of a script that `sh -c` runs */
+#define MODE_WORD 5  /* of cocoon-guest's ensure */
 #define STOP_WORDS 9 /* a call without a program starts none */
 
 const char *sim_text(const json_t *object, const char *part, const char *key) {
@@ -190,20 +192,32 @@ static void check_start(struct sim_world *world, const struct sim_vm *vm, const 
         sim_violation(world, "m", "the command of vm %s starts before its claim's variables are there", vm->name);
 }
 
+/* A plain guest gets verbs of cocoon-guest, and any other gets scripts. */
+static bool is_call(const char *const *argv, size_t argc, const char *verb, const char *script) {
+    if (argc > 1 && cc_text_equal(argv[0], VK_GUEST_PROGRAM))
+        return cc_text_equal(argv[1], verb);
+    return argc > NAME_WORD && cc_text_equal(argv[NAME_WORD], script);
+}
+
+static bool starts_command(const char *const *argv, size_t argc) {
+    return is_call(argv, argc, "ensure", "cocoon-command") &&
+           (cc_text_equal(argv[0], VK_GUEST_PROGRAM) ? !cc_text_equal(argv[MODE_WORD], "none") : argc != STOP_WORDS);
+}
+
 int sim_pools_exec(const struct sim_daemon *node, const char *vm_name, const char *const *argv, size_t argc) {
     struct sim_world *world = node->world;
-    const struct sim_vm *vm = world->pools && argc > NAME_WORD ? sim_ledger_vm(world, vm_name) : NULL;
+    const struct sim_vm *vm = world->pools ? sim_ledger_vm(world, vm_name) : NULL;
 
     if (!vm || !vm->is_pooled)
         return 0;
     json_t *guest = json_object_get(world->pools->guests, vm->set);
     uint64_t memory = fake_host_vm_memory(world->hosts[node->index], vm_name);
 
-    if (cc_text_equal(argv[NAME_WORD], "cocoon-env-write")) {
+    if (is_call(argv, argc, "env-write", "cocoon-env-write")) {
         check_file(world, vm, guest, fake_host_exec_input(world->hosts[node->index]));
         cc_json_append_new(json_object_get(guest, "written"), json_integer((json_int_t)memory));
     }
-    if (!cc_text_equal(argv[NAME_WORD], "cocoon-command") || argc == STOP_WORDS)
+    if (!starts_command(argv, argc))
         return 0;
     if (descends(world, memory, json_object_get(guest, "started")))
         return VK_COMMAND_RUNNING;

@@ -17,6 +17,7 @@ BLOCK = tarfile.BLOCKSIZE
 NAME_BYTES_MAX = 4096
 ENTRY_BYTES = 4096  # what each entry counts towards the limit, so that empty files cannot fill a disk
 WINDOWS_SPECIAL = re.compile(r"[\\:]|[. ]$|^(con|prn|aux|nul|com.|lpt.|conin\$|conout\$) *(\.|$)", re.IGNORECASE)
+WINDOWS_JUNCTION = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT
 log = logging.getLogger(__package__)
 
 
@@ -55,12 +56,73 @@ def _is_local_name(name: str) -> bool:
     return is_file_name(name) and not (os.name == "nt" and WINDOWS_SPECIAL.search(name))
 
 
+def _is_link(path: pathlib.Path) -> bool:
+    """A junction of Windows counts too."""
+    try:
+        status = path.lstat()
+    except OSError:
+        return False
+    return stat.S_ISLNK(status.st_mode) or getattr(status, "st_reparse_tag", 0) == WINDOWS_JUNCTION
+
+
+class _Links:
+    """Admits a link only if no path through it leaves `top`, also by way of the links that are there already.
+
+    Resolving the link is not enough: a later link, even of another download, can change what its components mean.
+    So the whole directory that it names must be confined, and admitted links keep it so."""
+
+    def __init__(self, top: pathlib.Path) -> None:
+        self._top = top
+        self._is_confined: dict[int, bool] = {}  # by the hash of the path, whose length the guest chooses
+
+    def admits(self, link: pathlib.Path, target: str) -> bool:
+        start = self._destination(link, target)
+        if start is None:
+            return False
+        if hash(start) not in self._is_confined:
+            try:
+                self._is_confined[hash(start)] = self._explore(start)
+            except OSError:
+                self._is_confined[hash(start)] = False
+        return self._is_confined[hash(start)]
+
+    def _destination(self, link: pathlib.Path, target: str) -> pathlib.Path | None:
+        """The target, or the first link on the way. None unless all ".." come first and stay inside the top."""
+        parts = [part for part in target.rstrip("/").split("/") if part != "."]
+        ups = parts.count("..")
+        if ups >= len(link.relative_to(self._top).parts) or not all(map(_is_local_name, parts[ups:])):
+            return None
+        path = link.parents[ups]
+        for part in parts[ups:]:
+            path /= part
+            if _is_link(path) or not os.path.isdir(path):
+                break
+        return path
+
+    def _explore(self, start: pathlib.Path) -> bool:
+        pending: list[pathlib.Path | None] = [start]
+        seen: set[int] = set()
+        while pending:
+            if (path := pending.pop()) is None:
+                return False
+            if hash(path) in seen or self._is_confined.get(hash(path)):
+                continue
+            seen.add(hash(path))
+            if _is_link(path):
+                pending.append(self._destination(path, os.readlink(path)))
+            elif path.is_dir():
+                with os.scandir(path) as entries:
+                    pending += (path / entry.name for entry in entries if not entry.is_file(follow_symlinks=False))
+        self._is_confined.update(dict.fromkeys(seen, True))
+        return True
+
+
 class Extractor:
     """Writes a hostile archive, whose top is called ".", to `target`. Close it to remove an unfinished file."""
 
     def __init__(self, what: str, target: str, limit: int) -> None:
         self._what, self._target, self._limit = what, pathlib.Path(target).resolve(), limit
-        self._used = 0
+        self._used, self._links = 0, _Links(self._target)
         self._parser = self._parse()
 
     def restart(self) -> Sink:
@@ -117,7 +179,7 @@ class Extractor:
         if top != "." or not all(map(_is_local_name, parts)):
             raise self._malformed(f"the name {name!r} could lead outside the target")
         for part in parts:
-            if path.is_symlink() or not path.is_dir():
+            if _is_link(path) or not path.is_dir():
                 raise self._malformed(f"the parent of {name!r} is not a directory")
             path /= part
         return path
@@ -132,17 +194,11 @@ class Extractor:
             path.mkdir(info.mode & 0o755 | 0o700, parents=True, exist_ok=True)
         elif not info.issym() or path == self._target:
             raise self._malformed(f"{info.name!r} is not a file or directory")
-        elif self._stays_inside(path, info.linkname):
+        elif self._links.admits(path, info.linkname):
             path.unlink(missing_ok=True)
             path.symlink_to(info.linkname)
         else:
             self._skipped += 1
-
-    def _stays_inside(self, link: pathlib.Path, target: str) -> bool:
-        """Only a leading ".." has a known meaning: any other component may be, or become, a link."""
-        parts = [part for part in target.rstrip("/").split("/") if part != "."]
-        ups = parts.count("..")
-        return ups < len(link.relative_to(self._target).parts) and all(map(_is_local_name, parts[ups:]))
 
     def _write(self, path: pathlib.Path, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
         if path.exists() and not path.is_symlink() and not path.is_file():

@@ -39,6 +39,15 @@ def hostile_archives(case):
     raised(OutputTooLarge, "limit", extract, "t", entry("./a", size=1 << 60))
     raised(OutputTooLarge, "limit", extract, "t", *(entry(f"./{number}") for number in range(300)))
 
+    (project := top / "targets/project").joinpath("sub").mkdir(parents=True)
+    (project / "data").symlink_to(outside)
+    (project / "sub/current").symlink_to("../data")
+    for name, target in {"through": "data/file", "to": "data", "indirect": "sub/current/file", "above": "sub",
+                         "early": "late/data/file", "late": ".", "plain": "docs/readme"}.items():
+        extract("project", root, entry(f"./{name}", tarfile.SYMTYPE, target))
+    expect("what is kept beside the user's links", sorted(path.name for path in project.iterdir()),
+           ["data", "early", "plain", "sub"])
+
     choice, links = random.Random(1), 0
     for number in range(400):
         entries = [entry("./" + "/".join(choice.choices("ab", k=choice.choice([1, 1, 2]))), choice.choice([tarfile.DIRTYPE, tarfile.SYMTYPE]),

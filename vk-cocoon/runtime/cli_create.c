@@ -59,7 +59,7 @@ CC_YIELDS static int clone_in_mode(struct vk_cocoon_cli *cli, const struct vk_cl
                                    const struct vk_vm **ret, struct cc_err *err) {
     const char *mode = vk_cli_restore_mode(cli, options->backend, options->os);
 
-    for (;;) {
+    for (bool is_retry = false;; is_retry = true) {
         struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
         vk_cli_call_init(&call, "vm clone", options->name);
@@ -67,6 +67,7 @@ CC_YIELDS static int clone_in_mode(struct vk_cocoon_cli *cli, const struct vk_cl
         int rc = vk_arguments_clone(&call.arguments, options, mode, err);
         if (rc == 0)
             rc = create(cli, &call, ret, err);
+        cli->restores_by_copy |= is_retry && rc == 0;
         if (rc != CC_IO || !vk_cli_fall_back_to_copy(&call, &mode))
             return rc;
     }

@@ -185,5 +185,7 @@ int vk_cli_has_stdin_flag(struct vk_cocoon_cli *cli, bool *ret, struct cc_err *e
 }
 
 const char *vk_cli_restore_mode(const struct vk_cocoon_cli *cli, const char *backend, const char *os) {
-    return cli->features.missing & VK_FEATURE_RESTORE_MODE ? "" : vk_restore_mode_for(backend, os, cli->restore_mode);
+    const char *mode = cli->restores_by_copy ? "copy" : cli->restore_mode;
+
+    return cli->features.missing & VK_FEATURE_RESTORE_MODE ? "" : vk_restore_mode_for(backend, os, mode);
 }

@@ -14,7 +14,8 @@ struct vk_cocoon_cli {
     char *binary, *restore_mode, *default_network, *save_lock_path;
     bool saves_only, random_passwords;
     bool has_features;
-    unsigned creates; /* in progress */
+    bool restores_by_copy; /* restore_mode was refused, and copy then worked */
+    unsigned creates;      /* in progress */
     bool is_collecting;
     struct vk_cli_features features; /* of the last check that succeeded */
     struct vk_cli_claim *claims;

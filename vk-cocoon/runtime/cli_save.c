@@ -109,7 +109,7 @@ int vk_cli_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc
         rc = find_restore_mode(cli, vm_id, &mode, err);
     if (rc != 0)
         return rc;
-    for (;;) {
+    for (bool is_retry = false;; is_retry = true) {
         struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
         vk_cli_call_init(&call, "vm restore", vm_id);
@@ -117,6 +117,7 @@ int vk_cli_restore(void *ctx, const char *vm_id, const char *snapshot, struct cc
         rc = vk_arguments_restore(&call.arguments, vm_id, snapshot, mode, err);
         if (rc == 0)
             rc = vk_cli_run_combined(cli, &call, err);
+        cli->restores_by_copy |= is_retry && rc == 0;
         if (rc != CC_IO || !vk_cli_fall_back_to_copy(&call, &mode))
             return rc;
     }

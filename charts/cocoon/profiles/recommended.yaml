@@ -6,6 +6,7 @@ activator:
 node:
   approveCertificates: true
   snapshotFormat: v3
+  restoreMode: copy           # the host image's Cloud Hypervisor 53 refuses mmap
   guestNetwork:
     mode: Enforce
     isolateNamespaces: true

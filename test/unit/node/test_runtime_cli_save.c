@@ -153,18 +153,8 @@ END_TEST
 static void falls_back(void *arg) {
     const struct vk_clone_options clone = {.name = "a", .snapshot = "s", .nics = -1};
     const struct vk_vm *vm = NULL;
+    bool is_restore_first = *(bool *)arg;
 
-    (void)arg;
-    cocoon_script_write("",
-                        STOPPED "case \"$*\" in *mmap*) echo 'Error: vm.restore: unknown variant `CopyOnWrite`' >&2; "
-                                "exit 1;; esac; echo '{\"id\":\"A1\"}'");
-    ck_assert_int_eq(restore(NULL), 0);
-    ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &clone, &vm, NULL), 0);
-    vk_vm_unref(vm);
-    ck_assert_str_eq(calls(),
-                     "vm inspect A1\nvm restore --restore-mode mmap A1 n\nvm restore --restore-mode copy A1 n\n"
-                     "vm clone --output json --name a --restore-mode mmap s\n"
-                     "vm clone --output json --name a --restore-mode copy s\nvm inspect A1\n");
     cocoon_script_write("", STOPPED "echo 'Error: invalid restore mode'; exit 1");
     ck_assert_int_eq(restore(NULL), CC_IO);
     ck_assert_str_eq(calls(),
@@ -172,10 +162,26 @@ static void falls_back(void *arg) {
     cocoon_script_write("", STOPPED "echo 'warn: restore mode mmap degraded'; echo 'Error: disk full'; exit 1");
     ck_assert_int_eq(restore(NULL), CC_IO);
     ck_assert_str_eq(calls(), "vm inspect A1\nvm restore --restore-mode mmap A1 n\n");
+    cocoon_script_write("",
+                        STOPPED "case \"$*\" in *mmap*) echo 'Error: vm.restore: unknown variant `CopyOnWrite`' >&2; "
+                                "exit 1;; esac; echo '{\"id\":\"A1\"}'");
+    if (is_restore_first) {
+        ck_assert_int_eq(restore(NULL), 0);
+        ck_assert_str_eq(calls(),
+                         "vm inspect A1\nvm restore --restore-mode mmap A1 n\nvm restore --restore-mode copy A1 n\n");
+    }
+    ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &clone, &vm, NULL), 0);
+    vk_vm_unref(vm);
+    ck_assert_int_eq(restore(NULL), 0);
+    const char *all = calls();
+
+    ck_assert_int_eq(strstr(all, "--name a --restore-mode mmap s\n") == NULL, is_restore_first);
+    ck_assert_pstr_eq(strstr(all, "copy s\n"),
+                      "copy s\nvm inspect A1\nvm inspect A1\nvm restore --restore-mode copy A1 n\n");
 }
 
 START_TEST(save__refused_restore_mode_becomes_copy) {
-    cc_test_run(falls_back, NULL);
+    cc_test_run(falls_back, &(bool){_i == 0});
 }
 END_TEST
 
@@ -321,7 +327,7 @@ int main(void) {
     tcase_add_checked_fixture(cases, set_up, tear_down);
     tcase_add_test(cases, save__arguments);
     tcase_add_test(cases, save__hibernate_is_unsupported);
-    tcase_add_test(cases, save__refused_restore_mode_becomes_copy);
+    tcase_add_loop_test(cases, save__refused_restore_mode_becomes_copy, 0, 2);
     tcase_add_loop_test(cases, save__outlives_a_cancel, 0, 3);
     tcase_add_loop_test(cases, save__outlives_the_daemon_and_its_process_group, 0, 3);
     tcase_add_test(cases, save__hypervisor_of_a_restore_is_not_waited_for);

@@ -39,7 +39,11 @@ app.kubernetes.io/component: node-agent
 
 {{/* The daemons of earlier releases accept neither a scheme nor a trailing slash. */}}
 {{- define "cocoon.registry.url" -}}
-{{ .Values.registry.url | trimPrefix "oci://" | trimSuffix "/" }}
+{{- $url := .Values.registry.url | trimPrefix "oci://" | trimSuffix "/" }}
+{{- if regexMatch "(?i)^((index|registry-1)[.])?docker[.]io($|/.*/)" $url }}
+{{- fail (printf "registry.url is %s, but a repository on Docker Hub is directly below an account: set registry.url=docker.io/ACCOUNT. Each VM gets a repository there, so the account needs a plan with unlimited private ones, and must make new ones private by default" $url) }}
+{{- end }}
+{{- $url }}
 {{- end }}
 
 {{- define "cocoon.image" -}}

@@ -7,17 +7,18 @@
 #include "base/codec.h"
 #include "base/file.h"
 #include "base/json.h"
+#include "base/strmap.h"
 #include "base/text.h"
 #include "oci/credential_helper.h"
+#include "oci/docker_hub.h"
 
-#define DOCKER_HUB_HOST "index.docker.io"
 #define DOCKER_HUB_KEY "https://index.docker.io/v1/"
 
 struct lookup {
     const char *(*getenv)(void *ctx, const char *name);
     void *ctx;
     struct cc_arena *arena;
-    const char *keys[2];
+    struct cc_strlist keys; /* in the order of preference */
     bool with_helpers;
 };
 
@@ -115,8 +116,8 @@ static CC_YIELDS int search(const struct lookup *lookup, const char *bytes, size
     json_t *root cc_cleanup(cc_json_decref_p) = NULL;
     if (cc_json_parse(bytes, count, CC_DOCKER_CONFIG_BYTES_MAX, &root, err) != 0 || !json_is_object(root))
         return cc_err_set(err, CC_INVALID, "is no JSON object");
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(lookup->keys) && !*ret_found; i++) {
-        int rc = search_key(lookup, root, lookup->keys[i], ret_found, ret, err);
+    for (size_t i = 0; i < lookup->keys.count && !*ret_found; i++) {
+        int rc = search_key(lookup, root, lookup->keys.items[i], ret_found, ret, err);
         if (rc)
             return rc;
     }
@@ -164,13 +165,15 @@ static CC_YIELDS int search_file(const struct lookup *lookup, bool *ret_found, s
 
 static struct lookup lookup_of(const char *(*getenv_fn)(void *ctx, const char *name), void *ctx, const char *host,
                                const char *repository, struct cc_arena *arena) {
-    return (struct lookup){
-        .getenv = getenv_fn,
-        .ctx = ctx,
-        .arena = arena,
-        .keys = {cc_arena_printf(arena, "%s/%s", host, repository),
-                 strcmp(host, DOCKER_HUB_HOST) == 0 ? DOCKER_HUB_KEY : host},
-    };
+    static const char *const hub_keys[] = {DOCKER_HUB_KEY, CC_DOCKER_HUB_SHORT, CC_DOCKER_HUB_INDEX,
+                                           CC_DOCKER_HUB_REGISTRY};
+    struct lookup lookup = {.getenv = getenv_fn, .ctx = ctx, .arena = arena};
+
+    cc_strlist_add(&lookup.keys, arena, cc_arena_printf(arena, "%s/%s", host, repository));
+    cc_strlist_add(&lookup.keys, arena, strcmp(host, CC_DOCKER_HUB_INDEX) == 0 ? DOCKER_HUB_KEY : host);
+    for (size_t i = 0; cc_is_docker_hub(host) && i < CC_ARRAY_LENGTH(hub_keys); i++)
+        cc_strlist_add_unique(&lookup.keys, arena, hub_keys[i]);
+    return lookup;
 }
 
 int cc_docker_config_of_environment(const char *(*getenv_fn)(void *ctx, const char *name), void *ctx, const char *host,

@@ -8,6 +8,7 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "oci/docker_hub.h"
 #include "oci/http_registry_internal.h"
 #include "oci/layer_limit.h"
 #include "oci/media_types.h"
@@ -307,6 +308,11 @@ int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_opt
                          struct cc_http_registry **ret, struct cc_err *err) {
     if (cc_text_is_empty(options->base.host))
         return cc_err_set(err, CC_INVALID, "OCI_REGISTRY must be set");
+    if (cc_is_docker_hub(options->base.host) && strchr(cc_text_or(options->base.path, ""), '/'))
+        return cc_err_set(err, CC_INVALID,
+                          "OCI_REGISTRY \"%s/%s\": Docker Hub has no paths below an account; use docker.io/ACCOUNT, "
+                          "and make its new repositories private by default",
+                          options->base.host, options->base.path);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct settings settings = {0};
     int rc = read_settings(options, &arena, &settings, err);
@@ -316,7 +322,7 @@ int cc_http_registry_new(struct cc_loop *loop, const struct cc_http_registry_opt
     registry->allows_private_redirects = settings.allows_private_redirects;
     registry->layer_limit = settings.is_ecr ? CC_LAYER_LIMIT_ECR : 0;
     registry->loop = loop;
-    registry->host = cc_arena_strdup(&registry->arena, options->base.host);
+    registry->host = cc_arena_strdup(&registry->arena, cc_registry_api_host(options->base.host));
     registry->path = cc_arena_strdup(&registry->arena, cc_text_or(options->base.path, ""));
     registry->getenv = options->getenv ? options->getenv : system_getenv;
     registry->getenv_ctx = options->getenv_ctx;

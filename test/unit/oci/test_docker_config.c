@@ -8,6 +8,8 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "oci/docker_hub.h"
+#include "oci/http_registry.h"
 #include "support/fiber_test.h"
 
 #define HOST "reg.example:5000"
@@ -274,6 +276,36 @@ START_TEST(docker_config__errors_are_clear) {
 }
 END_TEST
 
+START_TEST(docker_config__names_of_docker_hub) {
+    static const char *const names[] = {"docker.io", "index.docker.io", "registry-1.docker.io",
+                                        "https://index.docker.io/v1/", "docker.io.example"};
+    const size_t other = CC_ARRAY_LENGTH(names) - 1;
+
+    for (size_t key = 0; key <= other; key++) {
+        const char *env[] = {"DOCKER_AUTH_CONFIG",
+                             cc_arena_printf(&arena, "{\"auths\":{\"%s\":{\"username\":\"u\"}}}", names[key]), NULL};
+
+        for (size_t host = 0; host <= other; host++) {
+            if (strchr(names[host], '/'))
+                continue;
+            ck_assert_int_eq(cc_docker_config_lookup(lookup, (void *)env, names[host], R, &arena, &found, &err), 0);
+            ck_assert_str_eq(found.username, (key == other) == (host == other) ? "u" : "");
+        }
+    }
+}
+END_TEST
+
+START_TEST(docker_config__docker_hub_as_the_base) {
+    const struct cc_http_registry_options options = {.base = {"docker.io", "acme/snapshots"}};
+    struct cc_http_registry *registry = NULL;
+
+    ck_assert_int_eq(cc_http_registry_new(NULL, &options, &registry, &err), CC_INVALID);
+    ck_assert_ptr_nonnull(strstr(err.msg, "use docker.io/ACCOUNT"));
+    ck_assert_str_eq(cc_registry_api_host("docker.io"), "index.docker.io");
+    ck_assert_str_eq(cc_registry_api_host("registry-1.docker.io"), "registry-1.docker.io");
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("docker_config");
     TCase *tests = tcase_create("all");
@@ -284,6 +316,8 @@ int main(void) {
     tcase_add_test(tests, docker_config__helpers);
     tcase_add_test(tests, docker_config__broken_helpers);
     tcase_add_test(tests, docker_config__errors_are_clear);
+    tcase_add_test(tests, docker_config__names_of_docker_hub);
+    tcase_add_test(tests, docker_config__docker_hub_as_the_base);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -122,6 +122,8 @@ int op_access_check(const struct op_access *access, struct op_client client, con
     /* Otherwise a client could wake any set by resetting its connection before it is accepted. */
     if (client.source == 0 || client.destination == 0)
         return cc_err_set(err, CC_DENIED, "the client has disconnected, so its address is unknown");
+    if (!client.is_unmarked && !cc_inventory_owner(&access->inventory, client.source))
+        return cc_err_set(err, CC_DENIED, "the client may be a masqueraded guest, whose pod is unknown");
     const struct cc_peer *guest cc_cleanup(cc_peer_unref_p) = guest_of(access, set, client.destination);
     return cc_connection_check(&access->inventory, &access->checks, client.source, guest, (uint16_t)port, err);
 }

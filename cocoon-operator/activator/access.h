@@ -9,6 +9,7 @@
 /* The addresses of an accepted connection, in host byte order. */
 struct op_client {
     uint32_t source, destination;
+    bool is_unmarked; /* see op_socket_is_unmarked */
 };
 
 struct op_access;

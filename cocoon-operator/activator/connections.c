@@ -208,7 +208,8 @@ static bool start(struct op_connections *all, int fd, struct op_client client, s
 
 void op_connections_add(struct op_connections *all, int take_fd, struct op_target *target, int32_t port,
                         size_t spare_fds) {
-    struct op_client client = {op_socket_peer_address(take_fd), op_socket_local_address(take_fd)};
+    struct op_client client = {op_socket_peer_address(take_fd), op_socket_local_address(take_fd),
+                               op_socket_is_unmarked(take_fd)};
     struct cc_err err = {0};
 
     /* First, so that a denied client neither wakes the set nor counts towards its limit. */

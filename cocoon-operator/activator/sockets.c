@@ -7,11 +7,13 @@
 #include <unistd.h>
 
 #include "aio/io.h"
+#include "policy/holding_ports.h"
 
 /* A guest that is hibernated, or a client that is gone, sends no FIN. */
 #define KEEPALIVE_IDLE_S 30
 #define KEEPALIVE_INTERVAL_S 10
 #define KEEPALIVE_PROBES 3
+#define SYN_BYTES_MAX 120 /* the IPv4 and TCP headers, with all options */
 
 static bool set_option(int fd, int level, int name, int value) {
     return setsockopt(fd, level, name, &value, sizeof value) == 0;
@@ -42,6 +44,8 @@ int op_socket_listen(const char *address, int32_t port, int32_t receive_bytes, i
     int fd = -1, rc = open_for(address, port, &local, &fd, err);
     if (rc != 0)
         return rc;
+    /* Where this fails, every connection counts as marked. */
+    set_option(fd, IPPROTO_TCP, TCP_SAVE_SYN, 1);
     /* The kernel doubles the size. */
     if (!set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1) || !set_option(fd, SOL_SOCKET, SO_RCVBUF, receive_bytes / 2) ||
         bind(fd, (const struct sockaddr *)&local, sizeof local) != 0 || listen(fd, SOMAXCONN) != 0) {
@@ -93,6 +97,17 @@ uint32_t op_socket_local_address(int fd) {
     struct sockaddr_in address = {0};
     socklen_t bytes = sizeof address;
     return getsockname(fd, (struct sockaddr *)&address, &bytes) == 0 ? ntohl(address.sin_addr.s_addr) : 0;
+}
+
+bool op_socket_is_unmarked(int fd) {
+    uint8_t syn[SYN_BYTES_MAX] = {0};
+    socklen_t bytes = sizeof syn;
+
+    if (getsockopt(fd, IPPROTO_TCP, TCP_SAVED_SYN, syn, &bytes) != 0)
+        return false;
+    size_t window = (size_t)(syn[0] & 15) * 4 + offsetof(struct tcphdr, window);
+
+    return window + 2 <= bytes && (syn[window] << 8 | syn[window + 1]) != CC_GUEST_SYN_WINDOW;
 }
 
 void op_socket_reset(int fd) {

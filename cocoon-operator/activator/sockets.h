@@ -21,5 +21,8 @@ uint32_t op_socket_peer_address(int fd);
 uint32_t op_socket_local_address(int fd);
 /* Closes it so that the peer sees an error, not an empty response. */
 void op_socket_reset(int fd);
+/* Whether the SYN of an accepted connection lacks the mark of policy/holding_ports.h. False if that is unknown, as
+ * after a SYN cookie, and from the second call on. */
+bool op_socket_is_unmarked(int fd);
 
 #endif

@@ -10,10 +10,10 @@
 #include "base/attributes.h"
 #include "base/error.h"
 #include "base/time.h"
+#include "policy/holding_ports.h"
 
-/* Below the ephemeral ports, and few enough for one ConfigMap. */
-#define OP_HOLDING_PORT_FIRST 20000
-#define OP_HOLDING_PORT_COUNT 10000
+#define OP_HOLDING_PORT_FIRST CC_HOLDING_PORT_FIRST
+#define OP_HOLDING_PORT_COUNT (CC_HOLDING_PORT_LAST - CC_HOLDING_PORT_FIRST + 1)
 #define OP_QUARANTINE_S 3600
 #define OP_LEDGER_UID_BYTES 40
 

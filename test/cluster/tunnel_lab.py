@@ -21,7 +21,8 @@ from network_lab import HostDaemon, LabCluster, add_machine, get_router
 
 AGENTS, PODS = "cocoon-node", "10.244.0.0/16"
 TABLE = f"/api/v1/namespaces/{AGENTS}/secrets/cocoon-host-network"
-FLEET_FLAGS = ("--node-namespace", "--guest-range", "--host-labels", "--approve-certificates")
+FLEET_FLAGS = ("--node-namespace", "--guest-range", "--host-labels", "--approve-certificates", "--guest-mtu",
+               "--node-cidrs")
 BRIDGE = "cocoon-br"
 
 
@@ -37,10 +38,10 @@ def download():
 
 
 class LabNode:
-    def __init__(self, cluster, number, is_vm_host):
+    def __init__(self, cluster, number, is_vm_host, root_name="cocoon"):
         self.cluster, self.number, self.name, self.address = cluster, number, f"node-{number}", f"10.77.0.{number}"
         self.machine = add_machine(self.address, f"10.244.{number}.0/24")
-        self.dir, self.root = cluster.dir / self.name, cluster.dir / f"cocoon-node-{number}/cocoon"
+        self.dir, self.root = cluster.dir / self.name, cluster.dir / f"cocoon-node-{number}/{root_name}"
         self.dir.mkdir()
         self.pod_numbers, self.proxy, self.agent = itertools.count(2), None, None
         self.env = dict(cluster.env, KUBECONFIG=str(cluster.kubeconfig_of(AGENTS, "cocoon-host")), COCOON_ROOT_DIR=str(self.root),
@@ -120,23 +121,31 @@ class LabNode:
 
     def add_pod(self, namespace, name):
         """With the label app=NAME."""
-        pod, path = self.add_pod_machine(), f"/api/v1/namespaces/{namespace}/pods"
+        pod = self.add_pod_machine()
+        self.report_pod(namespace, name, pod.address)
+        return pod
+
+    def report_pod(self, namespace, name, address):
+        path = f"/api/v1/namespaces/{namespace}/pods"
         self.cluster.api.must("POST", path, {"metadata": {"name": name, "labels": {"app": name}},
                                              "spec": {"nodeName": self.name, "containers": [{"name": "main", "image": "none"}]}})
         self.cluster.api.merge(f"{path}/{name}/status", {"status": {
-            "phase": "Running", "podIP": pod.address, "podIPs": [{"ip": pod.address}], "conditions": [{"type": "Ready", "status": "True"}]}})
-        return pod
+            "phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": [{"type": "Ready", "status": "True"}]}})
 
-    def start_activator(self):
+    def start_unreported_activator(self):
         cluster, machine = self.cluster, self.add_pod_machine()
-        name = wait("the activator's pod", PATIENCE, lambda: [name for name in cluster.pods(SYSTEM) if "activator" in name])[0]
         flags = [flag for flag in cluster.container("deployments", SYSTEM, "cocoon-activator")["args"] if flag.startswith(POLICY_FLAGS)]
         kubeconfig = cluster.kubeconfig_of(SYSTEM, "cocoon-activator")
         cluster.forward_into(machine, cluster.api.port)
         with machine.entered():
             activator = Activator(cluster, machine.address, kubeconfig, *flags)
             cluster.daemons.append(activator)
-            activator.start().pod = name
+            return activator.start()
+
+    def start_activator(self):
+        cluster, activator = self.cluster, self.start_unreported_activator()
+        name = wait("the activator's pod", PATIENCE, lambda: [name for name in cluster.pods(SYSTEM) if "activator" in name])[0]
+        activator.pod = name
         cluster.api.must("POST", f"/api/v1/namespaces/{SYSTEM}/pods/{name}/binding", {"metadata": {"name": name}, "target": {"name": self.name}})
         activator.report(cluster.api, is_ready=True)
 

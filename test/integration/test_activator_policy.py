@@ -2,11 +2,12 @@
 """Wake on a connection under enforced NetworkPolicies and the baseline, with the chart's flags and rights for the
 activator. Words on the command line choose cases. Prints `N passed, M failed`."""
 import pathlib
+import socket
 import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from activators import SYSTEM, ActivatorCluster, read_boot_id  # noqa: E402
+from activators import POLICY_FLAGS, SYSTEM, ActivatorCluster, read_boot_id  # noqa: E402
 from cases import PATIENCE, Case, cocoonset, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from network_lab import LabCluster, add_machine  # noqa: E402
@@ -92,6 +93,36 @@ def only_allowed_clients_wake(case):
     case.expect_kept(guests)
 
 
+def masqueraded_guests(case):
+    """On a host that was prepared by hand. No host has seen the pod of the new activator."""
+    cluster, known = case.cluster, case.cluster.activators[1]
+    host = case.add_node()
+    other = case.stack.enter_context(Case(cluster, "masqueraded_other"))
+    other.apply(cocoonset(nodePool=case.pool))
+    guests = case.start(served(idle=IDLE), cocoonset("client"))
+    other.await_running()
+    host.machine.run("iptables", "-t", "nat", "-A", "POSTROUTING", "-s", GUESTS, "!", "-d", GUESTS, "-j", "MASQUERADE")
+    new = cluster.add_activator(*(flag for flag in map(str, known.argv) if flag.startswith(POLICY_FLAGS)))
+    http = holding_port(case)
+    case.await_phase("Suspended")
+    new.await_port(http)
+    foreign = cluster.guest(other.namespace)
+    expect_denied("a guest of another namespace", foreign, new, http)
+    for denials, mtu in enumerate((1400, 68), 2):  # with 68, the SYN's window is in its second fragment
+        foreign.ip(f"route replace {new.address} via {host.subnet}.1 mtu lock {mtu}")
+        with foreign.socket() as connection:
+            connection.settimeout(PATIENCE)
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_WINDOW_CLAMP, 4000)
+            connection.setsockopt(socket.IPPROTO_IP, socket.IP_OPTIONS, b"\1" * 40)  # no-ops, as many as fit
+            connection.connect_ex((new.address, http))
+            wait(f"a SYN with IP options and its own window is denied, at the MTU {mtu}", PATIENCE,
+                 lambda denials=denials: new.count("denied") == denials)
+    expect("wake requests", wake_requests(case), set())
+    expect("the guest for its own namespace, and for the host itself",
+           [boot_id_through(cluster.guest(case.namespace, "client-0"), known, http),
+            boot_id_through(host.machine, new, http)], [guests["demo-0"]] * 2)
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([only_allowed_clients_wake], cluster_class=EnforcingCluster))
+    sys.exit(run_suite([only_allowed_clients_wake, masqueraded_guests], cluster_class=EnforcingCluster))

@@ -59,8 +59,8 @@ def seen_as(source, listener, address, port=ECHO):
     return listener.received[-1][0]
 
 
-def boot_id(source, address, seconds):
-    with contextlib.suppress(OSError), source.connect(address, 80, timeout=seconds) as connection, connection.makefile("rb") as response:
+def boot_id(source, address, seconds, port=80):
+    with contextlib.suppress(OSError), source.connect(address, port, timeout=seconds) as connection, connection.makefile("rb") as response:
         connection.sendall(b"GET /state HTTP/1.0\r\n\r\n")
         return (response.read().decode().split() or [None])[-1]
     return None
@@ -179,6 +179,28 @@ def forgeries(case):
     wait("the rules are back", PATIENCE, lambda: "ip cocoon_host" in three.nft("list tables"), 0.5)
 
 
+def new_activator(case):
+    """A host that has not seen the activator's pod masquerades its guests, and the pod network does so again."""
+    one, two, three = case.cluster.lab
+    served = {"service": {"ports": [{"port": 80, "targetPort": HTTP}]}, "idle": {"suspendAfter": "1h"}}
+    with Case(case.cluster, "new_activator_tenant") as tenant, contextlib.ExitStack() as stack:
+        start(case, web=(two, served))
+        foreign, = start(tenant, demo=(one, {}))
+        port = wait("the holding port", PATIENCE,
+                    lambda: case.cocoonset("web")["status"]["service"]["ports"][0]["holdingPort"])
+        stack.enter_context(one.network.held())
+        activator = three.start_unreported_activator()
+        stack.callback(activator.stop)
+        three.report_pod(case.namespace, "activator", activator.address)
+        three.machine.run("iptables", "-I", "FORWARD", "-d", activator.address, "-j", "ACCEPT")
+        wait("the host itself passes", PATIENCE, lambda: boot_id(one.machine, activator.address, 3, port))
+        expect("the response to its guest", boot_id(foreign, activator.address, PATIENCE, port), None)
+        with one.agent.vk.held():
+            one.nft("flush map inet cocoon egress_baseline")
+            expect("and without the baseline's rules", boot_id(foreign, activator.address, PATIENCE, port), None)
+        tenant.api.must("DELETE", tenant.sets)
+
+
 def restarts(case):
     one, two, three = case.cluster.lab
     web, = start(case, web=(two, {}))
@@ -205,4 +227,5 @@ def restarts(case):
 if __name__ == "__main__":
     download()
     enter_namespace()
-    sys.exit(run_suite([], [iptables, outside, nftables, forgeries, restarts], cluster_class=ThreeNodes))
+    sys.exit(run_suite([], [iptables, outside, nftables, forgeries, restarts, new_activator],
+                       cluster_class=ThreeNodes))

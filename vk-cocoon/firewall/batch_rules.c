@@ -1,5 +1,6 @@
 /* Rules: matches and statements as the kernel's expressions. */
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_nat.h>
@@ -303,6 +304,13 @@ static void read_statement(struct rule *rule) {
     } else if (vk_syntax_take(rule->syntax, "redirect to :")) {
         load_value(rule, VK_VALUE_PORT, sizeof(uint16_t));
         ADD(rule, "redir", {NFTA_REDIR_REG_PROTO_MIN, NFT_REG_1}, {NFTA_REDIR_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED});
+    } else if (vk_syntax_take(rule->syntax, "tcp window set")) {
+        require_header(rule, (struct field){.protocol = TCP, .source = TRANSPORT});
+        load_value(rule, VK_VALUE_INTEGER, sizeof(uint16_t));
+        ADD(rule, "payload", {NFTA_PAYLOAD_SREG, NFT_REG_1}, {NFTA_PAYLOAD_BASE, NFT_PAYLOAD_TRANSPORT_HEADER},
+            {NFTA_PAYLOAD_OFFSET, offsetof(struct tcphdr, window)}, {NFTA_PAYLOAD_LEN, sizeof(uint16_t)},
+            {NFTA_PAYLOAD_CSUM_TYPE, NFT_PAYLOAD_CSUM_INET},
+            {NFTA_PAYLOAD_CSUM_OFFSET, offsetof(struct tcphdr, check)});
     } else if (vk_syntax_take(rule->syntax, "limit rate")) {
         read_limit(rule);
     } else if (!take_verdict(rule)) {

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "firewall/render.h"
+#include "policy/holding_ports.h"
 
 #define ELEMENT_BYTES 64
 
@@ -104,6 +105,15 @@ struct baseline {
     char chains[CC_DIRECTIONS][VK_OBJECT_NAME_BYTES];
 };
 
+/* closed: each rule names all the activators that this node knows. Any other address may be that of a new one. */
+static void guard_activators(struct vk_render *render, const struct cc_rule_list *closed, const char *deny) {
+    write_matches(render, closed, "ip daddr", "dport", deny);
+    if (!cc_text_is_empty(render->model->settings->activator_namespace))
+        VK_RULE(render, "tcp flags syn tcp dport %d-%d ip daddr != %s tcp window set %d", CC_HOLDING_PORT_FIRST,
+                CC_HOLDING_PORT_LAST, vk_render_addresses(render, closed->count > 0 ? closed->items[0].peers : NULL),
+                CC_GUEST_SYN_WINDOW);
+}
+
 /* Named after the namespace, so that a new guest changes two chains and not the elements of all its neighbours. */
 static const struct baseline *render_baseline(struct vk_render *render, struct baseline **all,
                                               const struct vk_firewall_guest *guest) {
@@ -123,7 +133,7 @@ static const struct baseline *render_baseline(struct vk_render *render, struct b
 
         VK_RULE(render, "%s %s %s != %s %s", peer_fields[direction], guests, peer_fields[direction], own, deny);
         if (direction == CC_EGRESS)
-            write_matches(render, &guest->rules.closed_egress, peer_fields[direction], "dport", deny);
+            guard_activators(render, &guest->rules.closed_egress, deny);
         vk_object_name(request_maps[direction], namespace, strlen(namespace), baseline->chains[direction]);
         vk_render_chain(render, VK_TABLE_INET, baseline->chains[direction], NULL);
     }

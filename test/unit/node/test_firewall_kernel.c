@@ -89,12 +89,22 @@ static void add_policies(struct vk_firewall_guest *guest) {
     vk_domains_add(&guest->domains, (struct vk_resolved){0x05060708, 443}, (struct cc_mono){0}, 300000);
 }
 
+static const struct cc_pod *pod_in(const char *namespace) {
+    struct cc_pod *pod = CC_NEW(struct cc_pod);
+
+    pod->base.references = 1;
+    pod->base.meta.namespace = namespace;
+    return pod;
+}
+
 /* The whole tables with a closed gate, then changes to sets and chains, then deletions. */
 static void render_scripts(bool is_enforced, char *ret[3]) {
     struct vk_destination places[] = {{0xC6336401, 0xC6336409, 0}, {0xC6336420, 0xC6336420, 8080}};
     const struct vk_guest_network_options settings = {.mode = is_enforced ? VK_GUEST_NETWORK_ENFORCE
                                                                           : VK_GUEST_NETWORK_AUDIT,
                                                       .protects_host = !is_enforced,
+                                                      .isolates_namespaces = true,
+                                                      .activator_namespace = "system",
                                                       .metadata = {places, 1},
                                                       .allowed = {places, 2},
                                                       .cluster_dns = {places + 1, 1}};
@@ -110,6 +120,7 @@ static void render_scripts(bool is_enforced, char *ret[3]) {
     cc_strlist_add(&model.gated.names, &model.gated.arena, links[0].name);
     add_policies(guest);
     add_guest(&model, "open", 8);
+    guest->pod = pod_in("team");
     ret[0] = vk_render(&model, script, (struct cc_mono){0});
     model.is_gate_closed = false;
     vk_model_set_hosts(&model, ranges(0xCB007101, 2, 1));

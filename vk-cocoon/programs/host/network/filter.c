@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "policy/holding_ports.h"
 #include "system/command.h"
 
 #define DELETE(table) "table " table "\ndelete table " table "\n"
@@ -38,6 +39,8 @@ int ch_filter_install(struct ch_plan *plan, const struct ch_survey *survey, char
     struct cc_buf script cc_cleanup(cc_buf_done);
 
     cc_buf_init(&script, CH_COMMAND_BYTES_MAX);
+    cc_buf_printf(&script, "define holding_ports = %d-%d\ndefine guest_window = %d\n", CC_HOLDING_PORT_FIRST,
+                  CC_HOLDING_PORT_LAST, CC_GUEST_SYN_WINDOW);
     cc_buf_printf(&script,
                   "define guest_bridge = \"" CH_BRIDGE "\"\ndefine tunnel = \"" CH_TUNNEL "\"\n"
                   "define port = " CH_TUNNEL_PORT "\ndefine our_mark = " CH_MARK "\n"

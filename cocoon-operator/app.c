@@ -107,6 +107,8 @@ static struct op_fleet *new_fleet(struct app *app) {
         .virtual_nodes = op_hosts_virtual_nodes(app->hosts),
         .node_namespace = app->options->node_namespace,
         .guest_range = app->options->guest_range,
+        .guest_mtu = (int32_t)app->options->guest_mtu,
+        .node_cidrs = app->options->node_cidrs,
         .host_labels = app->options->host_labels,
         .approved_names = app->options->approved_names,
         .api_address = getenv("KUBERNETES_SERVICE_HOST"),

@@ -41,6 +41,8 @@ static const struct flag flags[] = {
     {"retention-namespace", "RETENTION_NAMESPACE", FLAG_NAMESPACE, FIELD(retention_namespace)},
     {"node-namespace", NULL, FLAG_TEXT, FIELD(node_namespace)},
     {"guest-range", NULL, FLAG_TEXT, FIELD(guest_range)},
+    {"guest-mtu", NULL, FLAG_COUNT, FIELD(guest_mtu)},
+    {"node-cidrs", NULL, FLAG_TEXT, FIELD(node_cidrs)},
     {"host-labels", NULL, FLAG_TEXT, FIELD(host_labels)},
     {"approve-certificates", NULL, FLAG_TEXT, FIELD(approved_names)},
     {"kubeconfig", NULL, FLAG_TEXT, FIELD(kubeconfig)},
@@ -72,6 +74,8 @@ const char *op_options_usage(void) {
            "  --retention-namespace NAME           of the ConfigMaps that record those tags (RETENTION_NAMESPACE)\n"
            "  --guest-range CIDR                   give each VM host a subnet of it\n"
            "  --host-labels KEY=VALUE,...          of the Nodes that get one (default all)\n"
+           "  --guest-mtu BYTES                    for all VM hosts; it changes only while no guest exists\n"
+           "  --node-cidrs CIDR,...                ignore other addresses that Nodes report\n"
            "  --approve-certificates PATTERN       of virtual Nodes with this name, in which * is their host's\n"
            "  --node-namespace NAME                of the node agents; required for subnets and certificates\n"
            "  --kubeconfig FILE                    else KUBECONFIG, in-cluster, ~/.kube/config\n"
@@ -228,6 +232,10 @@ static int check_fleet(const struct op_options *options, struct cc_err *err) {
 
     if (has_range && cc_host_range_parse(options->guest_range, &range, err) != 0)
         return cc_err_wrap(err, "--guest-range");
+    if (options->guest_mtu != 0 && (options->guest_mtu < CC_HOST_MTU_MIN || options->guest_mtu > CC_HOST_MTU_MAX))
+        return cc_err_set(err, CC_INVALID, "--guest-mtu must be from %d to %d", CC_HOST_MTU_MIN, CC_HOST_MTU_MAX);
+    if (cc_host_ranges_parse(options->node_cidrs, &(struct cc_host_ranges){0}, err) != 0)
+        return cc_err_wrap(err, "--node-cidrs is \"%s\"", options->node_cidrs);
     if (approves && !cc_text_contains(options->approved_names, "*"))
         return cc_err_set(err, CC_INVALID, "--approve-certificates is \"%s\": must have a * for the name of the host",
                           options->approved_names);

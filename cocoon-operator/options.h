@@ -31,9 +31,11 @@ struct op_options {
     const char *latest_retention;    /* NULL or "" = for ever */
     const char *retention_namespace; /* required with that */
     const char *node_namespace, *guest_range, *host_labels, *approved_names; /* as in fleet/context.h */
-    const char *kubeconfig;                                                  /* --kubeconfig, NULL when not given */
-    const char *registry;                                                    /* OCI_REGISTRY as set, "" when unset */
-    const char *log_level, *log_format;                                      /* "" = default */
+    const char *node_cidrs;
+    int64_t guest_mtu;
+    const char *kubeconfig;                /* --kubeconfig, NULL when not given */
+    const char *registry;                  /* OCI_REGISTRY as set, "" when unset */
+    const char *log_level, *log_format;    /* "" = default */
     const char *service_account_directory; /* NULL = that of a pod; tests have their own */
 };
 

@@ -40,7 +40,11 @@ hosts:
     pullPolicy: IfNotPresent
   # On every node, and not mounted noexec on VM hosts. A removal empties it, so its name must contain `cocoon`.
   directory: /var/lib/cocoon-host
-  mtu: 1400                   # of guests: at least 50 below that of the nodes. Snapshots resume only with their own
+  mtu: 1400                   # of guests: at least 50 below that of the nodes. A change waits until no guest exists
+  # The IPv4 ranges of all nodes, and of all ordinary pods. The tunnel ignores other addresses that a kubelet reports, and
+  # node.approveCertificates follows nodeCIDRs too. Empty: any address.
+  nodeCIDRs: []
+  podCIDRs: []
   # The nodes whose pods reach guests. It must include the VM hosts and the activator's nodes.
   nodeSelector: {kubernetes.io/os: linux, kubernetes.io/arch: amd64}
   resources:
@@ -189,7 +193,7 @@ node:
     dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's
     nxdomain: false           # a denied name gets NXDOMAIN, not REFUSED, for which musl waits until its timeout
     dnsPort: 12553            # on the host: where the agent receives the guests' queries
-  # Paths of the host. rootDirectory must be the same on all of them.
+  # Paths of the host. rootDirectory must be the same on all of them. If its name contains `cocoon`, keep no other data in it.
   cocoonBinary: /usr/local/bin/cocoon
   rootDirectory: /var/lib/cocoon
   networkRunDirectory: /run/cocoon-net

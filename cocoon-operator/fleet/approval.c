@@ -9,6 +9,8 @@
 #include "kube/lean_meta.h"
 #include "obs/log.h"
 
+#define CONTROL_PLANE "node-role.kubernetes.io/control-plane" /* a label that no kubelet can give itself */
+
 struct request {
     struct cc_object base;
     const char *pending_for;
@@ -65,14 +67,42 @@ static int find_own_addresses(const struct op_fleet *fleet, const char *host, co
         for (const struct cc_node_address *at = node->addresses; at && at < node->addresses + node->address_count; at++)
             if (!cc_text_equal(node->base.meta.name, host))
                 cc_strlist_add(&foreign, arena, at->address);
-            else if (cc_text_ends_with(at->type, "IP"))
-                cc_strlist_add_unique(ret, arena, at->address);
+            else if (cc_text_ends_with(at->type, "IP") &&
+                     cc_host_ranges_permit(&fleet->node_ranges, cc_address_parse(at->address)))
+                cc_strlist_add_unique(ret, arena, cc_arena_strdup(arena, at->address));
     }
     for (size_t i = 0; i < foreign.count; i++)
         cc_strlist_remove(ret, foreign.items[i]);
     if (cc_strlist_has(&foreign, virtual_name))
         return cc_err_set(err, CC_DENIED, "%s is the name of a Node that is not virtual", virtual_name);
-    return ret->count ? 0 : cc_err_set(err, CC_DENIED, "Node %s is not a host with an address of its own", host);
+    return ret->count
+               ? 0
+               : cc_err_set(err, CC_DENIED, "Node %s has no address of its own that hosts.nodeCIDRs permits", host);
+}
+
+/* Clients of the API server usually trust the signer's CA, so a certificate for an endpoint could impersonate it. */
+CC_YIELDS static int check_no_api_server(const struct op_fleet *fleet, const char *host,
+                                         const struct cc_strlist *addresses, struct cc_err *err) {
+    static const struct cc_kube_resource slices = {
+        .api_version = "discovery.k8s.io/v1", .kind = "EndpointSlice", .plural = "endpointslices", .namespaced = true};
+    const struct cc_kube_ref ref = {.resource = &slices, .namespace = "default", .name = "kubernetes"};
+    const struct cc_object *node = cc_cache_get(fleet->nodes, "", host);
+    bool is_control_plane = node && cc_strmap_get(&node->meta.labels, CONTROL_PLANE);
+    json_t *slice cc_cleanup(cc_json_decref_p) = NULL, *endpoint, *address;
+    size_t i, j;
+
+    cc_object_unref(node);
+    int rc = is_control_plane ? 0 : cc_kube_get(fleet->options.kube, &ref, &slice, err);
+
+    json_array_foreach (cc_json_member(slice, "endpoints"), i, endpoint)
+        json_array_foreach (cc_json_member(endpoint, "addresses"), j, address)
+            if (json_is_string(address) && cc_strlist_has(addresses, json_string_value(address)))
+                return cc_err_set(
+                    err, CC_DENIED,
+                    "Node %s reports the API server's address %s; if that runs there, label the Node " CONTROL_PLANE
+                    "=",
+                    host, json_string_value(address));
+    return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
 static bool is_for_serving(const json_t *spec) {
@@ -83,7 +113,7 @@ static bool is_for_serving(const json_t *spec) {
 }
 
 /* The API server fills spec.extra from the token. */
-static int check(const struct op_fleet *fleet, const json_t *spec, struct cc_err *err) {
+CC_YIELDS static int check(const struct op_fleet *fleet, const json_t *spec, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const json_t *hosts = cc_json_path(spec, "extra", "authentication.kubernetes.io/node-name", NULL);
     const char *host = json_string_value(json_array_get(hosts, 0)), *pattern = fleet->options.approved_names;
@@ -99,6 +129,8 @@ static int check(const struct op_fleet *fleet, const json_t *spec, struct cc_err
     const char *name = cc_arena_printf(&arena, "%.*s%s%s", star, pattern, host, pattern + star + 1);
     int rc = find_own_addresses(fleet, host, name, &arena, &addresses, err);
 
+    if (rc == 0)
+        rc = check_no_api_server(fleet, host, &addresses, err);
     return rc != 0 ? rc : op_serving_request_check((const char *)pem, bytes, name, &addresses, err);
 }
 

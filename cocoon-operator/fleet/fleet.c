@@ -3,12 +3,16 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "fleet/approval.h"
+#include "fleet/keep_agent.h"
+#include "fleet/mtu.h"
 #include "fleet/subnets.h"
 #include "fleet/taint.h"
 
 /* The queue's keys are "JOB/NAME". */
 #define JOB_TAINT "taint"
 #define JOB_SUBNETS "subnets"
+#define JOB_MTU "mtu"
+#define JOB_KEEP_AGENT "keep-agent"
 #define JOB_APPROVAL "approval"
 
 static void enqueue(struct op_fleet *fleet, const char *job, const char *name) {
@@ -27,6 +31,8 @@ CC_NO_YIELD static void on_virtual_node(void *ctx, const struct cc_object *befor
 CC_NO_YIELD static void on_node(void *ctx, const struct cc_object *before, const struct cc_object *after,
                                 bool initial) {
     (void)initial;
+    if (after && (!before || !cc_strmap_equal(&before->meta.labels, &after->meta.labels)))
+        enqueue(ctx, JOB_KEEP_AGENT, after->meta.name);
     if (!before || !after || !cc_strmap_equal(&before->meta.labels, &after->meta.labels) ||
         op_node_address(cc_node_of(before)) != op_node_address(cc_node_of(after)))
         enqueue(ctx, JOB_SUBNETS, CC_HOST_TABLE_NAME);
@@ -36,6 +42,14 @@ CC_NO_YIELD static void on_table(void *ctx, const struct cc_object *before, cons
                                  bool initial) {
     (void)before, (void)after, (void)initial;
     enqueue(ctx, JOB_SUBNETS, CC_HOST_TABLE_NAME);
+    enqueue(ctx, JOB_MTU, CC_HOST_TABLE_NAME);
+}
+
+CC_NO_YIELD static void on_removal(void *ctx, const struct cc_object *before, const struct cc_object *after,
+                                   bool initial) {
+    (void)before, (void)initial;
+    if (after && *op_removal_node(after))
+        enqueue(ctx, JOB_KEEP_AGENT, op_removal_node(after));
 }
 
 CC_NO_YIELD static void on_request(void *ctx, const struct cc_object *before, const struct cc_object *after,
@@ -48,9 +62,11 @@ CC_NO_YIELD static void on_request(void *ctx, const struct cc_object *before, co
 CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_result *ret, struct cc_err *err) {
     const struct op_fleet *fleet = ctx;
     const char *name = key + strcspn(key, "/") + 1;
-    int rc = cc_text_starts_with(key, JOB_TAINT)     ? op_taint_reconcile(fleet->options.kube, name, err)
-             : cc_text_starts_with(key, JOB_SUBNETS) ? op_subnets_reconcile(fleet, err)
-                                                     : op_approval_reconcile(fleet, name, err);
+    int rc = cc_text_starts_with(key, JOB_TAINT)        ? op_taint_reconcile(fleet->options.kube, name, err)
+             : cc_text_starts_with(key, JOB_SUBNETS)    ? op_subnets_reconcile(fleet, err)
+             : cc_text_starts_with(key, JOB_MTU)        ? op_mtu_reconcile(fleet, err)
+             : cc_text_starts_with(key, JOB_KEEP_AGENT) ? op_keep_agent_reconcile(fleet, name, err)
+                                                        : op_approval_reconcile(fleet, name, err);
 
     ret->requeue = rc == CC_CONFLICT;
     return ret->requeue ? 0 : rc;
@@ -59,7 +75,7 @@ CC_YIELDS static int reconcile(void *ctx, const char *key, struct cc_reconcile_r
 static struct cc_cache *new_cache(struct op_fleet *fleet, struct cc_kube_selection selection,
                                   cc_cache_handler handler) {
     struct cc_cache *cache =
-        cc_cache_new(fleet->loop, &(struct cc_cache_options){.kube = fleet->options.kube, .selection = selection});
+        cc_cache_new(fleet->loop, &(struct cc_cache_options){.kube = &fleet->kube, .selection = selection});
 
     if (handler)
         cc_cache_add_handler(cache, handler, fleet);
@@ -71,14 +87,21 @@ struct op_fleet *op_fleet_new(struct cc_loop *loop, const struct op_fleet_option
     const struct cc_kube_selection requests = {&op_request_resource, "", NULL, "spec.signerName=" OP_SIGNER};
     const struct cc_kube_selection table = {&cc_host_table_resource, options->node_namespace, NULL,
                                             "metadata.name=" CC_HOST_TABLE_NAME};
+    const struct cc_kube_selection removals = {&op_removal_resource, options->node_namespace, OP_REMOVAL_SELECTOR,
+                                               NULL};
     struct op_fleet *fleet = CC_NEW(struct op_fleet);
 
     fleet->loop = loop;
     fleet->options = *options;
+    fleet->kube = *options->kube;
+    fleet->kube.unread_of_pods = NULL;
+    cc_ignore(cc_host_ranges_parse(options->node_cidrs, &fleet->node_ranges, NULL), "the caller has checked the list");
     fleet->queue = cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "fleet", .backoff_base_ms = 200});
     cc_cache_add_handler(options->virtual_nodes, on_virtual_node, fleet);
-    if (!cc_text_is_empty(options->guest_range))
+    if (!cc_text_is_empty(options->guest_range)) {
         fleet->table = new_cache(fleet, table, on_table);
+        fleet->removals = new_cache(fleet, removals, on_removal);
+    }
     if (!cc_text_is_empty(options->approved_names))
         fleet->requests = new_cache(fleet, requests, on_request);
     if (fleet->table || fleet->requests)
@@ -87,7 +110,7 @@ struct op_fleet *op_fleet_new(struct cc_loop *loop, const struct op_fleet_option
 }
 
 int op_fleet_run(struct op_fleet *fleet, struct cc_err *err) {
-    struct cc_cache *caches[] = {fleet->nodes, fleet->table, fleet->requests};
+    struct cc_cache *caches[] = {fleet->nodes, fleet->table, fleet->requests, fleet->removals};
     struct cc_controller_options options = {
         .name = "fleet", .kind = "Job", .queue = fleet->queue, .workers = 1, .reconcile = reconcile, .ctx = fleet};
     int rc = 0;
@@ -106,6 +129,7 @@ int op_fleet_run(struct op_fleet *fleet, struct cc_err *err) {
 void op_fleet_free(struct op_fleet *fleet) {
     if (!fleet)
         return;
+    cc_cache_free(fleet->removals);
     cc_cache_free(fleet->requests);
     cc_cache_free(fleet->table);
     cc_cache_free(fleet->nodes);

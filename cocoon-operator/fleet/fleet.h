@@ -1,4 +1,4 @@
-/* What hosts need before they run guests: a subnet, a serving certificate, and a taint while they are not ready. */
+/* What hosts need to run guests: a subnet, an MTU, a certificate, their agent, and a taint while they are not ready. */
 #ifndef OP_FLEET_FLEET_H
 #define OP_FLEET_FLEET_H
 

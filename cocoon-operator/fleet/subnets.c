@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/host_removal.h"
 #include "meta/vm_spec.h"
 
 /* One subnet of the range. */
@@ -33,7 +34,7 @@ uint32_t op_node_address(const struct cc_node *node) {
     return address;
 }
 
-static bool has_labels(const struct cc_object *node, const char *labels) {
+bool op_node_has_labels(const struct cc_object *node, const char *labels) {
     char *copy cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(labels, ""));
 
     for (char *rest = copy; !cc_text_is_empty(rest);) {
@@ -112,12 +113,13 @@ static const char *assign(const struct plan *plan, const struct cc_object_list *
         struct slot *slot = slot_of(plan, plan->entries[i].subnet);
 
         if (slot)
-            slot->is_needed = has_labels(nodes->items[i], labels);
+            slot->is_needed = op_node_has_labels(nodes->items[i], labels) ||
+                              cc_strmap_get(&nodes->items[i]->meta.labels, CC_KEY_KEEP_AGENT);
     }
     for (size_t i = 0; i < nodes->count; i++) {
         struct cc_host_entry *entry = &plan->entries[i];
 
-        if (entry->subnet || !entry->address || !has_labels(nodes->items[i], labels))
+        if (entry->subnet || !entry->address || !op_node_has_labels(nodes->items[i], labels))
             continue;
         struct slot *slot = choose(plan, entry);
 
@@ -165,9 +167,12 @@ CC_YIELDS static int update(const struct op_fleet *fleet, const struct cc_host_t
     plan.slot_count = (plan.range.last - plan.range.first) / CC_HOST_SUBNET_SIZE + 1;
     plan.slots = CC_ARENA_ARRAY(&arena, struct slot, plan.slot_count);
     plan.entries = CC_ARENA_ARRAY(&arena, struct cc_host_entry, nodes.count + table->count + 1);
-    for (size_t i = 0; i < nodes.count; i++)
-        plan.entries[plan.count++] =
-            (struct cc_host_entry){nodes.items[i]->meta.name, op_node_address(cc_node_of(nodes.items[i])), 0};
+    for (size_t i = 0; i < nodes.count; i++) {
+        uint32_t address = op_node_address(cc_node_of(nodes.items[i]));
+
+        plan.entries[plan.count++] = (struct cc_host_entry){
+            nodes.items[i]->meta.name, cc_host_ranges_permit(&fleet->node_ranges, address) ? address : 0, 0};
+    }
     find_guests(&plan, fleet);
     keep_subnets(&plan, table);
     const char *left_out = assign(&plan, &nodes, fleet->options.host_labels);

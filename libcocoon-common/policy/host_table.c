@@ -48,6 +48,16 @@ static void parse_lines(struct cc_host_table *table) {
     }
 }
 
+static int32_t decode_mtu(const json_t *data) {
+    uint8_t *text cc_cleanup(cc_free_p) = NULL;
+    size_t bytes = 0;
+    int32_t mtu = 0;
+    bool is_valid = cc_base64_decode(cc_text_or(cc_json_text(data, "mtu"), ""), &text, &bytes) && bytes > 0 &&
+                    cc_parse_int32((const char *)text, CC_HOST_MTU_MIN, CC_HOST_MTU_MAX, &mtu);
+
+    return is_valid ? mtu : 0;
+}
+
 static int decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {
     struct cc_host_table *table = CC_NEW(struct cc_host_table);
     const json_t *data = cc_json_member(json, "data");
@@ -65,6 +75,7 @@ static int decode(const json_t *json, struct cc_object **ret, struct cc_err *err
         cc_object_unref(&table->base);
         return rc;
     }
+    table->mtu = decode_mtu(data);
     table->has_key = key_bytes == CC_HOST_KEY_BYTES;
     if (table->has_key)
         memcpy(table->key, key, CC_HOST_KEY_BYTES);
@@ -108,4 +119,22 @@ int cc_host_range_parse(const char *text, struct cc_address_range *ret, struct c
         return 0;
     return cc_err_set(err, CC_INVALID, "the guests' range is \"%s\": must be an IPv4 CIDR with a prefix from 8 to %d",
                       cc_text_or(text, ""), CC_HOST_SUBNET_PREFIX);
+}
+
+int cc_host_ranges_parse(const char *list, struct cc_host_ranges *ret, struct cc_err *err) {
+    char *copy cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(list, ""));
+
+    ret->count = 0;
+    for (char *rest = copy; !cc_text_is_empty(rest); ret->count++)
+        if (ret->count == CC_HOST_RANGES_MAX ||
+            cc_cidr_parse(strsep(&rest, ","), &ret->items[ret->count]) != CC_CIDR_IPV4)
+            return cc_err_set(err, CC_INVALID, "must be up to %d IPv4 CIDRs, separated by commas", CC_HOST_RANGES_MAX);
+    return 0;
+}
+
+bool cc_host_ranges_permit(const struct cc_host_ranges *ranges, uint32_t address) {
+    for (size_t i = 0; i < ranges->count; i++)
+        if (address >= ranges->items[i].first && address <= ranges->items[i].last)
+            return true;
+    return ranges->count == 0;
 }

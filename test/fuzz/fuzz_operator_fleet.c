@@ -21,8 +21,8 @@ static void check_request(const char *pem, size_t bytes) {
 
 static struct cc_host_table *decode(const void *lines, size_t bytes) {
     char *text cc_cleanup(cc_free_p) = cc_base64_encode(lines, bytes);
-    json_t *json cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:{s:s}, s:{s:s, s:s}}", "metadata", "name", "t", "data", "nodes", text, "key", text);
+    json_t *json cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}, s:{s:s, s:s, s:s}}", "metadata", "name", "t",
+                                                          "data", "nodes", text, "key", text, "mtu", text);
     struct cc_object *table = NULL;
 
     fuzz_require(cc_host_table_resource.decode(json, &table, &(struct cc_err){0}) == 0);
@@ -33,7 +33,11 @@ static void check_table(const uint8_t *data, size_t size) {
     struct cc_host_table *first = decode(data, size);
     const char *text = cc_host_table_format(first->entries, first->count, &first->base.arena);
     struct cc_host_table *second = decode(text, strlen(text));
+    struct cc_host_ranges ranges;
 
+    if (cc_host_ranges_parse(first->text, &ranges, NULL) == 0 && ranges.count > 0)
+        fuzz_require(cc_host_ranges_permit(&ranges, ranges.items[ranges.count - 1].last));
+    fuzz_require(first->mtu == 0 || (first->mtu >= CC_HOST_MTU_MIN && first->mtu <= CC_HOST_MTU_MAX));
     fuzz_require(first->count == second->count);
     for (size_t i = 0; i < first->count; i++) {
         const struct cc_host_entry *entry = &first->entries[i];

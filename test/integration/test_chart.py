@@ -140,6 +140,9 @@ class Suite:
         ok = ("--set", "registry.url=none")
         for setting, words in (("registry.url=", "/registry/url"), ("registry.url=https://x.example/y", "/registry/url"),
                                ("registry.url=x.example//y", "/registry/url"), ("registry.url=nodots/y", "/registry/url"),
+                               ("registry.url=docker.io/acme/snapshots", "registry.url=docker.io/ACCOUNT"),
+                               ("registry.url=index.docker.io", "registry.url=docker.io/ACCOUNT"),
+                               ("hosts.podCIDRs={10.0.0.0}", "/hosts/podCIDRs"),
                                ("operator.replicas=0", "minimum: got 0, want 1"), ("operator.logLevel=loud", "/operator/logLevel"),
                                ("node.orphanPolicy=kill", "'alert', 'keep', 'destroy'"), ("node.kubeletPort=70000", "/node/kubeletPort"),
                                ("node.nameSuffix=", "/node"), ("node.pool=a b", "/node/pool"), ("node.rootDirectory=x", "/node/rootDirectory"),
@@ -150,7 +153,7 @@ class Suite:
             error = self.rejected(setting, *ok, "--set", setting)
             if words not in error:
                 raise Mismatch(f"{setting}: {words!r} is not in: {error}")
-        for good in ("localhost:5000/a", "10.0.0.5:5000", "registry.example/a/b-c", "[fd00::1]:5000/x"):
+        for good in ("localhost:5000/a", "10.0.0.5:5000", "registry.example/a/b-c", "[fd00::1]:5000/x", "docker.io/a/"):
             helm("template", "c", CHART, "--set", f"registry.url={good}")
         text = helm("template", "c", CHART, "--set", "registry.url=oci://x.example/y/").stdout
         expect("both daemons and the test pod get the plain form", text.count('{name: OCI_REGISTRY, value: "x.example/y"}'), 3)

@@ -23,10 +23,12 @@ from tunnel_lab import AGENTS, TABLE, LabNode, TunnelCluster, download  # noqa: 
 
 REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 TAINT = "cocoonstack.io/vm-host-not-ready"
+IN_USE = 3  # the exit status of a removal that a guest's state prevents
 
 
-class EightSubnets(TunnelCluster):
-    chart_values = ("node.guestNetwork.cidrs={10.92.0.0/19}",)
+class SixteenSubnets(TunnelCluster):
+    chart_values = ("node.guestNetwork.cidrs={10.92.0.0/18}", "hosts.nodeCIDRs={10.64.0.0/12}",
+                    "hosts.podCIDRs={10.243.0.0/16,10.244.0.0/16}")
 
 
 def as_user(cluster, namespace, account, node=None):
@@ -40,8 +42,8 @@ def succeeds(done):
     return done.stderr + done.stdout
 
 
-def refuses(done, part):
-    expect(f"exit status ({done.stderr})", done.returncode, 1)
+def refuses(done, part, status=1):
+    expect(f"exit status ({done.stderr})", done.returncode, status)
     expect_in("the refusal", part, done.stderr)
 
 
@@ -152,10 +154,17 @@ def unfit_networks(case):
 
 def certificates(case):
     cluster, key = case.cluster, case.cluster.dir / "request.key"
+    claims = {"endpoint": "10.70.0.8", "control": "10.70.0.9", "beyond": "203.0.113.9"}
+    case.api.must("POST", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", {
+        "metadata": {"name": "kubernetes"}, "addressType": "IPv4",
+        "endpoints": [{"addresses": [claims[name]]} for name in ("control", "endpoint")]})
+    for name, address in claims.items():
+        cluster.register(name, address, is_vm_host=False)
+    case.api.merge("/api/v1/nodes/control", {"metadata": {"labels": {"node-role.kubernetes.io/control-plane": ""}}})
     for name, address in (("a", "10.70.0.1"), ("b", "10.70.0.2"), ("twin", "10.70.0.2"), ("c", "10.70.0.3"), ("c-cocoon", "10.70.0.4")):
         cluster.register(name, address, is_vm_host=False)
     wait("the operator knows the nodes", PATIENCE, lambda: "c-cocoon" in cluster.table())
-    agents = {node: as_user(cluster, AGENTS, "vk-cocoon", node) for node in ("a", "twin", "c", None)}
+    agents = {node: as_user(cluster, AGENTS, "vk-cocoon", node) for node in ("a", "twin", "c", None, *claims)}
 
     def pem(node="a-cocoon", names="DNS:a-cocoon,IP:10.70.0.1,IP:127.0.0.1", group="system:nodes", more=()):
         return subprocess.check_output(["openssl", "req", "-config", "/dev/null", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
@@ -173,16 +182,40 @@ def certificates(case):
              ask("client", pem(), usage="client auth"), ask("unbound-token", pem(), agents[None]),
              ask("claimed-address", pem("twin-cocoon", "DNS:twin-cocoon,IP:10.70.0.2"), agents["twin"]),
              ask("real-node", pem("c-cocoon", "DNS:c-cocoon,IP:10.70.0.3"), agents["c"])]
+    for name, address in claims.items():
+        ask(name, pem(f"{name}-cocoon", f"IP:{address}"), agents[name])
+    wrong += ["endpoint", "beyond"]
     ask("other-user", pem(), case.api)
     ask("own", pem())
 
     def decisions(name):
         return [each["type"] for each in case.api.must("GET", f"{REQUESTS}/{name}")["status"].get("conditions", [])]
     wait("the agent's own request is approved", PATIENCE, lambda: decisions("own") == ["Approved"])
+    expect("the decisions on those addresses", [decisions(name) for name in claims], [[], ["Approved"], []])
     wait("the log has the others", PATIENCE, lambda: all(f"Request {name} is left" in cluster.operator.log.read_text() for name in wrong))
     expect("requests with a decision", [name for name in [*wrong, "other-user"] if decisions(name)], [])
     for name in wrong:
         case.api.must("DELETE", f"{REQUESTS}/{name}")
+
+
+def claimed_addresses(case):
+    node, other = LabNode(case.cluster, 15, is_vm_host=True).start(), LabNode(case.cluster, 16, is_vm_host=False)
+    case.cluster.register("stray", "203.0.113.16", is_vm_host=False)
+    wait("the operator knows the node", PATIENCE, lambda: "stray" in case.cluster.table())
+    claims = ("203.0.113.17", other.address, "224.0.0.9", "10.244.16.2")
+    for number, address in enumerate(claims):
+        other.report_pod(case.namespace, f"claim-{number}", address)
+
+    def routed():
+        lines = node.machine.run("ip", "route", "show", "table", "8474").splitlines()
+        return [address for address in claims if address in (line.split()[0] for line in lines)]
+    wait("the last pod has a route", PATIENCE, lambda: claims[-1] in routed())
+    expect("routes, and the stray node", (routed(), case.cluster.table()["stray"]), ([claims[-1]], ("-", "-")))
+    node.network.stop()
+    node.network.argv.append("--pod-cidrs=")
+    node.start()
+    wait("without ranges, the first pod has a route", PATIENCE, lambda: claims[0] in routed())
+    expect("routes without ranges", routed(), [claims[0], claims[-1]])
 
 
 def rights(case):
@@ -205,11 +238,18 @@ def not_ready(case):
 
     def is_tainted():
         return TAINT in [taint["key"] for taint in case.api.must("GET", f"/api/v1/nodes/{node.agent.name}")["spec"]["taints"]]
+    conflist = node.dir / "cni/cocoon-guests.conflist"
     node.network.stop()
-    node.network.argv.append("--mtu=1300")
+    conflist.write_text(conflist.read_text().replace(":1400", ":1300"))
+    node.nft("delete table ip cocoon_host")
     node.network.start()
+    pod, guest = node.add_pod(case.namespace, "client"), case.cluster.guest(case.namespace)
+    wait("the rules are back, with the new pod", PATIENCE, lambda: pod.address in node.nft("list ruleset ip"), 0.5)
+    wait("that pod reaches the guest", PATIENCE, lambda: pod.reaches(guest.address, 8080))
+    expect("the bridge's MTU", node.machine.link("cocoon-br")["mtu"], 1300)
+    case.api.must("DELETE", f"{case.core}/pods/client?gracePeriodSeconds=0")
     wait("the taint", PATIENCE + 20, is_tainted)
-    expect_in("doctor", f"Node {node.agent.name} gets no new guests: cannot change from {node.subnet()} with the MTU 1400",
+    expect_in("doctor", f"Node {node.agent.name} gets no new guests: this host keeps the MTU 1300",
               doctor(case, "--skip=crds,operator,kubelet,registry,network"))
     case.apply(cocoonset("late", nodePool=node.name))
     case.edit(toolboxes=[{"name": "desk", "mode": "static", "staticIP": "203.0.113.7", "staticVMID": "desk"}])
@@ -218,7 +258,7 @@ def not_ready(case):
     expect("the new guest's node", case.placement()["late-0"], None)
     case.edit(toolboxes=[])
     node.network.stop()
-    node.network.argv.pop()
+    conflist.write_text(conflist.read_text().replace(":1300", ":1400"))
     node.start()
     wait("the taint is gone", PATIENCE + 20, lambda: not is_tainted())
     case.await_running("late")
@@ -245,15 +285,16 @@ def removal(case):
     case.nodes.append(node.start_agent().agent)
     (node.root / "notes").touch()
     guests = case.start(cocoonset(nodePool=node.name, hibernatePolicy="release"))
-    refuses(remove(), "this host has a guest")
+    refuses(node.cocoon_host("check"), "this host has a guest", IN_USE)
+    refuses(remove(), "this host has a guest", IN_USE)
     node.start().agent.vk.start()
     node.agent.cocoon("snapshot", "save", "--name", "by-hand", case.vm_name())
     case.suspend()
-    refuses(remove(), "the only copy of snapshot by-hand")
+    refuses(remove(), "the only copy of snapshot by-hand", IN_USE)
     node.agent.cocoon("snapshot", "rm", "by-hand")
     for registry in ("none", case.cluster.oci_registry + "/elsewhere"):
         node.env["OCI_REGISTRY"] = registry
-        refuses(remove(), f"the only copy of snapshot {case.vm_name()}")
+        refuses(remove(), f"the only copy of snapshot {case.vm_name()}", IN_USE)
     node.env["OCI_REGISTRY"] = case.cluster.oci_registry
     expect("the end of the first removal", remove(under=killed_at("rmdir", 2)).returncode, -9)
     for _ in range(2):
@@ -268,6 +309,123 @@ def removal(case):
     case.expect_kept(guests)
 
 
+def without_agent(case, number, **options):
+    """A prepared host whose pods have stopped, and a function that runs its CLI."""
+    node = LabNode(case.cluster, number, is_vm_host=True, **options).start()
+    node.root.mkdir(parents=True)
+    succeeds(node.cocoon_host("install"))
+    node.network.stop()
+
+    def cocoon(*words):
+        env = dict(node.env, PATH=case.cluster.env["PATH"], COCOON_SIM_BRIDGE="cocoon-br",
+                   COCOON_SIM_SUBNET=node.subnet().rsplit(".", 1)[0])
+        with node.machine.entered():
+            succeeds(subprocess.run([node.dir / "tools/bin/cocoon", *words], env=env, capture_output=True, text=True,
+                                    input=tarfile.TarInfo("image").tobuf().decode()))
+    return node, cocoon
+
+
+def create_files(directory, *names):
+    for name in names:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).touch()
+    return [directory / name for name in names]
+
+
+def shared_directory(case):
+    node, cocoon = without_agent(case, 17, root_name="data")
+    cocoon("image", "import", "os")
+    cocoon("vm", "run", "--name", "vk-a", "os")
+    cocoon("snapshot", "save", "--name", "fork-vk-a", "vk-a")
+    cocoon("vm", "rm", "--force", "vk-a")
+    foreign = create_files(node.root, "log/app.log", "run/app.pid", "snapshot/monday/db", "oci/a", "vk-cocoon/main.c")
+    ours = create_files(node.root, "vk-staging/spool/a", "vk-cocoon-serving.pem")
+    ours += node.root.glob("snapshot/localfile/*/*")
+    wait("the removal", PATIENCE, lambda: succeeds(node.cocoon_host("remove")), 1)
+    expect("the files that stay", ([path for path in foreign + ours if path.exists()], len(ours) > 2), (foreign, True))
+
+
+def only_copy_of_an_image(case):
+    node, cocoon = without_agent(case, 18)
+    name = "prepared-images:merged-" + "a" * 64
+    cocoon("image", "import", name)
+    layer, = create_files(node.root, "oci/blobs/a.erofs")
+    disk, journal = "prepared-images:disk-" + "b" * 64, node.root / "vk-cocoon.images"
+    journal.write_text(json.dumps({"copies": {name: "removable"}, "disks": {name: disk}}))
+    refuses(node.cocoon_host("check"), f"the only copy of image {disk}", IN_USE)
+    journal.write_text(json.dumps({"copies": {name: "removable"}}))
+    refuses(node.cocoon_host("remove"), f"the only copy of image {name}", IN_USE)
+    with serving({}, 403) as url:
+        node.env["OCI_REGISTRY"] = url.removeprefix("http://")
+        expect_in("the log", "images are kept", succeeds(node.cocoon_host("remove")))
+    expect("the image stays while the registry's content is unknown", layer.exists(), True)
+    node.env["OCI_REGISTRY"] = case.cluster.oci_registry
+    succeeds(node.start().cocoon_host("install"))
+    node.network.stop()
+    refuses(node.cocoon_host("check"), f"image rm {name}", IN_USE)
+    cocoon("image", "rm", name)
+    succeeds(node.cocoon_host("remove"))
+    expect("it goes once it is discarded", layer.exists(), False)
+
+
+def agent_during_a_removal(case):
+    """The test writes the status of the removal's pod, as its kubelet would."""
+    path, pods_path = "/api/v1/nodes/leaving", f"/api/v1/namespaces/{AGENTS}/pods"
+    everything = ["cocoon-network", "cocoon-removal", "vk-cocoon"]
+
+    def pods():
+        """Also binds the host's new pods and ends its terminating ones, as scheduler and kubelet would."""
+        found = {}
+        for pod in case.api.must("GET", pods_path)["items"]:
+            if "leaving" in str(pod["spec"]["affinity"]):
+                found[pod["metadata"]["labels"]["app.kubernetes.io/name"]] = name = pod["metadata"]["name"]
+                if "deletionTimestamp" in pod["metadata"]:
+                    case.api.call("DELETE", f"{pods_path}/{name}?gracePeriodSeconds=0")
+                elif "nodeName" not in pod["spec"]:
+                    case.api.must("POST", f"{pods_path}/{name}/binding",
+                                  {"metadata": {"name": name}, "target": {"name": "leaving"}})
+        return found
+
+    def await_pods(*names):
+        wait("the host's pods", PATIENCE, lambda: expect("pods", sorted(pods()), list(names)) or True)
+
+    def report(*statuses):
+        case.api.merge(f"{pods_path}/{removal}/status", {"status": {"initContainerStatuses": [
+            {"name": name, "state": {"terminated": {"exitCode": status}}}
+            for name, status in zip(("check", "remove"), statuses, strict=False)]}})
+    case.cluster.register("leaving", "10.72.0.1", is_vm_host=True)
+    case.api.merge(path, {"metadata": {"labels": {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}}})
+    await_pods("cocoon-network", "vk-cocoon")
+    wait("its subnet", PATIENCE, lambda: "leaving" in case.cluster.table())
+    before = pods()
+    case.api.merge(path, {"metadata": {"labels": {"cocoonstack.io/vm-host": "remove"}}})
+    await_pods(*everything)
+    removal = pods()["cocoon-removal"]
+    report(IN_USE)
+    expect("the pods after a refusal", pods(), {**before, "cocoon-removal": removal})
+    for statuses, names in (((0,), ["cocoon-removal"]), ((0, IN_USE), everything), ((0, 1), ["cocoon-removal"])):
+        report(*statuses)
+        await_pods(*names)
+    case.api.merge(path, {"metadata": {"labels": {"cocoonstack.io/vm-host": "true"}}})
+
+
+def changed_mtu(case):
+    cluster, node = case.cluster, LabNode(case.cluster, 20, is_vm_host=True)
+    case.apply(cocoonset(nodePool="nowhere"))
+    cluster.operator.stop()
+    cluster.operator.argv.append("--guest-mtu=1300")
+    cluster.operator.start()
+    node.network.argv.append("--mtu=1300")
+    expect("the MTU of a new host", node.start().machine.link("cocoon-br")["mtu"], 1400)
+    wait("the operator says why", PATIENCE, lambda: "hosts keep the MTU 1400" in cluster.operator.log.read_text())
+    case.api.merge(TABLE, {"data": {"mtu": None}})
+    wait("the forced change", PATIENCE, lambda: ":1300" in (node.dir / "cni/cocoon-guests.conflist").read_text())
+    cluster.operator.stop()
+    cluster.operator.argv.pop()
+    case.api.merge(TABLE, {"data": {"mtu": None}})
+    cluster.operator.start()
+
+
 def subnets(case):
     cluster = case.cluster
     node = LabNode(cluster, 19, is_vm_host=True).start().start_agent()
@@ -277,11 +435,11 @@ def subnets(case):
 
     def given():
         return {name: entry[1] for name, entry in cluster.table().items() if entry[1] != "-"}
-    for number in range(9 - len(given())):
+    for number in range(17 - len(given())):
         cluster.register(f"first-{number}", f"10.71.0.{number + 1}", is_vm_host=True)
-    wait("the operator names the remedy", PATIENCE, lambda: "all 8 of 10.92.0.0/19 are in use" in cluster.operator.log.read_text())
+    wait("the operator names the remedy", PATIENCE, lambda: "all 16 of 10.92.0.0/18 are in use" in cluster.operator.log.read_text())
     full = given()
-    expect("subnets", set(full.values()), {str(each) for each in ipaddress.ip_network("10.92.0.0/19").subnets(new_prefix=22)})
+    expect("subnets", set(full.values()), {str(each) for each in ipaddress.ip_network("10.92.0.0/18").subnets(new_prefix=22)})
     case.api.must("DELETE", f"/api/v1/nodes/{node.name}")
     wait("a host with guests keeps its subnet without its Node", PATIENCE, lambda: cluster.table().get(node.name) == ("-", subnet))
     cluster.register(node.name, node.address, is_vm_host=True)
@@ -295,4 +453,6 @@ def subnets(case):
 if __name__ == "__main__":
     download()
     enter_namespace()
-    sys.exit(run_suite([k3s_tunnel, downloads, programs, unfit_networks, certificates, rights, not_ready, removal], [subnets], cluster_class=EightSubnets))
+    sys.exit(run_suite([k3s_tunnel, downloads, programs, unfit_networks, certificates, claimed_addresses, rights,
+                        not_ready, removal, shared_directory, only_copy_of_an_image, agent_during_a_removal],
+                       [changed_mtu, subnets], cluster_class=SixteenSubnets))

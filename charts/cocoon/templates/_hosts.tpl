@@ -38,6 +38,14 @@ securityContext: {privileged: true, runAsUser: 0, readOnlyRootFilesystem: true}
 - {name: root, mountPath: {{ .Values.node.rootDirectory | quote }}, mountPropagation: HostToContainer}
 {{- end }}
 
+{{/* A node selector term for the hosts whose removal has not been cleared yet. The operator writes keep-agent. */}}
+{{- define "cocoon.hosts.untilRemoval" -}}
+- matchExpressions:
+  - {key: type, operator: NotIn, values: [virtual-kubelet]}
+  - {key: cocoonstack.io/vm-host, operator: In, values: [remove]}
+  - {key: cocoonstack.io/keep-agent, operator: Exists}
+{{- end }}
+
 {{/* A DaemonSet of cocoon-host, up to its list of volumes. Arguments: the root, the name, and In or NotIn for the
      nodes with the label that asks for a removal. */}}
 {{- define "cocoon.hosts.daemonSet" -}}
@@ -79,6 +87,9 @@ spec:
               - {key: type, operator: NotIn, values: [virtual-kubelet]}
               - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
               - {key: cocoonstack.io/vm-host, operator: {{ index . 2 }}, values: [remove]}
+            {{- if eq (index . 2) "NotIn" }}
+            {{- include "cocoon.hosts.untilRemoval" . | nindent 12 }}
+            {{- end }}
       volumes:
       - name: host
         hostPath: {path: {{ $root.Values.hosts.directory | quote }}, type: DirectoryOrCreate}

@@ -13,6 +13,9 @@
         - --namespace={{ include "cocoon.node.namespace" . }}
         - --range={{ $range }}
         - --mtu={{ .Values.hosts.mtu }}
+        {{- with .Values.hosts.podCIDRs }}
+        - --pod-cidrs={{ join "," . }}
+        {{- end }}
         - --dns-port={{ .Values.node.guestNetwork.dnsPort }}
         env:
         {{- include "cocoon.hosts.env" . | nindent 8 }}
@@ -33,16 +36,19 @@
       dnsPolicy: ClusterFirstWithHostNet
       hostPID: true
       initContainers:
-      - name: remove
-        {{- include "cocoon.hosts.container" . | nindent 8 }}
-        args: [remove, {{ $directory }}]
+      # The operator reads their exit statuses, and lets the agent and cocoon-network leave once `check` has passed.
+      {{- range list "check" "remove" }}
+      - name: {{ . }}
+        {{- include "cocoon.hosts.container" $ | nindent 8 }}
+        args: [{{ . }}, {{ $directory }}]
         env:
-        {{- include "cocoon.hosts.env" . | nindent 8 }}
-        {{- include "cocoon.registry.env" . | nindent 8 }}
+        {{- include "cocoon.hosts.env" $ | nindent 8 }}
+        {{- include "cocoon.registry.env" $ | nindent 8 }}
         volumeMounts:
-        {{- include "cocoon.hosts.mounts" . | nindent 8 }}
-        {{- include "cocoon.registry.mounts" . | nindent 8 }}
+        {{- include "cocoon.hosts.mounts" $ | nindent 8 }}
+        {{- include "cocoon.registry.mounts" $ | nindent 8 }}
         - {name: xtables-lock, mountPath: /run/xtables.lock}
+      {{- end }}
       containers:
       - name: removed
         image: {{ include "cocoon.image" (list .Values.operator.image .) | quote }}

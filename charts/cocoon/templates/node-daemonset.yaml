@@ -10,6 +10,7 @@
 {{- else }}{{ $extraEnv = append $extraEnv . }}
 {{- end }}
 {{- end }}
+{{- $selector := .Values.node.nodeSelector | default dict }}
 {{- $n := .Values.node -}}
 apiVersion: apps/v1
 kind: DaemonSet
@@ -47,7 +48,7 @@ spec:
       enableServiceLinks: false
       # The time for hibernating the VMs when the host shuts down. A restart of the agent takes about 30 s at most.
       terminationGracePeriodSeconds: {{ $n.terminationGracePeriodSeconds | default 600 }}
-      {{- with $n.nodeSelector }}
+      {{- with $prepared | empty | ternary $selector (omit $selector "cocoonstack.io/vm-host") }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- with $n.tolerations }}
@@ -61,6 +62,12 @@ spec:
             - matchExpressions:
               - {key: type, operator: NotIn, values: [virtual-kubelet]}
       {{- if $prepared }}
+              {{- if hasKey $selector "cocoonstack.io/vm-host" }}
+              - {key: cocoonstack.io/vm-host, operator: In, values: [{{ get $selector "cocoonstack.io/vm-host" | quote }}]}
+              {{- else }}
+              - {key: cocoonstack.io/vm-host, operator: NotIn, values: [remove]}
+              {{- end }}
+            {{- include "cocoon.hosts.untilRemoval" . | nindent 12 }}
       initContainers:
       - name: install
         {{- include "cocoon.hosts.container" . | nindent 8 }}

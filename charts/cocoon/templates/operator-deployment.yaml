@@ -61,9 +61,13 @@ spec:
         {{- end }}
         {{- if or (include "cocoon.hosts.enabled" .) .Values.node.approveCertificates }}
         - --node-namespace={{ include "cocoon.node.namespace" . }}
+        {{- with (.Values.hosts | default dict).nodeCIDRs }}
+        - --node-cidrs={{ join "," . }}
+        {{- end }}
         {{- end }}
         {{- if include "cocoon.hosts.enabled" . }}
         - --guest-range={{ include "cocoon.hosts.range" . }}
+        - --guest-mtu={{ .Values.hosts.mtu }}
         - --host-labels={{ range $key, $value := .Values.node.nodeSelector }}{{ $key }}={{ $value }},{{ end }}
         {{- end }}
         {{- if .Values.node.approveCertificates }}

@@ -11,6 +11,7 @@
 #include "base/version.h"
 #include "kube/config.h"
 #include "kube/http_transport.h"
+#include "meta/host_removal.h"
 #include "network/agent.h"
 #include "network/conflist.h"
 #include "obs/log.h"
@@ -26,9 +27,10 @@ static const char usage[] =
     "Usage: cocoon-host VERB --directory=PATH [FLAG...]\n"
     "The chart runs it with hosts.prepare. The guests' data is in COCOON_ROOT_DIR.\n"
     "  install [--source=PATH] [--host-root=PATH]   copies the programs, and waits for the host's subnet\n"
-    "  network --node=NAME --namespace=NAME --range=CIDR --mtu=BYTES [--dns-port=PORT]\n"
+    "  network --node=NAME --namespace=NAME --range=CIDR --mtu=BYTES [--dns-port=PORT] [--pod-cidrs=CIDR,...]\n"
     "                                               keeps the bridge, the tunnel, routes and NAT\n"
     "  status                                       fails, and says why, unless the network is set up\n"
+    "  check [--host-root=PATH]                     exits with 3, and says why, if `remove` would refuse\n"
     "  remove [--host-root=PATH]                    removes all of that and the data, unless a guest needs them\n";
 
 /* After a reboot the file is still there, so guests resume without waiting for the operator. */
@@ -60,6 +62,7 @@ static const struct verb {
     {"install", .run = install, .needs_cluster = false},
     {"network", .run = ch_network_run, .needs_cluster = true},
     {"status", .run = ch_status_read, .needs_cluster = false},
+    {"check", .run = ch_removal_check, .needs_cluster = true},
     {"remove", .run = ch_remove, .needs_cluster = true},
 };
 
@@ -71,11 +74,11 @@ struct program {
 };
 
 static bool read_arguments(int argc, char **argv, struct program *program) {
-    static const char *const names[] = {"directory", "source", "host-root", "node",
-                                        "namespace", "range",  "mtu",       "dns-port"};
+    static const char *const names[] = {"directory", "source", "host-root", "node",     "namespace",
+                                        "range",     "mtu",    "dns-port",  "pod-cidrs"};
     struct ch_host *host = &program->host;
-    const char **values[] = {&host->directory, &host->source, &host->host_root, &host->node,
-                             &host->namespace, &host->range,  &host->mtu,       &host->dns_port};
+    const char **values[] = {&host->directory, &host->source, &host->host_root, &host->node,     &host->namespace,
+                             &host->range,     &host->mtu,    &host->dns_port,  &host->pod_cidrs};
     struct option options[CC_ARRAY_LENGTH(names) + 1] = {0};
     int index = 0, found;
 
@@ -148,5 +151,5 @@ int main(int argc, char **argv) {
     cc_work_shutdown();
     if (program.rc != 0)
         fprintf(stderr, "cocoon-host %s: %s\n", program.verb->name, program.err.msg);
-    return program.rc != 0;
+    return program.rc == CC_CONFLICT ? CC_EXIT_HOST_IN_USE : program.rc != 0;
 }

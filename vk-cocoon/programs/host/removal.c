@@ -1,10 +1,14 @@
 #include "removal.h"
 
 #include <errno.h>
+#include <libgen.h>
 #include <stdio.h>
 
 #include "aio/fiber.h"
 #include "base/file.h"
+#include "base/text.h"
+#include "meta/host_removal.h"
+#include "programs/cli.h"
 #include "network/accept.h"
 #include "network/filter.h"
 #include "network/links.h"
@@ -14,7 +18,9 @@
 #include "system/guests.h"
 
 #define LOCK_POLL_MS 250
-/* By name, because an administrator may have chosen a directory that holds other files too. */
+/* No other program uses these names. The list of images stays with the images. */
+#define AGENT_DATA "{vk-staging,vk-cocoon.{bases,writes,saves,lock},vk-cocoon-serving.{pem,request}}"
+/* Some of these names are common, so they count as ours only in a directory that is named after cocoon. */
 #define DATA                                                                                                           \
     "{run,log,metering,oci,cloudimg,cloudhypervisor,firecracker,qemu,cni,snapshot.removed,vk-staging,vk-cocoon*}"
 /* The hypervisor goes last: it marks the data as the chart's. */
@@ -26,7 +32,10 @@ CC_YIELDS static int await_lock(const char *path, const char *holder, int *ret_f
 
     while (rc == CC_EXISTS && cc_sleep_ms(LOCK_POLL_MS, NULL) == 0)
         rc = ch_lock(path, ret_fd, err);
-    return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "stop %s on this node first", holder);
+    if (rc == 0 || rc == CC_NOT_FOUND)
+        return 0;
+    return cc_err_wrap(err, "%s still runs (if the operator is down, remove the Node's label " CC_KEY_KEEP_AGENT ")",
+                       holder);
 }
 
 static int remove_matches(const char *directory, const char *pattern, struct cc_err *err) {
@@ -40,43 +49,74 @@ static int remove_matches(const char *directory, const char *pattern, struct cc_
 }
 
 /* The snapshots disappear in one step, so that nobody finds half of one after a crash. */
-static int remove_data(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
+static int remove_all_data(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
     const char *snapshots = cc_arena_printf(arena, "%s/snapshot", host->root_directory);
     const char *removed = cc_arena_printf(arena, "%s.removed", snapshots);
-    struct cc_strlist unknown = {0};
     int rc = ch_remove_tree(removed, err);
 
     if (rc == 0 && rename(snapshots, removed) != 0 && errno != ENOENT)
         rc = cc_err_errno(err, errno, "rename %s", snapshots);
+    return rc != 0 ? rc : remove_matches(host->root_directory, DATA, err);
+}
+
+CC_YIELDS static bool may_remove_all_data(const struct ch_host *host, struct cc_arena *arena) {
+    struct cc_err cause = {0};
+
+    if (!cc_text_contains(basename(cc_arena_strdup(arena, host->root_directory)), "cocoon"))
+        cc_err_set(&cause, CC_EXISTS, "other programs may use %s, whose name lacks `cocoon`", host->root_directory);
+    else if (ch_check_no_only_images(host, &cause) == 0)
+        return true;
+    cc_log_warn("logs and images are kept", CC_KV("reason", cause.msg));
+    return false;
+}
+
+CC_YIELDS static int remove_data(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
+    struct cc_strlist unknown = {0};
+    int rc = may_remove_all_data(host, arena) ? remove_all_data(host, arena, err) : ch_cli_remove_snapshots(host, err);
+
     if (rc == 0)
-        rc = remove_matches(host->root_directory, DATA, err);
+        rc = remove_matches(host->root_directory, AGENT_DATA, err);
     if (rc == 0)
         rc = ch_find(host->root_directory, "*", arena, &unknown, err);
     for (size_t i = 0; i < unknown.count; i++)
-        cc_log_warn("kept, because it is not known as the CLI's; if it is, delete it", CC_KV("path", unknown.items[i]));
+        cc_log_warn("kept; delete it if nothing needs it", CC_KV("path", unknown.items[i]));
     return rc;
 }
 
-/* The agent's lock keeps new guests and snapshots away until the caller closes *ret_lock. */
-CC_YIELDS static int check_unused(const struct ch_host *host, struct cc_arena *arena, int *ret_lock,
-                                  struct cc_err *err) {
-    int rc = await_lock(cc_arena_printf(arena, "%s/vk-cocoon.lock", host->root_directory), "vk-cocoon", ret_lock, err);
+int ch_removal_check(const struct ch_host *host, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    if (rc != 0)
-        return rc;
+    if (!ch_exists(ch_path(host, CH_HYPERVISOR, &arena)))
+        return ch_links_check_no_ports(err);
     if (ch_check_no_vms(host, err) != 0 || ch_links_check_no_ports(err) != 0)
-        return cc_err_wrap(err, "label the host cocoonstack.io/vm-host=true again, and drain it");
-    return ch_check_no_only_copies(host, err);
+        cc_err_wrap(err, "drain the host");
+    else if (ch_check_no_only_copies(host, err) == 0 && ch_check_no_only_images(host, err) != CC_EXISTS)
+        return 0;
+    err->code = CC_CONFLICT;
+    return CC_CONFLICT;
 }
 
+CC_YIELDS static int await_locks(const struct ch_host *host, int *ret_network, int *ret_agent, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    int rc = await_lock(host->directory, "`cocoon-host network`", ret_network, err);
+
+    if (rc != 0 || !ch_exists(ch_path(host, CH_HYPERVISOR, &arena)))
+        return rc;
+    return await_lock(cc_arena_printf(&arena, "%s/vk-cocoon.lock", host->root_directory), "vk-cocoon", ret_agent, err);
+}
+
+/* The agent's lock keeps new guests and snapshots away, so only a check under it is final. A refusal is reported also
+ * without that lock, because any other error makes the operator stop the agent. */
 int ch_remove(const struct ch_host *host, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     int network_lock cc_cleanup(cc_fd_close_p) = -1, agent_lock cc_cleanup(cc_fd_close_p) = -1;
-    int rc = await_lock(host->directory, "`cocoon-host network`", &network_lock, err);
+    struct cc_err locking = {0};
+    bool is_locked = await_locks(host, &network_lock, &agent_lock, &locking) == 0;
     bool is_prepared = ch_exists(ch_path(host, CH_HYPERVISOR, &arena));
+    int rc = ch_removal_check(host, err);
 
-    if (rc == 0)
-        rc = is_prepared ? check_unused(host, &arena, &agent_lock, err) : ch_links_check_no_ports(err);
+    if (rc == 0 && !is_locked)
+        rc = (*err = locking).code;
     if (rc != 0)
         return cc_err_wrap(err, "nothing is removed");
     rc = ch_links_remove(err);

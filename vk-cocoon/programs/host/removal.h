@@ -6,8 +6,11 @@
 
 #define CH_REMOVAL_WAIT_MS 120000 /* for the agent and `cocoon-host network` to end */
 
-/* EXISTS, with nothing changed, while the host has a guest or the only copy of a snapshot, or its agent runs. It can be
- * repeated after a crash. The data of a host that the chart has not prepared is left alone. */
+/* CONFLICT while a prepared host may have a guest, or the only copy of a snapshot or an image. It changes nothing, and
+ * the agent may be running. */
+CC_YIELDS CC_MUST_USE int ch_removal_check(const struct ch_host *host, struct cc_err *err);
+/* Changes nothing while that check fails, or the agent runs (EXISTS). It can be repeated after a crash. The data of a
+ * host that the chart has not prepared is left alone. */
 CC_YIELDS CC_MUST_USE int ch_remove(const struct ch_host *host, struct cc_err *err);
 
 #endif

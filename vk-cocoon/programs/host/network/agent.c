@@ -13,13 +13,12 @@
 
 #define PAUSE_MS 100 /* changes within this time share a pass */
 #define RETRY_MS 3000
-#define MTU_MIN 576
-#define MTU_MAX 9000
 
 struct agent {
     const struct ch_host *host;
     struct cc_address_range guests;
-    int32_t mtu;
+    struct cc_host_ranges pod_ranges;
+    int32_t mtu; /* applies until the table has one */
     struct cc_cache *tables, *pods;
     const struct cc_object *table; /* a reference to the last one with a key, which outlasts a deleted Secret */
     char *pod_selector;
@@ -83,13 +82,14 @@ CC_YIELDS static int make_plan(struct agent *agent, struct ch_plan *plan, struct
     if (!self || !self->address)
         return cc_err_set(err, CC_NOT_FOUND,
                           "Secret %s/" CC_HOST_TABLE_NAME " has no address for Node %s: check that the Node has an "
-                          "IPv4 InternalIP, and read the log of cocoon-operator",
+                          "IPv4 InternalIP that hosts.nodeCIDRs permits, and read the log of cocoon-operator",
                           agent->host->namespace, agent->host->node);
     int rc = watch_pods(agent, self->subnet != 0, err);
 
     if (rc != 0)
         return rc;
     cc_cache_list(agent->pods, &pods);
+    plan->mtu = plan->table->mtu != 0 ? plan->table->mtu : agent->mtu;
     ch_plan_build(plan, self, &pods);
     return 0;
 }
@@ -113,7 +113,8 @@ CC_YIELDS static int repair(struct agent *agent, struct ch_plan *plan, struct cc
 }
 
 CC_YIELDS static int run_pass(struct agent *agent, struct cc_err *err) {
-    struct ch_plan plan cc_cleanup(ch_plan_done) = {.guests = agent->guests, .mtu = agent->mtu};
+    struct ch_plan plan cc_cleanup(ch_plan_done) = {.guests = agent->guests, .pod_ranges = &agent->pod_ranges};
+    struct cc_err kept = {0};
     bool is_repair = agent->problem.code != 0 || !cc_mono_is_before(cc_now_mono(), agent->repair_due);
 
     if (is_repair)
@@ -121,9 +122,13 @@ CC_YIELDS static int run_pass(struct agent *agent, struct cc_err *err) {
     int rc = make_plan(agent, &plan, err);
 
     if (rc == 0)
+        rc = ch_conflist_keep(agent->host, &plan, &kept, err);
+    if (rc == 0)
         rc = is_repair ? repair(agent, &plan, err) : ch_filter_install(&plan, &agent->survey, &agent->filter, err);
     if (rc == 0)
         rc = ch_links_set_routes(&plan, &agent->survey, err);
+    if (rc == 0 && kept.code != 0)
+        return (*err = kept).code;
     return rc != 0 ? rc : ch_conflist_write(agent->host, &plan, err);
 }
 
@@ -178,10 +183,13 @@ int ch_network_run(const struct ch_host *host, struct cc_err *err) {
 
     if (!cc_name_is_dns1123_subdomain(host->node) || !cc_name_is_dns1123_subdomain(host->namespace))
         return cc_err_set(err, CC_INVALID, "--node and --namespace must name this Node and the agents' namespace");
-    if (!cc_parse_int32(host->mtu, MTU_MIN, MTU_MAX, &agent.mtu))
-        return cc_err_set(err, CC_INVALID, "--mtu is \"%s\": must be from %d to %d", host->mtu, MTU_MIN, MTU_MAX);
+    if (!cc_parse_int32(host->mtu, CC_HOST_MTU_MIN, CC_HOST_MTU_MAX, &agent.mtu))
+        return cc_err_set(err, CC_INVALID, "--mtu is \"%s\": must be from %d to %d", host->mtu, CC_HOST_MTU_MIN,
+                          CC_HOST_MTU_MAX);
     if (!cc_parse_int32(host->dns_port, 1, UINT16_MAX, &port))
         return cc_err_set(err, CC_INVALID, "--dns-port is \"%s\": must be from 1 to 65535", host->dns_port);
+    if (cc_host_ranges_parse(host->pod_cidrs, &agent.pod_ranges, err) != 0)
+        return cc_err_wrap(err, "--pod-cidrs is \"%s\"", host->pod_cidrs);
     int rc = cc_host_range_parse(host->range, &agent.guests, err);
 
     if (rc == 0)

@@ -4,6 +4,8 @@
 #include "base/json.h"
 #include "base/text.h"
 
+#define LINK_LOCAL (169 << 8 | 254)
+
 struct pod {
     struct cc_object base;
     const char *node;
@@ -61,6 +63,18 @@ static void add_route(struct ch_plan *plan, const char *destination, const char 
         cc_json_set_text(plan->routes, cc_arena_printf(&plan->arena, "%s table %s", destination, table), peer);
 }
 
+/* A kubelet can report any address for its pods, and so attract the guests' traffic to that address. */
+static bool may_be_of_pod(struct ch_plan *plan, uint32_t address) {
+    const char *text = cc_host_address_text(address, &plan->arena);
+    bool is_of_node = cc_text_equal(text, plan->address) ||
+                      cc_json_member(plan->routes, cc_arena_printf(&plan->arena, "%s table " CH_REPLY_ROUTES, text));
+    /* Some clusters give their pods addresses of 240.0.0.0/4. */
+    bool is_routable = (is_unicast(plan, address) || address >> 24 >= 240) && address >> 16 != LINK_LOCAL;
+
+    return is_routable && !is_of_guest(plan, address) && !is_of_node &&
+           cc_host_ranges_permit(plan->pod_ranges, address);
+}
+
 /* The table has no virtual Node, so the address that a user gives to a static toolbox attracts no traffic. An address
  * that a terminating pod still reports belongs to the pod that has it now. */
 static void add_pods(struct ch_plan *plan, const json_t *nodes, const struct cc_object_list *pods) {
@@ -73,7 +87,7 @@ static void add_pods(struct ch_plan *plan, const json_t *nodes, const struct cc_
         const char *node = cc_json_text(nodes, pod->node);
 
         address = cc_host_address_text(pod->address, &plan->arena);
-        if (node && pod->address && !is_of_guest(plan, pod->address) &&
+        if (node && may_be_of_pod(plan, pod->address) &&
             !(cc_object_is_deleting(&pod->base.meta) && cc_json_member(places, address)))
             cc_json_set_text(places, address, node);
     }
@@ -107,6 +121,17 @@ void ch_plan_build(struct ch_plan *plan, const struct cc_host_entry *self, const
         add_route(plan, subnet_of(plan, entry), CH_ROUTES, peer);
     }
     add_pods(plan, nodes, pods);
+}
+
+bool ch_plan_keep_subnet(struct ch_plan *plan, const char *subnet) {
+    struct cc_address_range range;
+
+    if (cc_cidr_parse(subnet, &range) != CC_CIDR_IPV4 || !is_of_guest(plan, range.first))
+        return false;
+    plan->subnet = cc_arena_strdup(&plan->arena, subnet);
+    plan->gateway = cc_host_address_text(range.first + 1, &plan->arena);
+    json_object_del(plan->routes, cc_arena_printf(&plan->arena, "%s table " CH_ROUTES, subnet));
+    return true;
 }
 
 void ch_plan_done(struct ch_plan *plan) {

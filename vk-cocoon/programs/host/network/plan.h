@@ -27,6 +27,7 @@ struct ch_plan {
     struct cc_arena arena;
     const struct cc_host_table *table; /* a reference */
     struct cc_address_range guests;
+    const struct cc_host_ranges *pod_ranges; /* borrowed */
     int mtu;
     const char *range, *address;
     const char *subnet, *gateway; /* NULL unless the node is a VM host */
@@ -35,8 +36,10 @@ struct ch_plan {
     json_t *routes;               /* "DESTINATION table TABLE" -> the address of a peer */
 };
 
-/* Fills in all but `table`, `guests` and `mtu`, which the caller has set. self: the node's entry of that table. */
+/* Fills in all but `table`, `guests`, `pod_ranges` and `mtu`, which the caller has set. self: the node's entry. */
 void ch_plan_build(struct ch_plan *plan, const struct cc_host_entry *self, const struct cc_object_list *pods);
+/* Gives the node this subnet instead of the table's. False, with no change, if it is outside the guests' range. */
+bool ch_plan_keep_subnet(struct ch_plan *plan, const char *subnet);
 void ch_plan_done(struct ch_plan *plan);
 
 /* A node accepts only tunnel packets with this identifier and with its own MAC from ch_plan_mac. Both derive from the

@@ -46,8 +46,8 @@ static int read_devices(struct ch_survey *survey, const struct ch_plan *plan, co
             continue;
         if (mtu - CH_TUNNEL_OVERHEAD_BYTES < plan->mtu)
             return cc_err_set(err, CC_INVALID,
-                              "%s has the MTU %lld: raise it, or set hosts.mtu to %lld before any guest has started",
-                              name, mtu, mtu - CH_TUNNEL_OVERHEAD_BYTES);
+                              "%s has the MTU %lld: raise it, or set hosts.mtu to %lld while no CocoonSet exists", name,
+                              mtu, mtu - CH_TUNNEL_OVERHEAD_BYTES);
         add_uplink(survey, name);
     }
     return survey->uplinks.count > 0

@@ -10,7 +10,11 @@
 #include "oci/http_registry.h"
 #include "oci/snapshot.h"
 #include "system/command.h"
-#include "system/guests.h"
+#include "programs/cli.h"
+#include "base/file.h"
+#include "base/codec.h"
+
+#define JOURNAL_BYTES_MAX ((size_t)8 << 20) /* as in vk-cocoon's snapshots/journal.h */
 
 /* Fork baselines, downloads and captures, also under the short names of vk-cocoon's runtime/snapshot_names.h. The
  * agent removes these too when no pod uses them. */
@@ -39,17 +43,27 @@ static int note_running(void *running, const json_t *item, struct cc_err *err) {
     return 0;
 }
 
-CC_YIELDS static bool is_in_registry(const struct ch_host *host, const char *name, const char *id) {
+/* *ret is not written if the cluster has no registry. */
+static int open_registry(const struct ch_host *host, struct cc_http_registry **ret, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_http_registry_options options = {.user_agent = "cocoon-host"};
-    const char *base = cc_text_or(getenv("OCI_REGISTRY"), "none"), *repository, *tag;
+    const char *base = cc_text_or(getenv("OCI_REGISTRY"), "none");
+
+    if (cc_text_equal(base, "none"))
+        return 0;
+    int rc = cc_registry_base_parse(base, &arena, &options.base, err);
+
+    return rc != 0 ? rc : cc_http_registry_new(host->loop, &options, ret, err);
+}
+
+CC_YIELDS static bool is_in_registry(const struct ch_host *host, const char *name, const char *id) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *repository, *tag;
     struct cc_http_registry *http = NULL;
     struct cc_err err = {0};
     bool is_there = false;
 
-    if (cc_text_is_empty(id) || cc_text_equal(base, "none") || !cc_ref_is_relative(name) ||
-        cc_registry_base_parse(base, &arena, &options.base, &err) != 0 ||
-        cc_http_registry_new(host->loop, &options, &http, &err) != 0)
+    if (cc_text_is_empty(id) || !cc_ref_is_relative(name) || open_registry(host, &http, &err) != 0 || !http)
         return false;
     struct cc_registry registry = cc_http_registry_port(http);
 
@@ -67,22 +81,13 @@ CC_YIELDS static bool is_in_registry(const struct ch_host *host, const char *nam
 
 int ch_check_no_only_copies(const struct ch_host *host, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const char *cli = ch_path(host, CH_TOOLS "/bin/cocoon", &arena), *text = "";
-    struct ch_command list = {.argv = CH_WORDS(cli, "snapshot", "list", "-o", "json"), .root = host->host_root};
     struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = ""};
     json_t *snapshots cc_cleanup(cc_json_decref_p) = NULL;
     json_t *running cc_cleanup(cc_json_decref_p) = json_object();
-    int rc = ch_check_no_snapshots(host, err);
+    int rc = ch_cli_list_snapshots(host, &snapshots, err);
 
-    if (rc != CC_EXISTS)
-        return rc;
-    rc = ch_run(list, &arena, &text, err);
-    if (rc != 0)
-        return rc;
-    if (cc_json_parse(text, strlen(text), CH_COMMAND_BYTES_MAX, &snapshots, NULL) != 0 || !json_array_size(snapshots))
-        return cc_err_set(err, CC_EXISTS, "the CLI lists no snapshot, but %s/snapshot has files: move or delete them",
-                          host->root_directory);
-    rc = cc_kube_list(&host->kube, &pods, note_running, NULL, running, NULL, err);
+    if (snapshots)
+        rc = cc_kube_list(&host->kube, &pods, note_running, NULL, running, NULL, err);
     for (size_t i = 0; rc == 0 && i < json_array_size(snapshots); i++) {
         const json_t *snapshot = json_array_get(snapshots, i);
         const char *name = cc_json_text_dup(snapshot, "name", &arena), *id = cc_json_text_dup(snapshot, "id", &arena);
@@ -91,7 +96,58 @@ int ch_check_no_only_copies(const struct ch_host *host, struct cc_err *err) {
             rc = cc_err_set(err, CC_EXISTS,
                             "this host may have the only copy of snapshot %s: resume its guest and drain the host, or "
                             "discard it there with `COCOON_ROOT_DIR=%s %s snapshot rm %s`",
-                            name, host->root_directory, cli, id);
+                            name, host->root_directory, ch_path(host, CH_CLI, &arena), id);
     }
+    return rc;
+}
+
+/* part (may be NULL): the image `name` itself, or the disk that was built from it. The names of those that belong in
+ * the registry end with their digest (contract/13). */
+CC_YIELDS static int check_image(const struct ch_host *host, struct cc_registry registry, const char *name,
+                                 const char *part, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const size_t digits = CC_SHA256_HEX_BYTES - 1;
+    bool is_stored = false;
+
+    if (!part || strlen(part) < digits ||
+        fnmatch("@(prepared.invalid/plain|prepared-images):*", part, FNM_EXTMATCH) != 0)
+        return 0;
+    const char *digest = cc_arena_printf(&arena, "sha256:%s", part + strlen(part) - digits);
+    int rc = registry.ops->has_blob(registry.ctx, "prepared-images", digest, &is_stored, err);
+
+    if (rc != 0 || is_stored)
+        return rc;
+    rc = ch_cli_find_image(host, name, err);
+    if (rc != 0)
+        return rc == CC_NOT_FOUND ? 0 : rc;
+    return cc_err_set(err, CC_EXISTS,
+                      "this host may have the only copy of image %s: restore it in the registry, or discard it with "
+                      "`COCOON_ROOT_DIR=%s %s image rm %s`",
+                      part, host->root_directory, ch_path(host, CH_CLI, &arena), name);
+}
+
+int ch_check_no_only_images(const struct ch_host *host, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_buf text cc_cleanup(cc_buf_done);
+    json_t *journal cc_cleanup(cc_json_decref_p) = NULL, *state;
+    struct cc_http_registry *http = NULL;
+    const char *name;
+
+    cc_buf_init(&text, JOURNAL_BYTES_MAX);
+    int rc = cc_file_read(cc_arena_printf(&arena, "%s/vk-cocoon.images", host->root_directory), &text, err);
+
+    if (rc == CC_NOT_FOUND)
+        return 0;
+    if (rc == 0)
+        rc = cc_json_parse(text.data, text.len, JOURNAL_BYTES_MAX, &journal, err);
+    if (rc == 0)
+        rc = open_registry(host, &http, err);
+    json_object_foreach (cc_json_member(journal, "copies"), name, state) {
+        const char *parts[] = {cc_json_text(cc_json_member(journal, "disks"), name), name};
+
+        for (size_t i = 0; rc == 0 && http && i < CC_ARRAY_LENGTH(parts); i++)
+            rc = check_image(host, cc_http_registry_port(http), name, parts[i], err);
+    }
+    cc_http_registry_free(http);
     return rc;
 }

@@ -16,11 +16,11 @@
 /* Strings are borrowed from the command line. Both directories have the same path here and on the host. */
 struct ch_host {
     struct cc_loop *loop;
-    struct cc_kube kube; /* only for `network` and `remove` */
+    struct cc_kube kube; /* only for `network`, `check` and `remove` */
     const char *directory, *root_directory;
     const char *source;    /* has CH_TOOLS and CH_HYPERVISOR to install */
     const char *host_root; /* the host's "/" */
-    const char *node, *namespace, *range, *mtu, *dns_port;
+    const char *node, *namespace, *range, *mtu, *dns_port, *pod_cidrs;
 };
 
 /* A path in the host's directory, in the arena. */

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The README's installation on a machine that has a kubelet and nothing of ours, up to a command in a real VM; then `helm test`, an
 upgrade, a reboot and the removal. The API server verifies kubelets, and FORWARD drops by default. The CLI is cocoon-qemu.
+The registry needs a password.
 
 A wrapper of helm adds what only this machine needs, and one of pip keeps it offline."""
 import atexit
@@ -11,6 +12,7 @@ import re
 import shlex
 import subprocess
 import sys
+import urllib.error
 
 from e2e import PATIENCE, run_stages, say
 from machine import ADDRESS, HOST, Machine
@@ -19,7 +21,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import oci_layout  # noqa: E402
 import plain_images  # noqa: E402
 from cases import expect_in  # noqa: E402
-from cluster import REPO, Mismatch, wait  # noqa: E402
+from cluster import REPO, Mismatch, http_get, wait  # noqa: E402
 from host_state import HostState  # noqa: E402
 from lab_machine import Machine as Namespace  # noqa: E402
 from scenario import expect  # noqa: E402
@@ -27,6 +29,7 @@ from signing import verify_kubelets  # noqa: E402
 
 PROGRAMS, DATA = pathlib.Path("/var/lib/cocoon-host"), pathlib.Path("/var/lib/cocoon")
 OUTSIDE = "203.0.113.1"
+LOGIN, HTPASSWD = "cocoon:secret", "cocoon:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n"
 
 
 def output_of(*words):
@@ -50,6 +53,21 @@ def block(page, heading):
 class BareMachine(Machine):
     labels = ""
 
+    def require_password(self):
+        self.registry.kill()
+        (self.dir / "htpasswd").write_text(HTPASSWD)
+        with (self.dir / "registry.yml").open("a") as config:
+            config.write(f"auth: {{htpasswd: {{realm: test, path: {self.dir}/htpasswd}}}}\n")
+        self.registry.start()
+
+        def refuses():
+            try:
+                http_get(self.registry_url + "/v2/")
+            except urllib.error.HTTPError as error:
+                return error.code == 401
+            return False
+        wait("the registry asks for a password", PATIENCE, refuses)
+
 
 class Story:
     stages = ("readme", "a_guest_reaches_out", "helm_test", "upgrade", "reboot", "removal")
@@ -66,6 +84,8 @@ class Story:
         machine.load_pause_image()
         machine.start_kubelet(f"--tls-cert-file={self.pair}", f"--tls-private-key-file={self.pair}")
         self.image = oci_layout.push(plain_images.busybox(machine.dir / "busybox"), f"{machine.oci_registry}/busybox:1")
+        machine.require_password()
+        machine.kubectl("label", "node", HOST, "node-role.kubernetes.io/control-plane=")
         self.env = self.prepare_shell()
         self.shell("iptables -P FORWARD DROP; iptables -A FORWARD -i cni0 -o cni0 -j ACCEPT")
 
@@ -80,6 +100,7 @@ class Story:
         values = {"test": {"image": self.image}, "operator": {"replicas": 1}, "activator": {"replicas": 1},
                   "node": {"extraEnv": [{"name": "VK_NODE_CPU", "value": "64"}, {"name": "VK_NODE_STORAGE", "value": "1Ti"},
                                         {"name": "COCOON_DNS", "value": OUTSIDE}], "guestNetwork": {"dnsUpstreams": [OUTSIDE]}}}
+        values["node"]["allowed"] = {"imageRegistries": [f"{machine.oci_registry}/busybox"]}  # as if it were public
         cli = machine.build / "cocoon-qemu"
         if not pathlib.Path("/sys/fs/cgroup/cgroup.controllers").exists():  # see VMHost
             values["node"]["cgroupParent"] = "pids/cocoon.slice"
@@ -90,7 +111,7 @@ class Story:
         self.script("pip", f'exec {python} -m pip "$@" --no-deps --no-index --find-links {python.parents[1]}/wheels --target {self.folder}/site')
         self.script("python3", f'PYTHONPATH={self.folder}/site exec {python} "$@"')
         return dict(machine.env, PATH=f"{self.folder}:{machine.build}:{machine.env['PATH']}", REGISTRY=machine.oci_registry, HOST=HOST,
-                    COCOON=str(cli), CLOUD_HYPERVISOR="none", MAKEFLAGS="", MAKELEVEL="")
+                    LOGIN=LOGIN, COCOON=str(cli), CLOUD_HYPERVISOR="none", MAKEFLAGS="", MAKELEVEL="")
 
     def shell(self, script):
         done = subprocess.run(["sh", "-ec", script], cwd=REPO, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -122,6 +143,7 @@ class Story:
             printed = self.shell(command)
             say(f"  {' '.join(command.split()[:3])} ...: {printed.splitlines()[-1][:100]}")
         expect("what box.run() printed", bool(re.fullmatch(r"Linux .*-cloud-amd64 .*", printed)), True)
+        expect("who can read the login", (REPO / "build/images/values.yaml").stat().st_mode & 0o777, 0o600)
         self.pod, = self.machine.pods()
         self.expect_kept()
 
@@ -141,12 +163,14 @@ class Story:
         wait("the test's guests are gone", PATIENCE, lambda: not self.machine.get("cocoonsets", "-n", "cocoon-test")["items"], 1)
 
     def upgrade(self):
-        """To the values for GKE and EKS. The agent then serves the kubelet's certificate."""
+        """To the values for GKE and EKS, where the agent serves the kubelet's certificate, and to an MTU that waits."""
         state = "pidof qemu-system-x86_64; kubectl get secret -n cocoon-node cocoon-host-network -o jsonpath={.data}"
         before, profiles = self.shell(state), "charts/cocoon/profiles"
-        self.shell(f"helm upgrade cocoon charts/cocoon -n cocoon-system --reset-then-reuse-values -f {profiles}/gke.yaml -f {profiles}/eks.yaml "
-                   f"--set node.hostKubeletCertificate={self.pair},node.logFormat=text --wait\n"
-                   "kubectl rollout status -n cocoon-node daemonset/vk-cocoon --timeout=300s")
+        expect_in("Helm's notes", "the hosts keep the MTU 1400", self.shell(
+            "helm upgrade cocoon charts/cocoon -n cocoon-system --reset-then-reuse-values "
+            f"-f {profiles}/gke.yaml -f {profiles}/eks.yaml "
+            f"--set node.hostKubeletCertificate={self.pair},node.logFormat=text,hosts.mtu=1300 --wait\n"
+            "kubectl rollout status -n cocoon-node daemonset/vk-cocoon --timeout=300s"))
         self.expect_kept()
         expect("the guest's process and the hosts' table", self.shell(state), before)
         expect_in("the certificate", "CN = kubelet", self.shell(f"openssl s_client -nameopt oneline -connect {ADDRESS}:10350 || true"))
@@ -164,11 +188,14 @@ class Story:
         self.expect_way_out()
 
     def removal(self):
+        daemons = ("kubectl get pods -n cocoon-node -l app.kubernetes.io/name!=cocoon-removal "
+                   "-o custom-columns=:.metadata.uid,:.metadata.deletionTimestamp")
+        before = self.shell(daemons)
         self.shell('kubectl label node "$HOST" --overwrite cocoonstack.io/vm-host=remove')
         say("  " + wait("the refusal", PATIENCE, lambda: self.shell(
-            "kubectl logs -n cocoon-node daemonset/cocoon-removal -c remove | grep 'this host has a guest'"), 1))
-        self.shell('kubectl label node "$HOST" --overwrite cocoonstack.io/vm-host=true')
+            "kubectl logs -n cocoon-node daemonset/cocoon-removal -c check | grep 'this host has a guest'"), 1))
         self.expect_kept()
+        expect("the pods of the agent and the network", self.shell(daemons), before)
         self.shell(block("docs/install.md", "Uninstall"))
         expect("files", [*PROGRAMS.iterdir(), *DATA.iterdir()], [])
         expect("devices and rules", re.findall(r".*(?:cocoon[-_](?:br|vx|host)|cocoon$|lookup 847|table 847).*", self.shell(

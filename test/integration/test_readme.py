@@ -208,7 +208,8 @@ def dockerfile_agrees(name, root, scratch):
 
 def wrong_registries():
     problems = []
-    for registry, words in (("", "no registry given"), ("acme", "is not host"), ("http://localhost/acme", "is not host")):
+    for registry, words in (("", "no registry given"), ("acme", "is not host"), ("http://localhost/acme", "is not host"),
+                            ("docker.io/acme/team", "use docker.io/ACCOUNT")):
         with tempfile.TemporaryDirectory() as empty:
             done = subprocess.run([ROOT / "hack/push-images", registry, empty], capture_output=True, text=True)
         if done.returncode != 1 or words not in done.stderr:
@@ -231,7 +232,7 @@ def images():
         try:
             wait("the registry", 60, lambda: http_get(f"http://{host}/v2/"))
             text, _, problem = run_block(script, dict(os.environ, VARIANT="release", REGISTRY=f"{host}/acme", COCOON="/bin/true",
-                                                      CLOUD_HYPERVISOR="/bin/true"))
+                                                      CLOUD_HYPERVISOR="/bin/true", LOGIN=""))
             named = sorted(set(re.findall(r'^ +image: "?([^"\s]+)', text, re.M)))
             if not problem and [image.split("@")[0] for image in named] != [f"{host}/acme/{name}" for name in ("cocoon-host", *PROGRAMS)]:
                 problem = f"the chart names {named}"

@@ -4,4 +4,4 @@ kind: CocoonSet
 metadata: {name: durable}
 spec:
   checkpoints: {interval: 10m, keep: 3}
-  agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}
+  agent: {mode: run, image: "ubuntu:24.04"}

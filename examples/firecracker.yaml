@@ -1,4 +1,5 @@
 # Firecracker boots an OCI image; everything but static toolboxes uses it then.
+# It needs the cocoon CLI and Firecracker on the host, and an existing machine at the static address.
 apiVersion: cocoonset.cocoonstack.io/v1
 kind: CocoonSet
 metadata: {name: firecracker}

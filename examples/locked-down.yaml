@@ -27,6 +27,5 @@ spec:
     - name: "*.example.org"
   agent:
     mode: run
-    image: ghcr.io/cocoonstack/cocoon/ubuntu:24.04
-    lockRootPassword: true
+    image: ubuntu:24.04
     ports: [{name: http, containerPort: 8080}]

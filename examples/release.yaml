@@ -4,4 +4,4 @@ kind: CocoonSet
 metadata: {name: release}
 spec:
   hibernatePolicy: release
-  agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true, probePort: 22}
+  agent: {mode: run, image: "ubuntu:24.04"}

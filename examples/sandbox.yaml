@@ -7,4 +7,4 @@ spec:
   service:
     ports: [{name: http, port: 80, targetPort: 8080}]
   lifecycle: {shutdownTime: "2099-01-01T00:00:00Z", shutdownPolicy: Delete}
-  agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}
+  agent: {mode: run, image: "ubuntu:24.04"}

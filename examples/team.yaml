@@ -7,9 +7,8 @@ spec:
   snapshotPolicy: main-only
   agent:
     mode: run
-    image: ghcr.io/cocoonstack/cocoon/ubuntu:24.04
-    lockRootPassword: true
+    image: ubuntu:24.04
     replicas: 2
-    resources: {requests: {cpu: "1", memory: 1Gi}, limits: {cpu: "2", memory: 1Gi}}
+    resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {cpu: "2", memory: 512Mi}}
   toolboxes:
-  - {name: shell, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true, resources: {limits: {cpu: 1, memory: 512Mi}}}
+  - {name: shell, image: "ubuntu:24.04", resources: {requests: {cpu: 100m, memory: 512Mi}}}

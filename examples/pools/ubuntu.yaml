@@ -8,4 +8,4 @@ spec:
   updateStrategy: Rolling     # after an edit of the template, the old guests serve until new ones are ready
   template:
     spec:
-      agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}
+      agent: {mode: run, image: "ubuntu:24.04"}

@@ -4,4 +4,4 @@ kind: CocoonSet
 metadata: {name: fork}
 spec:
   fromSnapshot: prepared
-  agent: {mode: run, image: "ghcr.io/cocoonstack/cocoon/ubuntu:24.04", lockRootPassword: true}    # the image of the snapshot
+  agent: {mode: run, image: "ubuntu:24.04"}    # the image of the snapshot

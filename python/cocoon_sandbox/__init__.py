@@ -1,6 +1,6 @@
 """Run commands in microVMs. `cocoon_sandbox.aio` has the same calls as coroutines.
 
-    with cocoon_sandbox.claim("ubuntu") as box:
+    with cocoon_sandbox.claim("python") as box:
         print(box.run(["uname", "-a"]).text)
 """
 from . import aio

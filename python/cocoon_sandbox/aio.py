@@ -1,6 +1,6 @@
 """The client for asyncio. Timeouts are in seconds; None is no limit. Cancelling a task has the effect of Ctrl-C.
 
-    async with await aio.claim("ubuntu") as box:
+    async with await aio.claim("python") as box:
         print((await box.run(["uname", "-a"])).text)
 """
 import contextlib

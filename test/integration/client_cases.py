@@ -25,6 +25,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, expect, expect_in
 from claims import claims_of, cocoonpool, fill_pool
 from cluster import REPO, Mismatch, wait
+from example_manifests import simulated_example
 from real_guests import kubelet_access
 from tenants import User
 from test_claims import grant_secrets
@@ -92,11 +93,12 @@ def processes(box, name):
 
 def readme(case):
     case.add_node()
-    pool = yaml.safe_load((REPO / "examples/pools/ubuntu.yaml").read_text())
+    pool = yaml.safe_load(simulated_example("pools/ubuntu.yaml"))
+    pool["metadata"]["name"] = "python"
     pool["spec"]["template"]["spec"]["nodePool"] = case.pool
     fill_pool(case, pool)
     user = Tenant(case)
-    lines = re.search(r"```python\n(.*?)```", (REPO / "README.md").read_text(), re.S)[1].replace('claim("python")', 'claim("ubuntu")')
+    lines = re.search(r"```python\n(.*?)```", (REPO / "README.md").read_text(), re.S)[1]
     for python in (sys.executable, os.environ["OTHER_PYTHON"]):
         expect(f"the README's lines in {python}", user.run(python, "-I", "-c", lines), (0, f"Hello from Linux {os.uname().release}\n\n", ""))
         expect("claims", user.claims(), [])

@@ -17,6 +17,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import ApiCluster  # noqa: E402
 from cluster import IMAGE, REPO, Mismatch, enter_namespace, wait  # noqa: E402
+from example_manifests import simulated_example  # noqa: E402
 from guest_watch import GuestWatch, ask  # noqa: E402
 from host import write_conflists  # noqa: E402
 from outside_machine import start_machine  # noqa: E402
@@ -273,10 +274,10 @@ class Test:
         self.node.faults("")
 
     def manifests(self):
-        """Applied as they stand, on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""
+        """Applied on hosts with the chart's default network and a kubelet's conflist beside cocoon-net's."""
         texts = [block for block in re.findall(r"```yaml\n(.*?)```", (REPO / "docs/reference/cocoonset.md").read_text(), re.S) if "kind: " in block]
         expect("the page has a manifest", bool(texts), True)
-        texts += [path.read_text() for path in sorted((REPO / "examples").glob("*.yaml"))
+        texts += [simulated_example(path.name) for path in sorted((REPO / "examples").glob("*.yaml"))
                   if path.name != "locked-down.yaml"]  # test_network_status.py runs it, on a host with a firewall
         objects = json.loads(self.cluster.kubectl("create", "--dry-run=client", "-o", "jsonpath={@},", "-f", "-",
                                                   input="\n---\n".join(texts)).rstrip(",").join("[]"))

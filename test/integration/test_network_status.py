@@ -8,7 +8,8 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, SET, VM, cocoonset, expect, expect_in, run_suite  # noqa: E402
-from cluster import REPO, enter_namespace, wait  # noqa: E402
+from cluster import enter_namespace, wait  # noqa: E402
+from example_manifests import simulated_example  # noqa: E402
 from network_lab import INTERNET, LabCluster  # noqa: E402
 from network_status import DEFAULT_DENY, await_enforcement, doctor_report  # noqa: E402
 from tenants import TenantCluster, User, attempt, refusal  # noqa: E402
@@ -29,7 +30,7 @@ def example(case):
         cluster.dns.zone[domain] = ["203.0.113.10"]
     client, stranger = (cluster.add_pod(case.namespace, role, {"role": role}) for role in ("client", "stranger"))
     user = User(cluster, case.namespace)
-    user.kubectl("apply", "-f", str(REPO / "examples/locked-down.yaml"))
+    user.kubectl("apply", "-f", "-", input=simulated_example("locked-down.yaml"))
     case.await_running(name)
     await_enforcement(case, ("True", "Enforced"), name)
     guest, guests, uids = cluster.guest(case.namespace, f"{name}-0"), case.boot_ids(), case.uids()

@@ -1,15 +1,19 @@
-"""usage: python3 -m local up|down|env. It builds as the invoking user, and runs itself again as root."""
+"""usage: python3 -m local up|down|env. It builds as the invoking user, and runs itself again as root.
+
+Root has three more verbs: `start` and `fill` are the halves of `up`, and `stop` is the systemd unit's stop command."""
 import argparse
 import fcntl
 import json
 import os
 import signal
+import subprocess
 import sys
+import time
+from typing import IO
 
-from . import access, build, lifecycle, pool
-from .commands import REPO, SYSTEM_PATH, Failure, say
+from . import access, build, image, lifecycle, systemd
+from .commands import REPO, RUN, SYSTEM_PATH, Failure, say
 from .data import Data
-from .processes import RUN
 
 DEFAULT_DATA = "/var/lib/cocoon-local"
 USAGE = """
@@ -18,19 +22,26 @@ Cocoon is up.
     eval "$(make -s env{data})"    # gives this shell kubectl, its plugin, and a python3 with the client
     kubectl cocoon status
     kubectl cocoon claim python -- uname -a
-    make down{data}    # hibernates every guest; run it before a reboot
+    make down{data}    # hibernates every guest; {reboot}
 """
 
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="local", description=__doc__)
-    parser.add_argument("verb", choices=["up", "down", "env"])
+    parser.add_argument("verb", choices=["up", "down", "env", "start", "fill", "stop"])
     parser.add_argument("--build", default="build/release")
     parser.add_argument("--data", default=os.environ.get("COCOON_DATA") or DEFAULT_DATA)
     parser.add_argument("--image", default=os.environ.get("IMAGE", ""))
     parser.add_argument("--delete", default="")
     parser.add_argument("--parts", type=json.loads, help="set by the unprivileged half for the privileged one")
     return parser.parse_args()
+
+
+def _as_root(data: Data, verb: str, parts: build.Parts, *flags: str) -> list[str]:
+    # The working directory stands in for PYTHONPATH, which sudo drops.
+    return ["env", "-C", str(REPO / "packaging"), *systemd.new_scope(data, build.as_root()),
+            os.path.realpath(sys.executable), "-B", "-m", "local", verb, f"--data={data.root}",
+            f"--parts={json.dumps(parts)}", *flags]
 
 
 def unprivileged(options: argparse.Namespace) -> None:
@@ -43,12 +54,40 @@ def unprivileged(options: argparse.Namespace) -> None:
     if options.verb == "up":
         if data.root.is_relative_to(REPO):
             raise Failure(f"COCOON_DATA={data.root}: cleaning the checkout would delete the guests; use a directory outside it")
-        pool.check_image_name(options.image)
+        image.check(options.image)
         parts = build.missing_parts(data, options.build, options.image)
-    words = [*build.as_root(), os.path.realpath(sys.executable), "-B", "-m", "local", options.verb, f"--data={data.root}",
-             f"--image={options.image}", f"--delete={options.delete}", f"--parts={json.dumps(parts)}"]
-    os.chdir(REPO / "packaging")  # sudo drops PYTHONPATH
+    verb, name = options.verb, options.image
+    if verb == "up" and image.may_be_local(name):
+        if status := subprocess.Popen(_as_root(data, "start", parts, "--image=")).wait():
+            sys.exit(status)
+        verb, name = "fill", image.load(Data(options.data), name)
+    words = _as_root(data, verb, parts, f"--image={name}", f"--delete={options.delete}")
     os.execvp(words[0], words)
+
+
+def _up(data: Data, options: argparse.Namespace) -> None:
+    if options.verb != "fill":
+        lifecycle.start(data, int(os.environ.get("SUDO_UID", "0")), options.parts, options.image)
+    if options.verb != "start":
+        lifecycle.fill(data, options.image)
+        say(USAGE.format(data="" if str(data.root) == DEFAULT_DATA else f" COCOON_DATA={data.root}",
+                         reboot="so does a reboot" if systemd.is_installed(data) else "run it before a reboot"))
+
+
+def _try_lock(lock: IO[str]) -> bool:
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def _stop_unit(lock: IO[str], path: str) -> None:
+    """The lock's holder may be a `make down` that has removed the unit, and waits for this command to end."""
+    while systemd.UNIT.exists():
+        if _try_lock(lock):
+            return lifecycle.shut_down(Data(path))
+        time.sleep(0.1)
 
 
 def privileged(options: argparse.Namespace) -> None:
@@ -57,15 +96,14 @@ def privileged(options: argparse.Namespace) -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     RUN.mkdir(0o700, exist_ok=True)
     with open(RUN / "lock", "w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if options.verb == "stop":
+            return _stop_unit(lock, options.data)
+        if not _try_lock(lock):
             say("Waiting for another make up or make down")
             fcntl.flock(lock, fcntl.LOCK_EX)
         data = Data(options.data)
-        if options.verb == "up":
-            lifecycle.up(data, int(os.environ.get("SUDO_UID", "0")), options.parts, options.image)
-            say(USAGE.format(data="" if str(data.root) == DEFAULT_DATA else f" COCOON_DATA={data.root}"))
+        if options.verb != "down":
+            _up(data, options)
         elif not data.exists:
             say(f"{data.root} has no installation. If yours is elsewhere, set COCOON_DATA.")
         elif options.delete == "1":
@@ -76,12 +114,13 @@ def privileged(options: argparse.Namespace) -> None:
 
 def main() -> None:
     options = parse()
+    target = {"start": "up", "fill": "up", "stop": "down"}.get(options.verb, options.verb)
     try:
         (unprivileged if options.parts is None else privileged)(options)
     except (Failure, OSError) as failure:
-        sys.exit(f"make {options.verb}: {failure}")
+        sys.exit(f"make {target}: {failure}")
     except KeyboardInterrupt:
-        print(f"\nmake {options.verb}: interrupted; run make up or make down to finish", file=sys.stderr)
+        print(f"\nmake {target}: interrupted; run make up or make down to finish", file=sys.stderr)
         sys.exit(130)
 
 

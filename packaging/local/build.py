@@ -99,8 +99,6 @@ def missing_parts(data: Data, folder: str, image: str) -> Parts:
         jobs["the Python client"] = lambda: {"python": run(REPO / "hack/python-client")}
     if not all((data.bin / name).exists() for name in (*KUBERNETES, "helm")):
         jobs["Kubernetes"] = _kubernetes
-        if not any(map(shutil.which, ("micromamba", "mamba", "conda"))):
-            say("Without micromamba, mamba or conda on the PATH, Kubernetes is built from source: up to 20 minutes on 2 cores, once")
     if not data.state.default_image and (image == pool.DEFAULT or not (image or data.state.has_pool)):
         jobs["the default image"] = lambda: {"image": run(*as_root(), REPO / "hack/default-image")}
     run(*as_root(), "true")  # asks for the password before several jobs do

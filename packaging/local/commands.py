@@ -6,6 +6,8 @@ import time
 from collections.abc import Callable, Mapping
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
+# In memory: a reboot clears it together with what it describes, and it is writable when the data's disk is full.
+RUN = pathlib.Path("/run/cocoon-local")
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # What the servers inherit, also through sudo.
 NETWORK_VARIABLES = ("http_proxy", "https_proxy", "no_proxy", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR")

@@ -29,9 +29,12 @@ def resume(data: Data) -> None:
 
 
 def warn_of_shutdown_times(data: Data) -> None:
-    """A time that the user wrote is not moved."""
+    """A time that the user wrote is not moved, and a fork's deadline cannot be."""
     for kind, default_policy in (("cocoonclaim", "Delete"), ("cocoonset", "Suspend")):
         for found in api.items(data, f"{api.COCOON}/{kind}s"):
             lifecycle = found["spec"].get("lifecycle", {})
+            if deadline := found["spec"].get("fork", {}).get("deadline"):
+                say(f"warning: {kind} {api.name_of(found)} is a fork with a time limit: a make up after {deadline} "
+                    "deletes its guest. To keep its state, take a snapshot before then")
             if "shutdownTime" in lifecycle and lifecycle.get("shutdownPolicy", default_policy) == "Delete":
                 say(f"warning: {kind} {api.name_of(found)} has a shutdownTime: a make up after {lifecycle['shutdownTime']} deletes its guest")

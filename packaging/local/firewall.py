@@ -5,9 +5,9 @@ import re
 from collections.abc import Iterator
 
 from . import network
-from .commands import SYSTEM_PATH, Failure, run, say, succeeds
+from .commands import RUN, SYSTEM_PATH, Failure, run, say, succeeds
 from .data import Data, read, write
-from .processes import RUN, Process, Spec
+from .processes import Process, Spec
 
 # 168.63.129.16 is Azure's host service.
 PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "168.63.129.16/32", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24", "192.168.0.0/16",
@@ -64,12 +64,17 @@ def _rules(data: Data, interfaces: list[str]) -> str:
     return f"""table inet {table}
 delete table inet {table}
 table inet {table} {{
+    set held {{
+        type inet_service
+        timeout 5m
+    }}
     chain dns {{
         type nat hook prerouting priority -105
         iifname {bridge} ip daddr {gateway} meta l4proto {{ tcp, udp }} th dport 53 redirect to :{ports["dns"]}
     }}
     chain input {{
         type filter hook input priority -20
+        ip daddr 127.0.0.1 tcp dport @held tcp flags & (syn | ack) == syn drop
         ct direction reply accept
         iifname {bridge} meta l4proto {{ tcp, udp }} th dport {ports["dns"]} ct status dnat accept
         iifname {bridge} reject with icmpx admin-prohibited
@@ -88,6 +93,9 @@ table inet {table} {{
     chain forward {{
         type filter hook forward priority -20
         iifname {bridge} oifname {bridge} accept
+        # An uplink with a smaller MTU than the guests' may drop larger packets without a message.
+        iifname {bridge} tcp flags syn tcp option maxseg size set rt mtu
+        oifname {bridge} tcp flags syn tcp option maxseg size set rt mtu
         iifname {bridge} goto from_guests
         ct direction reply accept
         oifname {bridge} drop
@@ -132,6 +140,12 @@ def install(data: Data, interfaces: list[str]) -> None:
             run(program, "-w", "-I", *rule)
     for table in _blocking_tables():
         say(f"warning: the nftables table {table} may block the guests' DNS and internet; accept the interface {network.bridge(data)} there")
+
+
+def hold_registry(data: Data, is_held: bool) -> None:
+    """While it is held, a new connection is not refused: its SYN is dropped, and TCP sends it again."""
+    held = f"inet {_table(data)} held"
+    run("nft", f"add element {held} {{ {data.state.ports['registry']} }}" if is_held else f"flush set {held}")
 
 
 def remove(data: Data) -> None:

@@ -1,7 +1,6 @@
 """Runs one server and restarts it when it ends, until SIGTERM: keeper.py SPEC LOG
 
-Standard input is the server's lock file, already locked; the keeper writes its pid there. It imports nothing of the
-checkout, which may be deleted while it runs."""
+Standard input is the server's lock file, already locked; the keeper writes its pid there."""
 import json
 import os
 import pathlib

@@ -1,7 +1,8 @@
 """The order of the steps of `make up` and `make down`. The caller is root, and holds the lock."""
 import pathlib
 
-from . import access, build, chart, credentials, deadlines, firewall, guests, network, pool, ports, programs, registry, runtime, servers
+from . import (access, build, chart, credentials, deadlines, firewall, guests, network, pool, ports, programs, registry,
+               runtime, servers, space, systemd)
 from .commands import Failure, run, say
 from .data import Data
 from .processes import Process
@@ -10,6 +11,7 @@ from .processes import Process
 def _start_base(data: Data) -> None:
     """All that the node agent needs. The rules come before the forwarding that they limit."""
     firewall.check_unused(data)
+    space.require(data, Process(data, "etcd").is_running())
     ports.choose(data)
     credentials.create(data, network.gateway(data))
     access.grant(data)
@@ -39,8 +41,10 @@ def _resume(data: Data) -> None:
         say(f"warning: {loss}")
 
 
-def up(data: Data, user: int, parts: build.Parts, image: str) -> None:
+def start(data: Data, user: int, parts: build.Parts, image: str) -> None:
     firewall.check_unused(data)
+    if data.exists:
+        space.adjust_reserve(data)
     data.create(user)
     programs.install(data, parts)
     network.choose_subnet(data)
@@ -48,11 +52,24 @@ def up(data: Data, user: int, parts: build.Parts, image: str) -> None:
     pool.allow_image(data, image)
     say(f"Starting the control plane and the registry, with the data in {data.root}")
     _start_base(data)
+    space.adjust_reserve(data)
+    systemd.install(data)
     chart.apply(data)
     if "image" in parts:
         registry.push_default_image(data, pathlib.Path(parts["image"]))
     say("Starting the node agent and the operator, and resuming any saved guests")
     _resume(data)
+
+
+def fill(data: Data, image: str) -> None:
+    allowed = list(data.state.local_registries)
+    pool.allow_image(data, image)
+    if data.state.local_registries != allowed:
+        _resume(data)
+    if pressure := servers.disk_pressure(data):
+        if image or not data.state.has_pool:
+            raise Failure(f"fill the pool {pool.NAME}: {pressure}")
+        return say(f"warning: the disk is nearly full: {pressure}")
     if not pool.fill(data, image):
         return
     try:
@@ -63,7 +80,8 @@ def up(data: Data, user: int, parts: build.Parts, image: str) -> None:
         say(f"warning: {failure}\nThe example needs python3 in the image.")
 
 
-def _save(data: Data) -> None:
+def _prepare_save(data: Data) -> bool:
+    """Starts what a save needs. False if there is nothing to save."""
     # Only a node agent that has finished its start knows all VMs. Without a VM, down must also work when nothing can start.
     if not runtime.vms(data):
         servers.stop(data, *servers.CONTROLLERS, servers.NODE_AGENT)
@@ -71,24 +89,21 @@ def _save(data: Data) -> None:
     if agent.stopping.exists():
         agent.stop()
     if not runtime.running(data) and not agent.is_running():
-        return
+        return False
     _start_base(data)
     if not agent.is_running():
         servers.start_node_agent(data)
     servers.await_node_agent(data)
-    try:
-        servers.stop(data, *servers.CONTROLLERS)
-        deadlines.pause(data)
-        guests.save(data)
-    except (Failure, OSError) as failure:
-        say(f"{failure}\nResuming the guests that were saved")
-        _resume(data)
-        raise Failure("a guest could not be saved, so everything keeps running; correct the cause above or delete that guest, "
-                      "and try again") from failure
+    return True
 
 
-def down(data: Data) -> None:
-    _save(data)
+def _save(data: Data) -> None:
+    servers.stop(data, *servers.CONTROLLERS)
+    deadlines.pause(data)
+    guests.save(data)
+
+
+def _stop(data: Data) -> None:
     if data.state.chart and servers.is_api_ready(data):
         servers.stop(data, *servers.CONTROLLERS)
         deadlines.pause(data)  # also where no guest ran
@@ -100,10 +115,40 @@ def down(data: Data) -> None:
     say(f"Cocoon is down. The guests are saved in {data.root}, and make up resumes them.")
 
 
+def down(data: Data) -> None:
+    space.adjust_reserve(data)
+    if _prepare_save(data):
+        try:
+            _save(data)
+        except (Failure, OSError) as failure:
+            say(f"{failure}\nResuming the guests that were saved")
+            space.adjust_reserve(data)
+            _start_base(data)  # etcd may have ended on a full disk
+            _resume(data)
+            raise Failure("a guest could not be saved, so everything keeps running; correct the cause above or delete "
+                          "that guest, and try again. A save needs space for the guest's memory and files, and "
+                          f"{space.describe(data)}") from failure
+    _stop(data)
+    systemd.remove(data)
+
+
+def shut_down(data: Data) -> None:
+    """A shutdown cannot be refused. So the guests get the servers' reserve, and none is resumed after a failure."""
+    space.adjust_reserve(data, 0)
+    try:
+        if _prepare_save(data):
+            _save(data)
+    finally:
+        servers.stop(data, *servers.CONTROLLERS, servers.NODE_AGENT)  # the agent saves also without the API server
+    _stop(data)
+
+
 def delete(data: Data) -> None:
+    space.adjust_reserve(data, 0)
     servers.stop(data, *servers.CONTROLLERS)
     Process(data, servers.NODE_AGENT).stop(is_graceful=False)
     runtime.remove_vms(data)
     _stop_base(data)
+    systemd.remove(data)
     data.delete()
     say(f"Cocoon is down, and its data in {data.root} is deleted.")

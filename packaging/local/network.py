@@ -6,9 +6,8 @@ import pathlib
 import re
 from typing import Any
 
-from .commands import Failure, run, succeeds
+from .commands import RUN, Failure, run, succeeds
 from .data import Data, read, write
-from .processes import RUN
 
 NAME = "cocoon-bridge"
 RANGES = ("10.213.0.0/16", "172.29.0.0/16", "192.168.224.0/19")

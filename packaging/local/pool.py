@@ -2,18 +2,13 @@
 import re
 import time
 
-from . import api
+from . import api, registry
 from .commands import Failure, say, wait
 from .data import Data
 
 POOLS = f"{api.COCOON}/namespaces/default/cocoonpools"
 NAME = "python"
 DEFAULT = "default"  # as IMAGE
-
-
-def check_image_name(image: str) -> None:
-    if image and (not re.fullmatch(r"\w[\w.:/@-]{0,511}", image, re.ASCII) or "://" in image):
-        raise Failure(f"IMAGE={image}: expected a container image such as python:3.13-slim, or {DEFAULT}")
 
 
 def allow_image(data: Data, image: str) -> None:
@@ -63,7 +58,9 @@ def fill(data: Data, image: str) -> bool:
 
     An image that does not start is replaced by the previous one."""
     previous = current_image(data)
-    wanted = data.state.default_image if image == DEFAULT else image or previous or data.state.default_image
+    wanted = data.state.default_image
+    if image != DEFAULT:
+        wanted = registry.pinned(data, image) or previous or wanted
     if not wanted:
         raise Failure(f"the pool {NAME} was deleted; name its image with IMAGE, or use IMAGE={DEFAULT}")
     say(f"Filling the pool {NAME} with {wanted}")

@@ -4,17 +4,13 @@ import dataclasses
 import fcntl
 import json
 import os
-import pathlib
 import signal
 import subprocess
-import sys
 from collections.abc import Callable
 
-from .commands import REPO, Failure, wait
+from . import resident, systemd
+from .commands import RUN, Failure, wait
 from .data import Data, read, write
-
-# In memory: a reboot clears it together with what it describes, and it is writable when the data's disk is full.
-RUN = pathlib.Path("/run/cocoon-local")
 
 
 @dataclasses.dataclass
@@ -39,17 +35,22 @@ class Process:
                 return True
         return False
 
+    def _keeper(self) -> str:
+        return read(self.lock).partition("\n")[0]
+
     def start(self, spec: Spec) -> None:
-        """Restarts a server that runs with another spec, or that an interrupted command began to stop."""
+        """Restarts a server that runs with another spec or in a login, or that an interrupted command began to stop."""
         text = json.dumps(dataclasses.asdict(spec))
-        if self.stopping.exists() or read(self.spec) != text:
+        is_in_login = systemd.is_in_scope() and not systemd.is_in_scope(self._keeper())
+        if is_in_login or self.stopping.exists() or read(self.spec) != text:
             self.stop()
         if self.is_running():
             return
         write(self.spec, text)
+        keeper = resident.folder() / "local/keeper.py"
         with open(self.lock, "w") as lock, open(self.log, "a") as log:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            subprocess.Popen([os.path.realpath(sys.executable), "-I", "-S", REPO / "packaging/local/keeper.py", self.spec, self.log],
+            subprocess.Popen([resident.python(), "-I", "-S", keeper, self.spec, self.log],
                              stdin=lock, stdout=log, stderr=log, cwd=self.directory, env={}, start_new_session=True)
 
     def wait_until_ready(self, obstacle: Callable[[], str]) -> None:
@@ -68,7 +69,7 @@ class Process:
         def terminate() -> str:
             if not self.is_running():
                 return ""
-            if pid := read(self.lock).partition("\n")[0]:
+            if pid := self._keeper():
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(int(pid), signal.SIGTERM if is_graceful else signal.SIGKILL)  # only the first is passed on
             return "it is stopping"

@@ -1,11 +1,14 @@
 """The registry for images and snapshots. Every request needs its password."""
 import base64
 import ctypes
+import hashlib
 import json
+import math
 import pathlib
+import re
 import secrets
 
-from . import credentials, web
+from . import credentials, garbage, web
 from .commands import Failure, run, say
 from .data import Data, read, write
 
@@ -27,6 +30,14 @@ def images(data: Data) -> str:
     return f"{data.address('registry')}/images"
 
 
+def config(data: Data) -> pathlib.Path:
+    return data.private / "registry.json"
+
+
+def storage(data: Data) -> pathlib.Path:
+    return data.private / "registry/docker/registry/v2"
+
+
 def _bcrypt(password: str) -> str:
     """At the lowest cost: the password is random, and the registry hashes it for each request."""
     crypt = ctypes.CDLL("libcrypt.so.1").crypt
@@ -37,9 +48,9 @@ def _bcrypt(password: str) -> str:
     return result.decode()
 
 
-def configure(data: Data) -> pathlib.Path:
-    """Returns the server's configuration file. Logins that the user has added for other registries stay."""
-    passwords, docker, config = (data.private / name for name in ("htpasswd", "config.json", "registry.json"))
+def configure(data: Data) -> None:
+    """Logins that the user has added for other registries stay."""
+    passwords, docker = data.private / "htpasswd", data.private / "config.json"
     if not passwords.exists():
         write(passwords, f"cocoon:{_bcrypt(credentials.token(data, 'registry'))}\n")
     try:
@@ -47,12 +58,13 @@ def configure(data: Data) -> pathlib.Path:
     except ValueError as error:
         raise Failure(f"read {docker}: {error}; correct or delete it") from error
     write(docker, json.dumps(known | {"auths": known.get("auths", {}) | logins(data)}))
-    write(config, json.dumps({
-        "version": "0.1", "log": {"level": "warn", "accesslog": {"disabled": True}},
+    write(config(data), json.dumps({
+        "version": "0.1", "log": {"level": "warn"},
         "storage": {"filesystem": {"rootdirectory": f"{data.private}/registry"}, "delete": {"enabled": True}},
         "auth": {"htpasswd": {"realm": "cocoon", "path": str(passwords)}},
-        "http": {"addr": data.address("registry"), "relativeurls": True}}))
-    return config
+        # With a fixed secret, an upload continues after a restart.
+        "http": {"addr": data.address("registry"), "relativeurls": True, "draintimeout": "20s",
+                 "secret": hashlib.sha256(_login(data).encode()).hexdigest()}}))
 
 
 def call(data: Data, method: str, path: str, body: bytes | None = None, kind: str = "application/octet-stream") -> str:
@@ -75,10 +87,23 @@ def push_default_image(data: Data, layout: pathlib.Path) -> None:
     data.save()
 
 
+def pinned(data: Data, image: str) -> str:
+    """Adds the present digest to a tag of this registry, so that a new build is a new name. Other names stay."""
+    host = data.address("registry") + "/"
+    name = image if image.startswith(host) else f"{snapshots(data)}/{image}"
+    match = re.fullmatch(r"((?:\w[\w.-]{0,127}/)*\w[\w.-]{0,127})(?::(\w[\w.-]{0,127}))?", name.removeprefix(host))
+    if not match:
+        return image
+    digest = read(storage(data) / f"repositories/{match[1]}/_manifests/tags/{match[2] or 'latest'}/current/link")
+    if not digest:
+        return image
+    manifest = json.loads(garbage.blob_file(storage(data), digest.removeprefix("sha256:")).read_bytes())
+    return image if "artifactType" in manifest else f"{image}@{digest}"  # a cloud image goes by its tag
+
+
 def collect_garbage(data: Data) -> None:
-    """Frees the blobs that no manifest names. The registry must be stopped."""
-    if (data.private / "registry/docker/registry/v2/blobs").exists():
-        try:
-            run(data.bin / "docker-registry", "garbage-collect", data.private / "registry.json", env={})
-        except Failure as failure:
-            say(f"warning: the space of deleted snapshots was not freed: {failure}")
+    """Frees all that no manifest names. The registry and its clients must be stopped."""
+    try:
+        garbage.remove(garbage.find(storage(data), {}, math.inf))
+    except (Failure, OSError) as failure:
+        say(f"warning: the space of deleted snapshots was not freed: {failure}")

@@ -54,27 +54,40 @@ def environment(data: Data) -> dict[str, str]:
             **({"COCOON_CNI_BIN_DIR": _cni_plugins()} if data.state.cli else {"COCOON_QEMU_ACCELERATOR": data.state.accelerator})}
 
 
-def _probe_accelerator(data: Data) -> str:
+def _kvm_obstacle(data: Data) -> str:
+    """Why cocoon-qemu cannot use KVM, with the remedy; empty if it can."""
     version = run(program(data), "version", env=environment(data) | {"COCOON_QEMU_ACCELERATOR": ""})
-    return "kvm" if re.search(r"^Hypervisor:\s+qemu-kvm$", version, re.M) else "tcg"
+    fields = dict(re.findall(r"^(\w+):\s+(.*)$", version, re.M))
+    return "" if fields.get("Hypervisor") == "qemu-kvm" else str(fields.get("KVM", "it does not work; enable it"))
+
+
+def _choose_accelerator(data: Data) -> None:
+    """Emulated guests also resume where KVM works, but not the other way round."""
+    obstacle = _kvm_obstacle(data)
+    if obstacle and data.state.accelerator == "kvm":
+        raise Failure(f"the guests in {data.root} need KVM: {obstacle}. To emulate new guests, set another COCOON_DATA")
+    if obstacle:
+        say(f"Runtime: cocoon-qemu without KVM. Emulation is slow, and is no security boundary\n  KVM: {obstacle}")
+    else:
+        say("Runtime: cocoon-qemu with KVM")
+        if data.state.accelerator == "tcg":
+            say("warning: existing guests, also those in pools, and their snapshots and forks stay emulated")
+    data.state.accelerator = "tcg" if obstacle else "kvm"
 
 
 def choose(data: Data) -> None:
-    """Once, since a snapshot resumes only on the runtime and accelerator that took it."""
+    """The runtime is chosen once, since a snapshot resumes only on the one that took it."""
     state = data.state
-    if state.cli and (obstacle := cli_obstacle()):
-        raise Failure(f"the guests in {data.root} need the cocoon CLI, but {obstacle}; correct that, or set another COCOON_DATA")
-    if state.accelerator == "kvm" and _probe_accelerator(data) != "kvm":
-        raise Failure(f"the guests in {data.root} need KVM, which does not work now; enable it, or set another COCOON_DATA")
     if not state.accelerator:
-        if obstacle := cli_obstacle():
-            say(f"The cocoon CLI is not usable: {obstacle}")
-            state.accelerator = _probe_accelerator(data)
-        else:
-            state.cli = str(shutil.which("cocoon", path=SYSTEM_PATH))
-        data.save()
-    say("Runtime: " + {"": f"the cocoon CLI, {state.cli}", "kvm": "cocoon-qemu with KVM",
-                       "tcg": "cocoon-qemu without KVM. Emulation is slow, and is no security boundary"}[state.accelerator])
+        obstacle = cli_obstacle()
+        if obstacle and state.cli:
+            raise Failure(f"the guests in {data.root} need the cocoon CLI, but {obstacle}; correct that, "
+                          "or set another COCOON_DATA")
+        state.cli = "" if obstacle else str(shutil.which("cocoon", path=SYSTEM_PATH))
+        say(f"The cocoon CLI is not usable: {obstacle}" if obstacle else f"Runtime: the cocoon CLI, {state.cli}")
+    if not state.cli:
+        _choose_accelerator(data)
+    data.save()
 
 
 def _list(data: Data, kind: str) -> list[Record]:

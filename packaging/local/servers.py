@@ -1,7 +1,7 @@
 """How each server is configured, and when it is ready."""
 import os
 
-from . import api, credentials, firewall, network, registry, runtime, web
+from . import api, credentials, firewall, network, registry, resident, runtime, web
 from .commands import NETWORK_VARIABLES, SYSTEM_PATH, Failure, wait
 from .data import Data
 from .processes import Process, Spec
@@ -41,7 +41,10 @@ def start_storage(data: Data) -> None:
     etcd = _start(data, "etcd", ["--data-dir=etcd", "--logger=zap", "--log-level=warn", "--enable-grpc-gateway=false",
                                  f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
                                  f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}"], sockets=sockets)
-    store = _start(data, "docker-registry", ["serve", str(registry.configure(data))], {"OTEL_TRACES_EXPORTER": "none"})
+    registry.configure(data)
+    store = Process(data, "docker-registry")
+    store.start(Spec([*resident.command("local.collector"), str(data.root)],
+                     {"PATH": SYSTEM_PATH, "OTEL_TRACES_EXPORTER": "none"}))
     etcd.wait_until_ready(lambda: "" if (data.private / sockets[0]).exists() else "it has no socket yet")
     server = _start(data, "kube-apiserver", [
         f"--etcd-servers=unix://{data.private}/{sockets[0]}", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
@@ -97,6 +100,13 @@ def check_node(data: Data) -> None:
             return ""
         raise Failure("the Node `local` was deleted; run make down and make up")
     wait("the Node", obstacle, 90)
+
+
+def disk_pressure(data: Data) -> str:
+    """The Node's message; empty if it has enough space."""
+    nodes = api.items(data, "/api/v1/nodes?fieldSelector=metadata.name=local")
+    found = api.condition(nodes[0], "VMDiskPressure") if nodes else {}
+    return str(found["message"]) if found.get("status") == "True" else ""
 
 
 def start_controllers(data: Data) -> None:

@@ -1,5 +1,6 @@
 """The machine that `make up` runs on: network, mount and PID namespaces with a /run of their own. The test's own network
 namespace stands in for all that is outside it. Run as a program, this file is the machine's process 1."""
+import contextlib
 import json
 import os
 import pathlib
@@ -39,9 +40,12 @@ class Machine:
         self.env = {name: os.environ[name] for name in ("PATH", "HOME", "XDG_CACHE_HOME", "VARIANT", "KUBE_VERSION", "KUBEBUILDER_ASSETS")
                     if name in os.environ} | {"COCOON_DATA": str(self.data), "SUDO_UID": str(OWNER)}
         self.holder = self.init = None
+        self.enter = []  # words before nsenter
+        self.cleanup = contextlib.ExitStack()  # closed after the last power_off()
 
     def boot(self, resolver=STUB_RESOLVER):
-        self.holder = subprocess.Popen(["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc", sys.executable, __file__],
+        self.holder = subprocess.Popen(["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--mount", "--pid", "--uts",
+                                        "--ipc", "--kill-child", "--mount-proc", sys.executable, __file__],
                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         if not self.holder.stdout.readline():
             raise Mismatch("create the machine's namespaces")
@@ -61,12 +65,21 @@ class Machine:
     def power_off(self):
         """The kernel kills every process of a PID namespace whose process 1 ends."""
         if self.holder:
-            outside("ip link delete wire || true")
+            outside("ip link delete wire 2> /dev/null || true")
+            if self.enter and self.holder.poll() is None:
+                os.kill(self.init, signal.SIGKILL)
             self.holder.communicate()
-            self.holder = None
+            self.holder, self.enter = None, []
+
+    def replace_init(self, words, cgroup):
+        """Process 1 runs that command instead. Later commands start in the folder `cgroup`, which it must create."""
+        self.holder.stdin.write(json.dumps(words).encode() + b"\n")
+        self.holder.stdin.flush()
+        self.enter = ["sh", "-ec", 'echo $$ > "$0/cgroup.procs"; exec "$@"', cgroup]
 
     def start(self, script):
-        return subprocess.Popen(["nsenter", f"--target={self.init}", "--net", "--mount", "--pid", "env", "-C", REPO, "--default-signal=INT",
+        return subprocess.Popen([*self.enter, "nsenter", f"--target={self.init}", "--net", "--mount", "--pid",
+                                 "--uts", "--ipc", "--cgroup", "env", "-C", REPO, "--default-signal=INT",
                                  "bash", "-ec", script], env=self.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                 stderr=subprocess.STDOUT, text=True, start_new_session=True)
 
@@ -97,7 +110,10 @@ class Machine:
         return {words: int(pid) for pid, words in rows if str(self.data) in words or "qemu-system" in words}
 
     def servers(self):
-        names = {words.split()[0].removeprefix(f"{self.data}/bin/"): pid for words, pid in self.processes().items()}
+        # The collector stands for the registry, whose pid changes with each collection.
+        prefix = f"{self.data}/bin/"
+        names = {"docker-registry" if "local.collector" in words else words.split()[0].removeprefix(prefix):
+                 pid for words, pid in self.processes().items() if "docker-registry serve" not in words}
         return {name: pid for name, pid in names.items() if (self.data / f"logs/{name}.log").exists()}
 
 
@@ -106,4 +122,7 @@ if __name__ == "__main__" and os.getpid() == 1:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # reaps orphans
     with serve(STUB_RESOLVER):
         print("ready", flush=True)
-        sys.stdin.read()
+        successor = json.loads(sys.stdin.readline() or "[]")
+    if successor:
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        os.execvp(successor[0], successor)

@@ -6,55 +6,21 @@ import re
 import signal
 import socket
 import sys
+import threading
 import time
 
+import disk
 import documented
+import images
 import isolation
 import reader
-from machine import INTERNET, ROUTER, SITES
+import under_systemd
+import upgrade
+from machine import INTERNET, ROUTER, SITES, outside
+from steps import PATIENCE, apply, claim, contains, ensure_up, memory_kept, scale_pool
 
-from cluster import IMAGE, Mismatch, wait
+from cluster import IMAGE, wait
 from scenario import expect
-
-PATIENCE = 600
-
-
-def contains(output, text):
-    if text not in output:
-        raise Mismatch(f"expected {text!r} in:\n{output}")
-
-
-def scale_pool(m, replicas):
-    m.shell(f"kubectl scale cocoonpool python --replicas={replicas}")
-
-
-def ensure_up(m):
-    if "cocoon-operator" not in m.servers():
-        m.run("make up")
-
-
-def apply(m, kind, name, spec):
-    m.shell("kubectl apply -f -", stdin=json.dumps({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
-
-
-def claim(m, name="kept"):
-    """Returns the pod of that claim, which is created if it is missing."""
-    ensure_up(m)
-    apply(m, "CocoonClaim", name, {"poolRef": {"name": "python"}})
-    m.shell(f"kubectl wait cocoonclaim/{name} --for=condition=Ready --timeout={PATIENCE}s")
-    scale_pool(m, 0)  # or each make up would cost a boot
-    return m.get(f"cocoonclaim {name}")["status"]["podName"]
-
-
-@contextlib.contextmanager
-def memory_kept(m, *pods):
-    """The mark is new and only in memory, so neither a boot nor an older snapshot has it."""
-    mark = os.urandom(8).hex()
-    for pod in pods:
-        m.shell(f"kubectl exec {pod} -- sh -c 'echo {pod} {mark} > /dev/shm/mark'")
-    yield
-    for pod in pods:
-        expect("the mark in memory", m.shell(f"kubectl exec {pod} -- cat /dev/shm/mark"), f"{pod} {mark}")
 
 
 def interrupt(m, command, after, how=signal.SIGINT):
@@ -155,6 +121,37 @@ def isolated(m):
     m.run("nft flush ruleset")
     wait("the tables are back", PATIENCE, lambda: m.run(f"nft list table inet cocoon; nft list table inet cocoon_local_{m.state()['id']}"), 1)
     isolation.of_guest(m, pod)
+
+
+def small_mtu(m):
+    """a guest downloads through an uplink that silently drops frames above 1400 bytes"""
+    def send():
+        with server.accept()[0] as connection:
+            connection.sendall(bytes(200000))
+    pod = claim(m)
+    m.run("ip link set eth0 mtu 1400")
+    outside("ip link set wire gso_max_segs 1")
+    with socket.create_server((INTERNET, 0)) as server:
+        threading.Thread(target=send, daemon=True).start()
+        code = f"import socket; print(len(socket.create_connection({server.getsockname()}, 30).makefile('rb').read()))"
+        expect("bytes received", m.shell(f'kubectl exec {pod} -- python3 -c "{code}"'), "200000")
+    m.run("ip link set eth0 mtu 1500")
+
+
+def kvm_repaired(m):
+    """each make up says why KVM is not used, and uses it after a repair; an emulated guest keeps its memory"""
+    pod, program, marker = claim(m), m.data / "bin/cocoon-qemu", m.data / "cocoon-local.json"
+    if m.state()["accelerator"] != "tcg":
+        return print("     not run: this machine does not emulate")
+    cause = m.run(f"COCOON_ROOT_DIR={m.data}/vms {program} version | grep ^KVM:").removeprefix("KVM:").strip()
+    contains(m.run("make up"), cause)
+    with memory_kept(m, pod):
+        m.run(f"cp {program} /run/real; cat > /run/kvm; chmod +x /run/kvm; mount --bind /run/kvm {program}",
+              stdin='#!/bin/sh\n[ "$1" != version ] || export COCOON_QEMU_ACCELERATOR=kvm\nexec /run/real "$@"\n')
+        contains(m.run("make up"), "cocoon-qemu with KVM")
+    contains(m.run(f"umount --lazy {program}; make up", fails=True), f"need KVM: {cause}")
+    marker.write_text(json.dumps(m.state() | {"accelerator": "tcg"}))
+    m.run("make up")
 
 
 def failing_save(m):
@@ -274,4 +271,7 @@ exec {m.build}/cocoon-sim "$@"
     expect("the boot id", m.shell(f"kubectl exec {pod} -- boot-id"), boot_id)
 
 
-ALL = [refusals, first, hashes, manual, twice, isolated, failing_save, interrupted, image, reboot, power_loss, delete, cli]
+ALL = [refusals, first, hashes, manual, images.examples, twice, isolated, small_mtu, kvm_repaired, failing_save,
+       interrupted, image, images.rebuilt, disk.collection, under_systemd.logout_and_reboot, reboot, power_loss, delete,
+       disk.full_disk, cli]
+ON_REQUEST = [upgrade.from_0_4]

@@ -12,6 +12,7 @@ import tempfile
 import time
 
 import stages
+import upgrade
 from machine import Machine, create_outside
 
 from cluster import REPO, Mismatch
@@ -44,19 +45,23 @@ def run(build, chosen):
                 print("logs:", shutil.copytree(machine.data / "logs", machine.build / "up-test-logs", dirs_exist_ok=True))
         finally:
             machine.power_off()
+            machine.cleanup.close()
     print(f"up-test: {passed} passed, {int(passed < len(chosen))} failed")
     return int(passed < len(chosen))
 
 
 def main():
-    known = {stage.__name__: stage for stage in stages.ALL}
+    known = {stage.__name__: stage for stage in stages.ALL + stages.ON_REQUEST}
     if len(sys.argv) < 2 or set(sys.argv[2:]) - set(known) or os.geteuid():
         sys.exit(f"{__doc__}\nIt needs root. Stages: {' '.join(known)}")
     if not os.environ.get("UP_TEST_NAMESPACE"):
         fill_caches(sys.argv[1])
-        os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv], dict(os.environ, UP_TEST_NAMESPACE="1"))
+        if upgrade.from_0_4.__name__ in sys.argv:
+            upgrade.fill_cache()
+        os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],
+                   dict(os.environ, UP_TEST_NAMESPACE="1"))
     os.umask(0o022)
-    return run(sys.argv[1], [known[name] for name in sys.argv[2:] or known])
+    return run(sys.argv[1], [known[name] for name in sys.argv[2:]] or stages.ALL)
 
 
 sys.exit(main())

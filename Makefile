@@ -280,7 +280,7 @@ unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS)) ## the uni
 deps:
 	@hack/deps
 .PHONY: up down env up-test
-up: ## a lasting installation on this machine, with real VMs; IMAGE=name, COCOON_DATA=directory (docs/reference/local.md)
+up: ## a lasting installation on this machine, with real VMs; IMAGE=name or archive, COCOON_DATA=directory (docs/reference/local.md)
 	@hack/preflight
 	@hack/deps up
 	@PYTHONPATH=packaging python3 -B -m local up --build=$(BUILD)
@@ -344,6 +344,10 @@ upgrade-test: deps ## sets of each earlier release, built from git history, surv
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null
 	@VARIANT=$(VARIANT) python3 test/cluster/upgrade_test.py
+ifndef FROM_RELEASE
+	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory up-test ONLY=from_0_4; \
+		else echo "upgrade-test: skipped the data of make up: it needs root"; fi
+endif
 rolling-drain: deps ## drains three nodes in turn under GUESTS guests (60); each moves twice, and none may be lost
 	@$(MAKE) --no-print-directory -j$(shell nproc) all VARIANT=$(VARIANT)
 	@hack/kube build > /dev/null

@@ -17,6 +17,7 @@ import time
 from machine import HOST, VMHost, Machine, enter_machine, why_not  # noqa: E402
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cluster import IMAGE, REPO, Mismatch, wait  # noqa: E402
+from example_manifests import simulated_example  # noqa: E402
 from scenario import Scenario, describe_failure, expect  # noqa: E402
 
 CHART = REPO / "charts/cocoon"
@@ -139,7 +140,7 @@ class Walk:
         for file in sorted((REPO / "examples").glob("*.yaml")):
             m.kubectl("apply", "-n", "examples", "--dry-run=server", "-f", str(file))
         for name in ("minimal", "team", "release"):
-            m.kubectl("apply", "-n", "examples", "-f", str(REPO / f"examples/{name}.yaml"))
+            m.kubectl("apply", "-n", "examples", "-f", "-", input=simulated_example(f"{name}.yaml"))
         for name in ("minimal", "team", "release"):
             wait(f"example {name} runs", PATIENCE, lambda name=name: m.cocoonset(name, "examples").get("status", {}).get("phase") == "Running",
                  0.3)
@@ -280,7 +281,7 @@ class Walk:
                   "--set", "node.snapshotFormat=v3,activator.enabled=true", "--wait", "--timeout", "180s")
         self.rolled_out("daemonset/vk-cocoon", "cocoon-node")
         m.kubectl("create", "namespace", "examples-v3")
-        m.kubectl("apply", "-n", "examples-v3", "-f", str(REPO / "examples/minimal.yaml"))
+        m.kubectl("apply", "-n", "examples-v3", "-f", "-", input=simulated_example("minimal.yaml"))
         for phase in ("Running", "Suspended"):
             m.patch("cocoonset", "minimal", {"spec": {"suspend": phase == "Suspended"}}, "examples-v3")
             wait(f"phase {phase}", PATIENCE,

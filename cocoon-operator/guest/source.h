@@ -2,6 +2,7 @@
 #ifndef OP_GUEST_SOURCE_H
 #define OP_GUEST_SOURCE_H
 
+#include "meta/guest_size.h"
 #include "meta/position.h"
 
 /* What a manifest says. Strings live in the arena; "" = not recorded. */
@@ -13,6 +14,7 @@ struct op_tag {
     const char *made_from;   /* the digest of the snapshot that it was converted from */
     const char *copied_from; /* the mark of the offer that it is a copy of */
     struct cc_position position;
+    struct cc_guest_size size;
     const char *image;
     const char *evicted_pod; /* the UID of the pod whose eviction made the snapshot */
     const char *state_loss;  /* that pod's state-loss annotation */

@@ -26,6 +26,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);
     ret->position = cc_position_of_manifest(&annotations);
+    ret->size = cc_guest_size_parse(cc_strmap_get(&annotations, CC_ANNOTATION_GUEST_SIZE));
     ret->image = cc_recorded_image(&annotations);
     ret->evicted_pod = cc_strmap_text(&annotations, CC_ANNOTATION_EVICTED_POD);
     ret->state_loss = cc_strmap_text(&annotations, CC_ANNOTATION_STATE_LOSS);

@@ -1,15 +1,18 @@
 /* The check `back-to-go` of `kubectl cocoon doctor`. The Go operator v0.3.3 reads a VM's name from its pod. For a new
- * pod it derives a name without our hash, finds no snapshot under it, and boots a fresh guest. */
+ * pod it derives a name without our hash, finds no snapshot under it, and boots a fresh guest. It also rebuilds a pod
+ * whose container has other resources than the spec. */
 #include "doctor/checks.h"
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/guest_size.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 
 struct survey {
     struct kc_doctor *doctor;
     json_t *vm_names; /* by "namespace/name" of each pod that is not terminating */
+    json_t *limits;   /* likewise: the memory limit of its first container */
     json_t *seen;     /* the keys of sets, since a list may start again */
 };
 
@@ -23,9 +26,13 @@ static const char *key_of(const json_t *object, struct cc_arena *arena) {
 static int add_pod(void *ctx, const json_t *pod, struct cc_err *err CC_UNUSED) {
     struct survey *survey = ctx;
     const char *vm_name = cc_json_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_VM_NAME);
+    const json_t *container = json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0);
+    const char *key = key_of(pod, &survey->doctor->app->arena);
 
-    if (!cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
-        cc_json_set_text(survey->vm_names, key_of(pod, &survey->doctor->app->arena), vm_name);
+    if (cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
+        return 0;
+    cc_json_set_text(survey->vm_names, key, vm_name);
+    cc_json_set_text(survey->limits, key, cc_json_text(cc_json_path(container, "resources", "limits", NULL), "memory"));
     return 0;
 }
 
@@ -46,6 +53,17 @@ static const char *guest_without_pod(const struct survey *survey, const struct c
     return may_have_snapshot && !vm_name_of(survey, set, main_pod) ? main_pod : NULL;
 }
 
+static void check_memory(const struct survey *survey, const char *namespace, const char *pod,
+                         const struct cc_vm_options *options) {
+    const char *key = cc_arena_printf(&survey->doctor->app->arena, "%s/%s", namespace, pod);
+    const char *limit = cc_json_text(survey->limits, key);
+
+    if (limit && cc_resource_units(limit) != cc_resource_units(cc_resource_get(&options->resources.limits, "memory")))
+        kc_doctor_add(survey->doctor, KC_CHECK_BACK_TO_GO, KC_FAILED,
+                      "copy the CPU and memory of the pod's container to its set's spec; that keeps the guest",
+                      "pod %s would be rebuilt: its memory limit of %s is not in the spec", key, limit);
+}
+
 static void check_set(const struct survey *survey, const struct cc_cocoonset *set, const char *key) {
     struct cc_arena *arena = &survey->doctor->app->arena;
     const struct cc_object_meta *meta = &set->base.meta;
@@ -62,6 +80,11 @@ static void check_set(const struct survey *survey, const struct cc_cocoonset *se
     else if (cc_text_equal(set->hibernate_policy, "release") && !has_go_name)
         kc_doctor_add(survey->doctor, KC_CHECK_BACK_TO_GO, KC_FAILED, "set its spec.hibernatePolicy to retain",
                       "CocoonSet %s would lose its guest when a suspend releases its pod", key);
+    for (int32_t slot = 0; slot <= set->agent.replicas && slot <= CC_REPLICAS_MAX; slot++)
+        check_memory(survey, meta->namespace, cc_agent_pod_name(meta->name, slot, arena), &set->agent.vm);
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        check_memory(survey, meta->namespace, cc_toolbox_pod_name(meta->name, set->toolboxes[i].name, arena),
+                     &set->toolboxes[i].vm);
 }
 
 static int add_set(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
@@ -85,7 +108,7 @@ static int add_set(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) 
 void kc_doctor_check_back_to_go(struct kc_doctor *doctor) {
     struct cc_kube_selection pods = {.resource = &cc_pod_resource, .namespace = "", .label_selector = CC_KEY_SET_NAME};
     struct cc_kube_selection sets = {.resource = &cc_cocoonset_resource, .namespace = ""};
-    struct survey survey = {doctor, json_object(), json_object()};
+    struct survey survey = {doctor, json_object(), json_object(), json_object()};
     struct cc_err why = {0};
     int failed_before = kc_doctor_count(doctor, KC_FAILED);
 
@@ -97,5 +120,6 @@ void kc_doctor_check_back_to_go(struct kc_doctor *doctor) {
     else if (kc_doctor_count(doctor, KC_FAILED) == failed_before)
         kc_doctor_add(doctor, KC_CHECK_BACK_TO_GO, KC_OK, NULL, "every guest has a pod that the Go operator keeps");
     json_decref(survey.vm_names);
+    json_decref(survey.limits);
     json_decref(survey.seen);
 }

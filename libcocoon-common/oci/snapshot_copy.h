@@ -10,6 +10,12 @@ CC_YIELDS CC_MUST_USE int cc_snapshot_read_manifest(const struct cc_registry *re
                                                     const char *reference, struct cc_manifest **ret,
                                                     char ret_digest[CC_DIGEST_BYTES], struct cc_err *err);
 
+struct cc_snapshot_config;
+/* *ret lives in the manifest's arena. That of an encrypted snapshot says nothing about the guest. PROTOCOL: damaged. */
+CC_YIELDS CC_MUST_USE int cc_snapshot_read_config(const struct cc_registry *registry, const char *repository,
+                                                  struct cc_manifest *manifest, struct cc_snapshot_config *ret,
+                                                  struct cc_err *err);
+
 struct cc_snapshot_facts {
     const char *hypervisor; /* in the manifest's arena; "" = not recorded */
     struct cc_wall created; /* of the save, else of the push, by its node's clock; not set when not recorded */

@@ -4,6 +4,7 @@
 
 #include "base/quantity.h"
 #include "base/text.h"
+#include "meta/guest_size.h"
 
 #define MEMORY_MIN_BYTES (INT64_C(512) << 20)
 #define STORAGE_MIN_BYTES (INT64_C(10) << 30)
@@ -78,7 +79,22 @@ const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena) 
         return vk_size_flag(cc_resource_get(&container->resources.requests, "memory"), arena);
     if (read_quantity(&container->resources.limits, "memory", &quantity))
         return vk_size_flag(cc_resource_get(&container->resources.limits, "memory"), arena);
-    return "";
+    int64_t counted = cc_guest_size_of_pod(pod).memory_bytes;
+
+    return counted > 0 ? cc_arena_printf(arena, "%lld", (long long)counted) : "";
+}
+
+int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (!source || !cc_pod_is_too_small(pod, source->memory_bytes))
+        return 0;
+    const char *size = cc_quantity_format_bytes(source->memory_bytes, &arena);
+
+    return cc_err_set(
+        err, CC_INVALID,
+        "a clone of snapshot %s has %s of memory, and the pod has less; set resources.limits.memory to %s",
+        source->name, size, size);
 }
 
 const char *vk_size_flag(const char *text, struct cc_arena *arena) {

@@ -9,6 +9,9 @@
 void vk_cpu_policy_of(const struct cc_pod *pod, struct vk_cpu_policy *ret);
 int64_t vk_cpus_of(const struct cc_pod *pod);                                    /* 0 = flag absent */
 const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena); /* "" = absent */
+/* INVALID, with the remedy, if cc_pod_is_too_small for a new clone of `source`, which may be NULL. */
+CC_MUST_USE int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source,
+                                    struct cc_err *err);
 /* Size text to flag text: trimmed; "" = absent; a quantity > 0 becomes plain bytes (rounded up), anything else
  * unchanged. */
 const char *vk_size_flag(const char *text, struct cc_arena *arena);

@@ -47,6 +47,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, create, patch, delete]
+# A guest without resources gets the namespace's default memory, if there is one.
+- apiGroups: [""]
+  resources: [limitranges]
+  verbs: [list]
 # The UID of kube-system identifies this cluster as the owner of snapshots.
 - apiGroups: [""]
   resources: [namespaces]

@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/act/pod_size.h"
 #include "cocoonset/act/pod_sync.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/late_writes.h"
@@ -202,8 +203,14 @@ CC_YIELDS static int prepare(void *arg, struct cc_err *err CC_UNUSED) {
         job->failure.code = choose_source(job, &job->failure);
     else if (op_reclaim_state(&pass->record, job->vm_name) == OP_VM_DISCARD)
         op_pass_record(pass, job->vm_name, OP_VM_ON_TAG_GONE);
-    if (job->is_prepared && is_managed)
+    if (!job->is_prepared || !is_managed)
+        return 0;
+    job->failure.code = op_pod_size_apply(pass, item->toolbox, job->snapshot, job->pod, &job->failure);
+    job->is_prepared = job->failure.code == 0;
+    if (job->is_prepared)
         mark(job);
+    else
+        job->snapshot = NULL; /* its stage in the record has not changed */
     return 0;
 }
 
@@ -288,6 +295,9 @@ CC_YIELDS static int post(void *arg, struct cc_err *err) {
         return 0;
     }
     int rc = existing ? CC_EXISTS : create(job, &ref, err);
+    /* Admission may add containers or resources that exceed the pod's spec.resources. */
+    if (rc == CC_INVALID && cc_pod_move_size_to_container(job->pod))
+        rc = create(job, &ref, err);
     if (rc == 0) {
         job->item->is_created = true;
         cc_log_info("pod created", CC_KV("pod", ref.name),

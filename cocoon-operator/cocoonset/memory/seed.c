@@ -13,6 +13,7 @@
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "store/copies.h"
+#include "store/sizes.h"
 
 void op_seeds_done(struct op_seeds *seeds) {
     op_snapshot_unref_p(&seeds->snapshot);
@@ -137,6 +138,14 @@ void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed) {
     pass->fence.source = cc_arena_strdup(&pass->arena, seed->member->vm_name);
 }
 
+int op_seed_size(struct op_pass *pass, const struct op_seed *seed, bool is_fork, const struct op_stored *stored,
+                 struct cc_guest_size *ret, struct cc_err *err) {
+    if (is_fork || !cc_text_equal(seed->member->pod_name, seed->pod_name))
+        return op_stored_size(op_pass_registry(pass), seed->member->vm_name, stored, ret, err);
+    *ret = cc_guest_size_parse(op_stored_annotation(stored, CC_ANNOTATION_GUEST_SIZE));
+    return 0;
+}
+
 /* A rollback outranks every write that may still arrive: an earlier rollback's, and the saves of a pod that is gone,
  * which may be the one after the last recorded. A checkpoint gives way to such a save, which is newer. */
 static struct cc_epoch replaced_epoch(struct op_pass *pass, const char *pod_name, const struct op_offer *offer) {
@@ -171,6 +180,13 @@ CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnap
     const char *refusal = op_stored_refusal(&stored, &user, &pass->arena);
     if (refusal)
         return cc_snapshot_unusable(err, cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", source, tag, refusal));
+    struct cc_guest_size size;
+    rc = op_seed_size(pass, seed, offer->kind == OP_OFFER_FORK, &stored, &size, err);
+    if (rc != 0)
+        return rc;
+    if (size.is_counted)
+        cc_strmap_set(&stored.manifest->annotations, &stored.manifest->arena, CC_ANNOTATION_GUEST_SIZE,
+                      cc_guest_size_encode(size, &pass->arena));
     op_pass_record(pass, seed->vm_name, OP_VM_ON_DISCARD_CANCELLED);
     op_pass_record(pass, seed->vm_name, OP_VM_ON_POD_GONE);
     rc = op_pass_store(pass, err);

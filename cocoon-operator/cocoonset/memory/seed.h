@@ -6,6 +6,7 @@
 #include "api/cocoonsnapshot.h"
 #include "cocoonset/pass/pass.h"
 #include "guest/source.h"
+#include "store/copies.h"
 
 /* Strings are borrowed from the snapshot, or valid until the reconcile ends. */
 struct op_seed {
@@ -32,6 +33,10 @@ const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *s
 /* Lets op_pass_registry read the member's repository, until the next call. Its name was checked before it entered the
  * snapshot's status, which users cannot write. */
 void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed);
+/* The size for which the seed's guest is counted. stored: its manifest. A guest that returns to its own earlier state
+ * is counted only if it was then. Errors as in store/sizes.h. */
+CC_YIELDS CC_MUST_USE int op_seed_size(struct op_pass *pass, const struct op_seed *seed, bool is_fork,
+                                       const struct op_stored *stored, struct cc_guest_size *ret, struct cc_err *err);
 /* Records the VM, then overwrites its tag. The caller has made sure that the guest does not run, and that what the tag
  * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,

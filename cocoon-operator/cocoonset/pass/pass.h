@@ -12,6 +12,7 @@
 #include "meta/snapshot_owner.h"
 #include "plan/view.h"
 #include "pods/progress.h"
+#include "pods/resource_rules.h"
 #include "pods/vm_locks.h"
 #include "retention/record.h"
 #include "store/fence.h"
@@ -53,6 +54,7 @@ struct op_cocoonset {
     struct op_slots copies, conversions;
     struct op_notes notes;
     struct op_progress progress;
+    enum op_pod_resources pod_resources;
     bool cannot_pin; /* the registry deletes no tags or no manifests, so pins would pile up */
     /* Its keys: UIDs of sets that the watch has shown with the finalizer of `--cascade=orphan`. The garbage collector
      * may remove that finalizer before a reconcile reads the set. This memory only ever prevents a deletion. */
@@ -76,8 +78,9 @@ struct op_pass {
     struct cc_object_list snapshots;    /* of the set; see snapshots.h */
     struct cc_object_list hibernations; /* of the namespace, once they are needed */
     bool hibernations_listed;
-    struct cc_object_list retired;    /* replaced versions */
-    struct cc_strlist postponed_pods; /* not to be created yet: their guests may resume from a checkpoint */
+    struct op_limit_ranges limit_ranges; /* likewise */
+    struct cc_object_list retired;       /* replaced versions */
+    struct cc_strlist postponed_pods;    /* not to be created yet: their guests may resume from a checkpoint */
 
     /* The set's records, with the changes that are not stored yet. */
     struct cc_reclaim_record record;

@@ -1,6 +1,7 @@
 #include "cocoonset/requests/restore.h"
 
 #include "base/alloc.h"
+#include "base/quantity.h"
 #include "base/text.h"
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
@@ -363,13 +364,31 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
 }
 
 /* What passes this can be kept by the next rollback, even if no node can resume it. */
-CC_YIELDS static int examine(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
+CC_YIELDS static int examine(struct op_pass *pass, const struct op_seed *seed, const char *tag,
+                             struct cc_guest_size *ret, struct cc_err *err) {
+    const char *vm_name = seed->member->vm_name;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_facts facts;
     int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
     if (rc == 0 && !stored.manifest)
         return cc_err_set(err, CC_NOT_FOUND, "the registry does not have it");
-    return rc != 0 ? rc : cc_snapshot_examine(op_pass_registry(pass), vm_name, stored.manifest, &facts, err);
+    if (rc == 0)
+        rc = cc_snapshot_examine(op_pass_registry(pass), vm_name, stored.manifest, &facts, err);
+    return rc != 0 ? rc : op_seed_size(pass, seed, false, &stored, ret, err);
+}
+
+/* A rollback keeps the pod, whose resources cannot change. */
+static void check_size(struct op_pass *pass, const char *pod_name, struct cc_guest_size size, struct op_seeds *seeds) {
+    const struct op_owned_pod *owned = op_pods_find(&pass->pods, pod_name);
+    if (!owned || !cc_pod_is_too_small(owned->pod, size.memory_bytes))
+        return;
+    seeds->reason = "SizeMismatch";
+    seeds->message = cc_arena_printf(&pass->arena,
+                                     "CocoonSnapshot %s cannot be used: its guest has %s of memory, and pod %s has "
+                                     "less; fork the snapshot, or raise "
+                                     "the memory in the spec, which discards the running guest",
+                                     seeds->snapshot->base.meta.name,
+                                     cc_quantity_format_bytes(size.memory_bytes, &pass->arena), pod_name);
 }
 
 /* Before any guest is touched. */
@@ -385,11 +404,14 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
     for (size_t i = 0; i < seeds->count && !seeds->message; i++) {
         const char *vm_name = seeds->items[i].member->vm_name, *tag = seeds->snapshot->status.tag;
         op_seed_allow_source(pass, &seeds->items[i]);
-        int rc = examine(pass, vm_name, tag, err);
+        struct cc_guest_size size = {0};
+        int rc = examine(pass, &seeds->items[i], tag, &size, err);
         if (rc != 0 && rc != CC_NOT_FOUND && rc != CC_PROTOCOL && !cc_snapshot_is_unusable(rc, err))
             return rc;
-        if (rc == 0)
+        if (rc == 0) {
+            check_size(pass, seeds->items[i].pod_name, size, seeds);
             continue;
+        }
         if (rc == CC_PROTOCOL && !cc_snapshot_is_unusable(rc, err))
             op_pass_recheck_after(pass, DAMAGE_RECHECK_MS);
         seeds->reason = "SnapshotDamaged";

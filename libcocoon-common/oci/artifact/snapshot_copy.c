@@ -20,8 +20,8 @@ int cc_snapshot_read_manifest(const struct cc_registry *registry, const char *re
 #define CONFIG_BYTES_PER_MS 100
 
 /* A blob's body has no deadline of its own, and a discard or a rollback may be waiting for this small one. */
-CC_YIELDS static int read_config(const struct cc_registry *registry, const char *repository,
-                                 struct cc_manifest *manifest, struct cc_snapshot_config *ret, struct cc_err *err) {
+int cc_snapshot_read_config(const struct cc_registry *registry, const char *repository, struct cc_manifest *manifest,
+                            struct cc_snapshot_config *ret, struct cc_err *err) {
     int64_t bytes = (uint64_t)manifest->config.size <= CC_SNAPSHOT_CONFIG_BYTES_MAX ? manifest->config.size : 0;
     CC_DEADLINE_MS(CC_REGISTRY_CALL_MS + bytes / CONFIG_BYTES_PER_MS);
     return cc_snapshot_fetch_config(registry, repository, &manifest->config, &manifest->arena, ret, err);
@@ -32,7 +32,7 @@ int cc_snapshot_examine(const struct cc_registry *registry, const char *reposito
     struct cc_snapshot_config config = {0};
     int rc = cc_manifest_check_blobs(registry, repository, manifest, err);
     if (rc == 0)
-        rc = read_config(registry, repository, manifest, &config, err);
+        rc = cc_snapshot_read_config(registry, repository, manifest, &config, err);
     if (rc != 0)
         return rc;
     *ret = (struct cc_snapshot_facts){.hypervisor = cc_text_or(config.hypervisor, "")};

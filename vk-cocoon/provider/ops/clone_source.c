@@ -10,6 +10,7 @@
 #include "provider/ops/push_key.h"
 #include "provider/state/access.h"
 #include "provider/publish/pull_events.h"
+#include "runtime/resources.h"
 
 #define REMEMBERED_OWNERS_MAX 1024
 
@@ -276,5 +277,5 @@ int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_sn
     /* The beginning of an id may stand for another snapshot by the time of the clone. */
     *ret_name =
         *ret_record && vk_name_may_be_id(source.local) ? cc_arena_strdup(&op->arena, (*ret_record)->id) : source.local;
-    return rc;
+    return rc != 0 ? rc : vk_clone_size_check(op->pod, *ret_record, err);
 }

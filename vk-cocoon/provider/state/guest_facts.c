@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "meta/claim.h"
+#include "meta/guest_size.h"
 #include "provider/state/transition.h"
 
 #define AGENT_ABSENT "absent"
@@ -51,6 +52,12 @@ void vk_guest_facts_patch(const struct vk_entry *entry, json_t *patch) {
 }
 
 void vk_guest_facts_export(const struct vk_entry *entry, struct cc_strmap *annotations, struct cc_arena *arena) {
+    struct cc_guest_size size = cc_guest_size_parse(vk_entry_annotation(entry, CC_KEY_GUEST_SIZE));
+
+    if (size.is_counted && entry->vm && entry->vm->memory_bytes > 0)
+        size = cc_guest_size_make(entry->vm->memory_bytes, entry->vm->cpus);
+    if (size.is_counted)
+        cc_strmap_set(annotations, arena, CC_ANNOTATION_GUEST_SIZE, cc_guest_size_encode(size, arena));
     if (vk_guest_lacks_agent(entry))
         cc_strmap_set(annotations, arena, VK_ANNOTATION_NO_AGENT, "true");
 }

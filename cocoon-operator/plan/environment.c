@@ -2,6 +2,7 @@
 
 #include "api/conditions.h"
 #include "base/text.h"
+#include "meta/claim.h"
 #include "meta/env_report.h"
 #include "meta/vm_spec.h"
 
@@ -50,8 +51,9 @@ static struct finding judge(const struct cc_cocoonset *set, const struct op_owne
 
 static struct finding judge_all(const struct cc_cocoonset *set, const struct op_pods *pods, struct cc_arena *arena) {
     struct finding worst = {NOT_RUNNING, "NotRunning", "no agent is running"};
+    size_t sub_agents = cc_env_is_declared(set->agent.env_from, set->agent.env) ? pods->sub_agent_count : 0;
 
-    for (size_t i = 0; i <= pods->sub_agent_count; i++) {
+    for (size_t i = 0; i <= sub_agents; i++) {
         const struct op_owned_pod *owned = i == 0 ? pods->main : pods->sub_agents[i - 1];
         struct finding found = owned ? judge(set, owned, arena) : (struct finding){.verdict = NOT_RUNNING};
 
@@ -71,8 +73,10 @@ void op_environment_put_condition(const struct cc_cocoonset *set, const struct o
                                   struct cc_arena *arena, struct cc_cocoonset_status *status) {
     static const char *const STATUSES[] = {
         [NOT_RUNNING] = "Unknown", [DELIVERED] = "True", [PENDING] = "Unknown", [FAILED] = "False"};
+    /* A fork has no claim that would report on them. */
+    bool inherits_variables = !cc_text_is_empty(set->fork.family) && cc_claim_has_variables(&set->base.meta);
 
-    if (!cc_env_is_declared(set->agent.env_from, set->agent.env)) {
+    if (!inherits_variables && !cc_env_is_declared(set->agent.env_from, set->agent.env)) {
         cc_condition_remove(&status->conditions, &status->condition_count, arena, OP_CONDITION_ENVIRONMENT);
         return;
     }

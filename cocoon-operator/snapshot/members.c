@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/fork.h"
 #include "meta/pod_metadata.h"
 #include "meta/reclaim_index.h"
 #include "meta/records.h"
@@ -13,6 +14,8 @@
 #include "store/copies.h"
 
 #define REASON_UNSUPPORTED "Unsupported"
+/* A larger one is left out, since the status also has the spec and must fit into the API server's store. */
+#define FORK_TEMPLATE_BYTES_MAX ((size_t)384 * 1024)
 
 /* The strings are copied. A guest that cannot be saved fails the whole snapshot. */
 static void add(struct op_snapshot_reconcile *reconcile, struct cc_snapshot_member member, const struct cc_pod *pod) {
@@ -64,6 +67,27 @@ CC_YIELDS static int read_set(struct op_snapshot_reconcile *reconcile, const cha
     return 0;
 }
 
+/* After read_set, once the members are chosen. set may be NULL. */
+CC_YIELDS static int derive_fork(struct op_snapshot_reconcile *reconcile, const struct cc_object *set,
+                                 struct cc_err *err) {
+    json_t *claim cc_cleanup(cc_json_decref_p) = NULL;
+    if (!set || !json_is_object(reconcile->set_spec) || reconcile->status.member_count == 0)
+        return 0;
+    struct cc_kube_ref ref = {&cc_cocoonclaim_resource, set->meta.namespace, cc_limited_claim_of(&set->meta), NULL};
+    int rc = ref.name ? cc_kube_get(reconcile->options->kube, &ref, &claim, err) : 0;
+    if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
+    struct cc_fork_source source = {.snapshot = &reconcile->status,
+                                    .snapshot_name = reconcile->first->base.meta.name,
+                                    .spec = reconcile->set_spec,
+                                    .set = &set->meta,
+                                    .claim = claim};
+    reconcile->fork_template = cc_fork_template(&source, cc_now_wall());
+    if (json_dumpb(reconcile->fork_template, NULL, 0, JSON_COMPACT) > FORK_TEMPLATE_BYTES_MAX)
+        cc_json_decref_p(&reconcile->fork_template);
+    return 0;
+}
+
 CC_YIELDS static int resolve_pod(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
     const struct cc_pod *pod = NULL;
     struct cc_object *set = NULL;
@@ -80,6 +104,7 @@ CC_YIELDS static int resolve_pod(struct op_snapshot_reconcile *reconcile, struct
         reserve(reconcile, 1);
         add(reconcile, member, pod);
         reconcile->status.set_name = cc_arena_strdup(&reconcile->arena, set_name);
+        rc = derive_fork(reconcile, set, err);
     }
     cc_object_unref(set);
     cc_pod_unref(pod);
@@ -141,6 +166,8 @@ CC_YIELDS static int resolve_set(struct op_snapshot_reconcile *reconcile, struct
     else if (rc == 0)
         add_slots(reconcile, cc_cocoonset_of(set));
     reconcile->status.set_name = reconcile->first->source_name;
+    if (rc == 0)
+        rc = derive_fork(reconcile, set, err);
     cc_object_unref(set);
     return rc;
 }
@@ -191,6 +218,8 @@ CC_YIELDS static int resolve_restored(struct op_snapshot_reconcile *reconcile, s
                              "annotation " CC_KEY_SNAPSHOT_CAPTURED " is malformed or names VMs of another namespace; "
                              "restore the snapshot to its own namespace, or create it without the annotation");
     int rc = is_valid && *captured->set_name ? read_set(reconcile, captured->set_name, &set, err) : 0;
+    if (rc == 0)
+        rc = derive_fork(reconcile, set, err);
     cc_object_unref(set);
     return rc;
 }

@@ -30,6 +30,7 @@ void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_
 
 void op_snapshot_end(struct op_snapshot_reconcile *reconcile) {
     json_decref(reconcile->set_spec);
+    json_decref(reconcile->fork_template);
     cc_object_unref(&reconcile->snapshot->base);
     cc_object_unref(&reconcile->first->base);
     cc_arena_done(&reconcile->arena);
@@ -87,6 +88,8 @@ int op_snapshot_write(struct op_snapshot_reconcile *reconcile, struct cc_err *er
                   "status", changes);
     if (reconcile->set_spec && reconcile->had_claim_variables)
         cc_json_set_bool(changes, "hadClaimVariables", true);
+    if (reconcile->set_spec && reconcile->fork_template)
+        cc_json_set_new(changes, "forkTemplate", cc_take(reconcile->fork_template));
     if (reconcile->set_spec)
         cc_json_set_new(changes, "setSpec", cc_take(reconcile->set_spec));
     int rc = json_object_size(changes) > 0 ? send(reconcile, "status", patch, err) : 0;

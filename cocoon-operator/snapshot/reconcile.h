@@ -18,6 +18,7 @@ struct op_snapshot_reconcile {
     struct cc_cocoonsnapshot_status status;   /* with this reconcile's changes; its members may be changed */
     json_t *set_spec;                         /* for status.setSpec in the next write; NULL = leave it */
     bool had_claim_variables;                 /* written with it */
+    json_t *fork_template;                    /* likewise; may be NULL */
     int64_t requeue_after_ms;
     struct cc_mono began;
     struct cc_mono quiet_at; /* until then an abandoned write may still reach a tag; 0 = there was none */

@@ -1,6 +1,7 @@
 /* `kubectl cocoon fork SNAPSHOT NEWSET...`: creates sets with spec.fromSnapshot. */
 #include "commands/commands.h"
 
+#include "aio/fiber.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/apply.h"
@@ -8,49 +9,22 @@
 #include "cluster/named_snapshot.h"
 #include "cluster/restore_progress.h"
 #include "commands/fork_spec.h"
+#include "commands/fork_template.h"
+#include "view/output.h"
+
+#define CHECK_WAIT_MS 5000 /* for the operator's checks of all new sets */
+#define CHECK_POLL_MS 100
 
 struct origin {
     struct kc_named_snapshot snapshot;
-    json_t *spec; /* of the snapshot's set */
+    json_t *template;
+    json_t *created; /* an array of the new sets' names */
 };
 
 static void origin_done(struct origin *origin) {
     kc_named_snapshot_done(&origin->snapshot);
-    json_decref(origin->spec);
-}
-
-/* New reference, or NULL when it is no spec of a set. */
-static json_t *usable_spec(json_t *spec) {
-    return json_is_object(cc_json_member(spec, "agent")) ? json_incref(spec) : NULL;
-}
-
-CC_YIELDS static int find_spec(struct kc_app *app, struct origin *origin, struct cc_err *err) {
-    const struct cc_cocoonsnapshot *snapshot = origin->snapshot.object;
-    const char *name = snapshot->base.meta.name, *set_name = snapshot->status.set_name;
-    struct cc_kube_ref ref = kc_ref(app, &cc_cocoonset_resource, set_name);
-    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
-    bool has_set = cc_name_is_dns1123_subdomain(set_name);
-
-    if (snapshot->status.member_count == 0)
-        return cc_err_set(err, CC_UNAVAILABLE,
-                          "cannot fork CocoonSnapshot %s: its capture has not begun (%s); wait for it with "
-                          "`kubectl wait --for=condition=Ready -n %s cocoonsnapshot/%s`",
-                          name, cc_text_or(cc_cocoonsnapshot_message(snapshot), "waiting for the operator"),
-                          app->namespace, name);
-    origin->spec = usable_spec(cc_json_path(origin->snapshot.json, "status", "setSpec", NULL));
-    if (origin->spec)
-        return 0;
-    int rc = has_set ? cc_kube_get(&app->kube, &ref, &set, err) : 0;
-    if (rc != 0 && rc != CC_NOT_FOUND)
-        return rc;
-    origin->spec = usable_spec(cc_json_member(set, "spec"));
-    if (origin->spec)
-        return 0;
-    return cc_err_set(
-        err, CC_NOT_FOUND,
-        "cannot fork CocoonSnapshot %s: it has no status.setSpec, and %s; write a CocoonSet with "
-        "spec.fromSnapshot: %s and the image, os and backend of the snapshot's status.members",
-        name, has_set ? cc_arena_printf(&app->arena, "CocoonSet %s is gone", set_name) : "its pod had no set", name);
+    json_decref(origin->template);
+    json_decref(origin->created);
 }
 
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
@@ -77,9 +51,11 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     const struct origin *origin = (const struct origin *)change->ctx;
     struct cc_kube_ref ref = kc_ref(app, &cc_cocoonset_resource, change->name);
     json_t *object cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s, s:s, s:{s:s}, s:o}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
-                  "metadata", "name", change->name, "spec",
-                  kc_fork_spec(origin->spec, origin->snapshot.object, change->name, app->arguments.node));
+        json_pack("{s:s, s:s, s:{s:s, s:O*}, s:o}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
+                  "metadata", "name", change->name, "annotations",
+                  cc_json_path(origin->template, "metadata", "annotations", NULL), "spec",
+                  kc_fork_spec(cc_json_member(origin->template, "spec"), origin->snapshot.object, change->name,
+                               app->arguments.node));
     int rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
 
     if (rc == CC_EXISTS)
@@ -93,21 +69,64 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
             "the API server dropped spec.fromSnapshot of CocoonSet %s, because the CRD is older than this "
             "plugin; delete that set, which boots new guests, and run `kubectl cocoon doctor`",
             change->name);
+    if (rc == 0 && !app->arguments.dry_run)
+        cc_json_append_new(origin->created, json_string(change->name));
     change->result = cc_arena_printf(&app->arena, "%s from %s", app->arguments.wait ? "started" : "created",
                                      app->arguments.names[0]);
     return rc;
 }
 
+/* "" = none. In the arena. */
+CC_YIELDS static const char *await_warning(struct kc_app *app, const char *name, struct cc_mono until) {
+    struct cc_kube_ref ref = kc_ref(app, &cc_cocoonset_resource, name);
+
+    do {
+        json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+
+        if (cc_kube_get(&app->kube, &ref, &set, &(struct cc_err){0}) != 0)
+            break;
+        if (cc_json_path(set, "status", "fork", NULL))
+            return cc_json_text_dup(cc_json_path(set, "status", "fork", NULL), "warning", &app->arena);
+        if (cc_text_equal(cc_json_text(cc_json_path(set, "status", "fromSnapshot", NULL), "phase"),
+                          CC_RESTORE_COMPLETED))
+            return cc_arena_printf(&app->arena,
+                                   "CocoonSet %s may be outside the NetworkPolicies and the time limit of its source, "
+                                   "because the operator or its CRDs are older than 0.5.0; upgrade them",
+                                   name);
+    } while (cc_mono_is_before(cc_now_mono(), until) && cc_sleep_ms(CHECK_POLL_MS, NULL) == 0);
+    return cc_arena_printf(&app->arena,
+                           "the operator has not yet confirmed that CocoonSet %s has the NetworkPolicies of its "
+                           "source; see its status.fork later",
+                           name);
+}
+
+CC_YIELDS static void print_warnings(struct kc_app *app, const json_t *names) {
+    struct cc_mono until = cc_mono_add_ms(cc_now_mono(), CHECK_WAIT_MS);
+
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *warning = await_warning(app, json_string_value(json_array_get(names, i)), until);
+
+        if (!*warning)
+            continue;
+        fputs("Warning: ", app->progress);
+        kc_print_inline(app->progress, warning);
+        fputc('\n', app->progress);
+    }
+}
+
 int kc_fork(struct kc_app *app, struct cc_err *err) {
     const struct kc_arguments *arguments = &app->arguments;
-    struct origin origin cc_cleanup(origin_done) = {0};
+    struct origin origin cc_cleanup(origin_done) = {.created = json_array()};
     const struct kc_change_kind kind = {
         .resource = &cc_cocoonset_resource, .type = KC_SET_TYPE, .write = create, .probe = probe, .ctx = &origin};
     int rc = kc_named_snapshot_get(app, arguments->names[0], &origin.snapshot, err);
 
     if (rc == 0)
-        rc = find_spec(app, &origin, err);
+        rc = kc_fork_template(app, &origin.snapshot, &origin.template, err);
     if (rc == 0 && arguments->node)
         rc = kc_check_node(app, arguments->node, err);
-    return rc != 0 ? rc : kc_apply(app, &kind, arguments->names + 1, (size_t)arguments->name_count - 1, err);
+    if (rc == 0)
+        rc = kc_apply(app, &kind, arguments->names + 1, (size_t)arguments->name_count - 1, err);
+    print_warnings(app, origin.created);
+    return rc;
 }

@@ -54,15 +54,10 @@ static bool becomes_main(const struct cc_cocoonsnapshot_status *status, const ch
             cc_text_equal(status->members[0].pod_name, cc_agent_pod_name(name, 0, &arena)));
 }
 
-json_t *kc_fork_spec(const json_t *source_spec, const struct cc_cocoonsnapshot *snapshot, const char *name,
+json_t *kc_fork_spec(const json_t *template_spec, const struct cc_cocoonsnapshot *snapshot, const char *name,
                      const char *node) {
-    json_t *spec = json_deep_copy(source_spec);
+    json_t *spec = json_deep_copy(template_spec);
 
-    json_object_del(spec, "suspend");
-    json_object_del(spec, "nodeName");
-    json_object_del(spec, "restore");
-    json_object_del(spec, "lifecycle"); /* its time may have passed, and would end the fork at once */
-    cc_json_set_text(spec, "fromSnapshot", snapshot->base.meta.name);
     cc_json_set_text_nonempty(spec, "nodeName", node);
     if (becomes_main(&snapshot->status, name))
         make_main(spec, snapshot->status.set_name, &snapshot->status.members[0]);

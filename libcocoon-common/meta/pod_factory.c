@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/built_from.h"
 #include "meta/claim.h"
+#include "meta/fork.h"
 #include "meta/keys.h"
 #include "meta/pod_metadata.h"
 #include "meta/pod_network.h"
@@ -34,6 +35,7 @@ static json_t *build_labels(const struct cc_cocoonset *set, enum cc_role role, c
     cc_json_set_text(labels, CC_KEY_ROLE, cc_role_name(role));
     cc_json_set_text(labels, CC_KEY_SLOT, slot);
     cc_json_set_text(labels, CC_KEY_APP_NAME, set->base.meta.name);
+    cc_json_set_text(labels, CC_KEY_FAMILY, cc_family_of(set));
     return labels;
 }
 

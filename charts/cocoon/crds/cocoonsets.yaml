@@ -157,6 +157,26 @@ spec:
                 minLength: 1
                 maxLength: 253
                 pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+              fork:
+                description: >-
+                  What a fork keeps of its source, from the status.forkTemplate of its CocoonSnapshot. Immutable once set.
+                type: object
+                required:
+                - family
+                properties:
+                  family:
+                    description: >-
+                      The value of the pods' label cocoonset.cocoonstack.io/family, which is otherwise the set's name.
+                    type: string
+                    maxLength: 63
+                    pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+                  deadline:
+                    description: >-
+                      When the maxClaimDuration of the source ends, in UTC. The set is deleted then, whatever
+                      spec.lifecycle says.
+                    type: string
+                    format: date-time
+                    pattern: '^2[0-9]{3}-[0-9-]{5}T[0-9:]{8}Z$'
               restore:
                 description: >-
                   Rolls the set back to a CocoonSnapshot, once for each request. The state that this replaces is kept as
@@ -1071,6 +1091,8 @@ spec:
               message: 'hibernatePolicy=release requires agent.replicas=0 and no toolboxes'
             - rule: '!has(oldSelf.snapshotCompatibilityClass) || (has(self.snapshotCompatibilityClass) && self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)'
               message: snapshotCompatibilityClass is immutable once set
+            - rule: '!has(oldSelf.fork) || (has(self.fork) && self.fork == oldSelf.fork)'
+              message: fork is immutable once set
           status:
             description: >-
               The observed state, written by the operator.
@@ -1366,6 +1388,15 @@ spec:
                     type: array
                     items:
                       type: string
+              fork:
+                description: >-
+                  Present once the operator has compared the NetworkPolicies of a new fork with those of its source.
+                type: object
+                properties:
+                  warning:
+                    description: >-
+                      Names the policies that then selected the source and not the fork. Empty if there were none.
+                    type: string
               expiry:
                 description: >-
                   What the operator does at a shutdownTime with policy Delete that release 0.2.0 would have ignored.

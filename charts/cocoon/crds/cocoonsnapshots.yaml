@@ -149,9 +149,15 @@ spec:
               hadClaimVariables:
                 description: True if that set had a claim with env or envFrom, whose values may be in the snapshot.
                 type: boolean
+              forkTemplate:
+                description: >-
+                  The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables, domain
+                  list and time limit of its source.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               setSpec:
                 description: >-
-                  The spec of that set, from which kubectl cocoon fork makes a new one.
+                  The spec of that set.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               members:

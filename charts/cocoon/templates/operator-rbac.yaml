@@ -51,6 +51,10 @@ rules:
 - apiGroups: [""]
   resources: [limitranges]
   verbs: [list]
+# Warns of a fork that is outside a policy of its source.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list]
 # The UID of kube-system identifies this cluster as the owner of snapshots.
 - apiGroups: [""]
   resources: [namespaces]

@@ -8,6 +8,7 @@
 #include "guest/reclaim.h"
 #include "meta/built_from.h"
 #include "meta/claim.h"
+#include "meta/fork.h"
 #include "meta/idle.h"
 #include "meta/move.h"
 #include "meta/pod_metadata.h"
@@ -89,6 +90,7 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
     if (op_is_in_spec(pass->set, owned, &toolbox)) {
         add_record(pass, owned, toolbox, metadata);
         cc_pod_network_metadata(pass->set, toolbox, meta, metadata);
+        cc_pod_metadata_put(metadata, meta, "labels", CC_KEY_FAMILY, cc_family_of(pass->set));
     }
     if (owned == pass->pods.main)
         cc_pool_pod_label(&pass->set->base.meta, meta, metadata);

@@ -156,14 +156,13 @@ CC_YIELDS static int store(struct op_pass *pass, const struct decision *decision
 }
 
 /* Only the version that was read: its user may have moved the time since. */
-CC_YIELDS static int delete_set(struct op_pass *pass, struct cc_err *err) {
+CC_YIELDS static int delete_set(struct op_pass *pass, const char *field, struct cc_err *err) {
     const struct cc_object_meta *meta = &pass->set->base.meta;
     int rc = cc_kube_delete(pass->controller->options.kube,
                             &(struct cc_kube_ref){&cc_cocoonset_resource, meta->namespace, meta->name, NULL},
                             &(struct cc_kube_delete_options){meta->uid, -1, meta->resource_version}, err);
     if (rc == 0)
-        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_EXPIRED,
-                      "spec.lifecycle.shutdownTime has passed: the set is deleted");
+        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_EXPIRED, "%s has passed: the set is deleted", field);
     return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "delete the expired set");
 }
 
@@ -200,8 +199,11 @@ int op_step_delete_expired(struct op_pass *pass, bool *ret_ends, struct cc_err *
     *ret_ends = op_pass_is_overtaken(pass);
     if (rc != 0 || *ret_ends)
         return rc;
+    *ret_ends = cc_wall_is_set(pass->set->fork.deadline) && !is_ahead(pass, pass->set->fork.deadline, 0);
+    if (*ret_ends)
+        return delete_set(pass, "spec.fork.deadline", err);
     *ret_ends = op_expiry_deletes(pass->set) && has_expired(pass);
-    return *ret_ends ? delete_set(pass, err) : 0;
+    return *ret_ends ? delete_set(pass, "spec.lifecycle.shutdownTime", err) : 0;
 }
 
 int op_step_idle(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {

@@ -10,6 +10,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
+#include "cocoonset/requests/fork_policies.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
 #include "oci/reference.h"
@@ -132,6 +133,9 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     if (seeds.message)
         return advance(pass, progress, has_begun ? CC_RESTORE_FAILED : CC_RESTORE_PENDING, seeds.reason, seeds.message,
                        err);
+    rc = has_begun ? 0 : op_fork_check_policies(pass, &seeds, err);
+    if (rc != 0)
+        return rc;
     rc = advance(pass, progress, CC_RESTORE_REPLACING, "Copying", "the snapshot is being copied", err);
     for (size_t i = 0; i < seeds.count && rc == 0; i++) {
         rc = seed_if_new(pass, &seeds, &seeds.items[i], err);

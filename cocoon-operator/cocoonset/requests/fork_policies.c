@@ -1,0 +1,125 @@
+#include "cocoonset/requests/fork_policies.h"
+
+#include <string.h>
+
+#include "base/json.h"
+#include "base/text.h"
+#include "cocoonset/pass/status_writes.h"
+#include "meta/claim.h"
+#include "meta/fork.h"
+#include "meta/keys.h"
+#include "meta/pod_factory.h"
+#include "policy/network_policy.h"
+
+struct labels {
+    struct cc_strmap source, fork;
+};
+struct survey {
+    struct cc_arena *arena;
+    struct labels *pods; /* for each seed */
+    size_t count;
+    struct cc_strlist left; /* names of policies; one more than are named at most */
+};
+
+/* The labels that the set gives to its pod of that name. False if the spec has no such pod. */
+static bool labels_in_set(const struct cc_cocoonset *set, const char *pod_name, struct cc_arena *arena,
+                          struct cc_strmap *ret) {
+    const char *prefix = cc_arena_printf(arena, "%s-", set->base.meta.name);
+    json_t *pod cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_err ignored = {0};
+    int32_t slot;
+
+    if (!cc_text_starts_with(pod_name, prefix))
+        return false;
+    const char *suffix = pod_name + strlen(prefix);
+    int rc = cc_parse_int32(suffix, 0, CC_REPLICAS_MAX, &slot) ? cc_build_agent_pod(set, slot, NULL, &pod, &ignored)
+                                                               : CC_NOT_FOUND;
+
+    for (size_t i = 0; i < set->toolbox_count && rc != 0; i++)
+        if (cc_text_equal(set->toolboxes[i].name, suffix))
+            rc = cc_build_toolbox_pod(set, &set->toolboxes[i], false, &pod, &ignored);
+    cc_json_strmap(cc_json_path(pod, "metadata", "labels", NULL), arena, ret);
+    return rc == 0;
+}
+
+/* The source's are those of its pod, else those of its set. If both are gone, only its name is known to differ. */
+static struct labels labels_of(struct op_pass *pass, const char *source_set, const struct op_seed *seed) {
+    const struct op_cocoonset_options *options = &pass->controller->options;
+    const struct cc_object *pod = cc_cache_get(options->pods, op_pass_namespace(pass), seed->member->pod_name);
+    const struct cc_object *set = cc_cache_get(options->sets, op_pass_namespace(pass), source_set);
+    struct cc_arena *arena = &pass->arena;
+    struct labels labels = {0};
+
+    labels_in_set(pass->set, seed->pod_name, arena, &labels.fork);
+    if (pod) {
+        cc_strmap_copy(&labels.source, arena, &pod->meta.labels);
+    } else if (!set || !labels_in_set(cc_cocoonset_of(set), seed->member->pod_name, arena, &labels.source)) {
+        cc_strmap_copy(&labels.source, arena, &labels.fork);
+        cc_strmap_set(&labels.source, arena, CC_KEY_SET_NAME, source_set);
+        cc_strmap_set(&labels.source, arena, CC_KEY_APP_NAME, source_set);
+        cc_strmap_set(&labels.source, arena, CC_KEY_FAMILY, cc_text_or(pass->set->fork.family, source_set));
+    }
+    cc_object_unref(set);
+    cc_object_unref(pod);
+    return labels;
+}
+
+static int add_policy(void *ctx, const json_t *policy, struct cc_err *err CC_UNUSED) {
+    struct survey *survey = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_selector selector = {0};
+
+    cc_ignore(cc_selector_decode(cc_json_path(policy, "spec", "podSelector", NULL), &arena, &selector, NULL),
+              "nodes apply such a policy to every pod");
+    for (size_t i = 0; i < survey->count && survey->left.count <= OP_FORK_POLICIES_NAMED_MAX; i++)
+        if (cc_selector_matches(&selector, &survey->pods[i].source) &&
+            !cc_selector_matches(&selector, &survey->pods[i].fork))
+            cc_strlist_add_unique(&survey->left, survey->arena,
+                                  cc_json_text_dup(cc_json_member(policy, "metadata"), "name", survey->arena));
+    return 0;
+}
+
+/* NULL if no policy is left. */
+static const char *describe(struct op_pass *pass, const struct cc_strlist *left, bool is_fork) {
+    if (left->count == 0)
+        return NULL;
+    const char *names = left->items[0];
+
+    for (size_t i = 1; i < left->count; i++)
+        names = cc_arena_printf(&pass->arena, "%s, %s", names,
+                                i < OP_FORK_POLICIES_NAMED_MAX ? left->items[i] : "and more");
+    const char *remedy =
+        is_fork ? cc_arena_printf(&pass->arena, "select on the label " CC_KEY_FAMILY "=%s, which forks inherit",
+                                  pass->set->fork.family)
+                : "spec.fromSnapshot alone inherits no label, so add the labels to spec.podMetadata or use `kubectl "
+                  "cocoon fork`";
+
+    return cc_arena_printf(&pass->arena, "CocoonSet %s is outside NetworkPolicies that select its source: %s; %s",
+                           op_pass_set_name(pass), names, remedy);
+}
+
+int op_fork_check_policies(struct op_pass *pass, const struct op_seeds *seeds, struct cc_err *err) {
+    const struct cc_kube_selection policies = {.resource = &cc_network_policy_resource,
+                                               .namespace = op_pass_namespace(pass)};
+    bool is_fork = !cc_text_is_empty(pass->set->fork.family);
+
+    if (!is_fork && cc_is_pooled(&pass->set->base.meta))
+        return 0;
+    struct survey survey = {.arena = &pass->arena,
+                            .pods = CC_ARENA_ARRAY(&pass->arena, struct labels, seeds->count),
+                            .count = seeds->count};
+
+    for (size_t i = 0; i < seeds->count; i++)
+        survey.pods[i] = labels_of(pass, seeds->snapshot->status.set_name, &seeds->items[i]);
+    int rc = cc_kube_list(pass->controller->options.kube, &policies, add_policy, NULL, &survey, NULL, err);
+    const char *warning = describe(pass, &survey.left, is_fork);
+
+    if (rc != 0 && err->status == 403)
+        warning = "the NetworkPolicies of the source were not checked; give the operator the right to list them";
+    else if (rc != 0 && rc != CC_NOT_FOUND)
+        return rc;
+    if (warning)
+        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POLICY_NOT_INHERITED, "%s", warning);
+    return is_fork ? op_pass_write_fields(pass, json_pack("{s:{s:s}}", "fork", "warning", cc_text_or(warning, "")), err)
+                   : 0;
+}

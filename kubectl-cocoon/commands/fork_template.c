@@ -1,0 +1,82 @@
+#include "commands/fork_template.h"
+
+#include "aio/fiber.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cluster/cluster.h"
+#include "meta/fork.h"
+
+static bool is_set_spec(const json_t *spec) {
+    return json_is_object(cc_json_member(spec, "agent"));
+}
+
+/* *ret stays NULL if there is no such object. name may be NULL. */
+CC_YIELDS static int get_if_present(struct kc_app *app, const struct cc_kube_resource *resource, const char *name,
+                                    json_t **ret, struct cc_err *err) {
+    struct cc_kube_ref ref = kc_ref(app, resource, name);
+    int rc = name && cc_name_is_dns1123_subdomain(name) ? cc_kube_get(&app->kube, &ref, ret, err) : 0;
+
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
+CC_YIELDS static int derive(struct kc_app *app, const struct kc_named_snapshot *snapshot, json_t **ret,
+                            struct cc_err *err) {
+    const char *name = snapshot->object->base.meta.name, *set_name = snapshot->object->status.set_name;
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *claim cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object_meta meta = {0};
+    int rc = get_if_present(app, &cc_cocoonset_resource, set_name, &set, err);
+
+    if (rc == 0 && set)
+        rc = cc_object_meta_decode(set, &app->arena, &meta, err);
+    if (rc == 0 && set)
+        rc = get_if_present(app, &cc_cocoonclaim_resource, cc_limited_claim_of(&meta), &claim, err);
+    if (rc != 0)
+        return rc;
+    const json_t *recorded = cc_json_path(snapshot->json, "status", "setSpec", NULL);
+    struct cc_fork_source source = {.snapshot = &snapshot->object->status,
+                                    .snapshot_name = name,
+                                    .spec = is_set_spec(recorded) ? recorded : cc_json_member(set, "spec"),
+                                    .set = set ? &meta : NULL,
+                                    .claim = claim};
+
+    if (!is_set_spec(source.spec))
+        return cc_err_set(
+            err, CC_NOT_FOUND,
+            "cannot fork CocoonSnapshot %s: it has no status.setSpec, and %s; write a CocoonSet with "
+            "spec.fromSnapshot: %s and the image, os and backend of the snapshot's status.members",
+            name, *set_name ? cc_arena_printf(&app->arena, "CocoonSet %s is gone", set_name) : "its pod had no set",
+            name);
+    if (!set)
+        fprintf(app->progress,
+                "Warning: CocoonSnapshot %s has no status.forkTemplate, and its set is gone; if that set "
+                "was claimed, forks lack the claim's labels, variables and time limit\n",
+                name);
+    *ret = cc_fork_template(&source, cc_now_wall());
+    return 0;
+}
+
+int kc_fork_template(struct kc_app *app, const struct kc_named_snapshot *snapshot, json_t **ret, struct cc_err *err) {
+    const char *name = snapshot->object->base.meta.name;
+    json_t *recorded = cc_json_path(snapshot->json, "status", "forkTemplate", NULL);
+    struct cc_wall end;
+
+    if (snapshot->object->status.member_count == 0)
+        return cc_err_set(err, CC_UNAVAILABLE,
+                          "cannot fork CocoonSnapshot %s: its capture has not begun (%s); wait for it with "
+                          "`kubectl wait --for=condition=Ready -n %s cocoonsnapshot/%s`",
+                          name, cc_text_or(cc_cocoonsnapshot_message(snapshot->object), "waiting for the operator"),
+                          app->namespace, name);
+    *ret = is_set_spec(cc_json_member(recorded, "spec")) ? json_incref(recorded) : NULL;
+    int rc = *ret ? 0 : derive(app, snapshot, ret, err);
+    const char *deadline = cc_json_text(cc_json_path(*ret, "spec", "fork", NULL), "deadline");
+
+    /* The operator enforces the deadline. This only explains why it would delete the fork at once. */
+    if (deadline && cc_rfc3339_parse(deadline, &end) && end.ns <= cc_now_wall().ns)
+        return cc_err_set(
+            err, CC_INVALID,
+            "cannot fork CocoonSnapshot %s: the maxClaimDuration of its source ended at %s; to start from it "
+            "without the source's restrictions, write a CocoonSet with spec.fromSnapshot: %s",
+            name, deadline, name);
+    return rc;
+}

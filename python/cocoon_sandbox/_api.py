@@ -104,10 +104,10 @@ class Api:
         """Likewise. A request is not abandoned at the deadline, because a late retry could undo the caller's next change."""
         return _patiently(lambda: self.call("PATCH", path, body), deadline)
 
-    def create(self, kind: str, name: str, spec: Object, is_random_name: bool, labels: dict[str, str]) -> Object:
+    def create(self, kind: str, name: str, spec: Object, is_random_name: bool, metadata: Object) -> Object:
         plural = kind.lower() + "s"
         try:
-            return self.call("POST", plural, {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name, "labels": labels}, "spec": spec})
+            return self.call("POST", plural, {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": {"name": name, **metadata}, "spec": spec})
         except ApiError as error:
             if error.status == 409 and is_random_name:
                 # The response to an earlier attempt may have been lost.

@@ -24,7 +24,7 @@ class Paused(Error):
 
 
 class Unsupported(Error):
-    """The call needs a session with cocoon-guest, which this sandbox does not have."""
+    """The call needs a session with cocoon-guest, which this sandbox does not have, or a newer operator."""
 
 
 class CommandLost(Error):

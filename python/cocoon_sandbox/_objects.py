@@ -7,7 +7,8 @@ from secrets import token_hex
 
 from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, checked_name, condition, describe
 from ._deadline import Deadline, in_background
-from ._errors import ApiError, ConditionError, Disturbed, Error, Paused
+from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, Unsupported
+from ._specs import end_of, lifecycle
 
 CLAIM, SET = "CocoonClaim", "CocoonSet"
 TIMEOUT = 600
@@ -50,8 +51,9 @@ class Objects:
             self.set_name, self.set_uid, self.pod_name = checked_name(status["setName"]), status["setUID"], status["podName"]
         return self
 
-    def begin_create(self, spec: Object) -> concurrent.futures.Future[Object]:
-        return in_background(lambda: self.api.create(self.kind, self.name, spec, True, {MANAGED_BY: MANAGER} if self.kind == SET else {}))
+    def begin_create(self, spec: Object, annotations: Object | None) -> concurrent.futures.Future[Object]:
+        metadata = {"labels": {MANAGED_BY: MANAGER} if self.kind == SET else {}, "annotations": annotations or {}}
+        return in_background(lambda: self.api.create(self.kind, self.name, spec, True, metadata))
 
     def undo_create(self, creating: concurrent.futures.Future[Object]) -> None:
         # The deletion must not overtake the creation.
@@ -84,7 +86,11 @@ class Objects:
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
             return ready.get("status") == "True"
-        self.bind(self.api.wait(first, is_done, deadline))
+        found = self.api.wait(first, is_done, deadline)
+        is_new = not self.set_uid
+        if is_new and (warning := found["status"].get("fork", {}).get("warning")):
+            log.warning("%s: %s", deadline.what, warning)
+        self.bind(found)
 
     def pause(self, deadline: Deadline) -> None:
         self._change_set({"spec": {"suspend": True}}, deadline)
@@ -96,13 +102,24 @@ class Objects:
         self._change_set({"spec": {"suspend": False}, **(_wake_request() if is_idle else {})}, deadline)
         self.await_ready(self.api.get(self.path, deadline), deadline, has_state=True)
 
-    def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline) -> None:
+    def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline) -> Object:
         spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl}
         self.api.get(self.path, deadline)  # the snapshot of a deleted sandbox would wait for its source
         created = deadline.result(in_background(lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, {})))
         ended = self.api.wait(created, lambda found: found.get("status", {}).get("phase") in ("Ready", "Failed"), deadline)
         if ended["status"]["phase"] == "Failed":
             raise ConditionError(f"{deadline.what}: {describe(ended)}", condition(ended).get("reason", ""))
+        return ended
+
+    def prepare_fork(self, name: str, ttl: int, deadline: Deadline) -> tuple[Object, Object]:
+        """Takes a snapshot of that name, and returns the spec and annotations of its fork."""
+        template = self.snapshot(name, True, ttl, deadline)["status"].get("forkTemplate")
+        if not template:
+            raise Unsupported(f"{deadline.what}: the snapshot has no status.forkTemplate, so the fork would lack its "
+                              "source's restrictions; that needs the operator and CRDs of 0.5.0 or later, and a spec "
+                              "of less than 384 KiB")
+        shutdown = lifecycle(SET, end_of(self.api.get(self.path, deadline)))
+        return {**template["spec"], **shutdown}, template["metadata"].get("annotations", {})
 
     def history(self) -> object:
         """A value that changes when the guest loses state or is rolled back. If that is unknown, it equals no other."""
@@ -169,7 +186,9 @@ def _set_readiness(found: Object) -> Object:
         return {"reason": "TemplateFailed", "message": origin.get("message")}
     if condition(found, "Stalled") or condition(found, "Reconciling").get("reason") == "PodFailed":
         return {"reason": "GuestFailed", "message": describe(found)}
-    needs_variables = condition(found).get("status") == "True" and (agent.get("env") or agent.get("envFrom"))
+    # The variables that a fork has from a claim are not in its spec.
+    has_variables = agent.get("env") or agent.get("envFrom") or condition(found, "EnvironmentDelivered")
+    needs_variables = condition(found).get("status") == "True" and has_variables
     return condition(found, "EnvironmentDelivered" if needs_variables else "Ready")
 
 

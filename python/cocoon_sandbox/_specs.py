@@ -1,5 +1,4 @@
 """The specs of the claims and sets that the client creates. Pure."""
-import copy
 import datetime
 from collections.abc import Mapping, Sequence
 
@@ -29,21 +28,11 @@ def lifecycle(kind: str, shutdown_time: datetime.datetime | None) -> Object:
 
 def end_of(found: Object) -> datetime.datetime | None:
     """When the cluster deletes a claim or set, to the second."""
-    texts = [found["spec"].get("lifecycle", {}).get("shutdownTime"), found.get("status", {}).get("deadline")]
+    texts = [found["spec"].get("lifecycle", {}).get("shutdownTime"), found.get("status", {}).get("deadline"),
+             found["spec"].get("fork", {}).get("deadline")]
     return min((datetime.datetime.fromisoformat(text[:19] + ("+00:00" if text[-1] in "Zz" else text[-6:])) for text in texts if text),
                default=None)
 
 
 def merged(base: Object, more: Mapping[str, object]) -> Object:
     return {**base, **{key: merged(base.get(key, {}), value) if isinstance(value, Mapping) else value for key, value in more.items()}}
-
-
-def fork_of(source: Object, holder: Object, snapshot: str) -> Object:
-    """`holder` is the set's claim, or the set. Network policies select on a claim's labels, so the fork must have them."""
-    spec = {key: copy.deepcopy(value) for key, value in source["spec"].items() if key not in ("suspend", "restore", "nodeName", "lifecycle")}
-    agent, claimed = spec["agent"], holder["spec"]
-    own = {item["name"] for item in claimed.get("env", [])}
-    agent.update(without_empty({"env": [item for item in agent.get("env", []) if item["name"] not in own] + claimed.get("env", []),
-                                "envFrom": agent.get("envFrom", []) + claimed.get("envFrom", [])}))
-    labels = {"podMetadata": {"labels": claimed["podLabels"]}} if claimed.get("podLabels") else {}
-    return merged(spec, {"fromSnapshot": snapshot, **labels, **lifecycle("CocoonSet", end_of(holder))})

@@ -74,16 +74,15 @@ class Sandbox(Programs, Files):
         return chosen
 
     async def fork(self, *, timeout: float | None = TIMEOUT) -> "Sandbox":
-        """A new sandbox with a copy of this one's memory and disk, and with its variables, labels and shutdown time.
+        """A new sandbox with a copy of this one's memory and disk, and with its variables, labels, domain list and
+        time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
         Running programs continue in both, but only this one reports on them."""
         source, copy = self._objects, Objects(self._objects.api, SET, random_name("fork"))
         deadline = source.deadline(f"fork into {copy.name}", timeout)
-
-        def prepare() -> Object:
-            source.snapshot(copy.name, True, _FORK_SNAPSHOT_SECONDS, deadline)
-            return _specs.fork_of(source.api.get(source.set_path, deadline), source.api.get(source.path, deadline), copy.name)
         try:
-            return await _create(copy, await offload(prepare, deadline), deadline, self._guest.has_sessions)
+            spec, annotations = await offload(
+                lambda: source.prepare_fork(copy.name, _FORK_SNAPSHOT_SECONDS, deadline), deadline)
+            return await _create(copy, spec, deadline, self._guest.has_sessions, annotations)
         finally:
             await complete(lambda: source.discard(f"cocoonsnapshots/{copy.name}"))
 
@@ -110,8 +109,9 @@ async def _connect(api_client: ApiClient | None, namespace: str | None) -> Api:
     return await offload(lambda: Api(api_client, namespace), Deadline("load the kubeconfig", None))
 
 
-async def _create(objects: Objects, spec: Object, deadline: Deadline, has_sessions: bool) -> Sandbox:
-    creating = objects.begin_create(spec)
+async def _create(objects: Objects, spec: Object, deadline: Deadline, has_sessions: bool,
+                  annotations: Object | None = None) -> Sandbox:
+    creating = objects.begin_create(spec, annotations)
     try:
         await offload(lambda: objects.await_ready(deadline.result(creating), deadline, has_state="fromSnapshot" in spec), deadline)
         return Sandbox(objects, has_sessions)

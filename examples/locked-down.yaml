@@ -5,7 +5,7 @@ kind: NetworkPolicy
 metadata: {name: locked-down}
 spec:
   podSelector:
-    matchLabels: {cocoonset.cocoonstack.io/name: locked-down}
+    matchLabels: {cocoonset.cocoonstack.io/family: locked-down}
   policyTypes: [Ingress, Egress]
   ingress:
   - from:

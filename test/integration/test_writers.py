@@ -89,7 +89,7 @@ def fields(case):
                "spec.affinity": {"spec": {"affinity": {"nodeAffinity": {}}}}, "spec.restartPolicy": {"spec": {"restartPolicy": "Never"}},
                "spec.serviceAccountName": {"spec": {"serviceAccountName": "owner"}}, "status": {"status": {"phase": "Failed"}}}
     for row in ROWS:
-        if row.kind in paths and row.place == "field" and row.writer != "user":
+        if row.kind in paths and row.place == "field" and row.writer != "user" and row.key != "spec.resources":  # see the resize
             response = attempt(owner, "PATCH", paths[row.kind] + ("/status" if row.key == "status" else ""), changes[row.key])
             if row.writer == "kubernetes":
                 expect(f"the server's response to a change of {row.key}", response[0], 422)
@@ -105,6 +105,12 @@ def fields(case):
         case.cluster.as_operator.api.must("POST", f"{case.core}/pods", {"metadata": {"name": "y", **metadata}, "spec": {"containers": sized}})
         expect_in("refusal", "spec.containers", refusal(attempt(owner, "PATCH", f"{case.core}/pods/y/resize", [
             {"op": "replace", "path": "/spec/containers/0/resources/requests/cpu", "value": "2"}])))
+        whole = {"containers": CONTAINERS, "resources": {"requests": {"memory": "2Gi"}}}
+        case.cluster.as_operator.api.must("POST", f"{case.core}/pods",
+                                          {"metadata": {"name": "z", **metadata}, "spec": whole})
+        shrink = [{"op": "replace", "path": "/spec/resources/requests/memory", "value": "1Gi"}]
+        if attempt(case.cluster, "PATCH", f"{case.core}/pods/z/resize", shrink)[0] == 200:  # since Kubernetes 1.36
+            expect_in("refusal", "spec.resources", refusal(attempt(owner, "PATCH", f"{case.core}/pods/z/resize", shrink)))
 
 
 def other_accounts(case):

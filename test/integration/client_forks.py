@@ -1,0 +1,125 @@
+"""A fork has its source's restrictions, whichever client makes it. test_forks.py runs this."""
+import datetime
+import logging
+import logging.handlers
+import sys
+
+from client_cases import PATIENCE, expect, expect_in, prepare, raised, start
+from cocoon_sandbox import ConditionError, Unsupported
+
+from cases import SET, cocoonset, run_suite
+from claims import claims_of, cocoonclaim, cocoonpool, fill_pool, take
+from cluster import enter_namespace
+from tenants import TenantCluster, attempt
+from test_guest_sizes import operator_of_0_4
+
+FAMILY = SET + "family"
+POOL = {"claimLabels": ["tier"], "maxClaimDuration": "2h"}
+CLAIM = {"secrets": ["keys"], "pod_labels": {"tier": "one"}}
+TEMPLATE = {"agent": {"env": [{"name": "A", "value": "template"}]}}
+
+
+def plugin(user, *words, status=0):
+    """Returns its standard error."""
+    process = user.spawn("kubectl", "cocoon", *words)
+    errors = process.communicate(timeout=3 * PATIENCE)[1]
+    expect(f"exit status of {words}: {errors}", process.returncode, status)
+    return errors
+
+
+def select(case, name, labels):
+    case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name},
+                "spec": {"podSelector": {"matchLabels": labels}}})
+
+
+def inherited(case, name):
+    labels = case.pods()[f"{name}-0"]["metadata"]["labels"]
+    return (labels.get("tier"), case.kubectl("exec", f"{name}-0", "--", "sh", "-c", "echo $A").strip(),
+            labels.get(FAMILY), case.cocoonset(name)["spec"].get("fork", {}).get("deadline"))
+
+
+def restrictions(case, box):
+    return "one", "secret", box.set_name, case.api.get(f"{claims_of(case)}/{box.name}")["status"]["deadline"]
+
+
+def by_the_client(case):
+    user = start(case, template=TEMPLATE, **POOL)
+    with user.claim(**CLAIM) as box, box.fork() as fork, fork.fork() as second:
+        for copy in (fork, second):
+            expect("what it inherits", inherited(case, copy.name), restrictions(case, box))
+        day = datetime.timedelta(days=1)
+        expect("the end after extend()", second.extend(day), box.extend(day))
+        for change in (None, {"deadline": "2099-01-01T00:00:00Z"}, {"family": "other"}):
+            response = attempt(user, "PATCH", f"{case.sets}/{fork.name}", {"spec": {"fork": change}})
+            expect_in("the refusal", "fork is immutable", response[1]["message"])
+        case.api.must("DELETE", f"{case.core}/secrets/keys")
+        raised(ConditionError, "SourceNotFound", box.fork)
+
+
+def by_the_plugin(case):
+    user = start(case, template={**TEMPLATE, "toolboxes": ["shell"]}, **POOL)
+    with user.claim(**CLAIM) as box:
+        wanted = restrictions(case, box)
+        box.snapshot("saved")
+    case.await_deleted(box.set_name)
+    expect("a warning", "Warning" in plugin(user, "fork", "saved", "copy", "--wait"), False)
+    expect("what it inherits", inherited(case, "copy"), wanted)
+    expect("the toolbox has the claim's label", "tier" in case.pods()["copy-shell"]["metadata"]["labels"], False)
+
+
+def from_snapshot_alone(case):
+    user = start(case, **POOL)
+    select(case, "by-tier", {"tier": "one"})
+    with user.claim(**CLAIM) as box:
+        box.snapshot("saved")
+        fill_pool(case, cocoonpool(case, "second", {"fromSnapshot": "saved"}))
+        case.start(cocoonset("alone", fromSnapshot="saved"))
+        for name in ("alone", take(case, "other", pool="second")["setName"]):
+            expect("what it inherits", inherited(case, name), (None, "", name, None))
+        expect_in("the event", "CocoonSet alone is outside", case.await_warning("NetworkPolicyNotInherited"))
+        expect("events", len(case.warnings("NetworkPolicyNotInherited")), 1)
+        forged = cocoonclaim("forged", podLabels={FAMILY: box.set_name})
+        expect("a claim that names a family", attempt(user, "POST", claims_of(case), forged)[0], 422)
+
+
+def left_policies(case):
+    user, log = start(case), logging.handlers.BufferingHandler(1000)
+    logging.getLogger("cocoon_sandbox").addHandler(log)
+    with user.claim() as box:
+        select(case, "by-family", {FAMILY: box.set_name})
+        select(case, "by-name", {SET + "name": box.set_name})
+        select(case, "of-another", {SET + "name": "another"})
+        words = f"select its source: by-name; select on the label {FAMILY}={box.set_name}"
+        with box.fork():
+            expect_in("the client's log", words, "\n".join(record.getMessage() for record in log.buffer))
+        expect_in("the event", words, case.await_warning("NetworkPolicyNotInherited"))
+        box.snapshot("saved")
+    case.await_deleted(box.set_name)
+    expect_in("the plugin's warning", words, plugin(user, "fork", "saved", "copy", "--wait"))
+
+
+def deadline(case):
+    later = {"shutdownTime": "2099-01-01T00:00:00Z"}
+    case.apply(cocoonset(fork={"family": "app", "deadline": "2020-01-01T00:00:00Z"}, lifecycle=later))
+    case.await_deleted()
+
+
+def older_operator(case):
+    with operator_of_0_4(case.cluster):
+        user = start(case, template=TEMPLATE, **POOL)
+        box = user.claim(**CLAIM)
+        raised(Unsupported, "0.5.0", box.fork)
+        box.snapshot("old")
+        expect_in("the plugin's warning", "older than 0.5.0", plugin(user, "fork", "old", "early", "--wait"))
+        expect("label and variable", inherited(case, "early")[:2], ("one", "secret"))
+    plugin(user, "fork", "old", "late", "--wait")
+    expect("a fork of the old snapshot", inherited(case, "late"), restrictions(case, box))
+    box.delete()
+    case.await_deleted(box.set_name)
+    expect_in("the plugin's warning", "its set is gone", plugin(user, "fork", "old", "last", "--wait"))
+
+
+if __name__ == "__main__":
+    enter_namespace()
+    sys.exit(run_suite([by_the_client, by_the_plugin, from_snapshot_alone, left_policies, deadline], [older_operator],
+                       prepare=prepare, cluster_class=TenantCluster))

@@ -152,11 +152,17 @@ def upgrade_and_rollback(case):
     case.expect_kept(guests)
     expect("sizes", {sizes(case, name) for name in guests}, {(None, None, 1024)})
     case.add_node()
-    guests = case.start(cocoonset("new"), cocoonset("fork", fromSnapshot="old", agent=memory("512Mi")))
+    case.start(cocoonset("new"), cocoonset("fork", fromSnapshot="old", agent=memory("512Mi")))
     expect("sizes of a fork of an old snapshot", sizes(case, "fork-0"), ("1Gi", "512Mi", 1024))
+    case.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "sizes"},
+                "spec": {"limits": [{"type": "Container", "max": {"memory": "2Gi"}}]}})
+    guests = case.start(cocoonset("limited", fromSnapshot="old", agent=memory("512Mi")))
+    expect("sizes under a LimitRange", sizes(case, "limited-0"), (None, "1Gi", 1024))
     uids = case.uids()
+    case.edit("limited", podMetadata={"labels": {"edited": "true"}})
+    case.await_running("limited")
     with operator_of_0_4(case.cluster):
-        for name in ("new", "fork"):
+        for name in ("new", "fork", "limited"):
             case.edit(name, disruptionPolicy="discard")  # to see that it has reconciled the set
             case.await_running(name)
         expect("pods after the rollback", case.uids(), uids)

@@ -138,12 +138,15 @@ void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed) {
     pass->fence.source = cc_arena_strdup(&pass->arena, seed->member->vm_name);
 }
 
-int op_seed_size(struct op_pass *pass, const struct op_seed *seed, bool is_fork, const struct op_stored *stored,
-                 struct cc_guest_size *ret, struct cc_err *err) {
-    if (is_fork || !cc_text_equal(seed->member->pod_name, seed->pod_name))
-        return op_stored_size(op_pass_registry(pass), seed->member->vm_name, stored, ret, err);
+int op_seed_size(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
+                 bool is_fork, const struct op_stored *stored, struct cc_guest_size *ret, struct cc_err *err) {
     *ret = cc_guest_size_parse(op_stored_annotation(stored, CC_ANNOTATION_GUEST_SIZE));
-    return 0;
+    if (!is_fork && cc_text_equal(seed->member->pod_name, seed->pod_name))
+        return 0;
+    int rc = op_stored_size(op_pass_registry(pass), seed->member->vm_name, stored, ret, err);
+    if (rc != 0 || ret->memory_bytes > 0)
+        return rc;
+    return op_specified_size(pass->controller->options.kube, snapshot, seed->member->pod_name, ret, err);
 }
 
 /* A rollback outranks every write that may still arrive: an earlier rollback's, and the saves of a pod that is gone,
@@ -181,7 +184,7 @@ CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnap
     if (refusal)
         return cc_snapshot_unusable(err, cc_err_set(err, CC_INVALID, "snapshot %s:%s %s", source, tag, refusal));
     struct cc_guest_size size;
-    rc = op_seed_size(pass, seed, offer->kind == OP_OFFER_FORK, &stored, &size, err);
+    rc = op_seed_size(pass, snapshot, seed, offer->kind == OP_OFFER_FORK, &stored, &size, err);
     if (rc != 0)
         return rc;
     if (size.is_counted)

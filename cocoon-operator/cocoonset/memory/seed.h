@@ -35,8 +35,9 @@ const char *op_seed_mark(struct op_pass *pass, const struct cc_cocoonsnapshot *s
 void op_seed_allow_source(struct op_pass *pass, const struct op_seed *seed);
 /* The size for which the seed's guest is counted. stored: its manifest. A guest that returns to its own earlier state
  * is counted only if it was then. Errors as in store/sizes.h. */
-CC_YIELDS CC_MUST_USE int op_seed_size(struct op_pass *pass, const struct op_seed *seed, bool is_fork,
-                                       const struct op_stored *stored, struct cc_guest_size *ret, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int op_seed_size(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
+                                       const struct op_seed *seed, bool is_fork, const struct op_stored *stored,
+                                       struct cc_guest_size *ret, struct cc_err *err);
 /* Records the VM, then overwrites its tag. The caller has made sure that the guest does not run, and that what the tag
  * holds may go. cc_snapshot_is_unusable: the snapshot is missing, damaged or another's, and the tag is unchanged. */
 CC_YIELDS CC_MUST_USE int op_seed_write(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,

@@ -368,9 +368,9 @@ CC_YIELDS static int replace(struct op_pass *pass, struct progress *progress, co
 }
 
 /* What passes this can be kept by the next rollback, even if no node can resume it. */
-CC_YIELDS static int examine(struct op_pass *pass, const struct op_seed *seed, const char *tag,
+CC_YIELDS static int examine(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, const struct op_seed *seed,
                              struct cc_guest_size *ret, struct cc_err *err) {
-    const char *vm_name = seed->member->vm_name;
+    const char *vm_name = seed->member->vm_name, *tag = snapshot->status.tag;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     struct cc_snapshot_facts facts;
     int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
@@ -378,7 +378,7 @@ CC_YIELDS static int examine(struct op_pass *pass, const struct op_seed *seed, c
         return cc_err_set(err, CC_NOT_FOUND, "the registry does not have it");
     if (rc == 0)
         rc = cc_snapshot_examine(op_pass_registry(pass), vm_name, stored.manifest, &facts, err);
-    return rc != 0 ? rc : op_seed_size(pass, seed, false, &stored, ret, err);
+    return rc != 0 ? rc : op_seed_size(pass, snapshot, seed, false, &stored, ret, err);
 }
 
 /* A rollback keeps the pod, whose resources cannot change. */
@@ -409,7 +409,7 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
         const char *vm_name = seeds->items[i].member->vm_name, *tag = seeds->snapshot->status.tag;
         op_seed_allow_source(pass, &seeds->items[i]);
         struct cc_guest_size size = {0};
-        int rc = examine(pass, &seeds->items[i], tag, &size, err);
+        int rc = examine(pass, seeds->snapshot, &seeds->items[i], &size, err);
         if (rc != 0 && rc != CC_NOT_FOUND && rc != CC_PROTOCOL && !cc_snapshot_is_unusable(rc, err))
             return rc;
         if (rc == 0) {

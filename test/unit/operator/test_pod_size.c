@@ -2,6 +2,7 @@
 #include "op_harness.h"
 
 #include "meta/guest_size.h"
+#include "store/sizes.h"
 
 #define SPEC "{'agent':{'mode':'run','image':'" IMG "'}}"
 
@@ -116,8 +117,33 @@ static void only_counted_pods_are_too_small(void *arg CC_UNUSED) {
     api_set_free(set);
 }
 
-static void (*const CASES[])(void *) = {versions, invalid_after_admission, unreadable_limit_ranges, older_guest_resumes,
-                                        only_counted_pods_are_too_small};
+static void size_by_the_recorded_spec(void *arg CC_UNUSED) {
+    struct op_test t;
+    struct cc_object *snapshot = NULL;
+    struct cc_guest_size size;
+
+    op_test_begin(&t, true);
+    const json_t *json =
+        fake_kube_put_text(t.api, "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSnapshot',"
+                                  "'metadata':{'namespace':'ns','name':'s'},'status':{'setName':'a','setSpec':{"
+                                  "'agent':{'resources':{'requests':{'memory':'2Gi'},'limits':{'memory':'8Gi'}}},"
+                                  "'toolboxes':[{'name':'tb','resources':{'limits':{'memory':4294967296}}}]}}}");
+
+    ck_assert_int_eq(cc_cocoonsnapshot_decode(json, &snapshot, &t.err), 0);
+    ck_assert_int_eq(op_specified_size(&t.kube, cc_cocoonsnapshot_of(snapshot), "a-0", &size, &t.err), 0);
+    ck_assert_int_eq(size.memory_bytes, INT64_C(2) << 30);
+    ck_assert_int_eq(op_specified_size(&t.kube, cc_cocoonsnapshot_of(snapshot), "a-tb", &size, &t.err), 0);
+    ck_assert_int_eq(size.memory_bytes, INT64_C(4) << 30);
+    cc_object_unref(snapshot);
+    op_test_end(&t);
+}
+
+static void (*const CASES[])(void *) = {versions,
+                                        invalid_after_admission,
+                                        unreadable_limit_ranges,
+                                        older_guest_resumes,
+                                        only_counted_pods_are_too_small,
+                                        size_by_the_recorded_spec};
 
 START_TEST(pod_size__all) {
     cc_test_run_virtual(CASES[_i], NULL);

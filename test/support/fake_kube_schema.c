@@ -531,6 +531,10 @@ static bool labels_stay(const json_t *old, const json_t *self) {
     return field_stays(old, self, "podLabels");
 }
 
+static bool fork_stays(const json_t *old, const json_t *self) {
+    return !cc_json_member(old, "fork") || field_stays(old, self, "fork");
+}
+
 #define IMMUTABLE(key)                                                                                                 \
     "has(self." key ") ? has(oldSelf." key ") && self." key " == oldSelf." key " : !has(oldSelf." key ")"
 #define SET_ONCE(key)                                                                                                  \
@@ -547,6 +551,7 @@ static const struct rule {
     {"!has(oldSelf.snapshotCompatibilityClass) || (has(self.snapshotCompatibilityClass) && "
      "self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)",
      class_stays},
+    {"!has(oldSelf.fork) || (has(self.fork) && self.fork == oldSelf.fork)", fork_stays},
     {"!has(self.os) || self.os == 'linux' || (!has(self.args) && !has(self.workingDir))", has_arguments_on_linux},
     {"!has(self.os) || self.os == 'linux' || (!has(self.command) && !(has(self.readinessProbe) && "
      "has(self.readinessProbe.exec)))",

@@ -258,7 +258,9 @@ static void hibernations_are_listed_at_most_once(void *arg) {
     fake_kube_forget_requests(t.api);
     ck_assert_int_eq(op_pass(&t), 0);
     ck_assert_uint_eq(fake_kube_requests(t.api, "POST", "/pods"), 3);
-    ck_assert_uint_eq(fake_kube_requests(t.api, "LIST", NULL), 0);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "LIST", NULL), 2); /* these two, for the toolbox's size */
+    ck_assert_uint_eq(fake_kube_requests(t.api, "LIST", "/limitranges"), 1);
+    ck_assert_uint_eq(fake_kube_requests(t.api, NULL, "/version"), 1);
     CC_VECTOR("03-110");
     op_test_end(&t);
 }

@@ -348,11 +348,13 @@ END_TEST
 
 /* --- fork --------------------------------------------------------------------------------------------------------- */
 
-#define WHOLE_AGENT "{'agent':{'image':'i','network':'a','replicas':1,'serviceAccountName':'sa'},'fromSnapshot':'s',"
+#define WHOLE_AGENT                                                                                                    \
+    "{'agent':{'image':'i','network':'a','replicas':1,'serviceAccountName':'sa'},'fork':{'family':'demo'},'"           \
+    "fromSnapshot':'s',"
 #define WHOLE_REST "'nodePool':'p','toolboxes':[{'image':'t','name':'tb','probePort':22,'vncPort':5900}]}"
 #define ONE_AGENT                                                                                                      \
     "{'agent':{'backend':'cloud-hypervisor','image':'old','network':'a','os':'linux','replicas':0,"                    \
-    "'serviceAccountName':'sa'},'fromSnapshot':'s','nodePool':'p'}"
+    "'serviceAccountName':'sa'},'fork':{'family':'demo'},'fromSnapshot':'s','nodePool':'p'}"
 
 static const struct {
     const char *line, *status, *spec;
@@ -360,14 +362,16 @@ static const struct {
 } forks[] = {
     {"fork s a", OF_ALL ",'setSpec':" SET_SPEC, WHOLE_AGENT WHOLE_REST, false},
     {"fork s a --node n2", OF_ALL ",'setSpec':" SET_SPEC, WHOLE_AGENT "'nodeName':'n2'," WHOLE_REST, true},
-    {"fork s a", OF_ALL, "{'agent':{'image':'live'},'fromSnapshot':'s'}", false},
+    {"fork s a", OF_ALL, "{'agent':{'image':'live'},'fork':{'family':'demo'},'fromSnapshot':'s'}", false},
     {"fork s a", OF_ONE("demo-1"), ONE_AGENT, false},
     {"fork s a", OF_ONE("demo-tb"),
      "{'agent':{'backend':'cloud-hypervisor','image':'old','mode':'run','os':'linux','probePort':22,'replicas':0},"
-     "'fromSnapshot':'s','nodePool':'p'}",
+     "'fork':{'family':'demo'},'fromSnapshot':'s','nodePool':'p'}",
      false},
     {"fork s a", "'setName':'demo','members':[{'podName':'demo-0','snapshotCompatibilityClass':'n2'}]",
-     "{'agent':{'image':'live','replicas':0},'fromSnapshot':'s','snapshotCompatibilityClass':'n2'}", false},
+     "{'agent':{'image':'live','replicas':0},'fork':{'family':'demo'},'fromSnapshot':'s','snapshotCompatibilityClass':'"
+     "n2'}",
+     false},
     /* Under the name of its own set, a VM returns to its own pod. */
     {"fork s demo", OF_ONE("demo-0"), ONE_AGENT, true},
     {"fork s demo", OF_ONE("demo-tb"), WHOLE_AGENT WHOLE_REST, true},
@@ -392,6 +396,9 @@ START_TEST(fork__needs_a_spec_and_its_node) {
     run("fork s a --node n3", NULL, CC_NOT_FOUND, "n3");
     ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
     run("fork s a", NULL, CC_NOT_FOUND, "CocoonSet demo is gone; write a CocoonSet");
+    put_snapshot("s", "", NULL,
+                 OF_ALL ",'forkTemplate':{'spec':{'agent':{},'fork':{'deadline':'2020-01-01T00:00:00Z'}}}");
+    run("fork s a", NULL, CC_INVALID, "the maxClaimDuration of its source ended at 2020-01-01T00:00:00Z");
     ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
 }
 END_TEST

@@ -115,8 +115,9 @@ static bool mount_overlay(size_t layer_count, const char *index) {
 static bool mount_writable(const struct cg_command_line *line) {
     char *device CG_AUTO_FREE = await_disk(line->cow, line->timeout_s);
 
-    /* The disk is a sparse file, so zeroing its inode tables would only make it and its snapshots larger. */
-    if (!device || mkdir("/cow", 0700) < 0 || mount(device, "/cow", "ext4", MS_NOATIME, "noinit_itable") < 0 ||
+    /* The disk is a sparse file, so zeroing its inode tables would only make it and its snapshots larger. With
+     * discard, the space of a deleted file returns to the host. */
+    if (!device || mkdir("/cow", 0700) < 0 || mount(device, "/cow", "ext4", MS_NOATIME, "noinit_itable,discard") < 0 ||
         !make_upper() || !cg_make_path("/cow/work", S_IFDIR))
         return cg_fail("mount the writable disk %s as ext4", line->cow);
     char *setting CG_AUTO_FREE = cg_format("/sys/fs/ext4/%s/reserved_clusters", basename(device));

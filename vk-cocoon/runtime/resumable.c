@@ -34,6 +34,8 @@ int vk_snapshot_check_runtime(const struct vk_runtime *runtime, const struct vk_
 
     if (!own || !record || cc_text_is_empty(record->hypervisor))
         return 0;
+    if (cc_hypervisor_is_cocoon_qemu(own) && cc_text_equal(record->hypervisor, "qemu-tcg"))
+        return 0; /* a host with KVM can still emulate */
     if (*own ? cc_text_equal(record->hypervisor, own) : !cc_hypervisor_is_cocoon_qemu(record->hypervisor))
         return 0;
     return cc_err_set(err, CC_UNSUPPORTED,

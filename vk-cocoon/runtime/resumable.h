@@ -10,8 +10,8 @@ bool vk_vm_is_resumable(const struct vk_vm *vm);
 /* The same as CC_UNSUPPORTED, with cause and remedy. */
 CC_MUST_USE int vk_vm_check_resumable(const struct vk_vm *vm, struct cc_err *err);
 
-/* CC_UNSUPPORTED if another runtime or accelerator took the snapshot. If the record (may be NULL) or the host does not
- * name one, the clone decides. name: of the snapshot, for the message. */
+/* CC_UNSUPPORTED if this host lacks the snapshot's runtime or accelerator. If the record (may be NULL) or the host does
+ * not name one, the clone decides. name: of the snapshot, for the message. */
 CC_MUST_USE int vk_snapshot_check_runtime(const struct vk_runtime *runtime, const struct vk_snapshot_record *record,
                                           const char *name, struct cc_err *err);
 

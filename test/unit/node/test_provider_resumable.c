@@ -193,6 +193,7 @@ static const struct {
 } RUNTIMES[] = {
     {"qemu-kvm", "qemu-kvm", "qemu-tcg", "taken on qemu-kvm and this node uses qemu-tcg"},
     {"qemu-tcg", "qemu-tcg", "", "taken on qemu-tcg and this node uses the cocoon CLI"},
+    {"qemu-tcg", "qemu-kvm", "", "taken on qemu-tcg and this node uses the cocoon CLI"},
     {"cloud-hypervisor", "", "qemu-kvm", "taken on cloud-hypervisor and this node uses qemu-kvm"},
 };
 

@@ -20,6 +20,7 @@ import sys
 import tempfile
 import time
 import traceback
+from copy import copy as copy_of
 
 import cli_compare
 import cli_conformance
@@ -29,6 +30,7 @@ from host import QemuHost
 from oci_layout import entry, tar_of
 from real_guests import answers_ping
 from scenario import expect
+from small_disk import leave_free, small_disk
 
 PATIENCE = 120
 MIB = 1 << 20
@@ -300,6 +302,104 @@ def survives_a_restore_or_clone_that_is_killed(one, _two):
             is_intact(one, "clone")
             one.cocoon("vm", "rm", "--force", "clone")
         expect("what is left", (one.vms(), len(processes(one, "qemu"))), (["main"], 1))
+
+
+@contextlib.contextmanager
+def nearly_full(one):
+    """A host on a file system of its own, where the memory of its guest fits, but no second copy of its disk."""
+    with small_disk(one.root.parent / "small", 1024) as directory:
+        host = QemuHost(directory, 3, one.build)
+        try:
+            expect("import", host.run("image", "import", "busybox", input=one.tar).stderr, b"")
+            boot(host)
+            with open(folder(host) / "cow.raw", "r+b") as disk:  # where the guest's ext4 has nothing
+                disk.seek(9300 * MIB)
+                disk.write(b"x" * (300 * MIB))
+            leave_free(directory, 250)
+            yield host
+        finally:
+            clear([host])
+
+
+@case
+def saves_and_resumes_without_space_for_a_copy(one, _two):
+    if not os.access("/dev/loop-control", os.W_OK):
+        print("skipped: a small file system needs root and loop devices")
+        return
+    with nearly_full(one) as host:
+        says(host.refusal("snapshot", "save", "main"), "No space left")
+        seen = set()
+        host.cocoon("vm", "hibernate", "--name", "saved", "main")
+        says(host.refusal("vm", "clone", "--name", "fork", "saved"), "No space left")
+        says(host.refusal("vm", "start", "main"), "No space left")
+        for call, fault, step in (("fsync", "signal=KILL", 1), ("rename", "signal=KILL", 1), ("sendmsg", "error=EPIPE", 3)):
+            for _ in interrupted(host, call, fault, "vm", "restore", "main", "saved", step=step):
+                state = host.record("main")["state"]
+                seen.add((state, "saved" in snapshots(host)))
+                expect("drafts", list(host.root.rglob("*.new")), [])
+                if state == "running":
+                    host.cocoon("vm", "start", "main")
+                    expect("snapshots whose disk the guest changes", snapshots(host), {})
+                    is_intact(host)
+                    host.cocoon("vm", "hibernate", "--name", "saved", "main")
+        expect("states", seen, {("stopped", True), ("running", True), ("running", False)})
+
+
+@case
+def never_changes_the_disk_of_a_snapshot(one, _two):
+    for words in (["vm", "start"], ["vm", "unpause"], ["snapshot", "save", "--name", "later"]):
+        next(interrupted(one, "pidfd_send_signal", "signal=KILL", "vm", "hibernate", "--name", "saved", "main"))
+        one.cocoon(*words, "main")
+        expect(f"links of the disk after {words}", (folder(one) / "cow.raw").stat().st_nlink, 1)
+        is_intact(one)
+    one.cocoon("vm", "hibernate", "--name", "saved", "main")
+    next(interrupted(one, "write", "signal=KILL", "vm", "restore", "main", "saved"))
+    expect("drafts", list(one.root.rglob("*.new")), [])
+    for words in (["start", "main"], ["restore", "main", "saved"]):
+        one.cocoon("vm", *words)
+        shell(one, "main", "echo changed > /data; sync")
+    one.cocoon("vm", "restore", "main", "saved")
+    is_intact(one)
+
+
+def executes(host):
+    with socket.socket(socket.AF_UNIX) as monitor, contextlib.chdir(folder(host)):
+        monitor.connect("monitor.sock")
+        monitor.sendall(b'{"execute":"qmp_capabilities"}{"execute":"query-status","id":1}')
+        return next(line for line in map(json.loads, monitor.makefile()) if line.get("id") == 1)["return"]["running"]
+
+
+@case
+def stays_paused_until_it_is_unpaused(one, _two):
+    for words in (["vm", "pause"], ["vm", "start"], ["snapshot", "save", "--name", "live"]):
+        one.cocoon(*words, "main")
+        expect(f"it runs after {words}", executes(one), False)
+    for name in ("saved", "again"):
+        one.cocoon("vm", "hibernate", "--name", name, "main")
+        says(one.refusal("vm", "unpause", "main"), "is not running")
+        one.cocoon("vm", "restore", "main", name)
+        expect("it runs after a restore", executes(one), False)
+    one.cocoon("vm", "unpause", "main")
+    is_intact(one)
+
+
+@case
+def returns_the_space_of_a_deleted_file(one, _two):
+    disk = folder(one) / "cow.raw"
+    shell(one, "main", "for i in $(seq 30); do cat /data; done > /large; sync")
+    before = disk.stat().st_blocks * 512
+    shell(one, "main", "rm /large; sync")
+    wait("the disk has shrunk", PATIENCE, lambda: disk.stat().st_blocks * 512 < before - 25 * MIB)
+
+
+@case
+def resumes_a_snapshot_of_0_4_0_and_the_reverse(one, _two):
+    old = copy_of(one)
+    old.sim = subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip() + "/cocoon-qemu"
+    for name, saver, resumer in (("old", old, one), ("new", one, old)):
+        saver.cocoon("vm", "hibernate", "--name", name, "main")
+        resumer.cocoon("vm", "restore", "main", name)
+        is_intact(resumer)
 
 
 @case

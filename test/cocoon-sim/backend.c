@@ -87,7 +87,7 @@ static void describe_mtus(json_t *snapshot) {
         json_object_set(snapshot, "nic_mtus", mtus);
 }
 
-void guest_capture(const json_t *vm, json_t *snapshot, const char *files) {
+void guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool stays_paused CC_UNUSED) {
     static const char *const of_the_host[] = {CONSOLE_LOG, PTY_FILE, "qemu.log"};
     char path[PATH_BYTES];
     describe_mtus(snapshot);

@@ -11,8 +11,10 @@
 #include "cli/snapshot.h"
 #include "cli/vm_hibernate.h"
 #include "host/util.h"
+#include "machine/cgroup.h"
 #include "machine/create.h"
 #include "machine/layer.h"
+#include "machine/pause.h"
 #include "machine/platform.h"
 #include "machine/relay.h"
 #include "machine/removal.h"
@@ -20,7 +22,10 @@
 
 #define CREATE_FLAGS                                                                                                   \
     OPTION("--name", "string", "name of the VM"), OPTION("--network", "string", "name of a CNI conflist"),             \
-        SWITCH("--no-direct-io", "use the page cache for disks (always on)"), OUTPUT
+        SWITCH("--no-direct-io", "use the page cache for disks (always on)"),                                          \
+        OPTION("--cpu-period-us", "int", "period of the CPU quota"),                                                   \
+        OPTION("--cpu-quota-us", "int", "CPU time in a period"),                                                       \
+        OPTION("--cpu-weight", "int", "share of the CPU, 1..10000"), OUTPUT
 
 static const struct verb verbs[] = {
     {"image", "import", "NAME", "Read a prepared image, a tar, from stdin", image_import, {0}},
@@ -31,6 +36,8 @@ static const struct verb verbs[] = {
      "Make a VM from a snapshot",
      vm_clone,
      {CREATE_FLAGS, OPTION("--from-dir", "string", "directory of an exported snapshot")}},
+    {"vm", "pause", "VM", "Keep a guest from running until vm unpause", vm_pause, {0}},
+    {"vm", "unpause", "VM", "Let a paused guest run", vm_unpause, {0}},
     {"vm", "restore", "VM SNAPSHOT", "Resume a VM from one of its snapshots", vm_restore, {OUTPUT}},
     {"vm",
      "run",
@@ -41,6 +48,11 @@ static const struct verb verbs[] = {
       OPTION("--nics", "int", "0 or 1 (default 1)"), OPTION("--storage", "string", "size (default \"10G\")"),
       SWITCH("--fc", NULL), SWITCH("--windows", NULL)}},
 };
+
+static bool lacks(const struct verb *verb, const char *flag) {
+    (void)verb;
+    return flag && cc_text_starts_with(flag, "--cpu-") && !cgroup_is_available();
+}
 
 /* A save that has filled the disk must not leave it full. */
 static void clean_up_after_failure(int status, void *unused) {
@@ -63,6 +75,7 @@ int main(int argc, char **argv) {
                                    .summary = "The cocoon CLI's verbs on QEMU",
                                    .verbs = verbs,
                                    .verb_count = CC_ARRAY_LENGTH(verbs),
+                                   .lacks = lacks,
                                    .enter = enter,
                                    .collect = layers_collect};
     signal(SIGPIPE, SIG_IGN);
@@ -73,8 +86,11 @@ int main(int argc, char **argv) {
     if (argc == 3 && cc_text_equal(argv[1], "relay"))
         return relay_main(argv[2]);
     if (argc == 2 && matches("^(--)?version$", argv[1])) {
+        const char *obstacle = platform_kvm_obstacle();
         printf("Version: %s\nGit hash: %s\nBuilt: %s\nHypervisor: %s\n", cc_version(), cc_revision(), cc_build_time(),
-               platform_hypervisor());
+               obstacle ? HYPERVISOR_TCG : HYPERVISOR_KVM);
+        if (obstacle)
+            printf("KVM: %s\n", obstacle);
         return 0;
     }
     return commands_main(&cli, argc - 1, argv + 1);

@@ -157,7 +157,7 @@ void snapshot_capture(json_t *vm, const char *name, const char *description, boo
     signal(SIGHUP, SIG_IGN);
     atexit(resume_at_exit);
     paused_vm = vm;
-    guest_capture(vm, snapshot, files);
+    guest_capture(vm, snapshot, files, stays_paused);
     if (!stays_paused && !guest_resume(vm))
         die("save: vm %s cannot be resumed: %s", vm_name(vm), monitor_error());
     sync_files(files);

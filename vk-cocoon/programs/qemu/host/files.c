@@ -11,6 +11,7 @@
 #include <sys/file.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/alloc.h"
@@ -140,7 +141,12 @@ bool next_run(int fd, struct run *run) {
     return true;
 }
 
-void copy_data(int from, int to, bool skips_zeros, const char *what) {
+static bool has_space(int fd, int64_t bytes) {
+    struct statvfs status;
+    return bytes == 0 || fstatvfs(fd, &status) != 0 || status.f_bavail * status.f_frsize >= (uint64_t)bytes;
+}
+
+static bool copy_runs(int from, int to, bool skips_zeros, int64_t floor_bytes, const char *what) {
     static char chunk[CHUNK_BYTES];
     if (ftruncate(to, file_size(from)))
         die("copy %s: %m", what);
@@ -150,9 +156,20 @@ void copy_data(int from, int to, bool skips_zeros, const char *what) {
             if (got <= 0)
                 die("copy %s: %s", what, got ? strerror(errno) : "the file has shrunk");
             bool is_hole = skips_zeros && chunk[0] == 0 && memcmp(chunk, chunk + 1, (size_t)got - 1) == 0;
+            if (!is_hole && !has_space(to, floor_bytes))
+                return false;
             if (!is_hole && (lseek(to, at, SEEK_SET) < 0 || !write_all(to, chunk, (size_t)got)))
                 die("copy %s: %m", what);
             at += got;
         }
     }
+    return true;
+}
+
+void copy_data(int from, int to, bool skips_zeros, const char *what) {
+    copy_runs(from, to, skips_zeros, 0, what);
+}
+
+bool copy_data_leaving(int from, int to, int64_t floor_bytes, const char *what) {
+    return copy_runs(from, to, true, floor_bytes, what);
 }

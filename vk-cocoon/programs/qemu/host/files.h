@@ -35,5 +35,7 @@ struct run {
 bool next_run(int fd, struct run *run);
 /* Copies into an empty file and keeps holes. With skips_zeros, chunks of zeros become holes too. Does not sync. */
 void copy_data(int from, int to, bool skips_zeros, const char *what);
+/* Likewise, with skips_zeros. False, after a partial copy, if it would leave less than floor_bytes free. */
+bool copy_data_leaving(int from, int to, int64_t floor_bytes, const char *what);
 
 #endif

@@ -10,6 +10,7 @@
 #include "cli/vm_record.h"
 #include "host/files.h"
 #include "host/util.h"
+#include "machine/cgroup.h"
 #include "machine/disk.h"
 #include "machine/launch.h"
 #include "machine/network.h"
@@ -54,6 +55,7 @@ int vm_run(struct arguments *arguments) {
         die("run: cocoon-qemu has no Windows guests; use a host with the cocoon CLI");
     if (take_flag(arguments, "--fc"))
         die("run: cocoon-qemu has no Firecracker; use the default backend, or a host with the cocoon CLI");
+    cgroup_take_flags(config, arguments);
     config_take_sizes(config, arguments);
     expect_words(arguments, 1, "vm run [flags] IMAGE");
     validate(config, nics);
@@ -72,14 +74,17 @@ int vm_run(struct arguments *arguments) {
 int vm_clone(struct arguments *arguments) {
     json_t *config cc_cleanup(cc_json_decref_p) = config_take(arguments);
     const char *output = take_option(arguments, "--output");
-    char files[PATH_BYTES];
+    char files[PATH_BYTES], directory[PATH_BYTES];
+    cgroup_take_flags(config, arguments);
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
     int64_t nics = cc_json_int(snapshot, "nics", 0);
     settings_inherit(config, snapshot);
     platform_check(config, snapshot, files);
     validate(config, nics);
     json_t *vm cc_cleanup(cc_json_decref_p) = reserve(config, cc_json_text(snapshot, "hypervisor"), nics);
-    guest_restore(vm, files);
+    guest_dir(directory, vm);
+    disk_copy(files, directory);
+    launch(vm, files);
     unfinished = NULL;
     vm_print(vm, VIEW_INSPECT, output);
     return 0;

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -20,10 +21,12 @@
 #include "host/monitor.h"
 #include "host/sockets.h"
 #include "host/util.h"
+#include "machine/cgroup.h"
 #include "machine/disk.h"
 #include "machine/jail.h"
 #include "machine/layer.h"
 #include "machine/network.h"
+#include "machine/pause.h"
 #include "machine/platform.h"
 #include "machine/relay.h"
 #include "serial/serial.h"
@@ -41,6 +44,7 @@
 #define TAP_FD 11
 
 #define WORDS_MAX 80
+#define HUGE_PAGE_BYTES (2 << 20)
 /* QEMU 7.2's emulation of CMPXCHG16B can leave arbitrary bits in EFLAGS, and an interrupt right after it is then a
  * double fault. The kernel's allocator uses it all the time, unless cx16 is cleared. Programs keep it: x86-64-v2
  * requires it. */
@@ -61,7 +65,7 @@ CC_PRINTF(3, 4) static void add(struct command *command, const char *option, con
     command->words[command->count++] = cc_arena_strdup(&command->arena, value);
 }
 
-static void add_machine(struct command *command, const json_t *vm) {
+static void add_machine(struct command *command, const json_t *vm, bool hides_virtualization) {
     const json_t *config = cc_json_member(vm, "config");
     long long memory = cc_json_int(config, "memory", 0);
     add(command, "-name", "guest=%s", vm_name(vm));
@@ -69,10 +73,11 @@ static void add_machine(struct command *command, const json_t *vm) {
     add(command, "-display", "none");
     add(command, "-machine", QEMU_MACHINE ",memory-backend=ram,smm=off,vmport=off,i8042=off,sata=off,smbus=off");
     add(command, "-accel", "%s", platform_uses_kvm(vm) ? "kvm" : "tcg,tb-size=256");
-    add(command, "-cpu", "%s", platform_cpu(platform_uses_kvm(vm)));
+    add(command, "-cpu", "%s", platform_cpu(platform_uses_kvm(vm), hides_virtualization));
     add(command, "-smp", "%lld", (long long)cc_json_int(config, "cpu", 0));
     add(command, "-m", "%lldB", memory);
-    add(command, "-object", "memory-backend-file,id=ram,share=on,size=%lld,mem-path=" JAIL_PATH(MEMORY_FD), memory);
+    add(command, "-object", "memory-backend-file,id=ram,share=on,size=%lld%s,mem-path=" JAIL_PATH(MEMORY_FD), memory,
+        platform_uses_kvm(vm) && memory % HUGE_PAGE_BYTES == 0 ? ",align=2M" : "");
     /* A guest that had suspended itself could not be saved. */
     add(command, "-global", "ICH9-LPC.disable_s3=1");
     add(command, "-global", "ICH9-LPC.disable_s4=1");
@@ -111,10 +116,33 @@ static void add_kernel(struct command *command, const json_t *vm, const json_t *
         platform_uses_kvm(vm) ? "clocksource=kvm-clock" : EMULATION_PARAMETERS, vm_name(vm), cc_text_or(network, ""));
 }
 
-static int create_memory(int64_t bytes, const char *files) {
-    int memory = memfd_create("guest", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (memory < 0 || ftruncate(memory, bytes) || fcntl(memory, F_ADD_SEALS, F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL))
+/* A memfd gets huge pages only if the host's shmem_enabled says so, which by default it does not. This is a file on a
+ * tmpfs of its own, which is mounted nowhere. -1 if the kernel refuses. */
+static int create_huge_file(int64_t bytes) {
+    char *size cc_cleanup(cc_free_p) = cc_xasprintf("%lld", (long long)bytes + HUGE_PAGE_BYTES);
+    int context cc_cleanup(cc_fd_close_p) = fsopen("tmpfs", FSOPEN_CLOEXEC);
+    if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "huge", "advise", 0) ||
+        fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) ||
+        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0))
+        return -1;
+    int root cc_cleanup(cc_fd_close_p) = fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOEXEC);
+    int file = root < 0 ? -1 : openat(root, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (file >= 0 && ftruncate(file, bytes))
+        cc_fd_close_p(&file);
+    return file;
+}
+
+static int create_sealed_file(int64_t bytes) {
+    int file = memfd_create("guest", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (file < 0 || ftruncate(file, bytes) || fcntl(file, F_ADD_SEALS, F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL))
         die("launch: create the guest's memory: %m");
+    return file;
+}
+
+static int create_memory(int64_t bytes, bool uses_kvm, const char *files) {
+    int memory = uses_kvm ? create_huge_file(bytes) : -1;
+    if (memory < 0)
+        memory = create_sealed_file(bytes);
     if (files) {
         int saved cc_cleanup(cc_fd_close_p) = open_file(files, MEMORY_FILE, O_RDONLY);
         copy_data(saved, memory, true, MEMORY_FILE);
@@ -158,14 +186,21 @@ static json_t *launching;
 
 static void kill_at_exit(void) {
     if (launching)
-        guest_kill(launching);
+        guest_end(launching);
 }
 
+struct process_facts {
+    int memory;
+    bool hides_virtualization;
+};
+
 static void record_process(void *ctx, pid_t pid) {
-    const struct child *child = ctx;
+    const struct process_facts *facts = ctx;
     vm_set_process(launching, pid);
-    cc_json_set_new(cc_json_member(launching, store_name()), "memory", file_identity(child->files[MEMORY_FD]));
+    cc_json_set_new(cc_json_member(launching, store_name()), "memory", file_identity(facts->memory));
+    cc_json_set_bool(cc_json_member(launching, store_name()), HIDES_VIRTUALIZATION, facts->hides_virtualization);
     vm_save(launching, cc_json_bool(launching, "first_booted") ? "stopped" : "creating");
+    cgroup_enter(launching, pid);
 }
 
 static void start_paused(const json_t *vm, const char *directory, const char *files, int messages) {
@@ -174,16 +209,18 @@ static void start_paused(const json_t *vm, const char *directory, const char *fi
     struct command command = {.words = {QEMU_PROGRAM, "-nodefaults", "-no-user-config", "-no-reboot", "-S"},
                               .count = 5};
     int64_t memory = cc_json_int(config, "memory", 0), storage = cc_json_int(config, "storage", 0);
-    add_machine(&command, vm);
+    struct process_facts facts = {create_memory(memory, platform_uses_kvm(vm), files),
+                                  platform_hides_virtualization(files)};
+    add_machine(&command, vm, facts.hides_virtualization);
     add_devices(&command, nic);
     add_kernel(&command, vm, nic);
     if (files)
         add(&command, "-incoming", "defer");
     struct child child = {
         .words = command.words,
-        .files = {-1, -1, messages, [MEMORY_FD] = create_memory(memory, files),
-                  [DISK_FD] = open_file(directory, DISK_FILE, O_RDWR), [LAYER_FD] = layer_open(config, LAYER_DISK),
-                  [KERNEL_FD] = layer_open(config, LAYER_KERNEL), [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
+        .files = {-1, -1, messages, [MEMORY_FD] = facts.memory, [DISK_FD] = open_file(directory, DISK_FILE, O_RDWR),
+                  [LAYER_FD] = layer_open(config, LAYER_DISK), [KERNEL_FD] = layer_open(config, LAYER_KERNEL),
+                  [INITRAMFS_FD] = layer_open(config, LAYER_INITRAMFS),
                   [MONITOR_FD] = socket_listen(directory, MONITOR_SOCKET),
                   [SERIAL_FD] = socket_listen(directory, SERIAL_SOCKET),
                   [PORT_FD] = socket_listen(directory, PORT_SOCKET), [TAP_FD] = nic ? network_connect(nic) : -1},
@@ -191,7 +228,7 @@ static void start_paused(const json_t *vm, const char *directory, const char *fi
         .uses_kvm = platform_uses_kvm(vm),
         .file_bytes_max = MAX(memory, storage),
         .record = record_process,
-        .ctx = &child,
+        .ctx = &facts,
     };
     child_start(&child);
     for (int i = MEMORY_FD; i < child.file_count; i++)
@@ -206,6 +243,11 @@ static const char *last_words(const json_t *vm, const char *directory) {
     int log cc_cleanup(cc_fd_close_p) = open_file(directory, CONSOLE_LOG, O_RDONLY);
     lseek(log, -512, SEEK_END);
     return messages_read(log);
+}
+
+static void finish_launch(void) {
+    vm_mark_running(launching);
+    launching = NULL;
 }
 
 void launch(json_t *vm, const char *files) {
@@ -226,8 +268,12 @@ void launch(json_t *vm, const char *files) {
     relay_ensure(directory);
     if (files && !monitor_load_devices(monitor, devices))
         die("launch vm %s: %s (%s); the snapshot is kept", vm_name(vm), last_words(vm, directory), monitor_error());
-    if (!monitor_resume(monitor))
+    /* Resuming removes a snapshot that shares the disk. The process then has the only copy of the memory, so by then
+     * the record must say `running`, and no failure may end the process. */
+    if (disk_is_shared(directory))
+        finish_launch();
+    if (!resume_unless_paused(monitor, directory))
         die("launch vm %s: %s", vm_name(vm), monitor_error());
-    vm_mark_running(vm);
-    launching = NULL;
+    if (launching)
+        finish_launch();
 }

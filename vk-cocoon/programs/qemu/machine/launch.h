@@ -1,5 +1,5 @@
-/* Starts the QEMU of a VM. Its RAM is a memfd: a full disk cannot fail a write to it, and a snapshot can copy it flat.
- */
+/* Starts the QEMU of a VM. Its RAM is a file in memory: a full disk cannot fail a write to it, and a snapshot can copy
+ * it flat. */
 #ifndef CQ_MACHINE_LAUNCH_H
 #define CQ_MACHINE_LAUNCH_H
 

@@ -9,6 +9,7 @@
 #include "cli/snapshot.h"
 #include "host/files.h"
 #include "host/util.h"
+#include "machine/disk.h"
 #include "store/store.h"
 
 /* Files are moved here after their record is gone. A directory that merely lacks a record is never removed. */
@@ -38,6 +39,22 @@ void remove_abandoned_snapshots(void) {
         if (cc_json_bool(snapshot, "pending") && snapshot_lock(snapshot, LOCK_EX | LOCK_NB))
             discard(snapshot);
     store_unlock();
+}
+
+void remove_snapshots_sharing(const char *directory) {
+    json_t *all cc_cleanup(cc_json_decref_p) = disk_is_shared(directory) ? store_list("snapshots") : NULL, *snapshot;
+    size_t index;
+    json_array_foreach (all, index, snapshot) {
+        char files[PATH_BYTES];
+        snapshot_dir(files, snapshot);
+        if (cc_json_bool(snapshot, "pending") || !disk_is_shared_with(directory, files))
+            continue;
+        store_unlock();
+        snapshot_lock(snapshot, LOCK_EX);
+        store_lock();
+        discard(snapshot);
+        store_unlock();
+    }
 }
 
 int snapshot_remove(struct arguments *arguments) {

@@ -1,0 +1,21 @@
+/* The cgroup of a VM's QEMU, where the cocoon CLI has it: COCOON_CGROUP_PARENT/vm-ID.scope, in cgroup v2. Only the CPU
+ * controller is enabled, since a memory limit could kill the guest. */
+#ifndef CQ_MACHINE_CGROUP_H
+#define CQ_MACHINE_CGROUP_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "cli/arguments.h"
+
+/* Changes nothing. */
+bool cgroup_is_available(void);
+/* Moves the --cpu-* flags into a VM's configuration. */
+void cgroup_take_flags(json_t *config, struct arguments *arguments);
+/* A failure is only a warning on stderr: it must not keep a guest from resuming. */
+void cgroup_enter(const json_t *vm, pid_t pid);
+/* For a VM whose process has ended. The parent goes with its last VM. */
+void cgroup_remove(const json_t *vm);
+
+#endif

@@ -1,0 +1,69 @@
+#include "machine/pause.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/json.h"
+#include "cli/backend.h"
+#include "cli/vm_record.h"
+#include "host/files.h"
+#include "host/monitor.h"
+#include "host/util.h"
+#include "machine/removal.h"
+
+static bool resume(int monitor, const char *directory) {
+    remove_snapshots_sharing(directory);
+    return monitor_resume(monitor);
+}
+
+bool resume_unless_paused(int monitor, const char *directory) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/" PAUSED_FILE, directory);
+    return access(path, F_OK) == 0 || resume(monitor, directory);
+}
+
+void pause_forget(const char *directory) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/" PAUSED_FILE, directory);
+    if (unlink(path) && errno != ENOENT)
+        die("remove %s: %m", path);
+}
+
+/* QEMU serves one connection at a time, so the connection also orders the uses of PAUSED_FILE. */
+static int connect_to(const json_t *vm, const char *verb, char ret_directory[PATH_BYTES]) {
+    if (!vm_is_running(vm))
+        die("%s: vm %s is not running", verb, vm_name(vm));
+    guest_dir(ret_directory, vm);
+    int monitor = monitor_open(ret_directory);
+    if (monitor < 0)
+        die("%s vm %s: %s", verb, vm_name(vm), monitor_error());
+    return monitor;
+}
+
+/* It takes no lock, because a save holds the VM's lock for a while after its guest has resumed. */
+int vm_pause(struct arguments *arguments) {
+    char directory[PATH_BYTES];
+    expect_words(arguments, 1, "vm pause VM");
+    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("pause: ", arguments->words[0]);
+    int monitor cc_cleanup(cc_fd_close_p) = connect_to(vm, "pause", directory);
+    if (!monitor_do(monitor, "stop", NULL))
+        die("pause vm %s: %s", vm_name(vm), monitor_error());
+    close(open_file(directory, PAUSED_FILE, O_WRONLY | O_CREAT));
+    return 0;
+}
+
+int vm_unpause(struct arguments *arguments) {
+    char directory[PATH_BYTES];
+    expect_words(arguments, 1, "vm unpause VM");
+    json_t *seen cc_cleanup(cc_json_decref_p) = vm_resolve("unpause: ", arguments->words[0]);
+    if (!vm_lock(cc_json_text(seen, "id"), false))
+        die("unpause: another operation has vm %s; try again", vm_name(seen));
+    json_t *vm cc_cleanup(cc_json_decref_p) = vm_resolve("unpause: ", cc_json_text(seen, "id"));
+    int monitor cc_cleanup(cc_fd_close_p) = connect_to(vm, "unpause", directory);
+    if (!resume(monitor, directory))
+        die("unpause vm %s: %s", vm_name(vm), monitor_error());
+    pause_forget(directory);
+    return 0;
+}

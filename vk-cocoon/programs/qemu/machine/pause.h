@@ -1,0 +1,18 @@
+/* Whether a VM with a process executes. `vm pause` lasts until `vm unpause` or a cold boot: a save, a restore in place
+ * and `vm start` leave the guest paused, or each of them would let a guest that fills the disk write some more. */
+#ifndef CQ_MACHINE_PAUSE_H
+#define CQ_MACHINE_PAUSE_H
+
+#include <stdbool.h>
+
+#include "cli/arguments.h"
+
+/* An empty file in the directory of a paused VM, which vk-cocoon reads (runtime/disk_space.c). */
+#define PAUSED_FILE "paused"
+
+verb_fn vm_pause, vm_unpause;
+/* Lets the guest of a locked VM run, and first removes each snapshot that shares its disk. False: monitor_error(). */
+bool resume_unless_paused(int monitor, const char *directory);
+void pause_forget(const char *directory);
+
+#endif

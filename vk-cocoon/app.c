@@ -59,6 +59,8 @@ struct app {
     struct cc_registry registry;
     struct vk_host_namespaces_options namespaces;
     struct vk_cocoon_cli *cli;
+    struct vk_host_disk disk;
+    bool has_disk_pressure;
     struct vk_cli_check cli_check;
     struct vk_host_check host_check;
     struct cc_fiber *host_checker;
@@ -433,6 +435,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
     char *component cc_cleanup(cc_free_p) = cc_xasprintf("%s/pod-controller", options->node_name);
     app->pod_events = cc_event_recorder_new(app->loop, &app->kube, component, "");
     open_guest_network(app);
+    app->disk = (struct vk_host_disk){app->cli, options->root_directory};
     struct vk_provider_options provider = {
         .kube = &app->kube,
         .runtime = vk_cocoon_cli_port(app->cli),
@@ -441,6 +444,8 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .isolation = vk_firewall_port(app->guest_network.firewall),
         .console = vk_console_socket_port(),
         .usage = {vk_figures_read_usage, &app->figures_options},
+        .disk_space = vk_host_disk_port(&app->disk),
+        .has_disk_pressure = &app->has_disk_pressure,
         .traffic = &vk_tap_traffic,
         .snapshots = app->snapshots,
         .events = app->provider_events,
@@ -493,6 +498,7 @@ static void open_node(struct app *app, const struct vk_capacity *capacity) {
                      .version = cc_version(),
                      .kubelet_port = options->kubelet_port,
                      .runtime = &app->cli_check.status,
+                     .has_disk_pressure = &app->has_disk_pressure,
                      .firewall = &app->guest_network.condition,
                      .host = &app->host_check.condition},
         .capacity = *capacity,

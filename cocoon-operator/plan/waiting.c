@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "guest/state.h"
+#include "meta/disk_pressure.h"
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 
@@ -16,6 +17,7 @@ static const char *const REASONS[OP_WAIT_KIND_COUNT] = {
     [OP_WAIT_HIBERNATED] = "PodHibernated",
     [OP_WAIT_HIBERNATING] = "PodHibernating",
     [OP_WAIT_UNSCHEDULABLE] = "PodUnschedulable",
+    [OP_WAIT_DISK_FULL] = CC_REASON_DISK_FULL,
     [OP_WAIT_FAILED] = "PodFailed",
     [OP_WAIT_NODE] = "NodeNotResponding",
 };
@@ -33,6 +35,11 @@ enum op_wait_kind op_wait_kind_of(const char *reason) {
 
 static const struct cc_condition *condition_of(const struct cc_pod *pod, const char *type) {
     return cc_condition_find(pod->conditions, pod->condition_count, type);
+}
+
+bool op_pod_lacks_space(const struct cc_pod *pod) {
+    const struct cc_condition *ready = condition_of(pod, "Ready");
+    return ready && cc_text_equal(ready->reason, CC_REASON_DISK_FULL);
 }
 
 static bool holds(const struct cc_pod *pod, const char *type) {
@@ -114,6 +121,8 @@ static enum op_wait_kind kind_of(const struct cc_cocoonset *set, const struct op
         return OP_WAIT_NODE;
     if (op_pod_failure(pod))
         return OP_WAIT_FAILED;
+    if (op_pod_lacks_space(pod))
+        return OP_WAIT_DISK_FULL;
     if (cc_pod_unschedulable(pod))
         return OP_WAIT_UNSCHEDULABLE;
     if (is_to_hibernate && op_pod_has_vm(pod))
@@ -152,6 +161,8 @@ static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, st
                                node, node);
     case OP_WAIT_FAILED:
         return cc_arena_printf(arena, "has failed: %s", quote(op_pod_failure(pod), arena));
+    case OP_WAIT_DISK_FULL:
+        return cc_arena_printf(arena, "on node %s: %s", node, quote(condition_of(pod, "Ready")->message, arena));
     case OP_WAIT_UNSCHEDULABLE:
         return cc_arena_printf(
             arena, "cannot be scheduled%s: %s",

@@ -23,6 +23,7 @@ enum op_wait_kind {
     OP_WAIT_HIBERNATED,
     OP_WAIT_HIBERNATING,
     OP_WAIT_UNSCHEDULABLE, /* this and the following ones may need a person */
+    OP_WAIT_DISK_FULL,
     OP_WAIT_FAILED,
     OP_WAIT_NODE,
     OP_WAIT_KIND_COUNT,
@@ -44,5 +45,7 @@ int64_t op_wait_recheck_ms(const struct cc_cocoonset *set, const struct op_pods 
 
 /* The message of the pod's last failure, also while its node retries; NULL when it has not failed. Borrowed. */
 const char *op_pod_failure(const struct cc_pod *pod);
+/* Its node has paused the guest for lack of disk space. */
+bool op_pod_lacks_space(const struct cc_pod *pod);
 
 #endif

@@ -145,6 +145,8 @@ class Objects:
                 raise ApiError("deleted", 404)
             if found["spec"].get("suspend") or reason == "Expired":
                 raise Paused(f"{what}: the sandbox " + ("has expired" if reason == "Expired" else "is paused; call resume()"))
+            if condition(found, "Reconciling").get("reason") == "DiskFull":
+                raise Paused(f"{what}: {describe(found)}")
             if reason == "Idle":
                 self.api.call("PATCH", self.set_path, _wake_request())
             return f"{error}; {describe(found)}"

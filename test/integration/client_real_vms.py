@@ -1,15 +1,19 @@
 """The Python client and kubectl on real VMs of cocoon-qemu, as a user with the role `edit`. test/cluster/qemu_client.py runs this."""
 import contextlib
+import json
+import shutil
 import sys
+import time
 
 from client_cases import PATIENCE, Tenant, expect, expect_in, processes, raised, sh, wait
 from client_tools import Proxy, append_through_cuts, begin, check_kubectl_terminal, in_background, make_tree, read_until, tree_of
-from cocoon_sandbox import CommandLost, Result, Timeout, attach, create
+from cocoon_sandbox import CommandLost, Paused, Result, Timeout, attach, create
 
 import plain_images
-from cases import run_suite
+from cases import cocoonset, run_suite
 from cluster import enter_namespace, http_get
-from plain_guests import ImageCluster
+from plain_guests import ImageCluster, agent_of
+from small_disk import MIB, leave_free, small_disk
 from tenants import TenantCluster
 
 AWAIT_GO = "until [ -e /go ]; do sleep 0.5; done"
@@ -140,7 +144,67 @@ def image_without_tar_or_shell(case):
         expect_in("the image's defaults", "user 1234:4321\ndirectory /srv\n", box.run([plain_images.WITNESS, "self"]).text)
 
 
+def full_disk_pauses_only_the_writer(case):
+    image = case.cluster.publish(plain_images.busybox)[0]
+    with small_disk(case.cluster.dir / "small", 4096) as disk:
+        node = case.add_node(COCOON_ROOT_DIR=str(disk), VK_COCOON_SNAPSHOT_DIR=f"{disk}/snapshot/localfile",
+                             VK_HIBERNATE_ON_SHUTDOWN="always")
+        node.env["COCOON_ROOT_DIR"] = str(disk)
+        try:
+            fill_and_recover(case, node, disk, image)
+        finally:
+            node.vk.kill()
+            node.stop_guests()
+            node.vk.start()
+
+
+def fill_and_recover(case, node, disk, image):
+    def in_other(script):
+        return case.kubectl("exec", "demo-0", "--", *sh(script)).strip()
+
+    def shows_pressure():
+        found = json.loads(case.kubectl("get", "node", node.name, "-o", "json"))["status"]["conditions"]
+        return {c["type"] for c in found if c["status"] == "True" and "Pressure" in c["type"]} == {"VMDiskPressure"}
+
+    case.apply(cocoonset(agent=agent_of(image), snapshotPolicy="always"))
+    box = create(image, cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **Tenant(case).access)
+    case.await_running()
+    in_other("echo kept > /dev/shm/memory")
+    leave_free(disk, 700)
+    wait("the Node reports it", PATIENCE, shows_pressure)
+    write = f"head -c {4 * MIB} /dev/urandom > /dev/shm/a; for i in $(seq 40); do cat /dev/shm/a; sync; done > /large"
+    running = begin(box, f"{write}; wc -c < /large", timeout=None)
+    for stop in (node.vk.kill, lambda: node.vk.stop(PATIENCE), None):
+        case.await_condition("DiskFull", "nearly full", name=box.set_name)
+        raised(Paused, "DiskFull", box.run, ["true"], timeout=PATIENCE)
+        wait("the other guest writes", PATIENCE, lambda: in_other("echo > /small; sync; cat /dev/shm/memory") == "kept")
+        if stop:
+            stop()
+            node.vk.start()
+    (disk / "filler").unlink()
+    expect("the writer's result", int(running.result(5 * PATIENCE).text), 160 * MIB)
+    wait("its clock is right", PATIENCE, lambda: time.time() - 3 < int(box.run(["date", "+%s"]).text))
+
+    leave_free(disk, 0)  # as a writer would that no poll has caught
+    wait("the servers have space again", PATIENCE, lambda: shutil.disk_usage(disk).free > 200 * MIB)
+    in_other(f"({write}) > /dev/null 2>&1 &")
+    case.await_condition("DiskFull")
+    leave_free(disk, 40)
+    case.kubectl("delete", "cocoonset", "demo", "--wait=false")
+    wait("the remedy", PATIENCE, lambda: "snapshotPolicy: never" in case.kubectl("get", "events"))
+    case.edit(snapshotPolicy="never")
+    case.await_deleted("demo")
+
+    leave_free(disk, 0)  # without a ballast, QEMU itself stops a guest that writes
+    running = in_background(lambda: box.run(sh("cp /dev/shm/a /b; sync; cmp /dev/shm/a /b"), timeout=None))
+    case.await_condition("DiskFull", name=box.set_name)
+    leave_free(disk, 200)
+    expect("the blocked write", running.result(5 * PATIENCE).exit_code, 0)
+    box.delete()
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([], [users_and_limits, image_without_tar_or_shell, forks_and_rollbacks, command_outlasts_everything, connections_are_cut],
+    sys.exit(run_suite([], [users_and_limits, image_without_tar_or_shell, forks_and_rollbacks, command_outlasts_everything, connections_are_cut,
+                            full_disk_pauses_only_the_writer],
                        cluster_class=Cluster))

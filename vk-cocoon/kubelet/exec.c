@@ -21,6 +21,8 @@
 #include "runtime/env_file.h"
 #include "runtime/guest_calls.h"
 
+#define SPACE_POLL_MS 1000
+
 struct exec_job {
     const struct vk_kubelet_host *host;
     const struct vk_session_target *target;
@@ -176,6 +178,7 @@ static enum vk_guest_state guest_state(const struct exec_job *job) {
 static int report_state(const struct exec_job *job, const char *consequence, struct cc_err *err) {
     static const char *const texts[] = {[VK_GUEST_RUNS] = "runs",
                                         [VK_GUEST_STARTING] = "is starting",
+                                        [VK_GUEST_LACKS_SPACE] = "is paused because its host's disk is nearly full",
                                         [VK_GUEST_HIBERNATED] = "was hibernated",
                                         [VK_GUEST_EVICTED] = "was hibernated for an eviction",
                                         [VK_GUEST_DELETED] = "was stopped because its pod was deleted",
@@ -205,6 +208,14 @@ static int introduce(struct exec_job *job, const struct vk_vm *vm, struct cc_err
     return vk_session_send(job->session, VK_STDOUT, line, strlen(line), err);
 }
 
+/* A client continues its commands in a later session, and learns the cause when it reconnects. */
+static void end_if_paused(void *arg) {
+    struct exec_job *job = arg;
+    while (cc_sleep_ms(SPACE_POLL_MS, NULL) == 0)
+        if (guest_state(job) == VK_GUEST_LACKS_SPACE)
+            cc_process_kill(job->process, SIGKILL);
+}
+
 static int run_client_session(struct exec_job *job, const struct vk_vm *vm, int *ret_exit_code, struct cc_err *err) {
     CC_DEADLINE_MS(VK_EXEC_CLIENT_SESSION_MS);
     if (guest_state(job) != VK_GUEST_RUNS)
@@ -216,13 +227,20 @@ static int run_client_session(struct exec_job *job, const struct vk_vm *vm, int 
     }
     if (rc == 0)
         rc = introduce(job, vm, err);
-    return rc != 0 ? rc : stream(job, ret_exit_code, err);
+    if (rc != 0)
+        return rc;
+    struct cc_fiber *watch = cc_fiber_start(cc_loop_current(), "exec space", end_if_paused, job);
+    rc = stream(job, ret_exit_code, err);
+    cc_fiber_join_p(&watch);
+    return rc;
 }
 
 /* A terminal starts its command only at the first input frame, so after a failure the command can run without one. */
 static int run_program(struct exec_job *job, const struct vk_vm *vm, int *ret_exit_code, struct cc_err *err) {
     struct vk_exec_options options = {.vm_id = vm->id, .argv = job->argv, .argc = job->argc};
     struct cc_words words = {.items = job->argv, .count = job->argc};
+    if (guest_state(job) == VK_GUEST_LACKS_SPACE)
+        return report_state(job, "try again when the pod is ready", err);
     job->is_terminal = job->wants.tty && !cc_text_equal(job->argv[0], VK_GUEST_PROGRAM) &&
                        vk_guest_program_start(job->host, job->target, vm, "terminal", words, &job->process, NULL) == 0;
     if (job->is_terminal)

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
+#include "meta/disk_pressure.h"
 #include "meta/guest_network.h"
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
@@ -18,7 +19,7 @@
 #define ROLE_AGENT "agent"
 #define HUGEPAGES_PREFIX "hugepages-"
 
-#define CONDITIONS_MAX 9
+#define CONDITIONS_MAX 10
 
 struct condition {
     const char *type, *status, *reason, *message;
@@ -29,6 +30,11 @@ struct conditions {
 };
 
 static const struct condition starting = {"Ready", "False", "KubeletNotReady", "vk-cocoon is starting"};
+static const struct condition disk_pressure = {
+    CC_NODE_CONDITION_DISK_PRESSURE, "True", "BelowReserve",
+    "the disk of the VMs is nearly full; free some space, or delete guests or snapshots"};
+static const struct condition no_disk_pressure = {CC_NODE_CONDITION_DISK_PRESSURE, "False", "AboveReserve",
+                                                  "the disk of the VMs has free space"};
 static const struct condition fixed_conditions[] = {
     {"DiskPressure", "False", "KubeletHasNoDiskPressure", "vk-cocoon has no disk pressure"},
     {"MemoryPressure", "False", "KubeletHasSufficientMemory", "vk-cocoon has sufficient memory"},
@@ -121,6 +127,8 @@ static struct conditions wanted_conditions(const struct vk_node_identity *identi
     if (identity->host && identity->host->status)
         wanted.items[wanted.count++] = (struct condition){CC_NODE_CONDITION_HOST_READY, identity->host->status,
                                                           identity->host->reason, identity->host->message};
+    if (identity->has_disk_pressure)
+        wanted.items[wanted.count++] = *identity->has_disk_pressure ? disk_pressure : no_disk_pressure;
     return wanted;
 }
 

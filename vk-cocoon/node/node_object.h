@@ -43,6 +43,7 @@ struct vk_node_identity {
     /* Condition GuestFirewallReady, and a label while it is True. Borrowed likewise; NULL or no status = neither. */
     const struct vk_node_condition *firewall;
     const struct vk_node_condition *host; /* condition VMHostReady, likewise */
+    const bool *has_disk_pressure;        /* condition VMDiskPressure, likewise */
 };
 
 /* The whole object for a POST. New reference. Transition times are `now`. */

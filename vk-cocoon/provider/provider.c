@@ -10,6 +10,7 @@
 #include "provider/host/latest_guard.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
+#include "provider/monitor/free_space.h"
 #include "provider/monitor/new_leases.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
@@ -89,6 +90,9 @@ void vk_provider_free(struct vk_provider *provider) {
 int vk_provider_startup(struct vk_provider *provider, const struct cc_object_list *pods, struct cc_err *err) {
     struct cc_err local = {0};
 
+    /* The startup already resumes guests. */
+    if (provider->options.disk_space.ops)
+        vk_task_start(provider, "free space", vk_free_space_loop, provider, NULL);
     return vk_startup(provider, pods, err ? err : &local);
 }
 
@@ -372,6 +376,8 @@ enum vk_guest_state vk_provider_guest_state(const struct vk_provider *provider, 
 
     if (!entry || !entry->pod)
         return VK_GUEST_DELETED;
+    if (entry->state.vm == VK_VM_UP && entry->state.deletion == VK_DELETION_NONE && entry->space.is_stopped)
+        return VK_GUEST_LACKS_SPACE;
     if (entry->state.vm == VK_VM_UP && entry->state.deletion == VK_DELETION_NONE)
         return entry->state.phase == VK_PHASE_CREATING && entry->state.step != VK_STEP_PROBE ? VK_GUEST_STARTING
                                                                                              : VK_GUEST_RUNS;

@@ -63,6 +63,7 @@ void vk_provider_end_session(struct vk_entry *session); /* NULL is fine */
 enum vk_guest_state {
     VK_GUEST_RUNS,
     VK_GUEST_STARTING, /* it may lack its clock, network or variables */
+    VK_GUEST_LACKS_SPACE,
     VK_GUEST_HIBERNATED,
     VK_GUEST_EVICTED,
     VK_GUEST_DELETED,

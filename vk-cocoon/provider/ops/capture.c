@@ -12,6 +12,7 @@
 #include "oci/late_write.h"
 #include "oci/reference.h"
 #include "provider/host/vms.h"
+#include "provider/monitor/free_space.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
@@ -225,6 +226,8 @@ int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
     cc_ignore(cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL), "it stays zero");
     int rc = vk_snapshots_check_space(op->provider->options.snapshots, cc_quantity_units(&memory), err);
 
+    if (rc == 0)
+        rc = vk_free_space_check_copies(op->entry, 2, err);
     if (rc == 0)
         rc = vk_push_check_key(op, err);
     if (rc != 0)

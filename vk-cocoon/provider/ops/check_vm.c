@@ -50,9 +50,12 @@ static void keep_unknown(struct vk_op *op) {
 }
 
 static void note_running(struct vk_op *op) {
+    bool needs_clock = op->entry->space.needs_clock && vk_program_may_run(op->entry);
+
+    op->entry->space.needs_clock = false;
     note_trouble(op->entry, VK_TROUBLE_NONE);
     vk_timer_clear(op->entry, VK_ON_RECHECK);
-    if (op->entry->state.phase == VK_PHASE_FAILED_VM)
+    if (op->entry->state.phase == VK_PHASE_FAILED_VM || needs_clock)
         vk_ready_again(op);
 }
 

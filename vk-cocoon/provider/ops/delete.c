@@ -9,6 +9,7 @@
 #include "provider/host/strays.h"
 #include "provider/host/tag_writes.h"
 #include "provider/host/vms.h"
+#include "provider/monitor/free_space.h"
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/eviction.h"
@@ -141,11 +142,27 @@ static int save_and_push(struct vk_op *op, bool is_saved, struct cc_err *err) {
     return rc;
 }
 
+/* A terminating pod keeps its policy. A guest that has filled the disk could then never be deleted, so for a save that
+ * does not fit, the set's present policy counts. */
+static bool is_save_waived(struct vk_op *op) {
+    struct cc_object *object = NULL;
+    struct cc_err err = {0};
+
+    if (vk_free_space_check_copies(op->entry, 1, &err) == 0 || cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) ||
+        vk_set_read(op, &object, &err) != 0)
+        return false;
+    bool is_waived = object && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");
+
+    cc_object_unref(object);
+    return is_waived;
+}
+
 /* A failure blocks the delete: the VM stays and is tried again (decision 57). */
 static int snapshot_by_policy(struct vk_op *op, struct cc_err *err) {
     const struct cc_vm_spec *spec = &op->spec;
     struct vk_guest guest cc_cleanup(vk_guest_done) = {0};
-    bool is_wanted = cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name));
+    bool is_wanted =
+        cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name)) && !is_save_waived(op);
     /* The VM of an earlier pod, perhaps of another image, must not become the snapshot of one that never started. */
     bool is_hibernating = cc_pod_is_hibernating(op->pod) && (op->entry->pod || !vk_pod_is_untouched(op->pod));
     int rc = 0;

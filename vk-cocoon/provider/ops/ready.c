@@ -41,6 +41,11 @@ static int64_t advance(struct vk_op *op) {
     bool has_failed = run->recheck_delay_ms != 0, is_costly = entry->state.step != VK_STEP_LEASE;
     int64_t result = VK_STEP_DONE;
 
+    /* A paused guest cannot respond, and a step that ran out of time would have its pod rebuilt. */
+    if (entry->space.is_stopped) {
+        run->began = cc_now_mono();
+        return RECHECK_MS;
+    }
     if (has_failed && is_costly && entry->state.step != VK_STEP_AGENT && vk_guest_answers(entry))
         close_setup(entry);
     else if (has_failed && is_costly && cc_mono_is_before(cc_now_mono(), run->next_try))

@@ -7,6 +7,7 @@
 #include "obs/log.h"
 #include "provider/host/launch.h"
 #include "provider/host/vms.h"
+#include "provider/monitor/free_space.h"
 #include "provider/ops/environment.h"
 #include "provider/publish/events.h"
 #include "provider/state/transition.h"
@@ -54,6 +55,8 @@ static int take(struct vk_op *op, struct cc_err *err) {
         return rc;
     if (!guest.is_running)
         return cc_err_set(err, CC_UNAVAILABLE, "vm %s is not running", op->vm_id);
+    if (op->event != VK_ON_SHUTDOWN && vk_registry(op->provider) && vk_free_space_check_copies(op->entry, 1, err) != 0)
+        return err->code;
     rc = vk_snapshot_inspect(op->provider, name, &before, err);
     if (rc == 0)
         rc = capture(op, guest.vm, err);

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/disk_pressure.h"
 #include "meta/state_loss.h"
 #include "provider/state/binding.h"
 
@@ -64,6 +65,11 @@ void vk_status_build(const struct vk_status_input *input, struct vk_status *ret)
         ret->initialized = true;
         ret->ready = input->probe_ready && cc_text_equal(input->lifecycle, CC_STATE_READY);
         ret->ready_message = cc_text_or(input->probe_message, "");
+        if (input->lacks_space) {
+            ret->ready = false;
+            ret->ready_reason = CC_REASON_DISK_FULL;
+            ret->ready_message = VK_MESSAGE_DISK_FULL;
+        }
         if (ret->ready && input->program.reason) {
             ret->ready = !input->program.blocks_ready;
             ret->ready_reason = input->program.reason;

@@ -18,7 +18,7 @@ struct vk_status {
 };
 struct vk_status_input {
     const struct cc_pod *pod;
-    bool has_vm, wants_sleep;
+    bool has_vm, wants_sleep, lacks_space;
     const char *ip, *lifecycle, *image_id;
     bool probe_ready;
     const char *probe_message;

@@ -11,6 +11,7 @@
 #include "provider/state/captures.h"
 #include "provider/state/checks.h"
 #include "provider/state/context.h"
+#include "provider/state/guest_space.h"
 #include "provider/state/pods.h"
 #include "provider/state/readiness.h"
 
@@ -146,6 +147,7 @@ struct vk_entry {
     enum vk_shutdown shutdown;     /* ops/shutdown.h */
     struct vk_inbox inbox;         /* state/inbox.h */
     struct vk_activity activity;   /* monitor/activity.h */
+    struct vk_guest_space space;   /* monitor/free_space.h */
     struct vk_probe probe;         /* monitor/probe.h */
     struct cc_event is_probe_due;  /* likewise; it outlives each probe */
     char *lease_mac, *lease_ip;    /* host/address.h */

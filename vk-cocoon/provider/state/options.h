@@ -9,6 +9,7 @@
 #include "network/traffic.h"
 #include "obs/metrics.h"
 #include "runtime/console.h"
+#include "runtime/disk_space.h"
 #include "runtime/macos.h"
 #include "runtime/runtime.h"
 #include "snapshots/journal.h"
@@ -41,6 +42,8 @@ struct vk_provider_options {
     struct vk_macos macos;     /* ops NULL: macOS guests are refused */
     struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
     struct vk_usage_port usage;
+    struct vk_disk_space disk_space;
+    bool *has_disk_pressure;              /* kept up to date by the provider; may be NULL */
     const struct vk_traffic_ops *traffic; /* NULL: only the amount of traffic counts */
     struct vk_snapshots *snapshots;
     struct cc_event_recorder *events;

@@ -1,0 +1,164 @@
+/* Goal: a nearly full disk pauses only a guest that keeps writing, which never fails for that and continues later. */
+#include <check.h>
+#include <stdlib.h>
+
+#include "support/node/provider_bench.h"
+
+#define MIB (INT64_C(1) << 20)
+#define GIB (1024 * MIB)
+#define RESERVE (2 * GIB) /* for the servers, and the guest's memory */
+#define MEMORY 7
+
+static int64_t free_bytes, ballast;
+static struct vk_guest_disk disk;
+static bool has_pressure, is_of_cli;
+static int failures, unpauses;
+
+static bool measure(void *ctx CC_UNUSED, int64_t *ret_size, int64_t *ret_free) {
+    *ret_size = 100 * GIB;
+    *ret_free = free_bytes;
+    return true;
+}
+
+static bool inspect(void *ctx CC_UNUSED, const struct vk_vm *vm CC_UNUSED, struct vk_guest_disk *ret) {
+    *ret = disk;
+    return !is_of_cli;
+}
+
+static int set_paused(void *ctx CC_UNUSED, const char *vm_id CC_UNUSED, bool is_paused, struct cc_err *err) {
+    if (cc_sleep_ms(500, err) != 0 || failures-- > 0)
+        return cc_err_set(err, CC_IO, "failed");
+    disk.is_paused = is_paused;
+    unpauses += !is_paused;
+    return 0;
+}
+
+static void set_ballast(void *ctx CC_UNUSED, int64_t bytes) {
+    ck_assert(bytes > 0 || disk.bytes == 0 || disk.is_paused);
+    free_bytes += ballast - bytes;
+    ballast = bytes;
+}
+
+static int run_in_guest(void *ctx CC_UNUSED, const char *vm_name CC_UNUSED, const char *const *argv CC_UNUSED,
+                        size_t argc CC_UNUSED, struct cc_buf *output CC_UNUSED) {
+    return disk.is_paused;
+}
+
+static void become(int64_t now_free, int64_t written) {
+    free_bytes = now_free;
+    disk.bytes += written;
+    provider_bench_sleep(8000);
+}
+
+static void make(struct provider_bench *bench) {
+    fake_host_set_can_hibernate(bench->host, true);
+    fake_host_set_vm_size(bench->host, 1, GIB);
+    fake_host_on_agent(bench->host, run_in_guest, NULL);
+    provider_bench_make(bench, "demo-0", RUN_POD "," CC_KEY_LOCK_ROOT "=true");
+    fake_host_set_vm_memory(bench->host, N, MEMORY);
+    provider_bench_sleep(5000);
+}
+
+static void expect_paused(struct provider_bench *bench, bool is_paused) {
+    ck_assert_int_eq(disk.is_paused, is_paused);
+    ck_assert_str_eq(provider_bench_condition(bench, "demo-0", "Ready"), is_paused ? "False" : "True");
+    ck_assert_int_eq(vk_provider_guest_state(bench->provider, "ns", "demo-0"),
+                     is_paused ? VK_GUEST_LACKS_SPACE : VK_GUEST_RUNS);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), MEMORY);
+}
+
+static void pauses_for_growth_below_the_reserve(struct provider_bench *bench) {
+    make(bench);
+    become(RESERVE, 5 * GIB);
+    ck_assert(!has_pressure);
+    become(RESERVE - MIB, 64 * MIB);
+    ck_assert(has_pressure);
+    expect_paused(bench, false);
+    failures = 2;
+    become(RESERVE - MIB, MIB);
+    ck_assert(provider_bench_has_event(bench, "Warning DiskFull"));
+    become(RESERVE + MIB, 0);
+    expect_paused(bench, true);
+    become(RESERVE + GIB, 0);
+    expect_paused(bench, false);
+    ck_assert(!has_pressure);
+}
+
+static void outlasts_a_shutdown_and_the_limits_of_setup(struct provider_bench *bench) {
+    make(bench);
+    become(GIB, 5 * GIB);
+    ck_assert_uint_eq(vk_provider_hibernate_for_shutdown(bench->provider), 0);
+    provider_bench_restart(bench);
+    provider_bench_drive(bench, 700000);
+    expect_paused(bench, true);
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "creating");
+    provider_bench_stop(bench);
+    free_bytes = 10 * GIB;
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_drive(bench, 20000);
+    expect_paused(bench, false);
+}
+
+static void frees_the_ballast_after_the_pause(struct provider_bench *bench) {
+    make(bench);
+    become(0, 50 * GIB);
+    ck_assert_int_eq(free_bytes, 256 * MIB);
+    expect_paused(bench, true);
+}
+
+static void continues_a_guest_that_qemu_may_have_stopped(struct provider_bench *bench) {
+    make(bench);
+    become(0, 0);
+    provider_bench_sleep(60000);
+    ck_assert_int_eq(unpauses, 1);
+}
+
+static void refuses_a_hibernate_that_does_not_fit(struct provider_bench *bench) {
+    make(bench);
+    become(GIB, 5 * GIB);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_drive(bench, 5000);
+    ck_assert(provider_bench_has_event(bench, "needs 5320 MiB"));
+    free_bytes = 10 * GIB;
+    provider_bench_drive(bench, 60000);
+    ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), MEMORY);
+}
+
+static void only_reports_with_the_cocoon_cli(struct provider_bench *bench) {
+    is_of_cli = true;
+    make(bench);
+    become(GIB - MIB, 5 * GIB);
+    ck_assert(has_pressure && ballast == 0);
+    expect_paused(bench, false);
+}
+
+static void (*const STORIES[])(struct provider_bench *) = {
+    pauses_for_growth_below_the_reserve,   outlasts_a_shutdown_and_the_limits_of_setup,
+    frees_the_ballast_after_the_pause,     continues_a_guest_that_qemu_may_have_stopped,
+    refuses_a_hibernate_that_does_not_fit, only_reports_with_the_cocoon_cli};
+
+START_TEST(free_space__stories) {
+    static const struct vk_disk_space_ops ops = {measure, inspect, set_paused, set_ballast};
+
+    free_bytes = 50 * GIB;
+    ballast = failures = unpauses = 0;
+    disk = (struct vk_guest_disk){.memory_bytes = 200 * MIB};
+    is_of_cli = false;
+    provider_bench_run(&(struct provider_bench_options){.disk_space = {&ops, NULL}, .has_disk_pressure = &has_pressure},
+                       STORIES[_i]);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("provider free space");
+    TCase *tcase = tcase_create("free space");
+
+    tcase_set_timeout(tcase, 120);
+    tcase_add_loop_test(tcase, free_space__stories, 0, (int)CC_ARRAY_LENGTH(STORIES));
+    suite_add_tcase(suite, tcase);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -4,6 +4,10 @@
 
 #include "http/client.h"
 
+#define CC_ADDRESS_REFUSED "AddressRefused" /* err->reason of a request that was not sent for its destination */
+/* Marks err, which may be NULL, and returns rc. */
+int cc_address_refused(struct cc_err *err, int rc);
+
 struct cc_address_guard {
     /* Called before each connect, with the URL's host and port and the resolved IP address. A proxy resolves names
      * itself, so for a proxied request the address is the host. */

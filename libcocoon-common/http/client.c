@@ -394,8 +394,14 @@ static bool may_connect(struct cc_curl_transfer *transfer, const struct curl_soc
     return false;
 }
 
+int cc_address_refused(struct cc_err *err, int rc) {
+    if (err)
+        snprintf(err->reason, sizeof err->reason, CC_ADDRESS_REFUSED);
+    return rc;
+}
+
 static int refuse_address(const struct cc_http_response *response, struct cc_err *err) {
-    return cc_err_set(err, CC_DENIED, "the address of %s is not allowed", response->url.host);
+    return cc_address_refused(err, cc_err_set(err, CC_DENIED, "the address of %s is not allowed", response->url.host));
 }
 
 static int set_guard(struct cc_http_response *response, const struct cc_url *url, struct cc_err *err) {

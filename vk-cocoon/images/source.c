@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "http/address_guard.h"
 #include "oci/scratch.h"
 
 #define INDEXES_MAX 3 /* nested */
@@ -13,6 +14,9 @@ static int unreadable(const struct vk_image_source *source, int rc, struct cc_er
 
     if (rc == CC_CANCELED)
         return rc;
+    if (cc_text_equal(why.reason, CC_ADDRESS_REFUSED))
+        return cc_err_set(err, CC_DENIED, "%s%s", why.msg,
+                          rc == CC_DENIED ? "; an administrator can list it in VK_ALLOWED_IMAGE_REGISTRIES" : "");
     if (rc == CC_NOT_FOUND)
         return cc_err_set(err, CC_UNSUPPORTED, "not found in registry %s; check the name and the tag",
                           source->ref.host);
@@ -21,8 +25,7 @@ static int unreadable(const struct vk_image_source *source, int rc, struct cc_er
                           "%.200s; check the name, or ask an administrator to give the node a login and to list the "
                           "repository in VK_ALLOWED_IMAGE_REGISTRIES",
                           why.msg);
-    return cc_err_set(err, CC_UNSUPPORTED, "%s%s", why.msg,
-                      rc == CC_DENIED ? "; an administrator can list it in VK_ALLOWED_IMAGE_REGISTRIES" : "");
+    return cc_err_set(err, CC_UNSUPPORTED, "%s", why.msg);
 }
 
 /* NULL if the name cannot mean an image of the snapshot registry. The repositories of VMs are left out, since the
@@ -99,6 +102,9 @@ int vk_image_source_open(struct vk_image_source *source, const struct vk_image_s
     source->pull_name = cc_arena_strdup(&source->arena, name);
     int rc = vk_image_ref_parse(name, &source->arena, &source->ref, err);
 
+    /* The runtime accepts more names than we do, and would connect to a host that was never checked. */
+    if (rc != 0 && !source->ref.relative)
+        return rc;
     rc = rc == 0 ? resolve(source, err) : unreadable(source, rc, err);
     if (rc == 0)
         source->pinned =

@@ -28,7 +28,8 @@ struct vk_image_source {
     struct vk_image_manifest manifest;
 };
 /* A name without a host is looked up in the snapshot registry, then at Docker Hub. UNSUPPORTED, with the cause: this
- * process cannot read it, but the runtime may. INVALID and LIMIT as in images/manifest.h. Close it in any case. */
+ * process cannot read it, but the runtime may. DENIED: its address is not allowed. INVALID and LIMIT as in
+ * images/manifest.h. Close it in any case. */
 CC_YIELDS CC_MUST_USE int vk_image_source_open(struct vk_image_source *source, const struct vk_image_sources *sources,
                                                const char *name, struct cc_err *err);
 CC_YIELDS void vk_image_source_close(struct vk_image_source *source);

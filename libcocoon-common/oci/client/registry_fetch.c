@@ -6,6 +6,7 @@
 #include "aio/loop.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "http/address_guard.h"
 #include "http/url.h"
 #include "oci/http_registry_internal.h"
 
@@ -101,13 +102,14 @@ static int resolve(const struct cc_http_registry *registry, const char *from, co
     if (rc)
         return rc;
     if (strcmp(url.scheme, "http") == 0 && cc_text_starts_with(from, "https:"))
-        return cc_err_set(err, CC_PROTOCOL, "the registry redirects from https to plain http at %s", url.host);
+        return cc_address_refused(
+            err, cc_err_set(err, CC_PROTOCOL, "the registry redirects from https to plain http at %s", url.host));
     if (registry->is_untrusted) {
         /* Or it could name any internal service as its token server, and be sent the token of that response. */
         if (strcmp(url.scheme, "http") == 0 && !is_registry(registry, &url, arena) &&
             !registry->rules.is_listed(registry->rules.ctx, url.host, url.port))
-            return cc_err_set(err, CC_DENIED, "a redirect to plain http at %s is not allowed",
-                              cc_url_host_port(url.host, url.port, arena));
+            return cc_address_refused(err, cc_err_set(err, CC_DENIED, "a redirect to plain http at %s is not allowed",
+                                                      cc_url_host_port(url.host, url.port, arena)));
         *ret = text;
         return 0;
     }

@@ -1,8 +1,9 @@
+#include "aio/flights.h"
+
 #include <stdlib.h>
 #include <uthash.h>
 
 #include "aio/aio_internal.h"
-#include "aio/sync.h"
 #include "base/alloc.h"
 #include "base/assert.h"
 
@@ -18,6 +19,8 @@ struct flight {
     struct cc_err error;
     struct cc_event done;
     size_t references; /* the run itself and everybody who waits */
+    struct cc_timer unwanted;
+    bool is_abandoned;
     UT_hash_handle hh;
 };
 
@@ -25,12 +28,25 @@ struct cc_flights {
     struct cc_loop *loop;
     struct flight *running;
     struct cc_event changed;
+    int64_t unwanted_ms; /* 0 = a run continues without callers */
 };
 
 struct cc_flights *cc_flights_new(struct cc_loop *loop) {
     struct cc_flights *flights = CC_NEW(struct cc_flights);
     flights->loop = loop;
     return flights;
+}
+
+struct cc_flights *cc_flights_new_cancelling(struct cc_loop *loop, int64_t unwanted_ms) {
+    struct cc_flights *flights = cc_flights_new(loop);
+    flights->unwanted_ms = unwanted_ms;
+    return flights;
+}
+
+static void abandon(struct cc_timer *timer) {
+    struct flight *flight = cc_container_of(timer, struct flight, unwanted);
+    flight->is_abandoned = true;
+    cc_fiber_cancel(flight->fiber);
 }
 
 static void flight_unref(struct flight *flight) {
@@ -53,6 +69,10 @@ static void flight_main(void *arg) {
     flight->rc = flight->fn(flight->arg, &flight->error);
     cc_scope_close(&scope);
     free_argument(flight->free_arg, flight->arg);
+    cc_timer_stop(flight->flights->loop, &flight->unwanted);
+    /* A late caller would take CANCELED for its own cancellation, and not retry. */
+    if (flight->is_abandoned && flight->rc == CC_CANCELED)
+        flight->rc = cc_err_set(&flight->error, CC_UNAVAILABLE, "an earlier attempt was being cancelled");
     /* Out of the table before anybody runs: the next caller starts a new flight. */
     HASH_DEL(flight->flights->running, flight);
     cc_event_set(&flight->done);
@@ -69,6 +89,7 @@ static struct flight *flight_start(struct cc_flights *flights, const char *key, 
                               .arg = arg,
                               .free_arg = free_arg,
                               .limit_ms = limit_ms,
+                              .unwanted.fire = abandon,
                               .references = 1};
     flight->fiber = cc_fiber_start(flights->loop, key, flight_main, flight);
     if (!flight->fiber) {
@@ -98,7 +119,10 @@ int cc_flights_do(struct cc_flights *flights, const char *key, int64_t limit_ms,
     if (rc != 0)
         return rc;
     flight->references++;
+    cc_timer_stop(flights->loop, &flight->unwanted);
     rc = cc_event_wait(&flight->done, err);
+    if (!flight->done.set && flight->references == 2 && flights->unwanted_ms > 0)
+        cc_timer_start(flights->loop, &flight->unwanted, cc_mono_add_ms(cc_now_mono(), flights->unwanted_ms));
     if (rc == 0) {
         rc = flight->rc;
         if (rc != 0 && err)

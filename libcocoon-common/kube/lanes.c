@@ -84,8 +84,10 @@ void cc_lanes_start(struct cc_lanes *lanes, struct cc_lane_entry *entry, size_t 
 }
 
 void cc_lanes_move_to_background(struct cc_lanes *lanes, struct cc_lane_entry *entry) {
-    if (entry->is_in_background || entry->lane->in_background == CC_BACKGROUND_PER_NAMESPACE_MAX ||
-        lanes->in_background == CC_BACKGROUND_MAX)
+    bool is_full =
+        entry->lane->in_background == CC_BACKGROUND_PER_NAMESPACE_MAX || lanes->in_background == CC_BACKGROUND_MAX;
+
+    if (entry->is_in_background || (is_full && !lanes->has_few_keys))
         return;
     cc_lanes_finish(lanes, entry);
     entry->is_in_background = true;

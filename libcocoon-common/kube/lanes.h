@@ -17,7 +17,8 @@ struct cc_lane_entry {
 
 /* Zeroed storage has no lanes and no limit. It owns no memory once every entry is detached. */
 struct cc_lanes {
-    size_t workers; /* 0 = no limit */
+    size_t workers;    /* 0 = no limit */
+    bool has_few_keys; /* the background has no limits */
     size_t running, in_background;
     struct cc_lane *by_namespace;
     struct cc_lane_turn *turns[CC_LANE_PRIORITIES];

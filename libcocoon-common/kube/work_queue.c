@@ -358,6 +358,10 @@ void cc_work_queue_move_to_background(struct cc_work_queue *queue, const char *k
     update_available(queue);
 }
 
+void cc_work_queue_lift_background_limits(struct cc_work_queue *queue) {
+    queue->lanes.has_few_keys = true;
+}
+
 int cc_work_queue_get(struct cc_work_queue *queue, const char **ret_key, struct cc_err *err) {
     const char *labels[2];
     struct cc_lane_entry *entry;

@@ -51,6 +51,8 @@ bool cc_work_queue_is_processing(const struct cc_work_queue *queue, const char *
 /* For a reconcile that is about to do long work: from now on it does not count as a worker. Does nothing beyond the
  * limits above, or for a key that is not being processed. */
 void cc_work_queue_move_to_background(struct cc_work_queue *queue, const char *key);
+/* Lifts those limits, for a queue whose keys are bounded otherwise, as the pods of one node are. */
+void cc_work_queue_lift_background_limits(struct cc_work_queue *queue);
 /* Keys that are ready or being processed (not those that wait for a time). */
 size_t cc_work_queue_depth(const struct cc_work_queue *queue);
 

@@ -36,6 +36,7 @@
 #include "pods/pod_controller.h"
 #include "pods/pod_list.h"
 #include "provider/provider.h"
+#include "runtime/cli_disks.h"
 #include "runtime/cocoon_cli.h"
 #include "runtime/macos_cli.h"
 #include "snapshots/peers.h"
@@ -58,6 +59,7 @@ struct app {
     struct cc_http_registry *http_registry;
     struct cc_registry registry;
     struct vk_host_namespaces_options namespaces;
+    struct vk_cli_disks disks;
     struct vk_cocoon_cli *cli;
     struct vk_host_disk disk;
     bool has_disk_pressure;
@@ -297,7 +299,9 @@ static int open_images(struct app *app, struct cc_err *err) {
         .getenv = app->arguments->environment.getenv,
         .getenv_ctx = app->arguments->environment.ctx,
     };
+    app->disks = (struct vk_cli_disks){.cli = app->cli, .root_directory = options->root_directory};
     struct vk_images_options images = {
+        .disks = vk_cli_disks_port(&app->disks),
         .runtime = vk_cocoon_cli_port(app->cli),
         .sources = {app->http_registry ? &app->registry : NULL, options->registry_base,
                     vk_http_registries_port(&app->image_registries)},
@@ -305,7 +309,8 @@ static int open_images(struct app *app, struct cc_err *err) {
         .runtime_disk = {options->root_directory, .reserve_bytes = VK_IMAGE_RESERVE_BYTES},
         .journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.images", options->root_directory)),
     };
-    int rc = vk_merger_open(options->boot_layer, &app->arena, &images.merger, err);
+    int rc = vk_merger_open(options->boot_layer, options->host_namespaces ? &app->namespaces : NULL, &app->arena,
+                            &images.merger, err);
     if (rc == CC_NOT_FOUND)
         cc_log_info("this node prepares no container images", CC_KV("error", err->msg));
     else if (rc)
@@ -641,9 +646,10 @@ static void stop_parts(struct app *app) {
     vk_provider_free(app->provider);
     vk_node_controller_free(app->node);
     vk_guest_network_close(&app->guest_network);
-    vk_peers_free(app->peers); /* first, because its requests use the snapshots */
+    vk_peers_free(app->peers);         /* first, because its requests use the snapshots */
+    vk_snapshots_free(app->snapshots); /* its pulls use the images */
     vk_images_free(app->images);
-    vk_snapshots_free(app->snapshots);
+    vk_cli_disks_done(&app->disks);
     cc_event_recorder_free(app->pod_events);
     cc_event_recorder_free(app->provider_events);
     cc_http_server_free(app->server);

@@ -8,6 +8,10 @@
 #define CC_ANNOTATION_PREPARED_IMAGE "cocoonstack.snapshot.prepared-image"
 /* How that value begins for a plain image, which Go nodes and those before 0.4.0 cannot run. */
 #define CC_PREPARED_PLAIN_PREFIX "prepared-images:plain-"
+/* In a snapshot's manifest: REPOSITORY:TAG of the disk that cocoon-qemu built from that image. */
+#define CC_ANNOTATION_PREPARED_DISK "cocoonstack.snapshot.prepared-disk"
+/* In a snapshot's manifest: LAYER=DIGEST of each disk that the cocoon CLI built, separated by commas. */
+#define CC_ANNOTATION_LAYER_DIGESTS "cocoonstack.snapshot.layer-digests"
 /* "true" as a label of the Nodes that can, and in the node selector of a pod that resumes such a snapshot. */
 #define CC_KEY_PLAIN_IMAGES "cocoonstack.io/plain-images"
 

@@ -177,6 +177,7 @@ def confined():
         process.stdout.read(1)  # it now waits for the pipe
         status = dict(re.findall(r"^(\w+):\s*(\S*)", pathlib.Path(f"/proc/{process.pid}/status").read_text(), re.M))
         limits = " ".join(pathlib.Path(f"/proc/{process.pid}/limits").read_text().split())
+        expect("oom_score_adj", pathlib.Path(f"/proc/{process.pid}/oom_score_adj").read_text(), "1000\n")
     expect("user, capabilities, no_new_privs and seccomp mode", [int(status[key]) for key in ("Uid", "CapPrm", "NoNewPrivs", "Seccomp")],
            [os.geteuid() or 65534, 0, 1, 2])
     for limit in ("cpu time 3600", "processes 0", "open files 0"):

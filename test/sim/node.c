@@ -17,6 +17,7 @@
 #include "sim.h"
 #include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
+#include "support/node/fake_disks.h"
 #include "support/node/fake_images.h"
 
 #define GIB (INT64_C(1) << 30)
@@ -159,7 +160,8 @@ static void open_images(struct sim_node_core *core) {
     struct sim_daemon *daemon = core->daemon;
     const struct vk_images_options options = {
         .runtime = daemon->runtime,
-        .sources = {vk_snapshots_registry(core->snapshots),
+        .disks = fake_disks_port(daemon->world->hosts[daemon->index], (char)('a' + daemon->index % 2)),
+        .sources = {vk_snapshots_registry(core->snapshots) ? &daemon->registry : NULL,
                     {"own.example", ""},
                     fake_registries(daemon->world->image_source)},
         .merger = sim_plain_images_merger(daemon),
@@ -349,8 +351,8 @@ void sim_node_free(struct sim_daemon *daemon) {
     vk_provider_free(core->provider);
     vk_node_controller_free(core->node);
     cc_flights_free(core->prefetches);
-    vk_images_free(core->images);
     vk_snapshots_free(core->snapshots);
+    vk_images_free(core->images);
     cc_event_recorder_free(core->pod_events);
     cc_event_recorder_free(core->provider_events);
     cc_metrics_free(core->metrics);

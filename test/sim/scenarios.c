@@ -416,6 +416,8 @@ const struct sim_scenario sim_scenarios[] = {
     {"clone", "a family that is cloned from an image sleeps, wakes, moves, and gets another image", 2, story_clone},
     {"prepared-image", "a guest of a plain image moves after its source is gone", 2, story_prepared_image},
     {"prepared-image-lost", "it moves after the registry has lost its prepared image", 2, story_prepared_image_lost},
+    {"prepared-image-disk", "it moves back after its disk was lost and a tool upgraded", 2, story_prepared_disk_lost},
+    {"prepared-image-slow", "a set is deleted while its image never arrives", 1, story_slow_image},
     {"vanished-restart", "the operator restarts after the pods of hibernated guests have vanished", 2,
      story_vanished_over_a_restart},
     {"tag-denied", "the registry denies the tag of a toolbox whose pod is recreated", 1, story_returns_without_a_tag},

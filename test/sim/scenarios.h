@@ -37,6 +37,8 @@ void story_reboot_host(struct sim_world *world);
 /* scenarios_images.c */
 CC_YIELDS void story_prepared_image(struct sim_world *world);
 CC_YIELDS void story_prepared_image_lost(struct sim_world *world);
+CC_YIELDS void story_prepared_disk_lost(struct sim_world *world);
+CC_YIELDS void story_slow_image(struct sim_world *world);
 
 /* scenarios_saves.c */
 CC_YIELDS void story_push_refused(struct sim_world *world);

@@ -52,7 +52,8 @@ CC_YIELDS static int import(const struct vk_images_options *options, const struc
 }
 
 CC_YIELDS static int download_and_merge(const struct vk_images_options *options, const struct vk_image_source *source,
-                                        struct vk_image_file *into, enum cc_merge_exit *ret, struct cc_err *err) {
+                                        struct vk_gate *merges, const char *namespace, struct vk_image_file *into,
+                                        enum cc_merge_exit *ret, struct cc_err *err) {
     struct vk_image_file blobs cc_cleanup(vk_image_file_close) = {0};
     const struct cc_writer sink = vk_image_file_sink(into);
     /* The result is about as large as the layers. */
@@ -62,22 +63,26 @@ CC_YIELDS static int download_and_merge(const struct vk_images_options *options,
         rc = vk_image_file_open(&blobs, &options->spool, false, err);
     if (rc == 0)
         rc = vk_image_source_download(source, &blobs, err);
+    if (rc == 0)
+        rc = vk_gate_enter(merges, namespace, err);
     if (rc != 0)
         return rc;
     rc = options->merger.merge(options->merger.ctx, blobs.spool->fd, &source->manifest, &sink, ret, err);
+    vk_gate_leave(merges, namespace);
     if (rc == CC_INVALID)
         *ret = CC_MERGE_REJECTED;
     return rc;
 }
 
 int vk_image_build(const struct vk_images_options *options, const struct vk_image_source *source,
-                   struct cc_arena *arena, const char **ret, bool *ret_is_rejected, struct cc_err *err) {
+                   struct vk_gate *merges, const char *namespace, struct cc_arena *arena, const char **ret,
+                   bool *ret_is_rejected, struct cc_err *err) {
     struct vk_image_file file cc_cleanup(vk_image_file_close) = {0};
     enum cc_merge_exit verdict = CC_MERGE_FAILED;
     int rc = vk_image_file_open(&file, &options->spool, true, err);
 
     if (rc == 0)
-        rc = download_and_merge(options, source, &file, &verdict, err);
+        rc = download_and_merge(options, source, merges, namespace, &file, &verdict, err);
     *ret_is_rejected = verdict == CC_MERGE_REJECTED;
     *ret = VK_IMAGE_UNCHANGED;
     if (rc == 0 && verdict == CC_MERGE_MERGED)
@@ -87,12 +92,16 @@ int vk_image_build(const struct vk_images_options *options, const struct vk_imag
     if (rc != 0 || verdict == CC_MERGE_UNCHANGED)
         return rc;
     struct vk_prepared image = {.is_plain = verdict == CC_MERGE_PLAIN};
+    bool is_present = false;
 
     memcpy(image.digest, file.spool->digest, sizeof image.digest);
     *ret = vk_prepared_name(&image, arena);
     if (options->sources.own)
         rc = vk_image_store_put(options->sources.own, &image, &file, err);
-    return rc != 0 ? rc : import(options, &image, &file, err);
+    /* A second import would replace the disk of the host's guests, perhaps with other bytes. */
+    if (rc == 0)
+        rc = options->runtime.ops->image_present(options->runtime.ctx, *ret, &is_present, err);
+    return rc != 0 || is_present ? rc : import(options, &image, &file, err);
 }
 
 int vk_image_fetch(const struct vk_images_options *options, const struct vk_prepared *image, struct cc_err *err) {

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "aio/flights.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "images/build.h"
@@ -16,8 +17,9 @@ struct vk_images {
     struct vk_images_options options;
     struct vk_image_cache cache;
     struct vk_image_space space;
-    struct cc_flights *flights;
-    struct vk_gate preparations, fetches;
+    struct cc_flights *boots;   /* which end when no pod waits */
+    struct cc_flights *flights; /* for snapshots, whose retries find the result */
+    struct vk_gate preparations, merges, fetches;
     json_t *building; /* its keys are the pinned names of the sources that are being prepared */
     struct cc_event build_ended;
 };
@@ -36,6 +38,7 @@ struct job {
     struct vk_images *images;
     const char *namespace, *image, *prepared;
     enum standing standing;
+    struct vk_disk disk; /* only its path and size */
 };
 
 static void free_job(void *arg) {
@@ -45,7 +48,8 @@ static void free_job(void *arg) {
     free(job);
 }
 
-CC_YIELDS static int share_job(const char *key, cc_group_fn run, const struct job *request, struct cc_err *err) {
+CC_YIELDS static int share_job(struct cc_flights *flights, const char *key, cc_group_fn run, const struct job *request,
+                               struct cc_err *err) {
     struct job *job = CC_NEW(struct job);
 
     job->images = request->images;
@@ -53,7 +57,9 @@ CC_YIELDS static int share_job(const char *key, cc_group_fn run, const struct jo
     job->image = cc_arena_strdup(&job->arena, request->image);
     job->prepared = cc_arena_strdup(&job->arena, request->prepared);
     job->standing = request->standing;
-    return cc_flights_do(job->images->flights, key, VK_IMAGE_WORK_MS, run, job, free_job, err);
+    job->disk =
+        (struct vk_disk){.path = cc_arena_strdup(&job->arena, request->disk.path), .bytes = request->disk.bytes};
+    return cc_flights_do(flights, key, VK_IMAGE_WORK_MS, run, job, free_job, err);
 }
 
 static const char *cached(struct job *job, enum vk_image_table table, const char *key) {
@@ -93,8 +99,10 @@ CC_YIELDS static int run_fetch(void *arg, struct cc_err *err) {
 }
 
 CC_YIELDS static int fetch(void *ctx, const char *namespace, const char *prepared, struct cc_err *err) {
-    return share_job(prepared, run_fetch, &(struct job){.images = ctx, .namespace = namespace, .prepared = prepared},
-                     err);
+    struct vk_images *images = ctx;
+
+    return share_job(images->flights, prepared, run_fetch,
+                     &(struct job){.images = images, .namespace = namespace, .prepared = prepared}, err);
 }
 
 CC_YIELDS static int check_durable(const struct vk_images *images, const char *prepared, struct cc_err *err) {
@@ -149,7 +157,9 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
     cc_log_info("preparing image", CC_KV("image", source->pinned));
     rc = vk_image_space_reserve(&images->space, err);
     if (rc == 0)
-        rc = vk_image_build(&images->options, source, &job->arena, ret, &is_rejected, err);
+        rc = vk_image_build(&images->options, source, &images->merges, job->namespace, &job->arena, ret, &is_rejected,
+                            err);
+    images->space.has_garbage |= rc == CC_CANCELED;
     if (is_rejected)
         vk_image_cache_set(&images->cache, VK_IMAGE_REJECTS, tag, err->msg);
     if (rc != 0)
@@ -299,8 +309,9 @@ CC_YIELDS static int resolve(void *ctx, const char *namespace, const char *image
     request.standing = force ? UNUSABLE : check_tag(&request, target);
     cc_arena_done(&request.arena);
     /* One flight for each namespace: a shared one could be waiting behind another namespace's images. */
-    int rc = share_job(cc_arena_printf(arena, "%d %s %s %s", (int)request.standing, target, namespace, image),
-                       run_resolve, &request, err);
+    int rc =
+        share_job(images->boots, cc_arena_printf(arena, "%d %s %s %s", (int)request.standing, target, namespace, image),
+                  run_resolve, &request, err);
 
     *ret = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, image, arena);
     return rc == 0 && !*ret ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
@@ -335,7 +346,7 @@ CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepa
     CC_DEADLINE_MS(REPAIR_WAIT_MS);
 
     if (*origin && images->options.merger.merge)
-        rc = share_job(cc_arena_printf(&arena, "repair %s %s", namespace, prepared), run_repair,
+        rc = share_job(images->flights, cc_arena_printf(&arena, "repair %s %s", namespace, prepared), run_repair,
                        &(struct job){.images = images, .namespace = namespace, .image = origin, .prepared = prepared},
                        &why);
     if (rc == 0)
@@ -343,6 +354,39 @@ CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepa
     return cc_err_set(err, rc == CC_CANCELED ? rc : CC_UNAVAILABLE,
                       "no other host could resume the guest: %s (preparing it again: %s)", loss.msg,
                       rc == CC_TIMEOUT ? "in progress" : why.msg);
+}
+
+/* --- disks -------------------------------------------------------------------------------------------------------- */
+
+CC_YIELDS static int run_store_disk(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    const struct vk_images_options *options = &job->images->options;
+    struct vk_prepared disk;
+
+    if (parse_prepared(job->prepared, &disk, err) != 0)
+        return err->code;
+    disk.built_from = job->image;
+    int rc = vk_image_store_confirm(options->sources.own, &disk, err);
+
+    if (rc == CC_NOT_FOUND && !cc_text_is_empty(job->disk.path))
+        rc = vk_image_store_put_disk(options->sources.own, &disk, &options->disks, &job->disk, err);
+    if (rc != 0)
+        return rc;
+    vk_image_cache_set(&job->images->cache, VK_IMAGE_DISKS, job->image, job->prepared);
+    vk_image_cache_save(&job->images->cache);
+    return 0;
+}
+
+CC_YIELDS static int store_disk(void *ctx, const char *name, const char *prepared, const struct vk_disk *disk,
+                                struct cc_err *err) {
+    struct vk_images *images = ctx;
+    char *key cc_cleanup(cc_free_p) = cc_xasprintf("store %s", name);
+    int rc = share_job(images->flights, key, run_store_disk,
+                       &(struct job){.images = images, .image = prepared, .prepared = name, .disk = *disk}, err);
+
+    if (rc == CC_NOT_FOUND)
+        err->code = CC_UNAVAILABLE;
+    return rc == 0 ? 0 : cc_err_wrap(err, "store the disk of the guest's image");
 }
 
 /* --- the port ----------------------------------------------------------------------------------------------------- */
@@ -369,10 +413,12 @@ struct vk_images *vk_images_new(struct cc_loop *loop, const struct vk_images_opt
 
     images->options = *options;
     images->flights = cc_flights_new(loop);
+    images->boots = cc_flights_new_cancelling(loop, VK_IMAGE_UNWANTED_MS);
     images->building = json_object();
     vk_image_cache_init(&images->cache, options->journal);
     vk_image_space_init(&images->space, &images->options, &images->cache);
     vk_gate_init_capped(&images->preparations, VK_PREPARATIONS_AT_ONCE, VK_PREPARATIONS_PER_NAMESPACE);
+    vk_gate_init_capped(&images->merges, VK_MERGES_AT_ONCE, VK_MERGES_PER_NAMESPACE);
     vk_gate_init(&images->fetches, VK_IMAGE_FETCHES_AT_ONCE);
     return images;
 }
@@ -380,6 +426,7 @@ struct vk_images *vk_images_new(struct cc_loop *loop, const struct vk_images_opt
 void vk_images_free(struct vk_images *images) {
     if (!images)
         return;
+    cc_flights_free(images->boots);
     cc_flights_free(images->flights);
     vk_image_space_done(&images->space);
     vk_image_cache_done(&images->cache);
@@ -388,5 +435,13 @@ void vk_images_free(struct vk_images *images) {
 }
 
 struct vk_image_preparer vk_images_port(struct vk_images *images) {
-    return (struct vk_image_preparer){resolve, fetch, confirm, pull, keep, remove_unused, images};
+    return (struct vk_image_preparer){.resolve = resolve,
+                                      .fetch = fetch,
+                                      .confirm = confirm,
+                                      .store_disk = store_disk,
+                                      .pull = pull,
+                                      .keep = keep,
+                                      .remove_unused = remove_unused,
+                                      .ctx = images,
+                                      .disks = images->options.disks};
 }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <libgen.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,6 +18,7 @@
 struct paths {
     const char *program, *boot_layer;
     char boot_digest[CC_DIGEST_BYTES]; /* at the start */
+    const struct vk_host_namespaces_options *host;
 };
 
 struct hash_job {
@@ -51,8 +53,16 @@ CC_YIELDS static int check_boot_layer(const struct paths *paths, struct cc_err *
     return rc;
 }
 
-static int set_stdin(void *fd) {
-    return dup2(*(int *)fd, STDIN_FILENO) < 0;
+struct child {
+    int input;
+    struct vk_host_namespaces *host; /* NULL = it stays in our cgroup */
+};
+
+/* With cgroup v2, one process beyond a container's memory limit gets all of the container's processes killed. */
+static int set_up_child(void *ctx) {
+    const struct child *child = ctx;
+
+    return dup2(child->input, STDIN_FILENO) < 0 || (child->host && vk_host_cgroup_enter(child->host) != 0);
 }
 
 CC_YIELDS static int copy_output(struct cc_process *process, const struct cc_writer *sink, struct cc_err *err) {
@@ -86,6 +96,10 @@ CC_YIELDS static int read_verdict(struct cc_process *process, enum cc_merge_exit
     cause[strcspn(cause, "\n")] = '\0';
     if (exit.status == CC_MERGE_REJECTED)
         return cc_err_set(err, CC_INVALID, "%s", cause);
+    if (exit.signal == SIGKILL)
+        return cc_err_set(err, CC_IO,
+                          CC_MERGE_PROGRAM
+                          " was killed, probably for lack of memory; use an image with fewer files, or another host");
     if (exit.signal != 0)
         return cc_err_set(err, CC_IO, CC_MERGE_PROGRAM " was killed by signal %d", exit.signal);
     return cc_err_set(err, CC_IO, CC_MERGE_PROGRAM " exited with %d: %s", exit.status, cause);
@@ -96,13 +110,14 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
     const struct paths *paths = ctx;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char **argv = CC_ARENA_ARRAY(&arena, const char *, manifest->blob_count + 4);
+    struct child child = {.input = fd};
     const struct cc_process_options options = {.argv = argv,
                                                .env = (const char *const[]){NULL}, /* ours has credentials */
                                                .out = CC_STDIO_PIPE,
                                                .error = CC_STDIO_PIPE,
                                                .pipe_bytes = VK_IMAGE_CHUNK_BYTES,
-                                               .before_exec = set_stdin,
-                                               .before_exec_ctx = &fd};
+                                               .before_exec = set_up_child,
+                                               .before_exec_ctx = &child};
     struct cc_process *process = NULL;
 
     argv[0] = paths->program;
@@ -112,8 +127,11 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
         argv[3 + i] = cc_arena_printf(&arena, "%" PRId64, manifest->blobs[i].bytes);
     int rc = check_boot_layer(paths, err);
 
+    if (rc == 0 && paths->host)
+        rc = vk_host_namespaces_open(paths->host, &child.host, err);
     if (rc == 0)
         rc = cc_process_start(&options, &process, err);
+    vk_host_namespaces_close(child.host);
     if (rc == 0)
         rc = copy_output(process, sink, err);
     if (rc == 0)
@@ -122,7 +140,8 @@ CC_YIELDS static int merge(void *ctx, int fd, const struct vk_image_manifest *ma
     return rc;
 }
 
-int vk_merger_open(const char *boot_layer, struct cc_arena *arena, struct vk_merger *ret, struct cc_err *err) {
+int vk_merger_open(const char *boot_layer, const struct vk_host_namespaces_options *host, struct cc_arena *arena,
+                   struct vk_merger *ret, struct cc_err *err) {
     char *self cc_cleanup(cc_free_p) = realpath("/proc/self/exe", NULL);
 
     if (!self)
@@ -130,6 +149,7 @@ int vk_merger_open(const char *boot_layer, struct cc_arena *arena, struct vk_mer
     const char *directory = dirname(self);
     struct paths *paths = CC_ARENA_NEW(arena, struct paths);
 
+    paths->host = host;
     paths->program = cc_arena_printf(arena, "%s/" CC_MERGE_PROGRAM, directory);
     paths->boot_layer = *boot_layer ? cc_arena_strdup(arena, boot_layer)
                                     : cc_arena_printf(arena, "%s/../share/cocoon/boot-layer.tar", directory);

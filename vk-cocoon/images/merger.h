@@ -5,6 +5,7 @@
 #include "aio/io.h"
 #include "images/manifest.h"
 #include "oci/image_merge.h"
+#include "runtime/host_namespaces.h"
 
 struct vk_merger {
     /* fd has the manifest's blobs without gaps. The sink receives a tar in zstd, unless *ret is UNCHANGED.
@@ -16,8 +17,9 @@ struct vk_merger {
 };
 
 /* boot_layer: its path; "" = in share/cocoon of this program's installation. The port's state is in the arena.
+ * host: borrowed; NULL unless this process is in a container, whose cgroup and memory limit a merge then leaves.
  * NOT_FOUND when the boot layer or cocoon-image is absent; DENIED, IO. *ret is unchanged after an error. */
-CC_YIELDS CC_MUST_USE int vk_merger_open(const char *boot_layer, struct cc_arena *arena, struct vk_merger *ret,
-                                         struct cc_err *err);
+CC_YIELDS CC_MUST_USE int vk_merger_open(const char *boot_layer, const struct vk_host_namespaces_options *host,
+                                         struct cc_arena *arena, struct vk_merger *ret, struct cc_err *err);
 
 #endif

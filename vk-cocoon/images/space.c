@@ -104,6 +104,7 @@ CC_YIELDS static int pull_watched(struct vk_image_space *space, const struct vk_
     int rc = cc_group_wait(&watch.pull, err);
 
     cc_fiber_join_p(&watcher);
+    space->has_garbage |= rc == CC_CANCELED;
     if (watch.shortage.code == 0)
         return rc;
     space->has_garbage = true;
@@ -185,13 +186,22 @@ CC_YIELDS static int spare_images_of_snapshots(struct vk_image_space *space, str
     return rc;
 }
 
-/* A prepared image that the registry has lost may be the only copy for a guest that is hibernated there. */
-CC_YIELDS static int remove_image(struct vk_image_space *space, const char *name, struct cc_err *err) {
-    const struct vk_runtime *runtime = &space->options->runtime;
+/* 0 also for NULL, and for an image that is not prepared. */
+CC_YIELDS static int confirm_stored(const struct vk_image_space *space, const char *name, struct cc_err *err) {
     const struct cc_registry *registry = space->options->sources.own;
     struct vk_prepared image;
-    int rc = registry && vk_prepared_parse(name, &image) ? vk_image_store_confirm(registry, &image, err) : 0;
 
+    return registry && vk_prepared_parse(name, &image) ? vk_image_store_confirm(registry, &image, err) : 0;
+}
+
+/* A prepared image or disk that the registry has lost may be the only copy for a guest that is hibernated there. */
+CC_YIELDS static int remove_image(struct vk_image_space *space, const char *name, struct cc_err *err) {
+    const struct vk_runtime *runtime = &space->options->runtime;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    int rc = confirm_stored(space, name, err);
+
+    if (rc == 0)
+        rc = confirm_stored(space, vk_image_cache_get(space->cache, VK_IMAGE_DISKS, name, &arena), err);
     if (rc != 0 || !is_due(space, name))
         return rc == CC_NOT_FOUND ? 0 : rc;
     space->has_garbage = true;

@@ -1,6 +1,7 @@
 #include "images/store.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/json.h"
@@ -10,6 +11,8 @@
 
 #define TYPE_PLAIN "application/vnd.cocoonstack.prepared-image.v1+json"
 #define TYPE_PLAIN_LAYER "application/vnd.cocoonstack.prepared-image.v1.tar+zstd"
+#define TYPE_DISK "application/vnd.cocoonstack.prepared-disk.v1+json"
+#define TYPE_DISK_LAYER "application/vnd.cocoonstack.prepared-disk.v1.squashfs"
 #define TYPE_RECORD "application/vnd.cocoonstack.prepared-source.v1+json"
 #define ANNOTATION_RESULT "cocoonstack.prepared.result"
 #define READ_BACK_FIRST_PAUSE_MS 500
@@ -66,6 +69,9 @@ CC_YIELDS static int put_tag(const struct cc_registry *registry, const struct vk
                              struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
+    if (image->is_disk)
+        return put_manifest(registry, vk_prepared_tag(image, &arena), TYPE_DISK,
+                            descriptor(TYPE_DISK_LAYER, image->digest, bytes), cc_text_or(image->built_from, ""), err);
     /* Earlier releases import a cloud image without inspecting it, and cocoon detects the tar. */
     return put_manifest(registry, vk_prepared_tag(image, &arena), image->is_plain ? TYPE_PLAIN : CC_TYPE_CLOUD_IMAGE,
                         descriptor(image->is_plain ? TYPE_PLAIN_LAYER : CC_TYPE_DISK_RAW, image->digest, bytes),
@@ -135,6 +141,35 @@ int vk_image_store_put(const struct cc_registry *registry, const struct vk_prepa
     if (rc == 0)
         rc = tag_and_read_back(registry, image, file->spool->size, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "store the prepared image");
+}
+
+struct disk_reader {
+    const struct vk_disk_port *port;
+    const struct vk_disk *disk;
+    int64_t offset;
+};
+
+CC_YIELDS static int read_disk(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
+    struct disk_reader *reader = ctx;
+    int64_t offset = reader->offset;
+
+    *ret_count = MIN(capacity, (size_t)(reader->disk->bytes - offset));
+    reader->offset += (int64_t)*ret_count;
+    return *ret_count == 0 ? 0 : reader->port->read(reader->port->ctx, reader->disk, offset, bytes, *ret_count, err);
+}
+
+static int rewind_disk(void *ctx) {
+    ((struct disk_reader *)ctx)->offset = 0;
+    return 0;
+}
+
+int vk_image_store_put_disk(const struct cc_registry *registry, const struct vk_prepared *image,
+                            const struct vk_disk_port *port, const struct vk_disk *disk, struct cc_err *err) {
+    struct disk_reader reader = {port, disk, 0};
+    int rc = registry->ops->put_blob(registry->ctx, VK_PREPARED_REPOSITORY, image->digest, disk->bytes,
+                                     &(struct cc_reader){read_disk, &reader}, rewind_disk, true, err);
+
+    return rc != 0 ? rc : tag_and_read_back(registry, image, disk->bytes, err);
 }
 
 int vk_image_store_confirm(const struct cc_registry *registry, const struct vk_prepared *image, struct cc_err *err) {

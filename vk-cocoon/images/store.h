@@ -4,6 +4,7 @@
 
 #include "images/file.h"
 #include "oci/registry.h"
+#include "runtime/disks.h"
 #include "runtime/image_name.h"
 
 /* A result of preparation is the name of a prepared image, or this. */
@@ -21,6 +22,10 @@ CC_YIELDS CC_MUST_USE int vk_image_store_record(const struct cc_registry *regist
 /* Uploads the sealed file and tags it by its digest. Returns 0 only once tag and blob have been read back. */
 CC_YIELDS CC_MUST_USE int vk_image_store_put(const struct cc_registry *registry, const struct vk_prepared *image,
                                              const struct vk_image_file *file, struct cc_err *err);
+/* The same for a disk of this host. */
+CC_YIELDS CC_MUST_USE int vk_image_store_put_disk(const struct cc_registry *registry, const struct vk_prepared *image,
+                                                  const struct vk_disk_port *port, const struct vk_disk *disk,
+                                                  struct cc_err *err);
 /* 0 if the image is durable; a missing tag is written again. NOT_FOUND if the registry has lost the image. */
 CC_YIELDS CC_MUST_USE int vk_image_store_confirm(const struct cc_registry *registry, const struct vk_prepared *image,
                                                  struct cc_err *err);

@@ -152,10 +152,17 @@ static void on_delete_due(void *ctx, const char *key) {
     cc_work_queue_add(controller->queue, key, false);
 }
 
+static void on_long_wait(void *ctx, const char *key) {
+    struct vk_pod_controller *controller = ctx;
+    cc_work_queue_move_to_background(controller->queue, key);
+}
+
 static void listen_to_provider(struct vk_pod_controller *controller, bool listens) {
     const struct vk_pod_provider *provider = &controller->options.provider;
     if (provider->ops->on_delete_due)
         provider->ops->on_delete_due(provider->ctx, listens ? on_delete_due : NULL, controller);
+    if (provider->ops->on_long_wait)
+        provider->ops->on_long_wait(provider->ctx, listens ? on_long_wait : NULL, controller);
 }
 
 /* --- writes ------------------------------------------------------------------------------------------------------- */
@@ -473,6 +480,7 @@ struct vk_pod_controller *vk_pod_controller_new(struct cc_loop *loop, const stru
     controller->limit = vk_rate_limit_new(options->k8s_qps, options->k8s_burst);
     struct cc_work_queue_options queue_options = {.name = "pod", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue_options);
+    cc_work_queue_lift_background_limits(controller->queue);
     struct cc_cache_options cache_options = {
         .kube = options->kube,
         .selection = {.resource = &cc_pod_resource, .namespace = "", .field_selector = controller->field_selector},

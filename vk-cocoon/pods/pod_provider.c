@@ -40,6 +40,10 @@ static void on_delete_due(void *ctx, CC_NO_YIELD void (*fn)(void *fn_ctx, const 
     vk_provider_on_delete_due(ctx, fn, fn_ctx);
 }
 
+static void on_long_wait(void *ctx, CC_NO_YIELD void (*fn)(void *fn_ctx, const char *key), void *fn_ctx) {
+    vk_provider_on_long_wait(ctx, fn, fn_ctx);
+}
+
 struct vk_pod_provider vk_pod_provider_of(struct vk_provider *provider) {
     static const struct vk_pod_provider_ops ops = {
         .create = create,
@@ -52,6 +56,7 @@ struct vk_pod_provider vk_pod_provider_of(struct vk_provider *provider) {
         .recheck_status = recheck_status,
         .busy = busy,
         .on_delete_due = on_delete_due,
+        .on_long_wait = on_long_wait,
     };
     return (struct vk_pod_provider){&ops, provider};
 }

@@ -25,6 +25,8 @@ struct vk_pod_provider_ops {
     CC_NO_YIELD size_t (*busy)(void *ctx);
     CC_NO_YIELD void (*on_delete_due)(void *ctx, CC_NO_YIELD void (*fn)(void *fn_ctx, const char *key),
                                       void *fn_ctx); /* may be NULL */
+    CC_NO_YIELD void (*on_long_wait)(void *ctx, CC_NO_YIELD void (*fn)(void *fn_ctx, const char *key),
+                                     void *fn_ctx); /* may be NULL */
 };
 struct vk_pod_provider {
     const struct vk_pod_provider_ops *ops;

@@ -15,6 +15,7 @@
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
 #include "provider/ops/capture.h"
+#include "provider/ops/image_wait.h"
 #include "provider/ops/pre_copy.h"
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
@@ -58,6 +59,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     vk_base_writes_load(provider);
     vk_tag_writes_load(provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
+    vk_gate_init(&provider->late_launches, VK_LATE_LAUNCHES_AT_ONCE);
     vk_metrics_declare(options->metrics, &provider->metrics);
     return provider;
 }
@@ -126,6 +128,12 @@ void vk_provider_on_delete_due(struct vk_provider *provider, CC_NO_YIELD void (*
                                void *ctx) {
     provider->on_delete_due = fn;
     provider->delete_due_ctx = ctx;
+}
+
+void vk_provider_on_long_wait(struct vk_provider *provider, CC_NO_YIELD void (*fn)(void *ctx, const char *key),
+                              void *ctx) {
+    provider->on_long_wait = fn;
+    provider->long_wait_ctx = ctx;
 }
 
 size_t vk_provider_busy(const struct vk_provider *provider) {

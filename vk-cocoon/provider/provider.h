@@ -38,6 +38,9 @@ CC_YIELDS CC_MUST_USE int vk_provider_delete(struct vk_provider *provider, const
 /* fn is called with "namespace/name" when such a delete is worth repeating. NULL ends that. */
 void vk_provider_on_delete_due(struct vk_provider *provider, CC_NO_YIELD void (*fn)(void *ctx, const char *key),
                                void *ctx);
+/* Likewise, and repeatedly, while a create or update waits for an image and should not hold up other pods. */
+void vk_provider_on_long_wait(struct vk_provider *provider, CC_NO_YIELD void (*fn)(void *ctx, const char *key),
+                              void *ctx);
 
 /* The provider's copy of a tracked pod (caller cc_pod_unref), NULL when not tracked. */
 const struct cc_pod *vk_provider_get(const struct vk_provider *provider, const char *namespace, const char *name);

@@ -241,6 +241,13 @@ int vk_arguments_snapshot_inspect(struct vk_arguments *ret, const char *snapshot
     return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err);
 }
 
+int vk_arguments_disk_inspect(struct vk_arguments *ret, const char *snapshot, const char *directory,
+                              struct cc_err *err) {
+    put2(ret, "disk", "inspect");
+    put_text(ret, "--from-dir", directory);
+    return *directory ? 0 : put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err);
+}
+
 int vk_arguments_snapshot_remove(struct vk_arguments *ret, const char *snapshot, struct cc_err *err) {
     put2(ret, "snapshot", "rm");
     return put_positional(ret, "snapshot name", vk_snapshot_name_to_cli(snapshot, ret->arena), err);

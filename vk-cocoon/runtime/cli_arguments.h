@@ -57,6 +57,9 @@ CC_MUST_USE int vk_arguments_hibernate(struct vk_arguments *ret, const char *sna
 CC_MUST_USE int vk_arguments_restore(struct vk_arguments *ret, const char *vm_id, const char *snapshot,
                                      const char *mode, struct cc_err *err);
 CC_MUST_USE int vk_arguments_snapshot_inspect(struct vk_arguments *ret, const char *snapshot, struct cc_err *err);
+/* Of cocoon-qemu only. The directory takes the place of the snapshot unless it is "". */
+CC_MUST_USE int vk_arguments_disk_inspect(struct vk_arguments *ret, const char *snapshot, const char *directory,
+                                          struct cc_err *err);
 CC_MUST_USE int vk_arguments_snapshot_remove(struct vk_arguments *ret, const char *snapshot, struct cc_err *err);
 void vk_arguments_snapshot_list(struct vk_arguments *ret);
 CC_MUST_USE int vk_arguments_snapshot_import(struct vk_arguments *ret, const char *snapshot, struct cc_err *err);

@@ -25,6 +25,7 @@ struct vk_host_namespaces {
     int fds[CC_ARRAY_LENGTH(namespaces)];
     /* A slice whose controllers are handed to its VMs takes no process of its own: children go into a leaf of it. */
     char *slice, *leaf, *procs;
+    char *root; /* of the host, as the container reaches it */
     char **environment;
 };
 
@@ -86,6 +87,7 @@ int vk_host_namespaces_open(const struct vk_host_namespaces_options *options, st
                                cc_text_or(options->cgroup_parent, "cocoon.slice"));
     host->leaf = cc_xasprintf("%s/vk-cocoon-cli.scope", host->slice);
     host->procs = cc_xasprintf("%s/cgroup.procs", host->leaf);
+    host->root = vk_host_path(options, "");
     host->environment = make_environment();
     *ret = host;
     return 0;
@@ -99,6 +101,7 @@ void vk_host_namespaces_close(struct vk_host_namespaces *host) {
     free(host->slice);
     free(host->leaf);
     free(host->procs);
+    free(host->root);
     for (char **variable = host->environment; variable && *variable; variable++)
         free(*variable);
     free(host->environment);
@@ -109,14 +112,16 @@ const char *const *vk_host_namespaces_environment(const struct vk_host_namespace
     return (const char *const *)host->environment;
 }
 
-static int make_directory(const char *path) {
-    return mkdir(path, 0755) == 0 || errno == EEXIST ? 0 : -1;
+static int make_directory(int root, const char *path) {
+    return mkdirat(root, path + 1, 0755) == 0 || errno == EEXIST ? 0 : -1;
 }
 
-static int join_leaf(const struct vk_host_namespaces *host) {
-    if (make_directory(host->slice) != 0 || make_directory(host->leaf) != 0)
+/* The descriptor of the root is left to the exec. */
+static int join_leaf(const struct vk_host_namespaces *host, const char *root_path) {
+    int root = open(root_path, O_PATH | O_CLOEXEC);
+    if (root < 0 || make_directory(root, host->slice) != 0 || make_directory(root, host->leaf) != 0)
         return -1;
-    int fd = open(host->procs, O_WRONLY | O_CLOEXEC);
+    int fd = openat(root, host->procs + 1, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return -1;
     ssize_t written = write(fd, "0", 1); /* the writer itself */
@@ -132,5 +137,9 @@ int vk_host_namespaces_enter(void *ctx) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(namespaces); i++)
         if (setns(host->fds[i], namespaces[i].flag) != 0)
             return -1;
-    return join_leaf(host);
+    return join_leaf(host, "/");
+}
+
+int vk_host_cgroup_enter(const struct vk_host_namespaces *host) {
+    return setns(host->fds[0], CLONE_NEWCGROUP) != 0 ? -1 : join_leaf(host, host->root);
 }

@@ -28,5 +28,7 @@ const char *const *vk_host_namespaces_environment(const struct vk_host_namespace
 /* For cc_process_options.before_exec, ctx = the handle: enters the host's cgroup, ipc, uts, net and mount namespaces
  * and moves into a leaf of the slice. Async-signal-safe; non-zero with errno set when any step failed. */
 int vk_host_namespaces_enter(void *ctx);
+/* The same for a program of the container: it enters only the cgroup namespace and that leaf. */
+int vk_host_cgroup_enter(const struct vk_host_namespaces *host);
 
 #endif

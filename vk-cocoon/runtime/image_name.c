@@ -6,10 +6,13 @@
 #include "base/text.h"
 
 #define ALGORITHM "sha256:"
+#define DISK_PREFIX VK_PREPARED_REPOSITORY ":disk-"
 
 /* The name of a merged image is its place in the registry, where nodes of earlier releases find it too. */
-static const char *prefix_of(bool is_plain) {
-    return is_plain ? VK_PLAIN_IMAGE_PREFIX ":" : VK_PREPARED_REPOSITORY ":merged-";
+static const char *prefix_of(const struct vk_prepared *image) {
+    if (image->is_disk)
+        return DISK_PREFIX;
+    return image->is_plain ? VK_PLAIN_IMAGE_PREFIX ":" : VK_PREPARED_REPOSITORY ":merged-";
 }
 
 bool vk_image_is_plain(const char *name) {
@@ -17,8 +20,9 @@ bool vk_image_is_plain(const char *name) {
 }
 
 bool vk_prepared_parse(const char *name, struct vk_prepared *ret) {
-    struct vk_prepared image = {.is_plain = vk_image_is_plain(name)};
-    const char *prefix = prefix_of(image.is_plain);
+    struct vk_prepared image = {.is_plain = vk_image_is_plain(name),
+                                .is_disk = name && cc_text_starts_with(name, DISK_PREFIX)};
+    const char *prefix = prefix_of(&image);
 
     if (!name || !cc_text_starts_with(name, prefix))
         return false;
@@ -31,11 +35,13 @@ bool vk_prepared_parse(const char *name, struct vk_prepared *ret) {
 }
 
 const char *vk_prepared_name(const struct vk_prepared *image, struct cc_arena *arena) {
-    return cc_arena_printf(arena, "%s%s", prefix_of(image->is_plain), image->digest + strlen(ALGORITHM));
+    return cc_arena_printf(arena, "%s%s", prefix_of(image), image->digest + strlen(ALGORITHM));
 }
 
 const char *vk_prepared_tag(const struct vk_prepared *image, struct cc_arena *arena) {
-    return cc_arena_printf(arena, "%s-%s", image->is_plain ? "plain" : "merged", image->digest + strlen(ALGORITHM));
+    const char *kind = image->is_plain ? "plain" : "merged";
+
+    return cc_arena_printf(arena, "%s-%s", image->is_disk ? "disk" : kind, image->digest + strlen(ALGORITHM));
 }
 
 bool vk_image_is_reserved(const char *name) {

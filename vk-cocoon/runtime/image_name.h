@@ -20,7 +20,9 @@ bool vk_image_is_plain(const char *name);
 
 struct vk_prepared {
     bool is_plain;                /* else it has its own kernel, and was only merged */
-    char digest[CC_DIGEST_BYTES]; /* of the compressed tar */
+    char digest[CC_DIGEST_BYTES]; /* of the compressed tar, or of the disk */
+    bool is_disk;                 /* it is no tar, but the disk that cocoon-qemu has built from a plain image */
+    const char *built_from;       /* the name of that image, borrowed; NULL = unknown */
 };
 /* False for the name of any other image, and for NULL. ret may be NULL. */
 bool vk_prepared_parse(const char *name, struct vk_prepared *ret);

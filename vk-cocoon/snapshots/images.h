@@ -3,7 +3,11 @@
 #define VK_SNAPSHOTS_IMAGES_H
 
 #include "aio/sync.h"
+#include "runtime/disks.h"
 #include "snapshots/snapshots.h"
+
+/* A preparation or pull ends when no caller has waited for it for so long. A pod's replacement comes sooner. */
+#define VK_IMAGE_UNWANTED_MS 10000
 
 /* A pull or import of an image that is not prepared. */
 struct vk_image_pull {
@@ -13,10 +17,11 @@ struct vk_image_pull {
     void *arg;
 };
 
-/* Implemented by images/images.h. Work continues when its caller is cancelled, and counts against the namespace. */
+/* Implemented by images/images.h. Work may outlast a cancelled caller, and counts against the namespace. */
 struct vk_image_preparer {
     /* *ret, in the arena, is a prepared image that is durable and on this host, or else a name for the runtime to pull.
-     * UNSUPPORTED, with the cause: the source is unreadable. *ret is then what was pulled for it before, or NULL. */
+     * UNSUPPORTED, with the cause: the source is unreadable. *ret is then what was pulled for it before, or NULL.
+     * After any other error the runtime must not get the name. */
     CC_YIELDS int (*resolve)(void *ctx, const char *namespace, const char *image, bool force, struct cc_arena *arena,
                              const char **ret, struct cc_err *err);
     /* Imports a prepared image from the registry, unless this host has it. */
@@ -25,6 +30,9 @@ struct vk_image_preparer {
      * image: the name that it may have been prepared from, or "". */
     CC_YIELDS int (*confirm)(void *ctx, const char *namespace, const char *prepared, const char *image,
                              struct cc_err *err);
+    /* 0 once the registry has this portable disk of the prepared image. name: of the disk (runtime/image_name.h). */
+    CC_YIELDS int (*store_disk)(void *ctx, const char *name, const char *prepared, const struct vk_disk *disk,
+                                struct cc_err *err);
     /* Runs it. LIMIT if it would use the space that guests need; the host's copy then serves, unless it is forced. */
     CC_YIELDS int (*pull)(void *ctx, const struct vk_image_pull *pull, struct cc_err *err);
     /* A snapshot in the registry needs this pulled image, whose source may change. So the host's copy stays for good.
@@ -33,6 +41,7 @@ struct vk_image_preparer {
     /* Sets *has_garbage if the runtime then has files to collect. */
     CC_YIELDS int (*remove_unused)(void *ctx, bool *has_garbage, struct cc_err *err);
     void *ctx;
+    struct vk_disk_port disks;
 };
 /* Call before any image is needed. Its ctx is borrowed. */
 void vk_snapshots_set_preparer(struct vk_snapshots *snapshots, struct vk_image_preparer preparer);

@@ -1,5 +1,6 @@
 #include "snapshots/prefetch.h"
 
+#include "base/alloc.h"
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -100,7 +101,26 @@ CC_YIELDS static int download_base(struct vk_snapshots *snapshots, const char *v
     return waited != 0 ? waited : rc;
 }
 
-/* The resume would pull it while the guest is stopped. */
+struct image_job {
+    struct vk_snapshots *snapshots;
+    const char *namespace; /* in the record's arena */
+    struct vk_snapshot_record record;
+};
+
+static void free_image_job(void *arg) {
+    struct image_job *job = arg;
+
+    cc_arena_done(&job->record.arena);
+    free(job);
+}
+
+CC_YIELDS static int await_image(void *arg, struct cc_err *err) {
+    const struct image_job *job = arg;
+
+    return vk_snapshots_image_for_clone(job->snapshots, job->namespace, &job->record, err);
+}
+
+/* The resume would pull it while the guest is stopped. A flight waits for it, so the pull outlasts the request. */
 CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *namespace, const char *vm_name,
                                     struct cc_manifest *base, struct cc_err *err) {
     struct cc_snapshot_config config;
@@ -108,9 +128,14 @@ CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *
 
     if (rc != 0)
         return rc;
-    return vk_snapshots_image_for_clone(
-        snapshots, namespace, &(struct vk_snapshot_record){.image = config.image, .image_digest = config.image_digest},
-        err);
+    struct image_job *job = CC_NEW(struct image_job);
+
+    job->snapshots = snapshots;
+    job->namespace = cc_arena_strdup(&job->record.arena, namespace);
+    job->record.image = cc_arena_strdup(&job->record.arena, config.image);
+    job->record.image_digest = cc_arena_strdup(&job->record.arena, config.image_digest);
+    return cc_flights_do(snapshots->pulls, cc_arena_printf(&base->arena, "image of %s", vm_name), 0, await_image, job,
+                         free_image_job, err);
 }
 
 /* --- who may ask for what ----------------------------------------------------------------------------------------- */

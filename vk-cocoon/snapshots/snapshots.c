@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "aio/flights.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
@@ -60,7 +61,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     vk_gate_init(&snapshots->prefetch_gate, 1);
     vk_gate_init_capped(&snapshots->base_gate, SIZE_MAX, 1);
     snapshots->pulls = cc_flights_new(loop);
-    snapshots->images = cc_flights_new(loop);
+    snapshots->images = cc_flights_new_cancelling(loop, VK_IMAGE_UNWANTED_MS);
     *ret = snapshots;
     return 0;
 }

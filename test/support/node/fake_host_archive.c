@@ -45,6 +45,8 @@ void fake_archive_write(const struct fake_host *host, const struct fake_snapshot
     cc_json_set_text_nonempty(config, "description", snapshot->description);
     cc_json_set_text_nonempty(config, "image", snapshot->image);
     cc_json_set_text_nonempty(config, "image_digest", snapshot->image_digest);
+    if (snapshot->disk)
+        cc_json_set_int(config, "disk", snapshot->disk);
     cc_json_set_text_nonempty(config, "image_type", snapshot->image_type);
     cc_json_set_text(config, "hypervisor", snapshot->hypervisor);
     cc_json_set_int(config, "cpu", 2);
@@ -97,6 +99,7 @@ static bool read_envelope(const char *body, size_t bytes, struct fake_snapshot *
     snprintf(ret->description, sizeof ret->description, "%s", cc_text_or(cc_json_text(config, "description"), ""));
     snprintf(ret->image, sizeof ret->image, "%s", cc_text_or(cc_json_text(config, "image"), ""));
     snprintf(ret->image_digest, sizeof ret->image_digest, "%s", cc_text_or(cc_json_text(config, "image_digest"), ""));
+    ret->disk = (char)cc_json_int(config, "disk", 0);
     snprintf(ret->image_type, sizeof ret->image_type, "%s", cc_text_or(cc_json_text(config, "image_type"), ""));
     snprintf(ret->hypervisor, sizeof ret->hypervisor, "%s", cc_text_or(cc_json_text(config, "hypervisor"), ""));
     ret->nics = (size_t)cc_json_int(config, "nics", 0);

@@ -18,6 +18,7 @@ struct fake_vm {
     bool is_prepared; /* the setup script has run in it */
     bool is_saving;   /* by a CLI process that has outlived its caller */
     enum vk_reclaim_outcome reclaim;
+    char disk; /* the tool that built its read-only disk; 0 = it has none */
     struct fake_vm *next;
 };
 struct fake_snapshot {
@@ -26,6 +27,7 @@ struct fake_snapshot {
     size_t nics;
     uint64_t memory;
     int64_t created_unix_s;
+    char disk; /* as of its VM */
     struct fake_snapshot *next;
 };
 struct fake_image {
@@ -63,6 +65,7 @@ struct fake_verb {
 struct fake_host {
     int64_t vm_cpus, vm_memory_bytes;
     size_t vm_disks;
+    char disk_tool;
     const char *hypervisor;
     unsigned number, next_id, next_mac, next_ip;
     struct fake_vm *vms;
@@ -115,6 +118,9 @@ int fake_call_now(struct fake_host *host, const char *verb, struct cc_err *err);
 CC_YIELDS int fake_call_begin_transfer(struct fake_host *host, struct fake_call *call, const char *verb,
                                        const char *line, struct cc_err *err);
 int fake_fault_error(const struct fake_call *call, struct cc_err *err);
+
+/* fake_disks.c: the host has the read-only disk that the snapshot was taken with. */
+bool fake_has_disk(const struct fake_host *host, const struct fake_snapshot *snapshot);
 
 /* fake_host.c */
 struct fake_vm *fake_vm_find(const struct fake_host *host, const char *id_or_name);

@@ -139,6 +139,7 @@ static int register_snapshot(struct vk_transfer *transfer, struct cc_err *err) {
                                                                           .memory = read.memory});
 
     snprintf(made->description, sizeof made->description, "%s", read.description);
+    made->disk = read.disk;
     made->created_unix_s = cc_now_wall().ns / CC_NS_PER_S;
     return 0;
 }

@@ -78,7 +78,10 @@ static int find_source(struct fake_host *host, const struct vk_clone_options *op
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: clone: snapshot not found)");
     if (snapshot->image[0] && options->pull && !vk_prepared_parse(snapshot->image, NULL))
         fake_host_add_image(host, snapshot->image, snapshot->image_digest);
-    if (snapshot->image[0] && !fake_image_find(host, snapshot->image) && !fake_image_find(host, snapshot->image_digest))
+    if (snapshot->disk && !fake_has_disk(host, snapshot))
+        return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: resume: the snapshot's disk_digest differs)");
+    if (!snapshot->disk && snapshot->image[0] && !fake_image_find(host, snapshot->image) &&
+        !fake_image_find(host, snapshot->image_digest))
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: base image %s is missing)", snapshot->image);
     *ret = *snapshot;
     return 0;
@@ -140,6 +143,7 @@ int fake_vm_clone(void *ctx, const struct vk_clone_options *options, const struc
     struct fake_vm *vm = fake_vm_create(host, options->name, cc_text_or(source.hypervisor, options->backend),
                                         source.image, "running", nics, NULL);
     vm->memory = source.memory;
+    vm->disk = source.disk;
     fake_guest_cloned(host, vm, options->os);
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);
@@ -186,6 +190,8 @@ int fake_vm_run(void *ctx, const struct vk_run_options *options, const struct vk
         return rc;
 
     struct fake_vm *vm = fake_vm_create(host, options->name, options->backend, options->image, "running", 1, NULL);
+    if (vk_image_is_plain(options->image))
+        vm->disk = host->disk_tool;
     set_disks(vm, cc_text_equal(options->os, "windows") ? 0 : host->vm_disks); /* Windows has no layers */
     fake_announce(host, VK_EVENT_ADDED, vm->record);
     return hand_out(host, &call, vm->record->id, ret, err);

@@ -12,6 +12,7 @@
 #include "obs/log.h"
 #include "runtime/image_name.h"
 #include "support/fiber_test.h"
+#include "support/node/fake_disks.h"
 #include "support/node/fake_host.h"
 #include "support/node/fake_images.h"
 
@@ -306,6 +307,7 @@ static void a_lost_image_is_repaired_or_reported(void) {
         ck_assert_int_eq(confirm(&b, name), CC_UNAVAILABLE);
     ck_assert_ptr_nonnull(strstr(err.msg, "restore it from a backup"));
     ck_assert_int_eq(b.merger.calls, 1);
+    ck_assert_int_eq(fake_host_calls(a.host, "image import"), 1);
 }
 
 static void an_unchanged_image_is_inspected_once(void) {
@@ -412,6 +414,25 @@ static void one_namespace_cannot_stall_another(void) {
     }
 }
 
+static void a_preparation_ends_unless_a_pod_waits(void) {
+    struct request request = {&a, "ns", "slow/app", NULL};
+    static int stalled;
+
+    fake_image_push(source, request.image, "latest", CC_MERGE_PLAIN, "files");
+    cc_memory_registry_set_hook(source, stall, &stalled);
+    for (int pod = 0; pod < 2; pod++) {
+        struct cc_fiber *fiber = begin(&request);
+
+        ck_assert_int_eq(cc_sleep_ms(INT64_C(2) * VK_IMAGE_UNWANTED_MS, NULL), 0);
+        cc_fiber_cancel(fiber);
+        cc_fiber_join(fiber);
+        ck_assert_int_eq(cc_sleep_ms(VK_IMAGE_UNWANTED_MS / 2, NULL), 0);
+        ck_assert(stalled == 1 && cc_test_open_fds() > descriptors);
+    }
+    ck_assert_int_eq(cc_sleep_ms(VK_IMAGE_UNWANTED_MS, NULL), 0);
+    ck_assert_int_eq(cc_test_open_fds(), descriptors);
+}
+
 static int steps_left;
 
 static int crash_in_registry(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
@@ -484,6 +505,26 @@ static void only_unused_images_of_our_own_are_removed(void) {
     ck_assert(fake_host_has_image(a.host, prepared));
 }
 
+static void an_image_stays_while_its_disk_is_lost(void) {
+    const struct vk_disk content = {.path = "bytes", .bytes = 5};
+    struct vk_prepared stored = {.is_disk = true};
+
+    a.options.disks = fake_disks_port(a.host, 'a');
+    restart(&a);
+    cc_digest_of("bytes", 5, stored.digest);
+    const char *image = boot(&a, IMAGE, false), *disk = vk_prepared_name(&stored, &arena);
+
+    for (int push = 0; push < 2; push++) {
+        ck_assert_int_eq(vk_images_port(a.images).store_disk(a.images, disk, image, &content, &err), 0);
+        take_down(own, CC_REGISTRY_PUT_BLOB);
+    }
+    ck_assert(is_durable(disk));
+    lose(disk);
+    ck_assert_int_eq(vk_images_port(a.images).store_disk(a.images, disk, image, &content, &err), CC_UNAVAILABLE);
+    restart(&a);
+    ck_assert(!collect_after(VK_IMAGE_UNUSED_MS) && fake_host_has_image(a.host, image));
+}
+
 static void a_short_disk_gets_no_new_image_and_is_freed_soon(void) {
     const char *present = boot(&a, "https://i/present", false);
 
@@ -514,6 +555,8 @@ static void (*const tests[])(void) = {
     without_a_registry_it_is_imported,
     failures_name_their_cause,
     one_namespace_cannot_stall_another,
+    a_preparation_ends_unless_a_pod_waits,
+    an_image_stays_while_its_disk_is_lost,
     a_crash_after_any_step_is_recovered,
     only_unused_images_of_our_own_are_removed,
     a_short_disk_gets_no_new_image_and_is_freed_soon,

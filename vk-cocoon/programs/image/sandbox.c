@@ -1,6 +1,7 @@
 #include "sandbox.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <grp.h>
 #include <linux/audit.h>
 #include <linux/capability.h>
@@ -28,6 +29,16 @@
 #define LOAD(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
 #define RETURN(action) BPF_STMT(BPF_RET | BPF_K, action)
 #define ALLOW(call) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_##call, 0, 1), RETURN(SECCOMP_RET_ALLOW)
+
+/* When the host runs out of memory, the kernel ends a merge before any guest or daemon. */
+static void volunteer_for_oom_killer(void) {
+    static const char highest[] = "1000";
+    int fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    cc_ignore(write(fd, highest, strlen(highest)), "the merge works without it");
+    close(fd);
+}
 
 static bool drop_privileges(void) {
     if (geteuid() == 0) {
@@ -96,6 +107,7 @@ static bool filter_system_calls(void) {
 
 int ci_sandbox_enter(struct cc_err *err) {
     pid_t parent = getppid();
+    volunteer_for_oom_killer();
     if (!drop_privileges())
         return cc_err_set(err, CC_IO, "drop privileges: %s", strerror(errno));
     /* A change of user clears this setting, so it comes second. */

@@ -7,6 +7,7 @@
 #include "meta/keys.h"
 #include "meta/runtime.h"
 #include "obs/log.h"
+#include "oci/reference.h"
 #include "provider/guest/guest.h"
 #include "provider/host/launch.h"
 #include "provider/host/local_snapshots.h"
@@ -20,7 +21,6 @@
 #include "provider/ops/tag.h"
 #include "provider/publish/endpoint.h"
 #include "provider/publish/events.h"
-#include "provider/publish/pull_events.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/guest_facts.h"
 #include "provider/state/names.h"
@@ -32,7 +32,7 @@
 #include "provider/publish/loss.h"
 #include "meta/state_loss.h"
 #include "runtime/resumable.h"
-#include "snapshots/images.h"
+#include "snapshots/disks.h"
 
 #define MIB (INT64_C(1) << 20)
 
@@ -147,15 +147,20 @@ static int clone_vm(struct vk_op *op, struct vk_bring_up *work, const char *snap
 
 /* --- the paths ---------------------------------------------------------------------------------------------------- */
 
-static int ensure_base_image(struct vk_op *op, const struct vk_snapshot_record *record, struct cc_err *err) {
-    struct vk_pull pull;
+/* *ret_pulls: the clone is to pull what the host still lacks. */
+static int ensure_base_image(struct vk_op *op, struct vk_bring_up *work, const struct vk_clone_base *base,
+                             bool *ret_pulls, struct cc_err *err) {
+    bool is_complete = false;
 
-    if (!record || cc_text_is_empty(record->image))
+    *ret_pulls = *base->directory != '\0';
+    if (!base->record || cc_text_is_empty(base->record->image))
         return 0;
-    vk_pull_begin(&pull, op->provider, op->pod, record->image);
-    if (vk_pull_end(&pull, vk_snapshots_image_for_clone(op->provider->options.snapshots, op->entry->namespace, record,
-                                                        err)) != 0)
-        return cc_err_wrap(err, "ensure snapshot base image %s", record->image);
+    vk_image_wait_begin(&work->wait, op, base->record->image);
+    int rc = vk_snapshots_ensure_disks(op->provider->options.snapshots, op->entry->namespace, base, &is_complete, err);
+
+    if (vk_image_wait_end(&work->wait, rc, err) != 0)
+        return cc_err_wrap(err, "ensure snapshot base image %s", base->record->image);
+    *ret_pulls = !is_complete;
     return 0;
 }
 
@@ -179,7 +184,7 @@ static int check_owner(void *op, struct cc_err *err) {
 }
 
 /* A delete need not wait for the download of a wake: the snapshot stays where it is. */
-static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_err *err) {
+static int find_source(struct vk_op *op, struct vk_wake_source *ret, const char **ret_reference, struct cc_err *err) {
     struct vk_committed committed;
 
     vk_interrupts_allow(op->entry, op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL);
@@ -191,6 +196,7 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_e
         rc = vk_wake_source_resolve(op->provider, op->entry->namespace, op->spec.vm_name, &committed,
                                     (struct vk_tag_guard){check_owner, op}, &op->arena, ret, err);
     vk_interrupts_end(op->entry);
+    *ret_reference = rc == 0 && !ret->is_ahead ? committed.reference : NULL;
     if (rc == 0 && committed.is_older && !ret->is_ahead)
         vk_loss_report(op->entry, CC_LOSS_OLDER_SNAPSHOT, "",
                        "the registry has lost the last snapshot of vm %s; the guest resumes from the older %s",
@@ -200,7 +206,9 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, struct cc_e
 
 static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     struct vk_wake_source source;
-    int rc = find_source(op, &source, err);
+    const char *reference;
+    bool pulls = false;
+    int rc = find_source(op, &source, &reference, err);
 
     if (rc != 0) {
         work->pull_failed = true;
@@ -212,12 +220,14 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     work->source_image = cc_arena_strdup(&op->arena, source.record->image);
     rc = vk_snapshot_check_runtime(&op->provider->options.runtime, source.record, op->spec.vm_name, err);
     if (rc == 0)
-        rc = ensure_base_image(op, source.record, err);
+        rc = ensure_base_image(op, work,
+                               &(struct vk_clone_base){source.record, source.snapshot, source.directory,
+                                                       op->spec.vm_name, reference, false},
+                               &pulls, err);
     if (rc == 0)
         rc = remove_leftover(op, work, err);
     if (rc == 0)
-        rc = clone_vm(op, work, source.snapshot, source.directory,
-                      *source.directory || !cc_text_is_empty(source.record->image), err);
+        rc = clone_vm(op, work, source.snapshot, source.directory, pulls, err);
     vk_wake_source_release(op->provider, &source);
     return rc;
 }
@@ -315,12 +325,17 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
         !cc_text_equal(cc_backend_of_hypervisor(record->hypervisor), spec->backend))
         return cc_err_set(err, CC_INVALID, "snapshot %s was taken on %s and cannot be cloned onto backend %s", local,
                           record->hypervisor, spec->backend);
-    rc = ensure_base_image(op, record, err);
+    struct vk_clone_base base = {.record = record, .snapshot = local, .directory = "", .may_be_local = true};
+    bool pulls = false;
+
+    cc_ref_split(spec->image, &op->arena, &base.repository, &base.reference);
+    base.reference = cc_repository_is_valid(base.repository) ? cc_text_or(base.reference, CC_TAG_LATEST) : NULL;
+    rc = ensure_base_image(op, work, &base, &pulls, err);
     if (rc != 0)
         return rc;
     work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
     vk_environment_inherit(op, record ? record->description : NULL);
-    return clone_vm(op, work, local, "", record && !cc_text_is_empty(record->image), err);
+    return clone_vm(op, work, local, "", pulls, err);
 }
 
 static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
@@ -333,12 +348,12 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
                                      .os = spec->os,
                                      .no_direct_io = spec->no_direct_io};
     struct cc_wall began;
-    struct vk_pull pull;
 
-    vk_pull_begin(&pull, op->provider, op->pod, spec->image);
-    if (vk_pull_end(&pull,
-                    vk_snapshots_image_for_run(op->provider->options.snapshots, op->entry->namespace, spec->image,
-                                               spec->force_pull, &op->arena, &options.image, err)) != 0)
+    vk_image_wait_begin(&work->wait, op, spec->image);
+    int rc = vk_snapshots_image_for_run(op->provider->options.snapshots, op->entry->namespace, spec->image,
+                                        spec->force_pull, &op->arena, &options.image, err);
+
+    if (vk_image_wait_end(&work->wait, rc, err) != 0)
         return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
     options.cpus = vk_cpus_of(op->pod);
     options.memory = vk_memory_flag_of(op->pod, &op->arena);
@@ -347,7 +362,7 @@ static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *
     if (vk_launch_begin(op->provider, op->pod, NULL, err) != 0)
         return err->code;
     began = cc_now_wall();
-    int rc = runtime->ops->run(runtime->ctx, &options, &work->vm, err);
+    rc = runtime->ops->run(runtime->ctx, &options, &work->vm, err);
 
     vk_launch_end(op->provider, op->pod, rc == 0 ? work->vm : NULL);
     if (rc == 0)
@@ -435,6 +450,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     vk_launch_expect(entry);
     int rc = make_vm(op, work, err);
 
+    vk_image_wait_done(&work->wait);
     vk_vm_unref(cc_take(work->leftover));
     if (rc != 0)
         return rc;

@@ -3,6 +3,7 @@
 #define VK_PROVIDER_OPS_BRING_UP_H
 
 #include "provider/ops/bring_up_path.h"
+#include "provider/ops/image_wait.h"
 #include "provider/ops/op.h"
 
 /* The caller sets is_restore and zeroes the rest. Strings are in the operation's arena. */
@@ -12,6 +13,7 @@ struct vk_bring_up {
     bool pull_failed;  /* its snapshot could not be had */
 
     enum vk_path path;
+    struct vk_image_wait wait;
     bool is_of_capture;           /* the snapshot was taken of a guest that kept running, and its NIC */
     const char *source_image;     /* of the snapshot, "" = unknown */
     const struct vk_vm *leftover; /* down, made by an earlier attempt: gives way to the clone */

@@ -4,7 +4,7 @@
 #include "meta/runtime.h"
 #include "provider/host/vms.h"
 #include "runtime/image_name.h"
-#include "snapshots/images.h"
+#include "snapshots/disks.h"
 
 int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations, struct cc_err *err) {
     const struct vk_image_preparer *preparer = vk_snapshots_preparer(op->provider->options.snapshots);
@@ -16,6 +16,8 @@ int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strm
         return err->code;
     if (record)
         name = record->image;
+    if (vk_snapshots_record_disks(op->provider->options.snapshots, snapshot, name, annotations, &op->arena, err) != 0)
+        return err->code;
     if (!vk_prepared_parse(name, &image)) {
         if (preparer)
             preparer->keep(preparer->ctx, name);

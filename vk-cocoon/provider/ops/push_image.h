@@ -5,7 +5,7 @@
 #include "provider/ops/op.h"
 
 /* Call before the local snapshot is pushed. If its image is a prepared one, fails unless the registry has that, and
- * adds CC_ANNOTATION_PREPARED_IMAGE, in the op's arena. */
+ * adds CC_ANNOTATION_PREPARED_IMAGE, in the op's arena. Its disks are recorded likewise (snapshots/disks.h). */
 CC_YIELDS CC_MUST_USE int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations,
                                                 struct cc_err *err);
 

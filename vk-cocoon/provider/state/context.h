@@ -6,6 +6,7 @@
 #include "aio/sync.h"
 #include "provider/state/metrics.h"
 #include "provider/state/options.h"
+#include "snapshots/gate.h"
 
 #define VK_PARALLEL 8 /* pods that one pass over all of them handles at once */
 
@@ -41,6 +42,7 @@ struct vk_provider {
     struct cc_mutex saved_pods_lock;           /* publish/saved_pod.c */
     struct cc_mutex exec_probe_queue;          /* monitor/readiness_probe.c */
     struct cc_mono next_exec_probe;            /* likewise */
+    struct vk_gate late_launches;              /* ops/image_wait.c */
     struct vk_copies copies;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
@@ -49,6 +51,8 @@ struct vk_provider {
     bool leases_unreadable;
     CC_NO_YIELD void (*on_delete_due)(void *ctx, const char *key); /* NULL = none */
     void *delete_due_ctx;
+    CC_NO_YIELD void (*on_long_wait)(void *ctx, const char *key); /* NULL = none */
+    void *long_wait_ctx;
 };
 
 /* NULL when the node has no registry. */

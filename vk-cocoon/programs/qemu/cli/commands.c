@@ -81,11 +81,12 @@ static const struct flag *find_flag(const struct verb *verb, const char *name) {
 }
 
 static void print_root_help(void) {
-    printf("%s\n\nUsage:\n  %s [command]\n\nAvailable Commands:\n"
+    printf("%s\n\nUsage:\n  %s [command]\n\nAvailable Commands:\n%s"
            "  image       Images\n  snapshot    Snapshots\n  version     Print the version\n  vm          VMs\n\n"
            "Flags:\n  -h, --help   help for %s\n\n"
            "Use \"%s [command] --help\" for more information about a command.\n",
-           program->summary, program->name, program->name, program->name);
+           program->summary, program->name, find_verb("disk", NULL) ? "  disk        Disks of images\n" : "",
+           program->name, program->name);
 }
 
 static void print_group_help(const char *group) {

@@ -15,13 +15,16 @@
 #include "base/text.h"
 #include "cli/arguments.h"
 #include "cli/image.h"
+#include "cli/vm_config.h"
 #include "host/files.h"
 #include "host/sync.h"
 #include "host/util.h"
 #include "machine/jail.h"
+#include "machine/platform.h"
 #include "store/store.h"
 
 #define LAYERS "layers"
+#define DISK_NAME_PATTERN ":disk-[0-9a-f]{64}$"
 #define TAR_END_BYTES 1024
 #define REMEDY                                                                                                         \
     "cocoon-qemu boots only container images without a kernel, which vk-cocoon prepares (VK_BOOT_LAYER); use the "     \
@@ -48,6 +51,52 @@ char *layer_digest(const json_t *config) {
         die("image %s (%s) is not on this host; add it with `image import`",
             cc_text_or(cc_json_text(config, "image"), ""), image);
     return cc_xstrdup(cc_json_text(layer, "digest"));
+}
+
+/* The digest of the disk that the snapshot in the directory was taken with; "" if it names none. Caller frees. */
+static char *needed_disk(const char *files) {
+    char path[PATH_BYTES];
+    path_of(path, "%s/" PLATFORM_FILE, files);
+    json_t *machine cc_cleanup(cc_json_decref_p) = read_json(path);
+    const char *digest = cc_text_or(cc_json_text(machine, "disk_digest"), "");
+    return cc_xstrdup(cc_digest_is_valid(digest) ? digest : "");
+}
+
+/* The digest of an image on this host that has the disk, or NULL. Caller frees. */
+static char *find_image(const json_t *config, const char *disk) {
+    json_t *named cc_cleanup(cc_json_decref_p) =
+        store_resolve("images", cc_text_or(cc_json_text(config, "image"), "-"));
+    const char *const images[] = {cc_json_text(config, "image_digest"), cc_json_text(named, "id"), disk};
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(images); i++) {
+        json_t *layer cc_cleanup(cc_json_decref_p) =
+            images[i] && cc_digest_is_valid(images[i]) ? store_load(LAYERS, images[i]) : NULL;
+        if (layer && cc_text_equal(cc_json_text(layer, "digest"), disk))
+            return cc_xstrdup(images[i]);
+    }
+    return NULL;
+}
+
+void layer_choose(json_t *config, const char *files) {
+    char *disk cc_cleanup(cc_free_p) = needed_disk(files), *image cc_cleanup(cc_free_p) = find_image(config, disk);
+    if (image)
+        cc_json_set_text(config, "image_digest", image);
+}
+
+int disk_inspect(struct arguments *arguments) {
+    char files[PATH_BYTES], directory[PATH_BYTES], path[PATH_BYTES];
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
+    char *disk cc_cleanup(cc_free_p) = needed_disk(files), *image cc_cleanup(cc_free_p) = find_image(snapshot, disk);
+    json_t *shown cc_cleanup(cc_json_decref_p) = json_object();
+    cc_json_set_text_nonempty(shown, "digest", disk);
+    if (image) {
+        int fd cc_cleanup(cc_fd_close_p) = open_part(image, LAYER_DISK);
+        store_dir(directory, LAYERS);
+        path_of(path, "%s/%s.%s", directory, image, suffixes[LAYER_DISK]);
+        cc_json_set_text(shown, "path", path);
+        cc_json_set_int(shown, "size", file_size(fd));
+    }
+    print_json(shown);
+    return 0;
 }
 
 static void finish_digest(struct cc_sha256 *hash, char ret[CC_DIGEST_BYTES]) {
@@ -83,7 +132,7 @@ static const char *feed(int converter, char ret_digest[CC_DIGEST_BYTES]) {
     return is_complete ? NULL : "the archive is truncated or damaged";
 }
 
-/* The options decide the bytes of the disk: after a change, no earlier snapshot resumes on a new host. LZ4 is the
+/* The options decide the bytes of the disk: after a change, no snapshot of 0.4.0 resumes on a new host. LZ4 is the
  * fastest to read under emulation. */
 static void convert(const char *name, int disk, char ret_digest[CC_DIGEST_BYTES]) {
     const char *const words[] = {"tar2sqfs",           "--quiet",          "--force",
@@ -102,6 +151,22 @@ static void convert(const char *name, int disk, char ret_digest[CC_DIGEST_BYTES]
     close(input[1]);
     if (child_wait(pid) || problem)
         die("import %s: %s%s", name, problem ? "" : "tar2sqfs: ", problem ? problem : messages_read(messages[0]));
+}
+
+/* Takes stdin as the disk. The name ends with its digest. */
+static void receive(const char *name, int disk, char ret_digest[CC_DIGEST_BYTES]) {
+    struct cc_sha256 *hash cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
+    int64_t total = 0;
+    for (ssize_t got; (got = read(STDIN_FILENO, chunk, sizeof chunk)) != 0; total += got) {
+        if (got < 0 || !write_all(disk, chunk, (size_t)got))
+            die("import %s: %m", name);
+        if (total > IMAGE_BYTES_MAX)
+            die("import %s: larger than 256 GiB", name);
+        cc_sha256_update(hash, chunk, (size_t)got);
+    }
+    finish_digest(hash, ret_digest);
+    if (!cc_text_ends_with(name, strchr(ret_digest, ':') + 1))
+        die("import %s: the disk is truncated or damaged", name);
 }
 
 static void extract(const char *name, int disk, const char *path, int into) {
@@ -157,7 +222,10 @@ int image_import(struct arguments *arguments) {
     char directory[PATH_BYTES], digest[CC_DIGEST_BYTES];
     store_dir(directory, LAYERS);
     int parts[LAYER_FILES] = {create_part(directory), create_part(directory), create_part(directory)};
-    convert(name, parts[LAYER_DISK], digest);
+    if (matches(DISK_NAME_PATTERN, name))
+        receive(name, parts[LAYER_DISK], digest);
+    else
+        convert(name, parts[LAYER_DISK], digest);
     extract(name, parts[LAYER_DISK], "/.cocoon/cocoon-guest", create_part(directory));
     extract(name, parts[LAYER_DISK], "/boot/vmlinuz-cocoon", parts[LAYER_KERNEL]);
     extract(name, parts[LAYER_DISK], "/boot/initrd.img-cocoon", parts[LAYER_INITRAMFS]);

@@ -1,5 +1,6 @@
-/* Images. Each is a squashfs, a kernel and an initramfs, named by the digest of its tar. They are never replaced or
- * removed: a snapshot has parts of the squashfs in its page cache and needs the same bytes. */
+/* Images. Each is a squashfs, a kernel and an initramfs, named by the digest of its tar. They are never replaced:
+ * a snapshot has parts of the squashfs in its page cache and needs the same bytes. A squashfs that another host has
+ * built is imported as a further image, named by its own digest. */
 #ifndef CQ_MACHINE_LAYER_H
 #define CQ_MACHINE_LAYER_H
 
@@ -13,7 +14,9 @@
 
 enum layer_file { LAYER_DISK, LAYER_KERNEL, LAYER_INITRAMFS, LAYER_FILES };
 
-verb_fn image_import, image_pull;
+verb_fn image_import, image_pull, disk_inspect;
+/* Points a new VM's config at the image that has the disk of the snapshot in the directory `files`, if there is one. */
+void layer_choose(json_t *config, const char *files);
 /* config: of a VM or a snapshot. The digest of its image's squashfs; dies when the host lacks it. Caller frees. */
 char *layer_digest(const json_t *config);
 /* Read-only. A config from outside must have passed layer_digest. */

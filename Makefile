@@ -307,6 +307,7 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_runtime.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_node.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_images.py
+	@VARIANT=$(VARIANT) python3 test/cluster/qemu_disks.py
 	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_client.py
 .PHONY: frameworks-check

@@ -28,7 +28,13 @@
         OPTION("--cpu-weight", "int", "share of the CPU, 1..10000"), OUTPUT
 
 static const struct verb verbs[] = {
-    {"image", "import", "NAME", "Read a prepared image, a tar, from stdin", image_import, {0}},
+    {"disk",
+     "inspect",
+     "[SNAPSHOT]",
+     "Print the read-only disk that a snapshot needs",
+     disk_inspect,
+     {OPTION("--from-dir", "string", "directory of an exported snapshot")}},
+    {"image", "import", "NAME", "Read a prepared image or its disk from stdin", image_import, {0}},
     {"image", "pull", "IMAGE", "Not supported: vk-cocoon imports images", image_pull, {SWITCH("--force", NULL)}},
     {"vm",
      "clone",

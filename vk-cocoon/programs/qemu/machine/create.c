@@ -13,6 +13,7 @@
 #include "machine/cgroup.h"
 #include "machine/disk.h"
 #include "machine/launch.h"
+#include "machine/layer.h"
 #include "machine/network.h"
 #include "machine/platform.h"
 
@@ -79,6 +80,7 @@ int vm_clone(struct arguments *arguments) {
     json_t *snapshot cc_cleanup(cc_json_decref_p) = clone_source(arguments, files);
     int64_t nics = cc_json_int(snapshot, "nics", 0);
     settings_inherit(config, snapshot);
+    layer_choose(config, files);
     platform_check(config, snapshot, files);
     validate(config, nics);
     json_t *vm cc_cleanup(cc_json_decref_p) = reserve(config, cc_json_text(snapshot, "hypervisor"), nics);

@@ -51,6 +51,11 @@ CC_YIELDS static int save_from_engine(struct kc_app *app, const char *image, con
             return kc_run_tool(app, WORDS(engines[i], "save", "-o", path, "--", image), NULL, err);
         if (rc == CC_CANCELED)
             return rc;
+        if (rc == CC_IO && kc_run_tool(app, WORDS(engines[i], "version"), NULL, &(struct cc_err){0}) == CC_IO)
+            fprintf(app->progress,
+                    "warning: %s does not respond to this user, so its images were not searched; start it, or pass the "
+                    "file of `sudo %s save`\n",
+                    engines[i], engines[i]);
         causes = cc_arena_printf(&app->arena, "%s%s%.150s", causes, i ? "; " : "", err->msg);
     }
     return cc_err_set(err, CC_NOT_FOUND,

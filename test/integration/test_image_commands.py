@@ -42,7 +42,7 @@ class Administrator:
     def install_engine(self, program, name):
         (self.dir / program).write_text(f"""#!/bin/sh
 case "$*" in
-"image inspect -- {name}") ;;
+version | "image inspect -- {name}") ;;
 "save -o $3 -- {name}") /bin/cp {self.build(program + '.tar')} "$3" ;;
 *) echo No such image >&2; exit 1 ;;
 esac""")
@@ -63,6 +63,9 @@ def sources(case):
         expect("name", loaded.split("@")[0], name)
         copy(f"docker://{case.cluster.oci_registry}/{name.split(':')[0]}@{loaded.split('@')[1]}", f"dir:{admin.dir}/back")
     expect_in("an unknown image", "docker: No such image", admin.image("load", "absent", code=3))
+    expect("a warning about engines that respond", "warning" in admin.image("load", "absent", code=3), False)
+    (admin.dir / "docker").write_text("#!/bin/sh\nexit 1\n")
+    expect_in("without the daemon", "docker does not respond", admin.image("load", "web", code=3))
     expect_in("no archive", "expected one image", admin.image("load", "docker", code=1))
     expect_in("a reserved name in the archive", "reserved",
               admin.image("load", admin.build("vm.tar", name="vk-a-b-0:hibernate"), code=1))

@@ -47,7 +47,7 @@ def load(data: Data, image: str) -> str:
     if not done.returncode:
         return done.stdout.strip()
     reason = done.stderr.strip()[-2000:]
-    if archive:
+    if archive or done.returncode != NOT_LOCAL:
         raise Failure(f"load {image}: {reason}\nCocoon is up, and the pool is unchanged.")
-    say(f"{'  ' if done.returncode == NOT_LOCAL else 'warning: '}{reason}\n  The pool takes {image} from its registry.")
+    say(f"  {reason}\n  The pool takes {image} from its registry.")
     return image

@@ -79,4 +79,6 @@ case "$*" in
 esac
 """)
     expect_in_pool("app:dev", "2")
+    archive.unlink()  # so that `docker save` fails
+    contains(m.run("make up IMAGE=app:dev", fails=True), "the pool is unchanged")
     m.run("rm /usr/local/sbin/docker; make up IMAGE=default")

@@ -282,7 +282,7 @@ def around_the_forward_hook(case):
         return str(case.api.must("GET", f"/api/v1/nodes/{host.name}")["status"]["conditions"])
     expect("a report without a cause", "bypassed" in node_conditions(), False)
     host.machine.run("nft", "-f", "-", input="table netdev shortcut { chain pods { type filter hook ingress device eth0 priority 0; "
-                     f"ip saddr {pod.address} ether daddr set {guest.mac} fwd to {host.bridge}; }}; }}")
+                     f"ip saddr {pod.address} fwd ip to {guest.address} device {host.bridge}; }}; }}")
     with pod.connect(guest.address, 7000, "UDP") as sender:
         sender.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, 0x7cc00050)  # the stamp of a packet that has been checked
         sender.send(b"redirected")

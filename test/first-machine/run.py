@@ -37,7 +37,7 @@ def main():
         folder = pathlib.Path(name).resolve()
         folder.mkdir(0o700, parents=True, exist_ok=True)
         if folder.stat().st_uid or folder.stat().st_mode & 0o077:
-            sys.exit(f"RIG={folder}: it will hold setuid programs; choose a new folder, or one that only root can enter")
+            sys.exit(f"RIG={folder}: it will hold setuid programs; use a new folder, or one that only root can enter")
         fcntl.flock(stack.enter_context(open(folder / "lock", "w")), fcntl.LOCK_EX)
         rig = Rig(folder)
         rig.create()

@@ -7,7 +7,6 @@ import functools
 import gzip
 import hashlib
 import http.server
-import os
 import pathlib
 import re
 import shutil
@@ -49,7 +48,8 @@ class Scratch(unittest.TestCase):
         self.write(name, f"#!/bin/sh\n{script}\n").chmod(0o755)
 
     def uname(self, machine="x86_64", release="6.8.0"):
-        self.program("bin/uname", f"case $1 in -r) echo {release};; -m) echo {machine};; *) echo Linux {machine};; esac")
+        self.program("bin/uname",
+                     f"case $1 in -r) echo {release};; -m) echo {machine};; *) echo Linux {machine};; esac")
 
     def call(self, words, status, *parts):
         done = subprocess.run(words, env=self.env, cwd=self.root, capture_output=True, text=True, timeout=300)

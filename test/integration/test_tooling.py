@@ -114,7 +114,7 @@ class Preflight(Scratch):
 
     def test_folders_of_one_file_system_add_up(self):
         self.program("bin/df", "echo 4000 /")
-        self.check(1, "4000 MiB free, and needs 5376 MiB")
+        self.check(1, "4000 MiB free, and needs 6912 MiB")
         (self.root / "data").mkdir()
         self.program("bin/df", 'case "$*" in */data) echo 4000 /data;; *) echo 4000 /;; esac')
         self.check(0)

@@ -2,6 +2,7 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "support/node/provider_bench.h"
 
 #define MIB (INT64_C(1) << 20)
@@ -10,7 +11,8 @@
 #define MEMORY 7
 
 static int64_t free_bytes, ballast;
-static struct vk_guest_disk disk;
+static struct vk_guest_disk disk, neighbour;
+static const char *neighbour_id;
 static bool has_pressure, is_of_cli;
 static int failures, unpauses;
 
@@ -20,15 +22,15 @@ static bool measure(void *ctx CC_UNUSED, int64_t *ret_size, int64_t *ret_free) {
     return true;
 }
 
-static bool inspect(void *ctx CC_UNUSED, const struct vk_vm *vm CC_UNUSED, struct vk_guest_disk *ret) {
-    *ret = disk;
+static bool inspect(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
+    *ret = cc_text_equal(vm->id, neighbour_id) ? neighbour : disk;
     return !is_of_cli;
 }
 
-static int set_paused(void *ctx CC_UNUSED, const char *vm_id CC_UNUSED, bool is_paused, struct cc_err *err) {
+static int set_paused(void *ctx CC_UNUSED, const char *vm_id, bool is_paused, struct cc_err *err) {
     if (cc_sleep_ms(500, err) != 0 || failures-- > 0)
         return cc_err_set(err, CC_IO, "failed");
-    disk.is_paused = is_paused;
+    (cc_text_equal(vm_id, neighbour_id) ? &neighbour : &disk)->is_paused = is_paused;
     unpauses += !is_paused;
     return 0;
 }
@@ -84,6 +86,20 @@ static void pauses_for_growth_below_the_reserve(struct provider_bench *bench) {
     ck_assert(!has_pressure);
 }
 
+static void spares_a_smaller_guest_while_it_can(struct provider_bench *bench) {
+    make(bench);
+    provider_bench_make(bench, "other-0",
+                        CC_KEY_VM_NAME "=other," CC_KEY_MANAGED "=true," CC_KEY_IMAGE "=r/y:1," CC_KEY_MODE "=run");
+    neighbour_id = fake_host_vm_id(bench->host, "other");
+    become(2 * GIB, 5 * GIB);
+    neighbour.bytes += 500 * MIB;
+    become(1500 * MIB, 0);
+    ck_assert(disk.is_paused && !neighbour.is_paused);
+    neighbour.bytes += 500 * MIB;
+    become(1000 * MIB, 0);
+    ck_assert(neighbour.is_paused);
+}
+
 static void outlasts_a_shutdown_and_the_limits_of_setup(struct provider_bench *bench) {
     make(bench);
     become(GIB, 5 * GIB);
@@ -118,7 +134,7 @@ static void refuses_a_hibernate_that_does_not_fit(struct provider_bench *bench) 
     become(GIB, 5 * GIB);
     ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
     provider_bench_drive(bench, 5000);
-    ck_assert(provider_bench_has_event(bench, "needs 5320 MiB"));
+    ck_assert(provider_bench_has_event(bench, "needs 6544 MiB"));
     free_bytes = 10 * GIB;
     provider_bench_drive(bench, 60000);
     ck_assert_uint_eq(provider_bench_tag_memory(bench, "hibernate"), MEMORY);
@@ -132,10 +148,13 @@ static void only_reports_with_the_cocoon_cli(struct provider_bench *bench) {
     expect_paused(bench, false);
 }
 
-static void (*const STORIES[])(struct provider_bench *) = {
-    pauses_for_growth_below_the_reserve,   outlasts_a_shutdown_and_the_limits_of_setup,
-    frees_the_ballast_after_the_pause,     continues_a_guest_that_qemu_may_have_stopped,
-    refuses_a_hibernate_that_does_not_fit, only_reports_with_the_cocoon_cli};
+static void (*const STORIES[])(struct provider_bench *) = {pauses_for_growth_below_the_reserve,
+                                                           spares_a_smaller_guest_while_it_can,
+                                                           outlasts_a_shutdown_and_the_limits_of_setup,
+                                                           frees_the_ballast_after_the_pause,
+                                                           continues_a_guest_that_qemu_may_have_stopped,
+                                                           refuses_a_hibernate_that_does_not_fit,
+                                                           only_reports_with_the_cocoon_cli};
 
 START_TEST(free_space__stories) {
     static const struct vk_disk_space_ops ops = {measure, inspect, set_paused, set_ballast};
@@ -144,6 +163,7 @@ START_TEST(free_space__stories) {
     ballast = failures = unpauses = 0;
     disk = (struct vk_guest_disk){.memory_bytes = 200 * MIB};
     is_of_cli = false;
+    neighbour_id = "";
     provider_bench_run(&(struct provider_bench_options){.disk_space = {&ops, NULL}, .has_disk_pressure = &has_pressure},
                        STORIES[_i]);
 }

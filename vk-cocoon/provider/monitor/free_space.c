@@ -29,8 +29,14 @@
 struct watcher {
     struct vk_provider *provider;
     int64_t free, reserve, margin; /* in bytes. The margin above the reserve ends the pressure, and is the ballast. */
+    int64_t needed_now;            /* the part of the reserve for the servers, and for the memory that is in use */
+    int64_t largest_paused;        /* the bytes of that guest's disk; 0 = none is paused */
     bool has_guests, has_pressure;
 };
+
+static int64_t server_bytes(int64_t size) {
+    return MIN(SERVER_BYTES, size / 4);
+}
 
 static bool inspect(const struct vk_entry *entry, struct vk_guest_disk *ret) {
     const struct vk_disk_space *port = &entry->provider->options.disk_space;
@@ -92,8 +98,10 @@ static void watch_guest(const struct watcher *watcher, struct vk_entry *entry, s
     uint64_t vm = cc_text_hash(entry->vm->id, 0);
     int64_t allowance = MAX(ALLOWANCE_MIN_BYTES, MIN(ALLOWANCE_BYTES, watcher->free / ALLOWANCE_SHARE));
     bool is_exhausted = watcher->free < EXHAUSTED_BYTES, responds = entry->probe.result == VK_PROBE_READY;
+    /* The guest that has caused the pressure may stay for long, so smaller ones may use the rest of the reserve. */
+    bool is_spared = disk.bytes < watcher->largest_paused && watcher->free > watcher->needed_now;
 
-    if (!watcher->has_pressure || space->vm != vm)
+    if (!watcher->has_pressure || is_spared || space->vm != vm)
         space->baseline_bytes = disk.bytes;
     /* QEMU stops a guest whose write has found no space, perhaps between two polls. Only its silence shows that. */
     if (is_exhausted)
@@ -119,14 +127,20 @@ static bool measure(struct watcher *watcher) {
     if (!port->ops->measure(port->ctx, &size, &watcher->free))
         return false;
     watcher->has_guests = false;
+    watcher->needed_now = server_bytes(size);
+    watcher->largest_paused = 0;
     for (const struct vk_entry *entry = watcher->provider->entries; entry; entry = entry->hh.next) {
-        if (inspect(entry, &(struct vk_guest_disk){0})) {
+        struct vk_guest_disk disk;
+
+        if (inspect(entry, &disk)) {
+            watcher->needed_now += disk.memory_bytes;
+            watcher->largest_paused = MAX(watcher->largest_paused, disk.is_paused ? disk.bytes : 0);
             memory += MIN(entry->vm->memory_bytes, size / 2 - memory);
             watcher->has_guests = true;
         }
     }
-    watcher->reserve = MIN(SERVER_BYTES, size / 4) + memory;
-    watcher->margin = MIN(SERVER_BYTES, size / 4) / 4;
+    watcher->reserve = server_bytes(size) + memory;
+    watcher->margin = server_bytes(size) / 4;
     watcher->has_pressure = watcher->free < watcher->reserve + (watcher->has_pressure ? watcher->margin : 0);
     return true;
 }
@@ -177,7 +191,7 @@ int vk_free_space_check_copies(const struct vk_entry *entry, int copies, struct 
 
     if (!inspect(entry, &disk) || !port->ops->measure(port->ctx, &size, &available))
         return 0;
-    int64_t needed = copies * disk.bytes + disk.memory_bytes;
+    int64_t needed = copies * disk.bytes + 2 * disk.memory_bytes + server_bytes(size);
 
     if (needed <= available)
         return 0;

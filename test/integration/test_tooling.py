@@ -102,8 +102,10 @@ class Preflight(Scratch):
         self.write("sys/module/nft_fib_inet/refcnt")
         self.check(0)
 
-    def test_unknown_kernel_goes_on(self):
+    def test_older_kernel_without_a_configuration(self):
         self.uname(release="5.10.0-custom")
+        self.check(1, "5.18 or later")
+        self.program("bin/cocoon")
         self.check(0, "not checked")
 
     def test_memory_of_a_container(self):
@@ -125,7 +127,7 @@ class Preflight(Scratch):
         self.program("bin/df", "echo 0 /")
         (self.root / "dev/net/tun").unlink()
         (self.root / "bin/sudo").unlink()
-        self.check(1, "5.7 or later", "512 MiB of memory", "0 MiB free", "modprobe tun", "Install sudo")
+        self.check(1, "5.18 or later", "512 MiB of memory", "0 MiB free", "modprobe tun", "Install sudo")
         self.write("data/new/cocoon-local.json")
         self.assertNotIn("MiB", self.check(0, "warning: /dev/net/tun"))
 

@@ -5,6 +5,7 @@ The registry needs a password.
 
 A wrapper of helm adds what only this machine needs, and one of pip keeps it offline."""
 import atexit
+import base64
 import json
 import os
 import pathlib
@@ -157,7 +158,9 @@ class Story:
 
     def helm_test(self):
         expect_in("the report", "resumed with its memory", self.shell(block("docs/install.md", "Check the installation")))
-        report = self.shell(f"! kubectl cocoon doctor --sandbox={self.image}-absent --timeout=5s")
+        login = json.dumps({"auths": {self.image.split("/")[0]: {"auth": base64.b64encode(LOGIN.encode()).decode()}}})
+        report = self.shell(f"export DOCKER_AUTH_CONFIG={shlex.quote(login)}\n"
+                            f"! kubectl cocoon doctor --sandbox={self.image}-absent --timeout=5s")
         for part in ('step "boot"', "test.image"):
             expect_in("the report of a missing image", part, report)
         wait("the test's guests are gone", PATIENCE, lambda: not self.machine.get("cocoonsets", "-n", "cocoon-test")["items"], 1)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Slow and hostile images, and hosts that build other disks. Words on the command line choose cases."""
 import http.server
+import json
 import pathlib
 import sys
 import threading
@@ -76,6 +77,8 @@ def other_disk_is_refused(case):
     for name in ("demo", "fork"):
         scene.await_message(name, "versions of cocoon and mkfs.erofs")
     expect("VMs, and the snapshot", (second.vms(), case.snapshot_digest() is not None), ({}, True))
+    expect("the first host's image", list(json.loads((first.root / "vk-cocoon.images").read_text())["copies"].values()),
+           ["kept"])
     case.delete(name="fork")
     (second.root / f"oci/blobs/{LAYER}.erofs").write_text(disk_of("old", "pull"))
     case.await_running_on(second)
@@ -138,6 +141,7 @@ def slow_image_delays_only_its_pods(case):
     expect("downloads are in progress", bool(stalled), True)
     case.kubectl("delete", "cocoonsets", "other", *names, "--wait=false")
     wait("their pods are gone", PATIENCE, lambda: list(case.pods()) == ["demo-0"], 0.5)
+    expect("pods that waited until their download failed", len(case.warnings("CreateBringUpFailed")), 0)
     case.expect_kept(guests)
 
 

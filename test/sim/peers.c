@@ -6,6 +6,7 @@
 #include "pre_copy.h"
 #include "sim.h"
 #include "snapshots/peers.h"
+#include "support/node/fake_disks.h"
 
 #define URL_PREFIX "sim://"
 #define FETCH_MS 60000 /* the real one gives up when nothing moves for 30 s */
@@ -45,6 +46,7 @@ static int copy(struct sim_daemon *daemon, const char *url, const char *vm_name,
     *ret_directory =
         cc_arena_printf(arena, "/sim/%s/%s-%016llx", daemon->name, vm_name, (unsigned long long)cc_random());
     fake_host_add_directory(world->hosts[daemon->index], *ret_directory, fake_host_snapshot_memory(host, vm_name));
+    fake_disks_name_in_directory(world->hosts[daemon->index], *ret_directory, host, vm_name);
     return 0;
 }
 

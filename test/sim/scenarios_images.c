@@ -2,6 +2,7 @@
 #include "runtime/image_name.h"
 #include "scenarios.h"
 #include "support/node/fake_disks.h"
+#include "support/node/fake_host_internal.h"
 #include "support/node/fake_images.h"
 
 CC_YIELDS static void boot(struct sim_world *world) {
@@ -39,6 +40,10 @@ void story_prepared_image(struct sim_world *world) {
 
 void story_prepared_image_lost(struct sim_world *world) {
     boot(world);
+    /* As with the cocoon CLI, no stored disk can stand in for the image. */
+    for (size_t i = 0; i < world->node_count; i++)
+        for (struct fake_vm *vm = world->hosts[i]->vms; vm; vm = vm->next)
+            vm->disk = 0;
     wipe(world->store, VK_PREPARED_REPOSITORY);
     move_and_delete(world);
 }

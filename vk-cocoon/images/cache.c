@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "runtime/image_name.h"
 
 static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {"names",   "recipes", "targets", "results",
                                                               "origins", "rejects", "copies",  "disks"};
@@ -15,6 +16,17 @@ void vk_image_cache_init(struct vk_image_cache *cache, struct vk_journal journal
         json_t *entries = i == VK_IMAGE_REJECTS ? NULL : cc_json_member(stored, table_names[i]);
 
         cc_json_set_new(cache->document, table_names[i], json_is_object(entries) ? json_copy(entries) : json_object());
+    }
+    /* 0.4.0 stored no disks, and any of its images may have snapshots. */
+    json_t *inherited = cc_json_member(stored, table_names[VK_IMAGE_DISKS])
+                            ? NULL
+                            : vk_image_cache_table(cache, VK_IMAGE_COPIES),
+           *state;
+    const char *name;
+
+    json_object_foreach (inherited, name, state) {
+        if (vk_prepared_parse(name, NULL))
+            vk_image_cache_set(cache, VK_IMAGE_DISKS, name, "");
     }
 }
 

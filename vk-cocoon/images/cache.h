@@ -17,7 +17,7 @@ enum vk_image_table {
     VK_IMAGE_ORIGINS, /* a prepared image -> the name of its source, with the digest */
     VK_IMAGE_REJECTS, /* a source tag -> why the merge rejected it; forgotten at a restart */
     VK_IMAGE_COPIES,  /* an image on this host -> whether it may be removed (images/space.h) */
-    VK_IMAGE_DISKS,   /* a prepared image -> the disk of it that a push last needed */
+    VK_IMAGE_DISKS,   /* a prepared image -> the disk of it that a push last needed; "" = unknown */
     VK_IMAGE_TABLE_COUNT,
 };
 

@@ -194,14 +194,18 @@ CC_YIELDS static int confirm_stored(const struct vk_image_space *space, const ch
     return registry && vk_prepared_parse(name, &image) ? vk_image_store_confirm(registry, &image, err) : 0;
 }
 
-/* A prepared image or disk that the registry has lost may be the only copy for a guest that is hibernated there. */
+/* A prepared image or disk that the registry lacks may be the only copy for a guest that is hibernated there. */
 CC_YIELDS static int remove_image(struct vk_image_space *space, const char *name, struct cc_err *err) {
     const struct vk_runtime *runtime = &space->options->runtime;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *disk = vk_image_cache_get(space->cache, VK_IMAGE_DISKS, name, &arena);
+
+    if (disk && !*disk && space->options->sources.own)
+        return 0;
     int rc = confirm_stored(space, name, err);
 
     if (rc == 0)
-        rc = confirm_stored(space, vk_image_cache_get(space->cache, VK_IMAGE_DISKS, name, &arena), err);
+        rc = confirm_stored(space, disk, err);
     if (rc != 0 || !is_due(space, name))
         return rc == CC_NOT_FOUND ? 0 : rc;
     space->has_garbage = true;

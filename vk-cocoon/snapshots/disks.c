@@ -43,8 +43,11 @@ int vk_snapshots_record_disks(struct vk_snapshots *snapshots, const char *snapsh
         if (disks.items[i].digest)
             pairs = cc_arena_printf(arena, "%s,%s=%s", pairs, disks.items[i].id, disks.items[i].digest);
     }
-    if (*pairs)
-        cc_strmap_set(annotations, arena, CC_ANNOTATION_LAYER_DIGESTS, pairs + 1);
+    if (!*pairs)
+        return 0;
+    cc_strmap_set(annotations, arena, CC_ANNOTATION_LAYER_DIGESTS, pairs + 1);
+    /* After an upgrade of the tools, no host may be able to build these disks again. */
+    preparer->keep(preparer->ctx, image);
     return 0;
 }
 

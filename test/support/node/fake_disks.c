@@ -39,7 +39,8 @@ bool fake_has_disk(const struct fake_host *host, const struct fake_snapshot *sna
 
 CC_YIELDS static int list(void *host, const char *name, const char *directory, struct cc_arena *arena,
                           struct vk_disks *ret, struct cc_err *err) {
-    const struct fake_snapshot *snapshot = *directory ? NULL : fake_snapshot_find(host, name);
+    const struct fake_snapshot *snapshot =
+        *directory ? fake_directory_find(host, directory) : fake_snapshot_find(host, name);
     struct fake_call call;
 
     *ret = (struct vk_disks){0};
@@ -60,4 +61,14 @@ CC_YIELDS static int read_disk(void *host CC_UNUSED, const struct vk_disk *disk,
 struct vk_disk_port fake_disks_port(struct fake_host *host, char tool) {
     host->disk_tool = tool;
     return (struct vk_disk_port){list, read_disk, host};
+}
+
+void fake_disks_name_in_directory(struct fake_host *host, const char *path, const struct fake_host *peer,
+                                  const char *snapshot) {
+    const struct fake_snapshot *original = fake_snapshot_find(peer, snapshot);
+    struct fake_snapshot *copy = fake_directory_find(host, path);
+
+    copy->disk = original->disk;
+    if (copy->disk)
+        memcpy(copy->image, original->image, sizeof copy->image);
 }

@@ -7,5 +7,8 @@
 
 /* From now on, the host's disk of a plain image consists of `tool`, a letter, and the image's name. */
 struct vk_disk_port fake_disks_port(struct fake_host *host, char tool);
+/* The host's directory is a copy of the peer's snapshot, and so needs the same disk. */
+void fake_disks_name_in_directory(struct fake_host *host, const char *path, const struct fake_host *peer,
+                                  const char *snapshot);
 
 #endif

@@ -399,11 +399,18 @@ const char *fake_host_image_digest(const struct fake_host *host, const char *nam
     return image ? image->digest : "";
 }
 
+struct fake_snapshot *fake_directory_find(const struct fake_host *host, const char *path) {
+    for (struct fake_directory *directory = host->directories; directory; directory = directory->next)
+        if (cc_text_equal(directory->path, path))
+            return &directory->content;
+    return NULL;
+}
+
 void fake_host_add_directory(struct fake_host *host, const char *path, uint64_t memory) {
     struct fake_directory *directory = CC_NEW(struct fake_directory);
 
     snprintf(directory->path, sizeof directory->path, "%s", path);
-    directory->memory = memory;
+    directory->content = (struct fake_snapshot){.memory = memory, .nics = 1};
     directory->next = host->directories;
     host->directories = directory;
 }

@@ -36,7 +36,7 @@ struct fake_image {
 };
 struct fake_directory {
     char path[FAKE_TEXT_BYTES];
-    uint64_t memory;
+    struct fake_snapshot content;
     struct fake_directory *next;
 };
 struct fake_lease {
@@ -123,6 +123,7 @@ int fake_fault_error(const struct fake_call *call, struct cc_err *err);
 bool fake_has_disk(const struct fake_host *host, const struct fake_snapshot *snapshot);
 
 /* fake_host.c */
+struct fake_snapshot *fake_directory_find(const struct fake_host *host, const char *path); /* its content */
 struct fake_vm *fake_vm_find(const struct fake_host *host, const char *id_or_name);
 struct fake_snapshot *fake_snapshot_find(const struct fake_host *host, const char *id_or_name);
 const char *fake_vm_shown(const struct fake_host *host, const char *id_or_name); /* its name, else the text itself */

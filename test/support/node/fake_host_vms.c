@@ -64,16 +64,12 @@ static void put_cpu(struct cc_buf *line, const struct vk_cpu_policy *cpu) {
 /* The source of a clone: what it needs to be there. */
 static int find_source(struct fake_host *host, const struct vk_clone_options *options, struct fake_snapshot *ret,
                        struct cc_err *err) {
-    if (!cc_text_is_empty(options->from_dir)) {
-        for (const struct fake_directory *directory = host->directories; directory; directory = directory->next)
-            if (cc_text_equal(directory->path, options->from_dir)) {
-                *ret = (struct fake_snapshot){.memory = directory->memory, .nics = 1};
-                return 0;
-            }
-        return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: open %s: no such file)", options->from_dir);
-    }
+    bool is_directory = !cc_text_is_empty(options->from_dir);
+    const struct fake_snapshot *snapshot =
+        is_directory ? fake_directory_find(host, options->from_dir) : fake_snapshot_find(host, options->snapshot);
 
-    const struct fake_snapshot *snapshot = fake_snapshot_find(host, options->snapshot);
+    if (!snapshot && is_directory)
+        return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: open %s: no such file)", options->from_dir);
     if (!snapshot)
         return cc_err_set(err, CC_IO, "exit status 1 (stderr: Error: clone: snapshot not found)");
     if (snapshot->image[0] && options->pull && !vk_prepared_parse(snapshot->image, NULL))

@@ -514,6 +514,9 @@ static void an_image_stays_while_its_disk_is_lost(void) {
     cc_digest_of("bytes", 5, stored.digest);
     const char *image = boot(&a, IMAGE, false), *disk = vk_prepared_name(&stored, &arena);
 
+    json_object_del(a.journal, "disks"); /* as 0.4.0 wrote it */
+    restart(&a);
+    ck_assert(!collect_after(VK_IMAGE_UNUSED_MS));
     for (int push = 0; push < 2; push++) {
         ck_assert_int_eq(vk_images_port(a.images).store_disk(a.images, disk, image, &content, &err), 0);
         take_down(own, CC_REGISTRY_PUT_BLOB);
@@ -523,6 +526,9 @@ static void an_image_stays_while_its_disk_is_lost(void) {
     ck_assert_int_eq(vk_images_port(a.images).store_disk(a.images, disk, image, &content, &err), CC_UNAVAILABLE);
     restart(&a);
     ck_assert(!collect_after(VK_IMAGE_UNUSED_MS) && fake_host_has_image(a.host, image));
+    cc_memory_registry_heal(own);
+    ck_assert_int_eq(vk_images_port(a.images).store_disk(a.images, disk, image, &content, &err), 0);
+    ck_assert(collect_after(VK_IMAGE_UNUSED_MS) && !fake_host_has_image(a.host, image));
 }
 
 static void a_short_disk_gets_no_new_image_and_is_freed_soon(void) {

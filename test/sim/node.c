@@ -14,6 +14,7 @@
 #include "pre_copy.h"
 #include "provider/provider.h"
 #include "plain_images.h"
+#include "full_disk.h"
 #include "sim.h"
 #include "snapshots/prefetch.h"
 #include "snapshots/snapshots.h"
@@ -190,6 +191,7 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .isolation = sim_isolation_port(daemon),
         .macos = daemon->macos,
         .snapshots = core->snapshots,
+        .disk_space = sim_disk_space_port(daemon),
         .usage = {sim_idle_read_usage, daemon},
         .events = core->provider_events,
         .metrics = core->metrics,

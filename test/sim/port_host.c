@@ -25,7 +25,7 @@ static bool changes_host(const char *verb) {
     static const char *const verbs[] = {
         "vm clone",      "vm run",      "vm start",        "vm rm",      "vm net",  "vm reconcile-stale-create",
         "snapshot save", "snapshot rm", "snapshot import", "image pull", "release", "image import",
-        "vm hibernate",  "vm restore"};
+        "vm hibernate",  "vm restore",  "vm pause",        "vm unpause"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(verbs); i++)
         if (is_verb(verb, verbs[i]))
             return true;

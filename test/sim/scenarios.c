@@ -9,6 +9,7 @@
 #include "pre_copy.h"
 #include "oci/reference.h"
 #include "pools.h"
+#include "full_disk.h"
 #include "runtimes.h"
 #include "scenarios.h"
 #include "scenarios_node_writes.h"
@@ -402,6 +403,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"pool-late-delete", "a pool's delete arrives when the set is claimed", 1, story_pool_late_delete},
     {"pool-deleted", "a set is claimed while the garbage collector deletes it", 1, story_pool_deleted},
     {"many-layers", "a guest that could not resume is captured, suspended and evicted", 1, story_many_layers},
+    {"writer-paused", "a sub-agent fills the disk, and is paused until there is space", 1, story_full_disk},
     {"other-runtime", "a host changes its runtime under a suspended set, and changes back", 1, story_other_runtime},
     {"old-cli-remove", "without vm hibernate, removes fail while the guest still runs", 1, story_old_cli_remove},
     {"leftover-unpushed", "the VM of a resume that seemed to fail cannot be pushed", 1, story_leftover_unpushed},

@@ -13,6 +13,7 @@
 #include "pools.h"
 #include "quotas.h"
 #include "plain_images.h"
+#include "full_disk.h"
 #include "runtimes.h"
 #include "sim.h"
 #include "tag_clones.h"
@@ -190,6 +191,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     struct cc_fiber *backups = cc_fiber_start(world->loop, "backups", sim_backups_run, world);
     struct cc_fiber *clones = cc_fiber_start(world->loop, "clones of tags", sim_tag_clones_run, world);
     struct cc_fiber *quotas = cc_fiber_start(world->loop, "quotas", sim_quotas_run, world);
+    struct cc_fiber *disk = cc_fiber_start(world->loop, "full disk", sim_full_disk_run, world);
     struct cc_fiber *runtimes = cc_fiber_start(world->loop, "runtimes", sim_runtimes_run, world);
     struct cc_fiber *pools =
         world->pools ? cc_fiber_start(world->loop, "users of pools", sim_pool_users_run, world) : NULL;
@@ -210,6 +212,7 @@ CC_YIELDS static void random_story(struct sim_world *world) {
     cc_fiber_join_p(&backups);
     cc_fiber_join_p(&clones);
     cc_fiber_join_p(&quotas);
+    cc_fiber_join_p(&disk);
     cc_fiber_join_p(&runtimes);
     cc_fiber_join_p(&pools);
     cc_fiber_join_p(&images);

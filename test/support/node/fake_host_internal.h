@@ -13,6 +13,8 @@ struct fake_vm {
     char network[FAKE_TEXT_BYTES];
     uint64_t memory;
     uint64_t saved_memory; /* while `vm hibernate` has it stopped: what its snapshot holds; else 0 */
+    int64_t disk_bytes;
+    bool is_paused; /* for lack of space */
     bool answers, has_reclaim;
     bool lacks_setup; /* its guest still has the network configuration of its clone source */
     bool is_prepared; /* the setup script has run in it */
@@ -68,6 +70,7 @@ struct fake_host {
     char disk_tool;
     const char *hypervisor;
     unsigned number, next_id, next_mac, next_ip;
+    int64_t free_bytes; /* 0 = not watched */
     struct fake_vm *vms;
     struct fake_snapshot *snapshots;
     struct fake_image *images;

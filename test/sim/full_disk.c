@@ -1,0 +1,119 @@
+#include "full_disk.h"
+
+#include "scenarios.h"
+#include "support/node/fake_host_internal.h"
+
+#define GIB (INT64_C(1) << 30)
+#define DISK_BYTES (1000 * GIB)
+#define LOW_BYTES (GIB / 2)
+#define ONE_RUN_IN 10
+#define CHANGE_MAX_MS 60000
+#define NOTICE_MS 20000
+
+static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
+    *ret_size = DISK_BYTES;
+    *ret_free = ((const struct fake_host *)ctx)->free_bytes;
+    return true;
+}
+
+static bool inspect(void *ctx, const struct vk_vm *record, struct vk_guest_disk *ret) {
+    const struct fake_vm *vm = fake_vm_find(ctx, record->id);
+
+    if (vm)
+        *ret = (struct vk_guest_disk){.bytes = vm->disk_bytes, .is_paused = vm->is_paused};
+    return vm != NULL;
+}
+
+static int set_paused(void *ctx, const char *vm_id, bool is_paused, struct cc_err *err) {
+    const char *verb = is_paused ? "vm pause" : "vm unpause";
+    struct fake_call call;
+    int rc = fake_call_begin(ctx, &call, verb, verb, err);
+
+    if (rc != 0)
+        return rc;
+    struct fake_vm *vm = fake_vm_find(ctx, vm_id);
+    bool is_running = vm && vk_vm_is_running(vm->record);
+
+    if (is_running)
+        vm->is_paused = is_paused;
+    rc = fake_call_end(ctx, &call, err);
+    return rc != 0 || is_running ? rc : cc_err_set(err, CC_IO, "%s: vm %s is not running", verb, vm_id);
+}
+
+/* This disk never gets so full that the ballast is needed. */
+static void set_ballast(void *ctx CC_UNUSED, int64_t bytes CC_UNUSED) {}
+
+struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon) {
+    static const struct vk_disk_space_ops ops = {measure, inspect, set_paused, set_ballast};
+    struct fake_host *host = daemon->world->hosts[daemon->index];
+
+    return (struct vk_disk_space){host->free_bytes > 0 ? &ops : NULL, host};
+}
+
+static struct fake_host *watch_host(struct sim_world *world, size_t node) {
+    world->hosts[node]->free_bytes = DISK_BYTES;
+    sim_daemon_kill(&world->nodes[node], "to watch its disk");
+    return world->hosts[node];
+}
+
+static void fill(struct fake_host *host, struct fake_vm *vm) {
+    host->free_bytes = LOW_BYTES;
+    if (vm && !vm->is_paused && vk_vm_is_running(vm->record))
+        vm->disk_bytes += GIB;
+}
+
+void sim_full_disk_run(void *arg) {
+    struct sim_world *world = arg;
+    struct sim_random draw;
+
+    sim_random_init(&draw, world->options->seed, "full disk");
+    if (sim_random_below(&draw, ONE_RUN_IN) != 0)
+        return;
+    struct fake_host *host = watch_host(world, sim_random_below(&draw, world->node_count));
+
+    while (cc_sleep_ms(sim_random_between(&draw, 0, CHANGE_MAX_MS), NULL) == 0 && world->faults_on) {
+        bool fills = host->free_bytes == DISK_BYTES;
+
+        host->free_bytes = DISK_BYTES;
+        for (struct fake_vm *vm = host->vms; vm && fills; vm = vm->next)
+            if (sim_random_below(&draw, 2) == 0)
+                fill(host, vm);
+    }
+    host->free_bytes = DISK_BYTES;
+}
+
+static struct fake_vm *vm_of(struct sim_world *world, const char *pod) {
+    return fake_vm_find(world->hosts[0], sim_ledger_of_pod(world, pod)->name);
+}
+
+CC_YIELDS static void expect_only_the_writer_paused(struct sim_world *world, int64_t after_ms) {
+    sim_sleep(world, after_ms);
+    if (world->is_failed || world->options->crash_call != 0)
+        return;
+    const struct fake_vm *writer = vm_of(world, "a-1"), *other = vm_of(world, "a-0");
+
+    if (!writer || !writer->is_paused || !other || other->is_paused)
+        sim_violation(world, "f", "the writer is not the only paused guest");
+}
+
+void story_full_disk(struct sim_world *world) {
+    struct fake_host *host = watch_host(world, 0);
+
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
+    if (world->is_failed)
+        return;
+    uint64_t memory = story_memory(world, "a-1");
+
+    fill(host, vm_of(world, "a-1"));
+    expect_only_the_writer_paused(world, NOTICE_MS);
+    sim_daemon_kill(&world->nodes[0], "with a paused guest");
+    expect_only_the_writer_paused(world, NOTICE_MS);
+    story_suspend(world, true);
+    sim_sleep(world, NOTICE_MS);
+    story_suspend(world, false);
+    expect_only_the_writer_paused(world, NOTICE_MS);
+    host->free_bytes = DISK_BYTES;
+    story_settle(world);
+    story_expect_memory(world, "a-1", memory);
+    story_delete_set(world);
+}

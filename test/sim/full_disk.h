@@ -1,0 +1,16 @@
+/* A host of cocoon-qemu whose guests fill its disk, and are paused for that. A paused guest responds to nothing, so a
+ * run in which one stays paused never comes to rest. */
+#ifndef SIM_FULL_DISK_H
+#define SIM_FULL_DISK_H
+
+#include "runtime/disk_space.h"
+#include "sim.h"
+
+/* Without operations, unless this run fills the daemon's host. */
+struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon);
+/* A fiber of the world. In some runs, and while faults are on, one host's disk fills up and is freed in turns. */
+CC_YIELDS void sim_full_disk_run(void *arg);
+
+CC_YIELDS void story_full_disk(struct sim_world *world);
+
+#endif

@@ -167,7 +167,8 @@ def fill_and_recover(case, node, disk, image):
         return {c["type"] for c in found if c["status"] == "True" and "Pressure" in c["type"]} == {"VMDiskPressure"}
 
     case.apply(cocoonset(agent=agent_of(image), snapshotPolicy="always"))
-    box = create(image, cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **Tenant(case).access)
+    access = Tenant(case).access
+    box = create(image, cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **access)
     case.await_running()
     in_other("echo kept > /dev/shm/memory")
     leave_free(disk, 700)
@@ -176,7 +177,8 @@ def fill_and_recover(case, node, disk, image):
     running = begin(box, f"{write}; wc -c < /large", timeout=None)
     for stop in (node.vk.kill, lambda: node.vk.stop(PATIENCE), None):
         case.await_condition("DiskFull", "nearly full", name=box.set_name)
-        raised(Paused, "DiskFull", box.run, ["true"], timeout=PATIENCE)
+        # A call that still reaches the open session would wait, like the running one.
+        raised(Paused, "DiskFull", attach(box.name, **access).run, ["true"], timeout=PATIENCE)
         wait("the other guest writes", PATIENCE, lambda: in_other("echo > /small; sync; cat /dev/shm/memory") == "kept")
         if stop:
             stop()

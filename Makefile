@@ -310,6 +310,10 @@ qemu-check: deps ## real guests under QEMU on two hosts: boot, save, fork, move,
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_disks.py
 	@VARIANT=$(VARIANT) python3 test/cluster/guest_program.py
 	@VARIANT=$(VARIANT) python3 test/cluster/qemu_client.py
+.PHONY: kvm-check
+kvm-check: deps ## cocoon-qemu on nested KVM, in an emulated host; this machine needs no KVM
+	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-qemu build/release/cocoon-image boot-layer VARIANT=release
+	@test/kvm/kvm_check.py
 .PHONY: frameworks-check
 frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MCP client, on real guests; ONLY=mcp limits it
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)

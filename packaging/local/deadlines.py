@@ -35,6 +35,6 @@ def warn_of_shutdown_times(data: Data) -> None:
             lifecycle = found["spec"].get("lifecycle", {})
             if deadline := found["spec"].get("fork", {}).get("deadline"):
                 say(f"warning: {kind} {api.name_of(found)} is a fork with a time limit: a make up after {deadline} "
-                    "deletes its guest. To keep its state, take a snapshot before then")
+                    "deletes its guest. To keep its state, run make up before then and take a snapshot")
             if "shutdownTime" in lifecycle and lifecycle.get("shutdownPolicy", default_policy) == "Delete":
                 say(f"warning: {kind} {api.name_of(found)} has a shutdownTime: a make up after {lifecycle['shutdownTime']} deletes its guest")

@@ -113,11 +113,7 @@ CC_YIELDS static int copy(struct kc_app *app, const struct kc_image_source *sour
         rc = write_login(login, target->base.host, &access.credentials, err);
     if (rc != 0)
         return rc;
-    const char *const argv[] = {"skopeo",
-                                "--tmpdir",
-                                source->directory,
-                                "--override-os=linux",
-                                "--override-arch=amd64",
+    const char *const argv[] = {KC_SKOPEO(source),
                                 "copy",
                                 "--quiet",
                                 "--retry-times=3",

@@ -75,12 +75,12 @@ CC_YIELDS static int link_file(struct kc_app *app, const char *file, const char 
 }
 
 /* An archive of Docker may name its image. */
-CC_YIELDS static void read_name(struct kc_app *app, const char *temporary, struct kc_image_source *source) {
+CC_YIELDS static void read_name(struct kc_app *app, struct kc_image_source *source) {
     json_t *root cc_cleanup(cc_json_decref_p) = NULL;
     const char *output = "";
     struct cc_err unnamed = {0};
 
-    if (kc_run_tool(app, WORDS("skopeo", temporary, "list-tags", source->location), &output, &unnamed) != 0 ||
+    if (kc_run_tool(app, WORDS(KC_SKOPEO(source), "list-tags", source->location), &output, &unnamed) != 0 ||
         cc_json_parse(output, strlen(output), KC_TOOL_OUTPUT_BYTES_MAX, &root, &unnamed) != 0)
         return;
     const char *name = json_string_value(json_array_get(cc_json_member(root, "Tags"), 0));
@@ -89,23 +89,32 @@ CC_YIELDS static void read_name(struct kc_app *app, const char *temporary, struc
         source->name = cc_arena_strdup(&app->arena, name);
 }
 
-CC_YIELDS static int read_format(struct kc_app *app, const char *path, struct kc_image_source *source,
+/* A wrong image would replace a working tag. An index gives its image for linux/amd64, if it has one. */
+CC_YIELDS static int check_platform(struct kc_app *app, const struct kc_image_source *source, struct cc_err *err) {
+    const char *platform = "";
+    int rc =
+        kc_run_tool(app, WORDS(KC_SKOPEO(source), "inspect", "--format={{.Os}}/{{.Architecture}}", source->location),
+                    &platform, err);
+
+    if (rc != 0 || cc_text_equal(platform, "linux/amd64\n") || cc_text_equal(platform, "linux/amd64"))
+        return rc;
+    return cc_err_set(err, CC_INVALID, "the image is not for linux/amd64; build it with --platform=linux/amd64");
+}
+
+CC_YIELDS static int read_format(struct kc_app *app, const char *path, bool is_layout, struct kc_image_source *source,
                                  struct cc_err *err) {
-    static const char *const transports[] = {"docker-archive", "oci-archive", "oci"};
-    const char *temporary = cc_arena_printf(&app->arena, "--tmpdir=%s", source->directory);
-    struct cc_err first = {0};
+    source->location = cc_arena_printf(&app->arena, "%s:%s", is_layout ? "oci" : "docker-archive", path);
+    int rc = check_platform(app, source, err);
+    const struct cc_err first = *err;
 
-    for (size_t i = 0; i < CC_ARRAY_LENGTH(transports); i++) {
-        source->location = cc_arena_printf(&app->arena, "%s:%s", transports[i], path);
-        int rc = kc_run_tool(app, WORDS("skopeo", temporary, "inspect", "--raw", source->location), NULL, err);
-
-        if (rc == 0 && i == 0)
-            read_name(app, temporary, source);
-        if (rc != CC_IO)
-            return rc;
-        if (i == 0)
-            first = *err;
+    if (rc == 0 && !is_layout)
+        read_name(app, source);
+    if (rc == CC_IO && !is_layout) {
+        source->location = cc_arena_printf(&app->arena, "oci-archive:%s", path);
+        rc = check_platform(app, source, err);
     }
+    if (rc != CC_IO)
+        return rc;
     return cc_err_set(err, CC_INVALID, "expected one image, from `docker save` or in an OCI layout (%s)", first.msg);
 }
 
@@ -119,18 +128,24 @@ int kc_image_source_open(struct kc_app *app, const char *given, struct kc_image_
     if (!ret->directory)
         return cc_err_set(err, CC_IO, "create a directory in %s: %s; set TMPDIR", parent, strerror(errno));
     const char *path = cc_arena_printf(arena, "%s/image", ret->directory);
+    bool is_layout = access(cc_arena_printf(arena, "%s/oci-layout", given), F_OK) == 0;
+    struct stat status = {0};
 
+    if (cc_text_equal(given, "-") || (stat(given, &status) == 0 && S_ISFIFO(status.st_mode)))
+        return cc_err_set(err, CC_INVALID, "skopeo cannot read a pipe; save the image to a file, or give its name");
     /* `docker build -t app app` leaves an image and a directory with one name. */
-    if (!file || (access(cc_arena_printf(arena, "%s/oci-layout", file), F_OK) != 0 && errno != ENOTDIR)) {
+    if (!file || (S_ISDIR(status.st_mode) && !is_layout)) {
         /* Without a tag, Docker would save every tag of the repository. */
         ret->name = strchr(last, ':') ? given : cc_arena_printf(arena, "%s:latest", given);
         ret->location = cc_arena_printf(arena, "docker-archive:%s", path);
-        return save_from_engine(app, ret->name, path, err);
+        int rc = save_from_engine(app, ret->name, path, err);
+
+        return rc == 0 ? check_platform(app, ret, err) : rc;
     }
     ret->name = cc_arena_strndup(arena, basename(file), strcspn(basename(file), "."));
     int rc = link_file(app, file, path, err);
 
-    return rc == 0 ? read_format(app, path, ret, err) : rc;
+    return rc == 0 ? read_format(app, path, is_layout, ret, err) : rc;
 }
 
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position) {

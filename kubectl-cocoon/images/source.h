@@ -12,11 +12,13 @@ struct kc_image_source {
     const char *location;  /* TRANSPORT:PATH, for skopeo */
     const char *name;      /* what the engine or the archive calls it, else the file's name; not validated */
 };
-/* The caller closes it after an error too. NOT_FOUND: no file and no engine has it. INVALID: the file is no image. */
+/* The caller closes it after an error too. NOT_FOUND: no file and no engine has it. INVALID: no image for amd64. */
 CC_YIELDS CC_MUST_USE int kc_image_source_open(struct kc_app *app, const char *given, struct kc_image_source *ret,
                                                struct cc_err *err);
 void kc_image_source_close(struct kc_image_source *source);
 
+/* The first words of each call of skopeo. */
+#define KC_SKOPEO(source) "skopeo", "--tmpdir", (source)->directory, "--override-os=linux", "--override-arch=amd64"
 /* *ret_output (may be NULL) is in the app's arena. UNSUPPORTED: the program is not installed. IO: it has failed. */
 CC_YIELDS CC_MUST_USE int kc_run_tool(struct kc_app *app, const char *const *argv, const char **ret_output,
                                       struct cc_err *err);

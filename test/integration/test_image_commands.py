@@ -32,10 +32,10 @@ class Administrator:
         expect("output of a failure", bool(code and done.stdout), False)
         return done.stderr if code else done.stdout.replace(self.cluster.oci_registry + "/", "").split()
 
-    def build(self, file, kind="docker-archive", name=""):
+    def build(self, file, kind="docker-archive", name="", **options):
         """Each call makes another image."""
         folder = pathlib.Path(tempfile.mkdtemp(dir=self.dir))
-        write_layout(folder, [tar_of([entry("unique", bytes(folder))])])
+        write_layout(folder, [tar_of([entry("unique", bytes(folder))])], **options)
         copy(f"oci:{folder}:latest", f"{kind}:{folder}/result{name and ':' + name}")
         return (folder / "result").replace(self.dir / file)
 
@@ -66,6 +66,8 @@ def sources(case):
     expect("a warning about engines that respond", "warning" in admin.image("load", "absent", code=3), False)
     (admin.dir / "docker").write_text("#!/bin/sh\nexit 1\n")
     expect_in("without the daemon", "docker does not respond", admin.image("load", "web", code=3))
+    expect_in("arm64", "--platform", admin.image("load", admin.build("arm", architecture="arm64"), code=1))
+    expect_in("standard input", "pipe", admin.image("load", "-", code=1))
     expect_in("no archive", "expected one image", admin.image("load", "docker", code=1))
     expect_in("a reserved name in the archive", "reserved",
               admin.image("load", admin.build("vm.tar", name="vk-a-b-0:hibernate"), code=1))

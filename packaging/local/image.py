@@ -49,5 +49,6 @@ def load(data: Data, image: str) -> str:
     reason = done.stderr.strip()[-2000:]
     if archive or done.returncode != NOT_LOCAL:
         raise Failure(f"load {image}: {reason}\nCocoon is up, and the pool is unchanged.")
-    say(f"  {reason}\n  The pool takes {image} from its registry.")
+    # The last line is the plugin's error. Those before it warn of an engine that does not respond.
+    say("\n".join([*reason.splitlines()[:-1], f"  It was not found there, so the pool takes {image} from its registry."]))
     return image

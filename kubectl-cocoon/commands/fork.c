@@ -71,6 +71,11 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
             change->name);
     if (rc == 0 && !app->arguments.dry_run)
         cc_json_append_new(origin->created, json_string(change->name));
+    const char *deadline = cc_json_text(cc_json_path(change->object, "spec", "lifecycle", NULL), "shutdownTime");
+
+    if (rc == 0 && deadline)
+        fprintf(app->progress, "CocoonSet %s will be deleted at %s, when the maxClaimDuration of its source ends\n",
+                change->name, deadline);
     change->result = cc_arena_printf(&app->arena, "%s from %s", app->arguments.wait ? "started" : "created",
                                      app->arguments.names[0]);
     return rc;

@@ -12,7 +12,7 @@
 struct survey {
     struct kc_doctor *doctor;
     json_t *vm_names; /* by "namespace/name" of each pod that is not terminating */
-    json_t *limits;   /* likewise: the memory limit of its first container */
+    json_t *limits;   /* likewise: the limits of its first container */
     json_t *seen;     /* the keys of sets, since a list may start again */
 };
 
@@ -32,7 +32,10 @@ static int add_pod(void *ctx, const json_t *pod, struct cc_err *err CC_UNUSED) {
     if (cc_json_path(pod, "metadata", "deletionTimestamp", NULL))
         return 0;
     cc_json_set_text(survey->vm_names, key, vm_name);
-    cc_json_set_text(survey->limits, key, cc_json_text(cc_json_path(container, "resources", "limits", NULL), "memory"));
+    json_t *limits = cc_json_path(container, "resources", "limits", NULL);
+
+    if (limits)
+        cc_json_set_new(survey->limits, key, json_deep_copy(limits));
     return 0;
 }
 
@@ -53,15 +56,20 @@ static const char *guest_without_pod(const struct survey *survey, const struct c
     return may_have_snapshot && !vm_name_of(survey, set, main_pod) ? main_pod : NULL;
 }
 
-static void check_memory(const struct survey *survey, const char *namespace, const char *pod,
+static void check_limits(const struct survey *survey, const char *namespace, const char *pod,
                          const struct cc_vm_options *options) {
     const char *key = cc_arena_printf(&survey->doctor->app->arena, "%s/%s", namespace, pod);
-    const char *limit = cc_json_text(survey->limits, key);
+    static const char *const names[] = {"memory", "cpu"};
 
-    if (limit && cc_resource_units(limit) != cc_resource_units(cc_resource_get(&options->resources.limits, "memory")))
-        kc_doctor_add(survey->doctor, KC_CHECK_BACK_TO_GO, KC_FAILED,
-                      "copy the CPU and memory of the pod's container to its set's spec; that keeps the guest",
-                      "pod %s would be rebuilt: its memory limit of %s is not in the spec", key, limit);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
+        const char *limit = cc_json_text(cc_json_member(survey->limits, key), names[i]);
+
+        if (limit &&
+            cc_resource_units(limit) != cc_resource_units(cc_resource_get(&options->resources.limits, names[i])))
+            kc_doctor_add(survey->doctor, KC_CHECK_BACK_TO_GO, KC_FAILED,
+                          "copy the CPU and memory of the pod's container to its set's spec; that keeps the guest",
+                          "pod %s would be rebuilt: its %s limit of %s is not in the spec", key, names[i], limit);
+    }
 }
 
 static void check_set(const struct survey *survey, const struct cc_cocoonset *set, const char *key) {
@@ -81,9 +89,9 @@ static void check_set(const struct survey *survey, const struct cc_cocoonset *se
         kc_doctor_add(survey->doctor, KC_CHECK_BACK_TO_GO, KC_FAILED, "set its spec.hibernatePolicy to retain",
                       "CocoonSet %s would lose its guest when a suspend releases its pod", key);
     for (int32_t slot = 0; slot <= set->agent.replicas && slot <= CC_REPLICAS_MAX; slot++)
-        check_memory(survey, meta->namespace, cc_agent_pod_name(meta->name, slot, arena), &set->agent.vm);
+        check_limits(survey, meta->namespace, cc_agent_pod_name(meta->name, slot, arena), &set->agent.vm);
     for (size_t i = 0; i < set->toolbox_count; i++)
-        check_memory(survey, meta->namespace, cc_toolbox_pod_name(meta->name, set->toolboxes[i].name, arena),
+        check_limits(survey, meta->namespace, cc_toolbox_pod_name(meta->name, set->toolboxes[i].name, arena),
                      &set->toolboxes[i].vm);
 }
 

@@ -72,7 +72,11 @@ bool cc_pod_is_too_small(const struct cc_pod *pod, int64_t memory_bytes) {
 
     if (size.memory_bytes > stated)
         stated = size.memory_bytes;
-    return size.is_counted && stated > 0 && cc_memory_exceeds(memory_bytes, stated);
+    /* A quota admits a memory of "0". */
+    bool is_stated = stated > 0 || (container && (cc_resource_get(&container->resources.limits, "memory") ||
+                                                  cc_resource_get(&container->resources.requests, "memory")));
+
+    return size.is_counted && is_stated && cc_memory_exceeds(memory_bytes, stated);
 }
 
 void cc_pod_state_size(json_t *pod, const struct cc_resources *resources, struct cc_guest_size size) {

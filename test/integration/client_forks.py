@@ -62,7 +62,9 @@ def by_the_plugin(case):
         wanted = restrictions(case, box)
         box.snapshot("saved")
     case.await_deleted(box.set_name)
-    expect("a warning", "Warning" in plugin(user, "fork", "saved", "copy", "--wait"), False)
+    printed = plugin(user, "fork", "saved", "copy", "--wait")
+    expect("a warning", "Warning" in printed, False)
+    expect_in("the notice", f"copy will be deleted at {wanted[3]}", printed)
     expect("what it inherits", inherited(case, "copy"), wanted)
     expect("the toolbox has the claim's label", "tier" in case.pods()["copy-shell"]["metadata"]["labels"], False)
 

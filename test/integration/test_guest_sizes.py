@@ -76,6 +76,9 @@ def quota(case):
     expect("sizes in the next pod", sizes(case), ("1Gi", None, 1024))
     case.apply(cocoonset("zero", agent=memory("0")))
     case.await_condition("exceeded quota", name="zero")
+    case.start(cocoonset("no-cpu", agent={"resources": {"limits": {"cpu": "0", "memory": "512Mi"}}}))
+    wait("its vCPUs count", PATIENCE,
+         lambda: case.api.get(f"{case.core}/resourcequotas/q")["status"]["used"]["limits.cpu"] == "4")
 
 
 def forks(case):
@@ -98,8 +101,9 @@ def clones(case):
     node = case.add_node()
     case.start(cocoonset(agent=memory("2Gi"), snapshotPolicy="always"))
     node.cocoon("snapshot", "save", "--name", "on-this-host", case.vm_name())
-    case.apply(cocoonset("local", agent=memory("512Mi", mode="clone", image="on-this-host")))
-    case.await_condition("set resources.limits.memory to 2Gi", name="local")
+    for name, limit in (("local", "512Mi"), ("zero", "0")):
+        case.apply(cocoonset(name, agent=memory(limit, mode="clone", image="on-this-host")))
+        case.await_condition("set resources.limits.memory to 2Gi", name=name)
     expect("VMs", sorted(node.vms()), [case.vm_name()])
     case.edit("local", agent=memory("2Gi"))
     case.await_running("local")
@@ -129,6 +133,22 @@ def limit_range(case):
     case.await_running("fork")
     expect("doctor after its remedy", finding in doctor(), False)
     case.expect_kept(guests)
+
+
+def sub_agent_of_an_older_guest(case):
+    node = case.add_node()
+    with operator_of_0_4(case.cluster):
+        case.start(cocoonset(agent=memory("2Gi")))
+        take_snapshot(case, "large", "demo")
+        guests = case.start(cocoonset("fork", fromSnapshot="large", agent=memory("512Mi")))
+    case.edit("fork", agent={"replicas": 1})
+    wait("the refusal", PATIENCE, lambda: "resources.limits.memory to 2Gi" in str(case.pod_history.versions("fork-1")))
+    expect("VMs", len(node.vms()), 2)
+    case.edit("fork", agent={"replicas": 0})
+    case.suspend("fork")
+    case.edit("fork", agent=memory("2Gi", replicas=1))
+    resume(case, "fork")
+    case.expect_kept({**guests, "fork-1": guests["fork-0"]})
 
 
 def upgrade_and_rollback(case):
@@ -171,5 +191,5 @@ def upgrade_and_rollback(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([full_node, quota, forks, clones, limit_range], [upgrade_and_rollback],
-                       cluster_class=TenantCluster))
+    sys.exit(run_suite([full_node, quota, forks, clones, limit_range],
+                       [upgrade_and_rollback, sub_agent_of_an_older_guest], cluster_class=TenantCluster))

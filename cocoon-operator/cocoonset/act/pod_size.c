@@ -33,9 +33,8 @@ CC_YIELDS static int find_size(struct op_pass *pass, const struct op_tag *snapsh
         *ret = snapshot->size;
     } else if (resumes_locally(pass, pod)) {
         *ret = (struct cc_guest_size){0};
-    } else if (*annotation_of(pod, CC_KEY_FORK_FROM)) {
+    } else if (*annotation_of(pod, CC_KEY_FORK_FROM) && cc_guest_size_of_pod(pass->pods.main->pod).is_counted) {
         *ret = cc_guest_size_of_pod(pass->pods.main->pod);
-        ret->is_counted = true;
     } else if (boots_image(pod) || !op_pass_registry(pass)) {
         *ret = cc_guest_size_make(0, 0);
     } else {
@@ -82,6 +81,21 @@ CC_YIELDS static int enlarge(struct op_pass *pass, const struct cc_resources *re
     return 0;
 }
 
+/* A CPU limit of "0" passes every quota, and the node reads it as no limit. */
+static void replace_zero_cpu_limit(struct op_pass *pass, struct cc_guest_size size, json_t *pod) {
+    json_t *resources = cc_json_member(json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0), "resources");
+    const char *limit = cc_json_text(cc_json_member(resources, "limits"), "cpu");
+
+    if (!limit || cc_resource_units(limit) > 0)
+        return;
+    int64_t cpus = size.cpus > 0 ? size.cpus : cc_guest_size_default(annotation_of(pod, CC_KEY_OS)).cpus;
+    json_t *stated cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:s}, s:{s:s}}", "limits", "cpu", cc_arena_printf(&pass->arena, "%lld", (long long)cpus),
+                  "requests", "cpu", "0");
+
+    json_object_update_recursive(resources, stated);
+}
+
 int op_pod_size_apply(struct op_pass *pass, const struct cc_toolbox_spec *toolbox, const struct op_tag *snapshot,
                       json_t *pod, struct cc_err *err) {
     const struct cc_resources *resources = toolbox ? &toolbox->vm.resources : &pass->set->agent.vm.resources;
@@ -92,6 +106,7 @@ int op_pod_size_apply(struct op_pass *pass, const struct cc_toolbox_spec *toolbo
         return rc;
     if (states_too_little(pod, size, cc_stated_memory(resources)))
         rc = enlarge(pass, resources, &size, pod, err);
+    replace_zero_cpu_limit(pass, size, pod);
     cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_GUEST_SIZE,
                      cc_guest_size_encode(size, &pass->arena));
     return rc;

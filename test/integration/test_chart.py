@@ -376,6 +376,10 @@ class Suite:
         c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "audited"},
                  "spec": {"snapshotPolicy": "never", "agent": {"mode": "run", "image": "ghcr.io/cocoonstack/cocoon/ubuntu:24.04"}}})
         c.kubectl("wait", "cocoonset/audited", "--for=condition=NetworkPolicyEnforced=False", "--timeout=60s")
+        self.plugin("snapshot", "audited", "audited", "--wait", admin=True)
+        expect("a fork within the policy is warned of",
+               "Warning" in self.plugin("fork", "audited", "forked", "--wait", admin=True).stderr, False)
+        c.kubectl("delete", "cocoonset/forked", "cocoonsnapshot/audited", "--timeout=60s")
         c.kubectl("delete", "cocoonset,networkpolicy", "audited", "--timeout=60s")
 
     # --- the plugin, as somebody with the role `edit` --------------------------------------------------------------------

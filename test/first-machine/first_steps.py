@@ -124,6 +124,7 @@ def services(rig):
         before = session.output(SERVICES)
         # Packages start their services only where an init system reports a runlevel.
         session.run("echo 'echo N 2' | sudo install /dev/stdin /usr/sbin/runlevel")
+        session.run("sudo ln -sf runlevel /usr/sbin/init")
         try:
             output = session.output("http_proxy=http://127.0.0.1:3128 hack/deps 2>&1")
             expect("services", session.output(SERVICES), before)
@@ -131,7 +132,7 @@ def services(rig):
             session.output(f"{apt} reinstall {servers}")
             expect("services after an upgrade", session.output(SERVICES), before)
         finally:
-            session.run("sudo rm /usr/sbin/runlevel")
+            session.run("sudo rm /usr/sbin/runlevel /usr/sbin/init")
 
 
 def docker(rig):

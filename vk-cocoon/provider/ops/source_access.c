@@ -12,8 +12,11 @@ static int check_fork(struct vk_op *op, struct cc_err *err) {
 
     if (rc != 0)
         return rc;
-    if (is_own)
-        return vk_fork_size_check(op->pod, vk_named_get(op->provider, op->spec.fork_from), err);
+    if (is_own) {
+        rc = vk_fork_size_check(op->pod, vk_named_get(op->provider, op->spec.fork_from), err);
+        /* By that reason the operator knows that a suspend need not wait for this pod. */
+        return rc == 0 ? 0 : vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
+    }
     return cc_err_set(err, CC_DENIED,
                       "annotation " CC_KEY_FORK_FROM ": %.63s is not a VM name of namespace %s; the operator sets it "
                       "for sub-agents, and an administrator can list other VMs in VK_ALLOWED_VM_NAMES",

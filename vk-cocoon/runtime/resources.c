@@ -84,25 +84,17 @@ const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena) 
     return counted > 0 ? cc_arena_printf(arena, "%lld", (long long)counted) : "";
 }
 
-static int check_size(const struct cc_pod *pod, const char *source, int64_t memory_bytes, struct cc_err *err) {
+int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
-    if (!cc_pod_is_too_small(pod, memory_bytes))
+    if (!source || !cc_pod_is_too_small(pod, source->memory_bytes))
         return 0;
-    const char *size = cc_quantity_format_bytes(memory_bytes, &arena);
+    const char *size = cc_quantity_format_bytes(source->memory_bytes, &arena);
 
     return cc_err_set(err, CC_INVALID,
                       "a clone of %s has %s of memory, and the pod has less; set resources.limits.memory to %s, "
                       "and suspend the set for that edit to keep its running guests",
-                      source, size, size);
-}
-
-int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source, struct cc_err *err) {
-    return source ? check_size(pod, source->name, source->memory_bytes, err) : 0;
-}
-
-int vk_fork_size_check(const struct cc_pod *pod, const struct vk_vm *source, struct cc_err *err) {
-    return source ? check_size(pod, source->name, source->memory_bytes, err) : 0;
+                      source->name, size, size);
 }
 
 const char *vk_size_flag(const char *text, struct cc_arena *arena) {

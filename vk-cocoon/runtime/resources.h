@@ -12,8 +12,6 @@ const char *vk_memory_flag_of(const struct cc_pod *pod, struct cc_arena *arena);
 /* INVALID, with the remedy, if cc_pod_is_too_small for a new clone of `source`, which may be NULL. */
 CC_MUST_USE int vk_clone_size_check(const struct cc_pod *pod, const struct vk_snapshot_record *source,
                                     struct cc_err *err);
-/* The same for a sub-agent that is forked from that VM. */
-CC_MUST_USE int vk_fork_size_check(const struct cc_pod *pod, const struct vk_vm *source, struct cc_err *err);
 /* Size text to flag text: trimmed; "" = absent; a quantity > 0 becomes plain bytes (rounded up), anything else
  * unchanged. */
 const char *vk_size_flag(const char *text, struct cc_arena *arena);

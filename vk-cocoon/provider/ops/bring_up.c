@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/guest_size.h"
 #include "meta/keys.h"
 #include "meta/runtime.h"
 #include "obs/log.h"
@@ -295,6 +296,16 @@ static int save_baseline(void *argument, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "snapshot fork source vm %s as %s", flight->source, flight->snapshot);
 }
 
+/* The reason tells the operator that a suspend need not wait for this pod. */
+static int check_baseline_size(struct vk_op *op, const char *snapshot, struct cc_err *err) {
+    struct vk_snapshot_record *record cc_cleanup(vk_snapshot_record_free_p) = NULL;
+    int rc = cc_guest_size_of_pod(op->pod).is_counted ? vk_snapshot_inspect(op->provider, snapshot, &record, err) : 0;
+
+    if (rc == 0 && vk_clone_size_check(op->pod, record, err) != 0)
+        return vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, err->code);
+    return rc;
+}
+
 static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
     struct fork_flight *flight = CC_NEW(struct fork_flight);
     const char *snapshot = cc_arena_printf(&op->arena, "%s%s", CC_FORK_PREFIX, op->spec.fork_from);
@@ -308,6 +319,8 @@ static int clone_fork(struct vk_op *op, struct vk_bring_up *work, struct cc_err 
     vk_guest_set_lacks_agent(op->entry, vk_guest_lacks_agent(source));
     if (rc == 0 && source && source->baseline_has_env)
         vk_environment_inherit(op, VK_DESCRIPTION_HAS_ENV);
+    if (rc == 0)
+        rc = check_baseline_size(op, snapshot, err);
     return rc != 0 ? rc : clone_vm(op, work, snapshot, "", false, err);
 }
 

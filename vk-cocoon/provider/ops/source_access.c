@@ -2,21 +2,14 @@
 
 #include "provider/host/name_owner.h"
 #include "provider/state/access.h"
-#include "provider/state/names.h"
 #include "runtime/image_name.h"
-#include "runtime/resources.h"
 
 static int check_fork(struct vk_op *op, struct cc_err *err) {
     bool is_own = false;
     int rc = vk_name_is_own(op->provider, op->pod, op->spec.fork_from, &is_own, err);
 
-    if (rc != 0)
+    if (rc != 0 || is_own)
         return rc;
-    if (is_own) {
-        rc = vk_fork_size_check(op->pod, vk_named_get(op->provider, op->spec.fork_from), err);
-        /* By that reason the operator knows that a suspend need not wait for this pod. */
-        return rc == 0 ? 0 : vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
-    }
     return cc_err_set(err, CC_DENIED,
                       "annotation " CC_KEY_FORK_FROM ": %.63s is not a VM name of namespace %s; the operator sets it "
                       "for sub-agents, and an administrator can list other VMs in VK_ALLOWED_VM_NAMES",

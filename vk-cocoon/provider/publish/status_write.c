@@ -17,7 +17,7 @@ static const char *image_id_of(const struct vk_entry *entry) {
 
     if (entry->vm && vk_prepared_parse(entry->vm->image, NULL))
         return entry->vm->image;
-    return container ? container->image : NULL;
+    return cc_text_or(cc_pod_annotation(entry->pod, CC_KEY_IMAGE), container ? container->image : NULL);
 }
 
 static void build(struct vk_entry *entry, struct vk_status *ret) {

@@ -186,8 +186,9 @@ static void read_diagram(struct diagram *ret) {
     char line[400], *rest = NULL;
 
     ck_assert_ptr_nonnull(file);
-    while (fgets(line, sizeof line, file)) {
-        if (!strstr(line, " --> "))
+    for (bool is_inside = false; fgets(line, sizeof line, file);) {
+        is_inside = is_inside ? !cc_text_starts_with(line, "```") : cc_text_starts_with(line, "stateDiagram");
+        if (!is_inside || !strstr(line, " --> "))
             continue;
         int from = index_of(vm_names, VK_VM_STATE_COUNT, strtok_r(line, " ", &rest));
         int to = index_of(vm_names, VK_VM_STATE_COUNT, strtok_r(NULL, "->: ", &rest));

@@ -95,6 +95,8 @@ def only_allowed_clients_wake(case):
 
 def masqueraded_guests(case):
     """On a host that was prepared by hand. No host has seen the pod of the new activator."""
+    if pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1":
+        return print("skipped: masqueraded_guests, since only root can be sure to mark packets")
     cluster, known = case.cluster, case.cluster.activators[1]
     host = case.add_node()
     other = case.stack.enter_context(Case(cluster, "masqueraded_other"))

@@ -101,6 +101,7 @@ struct vk_model {
     struct vk_port *ports;
     uint64_t clock; /* orders events, and makes ids */
     bool is_gate_closed;
+    bool can_write_packets; /* see vk_nft_can_write_packets */
     struct vk_links bridges;
     struct vk_guest_bridges gated; /* as of the last update with a closed gate */
     /* References, or NULL. gateways: the bridges' addresses. private: what no domain list opens. */

@@ -67,6 +67,15 @@ int vk_nft_apply(int fd, const char *program, const char *script, struct cc_err 
                     : cc_work(run_transaction, &(struct transaction){fd, script}, err);
 }
 
+bool vk_nft_can_write_packets(int fd) {
+    static const char script[] = "add table inet cocoon_probe\n"
+                                 "add chain inet cocoon_probe unused\n"
+                                 "add rule inet cocoon_probe unused tcp window set 1\n"
+                                 "delete table inet cocoon_probe\n";
+
+    return vk_batch_apply(fd, script, &(struct cc_err){0}) == 0;
+}
+
 struct query {
     enum vk_table table;
     uint8_t type;

@@ -27,4 +27,7 @@ CC_MUST_USE int vk_nft_read_set(int fd, enum vk_table table, const char *set, vk
 /* True only if that set of an inet table has the address, in host byte order, and has counted no packet for it. */
 bool vk_nft_is_uncounted(int fd, const char *table, const char *set, uint32_t address);
 
+/* Newer kernels refuse rules that change a packet's bytes in a user namespace. Blocks like vk_batch_apply. */
+bool vk_nft_can_write_packets(int fd);
+
 #endif

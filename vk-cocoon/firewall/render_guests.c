@@ -105,13 +105,18 @@ struct baseline {
     char chains[CC_DIRECTIONS][VK_OBJECT_NAME_BYTES];
 };
 
-/* closed: each rule names all the activators that this node knows. Any other address may be that of a new one. */
+/* closed: each rule names all the activators that this node knows. Any other address may be that of a new one, so
+ * a connection that cannot be marked is denied. */
 static void guard_activators(struct vk_render *render, const struct cc_rule_list *closed, const char *deny) {
     write_matches(render, closed, "ip daddr", "dport", deny);
-    if (!cc_text_is_empty(render->model->settings->activator_namespace))
-        VK_RULE(render, "tcp flags syn tcp dport %d-%d ip daddr != %s tcp window set %d", CC_HOLDING_PORT_FIRST,
-                CC_HOLDING_PORT_LAST, vk_render_addresses(render, closed->count > 0 ? closed->items[0].peers : NULL),
-                CC_GUEST_SYN_WINDOW);
+    if (cc_text_is_empty(render->model->settings->activator_namespace))
+        return;
+    const char *action = render->model->can_write_packets
+                             ? cc_arena_printf(&render->arena, "tcp window set %d", CC_GUEST_SYN_WINDOW)
+                             : deny;
+
+    VK_RULE(render, "tcp flags syn tcp dport %d-%d ip daddr != %s %s", CC_HOLDING_PORT_FIRST, CC_HOLDING_PORT_LAST,
+            vk_render_addresses(render, closed->count > 0 ? closed->items[0].peers : NULL), action);
 }
 
 /* Named after the namespace, so that a new guest changes two chains and not the elements of all its neighbours. */

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "base/text.h"
 #include "firewall/conntrack.h"
 #include "firewall/nft.h"
 #include "firewall/ports.h"
@@ -32,6 +33,8 @@ static int inspect_host(struct vk_firewall *firewall, struct cc_err *err) {
         (!firewall->is_recovered && vk_recover_ports(firewall, err) != 0))
         return err->code;
     firewall->is_recovered = true;
+    if (!firewall->model.can_write_packets && !cc_text_is_empty(firewall->options.settings->activator_namespace))
+        firewall->model.can_write_packets = vk_nft_can_write_packets(firewall->nft_fd);
     return vk_ports_bind(firewall, err);
 }
 

@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "firewall/batch.h"
+#include "firewall/nft.h"
 #include "firewall/render.h"
 #include "firewall/unused.h"
 
@@ -121,7 +122,10 @@ static void render_scripts(bool is_enforced, char *ret[3]) {
     add_policies(guest);
     add_guest(&model, "open", 8);
     guest->pod = pod_in("team");
+    model.can_write_packets = vk_nft_can_write_packets(fds[0]) && !is_enforced;
     ret[0] = vk_render(&model, script, (struct cc_mono){0});
+    ck_assert(cc_text_contains(ret[0], "tcp dport 20000-29999"));
+    ck_assert(cc_text_contains(ret[0], "tcp window set") == model.can_write_packets);
     model.is_gate_closed = false;
     vk_model_set_hosts(&model, ranges(0xCB007101, 2, 1));
     vk_domains_add(&guest->domains, (struct vk_resolved){0x05060709, 80}, (struct cc_mono){0}, 200000);

@@ -33,14 +33,22 @@ static void write_set(struct cc_buf *script, const char *name, const struct cc_s
         cc_buf_printf(script, "add element ip cocoon_host %s { %s }\n", name, addresses->items[i]);
 }
 
+/* Newer kernels refuse the mark in a user namespace. An unmarked SYN could pass an activator, so it is dropped. */
+CC_YIELDS static const char *action_on_syn(const char *installed, struct cc_arena *arena) {
+    const char *mark = cc_arena_printf(arena, "tcp window set %d", CC_GUEST_SYN_WINDOW);
+    const char *probe =
+        cc_arena_printf(arena, "table ip cocoon_probe { chain unused { %s; }; }\ndelete table ip cocoon_probe\n", mark);
+
+    return cc_text_contains(installed, mark) || run_script(probe, &(struct cc_err){0}) == 0 ? mark : "drop";
+}
+
 int ch_filter_install(struct ch_plan *plan, const struct ch_survey *survey, char **installed, struct cc_err *err) {
     /* A node without guests gets the tunnel's own address, which no guest has. */
     const char *subnet = cc_text_or(plan->subnet, cc_host_address_text(plan->guests.first, &plan->arena));
     struct cc_buf script cc_cleanup(cc_buf_done);
 
     cc_buf_init(&script, CH_COMMAND_BYTES_MAX);
-    cc_buf_printf(&script, "define holding_ports = %d-%d\ndefine guest_window = %d\n", CC_HOLDING_PORT_FIRST,
-                  CC_HOLDING_PORT_LAST, CC_GUEST_SYN_WINDOW);
+    cc_buf_printf(&script, "define holding_ports = %d-%d\n", CC_HOLDING_PORT_FIRST, CC_HOLDING_PORT_LAST);
     cc_buf_printf(&script,
                   "define guest_bridge = \"" CH_BRIDGE "\"\ndefine tunnel = \"" CH_TUNNEL "\"\n"
                   "define port = " CH_TUNNEL_PORT "\ndefine our_mark = " CH_MARK "\n"
@@ -50,6 +58,7 @@ int ch_filter_install(struct ch_plan *plan, const struct ch_survey *survey, char
     for (size_t i = 0; i < survey->uplinks.count; i++)
         cc_buf_printf(&script, " \"%s\",", survey->uplinks.items[i]);
     cc_buf_printf(&script, " }\n%s", ch_filter_tables);
+    cc_buf_printf(&script, "add rule ip cocoon_host guest_syn %s\n", action_on_syn(*installed, &plan->arena));
     write_set(&script, "peers", &plan->peers);
     write_set(&script, "pods", &plan->pods);
     int rc = cc_buf_check(&script, "the nftables script", err);

@@ -27,6 +27,7 @@ RUN_BLOCK = re.compile(r"(<!-- run -->\n```sh\n)(.*?)(```\n```\n)(.*?)(```)", re
 # Commands that are not run here -> the file that runs them, and the text in it that does.
 ELSEWHERE = {
     "make down DELETE_DATA=1": ("test/local/stages.py", "make down DELETE_DATA=1"),
+    "make up IMAGE=app:dev": ("test/local/images.py", "make up IMAGE=app:dev"),
     "make demo": ("hack/check", "test/cluster/demo.py"),
     "make check": (".ci/run", "make check"),
     "make e2e": (".ci/run", "make e2e"),

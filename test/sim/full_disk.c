@@ -16,7 +16,7 @@ static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
     return true;
 }
 
-static bool inspect(void *ctx, const struct vk_vm *record, struct vk_guest_disk *ret) {
+static bool describe(void *ctx, const struct vk_vm *record, struct vk_guest_disk *ret) {
     const struct fake_vm *vm = fake_vm_find(ctx, record->id);
 
     if (vm)
@@ -44,7 +44,7 @@ static int set_paused(void *ctx, const char *vm_id, bool is_paused, struct cc_er
 static void set_ballast(void *ctx CC_UNUSED, int64_t bytes CC_UNUSED) {}
 
 struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon) {
-    static const struct vk_disk_space_ops ops = {measure, inspect, set_paused, set_ballast};
+    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast};
     struct fake_host *host = daemon->world->hosts[daemon->index];
 
     return (struct vk_disk_space){host->free_bytes > 0 ? &ops : NULL, host};

@@ -24,7 +24,7 @@ static bool measure(void *ctx, int64_t *ret_size, int64_t *ret_free) {
 
 /* cocoon-qemu keeps both files beside the console, and the RAM as QEMU's descriptor 3. Reading them takes no process,
  * so it can be done often. */
-static bool inspect(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
+static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
     const char *slash = strrchr(vm->console, '/');
     struct stat status, ram;
 
@@ -64,7 +64,7 @@ static void set_ballast(void *ctx, int64_t bytes) {
 }
 
 struct vk_disk_space vk_host_disk_port(struct vk_host_disk *disk) {
-    static const struct vk_disk_space_ops ops = {measure, inspect, set_paused, set_ballast};
+    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast};
 
     return (struct vk_disk_space){&ops, disk};
 }

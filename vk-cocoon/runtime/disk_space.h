@@ -14,7 +14,7 @@ struct vk_disk_space_ops {
     /* False when unknown. Free is what a process other than root can use. */
     CC_NO_YIELD bool (*measure)(void *ctx, int64_t *ret_size, int64_t *ret_free);
     /* False for a VM that cannot be paused, as all of the cocoon CLI. */
-    CC_NO_YIELD bool (*inspect)(void *ctx, const struct vk_vm *vm, struct vk_guest_disk *ret);
+    CC_NO_YIELD bool (*describe)(void *ctx, const struct vk_vm *vm, struct vk_guest_disk *ret);
     /* Unpausing also continues a guest that its hypervisor has stopped at a failed write. It never boots a VM. */
     CC_YIELDS int (*set_paused)(void *ctx, const char *vm_id, bool is_paused, struct cc_err *err);
     /* Occupies that much space in a file that outlives this process; 0 frees it. Best effort. */

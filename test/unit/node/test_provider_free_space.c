@@ -22,7 +22,7 @@ static bool measure(void *ctx CC_UNUSED, int64_t *ret_size, int64_t *ret_free) {
     return true;
 }
 
-static bool inspect(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
+static bool describe(void *ctx CC_UNUSED, const struct vk_vm *vm, struct vk_guest_disk *ret) {
     *ret = cc_text_equal(vm->id, neighbour_id) ? neighbour : disk;
     return !is_of_cli;
 }
@@ -157,7 +157,7 @@ static void (*const STORIES[])(struct provider_bench *) = {pauses_for_growth_bel
                                                            only_reports_with_the_cocoon_cli};
 
 START_TEST(free_space__stories) {
-    static const struct vk_disk_space_ops ops = {measure, inspect, set_paused, set_ballast};
+    static const struct vk_disk_space_ops ops = {measure, describe, set_paused, set_ballast};
 
     free_bytes = 50 * GIB;
     ballast = failures = unpauses = 0;

@@ -41,7 +41,7 @@ static int64_t server_bytes(int64_t size) {
 static bool inspect(const struct vk_entry *entry, struct vk_guest_disk *ret) {
     const struct vk_disk_space *port = &entry->provider->options.disk_space;
 
-    return port->ops && entry->vm && cc_pod_is_managed(entry->pod) && port->ops->inspect(port->ctx, entry->vm, ret);
+    return port->ops && entry->vm && cc_pod_is_managed(entry->pod) && port->ops->describe(port->ctx, entry->vm, ret);
 }
 
 /* --- one guest ---------------------------------------------------------------------------------------------------- */

@@ -82,7 +82,7 @@ static void report(struct vk_entry *entry, bool is_stopped) {
     entry->space.is_stopped = is_stopped;
     entry->space.needs_clock = !is_stopped;
     if (is_stopped)
-        vk_event_warn(entry->provider, entry->pod, CC_REASON_DISK_FULL, "%s", VK_MESSAGE_DISK_FULL);
+        vk_event_warn(entry->provider, entry->pod, "DiskFull", "%s", VK_MESSAGE_DISK_FULL);
     else
         vk_inbox_post(entry, VK_ON_VM_SILENT);
     vk_refresh(entry);

@@ -5,7 +5,6 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
-#include "meta/disk_pressure.h"
 #include "obs/log.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"

@@ -15,7 +15,7 @@
 
 #define CC_MERGE_PROGRAM "cocoon-image"
 /* Raised when equal input comes to give other files. It belongs in the name of a stored result. */
-#define CC_MERGE_VERSION 1
+#define CC_MERGE_VERSION 2
 #define CC_MERGE_REPORT_BYTES 1024
 
 /* Exit statuses. Any other status, and a signal, mean FAILED. */

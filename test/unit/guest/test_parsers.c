@@ -66,14 +66,32 @@ START_TEST(variables__keep_quotes_and_newlines) {
 END_TEST
 
 START_TEST(image__keeps_order_and_skips_unknown_records) {
-    static const char data[] = "cmd=a\0later=1\0cmd=\0env=K=V\0workdir=srv\0user=cut";
+    static const char data[] = "cmd=a\0later=1\0cmd=\0env=K=V\0workdir=srv\0volume=/a\0volume=b\0user=cut";
     struct cg_image image = cg_image_parse(data, sizeof data - 1);
 
     ck_assert(image.cmd.count == 2 && cg_equal(image.cmd.items[1], "") && !image.cmd.items[2]);
     ck_assert_str_eq(image.env.items[0], "K=V");
     ck_assert_str_eq(image.workdir, "/srv");
     ck_assert_str_eq(image.user, "");
+    ck_assert(image.volumes.count == 2 && cg_equal(image.volumes.items[1], "/b") && image.stop_signal == 0);
     cg_image_done(&image);
+}
+END_TEST
+
+START_TEST(image__names_its_stop_signal_as_docker_does) {
+    static const struct {
+        const char *text;
+        int number;
+    } rows[] = {{"SIGINT", 2},   {"quit", 3}, {"9", 9},       {"SIGRTMIN+3", 37}, {"RTMIN", 34},
+                {"RTMAX-1", 63}, {"65", 0},   {"RTMIN-1", 0}, {"RTMIN+31", 0},    {"SIG", 0}};
+
+    for (size_t i = 0; i < CG_LENGTH(rows); i++) {
+        char *record CG_AUTO_FREE = cg_format("stopsignal=%s", rows[i].text);
+        struct cg_image image = cg_image_parse(record, strlen(record) + 1);
+
+        ck_assert_int_eq(image.stop_signal, rows[i].number);
+        cg_image_done(&image);
+    }
 }
 END_TEST
 
@@ -163,6 +181,7 @@ int main(void) {
     tcase_add_test(tests, user__needs_no_files_for_numbers);
     tcase_add_test(tests, variables__keep_quotes_and_newlines);
     tcase_add_test(tests, image__keeps_order_and_skips_unknown_records);
+    tcase_add_test(tests, image__names_its_stop_signal_as_docker_does);
     tcase_add_test(tests, password__only_a_usable_one_of_root_changes);
     tcase_add_test(tests, command_line__of_the_cli);
     tcase_add_test(tests, setup__words_and_input);

@@ -79,7 +79,9 @@ static const struct {
     {"{\"config\":{\"Env\":[\"A=1\",\"B=\\n\"],\"Entrypoint\":[\"e\",\"\"],\"Cmd\":[\"c\"],\"WorkingDir\":\"/"
      "w\",\"User\":\"u:g\"}}",
      ":env=A=1,env=B=\n,entrypoint=e,entrypoint=,cmd=c,workdir=/w,user=u:g,"},
-    {"{\"config\":{\"Env\":null,\"Entrypoint\":[\"\"],\"Cmd\":[],\"User\":\"\"}}", ""},
+    {"{\"config\":{\"Volumes\":{\"/a\":{},\"b\":null},\"StopSignal\":\"SIGINT\"}}",
+     ":volume=/a,volume=b,stopsignal=SIGINT,"},
+    {"{\"config\":{\"Volumes\":null,\"Env\":null,\"Entrypoint\":[\"\"],\"Cmd\":[],\"User\":\"\"}}", ""},
 };
 
 START_TEST(merge__config_becomes_records) {
@@ -99,6 +101,7 @@ static const struct {
     {"[]", "", CC_PROTOCOL, "image config: not a JSON object"},
     {"{\"config\":{\"Cmd\":\"sh\"}}", "", CC_PROTOCOL, "Cmd must be a list"},
     {"{\"config\":{\"Env\":[1]}}", "", CC_PROTOCOL, "Env must be a list"},
+    {"{\"config\":{\"Volumes\":\"/a\"}}", "", CC_PROTOCOL, "Volumes must be a map"},
     {"{}", "f | f/g |", CC_PROTOCOL, "layer 2 of 3: entry \"f/g\": its parent \"f\" is not a directory"},
     {"{}", "..>d", CC_PROTOCOL, "the root must be a directory"},
     {"{}", "f f=f", CC_PROTOCOL, "does not exist"},

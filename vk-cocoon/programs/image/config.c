@@ -57,14 +57,27 @@ static bool add_entrypoint(struct cc_buf *records, const char *key, const json_t
                                       : add_words(records, key, list);
 }
 
+static bool add_keys(struct cc_buf *records, const char *key, const json_t *set) {
+    const char *name;
+    json_t *unused;
+    json_object_foreach ((json_t *)set, name, unused) {
+        add_record(records, key, name);
+    }
+    return json_is_object(set);
+}
+
 static int add_records(const json_t *config, struct cc_buf *records, struct cc_err *err) {
     static const struct {
         const char *field, *key, *type;
         bool (*add)(struct cc_buf *records, const char *key, const json_t *value);
     } fields[] = {
-        {"Env", "env", "list of strings", add_words}, {"Entrypoint", "entrypoint", "list of strings", add_entrypoint},
-        {"Cmd", "cmd", "list of strings", add_words}, {"WorkingDir", "workdir", "string", add_string},
+        {"Env", "env", "list of strings", add_words},
+        {"Entrypoint", "entrypoint", "list of strings", add_entrypoint},
+        {"Cmd", "cmd", "list of strings", add_words},
+        {"WorkingDir", "workdir", "string", add_string},
         {"User", "user", "string", add_string},
+        {"Volumes", "volume", "map of paths", add_keys},
+        {"StopSignal", "stopsignal", "string", add_string},
     };
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fields); i++) {
         const json_t *value = cc_json_member(config, fields[i].field);

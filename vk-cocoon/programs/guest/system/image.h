@@ -9,8 +9,10 @@
 
 struct cg_image {
     struct cg_words env, entrypoint, cmd;
-    char *workdir; /* absolute */
-    char *user;    /* "" = root */
+    char *workdir;           /* absolute */
+    char *user;              /* "" = root */
+    struct cg_words volumes; /* absolute, otherwise as the image spells and orders them */
+    int stop_signal;         /* 0 = the image names none, or an unknown one */
 };
 /* Unknown records are ignored. Release the result with cg_image_done. */
 struct cg_image cg_image_parse(const char *data, size_t bytes);

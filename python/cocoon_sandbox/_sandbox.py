@@ -74,7 +74,8 @@ class Sandbox:
     pause = _method(aio.Sandbox.pause)
     resume = _method(aio.Sandbox.resume)
     snapshot = _method(aio.Sandbox.snapshot)
-    fork = _converting(aio.Sandbox.fork, lambda copy: Sandbox(copy))
+    fork = _converting(aio.Sandbox.fork,
+                       lambda made: Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(box) for box in made])
     extend = _method(aio.Sandbox.extend)
     delete = _method(aio.Sandbox.delete)
 

@@ -3,9 +3,13 @@
     async with await aio.claim("python") as box:
         print((await box.run(["uname", "-a"])).text)
 """
+import builtins
 import contextlib
 import datetime
+import functools
 from collections.abc import AsyncIterator, Mapping, Sequence
+from concurrent.futures import Future
+from typing import overload
 
 from kubernetes.client import ApiClient
 
@@ -22,6 +26,7 @@ from ._waiting import complete, offload, result
 
 __all__ = ["Process", "Sandbox", "attach", "claim", "create", "sandboxes"]
 _FORK_SNAPSHOT_SECONDS = 3600  # in case the client dies before it has deleted the snapshot
+_FORKS_MAX = 1000
 
 
 class Sandbox(Programs, Files):
@@ -73,18 +78,33 @@ class Sandbox(Programs, Files):
         await offload(lambda: self._objects.snapshot(chosen, name is None, ttl, deadline), deadline)
         return chosen
 
-    async def fork(self, *, timeout: float | None = TIMEOUT) -> "Sandbox":
+    @overload
+    async def fork(self, count: None = None, *, timeout: float | None = TIMEOUT) -> "Sandbox": ...
+
+    @overload
+    async def fork(self, count: int, *, timeout: float | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
+
+    async def fork(self, count: int | None = None, *,
+                   timeout: float | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
         """A new sandbox with a copy of this one's memory and disk, and with its variables, labels, domain list and
         time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
-        Running programs continue in both, but only this one reports on them."""
-        source, copy = self._objects, Objects(self._objects.api, SET, random_name("fork"))
-        deadline = source.deadline(f"fork into {copy.name}", timeout)
+        Running programs continue in both, but only this one reports on them.
+
+        With `count`, a list of that many, from one snapshot. After an error or interrupt, all of them are deleted."""
+        if count is not None and not 1 <= count <= _FORKS_MAX:
+            raise ValueError(f"count must be from 1 to {_FORKS_MAX}, not {count}")
+        source = self._objects
+        copies = [Objects(source.api, SET, random_name("fork")) for _ in range(count or 1)]
+        name = copies[0].name
+        deadline = source.deadline(f"fork into {name if count is None else f'{count} sandboxes'}", timeout)
         try:
             spec, annotations = await offload(
-                lambda: source.prepare_fork(copy.name, _FORK_SNAPSHOT_SECONDS, deadline), deadline)
-            return await _create(copy, spec, deadline, self._guest.has_sessions, annotations)
+                lambda: source.prepare_fork(name, _FORK_SNAPSHOT_SECONDS, deadline), deadline)
+            await _create(copies, spec, deadline, annotations)
         finally:
-            await complete(lambda: source.discard(f"cocoonsnapshots/{copy.name}"))
+            await complete(lambda: source.discard(f"cocoonsnapshots/{name}"))
+        forks = [Sandbox(copy, self._guest.has_sessions) for copy in copies]
+        return forks[0] if count is None else forks
 
     async def extend(self, until: datetime.datetime | datetime.timedelta | float, *, timeout: float | None = TIMEOUT) -> datetime.datetime:
         """Sets when the cluster deletes the sandbox: at a time, or so many seconds from now. Returns the time in force,
@@ -109,14 +129,25 @@ async def _connect(api_client: ApiClient | None, namespace: str | None) -> Api:
     return await offload(lambda: Api(api_client, namespace), Deadline("load the kubeconfig", None))
 
 
-async def _create(objects: Objects, spec: Object, deadline: Deadline, has_sessions: bool,
-                  annotations: Object | None = None) -> Sandbox:
-    creating = objects.begin_create(spec, annotations)
+async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline,
+                  annotations: Object | None = None) -> None:
+    """Returns when all are Ready, or else deletes all. Their guests start concurrently."""
+    begun: dict[Objects, Future[Object]] = {}
+
+    def await_all() -> None:
+        for objects, creating in begun.items():
+            objects.await_ready(creating.result(), deadline, has_state="fromSnapshot" in spec)
+
+    def undo_all() -> None:
+        for objects, creating in begun.items():
+            objects.undo_create(creating)
     try:
-        await offload(lambda: objects.await_ready(deadline.result(creating), deadline, has_state="fromSnapshot" in spec), deadline)
-        return Sandbox(objects, has_sessions)
+        for objects in wanted:
+            begun[objects] = objects.begin_create(spec, annotations)
+            await offload(functools.partial(deadline.result, begun[objects]), deadline)
+        await offload(await_all, deadline)
     except BaseException:
-        await complete(lambda: objects.undo_create(creating))
+        await complete(undo_all)
         raise
 
 
@@ -131,7 +162,9 @@ async def claim(pool: str, *, env: Mapping[str, str] | None = None, secrets: Seq
     spec = _specs.without_empty({"poolRef": {"name": checked_name(pool)}, "podLabels": dict(pod_labels or {}),
                                  **_specs.variables(env, secrets, config_maps), **_specs.lifecycle(CLAIM, shutdown_time)})
     objects = Objects(await _connect(api_client, namespace), CLAIM, random_name(pool))
-    return await _create(objects, spec, objects.deadline(f"claim from pool {pool}", timeout), uses_sessions(sessions))
+    has_sessions = uses_sessions(sessions)
+    await _create([objects], spec, objects.deadline(f"claim from pool {pool}", timeout))
+    return Sandbox(objects, has_sessions)
 
 
 async def create(image: str, *, cpu: int | str | None = None, memory: str | None = None, spec: Mapping[str, object] | None = None,
@@ -146,7 +179,9 @@ async def create(image: str, *, cpu: int | str | None = None, memory: str | None
     own = _specs.without_empty({"agent": agent, "snapshotPolicy": "never", "podMetadata": pod_labels and {"labels": dict(pod_labels)},
                                 **_specs.lifecycle(SET, shutdown_time)})
     objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
-    return await _create(objects, _specs.merged(own, spec or {}), objects.deadline(f"boot {image}", timeout), uses_sessions(sessions))
+    has_sessions = uses_sessions(sessions)
+    await _create([objects], _specs.merged(own, spec or {}), objects.deadline(f"boot {image}", timeout))
+    return Sandbox(objects, has_sessions)
 
 
 async def attach(name: str, *, timeout: float | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,

@@ -1,11 +1,12 @@
 """A fork has its source's restrictions, whichever client makes it. test_forks.py runs this."""
 import datetime
+import json
 import logging
 import logging.handlers
 import sys
 
-from client_cases import PATIENCE, expect, expect_in, prepare, raised, start
-from cocoon_sandbox import ConditionError, Unsupported
+from client_cases import PATIENCE, expect, expect_in, prepare, raised, start, wait
+from cocoon_sandbox import ApiError, ConditionError, Unsupported, sandboxes
 
 from cases import SET, cocoonset, run_suite
 from claims import claims_of, cocoonclaim, cocoonpool, fill_pool, take
@@ -54,6 +55,38 @@ def by_the_client(case):
             expect_in("the refusal", "fork is immutable", response[1]["message"])
         case.api.must("DELETE", f"{case.core}/secrets/keys")
         raised(ConditionError, "SourceNotFound", box.fork)
+
+
+def several_at_once(case):
+    user = start(case, template=TEMPLATE, **POOL)
+    with user.claim(**CLAIM) as box:
+        box.write("/file", "source")
+        forks = box.fork(count=3)
+        for number, fork in enumerate(forks):
+            fork.shell(f"printf {number} >> /file")
+            expect("what it inherits", inherited(case, fork.name), restrictions(case, box))
+        expect("their files", [fork.read("/file") for fork in forks], [b"source0", b"source1", b"source2"])
+        expect("snapshots", len({case.cocoonset(fork.name)["spec"]["fromSnapshot"] for fork in forks}), 1)
+        for fork in forks:
+            fork.delete()
+
+        connections = user.access["api_client"].rest_client.pool_manager
+        send, made = connections.request, []
+
+        def spoil_the_third(method, url, **options):
+            if method == "POST" and url.endswith("/cocoonsets"):
+                made.append(json.loads(options["body"])["metadata"]["name"])
+                if len(made) % 3 == 0:
+                    options["body"] = options["body"].replace(*spoiled)
+            return send(method, url, **options)
+        connections.request = spoil_the_third
+        spoiled = '"fork-', '"FORK-'
+        raised(ApiError, "FORK-", box.fork, 4)
+        spoiled = '"template"}', '"template"}, {"name": "B", "valueFrom": {"secretKeyRef": {"name": "no", "key": "k"}}}'
+        raised(ConditionError, "SourceNotFound", box.fork, 3)
+        expect("what is left", (len(made), [left.name for left in sandboxes(**user.access)]), (6, [box.name]))
+        wait("the snapshots are deleted", PATIENCE, lambda: not case.api.must("GET", case.snapshots)["items"])
+        expect("the source", box.read("/file"), b"source")
 
 
 def by_the_plugin(case):
@@ -123,5 +156,5 @@ def older_operator(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([by_the_client, by_the_plugin, from_snapshot_alone, left_policies, deadline], [older_operator],
-                       prepare=prepare, cluster_class=TenantCluster))
+    sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline],
+                       [older_operator], prepare=prepare, cluster_class=TenantCluster))

@@ -39,6 +39,7 @@ struct cc_cocoonclaim_status {
     struct cc_condition ready;
     const struct cc_loss_status *losses; /* those of its set */
     size_t loss_count;
+    struct cc_summary summary;
 };
 
 struct cc_cocoonclaim {

@@ -63,6 +63,12 @@ struct cc_loss_status {
 };
 /* Same pod name, cause and second. */
 bool cc_loss_status_is_same_loss(const struct cc_loss_status *a, const struct cc_loss_status *b);
+/* status.summary of a set or a claim (api/summary.h). Only people read it. Zero, NULL or "" = unknown or none. */
+struct cc_summary {
+    const char *created_by;
+    int64_t cpus, memory_bytes;   /* of the main agent's guest */
+    struct cc_wall last_use, end; /* stored in whole seconds */
+};
 struct cc_cocoonset_status {
     int64_t observed_generation;
     const char *phase;
@@ -80,6 +86,7 @@ struct cc_cocoonset_status {
     const char *selector; /* of the sub-agents' pods, for the scale subresource */
     int32_t replicas;     /* sub-agents that have a pod */
     bool lacks_counters;  /* as decoded: one of the four is absent, which `kubectl get` shows as a blank, not as 0 */
+    struct cc_summary summary;
 };
 
 #define CC_RESTORE_PENDING "Pending" /* refused for now; no guest is touched */

@@ -40,6 +40,8 @@ struct vk_image_preparer {
     CC_YIELDS void (*keep)(void *ctx, const char *name);
     /* Sets *has_garbage if the runtime then has files to collect. */
     CC_YIELDS int (*remove_unused)(void *ctx, bool *has_garbage, struct cc_err *err);
+    /* What the preparation or fetch of that image is doing, in the arena; NULL = none runs. May itself be NULL. */
+    const char *(*progress)(void *ctx, const char *image, struct cc_arena *arena);
     void *ctx;
     struct vk_disk_port disks;
 };

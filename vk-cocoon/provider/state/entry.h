@@ -106,6 +106,8 @@ struct vk_activity {
     struct vk_usage before_probe;
     struct cc_mono sampled, used;
     struct cc_wall used_at;
+    struct cc_wall unreported_use;  /* monitor/last_use.h; not set = none */
+    struct cc_mono next_use_report; /* likewise; the earliest time */
 };
 
 enum vk_slot { VK_SLOT_NONE, VK_SLOT_QUEUED, VK_SLOT_GRANTED, VK_SLOT_HELD };

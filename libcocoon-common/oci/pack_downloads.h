@@ -14,6 +14,9 @@ CC_YIELDS void cc_pack_downloads_free(struct cc_pack_downloads *downloads);
  * when those bytes will not arrive. */
 CC_YIELDS CC_MUST_USE int cc_pack_downloads_await(struct cc_pack_downloads *downloads, uint32_t pack, int64_t bytes,
                                                   int *ret_fd, struct cc_err *err);
+/* Reports that pages from `fd` were unreadable or wrong. True if that is the cache's copy: the pack then comes from the
+ * registry, and the caller awaits it again. Calls must not overlap. */
+CC_YIELDS bool cc_pack_downloads_reject(struct cc_pack_downloads *downloads, uint32_t pack, int fd);
 /* So many of the pack's live pages are no longer needed. The last of them releases the pack. */
 CC_YIELDS void cc_pack_downloads_consume(struct cc_pack_downloads *downloads, uint32_t pack, uint32_t pages);
 

@@ -13,7 +13,8 @@ struct download {
     struct cc_fiber *fiber;
     struct cc_scratch_sink file; /* its offset: the bytes that have arrived */
     struct cc_event changed;
-    bool is_over;
+    bool is_over, is_cached;
+    int rejected_fd; /* the cache's damaged copy, which other frames may still be reading; -1 = none */
     uint32_t pages_left;
     struct cc_err *failure; /* NULL = none */
 };
@@ -37,8 +38,11 @@ struct cc_pack_downloads *cc_pack_downloads_new(const struct cc_page_source *sou
         const struct cc_pack *pack = &table->packs[i];
         if (pack->rank == CC_PACK_UNUSED)
             continue;
-        downloads->by_rank[pack->rank] = (struct download){
-            .all = downloads, .pack = pack, .file = {-1, 0, pack->bytes}, .pages_left = pack->live_pages};
+        downloads->by_rank[pack->rank] = (struct download){.all = downloads,
+                                                           .pack = pack,
+                                                           .file = {-1, 0, pack->bytes},
+                                                           .rejected_fd = -1,
+                                                           .pages_left = pack->live_pages};
         downloads->count++;
     }
     return downloads;
@@ -47,6 +51,7 @@ struct cc_pack_downloads *cc_pack_downloads_new(const struct cc_page_source *sou
 static CC_YIELDS void release(struct download *download) {
     cc_fiber_join(cc_take(download->fiber));
     cc_fd_close_p(&download->file.fd);
+    cc_fd_close_p(&download->rejected_fd);
     free(cc_take(download->failure));
 }
 
@@ -71,8 +76,12 @@ static CC_YIELDS int store(void *ctx, const void *bytes, size_t count, struct cc
 static CC_YIELDS int fetch(struct download *download, struct cc_err *err) {
     const struct cc_page_source *source = download->all->source;
     const struct cc_pack *pack = download->pack;
-    download->file.fd = cc_pack_cache_open(&source->cache, pack->origin, pack->digest, pack->bytes);
+    if (download->rejected_fd >= 0)
+        cc_pack_cache_remove(&source->cache, pack->origin, pack->digest);
+    else
+        download->file.fd = cc_pack_cache_open_unchecked(&source->cache, pack->origin, pack->digest);
     if (download->file.fd >= 0) {
+        download->is_cached = true;
         download->file.offset = pack->bytes;
         if (source->counts)
             source->counts->cached_bytes += pack->bytes;
@@ -106,14 +115,30 @@ static CC_YIELDS void run(void *arg) {
     end(download, rc, &err);
 }
 
+static void start(struct download *download) {
+    struct cc_err err = {0};
+    download->fiber = cc_fiber_start(cc_loop_current(), "pack download", run, download);
+    if (!download->fiber)
+        end(download, cc_err_set(&err, CC_LIMIT, "too many fibers"), &err);
+}
+
 static void start_up_to(struct cc_pack_downloads *downloads, uint32_t rank) {
-    for (; downloads->started <= rank && downloads->started < downloads->count; downloads->started++) {
-        struct download *download = &downloads->by_rank[downloads->started];
-        struct cc_err err = {0};
-        download->fiber = cc_fiber_start(cc_loop_current(), "pack download", run, download);
-        if (!download->fiber)
-            end(download, cc_err_set(&err, CC_LIMIT, "too many fibers"), &err);
-    }
+    for (; downloads->started <= rank && downloads->started < downloads->count; downloads->started++)
+        start(&downloads->by_rank[downloads->started]);
+}
+
+bool cc_pack_downloads_reject(struct cc_pack_downloads *downloads, uint32_t pack, int fd) {
+    struct download *download = &downloads->by_rank[downloads->table->packs[pack].rank];
+    if (!download->is_cached)
+        return fd >= 0 && fd == download->rejected_fd;
+    cc_fiber_join(cc_take(download->fiber));
+    download->rejected_fd = download->file.fd;
+    download->file = (struct cc_scratch_sink){-1, 0, download->pack->bytes};
+    download->is_cached = download->is_over = false;
+    if (downloads->source->counts)
+        downloads->source->counts->cached_bytes -= download->pack->bytes;
+    start(download);
+    return true;
 }
 
 int cc_pack_downloads_await(struct cc_pack_downloads *downloads, uint32_t pack, int64_t bytes, int *ret_fd,

@@ -6,7 +6,9 @@
 #include "aio/loop.h"
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "base/file.h"
 #include "oci/page_job.h"
+#include "oci/page_tags.h"
 #include "oci/scratch.h"
 
 #define ZSTD_LEVEL 1 /* level 3 saves 5 % of a guest's bytes and takes more than twice as long */
@@ -32,6 +34,7 @@ struct cc_pack_writer {
     size_t lane, lane_count;
     struct cc_spool *pack; /* NULL between packs */
     struct cc_buf index;   /* of that pack, without the ends of its frames */
+    int tags;              /* of that pack; -1 = none */
     uint32_t pages;
     uint8_t header[CC_PAGE_HEADER_BYTES];
     struct cc_cipher_key key;
@@ -41,6 +44,7 @@ struct cc_pack_writer {
 struct cc_pack_writer *cc_pack_writer_new(const struct cc_pack_target *target) {
     struct cc_pack_writer *writer = CC_NEW(struct cc_pack_writer);
     writer->target = *target;
+    writer->tags = -1;
     for (uint32_t i = 0; i < target->table->pack_count; i++)
         if (target->table->packs[i].generation >= writer->generation)
             writer->generation = target->table->packs[i].generation + 1;
@@ -61,6 +65,7 @@ void cc_pack_writer_free(struct cc_pack_writer *writer) {
         free(frame->pages);
         free(frame->stored);
     }
+    cc_fd_close(writer->tags);
     cc_buf_done(&writer->index);
     free(writer->lanes);
     free(writer);
@@ -86,6 +91,8 @@ static CC_YIELDS int begin_pack(struct cc_pack_writer *writer, struct cc_err *er
     cc_page_header_encode(CC_BLOB_PACK, salt_a, salt_b, writer->header);
     if (writer->target.table->is_encrypted)
         writer->key = cc_cipher_key_random();
+    if (cc_pack_cache_is_on(&writer->target.cache))
+        cc_ignore(cc_scratch_open(writer->target.spool_directory, &writer->tags, NULL), "tags only save time");
     int rc = cc_spool_open(writer->pack, writer->target.spool_directory, err);
     return rc ? rc : append(writer->pack, writer->header, sizeof writer->header, err);
 }
@@ -142,7 +149,10 @@ static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err)
     if (rc == 0)
         rc = append(index, writer->index.data, writer->index.len, err);
     if (rc == 0)
-        return upload(writer, index, pack->index_digest, err);
+        rc = upload(writer, cc_take(index), pack->index_digest, err);
+    if (rc == 0 && writer->tags >= 0)
+        cc_pack_cache_put_tags(&writer->target.cache, pack->origin, pack->index_digest, writer->tags);
+    cc_fd_close_p(&writer->tags);
     cc_spool_let_go(index);
     return rc;
 }
@@ -164,12 +174,30 @@ static int encrypt_frame(void *arg, struct cc_err *err CC_UNUSED) {
     return 0;
 }
 
+static int tag_frame(void *arg, struct cc_err *err CC_UNUSED) {
+    const struct cc_pack_writer *writer = arg;
+    const struct frame *frame = &writer->lanes[writer->lane];
+    struct cc_tagged_slots slots = {.fd = writer->tags,
+                                    .pack_key = &writer->key,
+                                    .first = writer->pages,
+                                    .count = frame->count,
+                                    .hashes = (const uint8_t *)frame->hashes};
+    for (uint32_t i = 0; i < frame->count; i++)
+        slots.pages[i] = frame->pages + i * CC_PAGE_BYTES;
+    cc_page_tags_store(&slots);
+    return 0;
+}
+
 static CC_YIELDS int store_frame(struct cc_pack_writer *writer, const struct frame *frame, struct cc_err *err) {
     int rc = writer->pack ? 0 : begin_pack(writer, err);
     if (rc == 0 && writer->target.table->is_encrypted)
         rc = cc_work(encrypt_frame, writer, err);
     if (rc == 0)
-        rc = append(writer->pack, frame->stored, frame->stored_bytes, err);
+        rc = cc_spool_write(writer->pack, frame->stored, frame->stored_bytes, err);
+    if (rc == 0 && writer->tags >= 0)
+        cc_ignore(cc_work(tag_frame, writer, NULL), "tags only save time");
+    if (rc == 0)
+        rc = cc_spool_wait(writer->pack, err);
     if (rc)
         return rc;
     cc_le32_put(writer->frame_ends + 4 * (size_t)(writer->pages / CC_FRAME_PAGES), (uint32_t)writer->pack->size);

@@ -8,9 +8,11 @@
 
 #include "aio/loop.h"
 #include "base/alloc.h"
+#include "base/file.h"
 #include "oci/pack_downloads.h"
 #include "oci/page_holes.h"
 #include "oci/page_job.h"
+#include "oci/page_tags.h"
 #include "oci/repack.h"
 #include "oci/scratch.h"
 
@@ -72,6 +74,22 @@ static int decrypt(const struct frame *frame, const struct cc_pack *pack, void *
     return rc;
 }
 
+/* Also leaves the tags by which the next push recognizes these pages. */
+static bool matches_index(const struct frame *frame, const struct cc_pack *pack) {
+    uint8_t found[CC_FRAME_PAGES][CC_SHA256_BYTES];
+    struct cc_tagged_slots slots = {
+        .fd = cc_pack_cache_open_tags(&frame->pull->source.cache, pack->origin, pack->index_digest),
+        .pack_key = &pack->key,
+        .first = frame->number * CC_FRAME_PAGES,
+        .count = frame->count,
+        .hashes = (const uint8_t *)frame->hashes};
+    for (uint32_t i = 0; i < frame->count; i++)
+        slots.pages[i] = frame->pages + i * CC_PAGE_BYTES;
+    cc_page_tags_hash(&slots, found);
+    cc_fd_close(slots.fd);
+    return memcmp(found, frame->hashes, (size_t)frame->count * CC_SHA256_BYTES) == 0;
+}
+
 static int decode(void *arg, struct cc_err *err) {
     struct frame *frame = arg;
     const struct cc_page_table *table = frame->pull->table;
@@ -80,7 +98,6 @@ static int decode(void *arg, struct cc_err *err) {
     size_t stored_bytes = pack->frame_ends[frame->number] - begin, bytes = frame->count * CC_PAGE_BYTES;
     size_t hash_bytes = (size_t)frame->count * CC_SHA256_BYTES;
     char *stored cc_cleanup(cc_free_p) = cc_xmalloc(stored_bytes);
-    uint8_t found[sizeof frame->hashes];
     int rc = cc_scratch_read(frame->fd, (int64_t)begin, stored, stored_bytes, err);
     if (rc == 0 && pack->is_encrypted)
         rc = decrypt(frame, pack, stored, &stored_bytes, err);
@@ -89,11 +106,9 @@ static int decode(void *arg, struct cc_err *err) {
                              frame->hashes, hash_bytes, err);
     if (rc)
         return rc;
-    frame->pages = cc_xmalloc(bytes);
-    bool is_intact = ZSTD_decompress(frame->pages, bytes, stored, stored_bytes) == bytes;
-    if (is_intact)
-        cc_sha256_of_each(frame->pages, CC_PAGE_BYTES, frame->count, found);
-    if (!is_intact || memcmp(found, frame->hashes, hash_bytes) != 0)
+    if (!frame->pages)
+        frame->pages = cc_xmalloc(bytes);
+    if (ZSTD_decompress(frame->pages, bytes, stored, stored_bytes) != bytes || !matches_index(frame, pack))
         return cc_err_set(err, CC_PROTOCOL, "blob %s is damaged: the pages of frame %" PRIu32 " do not match its index",
                           pack->digest, frame->number);
     return 0;
@@ -122,6 +137,7 @@ static CC_YIELDS struct frame *start_frame(struct cc_page_pull *pull, uint32_t p
     uint32_t left = pull->table->packs[pack].pages - number * CC_FRAME_PAGES;
     frame->pull = pull;
     frame->holders = 1;
+    frame->fd = -1;
     frame->pack = pack;
     frame->number = number;
     frame->count = left < CC_FRAME_PAGES ? left : CC_FRAME_PAGES;
@@ -160,6 +176,9 @@ static CC_YIELDS int await_frame(struct cc_page_pull *pull, struct frame *frame,
         cc_fiber_join(cc_take(frame->fiber));
         pull->decoding--;
     }
+    if (frame->rc && frame->rc != CC_CANCELED && frame->rc != CC_TIMEOUT &&
+        cc_pack_downloads_reject(pull->downloads, frame->pack, frame->fd))
+        load(frame);
     if (frame->rc && err)
         *err = frame->err;
     return frame->rc;

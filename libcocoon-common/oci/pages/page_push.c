@@ -39,6 +39,7 @@ struct push {
 struct pass {
     struct push *push;
     struct cc_tar_reader *tar;
+    struct cc_page_hasher *hasher;
     struct cc_page_scan *scan;
     struct cc_page_diff *diff;
     struct cc_pack_writer *packs;
@@ -57,6 +58,7 @@ static CC_YIELDS void push_done(struct push *push) {
 
 static CC_YIELDS void pass_done(struct pass *pass) {
     cc_page_scan_free(pass->scan);
+    free(pass->hasher);
     cc_pack_writer_free(pass->packs);
     cc_page_diff_free(pass->diff);
     cc_tar_reader_free(pass->tar);
@@ -160,7 +162,8 @@ static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source 
                                           .packs_max = push->packs_max,
                                           .uploaded_bytes = &push->uploaded_bytes};
     struct pass pass cc_cleanup(pass_done) = {.push = push, .tar = cc_tar_reader_new()};
-    pass.scan = cc_page_scan_new(take_batch, &pass);
+    pass.hasher = cc_page_hasher_new(push->table, &options->cache);
+    pass.scan = cc_page_scan_new(pass.hasher, take_batch, &pass);
     pass.packs = cc_pack_writer_new(&target);
     cc_draft_done(&push->draft);
     cc_draft_init(&push->draft, push->registry, &options->snapshot);

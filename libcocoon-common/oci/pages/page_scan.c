@@ -1,26 +1,42 @@
 #include "oci/page_scan.h"
 
+#include <errno.h>
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "base/alloc.h"
 #include "base/assert.h"
+#include "oci/page_job.h"
+
+struct lane {
+    struct cc_page_batch batch;
+    const struct cc_page_hasher *hasher;
+    int fd; /* from which the job reads the batch's pages; -1 = they are in the batch */
+    int64_t file_bytes;
+    bool is_pending; /* not yet given to the receiver */
+    struct cc_page_job job;
+};
 
 struct cc_page_scan {
     cc_page_batch_fn receiver;
     void *ctx;
-    struct cc_page_batch *lanes; /* a ring; the one after `lane` is the oldest */
+    struct lane *lanes; /* a ring; the one after `lane` is the oldest */
     size_t lane, lane_count;
     const char *file;
+    int fd; /* of cc_page_scan_read; else -1 */
     struct cc_file_layout layout;
     size_t segment;
     int64_t done;    /* of that segment */
     int64_t partial; /* the page that is being put together after the last of the batch; -1 = none */
 };
 
-struct cc_page_scan *cc_page_scan_new(cc_page_batch_fn receiver, void *ctx) {
+struct cc_page_scan *cc_page_scan_new(const struct cc_page_hasher *hasher, cc_page_batch_fn receiver, void *ctx) {
     struct cc_page_scan *scan = CC_NEW(struct cc_page_scan);
     *scan = (struct cc_page_scan){.receiver = receiver, .ctx = ctx, .lane_count = cc_page_job_lanes(), .partial = -1};
     scan->lanes = cc_xcalloc(scan->lane_count, sizeof *scan->lanes);
+    for (size_t i = 0; i < scan->lane_count; i++)
+        scan->lanes[i].hasher = hasher;
     return scan;
 }
 
@@ -29,7 +45,7 @@ void cc_page_scan_free(struct cc_page_scan *scan) {
         return;
     for (size_t i = 0; i < scan->lane_count; i++) {
         cc_ignore(cc_page_job_wait(&scan->lanes[i].job, NULL), "the scan has failed already");
-        free(scan->lanes[i].pages);
+        free(scan->lanes[i].batch.pages);
     }
     free(scan->lanes);
     free(scan);
@@ -37,30 +53,75 @@ void cc_page_scan_free(struct cc_page_scan *scan) {
 
 /* --- the ring ----------------------------------------------------------------------------------------------------- */
 
-static int hash_batch(void *arg, struct cc_err *err CC_UNUSED) {
-    struct cc_page_batch *batch = arg;
-    cc_sha256_of_each(batch->pages, CC_PAGE_BYTES, batch->count, batch->hashes[0]);
+static bool is_zero(const uint8_t *page) {
+    static const uint8_t zeros[CC_PAGE_BYTES];
+    return memcmp(page, zeros, CC_PAGE_BYTES) == 0;
+}
+
+static int read_run(struct lane *lane, uint32_t first, uint32_t count, struct cc_err *err) {
+    uint8_t *into = lane->batch.pages + first * CC_PAGE_BYTES;
+    int64_t offset = (int64_t)(lane->batch.numbers[first] * CC_PAGE_BYTES);
+    size_t bytes = MIN(count * CC_PAGE_BYTES, (size_t)(lane->file_bytes - offset));
+    for (size_t done = 0; done < bytes;) {
+        ssize_t got = TEMP_FAILURE_RETRY(pread(lane->fd, into + done, bytes - done, offset + (int64_t)done));
+        if (got <= 0)
+            return cc_err_errno(err, got < 0 ? errno : EIO, "read file %s of the local snapshot", lane->batch.file);
+        done += (size_t)got;
+    }
+    memset(into + bytes, 0, count * CC_PAGE_BYTES - bytes);
     return 0;
+}
+
+/* Drops the pages that turn out to be zero. */
+static int read_batch(struct lane *lane, struct cc_err *err) {
+    struct cc_page_batch *batch = &lane->batch;
+    uint32_t kept = 0;
+    for (uint32_t i = 0, run; i < batch->count; i += run) {
+        for (run = 1; i + run < batch->count && batch->numbers[i + run] == batch->numbers[i] + run;)
+            run++;
+        int rc = read_run(lane, i, run, err);
+        if (rc)
+            return rc;
+    }
+    for (uint32_t i = 0; i < batch->count; i++) {
+        if (is_zero(batch->pages + i * CC_PAGE_BYTES))
+            continue;
+        if (kept < i)
+            memcpy(batch->pages + kept * CC_PAGE_BYTES, batch->pages + i * CC_PAGE_BYTES, CC_PAGE_BYTES);
+        batch->numbers[kept++] = batch->numbers[i];
+    }
+    batch->count = kept;
+    return 0;
+}
+
+static int hash_batch(void *arg, struct cc_err *err) {
+    struct lane *lane = arg;
+    int rc = lane->fd < 0 ? 0 : read_batch(lane, err);
+    if (rc == 0)
+        cc_page_hasher_run(lane->hasher, &lane->batch);
+    return rc;
 }
 
 static CC_YIELDS int next_lane(struct cc_page_scan *scan, struct cc_err *err) {
     scan->lane = (scan->lane + 1) % scan->lane_count;
-    struct cc_page_batch *batch = &scan->lanes[scan->lane];
-    int rc = cc_page_job_wait(&batch->job, err);
-    if (rc == 0 && batch->is_pending)
-        rc = scan->receiver(scan->ctx, batch, err);
-    batch->is_pending = false;
-    batch->count = 0;
+    struct lane *lane = &scan->lanes[scan->lane];
+    int rc = cc_page_job_wait(&lane->job, err);
+    if (rc == 0 && lane->is_pending)
+        rc = scan->receiver(scan->ctx, &lane->batch, err);
+    lane->is_pending = false;
+    lane->batch.count = 0;
     return rc;
 }
 
 static CC_YIELDS int submit(struct cc_page_scan *scan, bool is_last, struct cc_err *err) {
-    struct cc_page_batch *batch = &scan->lanes[scan->lane];
-    batch->file = scan->file;
-    batch->is_last = is_last;
-    batch->is_pending = true;
-    if (batch->count > 0)
-        cc_page_job_start(&batch->job, hash_batch, batch);
+    struct lane *lane = &scan->lanes[scan->lane];
+    lane->batch.file = scan->file;
+    lane->batch.is_last = is_last;
+    lane->fd = scan->fd;
+    lane->file_bytes = scan->layout.file_bytes;
+    lane->is_pending = true;
+    if (lane->batch.count > 0)
+        cc_page_job_start(&lane->job, hash_batch, lane);
     return next_lane(scan, err);
 }
 
@@ -73,20 +134,20 @@ int cc_page_scan_finish(struct cc_page_scan *scan, struct cc_err *err) {
 
 /* --- pages -------------------------------------------------------------------------------------------------------- */
 
-static bool is_zero(const uint8_t *page) {
-    static const uint8_t zeros[CC_PAGE_BYTES];
-    return memcmp(page, zeros, CC_PAGE_BYTES) == 0;
+static struct cc_page_batch *open_batch(struct cc_page_scan *scan) {
+    struct cc_page_batch *batch = &scan->lanes[scan->lane].batch;
+    if (!batch->pages)
+        batch->pages = cc_xmalloc(CC_FRAME_BYTES);
+    return batch;
 }
 
 static uint8_t *free_page(struct cc_page_scan *scan) {
-    struct cc_page_batch *batch = &scan->lanes[scan->lane];
-    if (!batch->pages)
-        batch->pages = cc_xmalloc(CC_FRAME_BYTES);
+    struct cc_page_batch *batch = open_batch(scan);
     return batch->pages + batch->count * CC_PAGE_BYTES;
 }
 
 static CC_YIELDS int keep_page(struct cc_page_scan *scan, int64_t number, struct cc_err *err) {
-    struct cc_page_batch *batch = &scan->lanes[scan->lane];
+    struct cc_page_batch *batch = open_batch(scan);
     batch->numbers[batch->count++] = (uint32_t)number;
     return batch->count == CC_FRAME_PAGES ? submit(scan, false, err) : 0;
 }
@@ -115,6 +176,7 @@ static CC_YIELDS int take_piece(struct cc_page_scan *scan, int64_t offset, const
 
 void cc_page_scan_begin_file(struct cc_page_scan *scan, const char *name, const struct cc_file_layout *layout) {
     scan->file = name;
+    scan->fd = -1;
     scan->layout = *layout;
     scan->segment = 0;
     scan->done = 0;
@@ -138,6 +200,24 @@ int cc_page_scan_write(struct cc_page_scan *scan, const void *bytes, size_t coun
         if (scan->done == segment->length) {
             scan->segment++;
             scan->done = 0;
+        }
+    }
+    return rc;
+}
+
+/* Whole pages are read: a hole within one reads as zeros. Two segments may share a page. */
+int cc_page_scan_read(struct cc_page_scan *scan, int fd, struct cc_pull_counts *progress, struct cc_err *err) {
+    const int64_t page_bytes = CC_PAGE_BYTES;
+    int64_t number = 0;
+    int rc = 0;
+    scan->fd = fd;
+    for (size_t i = 0; rc == 0 && i < scan->layout.count; i++) {
+        const struct cc_segment *segment = &scan->layout.segments[i];
+        number = MAX(number, segment->offset / page_bytes);
+        for (; rc == 0 && number * page_bytes < segment->offset + segment->length; number++) {
+            rc = keep_page(scan, number, err);
+            if (progress && progress->on_fetch)
+                progress->on_fetch(progress, CC_PAGE_BYTES);
         }
     }
     return rc;

@@ -1,6 +1,7 @@
 #include "oci/pack_cache.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,6 +19,9 @@
 
 #define ORIGIN_DIGITS 16
 #define NAME_BYTES (ORIGIN_DIGITS + 1 + CC_SHA256_HEX_BYTES) /* <hash of the origin>-<digest> */
+/* In place of the dash. With a name of the same length, releases without page tags also expire and remove them. */
+#define TAGS_MARK '.'
+#define TAGS_SHARE 4
 #define READ_BYTES ((size_t)256 * 1024)
 /* A file counts as at least so large, which bounds the number of files. */
 #define CHARGED_BYTES_MIN INT64_C(65536)
@@ -29,12 +33,14 @@ struct job {
     const char *origin, *digest;
     int64_t bytes;
     int fd;
+    bool is_tags;
 };
 
 struct cached {
     char name[NAME_BYTES];
     int64_t bytes;
     struct timespec used;
+    bool is_tags;
 };
 
 static CC_YIELDS void run(cc_work_fn fn, struct job *job) {
@@ -50,7 +56,8 @@ static void prefix_of(const char *origin, char ret[CC_SHA256_HEX_BYTES]) {
 static char *path_of(const struct job *job) {
     char prefix[CC_SHA256_HEX_BYTES];
     prefix_of(job->origin, prefix);
-    return cc_xasprintf("%s/%s-%s", job->cache->directory, prefix, job->digest + strlen("sha256:"));
+    return cc_xasprintf("%s/%s%c%s", job->cache->directory, prefix, job->is_tags ? TAGS_MARK : '-',
+                        job->digest + strlen("sha256:"));
 }
 
 /* --- removing ----------------------------------------------------------------------------------------------------- */
@@ -70,6 +77,7 @@ static size_t list(DIR *directory, struct cached **ret) {
         memcpy(file->name, entry->d_name, NAME_BYTES);
         file->bytes = status.st_size > CHARGED_BYTES_MIN ? status.st_size : CHARGED_BYTES_MIN;
         file->used = status.st_mtim;
+        file->is_tags = file->name[ORIGIN_DIGITS] == TAGS_MARK;
     }
     return count;
 }
@@ -101,9 +109,11 @@ static int trim(void *arg, struct cc_err *err CC_UNUSED) {
     if (!directory)
         return 0;
     size_t count = list(directory, &files);
-    int64_t cached_bytes = 0;
-    for (size_t i = 0; i < count; i++)
+    int64_t cached_bytes = 0, tag_bytes = 0;
+    for (size_t i = 0; i < count; i++) {
         cached_bytes += files[i].bytes;
+        tag_bytes += files[i].is_tags ? files[i].bytes : 0;
+    }
     job->bytes = capacity_of(job->cache, directory, cached_bytes);
     int64_t excess = cached_bytes - job->bytes;
     if (count > 0)
@@ -111,6 +121,9 @@ static int trim(void *arg, struct cc_err *err CC_UNUSED) {
     /* The clock that stamps the files, not the loop's. */
     int64_t expired = (int64_t)time(NULL) - CC_PACK_CACHE_UNUSED_S_MAX;
     for (size_t i = 0; i < count && (excess > 0 || files[i].used.tv_sec < expired); i++) {
+        if (files[i].is_tags && files[i].used.tv_sec >= expired && tag_bytes <= job->bytes / TAGS_SHARE)
+            continue;
+        tag_bytes -= files[i].is_tags ? files[i].bytes : 0;
         unlinkat(dirfd(directory), files[i].name, 0);
         excess -= files[i].bytes;
     }
@@ -157,6 +170,16 @@ void cc_pack_cache_forget(const struct cc_pack_cache *cache, const char *origin)
     run(forget, &(struct job){.cache = cache, .origin = origin});
 }
 
+static int remove_blob(void *job, struct cc_err *err CC_UNUSED) {
+    char *path cc_cleanup(cc_free_p) = path_of(job);
+    unlink(path);
+    return 0;
+}
+
+void cc_pack_cache_remove(const struct cc_pack_cache *cache, const char *origin, const char *digest) {
+    run(remove_blob, &(struct job){.cache = cache, .origin = origin, .digest = digest});
+}
+
 /* --- reading and adding ------------------------------------------------------------------------------------------- */
 
 static bool is_intact(int fd, const char *digest, int64_t bytes) {
@@ -175,26 +198,50 @@ static bool is_intact(int fd, const char *digest, int64_t bytes) {
     return strcmp(found, digest) == 0;
 }
 
-static int open_checked(void *arg, struct cc_err *err CC_UNUSED) {
+static int open_blob(void *arg, struct cc_err *err CC_UNUSED) {
     struct job *job = arg;
     char *path cc_cleanup(cc_free_p) = path_of(job);
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0)
-        return 0;
-    if (!is_intact(fd, job->digest, job->bytes)) {
-        unlink(path);
-        cc_fd_close(fd);
-        return 0;
-    }
-    futimens(fd, NULL);
-    job->fd = fd;
+    job->fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (job->fd >= 0)
+        futimens(job->fd, NULL);
     return 0;
 }
 
+static int open_checked(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    open_blob(job, err);
+    if (job->fd < 0 || is_intact(job->fd, job->digest, job->bytes))
+        return 0;
+    cc_fd_close_p(&job->fd);
+    return remove_blob(job, err);
+}
+
 int cc_pack_cache_open(const struct cc_pack_cache *cache, const char *origin, const char *digest, int64_t bytes) {
-    struct job job = {cache, origin, digest, bytes, -1};
+    struct job job = {.cache = cache, .origin = origin, .digest = digest, .bytes = bytes, .fd = -1};
     run(open_checked, &job);
     return job.fd;
+}
+
+int cc_pack_cache_open_unchecked(const struct cc_pack_cache *cache, const char *origin, const char *digest) {
+    struct job job = {.cache = cache, .origin = origin, .digest = digest, .fd = -1};
+    run(open_blob, &job);
+    return job.fd;
+}
+
+int cc_pack_cache_open_tags(const struct cc_pack_cache *cache, const char *origin, const char *index_digest) {
+    const struct job job = {.cache = cache, .origin = origin, .digest = index_digest, .is_tags = true};
+    const int flags = O_RDWR | O_NOFOLLOW | O_CLOEXEC;
+    if (!cc_pack_cache_is_on(cache))
+        return -1;
+    char *path cc_cleanup(cc_free_p) = path_of(&job);
+    int fd = open(path, flags);
+    if (fd >= 0) {
+        futimens(fd, NULL);
+    } else if (errno == ENOENT) {
+        mkdir(cache->directory, 0700);
+        fd = open(path, flags | O_CREAT, 0600);
+    }
+    return fd;
 }
 
 static int put(void *arg, struct cc_err *err) {
@@ -213,4 +260,8 @@ static int put(void *arg, struct cc_err *err) {
 
 void cc_pack_cache_put(const struct cc_pack_cache *cache, const char *origin, const char *digest, int fd) {
     run(put, &(struct job){.cache = cache, .origin = origin, .digest = digest, .fd = fd});
+}
+
+void cc_pack_cache_put_tags(const struct cc_pack_cache *cache, const char *origin, const char *index_digest, int fd) {
+    run(put, &(struct job){.cache = cache, .origin = origin, .digest = index_digest, .fd = fd, .is_tags = true});
 }

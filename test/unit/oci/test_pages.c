@@ -163,7 +163,7 @@ static size_t visit_cache(const struct scene *scene, time_t age_s, bool damages)
     for (const struct dirent *entry; (entry = readdir(directory));) {
         int fd cc_cleanup(cc_fd_close_p) = openat(dirfd(directory), entry->d_name, O_RDWR | O_CLOEXEC);
         count += fd >= 0;
-        ck_assert(fd < 0 || !damages || pwrite(fd, "damage", 6, 10) == 6);
+        ck_assert(fd < 0 || !damages || pwrite(fd, "damage", 6, CC_PAGE_HEADER_BYTES) == 6);
         ck_assert(fd < 0 || age_s == 0 || futimens(fd, times) == 0);
     }
     closedir(directory);

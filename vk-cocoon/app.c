@@ -337,6 +337,7 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .pulls_at_once = (size_t)app->options.pulls_at_once,
         .peer_restores_at_once = (size_t)app->options.peer_restores_at_once,
         .staging_directory = app->options.staging_directory,
+        .store_directory = app->options.snapshot_directory,
         .peers = vk_peers_port(app->peers),
         .keys = {app->options.encryption, &app->kube, app->options.key_namespace},
         .writes_v3 = app->options.writes_v3,

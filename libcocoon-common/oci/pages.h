@@ -65,6 +65,10 @@ struct cc_pages_push_options {
     int64_t pack_bytes; /* of a new pack, roughly; 0 = 16 MiB, and more for large guests */
     /* Encrypts all that is uploaded; plain packs of the base stay plain. NULL: plain, without an encrypted base. */
     const struct cc_snapshot_key *key;
+    /* The runtime's store of snapshots; NULL = none. If it has the archive's files (oci/stored_files.h), only the
+     * envelope is read from the archive, which is later closed with CANCELED. */
+    const char *store_directory;
+    struct cc_pull_counts *store_progress; /* its on_fetch hears of the bytes read there; NULL = none */
 };
 /* Uploads what take_base (NULL = none) lacks, writes the manifest, then checks that the registry has every blob of it.
  * The archive is read a second time when too much of the base turns out to be outdated. Does not read the tag back.

@@ -110,13 +110,16 @@ struct push {
 static int push_once(struct vk_snapshots *snapshots, const struct cc_snapshot_push_options *snapshot, void *ctx,
                      struct cc_snapshot_push_result *ret, struct cc_err *err) {
     struct push *push = ctx;
-    const struct cc_pages_push_options options = {.snapshot = *snapshot,
-                                                  .cache = snapshots->cache,
-                                                  .as_base = push->as_base,
-                                                  .key = *push->key.name ? &push->key : NULL};
     const char *activity = push->as_base ? "uploading a shared base" : "comparing and uploading";
     struct vk_export export = {.snapshot = push->content.snapshot,
                                .meter = vk_meter_begin(snapshots, push->content.vm_name, activity, true)};
+    const struct cc_pages_push_options options = {.snapshot = *snapshot,
+                                                  .cache = snapshots->cache,
+                                                  .as_base = push->as_base,
+                                                  .key = *push->key.name ? &push->key : NULL,
+                                                  .store_directory =
+                                                      export.snapshot ? snapshots->store_directory : NULL,
+                                                  .store_progress = &export.meter.counts};
     const struct cc_archive_source archive = {vk_export_open, vk_export_close, &export};
     const struct cc_snapshot_pull_options source = {.repository = snapshot->repository,
                                                     .tag = push->content.digest,

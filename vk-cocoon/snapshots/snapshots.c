@@ -42,6 +42,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->node_name = cc_xstrdup(cc_text_or(options->node_name, ""));
     snapshots->spool_directory = cc_xstrdup(options->spool_directory);
     snapshots->staging_directory = cc_xstrdup(cc_text_or(options->staging_directory, ""));
+    snapshots->store_directory = options->store_directory ? cc_xstrdup(options->store_directory) : NULL;
     snapshots->knobs = options->knobs;
     snapshots->pull_budget_mib = options->pull_budget_mib > 0 ? options->pull_budget_mib : PULL_BUDGET_MIB;
     snapshots->peers = options->peers;
@@ -74,6 +75,7 @@ void vk_snapshots_free(struct vk_snapshots *snapshots) {
     cc_arena_done(&snapshots->boot_arena);
     free(snapshots->node_name);
     free(snapshots->spool_directory);
+    free(snapshots->store_directory);
     free(snapshots->staging_directory);
     free(snapshots->cache_directory);
     free(snapshots);

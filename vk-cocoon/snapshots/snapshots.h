@@ -25,6 +25,7 @@ struct vk_snapshots_options {
     struct cc_transfer_knobs knobs; /* how snapshots are written; zeroed: v1 */
     int64_t pull_budget_mib;        /* <= 0 = 2048 */
     const char *staging_directory;  /* of peer restores, which are swept here; "" or NULL = none */
+    const char *store_directory;    /* the runtime's snapshots, for pushes of v3; NULL = they read the export */
     struct vk_peer_port peers;      /* zeroed = none */
     bool writes_v3;                 /* for hibernates (snapshots/incremental.h) */
     enum cc_base_check base_check;

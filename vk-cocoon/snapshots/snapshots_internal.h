@@ -22,6 +22,7 @@ struct vk_snapshots {
     struct vk_keys keys;
     struct cc_key_source key_source;
     char *node_name, *spool_directory, *staging_directory;
+    char *store_directory; /* NULL = none */
     struct cc_transfer_knobs knobs;
     int64_t pull_budget_mib;
     struct vk_peer_port peers;

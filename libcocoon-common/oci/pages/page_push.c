@@ -15,6 +15,7 @@
 #include "oci/scratch.h"
 #include "oci/snapshot_draft.h"
 #include "oci/snapshot_internal.h"
+#include "oci/stored_files.h"
 #include "oci/zstd_stream.h"
 
 #define READ_BYTES ((size_t)256 * 1024) /* stays in the CPU's cache while it is searched for zero pages */
@@ -45,6 +46,7 @@ struct pass {
     struct cc_pack_writer *packs;
     struct cc_arena layout; /* of the present file */
     bool in_file;
+    struct cc_stored_files stored; /* empty while the files come from the archive */
     const struct cc_page_batch *batch;
     bool is_new[CC_FRAME_PAGES];
 };
@@ -59,6 +61,7 @@ static CC_YIELDS void push_done(struct push *push) {
 static CC_YIELDS void pass_done(struct pass *pass) {
     cc_page_scan_free(pass->scan);
     free(pass->hasher);
+    cc_stored_files_done(&pass->stored);
     cc_pack_writer_free(pass->packs);
     cc_page_diff_free(pass->diff);
     cc_tar_reader_free(pass->tar);
@@ -89,8 +92,7 @@ static CC_YIELDS int take_batch(void *ctx, const struct cc_page_batch *batch, st
     return rc;
 }
 
-static int begin_entry(struct pass *pass, struct cc_err *err) {
-    const struct cc_tar_entry *entry = cc_tar_reader_entry(pass->tar);
+static int begin_entry(struct pass *pass, const struct cc_tar_entry *entry, struct cc_err *err) {
     struct cc_snapshot_file *file = NULL;
     struct cc_file_layout layout;
     int rc = cc_draft_begin_entry(&pass->push->draft, entry, &file, err);
@@ -109,6 +111,34 @@ static int begin_entry(struct pass *pass, struct cc_err *err) {
     return 0;
 }
 
+/* At the end of an entry that is no file. */
+static CC_YIELDS bool open_stored(struct pass *pass) {
+    const struct cc_snapshot_draft *draft = &pass->push->draft;
+    const char *store = pass->push->options->store_directory;
+    struct cc_err why = {0};
+    if (!store || !draft->in_envelope || draft->config.file_count > 0)
+        return false;
+    if (cc_stored_files_open(&pass->stored, store, &draft->envelope, &why) != 0) {
+        cc_log_debug("reading the snapshot's files from its export", CC_KV("reason", why.msg));
+        cc_stored_files_done(&pass->stored);
+    }
+    return pass->stored.count > 0;
+}
+
+static CC_YIELDS int take_stored(struct pass *pass, struct cc_err *err) {
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < pass->stored.count; i++) {
+        rc = begin_entry(pass, &pass->stored.items[i].entry, err);
+        if (rc == 0)
+            rc = cc_page_scan_read(pass->scan, pass->stored.items[i].fd, pass->push->options->store_progress, err);
+        if (rc == 0)
+            rc = cc_page_scan_end_file(pass->scan, err);
+    }
+    if (rc == 0)
+        rc = cc_page_scan_finish(pass->scan, err);
+    return rc ? rc : cc_stored_files_check(&pass->stored, err);
+}
+
 static CC_YIELDS int take_events(struct pass *pass, struct cc_err *err) {
     for (;;) {
         enum cc_tar_event event;
@@ -118,13 +148,15 @@ static CC_YIELDS int take_events(struct pass *pass, struct cc_err *err) {
         if (rc || event == CC_TAR_NEED_INPUT || event == CC_TAR_END)
             return rc;
         if (event == CC_TAR_ENTRY) {
-            rc = begin_entry(pass, err);
+            rc = begin_entry(pass, cc_tar_reader_entry(pass->tar), err);
         } else if (event == CC_TAR_DATA) {
             rc = pass->in_file ? cc_page_scan_write(pass->scan, data, count, err)
                                : cc_draft_take_data(&pass->push->draft, data, count, err);
         } else if (pass->in_file) {
             pass->in_file = false;
             rc = cc_page_scan_end_file(pass->scan, err);
+        } else if (open_stored(pass)) {
+            return 0;
         }
         if (rc)
             return rc;
@@ -136,15 +168,23 @@ static CC_YIELDS int take_archive(struct pass *pass, const struct cc_archive_sou
     int rc = source->open(source->ctx, &archive, err);
     if (rc)
         return rc;
-    for (size_t count = 1; rc == 0 && count > 0;) {
+    for (size_t count = 1; rc == 0 && count > 0 && pass->stored.count == 0;) {
         rc = archive.read(archive.ctx, pass->push->buffer, READ_BYTES, &count, err);
         if (rc == 0 && count > 0) {
             cc_tar_reader_feed(pass->tar, pass->push->buffer, count);
             rc = take_events(pass, err);
         }
     }
+    if (pass->stored.count > 0) {
+        /* The exporter waits on its pipe meanwhile, so the runtime still regards the snapshot as in use. */
+        rc = take_stored(pass, err);
+        cc_ignore(source->close(source->ctx, CC_CANCELED, &(struct cc_err){0}), "the rest of the export is not needed");
+        return rc;
+    }
     rc = source->close(source->ctx, rc, err);
-    return rc ? rc : cc_tar_reader_finish(pass->tar, err);
+    if (rc == 0)
+        rc = cc_tar_reader_finish(pass->tar, err);
+    return rc ? rc : cc_page_scan_finish(pass->scan, err);
 }
 
 static int commit_map(void *diff, struct cc_err *err) {
@@ -172,8 +212,6 @@ static CC_YIELDS int run_pass(struct push *push, const struct cc_archive_source 
     int rc = cc_page_diff_new(push->table, target.spool_directory, &pass.diff, err);
     if (rc == 0)
         rc = take_archive(&pass, source, err);
-    if (rc == 0)
-        rc = cc_page_scan_finish(pass.scan, err);
     if (rc == 0)
         rc = cc_pack_writer_finish(pass.packs, err);
     return rc ? rc : cc_work(commit_map, pass.diff, err);

@@ -43,16 +43,25 @@ def fork_bomb():
         return pathlib.Path(folder, "bomb").read_bytes()
 
 
+INIT = b"""#!/bin/sh
+[ $$ = 1 ] || exit 100
+[ "$1" = deaf ] || trap 'echo clean >/tmp/stopped; exit 0' USR1
+echo "$# $1 $X $PWD $(id -u) $(id -G) $(umask) $(ulimit -n) $container" >&5
+sleep 9999 & wait
+"""
+
+
 def image():
     """Its USER may edit /etc/passwd, and so become root for the later checks."""
     records = ["env=A=image", "env=B=image", "env=C=image", "user=app", "workdir=/srv/new", "entrypoint=sh", "entrypoint=-c",
-               "cmd=echo own program"]
+               "cmd=echo own program", "stopsignal=SIGUSR1"]
     with tarfile.open(BUILD / "boot-layer.tar") as tar:
         boot = [(header, tar.extractfile(header).read() if header.isfile() else b"") for header in tar]
     return tar_of([entry("./"), *busybox_entries(), *boot, entry(".cocoon/image", "\0".join([*records, ""]).encode()),
                    entry("etc/"), entry("etc/passwd", b"root:x:0:0::/root:\napp:x:7:8::/home/app:\n", uid=7),
                    entry("etc/group", b"staff:x:50:app\n"), entry("etc/shadow", b"root:$1$a$b:1::::::\n", mode=0o640, gid=42),
                    symlink("etc/resolv.conf", "../run/absent/resolv.conf"), entry("run/"), entry("run/app/", uid=7),
+                   entry("init", INIT, mode=0o755), entry("sbin/"), symlink("sbin/init", "/bin/busybox"),
                    entry("bin/bomb", fork_bomb(), mode=0o755),
                    entry("data/"), entry("data/one", b"1\n"), hard_link("data/two", "data/one")])
 
@@ -225,6 +234,45 @@ def supervises_the_command(guest):
 
 
 @check
+def logs_what_is_written_to_process_1(guest):
+    guest.ensure("log", "image", "echo one >/proc/1/fd/1; exec sleep 9999")
+    guest.await_log(b"one\n")
+    guest.sh("echo two >>/proc/1/fd/2; unshare -Urmpf mount -t proc proc /proc")
+    guest.await_log(b"one\ntwo\n")
+
+
+@check
+def stops_the_command_with_the_images_signal(guest):
+    guest.ensure("signal", "image", "trap 'echo USR1 >/tmp/signal; exit' USR1; echo $$ >/tmp/pid; echo up;"
+                                    "while :; do sleep 1; done")
+    guest.await_log(b"up\n")
+    guest.sh("kill -STOP $(cat /tmp/pid)")
+    guest.until("grep -i 'State:.T' /proc/$(cat /tmp/pid)/status")
+    guest.sh("kill -CONT $(cat /tmp/pid)")
+    guest.ensure("ordinary", "image", "echo $$ >/tmp/pid; echo next; exec sleep 9999")
+    guest.await_log(b"next\n")
+    expect("the signal", guest.sh("cat /tmp/signal"), "USR1")
+    guest.until("grep 'TracerPid:.0' /proc/$(cat /tmp/pid)/status; ! grep -x cocoon-watch /proc/*/comm")
+
+
+@check
+def makes_an_init_process_1(guest):
+    earlier = guest.sh("sleep 9999 >/dev/null 2>&1 & echo $!")
+    guest.ensure("init", "image", "echo once; cd /data; umask 27; ulimit -n 999; exec env X=x /init 'a b' '' 5>&1")
+    run = b"once\n2 a b x /data 7 8 50 0027 999 cocoon\n"
+    guest.await_log(run)
+    expect("the log", guest.log()[1], run)
+    guest.call("probe", "200", "grep", "-q", "a b", "/proc/1/cmdline")
+    guest.sh("echo hello >/proc/1/fd/1; kill -USR1 1", code=None)
+    guest.await_log(run + b"hello\n" + run)
+    guest.sh("rm /tmp/stopped")
+    guest.ensure("deaf", "image", "exec /init deaf 5>&1")
+    guest.await_log(b"cocoon\n")
+    guest.ensure("no init", "none")
+    expect("afterwards", guest.sh(f"kill {earlier}; cat /tmp/stopped /proc/1/comm"), "clean\ncocoon-guest")
+
+
+@check
 def bounds_the_log(guest):
     output = b"".join(b"%99d\n" % n for n in range(1, 20001))
     guest.ensure("g", "image", """awk 'BEGIN { while (n++ < 20000) printf "%99d\\n", n }'; exec sleep 9999""")
@@ -239,6 +287,17 @@ def changes_the_images_files_as_root(guest):
     guest.sh("printf 'root:x:0:0::/root:\\napp:x:0:0::/root:\\n' >/etc/passwd")
     inode = guest.sh("stat -c %i /data")
     expect("a renamed directory and a hard link", guest.sh("mv /data /moved; echo 2 >/moved/one; stat -c %i /moved; cat /moved/two"), f"{inode}\n2")
+
+
+@check
+def runs_the_init_of_busybox(guest):
+    guest.sh("printf '::sysinit:/bin/echo booted\\n::shutdown:/bin/touch /tmp/halted\\n' >/etc/inittab")
+    guest.ensure("busybox", "own", "/sbin/init")
+    guest.await_log(b"booted\n")
+    orphan = guest.sh("grep -x init /proc/1/comm >&2; sleep 1 >/dev/null 2>&1 & echo $!")
+    guest.until(f"[ ! -e /proc/{orphan} ]")
+    guest.ensure("after busybox", "own", "sleep", "9999")
+    guest.sh("[ -e /tmp/halted ]")
 
 
 @check
@@ -334,8 +393,14 @@ def forks_with_open_sessions(guest):
     for pid in pids:
         fork.until(f"[ ! -e /proc/{pid} ]")
     expect("the source", guest.sh("cat /etc/machine-id"), source)
+    fork.ensure("init", "image", "rm /tmp/stopped; exec /init 5>&1")
+    fork.await_log(b"cocoon\n")
     fork.monitor("system_powerdown")
     fork.await_stop()
+    cli("vm", "start", fork.name)
+    fork.await_agent()
+    expect("the end of its init", fork.sh("cat /tmp/stopped"), "clean")
+    cli("vm", "rm", "--force", fork.name)
 
 
 @contextlib.contextmanager

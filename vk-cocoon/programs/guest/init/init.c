@@ -9,6 +9,7 @@
 #include <sys/vfs.h>
 
 #include "init/container.h"
+#include "init/output.h"
 #include "init/power.h"
 #include "init/root.h"
 #include "init/services.h"
@@ -87,7 +88,8 @@ void cg_init(cg_verb *built_in) {
         return;
     prctl(PR_SET_NAME, "cocoon-guest");
     umask(022);
-    if (!mount_devices() || (guest.disk = cg_root_enter(&line)) < 0 || !cg_container_prepare(&guest))
+    if (!mount_devices() || (guest.disk = cg_root_enter(&line)) < 0 || !cg_container_prepare(&guest) ||
+        !cg_output_open(&guest))
         cg_shut_down(RB_POWER_OFF);
     set_up_machine(&guest, &line);
     draw_boot_id();

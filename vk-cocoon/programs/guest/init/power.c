@@ -6,6 +6,7 @@
 #include <sys/reboot.h>
 #include <sys/wait.h>
 
+#include "process/leader.h"
 #include "system/io.h"
 #include "system/text.h"
 
@@ -25,6 +26,21 @@ bool cg_button_is_pressed(int *fd) {
     if (read(*fd, &event, sizeof event) < 0 && errno != EAGAIN)
         cg_close(fd);
     return event.type == EV_KEY && event.code == KEY_POWER && event.value == 1;
+}
+
+void cg_stop_command(const struct cg_guest *guest) {
+    struct cg_leader leader = cg_leader_load(guest);
+    int number = leader.pid > 0 ? cg_leader_stop_signal(guest, leader) : SIGTERM;
+    int64_t deadline_ms = cg_now_ms() + CG_STOP_MS;
+    char discarded[4096];
+
+    if (number == SIGTERM && !leader.is_init)
+        return;
+    cg_leader_signal(leader, number);
+    while (kill(leader.pid, 0) == 0 && cg_now_ms() < deadline_ms) {
+        if (waitpid(-1, NULL, WNOHANG) <= 0 && read(guest->output[0], discarded, sizeof discarded) <= 0)
+            cg_pause_ms(POLL_MS);
+    }
 }
 
 static void end_processes(int signal_number, int limit_ms) {

@@ -2,7 +2,7 @@
 #ifndef CG_INIT_POWER_H
 #define CG_INIT_POWER_H
 
-#include <stdbool.h>
+#include "system/guest.h"
 
 #define CG_BUTTONS_MAX 4
 
@@ -10,6 +10,9 @@
 int cg_button_open(int number);
 /* Reads one event. Closes *fd if the device has gone. */
 bool cg_button_is_pressed(int *fd);
+/* Gives the pod's command 10 s to stop before the other processes, if it is an init system or has a stop signal of its
+ * own. The supervisor must have been ended. */
+void cg_stop_command(const struct cg_guest *guest);
 /* Ends all processes, with SIGKILL after 10 s, and flushes the disks. `how` is RB_AUTOBOOT or RB_POWER_OFF. */
 _Noreturn void cg_shut_down(int how);
 

@@ -10,6 +10,7 @@
 
 #include "agent/listener.h"
 #include "agent/session.h"
+#include "init/output.h"
 #include "init/power.h"
 #include "serial/serial.h"
 #include "setup/leases.h"
@@ -50,6 +51,7 @@ static pid_t fork_as(const char *name) {
 
     if (pid == 0) {
         prctl(PR_SET_NAME, name);
+        cg_output_use_console();
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);
     }
@@ -106,14 +108,23 @@ static int open_signals(void) {
     return signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
+_Noreturn static void shut_down(const struct cg_guest *guest, int how) {
+    for (struct service *service = services; service < services + CG_LENGTH(services); service++) {
+        if (service->serve == cg_supervisor_serve && service->pid > 0)
+            kill(service->pid, SIGKILL);
+    }
+    cg_stop_command(guest);
+    cg_shut_down(how);
+}
+
 /* The signals are those of busybox's reboot, halt and poweroff. */
-static void handle_signal(int fd) {
+static void handle_signal(const struct cg_guest *guest, int fd) {
     struct signalfd_siginfo info;
 
     if (read(fd, &info, sizeof info) != sizeof info)
         return;
     if (info.ssi_signo != SIGCHLD)
-        cg_shut_down(info.ssi_signo == SIGINT || info.ssi_signo == SIGTERM ? RB_AUTOBOOT : RB_POWER_OFF);
+        shut_down(guest, info.ssi_signo == SIGINT || info.ssi_signo == SIGTERM ? RB_AUTOBOOT : RB_POWER_OFF);
     reap();
 }
 
@@ -140,18 +151,19 @@ void cg_services_run(const struct cg_guest *guest, cg_verb *built_in) {
         cg_fail("listen on vsock");
     for (int i = 0; i < CG_BUTTONS_MAX; i++)
         fds[BUTTONS + i] = (struct pollfd){cg_button_open(i), POLLIN, 0};
+    cg_output_publish(guest);
     for (;;) {
         if (poll(fds, CG_LENGTH(fds), cg_ms_until(start_services(guest))) <= 0)
             continue;
         if (fds[SIGNALS].revents)
-            handle_signal(fds[SIGNALS].fd);
+            handle_signal(guest, fds[SIGNALS].fd);
         if (fds[VSOCK].revents)
             start_session(guest, cg_vsock_accept(fds[VSOCK].fd), built_in);
         if (fds[SERIAL].revents)
             start_session(guest, cg_pair_accept(fds[SERIAL].fd), built_in);
         for (size_t i = BUTTONS; i < CG_LENGTH(fds); i++) {
             if (fds[i].revents && cg_button_is_pressed(&fds[i].fd))
-                cg_shut_down(RB_POWER_OFF);
+                shut_down(guest, RB_POWER_OFF);
         }
     }
 }

@@ -1,5 +1,6 @@
 #include "process/cgroup.h"
 
+#include <ftw.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/file.h>
@@ -7,9 +8,13 @@
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
 
+#include "process/proc.h"
 #include "system/io.h"
 
 #define CONTROLLERS "+cpu +memory +pids"
+/* Container engines and init systems use these, and we do not. */
+#define OPTIONAL_CONTROLLERS "+cpuset +io"
+#define OPEN_DIRECTORIES_MAX 16
 /* A quarter of the kernel's own limit on threads. */
 #define MEMORY_BYTES_PER_TASK ((uint64_t)512 << 10)
 /* For the kernel and for other commands, in addition to a 64th of the memory. */
@@ -27,6 +32,8 @@ int cg_cgroups_create(const char *hierarchy) {
 
     if (parent >= 0 && !cg_write_text(parent, "cgroup.subtree_control", CONTROLLERS))
         cg_close(&parent);
+    if (parent >= 0 && cg_write_text(top, "cgroup.subtree_control", OPTIONAL_CONTROLLERS))
+        cg_write_text(parent, "cgroup.subtree_control", OPTIONAL_CONTROLLERS);
     return parent;
 }
 
@@ -54,17 +61,40 @@ static void set(int cgroup, const char *file, uint64_t value) {
     cg_write_text(cgroup, file, text);
 }
 
-void cg_cgroup_enter(const struct cg_guest *guest, const char *name) {
-    int cgroup CG_AUTO_CLOSE = name ? open_cgroup(guest->cgroups, name) : lock_unused(guest->cgroups);
+int cg_cgroup_open(const struct cg_guest *guest, const char *name) {
+    return name ? open_cgroup(guest->cgroups, name) : lock_unused(guest->cgroups);
+}
+
+bool cg_cgroup_enter(int cgroup) {
     struct sysinfo machine;
 
     if (cgroup < 0 || sysinfo(&machine) < 0)
-        return;
+        return false;
     uint64_t memory = (uint64_t)machine.totalram * machine.mem_unit;
 
     set(cgroup, "pids.max", memory / MEMORY_BYTES_PER_TASK);
     set(cgroup, "memory.max", memory - MIN(memory / 4, RESERVED_BYTES + memory / 64));
-    set(cgroup, "cgroup.procs", 0);
+    return cg_write_text(cgroup, "cgroup.procs", "0");
+}
+
+uint64_t cg_cgroup_oom_kills(int cgroup) {
+    char *counters CG_AUTO_FREE =
+        cg_read_file(cgroup, cgroup < 0 ? "/proc/vmstat" : "memory.events", CG_PROC_BYTES_MAX, NULL);
+
+    return cg_proc_number(counters, "\noom_kill ", 10);
+}
+
+static int remove_directory(const char *path, const struct stat *status, int type, struct FTW *position) {
+    (void)status, (void)position;
+    if (type == FTW_DP)
+        rmdir(path);
+    return 0;
+}
+
+void cg_cgroup_remove(const struct cg_guest *guest, const char *name) {
+    char *path CG_AUTO_FREE = cg_format("/proc/self/fd/%d/%s", guest->cgroups, name);
+
+    nftw(path, remove_directory, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }
 
 void cg_cgroup_kill(const struct cg_guest *guest, const char *name) {

@@ -6,26 +6,20 @@
 #include <string.h>
 
 #include "process/cgroup.h"
+#include "process/proc.h"
 #include "system/io.h"
 
 #define KILL_MS 1000
-#define PROC_FILE_BYTES_MAX ((size_t)8 << 20)
-
-static char *read_proc(pid_t pid, const char *name, size_t *ret_bytes) {
-    char *path CG_AUTO_FREE = cg_format("/proc/%d/%s", pid, name);
-
-    return cg_read_file(AT_FDCWD, path, PROC_FILE_BYTES_MAX, ret_bytes);
-}
 
 static bool is_alive(pid_t pid) {
-    char *status CG_AUTO_FREE = read_proc(pid, "status", NULL);
+    char *status CG_AUTO_FREE = cg_proc_read(pid, "status", NULL);
 
     return status && !strstr(status, "\nState:\tZ");
 }
 
 static bool has_variable(pid_t pid, const char *variable) {
     size_t bytes = 0;
-    char *variables CG_AUTO_FREE = read_proc(pid, "environ", &bytes);
+    char *variables CG_AUTO_FREE = cg_proc_read(pid, "environ", &bytes);
 
     return variables && memmem(variables, bytes, variable, strlen(variable) + 1);
 }
@@ -54,7 +48,7 @@ static bool kill_members(pid_t session, const char *variable) {
 
 /* Once its leader has exited, a command's cgroup may be empty and so belong to another command. */
 static void kill_cgroup(const struct cg_guest *guest, pid_t leader) {
-    char *line CG_AUTO_FREE = is_alive(leader) ? read_proc(leader, "cgroup", NULL) : NULL;
+    char *line CG_AUTO_FREE = is_alive(leader) ? cg_proc_read(leader, "cgroup", NULL) : NULL;
     char *name = line ? cg_after(line, "0::/" CG_CGROUPS_NAME "/") : NULL;
 
     if (name)

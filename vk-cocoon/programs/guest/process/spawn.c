@@ -2,15 +2,19 @@
 
 #include <errno.h>
 #include <grp.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include "process/cgroup.h"
+#include "process/leader.h"
+#include "process/proc.h"
 #include "process/streams.h"
 #include "process/user.h"
 #include "process/variables.h"
@@ -18,8 +22,12 @@
 
 #define DEFAULT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
+static int open_process(pid_t pid) {
+    return (int)syscall(SYS_pidfd_open, pid, 0);
+}
+
 bool cg_child_fork(const int streams[3], struct cg_child *ret) {
-    *ret = (struct cg_child){.pid = fork(), .fd = -1};
+    *ret = (struct cg_child){.pid = fork(), .fd = -1, .cgroup = -1};
     if (ret->pid < 0)
         return false;
     if (ret->pid == 0) {
@@ -28,7 +36,11 @@ bool cg_child_fork(const int streams[3], struct cg_child *ret) {
             dup2(streams[i], i);
         return true;
     }
-    ret->fd = (int)syscall(SYS_pidfd_open, ret->pid, 0);
+    return cg_child_adopt(ret->pid, ret);
+}
+
+bool cg_child_adopt(pid_t pid, struct cg_child *ret) {
+    *ret = (struct cg_child){.pid = pid, .fd = open_process(pid), .own_pid = pid, .cgroup = -1};
     if (ret->fd < 0) {
         kill(ret->pid, SIGKILL);
         cg_child_wait(ret);
@@ -41,7 +53,13 @@ int cg_child_wait(struct cg_child *child) {
 
     waitpid(child->pid, &status, 0);
     cg_close(&child->fd);
-    return WIFSIGNALED(status) ? CG_EXIT_SIGNAL_BASE + WTERMSIG(status) : WEXITSTATUS(status);
+    int code = WIFSIGNALED(status) ? CG_EXIT_SIGNAL_BASE + WTERMSIG(status) : WEXITSTATUS(status);
+
+    /* Without a cgroup the count is the whole guest's, and only the exit code ties a kill to this command. */
+    if (child->cgroup >= 0 || code == CG_EXIT_SIGNAL_BASE + SIGKILL)
+        child->ran_out_of_memory = cg_cgroup_oom_kills(child->cgroup) > child->earlier_oom_kills;
+    cg_close(&child->cgroup);
+    return code;
 }
 
 static struct cg_spawn_error describe(const char *operation, const char *object, const char *cause) {
@@ -116,7 +134,6 @@ static struct cg_spawn_error execute(const struct cg_guest *guest, const struct 
     struct cg_user user;
 
     cg_write_text(AT_FDCWD, "/proc/self/oom_score_adj", "0");
-    cg_cgroup_enter(guest, spawn->cgroup);
     for (int number = 1; number <= SIGSYS; number++)
         signal(number, SIG_DFL);
     if (spawn->is_terminal)
@@ -149,19 +166,63 @@ static struct cg_spawn_error execute(const struct cg_guest *guest, const struct 
     return error;
 }
 
+/* As cg_child_fork, but in the namespaces of an init system. It fails once that has begun to exit. */
+static bool fork_below(pid_t init_pid, const int streams[3], struct cg_child *ret) {
+    int init CG_AUTO_CLOSE = open_process(init_pid);
+    int self CG_AUTO_CLOSE = open_process(getpid());
+
+    if (init < 0 || self < 0 || setns(init, CLONE_NEWPID) < 0)
+        return false;
+    bool has_forked = cg_child_fork(streams, ret);
+
+    if (ret->pid == 0) {
+        if (setns(init, CLONE_NEWNS) < 0) {
+            cg_fail("join the mounts of the pod's init system");
+            _exit(CG_EXIT_CANNOT_RUN);
+        }
+        return true;
+    }
+    setns(self, CLONE_NEWPID);
+    char *status CG_AUTO_FREE = cg_proc_read(ret->pid, "status", NULL);
+    char *label CG_AUTO_FREE = cg_format("\nNSpid:\t%d\t", ret->pid);
+
+    if (status)
+        ret->own_pid = (pid_t)cg_proc_number(status, label, 10);
+    return has_forked;
+}
+
+static bool fork_command(const struct cg_guest *guest, const int streams[3], struct cg_child *ret) {
+    struct cg_leader leader = cg_leader_load(guest);
+
+    return (leader.is_init && fork_below(leader.pid, streams, ret)) || cg_child_fork(streams, ret);
+}
+
 bool cg_spawn(const struct cg_guest *guest, const struct cg_spawn *spawn, struct cg_child *ret,
               struct cg_spawn_error *ret_error) {
-    int report[2] = {-1, -1};
+    int report[2] = {-1, -1}, cgroup = cg_cgroup_open(guest, spawn->cgroup);
+    uint64_t oom_kills = cg_cgroup_oom_kills(cgroup);
 
-    *ret = (struct cg_child){.pid = -1, .fd = -1};
-    if (pipe2(report, O_CLOEXEC) < 0 || !cg_child_fork(spawn->streams, ret))
+    *ret = (struct cg_child){.pid = -1, .fd = -1, .cgroup = -1};
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, report) < 0 || !fork_command(guest, spawn->streams, ret)) {
         *ret_error = describe("create a process for", spawn->argv[0], strerror(errno));
+        cg_close(&cgroup);
+    }
     if (ret->pid == 0) {
+        cg_close(&report[0]);
+        cg_cgroup_enter(cgroup);
+        if (spawn->on_fork)
+            cg_await_readable(report[1], CG_NEVER);
         *ret_error = execute(guest, spawn);
         cg_write_all(report[1], ret_error, sizeof *ret_error);
         _exit(ret_error->exit_code);
     }
     cg_close(&report[1]);
+    ret->cgroup = cgroup;
+    ret->earlier_oom_kills = oom_kills;
+    if (ret->fd >= 0 && spawn->on_fork) {
+        spawn->on_fork(spawn->context, ret->pid);
+        shutdown(report[0], SHUT_WR);
+    }
     if (ret->fd >= 0 && read(report[0], ret_error, sizeof *ret_error) > 0)
         cg_child_wait(ret);
     cg_close(&report[0]);

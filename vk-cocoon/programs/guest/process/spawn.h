@@ -1,4 +1,5 @@
-/* Starts a command as a container runtime would: with the image's ENV, WORKDIR and USER, and the pod's variables. */
+/* Starts a command as a container runtime would: with the image's ENV, WORKDIR and USER, and the pod's variables.
+ * While the pod's command is an init system, other commands start in its namespaces. */
 #ifndef CG_PROCESS_SPAWN_H
 #define CG_PROCESS_SPAWN_H
 
@@ -23,8 +24,11 @@ struct cg_spawn {
     cg_tool *tool;         /* runs instead of the program; may be NULL */
     cg_tool *substitute;   /* runs if the program is missing; may be NULL */
     bool is_terminal;      /* the streams become its controlling terminal */
-    const char *cgroup;    /* as for cg_cgroup_enter */
+    const char *cgroup;    /* as for cg_cgroup_open */
     int streams[3];        /* borrowed; each is above 2 */
+    /* Runs in the caller, with `context`, before the new process executes anything; may be NULL. */
+    void (*on_fork)(void *context, pid_t pid);
+    void *context;
 };
 struct cg_spawn_error {
     int exit_code;
@@ -35,6 +39,11 @@ struct cg_spawn_error {
 struct cg_child {
     pid_t pid; /* also of its session and process group */
     int fd;    /* readable once it has exited; -1 after cg_child_wait */
+    /* The rest is for a child of cg_spawn. */
+    pid_t own_pid; /* as the child itself sees it */
+    int cgroup;    /* reserved until cg_child_wait, or -1 */
+    uint64_t earlier_oom_kills;
+    bool ran_out_of_memory; /* after cg_child_wait: the kernel has killed it or a descendant for that */
 };
 
 /* Blocks until the program has been executed. After a failure there is no child. */
@@ -42,6 +51,8 @@ bool cg_spawn(const struct cg_guest *guest, const struct cg_spawn *spawn, struct
               struct cg_spawn_error *ret_error);
 /* Forks the leader of a new session with these standard streams. ret->pid is 0 in it. A failure sets errno. */
 bool cg_child_fork(const int streams[3], struct cg_child *ret);
+/* Takes charge of a process that is already the caller's child. After a failure that process has been killed. */
+bool cg_child_adopt(pid_t pid, struct cg_child *ret);
 /* Blocks. Returns the exit code, or 128 + N after signal N. */
 int cg_child_wait(struct cg_child *child);
 

@@ -61,7 +61,7 @@ static void confirm(struct cg_connection *connection, const struct cg_channel *c
         ranges[2 * i + 1] = htobe64(channel->job->streams[i].end);
     }
     cg_packet_put(&connection->unsent,
-                  &(struct cg_packet){CG_PACKET_OPEN, channel->number, (uint64_t)channel->job->child.pid,
+                  &(struct cg_packet){CG_PACKET_OPEN, channel->number, (uint64_t)channel->job->child.own_pid,
                                       (const char *)ranges, sizeof ranges});
 }
 
@@ -191,7 +191,7 @@ static void report_input(struct cg_connection *connection, struct cg_channel *ch
 
 static void report_channel(struct cg_connection *connection, struct cg_channel *channel) {
     const struct cg_job *job = channel->job;
-    const char details[] = {(char)job->start_errno, (char)job->has_timed_out};
+    const char details[] = {(char)job->start_errno, (char)job->has_timed_out, (char)job->child.ran_out_of_memory};
     bool is_complete = job->has_ended;
 
     report_input(connection, channel);

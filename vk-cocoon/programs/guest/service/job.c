@@ -36,7 +36,7 @@ struct cg_job *cg_job_new(const struct cg_request *request) {
 static void fail(struct cg_job *job, const struct cg_spawn_error *error) {
     cg_streams_close(job->fds);
     cg_buffer_append(&job->streams[2], error->message, strlen(error->message));
-    job->child.pid = 0;
+    job->child.pid = job->child.own_pid = 0;
     job->exit_code = error->exit_code;
     job->start_errno = error->cause;
     job->has_ended = true;

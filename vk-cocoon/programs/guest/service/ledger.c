@@ -51,7 +51,7 @@ static void list_background(const struct cg_ledger *ledger, struct cg_job *into)
         if (!job->is_background || job->is_forgotten)
             continue;
         char *record CG_AUTO_FREE =
-            cg_format("%s %d %d %s", job->id, job->child.pid, job->has_ended ? job->exit_code : -1, job->title);
+            cg_format("%s %d %d %s", job->id, job->child.own_pid, job->has_ended ? job->exit_code : -1, job->title);
 
         cg_buffer_append(&into->streams[1], record, strlen(record) + 1);
     }

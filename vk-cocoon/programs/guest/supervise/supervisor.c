@@ -7,23 +7,26 @@
 #include <sys/param.h>
 
 #include "process/cgroup.h"
+#include "process/leader.h"
 #include "process/spawn.h"
 #include "process/variables.h"
+#include "supervise/exec_watch.h"
 #include "supervise/log.h"
 #include "supervise/order.h"
+#include "supervise/promote.h"
 #include "system/io.h"
 
 #define CGROUP "main"
 #define FIRST_DELAY_MS 1000
 #define LONGEST_DELAY_MS 60000
 #define STABLE_MS 60000
-#define STOP_MS 10000
 
 struct supervisor {
     const struct cg_guest *guest;
     struct cg_order order;
     struct cg_status status; /* of an earlier order while its program is being stopped */
-    struct cg_child child;
+    struct cg_child child, watcher;
+    pid_t group; /* of the process that was started; it is not the child once an init system has replaced that */
     int log;
     int64_t started_ms, delay_ms;
     int64_t due_ms; /* with a child, when to kill it; otherwise, when to start one */
@@ -43,12 +46,37 @@ static void keep_output(struct supervisor *supervisor) {
         cg_log_append(supervisor->log, chunk, (size_t)bytes);
 }
 
+static void watch_command(void *context, pid_t pid) {
+    struct supervisor *supervisor = context;
+
+    supervisor->group = pid;
+    cg_leader_save(supervisor->guest, (struct cg_leader){.pid = pid});
+    cg_exec_watch_start(supervisor->guest, pid, &supervisor->watcher);
+}
+
+/* Blocks unless the watcher or the command has exited. */
+static void reap_watcher(struct supervisor *supervisor) {
+    if (supervisor->watcher.fd < 0)
+        return;
+    kill(supervisor->watcher.pid, SIGCONT);
+    cg_child_wait(&supervisor->watcher);
+}
+
+/* A watcher that was killed may have left an init system that it did not record. */
+static void forget_leader(struct supervisor *supervisor) {
+    reap_watcher(supervisor);
+    cg_leader_save(supervisor->guest, (struct cg_leader){0});
+    cg_cgroup_kill(supervisor->guest, CG_INIT_CGROUP);
+}
+
 static void start(struct supervisor *supervisor) {
     char **words = supervisor->order.words.items;
     struct cg_spawn spawn = {
         .argv = words + 1,
         .directory = words[0][0] ? words[0] : NULL,
         .cgroup = CGROUP,
+        .on_fork = watch_command,
+        .context = supervisor,
         .streams = {supervisor->guest->null, supervisor->guest->output[1], supervisor->guest->output[1]}};
     enum cg_command_state state = CG_COMMAND_RUNNING;
     struct cg_spawn_error error;
@@ -56,6 +84,7 @@ static void start(struct supervisor *supervisor) {
     if (supervisor->order.head.needs_variables && !cg_variables_exist(supervisor->guest)) {
         state = CG_COMMAND_NO_VARIABLES;
     } else if (!cg_spawn(supervisor->guest, &spawn, &supervisor->child, &error)) {
+        forget_leader(supervisor);
         state = error.is_directory ? CG_COMMAND_NO_DIRECTORY : CG_COMMAND_NO_PROGRAM;
         if (state != supervisor->status.state)
             cg_log_append(supervisor->log, error.message, strlen(error.message));
@@ -69,16 +98,30 @@ static bool is_outdated(const struct supervisor *supervisor) {
     return supervisor->status.number != supervisor->order.head.number;
 }
 
+static bool adopt_init(struct supervisor *supervisor) {
+    struct cg_leader leader = cg_leader_load(supervisor->guest);
+
+    if (!leader.is_init || leader.pid == supervisor->child.pid || !cg_child_adopt(leader.pid, &supervisor->child))
+        return false;
+    /* A stop signal that went to the replaced process is sent again. */
+    supervisor->due_ms = CG_NEVER;
+    return true;
+}
+
 static void handle_exit(struct supervisor *supervisor) {
     int64_t now_ms = cg_now_ms();
 
+    reap_watcher(supervisor);
     supervisor->status.exit_code = cg_child_wait(&supervisor->child);
+    if (adopt_init(supervisor))
+        return;
+    forget_leader(supervisor);
     supervisor->status.is_finished = supervisor->status.exit_code == 0 && !supervisor->order.head.has_words;
     keep_output(supervisor);
     if (is_outdated(supervisor))
         return;
     if (!supervisor->status.is_finished)
-        kill(-supervisor->child.pid, SIGKILL);
+        kill(-supervisor->group, SIGKILL);
     if (now_ms - supervisor->started_ms >= STABLE_MS)
         supervisor->delay_ms = FIRST_DELAY_MS;
     supervisor->due_ms = supervisor->status.is_finished ? CG_NEVER : now_ms + supervisor->delay_ms;
@@ -90,6 +133,7 @@ static void handle_exit(struct supervisor *supervisor) {
 static void begin_order(struct supervisor *supervisor) {
     bool is_empty = supervisor->order.words.count < 2;
 
+    forget_leader(supervisor);
     cg_cgroup_kill(supervisor->guest, CGROUP);
     keep_output(supervisor);
     cg_close(&supervisor->log);
@@ -121,22 +165,31 @@ static void act(struct supervisor *supervisor) {
         if (supervisor->order.words.items && supervisor->due_ms <= cg_now_ms())
             start(supervisor);
     } else if (is_outdated(supervisor) && (supervisor->due_ms == CG_NEVER || supervisor->due_ms <= cg_now_ms())) {
-        kill(-supervisor->child.pid, supervisor->due_ms == CG_NEVER ? SIGTERM : SIGKILL);
-        supervisor->due_ms = cg_now_ms() + STOP_MS;
+        struct cg_leader leader = {.pid = supervisor->child.pid, .is_init = supervisor->child.pid != supervisor->group};
+
+        cg_leader_signal(leader,
+                         supervisor->due_ms == CG_NEVER ? cg_leader_stop_signal(supervisor->guest, leader) : SIGKILL);
+        supervisor->due_ms = cg_now_ms() + CG_STOP_MS;
     }
 }
 
 void cg_supervisor_serve(const struct cg_guest *guest) {
-    struct supervisor supervisor = {
-        .guest = guest, .status = cg_status_load(guest), .child.fd = -1, .log = -1, .due_ms = CG_NEVER};
+    struct supervisor supervisor = {.guest = guest,
+                                    .status = cg_status_load(guest),
+                                    .child.fd = -1,
+                                    .watcher.fd = -1,
+                                    .log = -1,
+                                    .due_ms = CG_NEVER};
 
     load_order(&supervisor);
     if (!supervisor.status.is_finished)
         begin_order(&supervisor);
     for (;;) {
         act(&supervisor);
-        struct pollfd fds[] = {
-            {guest->output[0], POLLIN, 0}, {supervisor.child.fd, POLLIN, 0}, {guest->wake_supervisor, POLLIN, 0}};
+        struct pollfd fds[] = {{guest->output[0], POLLIN, 0},
+                               {supervisor.child.fd, POLLIN, 0},
+                               {guest->wake_supervisor, POLLIN, 0},
+                               {supervisor.watcher.fd, POLLIN, 0}};
 
         poll(fds, CG_LENGTH(fds), cg_ms_until(supervisor.due_ms));
         if (fds[0].revents)
@@ -145,5 +198,7 @@ void cg_supervisor_serve(const struct cg_guest *guest) {
             handle_exit(&supervisor);
         if (fds[2].revents)
             load_order(&supervisor);
+        if (fds[3].revents)
+            reap_watcher(&supervisor);
     }
 }

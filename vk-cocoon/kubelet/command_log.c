@@ -27,10 +27,7 @@ int vk_command_log_read(const struct vk_kubelet_host *host, const struct vk_vm *
     struct cc_process *process = NULL;
 
     cc_buf_init(ret, VK_COMMAND_LOG_BYTES_MAX);
-    if (vk_vm_is_plain(vm))
-        vk_guest_logs_call(*cursor, &arena, &call);
-    else
-        vk_command_logs_call(*cursor, &arena, &call);
+    vk_guest_calls_of(vm)->logs(*cursor, &arena, &call);
     int rc = host->ops->exec_start(host->ctx, &call, false, &process, err);
 
     if (rc == 0)

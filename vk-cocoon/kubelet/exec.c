@@ -18,7 +18,6 @@
 #include "meta/keys.h"
 #include "obs/log.h"
 #include "runtime/cocoon_cli.h"
-#include "runtime/env_file.h"
 #include "runtime/guest_calls.h"
 
 #define SPACE_POLL_MS 1000
@@ -247,8 +246,8 @@ static int run_program(struct exec_job *job, const struct vk_vm *vm, int *ret_ex
         return stream(job, ret_exit_code, err);
     if (job->is_stopping || cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "the session has ended");
-    if (!vk_vm_is_plain(vm) && has_environment(job))
-        vk_env_wrap_command(VK_ENV_DIRECTORY, &job->arena, &options);
+    if (has_environment(job))
+        vk_guest_calls_of(vm)->apply_variables(&job->arena, &options);
     int rc = job->host->ops->exec_start(job->host->ctx, &options, job->wants.channels[VK_STDIN], &job->process, err);
     return rc != 0 ? rc : stream(job, ret_exit_code, err);
 }

@@ -118,10 +118,11 @@ int vk_guest_program_start(const struct vk_kubelet_host *host, const struct vk_s
                            const struct vk_vm *vm, const char *verb, struct cc_words words, struct cc_process **ret,
                            struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const struct vk_guest_program *copy = vk_vm_is_plain(vm) ? NULL : host->guest_program;
+    bool needs_copy = !vk_guest_calls_of(vm)->has_guest_program;
+    const struct vk_guest_program *copy = needs_copy ? host->guest_program : NULL;
 
     *ret = NULL;
-    if (!vk_vm_is_plain(vm) && !can_take_copy(host, target))
+    if (needs_copy && !can_take_copy(host, target))
         return cc_err_set(err, CC_UNSUPPORTED, "this node has no cocoon-guest for pod %s", target->pod);
     struct vk_exec_options call = call_of(vm, copy, verb, words, &arena);
     int rc = host->ops->exec_start(host->ctx, &call, true, ret, err);

@@ -218,7 +218,8 @@ void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, co
         cc_pod_unref(pod);
         return;
     }
-    bool has_command = (*cc_pod_annotation(pod, CC_KEY_COMMAND) || vk_vm_is_plain(vm)) && cc_env_is_deliverable(pod);
+    bool has_command = (*cc_pod_annotation(pod, CC_KEY_COMMAND) || vk_guest_calls_of(vm)->runs_entrypoint) &&
+                       cc_env_is_deliverable(pod);
     cc_pod_unref(pod);
     if (vk_vm_is_macos(vm)) {
         cc_buf_puts(&response->body, "vk-cocoon: cocoon keeps no log of macOS guests\n");

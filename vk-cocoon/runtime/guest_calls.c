@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/alloc.h"
+#include "runtime/env_file.h"
 #include "runtime/image_name.h"
 
 static void call(const char *const *head, size_t head_count, struct cc_words rest, struct cc_arena *arena,
@@ -18,17 +19,16 @@ static void call(const char *const *head, size_t head_count, struct cc_words res
         argv[into->argc++] = rest.items[i];
 }
 
-bool vk_vm_is_plain(const struct vk_vm *vm) {
-    return vm && vk_image_is_plain(vm->image);
-}
-
-void vk_guest_env_write_call(struct cc_arena *arena, struct vk_exec_options *into) {
+static void plain_write_variables(struct cc_arena *arena, struct vk_exec_options *into) {
     call((const char *[]){"env-write"}, 1, (struct cc_words){0}, arena, into);
 }
 
-void vk_guest_env_remove_call(struct cc_arena *arena, struct vk_exec_options *into) {
+static void plain_remove_variables(struct cc_arena *arena, struct vk_exec_options *into) {
     call((const char *[]){"env-remove"}, 1, (struct cc_words){0}, arena, into);
 }
+
+/* cocoon-guest gives them to every exec. */
+static void plain_apply_variables(struct cc_arena *arena CC_UNUSED, struct vk_exec_options *into CC_UNUSED) {}
 
 static const char *mode_of(const struct cc_command *command) {
     if (!command->uses_entrypoint)
@@ -36,8 +36,8 @@ static const char *mode_of(const struct cc_command *command) {
     return command->words.count > 0 || command->has_working_dir ? "image" : "default";
 }
 
-void vk_guest_ensure_call(const struct vk_command_request *request, struct cc_arena *arena,
-                          struct vk_exec_options *into) {
+static void plain_ensure(const struct vk_command_request *request, struct cc_arena *arena,
+                         struct vk_exec_options *into) {
     const char *mode = mode_of(&request->command);
     const char *directory = request->command.has_working_dir ? request->command.working_dir : "";
     struct vk_command_request identity = *request;
@@ -50,15 +50,65 @@ void vk_guest_ensure_call(const struct vk_command_request *request, struct cc_ar
     call(head, CC_ARRAY_LENGTH(head), request->command.words, arena, into);
 }
 
-void vk_guest_logs_call(struct vk_log_cursor from, struct cc_arena *arena, struct vk_exec_options *into) {
+static void plain_logs(struct vk_log_cursor from, struct cc_arena *arena, struct vk_exec_options *into) {
     const char *head[] = {"logs", cc_arena_printf(arena, "%" PRId64, from.supervisor),
                           cc_arena_printf(arena, "%" PRId64, from.offset)};
 
     call(head, CC_ARRAY_LENGTH(head), (struct cc_words){0}, arena, into);
 }
 
-void vk_guest_probe_call(const struct cc_readiness_probe *probe, struct cc_arena *arena, struct vk_exec_options *into) {
+static void plain_probe(const struct cc_readiness_probe *probe, struct cc_arena *arena, struct vk_exec_options *into) {
     const char *head[] = {"probe", cc_arena_printf(arena, "%d", probe->timeout_s)};
 
     call(head, CC_ARRAY_LENGTH(head), probe->words, arena, into);
+}
+
+static const char *PLAIN_SETUP[] = {VK_GUEST_PROGRAM, "setup"};
+
+static const struct vk_guest_calls PLAIN = {
+    .has_guest_program = true,
+    .runs_entrypoint = true,
+    .setup = {.head = {.items = PLAIN_SETUP, .count = CC_ARRAY_LENGTH(PLAIN_SETUP)},
+              .by_hand = VK_GUEST_PROGRAM " setup",
+              .network_remedy = ""},
+    .parse_command = cc_image_command_parse,
+    .write_variables = plain_write_variables,
+    .remove_variables = plain_remove_variables,
+    .apply_variables = plain_apply_variables,
+    .ensure = plain_ensure,
+    .logs = plain_logs,
+    .probe = plain_probe,
+};
+
+static void script_write_variables(struct cc_arena *arena, struct vk_exec_options *into) {
+    vk_env_write_command(VK_ENV_DIRECTORY, arena, into);
+}
+
+static void script_remove_variables(struct cc_arena *arena, struct vk_exec_options *into) {
+    vk_env_remove_command(VK_ENV_DIRECTORY, arena, into);
+}
+
+static void script_apply_variables(struct cc_arena *arena, struct vk_exec_options *into) {
+    vk_env_wrap_command(VK_ENV_DIRECTORY, arena, into);
+}
+
+/* The script arrives on stdin and ends with an exit of its own, so input that was cut short is no success. */
+static const char *SCRIPT_SETUP[] = {"sh", "-c", "eval \"$(cat)\"; exit 1", "cocoon-setup"};
+
+static const struct vk_guest_calls SCRIPTS = {
+    .setup = {.head = {.items = SCRIPT_SETUP, .count = CC_ARRAY_LENGTH(SCRIPT_SETUP)},
+              .by_hand = "sh -s --",
+              .reads_script = true,
+              .network_remedy = "; it needs systemd-networkd and ip"},
+    .parse_command = cc_command_parse,
+    .write_variables = script_write_variables,
+    .remove_variables = script_remove_variables,
+    .apply_variables = script_apply_variables,
+    .ensure = vk_command_ensure_call,
+    .logs = vk_command_logs_call,
+    .probe = vk_probe_call,
+};
+
+const struct vk_guest_calls *vk_guest_calls_of(const struct vk_vm *vm) {
+    return vm && vk_image_is_plain(vm->image) ? &PLAIN : &SCRIPTS;
 }

@@ -1,6 +1,6 @@
-/* The calls to cocoon-guest, which does in a plain image what the shell scripts of env_file.h and command_calls.h do
- * elsewhere, with the same input, output and exit codes. A guest keeps the cocoon-guest that it booted with, so these
- * words never change. Each function sets argv and argc of *into, in the arena. Pure. */
+/* The calls into a Linux guest, as one table for each kind of image. cocoon-guest does in a plain image what the shell
+ * scripts of env_file.h and command_calls.h do elsewhere, with the same input, output and exit codes. A guest keeps the
+ * cocoon-guest that it booted with, so the words of a call never change. Pure. */
 #ifndef VK_RUNTIME_GUEST_CALLS_H
 #define VK_RUNTIME_GUEST_CALLS_H
 
@@ -8,14 +8,30 @@
 
 #define VK_GUEST_PROGRAM "/.cocoon/cocoon-guest"
 
-/* Its process 1 is cocoon-guest, which also gives every exec the pod's variables. vm may be NULL. */
-bool vk_vm_is_plain(const struct vk_vm *vm);
+struct vk_guest_calls {
+    bool has_guest_program; /* it boots with cocoon-guest, so it has an agent and needs no copy of that program */
+    bool runs_entrypoint;   /* it has a command even if its pod names none */
+    struct {
+        struct cc_words head;       /* precedes the arguments */
+        const char *by_hand;        /* the same for a person's shell */
+        bool reads_script;          /* its input ends with setup.sh */
+        const char *network_remedy; /* ends the message of a network failure; may be "" */
+    } setup;
+    /* cc_command_parse or cc_image_command_parse. */
+    int (*parse_command)(const char *text, struct cc_arena *arena, struct cc_command *ret, struct cc_err *err);
 
-void vk_guest_env_write_call(struct cc_arena *arena, struct vk_exec_options *into);
-void vk_guest_env_remove_call(struct cc_arena *arena, struct vk_exec_options *into);
-void vk_guest_ensure_call(const struct vk_command_request *request, struct cc_arena *arena,
-                          struct vk_exec_options *into);
-void vk_guest_logs_call(struct vk_log_cursor from, struct cc_arena *arena, struct vk_exec_options *into);
-void vk_guest_probe_call(const struct cc_readiness_probe *probe, struct cc_arena *arena, struct vk_exec_options *into);
+    /* Each of these sets argv and argc of *into, in the arena. */
+    void (*write_variables)(struct cc_arena *arena, struct vk_exec_options *into);
+    void (*remove_variables)(struct cc_arena *arena, struct vk_exec_options *into);
+    /* Makes the command that is in *into run with the pod's variables. */
+    void (*apply_variables)(struct cc_arena *arena, struct vk_exec_options *into);
+    /* May also set the input. */
+    void (*ensure)(const struct vk_command_request *request, struct cc_arena *arena, struct vk_exec_options *into);
+    void (*logs)(struct vk_log_cursor from, struct cc_arena *arena, struct vk_exec_options *into);
+    void (*probe)(const struct cc_readiness_probe *probe, struct cc_arena *arena, struct vk_exec_options *into);
+};
+
+/* A static table. vm may be NULL, which gives that of the scripts. */
+const struct vk_guest_calls *vk_guest_calls_of(const struct vk_vm *vm);
 
 #endif

@@ -19,9 +19,6 @@ __asm__(".pushsection .rodata\n"
         ".popsection");
 extern const char vk_linux_setup_script[];
 
-/* The script arrives on stdin and ends with an exit of its own, so input that was cut short is no success. */
-static const char LOADER[] = "eval \"$(cat)\"; exit 1";
-
 bool vk_is_firecracker(const struct cc_vm_spec *spec, const struct vk_vm *vm) {
     return cc_text_equal(spec->backend, "firecracker") || cc_text_equal(vm->hypervisor, "firecracker");
 }
@@ -80,16 +77,15 @@ static const char *keep(struct cc_arena *arena, char *take_text) {
 
 static void setup_command(const struct vk_setup_request *request, struct cc_arena *arena,
                           struct vk_setup_command *ret) {
-    static const char *const script_head[] = {"sh", "-c", LOADER, "cocoon-setup"};
-    static const char *const plain_head[] = {VK_GUEST_PROGRAM, "setup"};
-    bool is_plain = vk_vm_is_plain(request->vm);
-    size_t head_count = is_plain ? CC_ARRAY_LENGTH(plain_head) : CC_ARRAY_LENGTH(script_head);
+    const struct vk_guest_calls *calls = vk_guest_calls_of(request->vm);
+    size_t head_count = calls->setup.head.count;
     const char **argv = CC_ARENA_ARRAY(arena, const char *, FIXED_WORDS_MAX + request->vm->nic_count);
     size_t argc = head_count + put_arguments(request, arena, argv + head_count);
     const uint64_t *random = request->random;
-    const char *by_hand = is_plain ? VK_GUEST_PROGRAM " setup" : "sh -s --";
+    const char *by_hand = calls->setup.by_hand;
+    const char *script = calls->setup.reads_script ? vk_linux_setup_script : "";
 
-    memcpy(argv, is_plain ? plain_head : script_head, head_count * sizeof *argv);
+    memcpy(argv, calls->setup.head.items, head_count * sizeof *argv);
     for (size_t i = head_count; i < argc; i++)
         by_hand = cc_arena_printf(arena, "%s %s", by_hand, argv[i]);
     /* The hint is published and used later, so it has neither the time nor the random numbers. */
@@ -100,9 +96,8 @@ static void setup_command(const struct vk_setup_request *request, struct cc_aren
         .argc = argc,
         .input = keep(arena, cc_xasprintf("seed=%016" PRIx64 "%016" PRIx64 "%016" PRIx64 "%016" PRIx64
                                           " new_id=%016" PRIx64 "%016" PRIx64 "\n%s",
-                                          random[0], random[1], random[2], random[3], random[4], random[5],
-                                          is_plain ? "" : vk_linux_setup_script)),
-        .hint = is_plain ? by_hand : keep(arena, cc_xasprintf("%s <<'END'\n%sEND\n", by_hand, vk_linux_setup_script)),
+                                          random[0], random[1], random[2], random[3], random[4], random[5], script)),
+        .hint = *script ? keep(arena, cc_xasprintf("%s <<'END'\n%sEND\n", by_hand, script)) : by_hand,
         .reports_parts = true};
 }
 

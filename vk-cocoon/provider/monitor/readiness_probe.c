@@ -36,10 +36,7 @@ CC_YIELDS static int run_in_guest(const struct prober *prober, struct cc_err *er
 
     if (!cc_env_is_deliverable(prober->entry->pod))
         return cc_err_set(err, CC_UNSUPPORTED, "exec needs a Linux guest; use httpGet or tcpSocket");
-    if (vk_vm_is_plain(prober->entry->vm))
-        vk_guest_probe_call(&prober->probe, &arena, &call);
-    else
-        vk_probe_call(&prober->probe, &arena, &call);
+    vk_guest_calls_of(prober->entry->vm)->probe(&prober->probe, &arena, &call);
     int rc = runtime->ops->exec(runtime->ctx, &call, NULL, &code, err);
 
     if (rc != 0 || code == 0)

@@ -77,10 +77,7 @@ CC_YIELDS static struct result ask_guest(struct vk_op *op, const struct vk_comma
     CC_DEADLINE_MS(CALL_MS);
 
     cc_buf_init(&output, OUTPUT_BYTES);
-    if (vk_vm_is_plain(op->entry->vm))
-        vk_guest_ensure_call(request, &op->arena, &call);
-    else
-        vk_command_ensure_call(request, &op->arena, &call);
+    vk_guest_calls_of(op->entry->vm)->ensure(request, &op->arena, &call);
     if (runtime->ops->exec(runtime->ctx, &call, &output, &code, &err) != 0)
         return unanswered(cc_code_name(err.code), &op->arena);
     struct result result = interpret(code, output.data, &request->command, &op->arena);
@@ -110,8 +107,7 @@ CC_YIELDS static struct result check(struct vk_op *op) {
     if (!cc_env_is_deliverable(op->pod))
         return failed("only Linux guests can run a command; remove it");
     const char *text = cc_pod_annotation(op->pod, CC_KEY_COMMAND);
-    int rc = vk_vm_is_plain(op->entry->vm) ? cc_image_command_parse(text, &op->arena, &request.command, &err)
-                                           : cc_command_parse(text, &op->arena, &request.command, &err);
+    int rc = vk_guest_calls_of(op->entry->vm)->parse_command(text, &op->arena, &request.command, &err);
 
     if (rc != 0)
         return failed(cc_arena_printf(&op->arena, "invalid command: %s", err.msg));

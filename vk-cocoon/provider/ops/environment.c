@@ -145,10 +145,7 @@ static void write_file(struct vk_op *op, struct attempt *attempt) {
     }
     struct vk_exec_options command = {.input = input.data, .input_bytes = input.len};
 
-    if (vk_vm_is_plain(op->entry->vm))
-        vk_guest_env_write_call(&op->arena, &command);
-    else
-        vk_env_write_command(VK_ENV_DIRECTORY, &op->arena, &command);
+    vk_guest_calls_of(op->entry->vm)->write_variables(&op->arena, &command);
     rc = run_in_guest(op, &command, "write", &err);
     /* A command whose result was lost may have written the file. */
     if (rc == 0 || (rc == CC_UNAVAILABLE && attempt->report.file == CC_ENV_FILE_NONE))
@@ -170,10 +167,7 @@ static void remove_file(struct vk_op *op, struct attempt *attempt) {
     struct vk_exec_options command = {0};
     struct cc_err err = {0};
 
-    if (vk_vm_is_plain(op->entry->vm))
-        vk_guest_env_remove_call(&op->arena, &command);
-    else
-        vk_env_remove_command(VK_ENV_DIRECTORY, &op->arena, &command);
+    vk_guest_calls_of(op->entry->vm)->remove_variables(&op->arena, &command);
     if (run_in_guest(op, &command, "remove the outdated", &err) == 0)
         attempt->report.file = CC_ENV_FILE_NONE;
     else

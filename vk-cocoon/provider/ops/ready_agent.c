@@ -139,7 +139,7 @@ int vk_agent_set_up_network(struct vk_op *op, struct cc_err *err) {
     return rc != 0 || !(failed & VK_PART_NETWORK)
                ? rc
                : cc_err_set(err, CC_IO, "the guest could not configure its network%s",
-                            vk_vm_is_plain(op->entry->vm) ? "" : "; it needs systemd-networkd and ip");
+                            vk_guest_calls_of(op->entry->vm)->setup.network_remedy);
 }
 
 const char *vk_agent_network_hint(struct vk_op *op) {
@@ -160,8 +160,8 @@ int64_t vk_agent_timeout_s(const struct vk_op *op) {
 static int64_t wait_seconds(const struct vk_op *op) {
     int64_t seconds = vk_agent_timeout_s(op);
 
-    /* A plain guest always has an agent. */
-    if (required_parts(op) != 0 || op->entry->readiness.agent.has_answered || vk_vm_is_plain(op->entry->vm))
+    if (required_parts(op) != 0 || op->entry->readiness.agent.has_answered ||
+        vk_guest_calls_of(op->entry->vm)->has_guest_program)
         return seconds > 0 ? seconds : VK_AGENT_WAIT_DEFAULT_S;
     return vk_guest_lacks_agent(op->entry) ? 0 : seconds;
 }

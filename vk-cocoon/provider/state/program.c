@@ -35,7 +35,8 @@ static bool has(const struct vk_entry *entry, const char *key) {
 }
 
 static bool has_command(const struct vk_entry *entry) {
-    return has(entry, CC_KEY_COMMAND) || (vk_vm_is_plain(entry->vm) && cc_pod_is_managed(entry->pod));
+    return has(entry, CC_KEY_COMMAND) ||
+           (vk_guest_calls_of(entry->vm)->runs_entrypoint && cc_pod_is_managed(entry->pod));
 }
 
 static uint64_t subject_of(const struct vk_entry *entry, const char *key, const char *detail, uint64_t hash) {

@@ -13,10 +13,11 @@ from client_real_vms import Cluster
 from client_tools import previous_client
 
 import bench
-import plain_images
 from cases import run_suite
 from claims import pools_of
 from cluster import Node, enter_namespace
+from default_image import default_layout
+from oci_layout import push
 from plain_guests import agent_of
 
 STREAM = """if True:
@@ -105,7 +106,7 @@ def large_file(case):
 
 def real_vm(case):
     case.cluster.has_real_vms = True
-    image = case.cluster.publish(plain_images.busybox)[0]
+    image = push(default_layout(), f"{case.cluster.source_address}/default:latest")
     user = start(case, replicas=1, template={"agent": agent_of(image)})
     with user.claim() as box:
         user.kubectl("scale", "cocoonpool/pool", "--replicas=0")
@@ -114,6 +115,7 @@ def real_vm(case):
 
 
 if __name__ == "__main__":
+    default_layout()
     enter_namespace()
     status = run_suite([], [new_guests, process_guests, large_file, real_vm], cluster_class=MixedCluster)
     (REPO / "build/bench_client.json").write_text(json.dumps(bench.rows))

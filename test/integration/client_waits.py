@@ -1,6 +1,7 @@
 """What a user of the Python client waits for, with format v3, Enforce and the chart's admission policies.
 
-Emulation would hide a regression, so the ratios to the last release are of process guests, each build with its own client. This build then runs real VMs.
+Emulation would hide a regression, so the ratios to the last release are of process guests, each build with its own client. This build then runs real VMs
+with the image and the snapshot settings of `make up`.
 BENCH_PARTS=ratios,vms selects; BENCH_TRACE=1 prints the requests and calls of each operation. test/cluster/bench_waits.py runs this."""
 import collections
 import contextlib
@@ -13,13 +14,13 @@ import time
 import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-import plain_images
 from bench import in_turns
 from bench_scale import SET_PATH
 from cases import expect
 from claims import DEFAULT, cocoonpool, pools_of, warm_sets
 from cluster import QemuNode, enter_namespace, wait
 from contenders import ENFORCE, ROUNDS, both_builds, finish, ratio_rows, spread_row
+from default_image import default_layout
 from oci_layout import push
 from plain_guests import agent_of
 from tenants import User
@@ -65,9 +66,10 @@ class Waits:
         wait("no guest is left", 60, lambda: not self.cluster.pods())
         self.node.vk.stop()
         self.timeline.time_registry()
-        image = push(plain_images.busybox(self.cluster.dir / "layout"), f"{self.cluster.oci_registry}/busybox:latest")
+        image = push(default_layout(), f"{self.cluster.oci_registry}/default:latest")
         self.cluster.node_class, self.has_vms = QemuNode, True
-        self.add_pool("vms", {"agent": agent_of(image)}, VK_COCOON_BIN=self.timeline.timed_cli(self.cluster.build / "cocoon-qemu"))
+        self.add_pool("vms", {"agent": agent_of(image)}, SNAPSHOT_BASE_CHECK="deferred",
+                      VK_COCOON_BIN=self.timeline.timed_cli(self.cluster.build / "cocoon-qemu"))
         return b"kvm" not in pathlib.Path(f"/proc/{self.node.records('vms')[0]['pid']}/cmdline").read_bytes()
 
     @contextlib.contextmanager
@@ -124,6 +126,7 @@ def split(contender):
 
 
 if __name__ == "__main__":
+    default_layout()
     enter_namespace()
     with both_builds(Waits) as builds:
         if "ratios" in PARTS:

@@ -4,7 +4,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from cluster import REPO
+from default_image import default_layout
 from oci_layout import copy, entry, push, tar_of, unpack, write_layout
 from plain_images import busybox_entries
 
@@ -31,11 +31,6 @@ LIST_FILES = r"find usr ! -type d -printf '%p %y %m %U:%G %s %Ts\n'"
 
 def run(*words, **options) -> str:
     return subprocess.check_output(words, text=True, **options)
-
-
-def default_layout() -> str:
-    """The first call needs the machine's own network."""
-    return run(REPO / "hack/default-image").strip()
 
 
 class Images:

@@ -24,8 +24,9 @@ import host_disk  # noqa: E402
 import manual  # noqa: E402
 from cluster import REPO, Mismatch, enter_namespace  # noqa: E402
 from control_plane import ControlPlane  # noqa: E402
+from default_image import default_layout  # noqa: E402
 from demo_pool import client_python  # noqa: E402
-from guest_images import PLAIN, SYSTEMD, Images, default_layout  # noqa: E402
+from guest_images import PLAIN, SYSTEMD, Images  # noqa: E402
 from vm_host import Host, create_link, has_nested_kvm  # noqa: E402
 from scenario import expect  # noqa: E402
 from session import Session, say  # noqa: E402

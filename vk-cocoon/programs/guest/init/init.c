@@ -91,6 +91,9 @@ void cg_init(cg_verb *built_in) {
     if (!mount_devices() || (guest.disk = cg_root_enter(&line)) < 0 || !cg_container_prepare(&guest) ||
         !cg_output_open(&guest))
         cg_shut_down(RB_POWER_OFF);
+    /* Container engines and FUSE volumes expect mounts to propagate, as they do under systemd. */
+    if (mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL) < 0)
+        cg_fail("share the mounts");
     set_up_machine(&guest, &line);
     draw_boot_id();
     cg_services_run(&guest, built_in);

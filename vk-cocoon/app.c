@@ -25,6 +25,7 @@
 #include "kube/http_transport.h"
 #include "kubelet/guest_program.h"
 #include "kubelet/kubelet.h"
+#include "meta/deferred_check.h"
 #include "network/host_network.h"
 #include "node/host_lock.h"
 #include "node/node_controller.h"
@@ -341,7 +342,7 @@ static int open_snapshots(struct app *app, struct cc_err *err) {
         .peers = vk_peers_port(app->peers),
         .keys = {app->options.encryption, &app->kube, app->options.key_namespace},
         .writes_v3 = app->options.writes_v3,
-        .base_check = app->options.checks_base_size ? CC_BASE_CHECK_SIZE : CC_BASE_CHECK_CONTENT,
+        .base_check = app->options.base_check,
         .cache_directory = cc_arena_printf(&app->arena, "%s/packs", app->options.staging_directory),
         .cache_mib = app->options.cache_mib,
         .cache_free_percent = app->options.cache_free_percent,
@@ -466,6 +467,7 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .grants = options->grants,
         .snapshot_directory = options->snapshot_directory,
         .base_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.bases", options->root_directory)),
+        .check_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/" CC_CHECK_JOURNAL, options->root_directory)),
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),
         .late_write_ms = options->late_write_s * 1000,
         .pre_copy_ms = options->pre_copy_s * 1000,

@@ -233,6 +233,19 @@ static int read_choice(const struct reader *reader, const char *name, const char
     return CC_OK;
 }
 
+static int read_base_check(const struct reader *reader, struct cc_err *err) {
+    const char *value = text_of(reader, "SNAPSHOT_BASE_CHECK", "content");
+    if (cc_text_equal_fold(value, "content"))
+        reader->options->base_check = CC_BASE_CHECK_CONTENT;
+    else if (cc_text_equal_fold(value, "deferred"))
+        reader->options->base_check = CC_BASE_CHECK_DEFERRED;
+    else if (cc_text_equal_fold(value, "size"))
+        reader->options->base_check = CC_BASE_CHECK_SIZE;
+    else
+        return cc_err_set(err, CC_INVALID, "SNAPSHOT_BASE_CHECK=\"%s\": must be content, deferred or size", value);
+    return CC_OK;
+}
+
 static int read_hibernate_method(const struct reader *reader, struct cc_err *err) {
     return read_choice(reader, "VK_HIBERNATE_METHOD", "auto", "save", &reader->options->saves_only, err);
 }
@@ -298,7 +311,7 @@ static int read_transfers(const struct reader *reader, struct cc_err *err) {
             *numbers[i].ret = numbers[i].fallback;
     }
     int rc = read_choice(reader, "SNAPSHOT_FORMAT", "auto", "v3", &options->writes_v3, err);
-    return rc ? rc : read_choice(reader, "SNAPSHOT_BASE_CHECK", "content", "size", &options->checks_base_size, err);
+    return rc ? rc : read_base_check(reader, err);
 }
 
 static void read_paths(const struct reader *reader) {

@@ -17,6 +17,7 @@
 #include "images/reference.h"
 #include "meta/encryption_mode.h"
 #include "network/guest_options.h"
+#include "oci/pages.h"
 #include "oci/reference.h"
 #include "provider/provider.h"
 
@@ -74,8 +75,8 @@ struct vk_options {
     const char *registry; /* as written; "" when registry-less */
     struct cc_registry_base registry_base;
     int64_t zstd_level, chunk_size_mib, transfer_concurrency, memory_budget_mib, pull_budget_mib;
-    bool writes_v3;        /* SNAPSHOT_FORMAT=v3 */
-    bool checks_base_size; /* SNAPSHOT_BASE_CHECK=size */
+    bool writes_v3;                /* SNAPSHOT_FORMAT=v3 */
+    enum cc_base_check base_check; /* SNAPSHOT_BASE_CHECK */
     int64_t cache_mib, cache_free_percent, local_copies_mib;
     int64_t late_write_s, pre_copy_s;
     int64_t pushes_at_once, pulls_at_once, peer_restores_at_once; /* decision 58 */

@@ -160,6 +160,8 @@ node:
   cloudImagePassword: random
   # v3: a hibernate uploads only the pages that changed. auto: whole files, as 0.1.0 and the Go implementation write them.
   snapshotFormat: auto
+  # When v3 reads back the packs that it reuses. content: before each push. deferred: after a pause or fork. size: never.
+  snapshotBaseCheck: content
   # false: a set may clone the snapshots of any namespace, whether or not their owner shared them.
   snapshotOwnerCheck: true
   # What pods may name on a host (docs/reference/isolation.md). An item is VALUE or NAMESPACE=VALUE.

@@ -10,7 +10,7 @@ static const char *const protections[] = {KEY_SCALE_DOWN_DISABLED, "karpenter.sh
 
 /* Without a registry, a host may hold the only copy of a snapshot that no pod on it refers to. */
 static bool needs_protection(const struct op_host *host) {
-    return host->guests.count > 0 || (!host->options->has_registry && op_host_has_virtual_node(host));
+    return op_host_is_in_use(host) || (!host->options->has_registry && op_host_has_virtual_node(host));
 }
 
 /* An annotation that an administrator set is neither changed nor removed. */
@@ -73,7 +73,7 @@ int op_cloud_mark_virtual_nodes(struct op_host *host, struct cc_err *err) {
     for (size_t i = 0; rc == 0 && i < host->virtual_nodes.count; i++) {
         const struct cc_node *node = cc_node_of(host->virtual_nodes.items[i]);
         bool has_host = host->node && op_host_owns(host, node);
-        const char *kept_for = has_host && host->guests.count > 0 && op_node_is_up(host->node) ? host->name : NULL;
+        const char *kept_for = has_host && op_host_is_in_use(host) && op_node_is_up(host->node) ? host->name : NULL;
         json_t *patch cc_cleanup(cc_json_decref_p) = has_host ? patch_for(host->node, node) : json_object();
         if (!cc_text_equal(cc_strmap_text(&node->base.meta.annotations, OP_KEY_KEPT_FOR), kept_for))
             op_node_patch_key(patch, "annotations", OP_KEY_KEPT_FOR, kept_for);

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "hosts/evict.h"
 #include "hosts/guard_objects.h"
+#include "meta/deferred_check.h"
 
 #define RECHECK_MS 1000
 #define NO_TEMPLATE_MS 60000
@@ -62,6 +63,15 @@ static int find_guest(void *ctx, const json_t *item, struct cc_err *err) {
     return rc;
 }
 
+/* An agent announces a check before the guest's pod can go, so the Node is read after its pods. */
+CC_YIELDS static int find_pending_check(const struct op_host *host, const char *name, bool *ret, struct cc_err *err) {
+    struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = name};
+    json_t *node cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = cc_kube_get(host->options->kube, &ref, &node, err);
+    *ret |= cc_json_path(node, "metadata", "annotations", CC_KEY_PENDING_CHECKS, NULL) != NULL;
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
 /* The cache may lack a pod that was bound just before the cordon. */
 CC_YIELDS static int has_guests_live(struct op_host *host, bool *ret, struct cc_err *err) {
     int rc = 0;
@@ -71,8 +81,11 @@ CC_YIELDS static int has_guests_live(struct op_host *host, bool *ret, struct cc_
                                               .namespace = "",
                                               .field_selector =
                                                   cc_arena_printf(&host->arena, "spec.nodeName=%s", node->meta.name)};
-        if (op_host_owns(host, cc_node_of(node)))
-            rc = cc_kube_list(host->options->kube, &selection, find_guest, NULL, ret, NULL, err);
+        if (!op_host_owns(host, cc_node_of(node)))
+            continue;
+        rc = cc_kube_list(host->options->kube, &selection, find_guest, NULL, ret, NULL, err);
+        if (rc == 0)
+            rc = find_pending_check(host, node->meta.name, ret, err);
     }
     return rc;
 }
@@ -216,6 +229,10 @@ CC_YIELDS static int hold(struct op_host *host, struct cc_err *err) {
         return rc;
     if (has_sensor || !is_recorded || !op_node_is_cordoned(host->node))
         return create_sensor(host, template, template_uid, has_sensor, err);
+    if (host->guests.count == 0)
+        op_host_warn(host, OP_EVENT_DRAIN_BLOCKED,
+                     "its agent has not yet read back all snapshots that it pushed; if the agent is gone or was rolled "
+                     "back, remove the annotation " CC_KEY_PENDING_CHECKS " from the virtual Node");
     if (are_virtual_nodes_cordoned(host))
         return op_evict_guests(host, err);
     op_host_requeue(host, RECHECK_MS);
@@ -225,5 +242,5 @@ CC_YIELDS static int hold(struct op_host *host, struct cc_err *err) {
 int op_guard_reconcile(struct op_host *host, struct cc_err *err) {
     if (cc_text_is_empty(host->options->guard_namespace))
         return 0;
-    return host->guests.count > 0 ? hold(host, err) : release(host, err);
+    return op_host_is_in_use(host) ? hold(host, err) : release(host, err);
 }

@@ -2,6 +2,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/deferred_check.h"
 #include "meta/keys.h"
 
 void op_host_done(struct op_host *host) {
@@ -22,6 +23,15 @@ bool op_host_has_virtual_node(const struct op_host *host) {
         if (op_host_owns(host, cc_node_of(host->virtual_nodes.items[i])))
             return true;
     return false;
+}
+
+bool op_host_is_in_use(const struct op_host *host) {
+    for (size_t i = 0; i < host->virtual_nodes.count; i++) {
+        const struct cc_object *node = host->virtual_nodes.items[i];
+        if (op_host_owns(host, cc_node_of(node)) && cc_strmap_has(&node->meta.annotations, CC_KEY_PENDING_CHECKS))
+            return true;
+    }
+    return host->guests.count > 0;
 }
 
 bool op_node_is_cordoned(const struct cc_node *node) {

@@ -42,6 +42,8 @@ void op_host_done(struct op_host *host);
 
 bool op_host_owns(const struct op_host *host, const struct cc_node *virtual_node);
 bool op_host_has_virtual_node(const struct op_host *host);
+/* It has guests, or a local snapshot that may be needed to repair the registry's copy. */
+bool op_host_is_in_use(const struct op_host *host);
 /* Cordoned, tainted by an autoscaler, or being deleted. */
 bool op_node_is_cordoned(const struct cc_node *node);
 bool op_node_is_up(const struct cc_node *node); /* Ready, and not out of service */

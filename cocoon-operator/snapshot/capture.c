@@ -4,15 +4,19 @@
 
 #include "base/text.h"
 #include "guest/record.h"
+#include "kube/work_queue.h"
+#include "meta/deferred_check.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
+#include "oci/pack_check.h"
 #include "oci/reference.h"
 #include "pods/failures.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
 #include "store/newest_pin.h"
+#include "store/slots.h"
 #include "store/tags.h"
 
 #define REASON_CAPTURING "Capturing"
@@ -21,6 +25,7 @@
 
 #define PATIENCE_S 60 /* with a cache that lags, and a node that says nothing */
 #define REFUSAL_PATIENCE_S 600
+#define REPAIR_PATIENCE_S 1800 /* a node begins its check ten minutes after the hibernate */
 
 struct step {
     struct op_snapshot_reconcile *reconcile;
@@ -215,6 +220,26 @@ CC_YIELDS static int send_copy(struct step *step, struct op_stored *stored, stru
     return rc;
 }
 
+/* A node repairs only :hibernate, so a user's snapshot must not copy packs that the hibernate did not read back. */
+CC_YIELDS static int read_back(struct step *step, struct op_stored *stored, struct cc_err *err) {
+    struct op_snapshot_reconcile *reconcile = step->reconcile;
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    if (!*op_stored_annotation(stored, CC_ANNOTATION_DEFERRED_CHECK) || *step->member->source_digest ||
+        op_snapshot_is_for_fork(reconcile))
+        return 0;
+    cc_work_queue_move_to_background(reconcile->queue, cc_object_key(&reconcile->first->base.meta, &reconcile->arena));
+    int rc = op_slot_acquire(reconcile->read_backs, op_snapshot_namespace(reconcile), &slot, err);
+    if (rc == 0)
+        rc = cc_manifest_read_blobs(reconcile->options->registry, step->member->vm_name, stored->manifest, NULL, NULL,
+                                    err);
+    cc_strmap_remove(&stored->manifest->annotations, CC_ANNOTATION_DEFERRED_CHECK);
+    if (rc != CC_PROTOCOL)
+        return rc;
+    return is_older_than(reconcile, REPAIR_PATIENCE_S)
+               ? cc_snapshot_unusable(err, rc)
+               : cc_err_wrap(err, "wait for its node to repair the snapshot of %s", step->member->vm_name);
+}
+
 /* Leaves the member as it is when there is nothing to copy. Damage and a lasting refusal are final: a discard may be
  * waiting.
  */
@@ -245,6 +270,8 @@ CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
     /* The copy drops the mark that says that the position is of another guest, or from before a rollback. */
     if (*op_stored_annotation(&stored, CC_ANNOTATION_COPIED_FROM))
         cc_strmap_remove(&stored.manifest->annotations, CC_ANNOTATION_POSITION);
+    if (rc == 0 && stored.manifest)
+        rc = read_back(step, &stored, err);
     if (rc == 0 && stored.manifest)
         rc = send_copy(step, &stored, err);
     if (rc == 0)

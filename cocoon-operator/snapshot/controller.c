@@ -11,6 +11,7 @@
 #include "snapshot/deletion.h"
 #include "snapshot/members.h"
 #include "store/copies.h"
+#include "store/slots.h"
 
 #define WORKERS 4
 #define IN_USE_RECHECK_MS 2000
@@ -19,6 +20,7 @@ struct op_snapshot {
     struct cc_loop *loop;
     struct op_snapshot_options options;
     struct cc_work_queue *queue;
+    struct op_slots read_backs;
     struct op_failures *failures;
     json_t *quiet_times;        /* by key, as in op_snapshot_reconcile, in nanoseconds */
     struct cc_metric *finished; /* kind, result */
@@ -191,6 +193,8 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
         return 0;
     }
     op_snapshot_begin(&reconcile, &controller->options, cc_cocoonsnapshot_of(snapshot));
+    reconcile.queue = controller->queue;
+    reconcile.read_backs = &controller->read_backs;
     reconcile.quiet_at.ns = cc_json_int(controller->quiet_times, key, 0);
     /* The previous leader's clock is not this one's, so its wait begins again. */
     if (reconcile.quiet_at.ns == 0 && cc_wall_is_set(reconcile.status.withdrawn))
@@ -217,6 +221,7 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
+    op_slots_init(&controller->read_backs, WORKERS, WORKERS / 2);
     controller->quiet_times = json_object();
     controller->queue =
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});

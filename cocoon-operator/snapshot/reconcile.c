@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
+#include "meta/deferred_check.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
 #include "pods/live.h"
@@ -114,6 +115,11 @@ int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patc
     return patch ? send(reconcile, NULL, patch, err) : 0;
 }
 
+bool op_snapshot_is_for_fork(const struct op_snapshot_reconcile *reconcile) {
+    return reconcile->first->planned_count == 0 &&
+           cc_flag_is_set(&reconcile->first->base.meta.annotations, CC_KEY_FOR_FORK);
+}
+
 int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                         const char *pod_version, struct cc_err *err) {
     bool is_wanted = pod_version != NULL;
@@ -121,6 +127,9 @@ int op_snapshot_request(struct op_snapshot_reconcile *reconcile, const struct cc
     json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(member->pod_uid);
     cc_patch_annotation(patch, cc_arena_printf(&reconcile->arena, CC_KEY_CAPTURE_PREFIX "%s", reconcile->status.tag),
                         is_wanted ? member->vm_id : NULL);
+    cc_patch_annotation(patch,
+                        cc_arena_printf(&reconcile->arena, CC_KEY_FORK_CAPTURE_PREFIX "%s", reconcile->status.tag),
+                        is_wanted && op_snapshot_is_for_fork(reconcile) ? "true" : NULL);
     if (is_wanted)
         cc_json_set_text(json_object_get(patch, "metadata"), "resourceVersion", pod_version);
     int rc = cc_kube_patch_cached(reconcile->options->kube, reconcile->options->pods, &ref, patch, NULL, err);

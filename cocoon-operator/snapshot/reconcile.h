@@ -19,6 +19,8 @@ struct op_snapshot_reconcile {
     json_t *set_spec;                         /* for status.setSpec in the next write; NULL = leave it */
     bool had_claim_variables;                 /* written with it */
     json_t *fork_template;                    /* likewise; may be NULL */
+    struct cc_work_queue *queue;              /* these two are the controller's */
+    struct op_slots *read_backs;
     int64_t requeue_after_ms;
     struct cc_mono began;
     struct cc_mono quiet_at; /* until then an abandoned write may still reach a tag; 0 = there was none */
@@ -34,6 +36,8 @@ void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_
                        const struct cc_cocoonsnapshot *take_snapshot);
 void op_snapshot_end(struct op_snapshot_reconcile *reconcile);
 const char *op_snapshot_namespace(const struct op_snapshot_reconcile *reconcile);
+/* A user's snapshot with CC_KEY_FOR_FORK. The mark has no effect on a checkpoint. */
+bool op_snapshot_is_for_fork(const struct op_snapshot_reconcile *reconcile);
 
 /* DENIED unless op_is_vm_of_pod. pod: the member's, or NULL. */
 CC_MUST_USE int op_snapshot_check_member(const struct op_snapshot_reconcile *reconcile,

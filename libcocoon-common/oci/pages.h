@@ -32,8 +32,9 @@ CC_YIELDS CC_MUST_USE int cc_base_tag_release(const struct cc_registry *registry
                                               const struct cc_base_tag *replaced, struct cc_err *err);
 
 enum cc_base_check {
-    CC_BASE_CHECK_CONTENT, /* every pack is read back and hashed */
-    CC_BASE_CHECK_SIZE,    /* for storage that finds damage itself: packs must be there, with their size */
+    CC_BASE_CHECK_CONTENT,  /* every pack is read back and hashed */
+    CC_BASE_CHECK_SIZE,     /* for storage that finds damage itself: packs must be there, with their size */
+    CC_BASE_CHECK_DEFERRED, /* as CONTENT, but as SIZE for trusted packs, which the caller reads back later */
 };
 struct cc_base_options {
     const char *repository; /* of the manifest */
@@ -41,7 +42,9 @@ struct cc_base_options {
     const char *spool_directory;
     struct cc_pack_cache cache;
     enum cc_base_check check;
-    struct cc_pull_counts *counts; /* may be NULL; grows while packs are read */
+    struct cc_pull_counts *counts;    /* may be NULL; grows while packs are read */
+    struct cc_checked_packs *checked; /* oci/pack_check.h; may be NULL. It learns of each pack that is read */
+    bool *has_skipped;                /* required for DEFERRED; set to true when a pack is not read */
 };
 /* Loads a base and checks its packs in the target. One that is missing, damaged or not mounted is left out, and counted
  * in *ret_left_out. Any error means: push without a base. *ret is for cc_pages_push or cc_page_table_free. */

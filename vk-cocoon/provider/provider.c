@@ -8,6 +8,7 @@
 #include "meta/claim.h"
 #include "provider/host/address.h"
 #include "provider/host/latest_guard.h"
+#include "provider/host/pending_checks.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/free_space.h"
@@ -20,6 +21,7 @@
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
+#include "provider/recovery/deferred_check.h"
 #include "provider/recovery/image_gc.h"
 #include "provider/recovery/snapshot_gc.h"
 #include "provider/recovery/startup.h"
@@ -58,6 +60,7 @@ struct vk_provider *vk_provider_new(struct cc_loop *loop, const struct vk_provid
     vk_copy_removal_load(provider);
     vk_base_writes_load(provider);
     vk_tag_writes_load(provider);
+    vk_checks_load(provider);
     cc_semaphore_init(&provider->refreshes, VK_PARALLEL);
     vk_gate_init(&provider->late_launches, VK_LATE_LAUNCHES_AT_ONCE);
     vk_metrics_declare(options->metrics, &provider->metrics);
@@ -81,6 +84,7 @@ void vk_provider_free(struct vk_provider *provider) {
     json_decref(provider->source_owners);
     json_decref(provider->base_writes);
     json_decref(provider->tag_writes);
+    vk_checks_free(provider);
     json_decref(provider->copies.owners);
     json_decref(provider->copies.full);
     free(provider->copies.removing);
@@ -110,6 +114,8 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_task_start(provider, "image gc", vk_image_gc_loop, provider, NULL);
     vk_base_writes_start(provider);
     vk_latest_guards_resume(provider);
+    if (vk_registry(provider) && provider->options.check_journal.store)
+        vk_task_start(provider, "deferred checks", vk_deferred_check_loop, provider, NULL);
     if (provider->options.snapshot_directory)
         vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "oci/late_write.h"
+#include "oci/pack_check.h"
 #include "oci/reference.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -68,13 +69,17 @@ const char *vk_base_key(const struct vk_base *base) {
 }
 
 struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base, const char *target,
-                                   const char *vm_name) {
+                                   const char *vm_name, bool *has_skipped) {
+    enum cc_base_check check =
+        snapshots->base_check == CC_BASE_CHECK_DEFERRED && !has_skipped ? CC_BASE_CHECK_CONTENT : snapshots->base_check;
     struct vk_meter meter = vk_meter_begin(snapshots, vm_name, "checking the base", true);
     const struct cc_base_options options = {.repository = base->repository,
                                             .target = target,
                                             .spool_directory = snapshots->spool_directory,
                                             .cache = snapshots->cache,
-                                            .check = base->is_fresh ? CC_BASE_CHECK_SIZE : snapshots->base_check,
+                                            .check = base->is_fresh ? CC_BASE_CHECK_SIZE : check,
+                                            .checked = snapshots->checked_packs,
+                                            .has_skipped = has_skipped,
                                             .counts = &meter.counts};
     struct cc_page_table *pages = NULL;
     struct cc_err err = {0};
@@ -147,6 +152,16 @@ static int push_encrypted(struct vk_snapshots *snapshots, struct cc_snapshot_pus
     return rc != 0 ? rc : vk_keys_get_durable(&snapshots->keys, push->key.name, &stored, err);
 }
 
+/* After a failure the next push reads those packs back. */
+static void trust_uploaded(struct vk_snapshots *snapshots, const char *repository, const char *digest) {
+    struct cc_base_tag pushed cc_cleanup(cc_base_tag_done) = {0};
+
+    if (snapshots->checked_packs &&
+        cc_base_tag_read(&snapshots->registry, repository, digest, &pushed, &(struct cc_err){0}) == 0 &&
+        pushed.manifest)
+        cc_checked_packs_add_uploaded(snapshots->checked_packs, pushed.manifest);
+}
+
 static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *options, struct push *push,
                struct cc_snapshot_push_result *ret, struct cc_err *err) {
     char bytes[32], uploaded[32];
@@ -161,6 +176,7 @@ static int run(struct vk_snapshots *snapshots, struct cc_snapshot_push_options *
 
     if (rc != 0)
         return rc;
+    trust_uploaded(snapshots, options->repository, ret->digest);
     snprintf(bytes, sizeof bytes, "%" PRId64, ret->bytes);
     snprintf(uploaded, sizeof uploaded, "%" PRId64, ret->uploaded_bytes);
     cc_log_info("snapshot pushed", CC_KV("repository", options->repository), CC_KV("tag", options->tag),

@@ -28,9 +28,10 @@ void vk_base_done(struct vk_base *base);
 /* The name of its key, borrowed; NULL when it is absent or plain. */
 const char *vk_base_key(const struct vk_base *base);
 /* Checks its packs for a push to repository `target`. NULL when it is of no use, or neither a base nor encrypted.
- * vm_name: whose pod hears of the progress. */
+ * vm_name: whose pod hears of the progress. Unless has_skipped is NULL, SNAPSHOT_BASE_CHECK=deferred may skip packs and
+ * set it to true; the caller then has to read the pushed snapshot back (snapshots/repair.h). */
 CC_YIELDS struct cc_page_table *vk_base_open(struct vk_snapshots *snapshots, const struct vk_base *base,
-                                             const char *target, const char *vm_name);
+                                             const char *target, const char *vm_name, bool *has_skipped);
 
 /* Gives a base that is absent or outdated new content, and reads it again. */
 struct vk_base_content {

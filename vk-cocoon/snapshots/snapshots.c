@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "oci/pack_check.h"
 #include "oci/reference.h"
 #include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
@@ -48,6 +49,7 @@ int vk_snapshots_new(struct cc_loop *loop, const struct vk_snapshots_options *op
     snapshots->peers = options->peers;
     snapshots->writes_v3 = options->writes_v3 || options->keys.mode == CC_ENCRYPTION_ENCRYPT;
     snapshots->base_check = options->base_check;
+    snapshots->checked_packs = options->base_check == CC_BASE_CHECK_DEFERRED ? cc_checked_packs_new() : NULL;
     snapshots->cache_directory = options->cache_directory ? cc_xstrdup(options->cache_directory) : NULL;
     snapshots->cache =
         (struct cc_pack_cache){snapshots->cache_directory, options->cache_mib << 20, options->cache_free_percent};
@@ -73,6 +75,7 @@ void vk_snapshots_free(struct vk_snapshots *snapshots) {
     cc_flights_free(snapshots->pulls);
     cc_flights_free(snapshots->images);
     cc_arena_done(&snapshots->boot_arena);
+    cc_checked_packs_free(snapshots->checked_packs);
     free(snapshots->node_name);
     free(snapshots->spool_directory);
     free(snapshots->store_directory);

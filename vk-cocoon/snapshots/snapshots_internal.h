@@ -32,6 +32,7 @@ struct vk_snapshots {
     struct vk_push_progress progress;
     bool writes_v3;
     enum cc_base_check base_check;
+    struct cc_checked_packs *checked_packs; /* NULL unless base_check is DEFERRED */
     char *cache_directory;
     struct cc_pack_cache cache;
     struct cc_metric *moved_bytes, *base_uses, *repacks; /* NULL without metrics */

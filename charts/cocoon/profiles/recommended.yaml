@@ -6,6 +6,7 @@ activator:
 node:
   approveCertificates: true
   snapshotFormat: v3
+  snapshotBaseCheck: deferred
   restoreMode: copy           # the host image's Cloud Hypervisor 53 refuses mmap
   guestNetwork:
     mode: Enforce

@@ -112,6 +112,11 @@ spec:
         {{- if eq ($n.snapshotFormat | default "auto") "v3" }}
         - {name: SNAPSHOT_FORMAT, value: v3}
         {{- end }}
+        {{- $baseCheck := $n.snapshotBaseCheck | default "content" }}
+        {{- range $n.extraEnv }}{{ if eq .name "SNAPSHOT_BASE_CHECK" }}{{ $baseCheck = "content" }}{{ end }}{{ end }}
+        {{- if ne $baseCheck "content" }}
+        - {name: SNAPSHOT_BASE_CHECK, value: {{ $baseCheck }}}
+        {{- end }}
         {{- with include "cocoon.encryption.mode" . }}
         - {name: SNAPSHOT_ENCRYPTION, value: {{ . }}}
         - {name: SNAPSHOT_KEY_NAMESPACE, value: {{ include "cocoon.encryption.namespace" $ | quote }}}

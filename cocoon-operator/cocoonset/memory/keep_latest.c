@@ -6,11 +6,13 @@
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
+#include "meta/deferred_check.h"
 #include "meta/keys.h"
 #include "meta/pending_save.h"
 #include "meta/pod_origin.h"
 #include "oci/kept_tags.h"
 #include "oci/media_types.h"
+#include "oci/pack_check.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "oci/tombstone.h"
@@ -150,6 +152,7 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     if (rc != 0)
         return rc;
     cc_strmap_copy(&annotations, &pass->arena, &source->parsed->annotations);
+    cc_strmap_remove(&annotations, CC_ANNOTATION_DEFERRED_CHECK);
     cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
     cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
     cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
@@ -158,6 +161,20 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     if (rc == 0)
         rc = op_read_back(op_pass_registry(pass), vm_name, CC_TAG_LATEST, result.digest, err);
     return rc != 0 ? rc : cc_snapshot_check_blobs(op_pass_registry(pass), vm_name, result.digest, err);
+}
+
+/* A node repairs only :hibernate, so that tag stays until it is intact. A conversion reads all packs anyway. */
+CC_YIELDS static int read_back(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
+                               struct cc_err *err) {
+    struct op_slot slot cc_cleanup(op_slot_release) = {0};
+    if (!*annotation_of(hibernate, CC_ANNOTATION_DEFERRED_CHECK) ||
+        *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM) ||
+        cc_text_equal(annotation_of(hibernate, CC_ANNOTATION_FORMAT), CC_FORMAT_V3))
+        return 0;
+    int rc = op_pass_begin_transfer(pass, &pass->controller->copies, &slot, err);
+    if (rc == 0)
+        rc = cc_manifest_read_blobs(op_pass_registry(pass), vm_name, hibernate->parsed, NULL, NULL, err);
+    return rc != 0 ? rc : op_pass_confirm_set(pass, err);
 }
 
 static int await_pending_save(struct op_pass *pass, const char *vm_name, const struct tagged *latest,
@@ -198,6 +215,8 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
             return checked;
     }
     if (await_pending_save(pass, vm_name, latest, err) != 0)
+        return err->code;
+    if (read_back(pass, vm_name, hibernate, err) != 0)
         return err->code;
     /* Its writer may have ended before it had checked the blobs. A copy that is incomplete has no memory of its own. */
     bool is_copy = *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM);

@@ -7,6 +7,7 @@
 #include "oci/encryption.h"
 #include "oci/manifest_use.h"
 #include "oci/media_types.h"
+#include "oci/pack_check.h"
 #include "oci/page_fetch.h"
 #include "oci/pages.h"
 #include "oci/snapshot_config.h"
@@ -95,8 +96,14 @@ static CC_YIELDS int check_pack(const struct opening *opening, struct cc_pack *p
         rc = mount(opening, pack->digest, err);
     if (rc)
         return rc;
-    if (opening->options->check == CC_BASE_CHECK_CONTENT) {
+    const struct cc_base_options *options = opening->options;
+    if (options->check == CC_BASE_CHECK_DEFERRED && cc_checked_packs_trust(options->checked, pack->digest)) {
+        *options->has_skipped = true;
+        rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
+    } else if (options->check != CC_BASE_CHECK_SIZE) {
         rc = cc_page_fetch_blob(target, pack->digest, pack->bytes, &(struct cc_writer){discard, NULL}, err);
+        if (rc == 0 || rc == CC_PROTOCOL)
+            cc_checked_packs_put(options->checked, pack->digest, rc == 0);
     } else {
         rc = cc_registry_check_blob(target->registry, target->repository, pack->digest, pack->bytes, err);
         if (rc == 0)

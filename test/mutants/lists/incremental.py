@@ -16,7 +16,7 @@ MUTANTS = [
         "name": "base-not-read-back",
         "scenario": "v3-damaged",
         "why": "a snapshot refers to a damaged pack, and its VM is removed",
-        "edits": [(OCI + "pages/page_base.c", "if (opening->options->check == CC_BASE_CHECK_CONTENT) {", "if (!opening->options) {")],
+        "edits": [(OCI + "pages/page_base.c", "if (options->check != CC_BASE_CHECK_SIZE) {", "if (!opening->options) {")],
     },
     {
         "name": "blobs-not-checked-after-the-tag",

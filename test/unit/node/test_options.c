@@ -289,17 +289,18 @@ START_TEST(options__incremental_snapshots_are_off_and_check_content_by_default) 
     struct vk_options options;
     struct cc_err err;
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none"), &options, &err), CC_OK);
-    ck_assert(!options.writes_v3 && !options.checks_base_size && options.cache_mib == 4096);
+    ck_assert(!options.writes_v3 && options.base_check == CC_BASE_CHECK_CONTENT && options.cache_mib == 4096);
     ck_assert_int_eq(options.cache_free_percent, 20);
     vk_options_done(&options);
     ck_assert_int_eq(read_rest(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "V3", "SNAPSHOT_BASE_CHECK", "size",
                                          "SNAPSHOT_CACHE_MIB", "0"),
                                &options, &err),
                      CC_OK);
-    ck_assert(options.writes_v3 && options.checks_base_size && options.cache_mib == 0);
+    ck_assert(options.writes_v3 && options.base_check == CC_BASE_CHECK_SIZE && options.cache_mib == 0);
     vk_options_done(&options);
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_FORMAT", "v4"), "must be auto or v3");
-    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "off"), "must be content or size");
+    expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_BASE_CHECK", "off"),
+                      "must be content, deferred or size");
     expect_rest_error(VARIABLES("OCI_REGISTRY", "r.example", "SNAPSHOT_ENCRYPTION", "true"), "must be Off, Encrypt or");
     expect_rest_error(VARIABLES("OCI_REGISTRY", "none", "SNAPSHOT_ENCRYPTION", "Encrypt"), "needs a registry");
     expect_rest_error(

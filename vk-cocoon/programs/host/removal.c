@@ -6,7 +6,9 @@
 
 #include "aio/fiber.h"
 #include "base/file.h"
+#include "base/json.h"
 #include "base/text.h"
+#include "meta/deferred_check.h"
 #include "meta/host_removal.h"
 #include "programs/cli.h"
 #include "network/accept.h"
@@ -18,8 +20,9 @@
 #include "system/guests.h"
 
 #define LOCK_POLL_MS 250
+#define JOURNAL_BYTES_MAX ((size_t)8 << 20)
 /* No other program uses these names. The list of images stays with the images. */
-#define AGENT_DATA "{vk-staging,vk-cocoon.{bases,writes,saves,lock},vk-cocoon-serving.{pem,request}}"
+#define AGENT_DATA "{vk-staging,vk-cocoon.{bases,writes,checks,saves,lock},vk-cocoon-serving.{pem,request}}"
 /* Some of these names are common, so they count as ours only in a directory that is named after cocoon. */
 #define DATA                                                                                                           \
     "{run,log,metering,oci,cloudimg,cloudhypervisor,firecracker,qemu,cni,snapshot.removed,vk-staging,vk-cocoon*}"
@@ -83,6 +86,22 @@ CC_YIELDS static int remove_data(const struct ch_host *host, struct cc_arena *ar
     return rc;
 }
 
+static int check_no_pending_checks(const struct ch_host *host, struct cc_arena *arena, struct cc_err *err) {
+    const char *path = cc_arena_printf(arena, "%s/" CC_CHECK_JOURNAL, host->root_directory);
+    struct cc_buf text cc_cleanup(cc_buf_done) = {0};
+    json_t *checks cc_cleanup(cc_json_decref_p) = NULL;
+
+    cc_buf_init(&text, JOURNAL_BYTES_MAX);
+    int rc = cc_file_read(path, &text, err);
+
+    if (rc == 0)
+        rc = cc_json_parse(text.data, text.len, JOURNAL_BYTES_MAX, &checks, err);
+    if (rc == 0 && json_object_size(checks) > 0)
+        rc = cc_err_set(err, CC_EXISTS, "vk-cocoon has not yet read back %zu snapshot(s); drain the host",
+                        json_object_size(checks));
+    return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "%s", path);
+}
+
 int ch_removal_check(const struct ch_host *host, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
@@ -90,7 +109,8 @@ int ch_removal_check(const struct ch_host *host, struct cc_err *err) {
         return ch_links_check_no_ports(err);
     if (ch_check_no_vms(host, err) != 0 || ch_links_check_no_ports(err) != 0)
         cc_err_wrap(err, "drain the host");
-    else if (ch_check_no_only_copies(host, err) == 0 && ch_check_no_only_images(host, err) != CC_EXISTS)
+    else if (check_no_pending_checks(host, &arena, err) == 0 && ch_check_no_only_copies(host, err) == 0 &&
+             ch_check_no_only_images(host, err) != CC_EXISTS)
         return 0;
     err->code = CC_CONFLICT;
     return CC_CONFLICT;

@@ -12,8 +12,9 @@
 #define GUARDS ":latest" /* the one key of the journal that is no VM name */
 
 /* Fields of a record. They hold only within one process. */
-#define OPEN "open" /* present while a request is under way */
-#define DUE "due"   /* monotonic nanoseconds */
+#define OPEN "open"           /* present while a request is under way */
+#define REPAIRING "repairing" /* likewise, for the request of a repair */
+#define DUE "due"             /* monotonic nanoseconds */
 
 static json_t *record_of(struct vk_provider *provider, const char *vm_name) {
     if (!json_object_get(provider->tag_writes, vm_name))
@@ -121,6 +122,18 @@ void vk_tag_write_end_push(struct vk_provider *provider, const char *vm_name, in
     vk_tag_write_end(provider, vm_name, rc == CC_CANCELED || (rc != 0 && cc_write_may_arrive_late(err)));
 }
 
+void vk_tag_repair_begin(struct vk_provider *provider, const char *vm_name) {
+    cc_json_set_new(record_of(provider, vm_name), REPAIRING, json_true());
+    note_change(provider);
+    store_changes(provider);
+}
+
+void vk_tag_repair_end(struct vk_provider *provider, const char *vm_name, bool may_arrive_late) {
+    if (json_object_del(json_object_get(provider->tag_writes, vm_name), REPAIRING) == 0 && may_arrive_late)
+        postpone(provider, vm_name);
+    note_change(provider);
+}
+
 json_t *vk_tag_writes_guards(const struct vk_provider *provider) {
     return json_object_get(provider->tag_writes, GUARDS);
 }
@@ -138,6 +151,8 @@ int64_t vk_tag_writes_pending_ms(const struct vk_provider *provider, const char 
     struct cc_mono due = {cc_json_int(json_object_get(provider->tag_writes, cc_text_or(vm_name, "")), DUE, 0)};
     int64_t left_ms = cc_mono_diff_ms(due, cc_now_mono());
 
+    if (cc_json_path(provider->tag_writes, cc_text_or(vm_name, ""), REPAIRING, NULL))
+        return CC_REGISTRY_CALL_MS + provider->options.late_write_ms;
     return left_ms > 0 ? left_ms : 0;
 }
 

@@ -18,6 +18,10 @@ void vk_tag_write_end(struct vk_provider *provider, const char *vm_name, bool ma
 /* The same for a push with that result. */
 void vk_tag_write_end_push(struct vk_provider *provider, const char *vm_name, int rc, const struct cc_err *err);
 
+/* The same for the write of a repair, which runs beside the pod's operations. They see it as pending from its begin. */
+CC_YIELDS void vk_tag_repair_begin(struct vk_provider *provider, const char *vm_name);
+void vk_tag_repair_end(struct vk_provider *provider, const char *vm_name, bool may_arrive_late);
+
 /* The records that host/latest_guard.c keeps in the same journal, by digest. Borrowed; NULL = none. */
 json_t *vk_tag_writes_guards(const struct vk_provider *provider);
 /* Stores one; NULL removes it. */

@@ -5,6 +5,7 @@
 #include "oci/reference.h"
 #include "provider/host/base_writes.h"
 #include "provider/host/local_snapshots.h"
+#include "provider/host/pending_checks.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/strays.h"
 #include "provider/host/tag_writes.h"
@@ -234,6 +235,21 @@ static bool may_be_hibernated(struct vk_op *op) {
            (vk_vm_runs(op->provider, op->vm_id, &is_running, NULL) != 0 || !is_running);
 }
 
+/* Whether the guest may still need its local copy for a repair. */
+static bool awaits_check(struct vk_op *op) {
+    const struct cc_vm_spec *spec = &op->spec;
+
+    if (!vk_check_is_pending(op->provider, spec->vm_name) ||
+        (!cc_should_snapshot(spec->snapshot_policy, cc_role_of_pod(op->pod, spec->vm_name)) && vk_set_is_going(op)))
+        vk_check_cancel(op->provider, spec->vm_name);
+    return vk_check_retains(op->provider, spec->vm_name);
+}
+
+static int hold_for_check(const struct vk_op *op, struct cc_err *err) {
+    return vk_busy(err, cc_err_set(err, CC_UNAVAILABLE, "delete vm %s: its snapshot is being read back; it is retried",
+                                   op->spec.vm_name));
+}
+
 /* A snapshot that is left blocks the delete, since the next VM of that name could be taken for its owner: the pod is
  * what remembers it, also over a restart. The only copy of a guest stays, but not a baseline that has no copy. */
 static int remove_local_snapshots(struct vk_op *op, bool keeps_copy, struct cc_err *err) {
@@ -246,6 +262,9 @@ static int remove_local_snapshots(struct vk_op *op, bool keeps_copy, struct cc_e
         return err->code;
     if (keeps_copy)
         return vk_lone_baseline_remove(op->provider, op->spec.vm_name, err);
+    /* A pod that has left cannot wait, so its copy is left to the snapshot GC. */
+    if (awaits_check(op))
+        return op->entry->has_left ? 0 : hold_for_check(op, err);
     int rc = vk_local_snapshots_remove(op->provider, op->spec.vm_name, err);
 
     vk_snapshots_forget_packs(op->provider->options.snapshots, op->spec.vm_name);
@@ -327,6 +346,8 @@ static int delete_evicted(struct vk_op *op, struct cc_err *err) {
     vk_vm_unref(vm);
     if (rc == 0)
         rc = vk_tag_writes_check(op->provider, op->spec.vm_name, err);
+    if (rc == 0 && vk_check_retains(op->provider, op->spec.vm_name))
+        rc = hold_for_check(op, err);
     if (rc == 0 && !keeps_snapshot(op))
         rc = remove_local_snapshots(op, true, err);
     return rc != 0 ? rc : complete(op, op->entry->state.phase == VK_PHASE_HIBERNATED);

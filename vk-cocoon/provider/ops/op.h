@@ -29,6 +29,8 @@ struct vk_op {
     struct cc_position position;  /* of its capture */
     bool has_looked_for_base;
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
+    bool has_skipped_packs;     /* some of that base were not read back */
+    bool reads_all_packs;       /* the read-back could not be deferred */
     bool is_held;               /* the error of a delete only says that it has to wait */
 
     const char *origin;            /* "create", "update" or "reconcile": begins the message of an event */

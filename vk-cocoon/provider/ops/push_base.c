@@ -9,6 +9,7 @@
 #include "oci/reference.h"
 #include "provider/host/base_writes.h"
 #include "provider/ops/live_pod.h"
+#include "provider/ops/push_deferral.h"
 #include "provider/ops/push_key.h"
 #include "snapshots/incremental.h"
 #include "provider/state/access.h"
@@ -55,8 +56,13 @@ static bool has_same_encryption(const struct vk_op *op, const struct vk_base *ba
     return vk_push_is_encrypted(op) ? key && cc_snapshot_key_belongs_to(key, op->entry->namespace) : !key;
 }
 
+static struct cc_page_table *open_base(struct vk_op *op, const struct vk_base *base, const char *target) {
+    return vk_base_open(snapshots_of(op), base, target, op->spec.vm_name,
+                        vk_push_may_defer(op) ? &op->has_skipped_packs : NULL);
+}
+
 static struct cc_page_table *open_for(struct vk_op *op, const struct vk_base *base, const char *target) {
-    return has_same_encryption(op, base) ? vk_base_open(snapshots_of(op), base, target, op->spec.vm_name) : NULL;
+    return has_same_encryption(op, base) ? open_base(op, base, target) : NULL;
 }
 
 static struct cc_page_table *open_own(struct vk_op *op, const char *repository, const char *target) {
@@ -137,9 +143,7 @@ static struct cc_page_table *open_template(struct vk_op *op, const char *target)
         vk_base_write_end(op->provider, record, &base, true);
     }
     vk_base_unlock(snapshots_of(op), &base);
-    return is_made_from(&base, template.found.digest) && !vk_base_key(&base)
-               ? vk_base_open(snapshots_of(op), &base, target, op->spec.vm_name)
-               : NULL;
+    return is_made_from(&base, template.found.digest) && !vk_base_key(&base) ? open_base(op, &base, target) : NULL;
 }
 
 /* --- forks -------------------------------------------------------------------------------------------------------- */
@@ -222,10 +226,9 @@ static void drop(struct vk_op *op, const char *tag, bool only_plain) {
                     CC_KV("tag", tag), CC_KV("error", err.msg));
 }
 
-int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, struct cc_err *err) {
+static int push(struct vk_op *op, const struct vk_push_target *target, struct cc_err *err) {
     struct vk_base own cc_cleanup(vk_base_done) = {0};
 
-    vk_push_base_prepare(op);
     vk_base_read(snapshots_of(op), op->spec.vm_name, CC_TAG_BASE, &own);
     bool writes_base = is_own(op, &own);
     json_t *record = writes_base ? vk_base_write_begin(op->provider, op->pod, &own) : NULL;
@@ -236,6 +239,28 @@ int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, s
     /* Only the host that made the forks can replace their base. */
     if (rc == 0 && vk_push_is_encrypted(op) && cc_role_of_pod(op->pod, op->spec.vm_name) == CC_ROLE_IS_MAIN)
         drop(op, CC_TAG_FORK_BASE, true);
+    return rc;
+}
+
+static void read_all_packs(struct vk_op *op) {
+    cc_page_table_free(cc_take(op->base));
+    op->has_looked_for_base = op->has_skipped_packs = false;
+    op->reads_all_packs = true;
+    vk_push_base_prepare(op);
+}
+
+int vk_push_incremental(struct vk_op *op, const struct vk_push_target *target, struct cc_err *err) {
+    struct vk_deferral deferral = {0};
+
+    vk_push_base_prepare(op);
+    if (op->base && op->has_skipped_packs && !vk_push_defer(op, target, &deferral))
+        read_all_packs(op);
+    int rc = push(op, deferral.check ? &deferral.target : target, err);
+
+    if (deferral.check)
+        vk_check_pushed(op->provider, deferral.check, rc != 0);
+    else if (rc == 0)
+        vk_check_cancel(op->provider, target->snapshot);
     return rc;
 }
 

@@ -9,6 +9,7 @@
 #include "oci/reference.h"
 #include "provider/host/copy_age.h"
 #include "provider/host/local_snapshots.h"
+#include "provider/host/pending_checks.h"
 #include "provider/state/entry.h"
 #include "provider/state/names.h"
 #include "snapshots/incremental.h"
@@ -62,6 +63,8 @@ static void remove_one(struct vk_provider *provider, const char *name) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     struct cc_err err = {0};
 
+    if (vk_check_retains(provider, name))
+        return;
     if (runtime->ops->snapshot_remove(runtime->ctx, name, &err) != 0)
         cc_log_warn("unused local snapshot not removed", CC_KV("snapshot", name), CC_KV("error", err.msg));
     else
@@ -188,6 +191,8 @@ static bool is_superfluous(struct vk_provider *provider, const char *base, const
 static void remove_stale(struct vk_provider *provider, const char *base) {
     struct cc_err err = {0};
 
+    if (vk_check_retains(provider, base))
+        return;
     if (vk_stale_copy_remove(provider, base, &err) != 0)
         cc_log_warn("local snapshot not removed, the next pass tries again", CC_KV("snapshot", base),
                     CC_KV("error", err.msg));

@@ -18,6 +18,16 @@ struct vk_copies {
     struct cc_event is_due;
 };
 
+/* Deferred read-backs (host/pending_checks.h). */
+struct vk_checks {
+    struct vk_check *first;
+    struct cc_event changed;
+    struct cc_mutex lock;      /* held while the journal or the Node is written */
+    bool is_unstored;          /* the journal differs from the list */
+    bool may_be_announced;     /* the Node has CC_KEY_PENDING_CHECKS, or may get it by a late write */
+    struct cc_mono late_until; /* of such a write */
+};
+
 struct vk_provider {
     struct cc_loop *loop;
     struct vk_provider_options options; /* strings in the arena */
@@ -44,6 +54,7 @@ struct vk_provider {
     struct cc_mono next_exec_probe;            /* likewise */
     struct vk_gate late_launches;              /* ops/image_wait.c */
     struct vk_copies copies;
+    struct vk_checks checks;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */

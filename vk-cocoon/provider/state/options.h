@@ -58,6 +58,7 @@ struct vk_provider_options {
     int64_t late_write_ms;          /* for how long after its failure such a write may take effect */
     int64_t pre_copy_ms;            /* by which a pre-copy may delay a hibernate; 0 = there are none */
     struct vk_grants grants;
+    struct vk_journal check_journal; /* zeroed: no read-back is deferred (host/pending_checks.h) */
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */
 };

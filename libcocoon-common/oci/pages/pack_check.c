@@ -1,0 +1,73 @@
+#include "oci/pack_check.h"
+
+#include "aio/loop.h"
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "oci/media_types.h"
+#include "oci/page_fetch.h"
+
+struct cc_checked_packs {
+    json_t *trusted_until; /* monotonic nanoseconds by digest, oldest entry first; 0 = damaged */
+};
+
+struct cc_checked_packs *cc_checked_packs_new(void) {
+    struct cc_checked_packs *packs = CC_NEW(struct cc_checked_packs);
+    packs->trusted_until = json_object();
+    return packs;
+}
+
+void cc_checked_packs_free(struct cc_checked_packs *packs) {
+    if (packs)
+        json_decref(packs->trusted_until);
+    free(packs);
+}
+
+void cc_checked_packs_put(struct cc_checked_packs *packs, const char *digest, bool is_intact) {
+    if (!packs)
+        return;
+    json_t *entries = packs->trusted_until;
+    json_object_del(entries, digest);
+    if (json_object_size(entries) >= CC_CHECKED_PACKS_MAX)
+        json_object_del(entries, json_object_iter_key(json_object_iter(entries)));
+    cc_json_set_int(entries, digest, is_intact ? cc_mono_add_ms(cc_now_mono(), CC_PACK_TRUST_MS).ns : 0);
+}
+
+static bool is_pack(const struct cc_descriptor *blob) {
+    return cc_text_starts_with(blob->media_type, CC_TYPE_PACK);
+}
+
+void cc_checked_packs_add_uploaded(struct cc_checked_packs *packs, const struct cc_manifest *manifest) {
+    for (size_t i = 0; packs && i < manifest->layer_count; i++) {
+        const struct cc_descriptor *layer = &manifest->layers[i];
+        if (is_pack(layer) && !json_object_get(packs->trusted_until, layer->digest))
+            cc_checked_packs_put(packs, layer->digest, true);
+    }
+}
+
+bool cc_checked_packs_trust(const struct cc_checked_packs *packs, const char *digest) {
+    return packs && cc_now_mono().ns < cc_json_int(packs->trusted_until, digest, 0);
+}
+
+static CC_NO_YIELD int discard(void *ctx CC_UNUSED, const void *bytes CC_UNUSED, size_t count CC_UNUSED,
+                               struct cc_err *err CC_UNUSED) {
+    return 0;
+}
+
+int cc_manifest_read_blobs(const struct cc_registry *registry, const char *repository,
+                           const struct cc_manifest *manifest, struct cc_checked_packs *packs,
+                           struct cc_pull_counts *counts, struct cc_err *err) {
+    const struct cc_page_source source = {.registry = registry, .repository = repository, .counts = counts};
+    const struct cc_writer sink = {discard, NULL};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i <= manifest->layer_count; i++) {
+        const struct cc_descriptor *blob = i < manifest->layer_count ? &manifest->layers[i] : &manifest->config;
+        rc = cc_page_fetch_blob(&source, blob->digest, blob->size, &sink, err);
+        /* A response that was cut short gives the same error as damage. */
+        if (rc == CC_PROTOCOL)
+            rc = cc_page_fetch_blob(&source, blob->digest, blob->size, &sink, err);
+        if (is_pack(blob) && (rc == 0 || rc == CC_PROTOCOL))
+            cc_checked_packs_put(packs, blob->digest, rc == 0);
+    }
+    return rc;
+}

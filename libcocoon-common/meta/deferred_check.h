@@ -5,7 +5,7 @@
 #include "meta/keys.h"
 
 /* Of a CocoonSnapshot, set to "true" by its user: it is deleted once its forks run, so it need not outlive the host. */
-#define CC_KEY_FOR_FORK "cocoonset.cocoonstack.io/for-fork"
+#define CC_KEY_FOR_FORK "client.cocoonstack.io/for-fork"
 /* Followed by a tag: the operator's copy of that mark, beside the pod's capture request. */
 #define CC_KEY_FORK_CAPTURE_PREFIX CC_KEY_CAPTURE_PREFIX "fork-"
 /* Of a virtual Node, set by its agent: the host may have the only intact copy of a snapshot. */

@@ -46,7 +46,7 @@ static int plain_guest_command(const json_t *vm, int count, char **words, bool h
         return guest_address_configure(vm, count, words);
     if (cc_text_equal(words[1], "version"))
         return puts("1"), 0;
-    if (count == 6 && cc_text_equal(words[1], "ensure"))
+    if ((count == 6 && cc_text_equal(words[1], "ensure")) || (count == 3 && cc_text_equal(words[1], "clock")))
         return 0;
     die("exec: this call of cocoon-guest %s is not simulated", words[1]);
 }
@@ -62,6 +62,8 @@ static int built_in_command(const json_t *vm, int count, char **words, bool has_
         return plain_guest_command(vm, count, words, has_stdin);
     if (count > 3 && cc_text_equal(words[3], "cocoon-setup"))
         return set_up(vm, count, words, has_stdin);
+    if (count == 5 && cc_text_equal(words[3], "cocoon-clock"))
+        return 0; /* a simulated guest has this machine's clock */
     int status_of_env = guest_env_command(vm, &count, &words, has_stdin);
     if (status_of_env != NOT_AN_ENV_COMMAND)
         return status_of_env;

@@ -21,9 +21,15 @@ static struct cc_mono virtual_now_mono(void *ctx) {
     return (struct cc_mono){CC_TEST_MONO_START_NS + backend->elapsed_ns};
 }
 
+static int64_t slept_ns;
+
+void cc_test_sleep_host(int64_t ms) {
+    slept_ns += ms * CC_NS_PER_MS;
+}
+
 static struct cc_wall virtual_now_wall(void *ctx) {
     struct virtual_backend *backend = ctx;
-    return (struct cc_wall){CC_TEST_WALL_START_NS + backend->elapsed_ns};
+    return (struct cc_wall){CC_TEST_WALL_START_NS + backend->elapsed_ns + slept_ns};
 }
 
 /* splitmix64 */

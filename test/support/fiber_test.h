@@ -32,6 +32,8 @@ void cc_test_run_seeded(uint64_t seed, cc_fiber_fn fn, void *arg);
 struct cc_loop *cc_test_loop_virtual(void);
 /* As above; seed 0 = first in, first out, else the order of fibers and the random numbers come from the seed. */
 struct cc_loop *cc_test_loop_seeded(uint64_t seed);
+/* Advances the wall time alone, of all virtual loops of this process. */
+void cc_test_sleep_host(int64_t ms);
 /* Runs fn(arg) as the first fiber of the loop, then the loop; fails the test on left-over fibers. Frees nothing. */
 void cc_test_run_on(struct cc_loop *loop, cc_fiber_fn fn, void *arg);
 

@@ -12,6 +12,7 @@
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/free_space.h"
+#include "provider/monitor/guest_clock.h"
 #include "provider/monitor/new_leases.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/monitor/vm_events.h"
@@ -109,6 +110,7 @@ void vk_provider_start(struct vk_provider *provider) {
         vk_task_start(provider, "new leases", vk_new_leases_loop, provider, NULL);
     vk_task_start(provider, "lifecycle flush", vk_flush_loop, provider, NULL);
     vk_task_start(provider, "status drift", vk_drift_loop, provider, NULL);
+    vk_task_start(provider, "guest clocks", vk_guest_clock_loop, provider, NULL);
     vk_task_start(provider, "push progress", vk_push_progress_loop, provider, NULL);
     vk_task_start(provider, "snapshot gc", vk_snapshot_gc_loop, provider, NULL);
     vk_task_start(provider, "image gc", vk_image_gc_loop, provider, NULL);

@@ -1,6 +1,7 @@
 #include "runtime/guest_calls.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/alloc.h"
 #include "runtime/env_file.h"
@@ -63,6 +64,14 @@ static void plain_probe(const struct cc_readiness_probe *probe, struct cc_arena 
     call(head, CC_ARRAY_LENGTH(head), probe->words, arena, into);
 }
 
+static const char *seconds_of(struct cc_wall time, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%" PRId64 ".%09" PRId64, time.ns / CC_NS_PER_S, time.ns % CC_NS_PER_S);
+}
+
+static void plain_set_clock(struct cc_wall now, struct cc_arena *arena, struct vk_exec_options *into) {
+    call((const char *[]){"clock", seconds_of(now, arena)}, 2, (struct cc_words){0}, arena, into);
+}
+
 static const char *PLAIN_SETUP[] = {VK_GUEST_PROGRAM, "setup"};
 
 static const struct vk_guest_calls PLAIN = {
@@ -78,6 +87,7 @@ static const struct vk_guest_calls PLAIN = {
     .ensure = plain_ensure,
     .logs = plain_logs,
     .probe = plain_probe,
+    .set_clock = plain_set_clock,
 };
 
 static void script_write_variables(struct cc_arena *arena, struct vk_exec_options *into) {
@@ -90,6 +100,18 @@ static void script_remove_variables(struct cc_arena *arena, struct vk_exec_optio
 
 static void script_apply_variables(struct cc_arena *arena, struct vk_exec_options *into) {
     vk_env_wrap_command(VK_ENV_DIRECTORY, arena, into);
+}
+
+/* The date of busybox takes no fraction. */
+static void script_set_clock(struct cc_wall now, struct cc_arena *arena, struct vk_exec_options *into) {
+    const char *words[] = {"sh", "-c",
+                           "[ \"$(date +%s)\" -ge \"${1%.*}\" ] || date -u -s \"@$1\" || date -u -s \"@${1%.*}\"",
+                           "cocoon-clock", seconds_of(now, arena)};
+    const char **argv = CC_ARENA_ARRAY(arena, const char *, CC_ARRAY_LENGTH(words) + 1);
+
+    memcpy(argv, words, sizeof words);
+    into->argv = argv;
+    into->argc = CC_ARRAY_LENGTH(words);
 }
 
 /* The script arrives on stdin and ends with an exit of its own, so input that was cut short is no success. */
@@ -107,6 +129,7 @@ static const struct vk_guest_calls SCRIPTS = {
     .ensure = vk_command_ensure_call,
     .logs = vk_command_logs_call,
     .probe = vk_probe_call,
+    .set_clock = script_set_clock,
 };
 
 const struct vk_guest_calls *vk_guest_calls_of(const struct vk_vm *vm) {

@@ -4,9 +4,11 @@
 #ifndef VK_RUNTIME_GUEST_CALLS_H
 #define VK_RUNTIME_GUEST_CALLS_H
 
+#include "base/time.h"
 #include "runtime/command_calls.h"
 
 #define VK_GUEST_PROGRAM "/.cocoon/cocoon-guest"
+#define VK_GUEST_EXIT_USAGE 2 /* also for a verb that is newer than the guest */
 
 struct vk_guest_calls {
     bool has_guest_program; /* it boots with cocoon-guest, so it has an agent and needs no copy of that program */
@@ -29,6 +31,8 @@ struct vk_guest_calls {
     void (*ensure)(const struct vk_command_request *request, struct cc_arena *arena, struct vk_exec_options *into);
     void (*logs)(struct vk_log_cursor from, struct cc_arena *arena, struct vk_exec_options *into);
     void (*probe)(const struct cc_readiness_probe *probe, struct cc_arena *arena, struct vk_exec_options *into);
+    /* Only forwards. The cocoon-guest of 0.4.0 lacks it. */
+    void (*set_clock)(struct cc_wall now, struct cc_arena *arena, struct vk_exec_options *into);
 };
 
 /* A static table. vm may be NULL, which gives that of the scripts. */

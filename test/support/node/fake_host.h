@@ -74,7 +74,7 @@ typedef int (*fake_exec_fn)(void *ctx, const char *vm_name, const char *const *a
                             struct cc_buf *output);
 void fake_host_on_exec(struct fake_host *host, fake_exec_fn fn, void *ctx);
 /* The same for the commands that precede every `ready`: the check of the agent, and a setup script that leaves the
- * network configuration alone. They have the verb "guest agent", which is not logged. */
+ * network configuration alone; and for setting the clock. They have the verb "guest agent", which is not logged. */
 void fake_host_on_agent(struct fake_host *host, fake_exec_fn fn, void *ctx);
 /* The VM exists, and no setup script has succeeded in it. */
 bool fake_host_vm_is_unprepared(const struct fake_host *host, const char *id_or_name);

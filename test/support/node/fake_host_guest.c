@@ -62,7 +62,14 @@ static bool is_setup(const char *const *argv, size_t argc) {
            (argc > 1 && cc_text_equal(argv[0], VK_GUEST_PROGRAM) && cc_text_equal(argv[1], "setup"));
 }
 
+static bool is_clock(const char *const *argv, size_t argc) {
+    return has_word(argv, argc, "cocoon-clock") ||
+           (argc > 1 && cc_text_equal(argv[0], VK_GUEST_PROGRAM) && cc_text_equal(argv[1], "clock"));
+}
+
 bool fake_guest_is_agent_call(const char *const *argv, size_t argc) {
+    if (is_clock(argv, argc))
+        return true;
     if (is_setup(argv, argc))
         return !has_word(argv, argc, "network");
     return (argc == 1 && cc_text_equal(argv[0], "true")) || (argc == 3 && cc_text_equal(argv[2], "exit"));

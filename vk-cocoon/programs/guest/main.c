@@ -11,6 +11,7 @@
 #include "init/init.h"
 #include "process/variables.h"
 #include "service/join.h"
+#include "setup/clock.h"
 #include "setup/setup.h"
 #include "stream/connect.h"
 #include "stream/terminal.h"
@@ -31,15 +32,11 @@ static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
         const char *name;
         cg_verb *run;
         bool needs_init;
-    } verbs[] = {{"version", print_version, false},
-                 {"session", cg_join_service, false},
-                 {"terminal", cg_terminal, false},
-                 {"connect", cg_connect, false},
-                 {"setup", cg_setup, true},
-                 {"env-write", cg_env_write, true},
-                 {"env-remove", cg_env_remove, true},
-                 {"ensure", cg_ensure, true},
-                 {"logs", cg_logs, true},
+    } verbs[] = {{"version", print_version, false}, {"session", cg_join_service, false},
+                 {"terminal", cg_terminal, false},  {"connect", cg_connect, false},
+                 {"setup", cg_setup, true},         {"clock", cg_clock, true},
+                 {"env-write", cg_env_write, true}, {"env-remove", cg_env_remove, true},
+                 {"ensure", cg_ensure, true},       {"logs", cg_logs, true},
                  {"probe", cg_probe, true}};
 
     for (size_t i = 0; count > 0 && i < CG_LENGTH(verbs); i++) {

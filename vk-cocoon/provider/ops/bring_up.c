@@ -15,6 +15,7 @@
 #include "provider/host/stale_creates.h"
 #include "provider/host/vms.h"
 #include "provider/host/wake_source.h"
+#include "provider/monitor/guest_clock.h"
 #include "provider/monitor/probe.h"
 #include "provider/ops/clone_source.h"
 #include "provider/ops/environment.h"
@@ -289,6 +290,8 @@ static int save_baseline(void *argument, struct cc_err *err) {
                 : cc_err_set(err, CC_NOT_FOUND, "it is hibernated");
     struct vk_entry *source = vk_name_holder(flight->provider, flight->source);
 
+    if (vm && !record)
+        vk_guest_clock_correct(source);
     if (source)
         source->baseline_has_env =
             cc_text_ends_with(record ? cc_text_or(record->description, "") : mark, VK_DESCRIPTION_HAS_ENV);

@@ -13,6 +13,7 @@
 #include "oci/reference.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/free_space.h"
+#include "provider/monitor/guest_clock.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
@@ -275,6 +276,7 @@ int vk_capture_save(struct vk_op *op, struct cc_err *err) {
     int rc = save(op, vk_capture_name(op), err);
 
     op->entry->capture.pause = before;
+    vk_guest_clock_correct(op->entry);
     return rc;
 }
 
@@ -316,6 +318,8 @@ int vk_capture_end_pause(struct vk_op *op, struct cc_err *err) {
     if (rc == 0 && guest.is_running)
         rc = runtime->ops->start(runtime->ctx, op->vm_id, err);
     op->entry->capture.pause = rc == 0 ? VK_PAUSE_NONE : VK_PAUSE_UNKNOWN;
+    if (rc == 0 && guest.is_running)
+        vk_guest_clock_correct(op->entry);
     return rc;
 }
 

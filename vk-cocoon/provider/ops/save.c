@@ -8,6 +8,7 @@
 #include "provider/host/launch.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/free_space.h"
+#include "provider/monitor/guest_clock.h"
 #include "provider/ops/environment.h"
 #include "provider/publish/events.h"
 #include "provider/state/transition.h"
@@ -106,6 +107,7 @@ static int roll_back(struct vk_op *op, struct cc_err *err) {
                           refusal.code != 0 ? refusal.msg : "it is not running");
     vk_entry_set_vm_state(op->entry, VK_VM_UP);
     vk_entry_update_vm(op->entry, guest.vm);
+    vk_guest_clock_correct(op->entry);
     return 0;
 }
 

@@ -4,22 +4,7 @@
 #include <netinet/ether.h>
 #include <string.h>
 
-#define SECONDS_MAX UINT32_MAX
-#define FRACTION_DIGITS 9
-
-static bool parse_time(char *text, struct timespec *ret) {
-    char digits[FRACTION_DIGITS + 1] = "000000000";
-    uint64_t seconds, nanoseconds;
-
-    if (!cg_parse_number(cg_field(&text, "."), SECONDS_MAX, &seconds))
-        return false;
-    if (text)
-        memcpy(digits, text, strnlen(text, FRACTION_DIGITS));
-    if (!cg_parse_number(digits, UINT32_MAX, &nanoseconds))
-        return false;
-    *ret = (struct timespec){(time_t)seconds, (long)nanoseconds};
-    return true;
-}
+#include "setup/clock.h"
 
 static bool parse_nic(char *text, struct cg_nic *ret) {
     char *mac = cg_field(&text, ","), *address = cg_field(&text, ","), *gateway = cg_field(&text, ",");
@@ -44,7 +29,7 @@ static bool parse_word(char *word, struct cg_setup_request *request) {
     if ((value = cg_after(word, "vm=")))
         return cg_copy(request->vm, sizeof request->vm, value);
     if ((value = cg_after(word, "time=")))
-        return parse_time(value, &request->time);
+        return cg_clock_parse(value, &request->time);
     if ((value = cg_after(word, "nic=")))
         return request->nics.count < CG_NICS_MAX && parse_nic(value, &request->nics.items[request->nics.count++]);
     request->is_boot |= cg_equal(word, "origin=boot");

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 
+#include "setup/clock.h"
 #include "setup/etc.h"
 #include "setup/nics.h"
 #include "setup/password.h"
@@ -24,15 +25,6 @@ static void read_line(char *line, size_t capacity, int64_t deadline_ms) {
             return;
         length += (size_t)count;
     }
-}
-
-/* Only forwards: the given time is already old, and the hypervisor may have set a better one. */
-static bool set_clock(const struct timespec *wanted) {
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return now.tv_sec > wanted->tv_sec || (now.tv_sec == wanted->tv_sec && now.tv_nsec >= wanted->tv_nsec) ||
-           clock_settime(CLOCK_REALTIME, wanted) == 0 || cg_fail("set the clock");
 }
 
 /* A resume is reseeded too, since a rollback would repeat the random numbers that followed its snapshot. */
@@ -104,7 +96,7 @@ int cg_setup(const struct cg_guest *guest, size_t count, char **words) {
         return 1;
     }
     machine.since_boot.setup_began_ms = began_ms;
-    int failed = set_clock(&request.time) ? 0 : CLOCK;
+    int failed = cg_clock_advance(&request.time) ? 0 : CLOCK;
 
     failed |= set_identity(guest, &request, &machine);
     failed |= set_network(&request, &machine);

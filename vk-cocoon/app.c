@@ -466,6 +466,8 @@ static void open_provider(struct app *app, bool is_list_whole) {
         .allows_foreign_clones = !options->checks_snapshot_owner,
         .grants = options->grants,
         .snapshot_directory = options->snapshot_directory,
+        .check_delay_ms = VK_CHECK_DELAY_MS,
+        .cached_snapshots_max = VK_CACHED_SNAPSHOTS_MAX,
         .base_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.bases", options->root_directory)),
         .check_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/" CC_CHECK_JOURNAL, options->root_directory)),
         .tag_journal = vk_journal_file(cc_arena_printf(&app->arena, "%s/vk-cocoon.writes", options->root_directory)),

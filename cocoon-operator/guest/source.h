@@ -13,6 +13,7 @@ struct op_tag {
     struct cc_memory_id id;
     const char *made_from;   /* the digest of the snapshot that it was converted from */
     const char *copied_from; /* the mark of the offer that it is a copy of */
+    const char *captured_on; /* of a fork: the node that may have the snapshot in its cache */
     struct cc_position position;
     struct cc_guest_size size;
     const char *image;

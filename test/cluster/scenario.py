@@ -394,8 +394,10 @@ class Scenario:
         expect("VMs on the hosts", sorted(self.host_vms()), [])
         self.expect_no_leases()
         expect("registry", self.stored_tags(), {})
-        left = [name for node in self.cluster.nodes if node.name not in self.left_nodes for name in node.snapshots()]
+        hosts = [node for node in self.cluster.nodes if node.name not in self.left_nodes]
+        left = [name for node in hosts for name in node.snapshots() if not name.startswith("vk-pulled-")]
         expect("snapshots on the hosts", left, [])
+        wait("the hosts' snapshot caches are empty", self.patience, lambda: not any(node.snapshots() for node in hosts), 0.2)
         self.say("  registry empty, no VM, no lease, no snapshot" +
                  "".join(f"; what moved away from {name} is kept there for a day" for name in sorted(self.left_nodes)))
 

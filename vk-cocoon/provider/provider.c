@@ -9,6 +9,7 @@
 #include "provider/host/address.h"
 #include "provider/host/latest_guard.h"
 #include "provider/host/pending_checks.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/host/tag_writes.h"
 #include "provider/monitor/activity.h"
 #include "provider/monitor/free_space.h"
@@ -22,6 +23,7 @@
 #include "provider/ops/shutdown.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
+#include "provider/recovery/cache_expiry.h"
 #include "provider/recovery/deferred_check.h"
 #include "provider/recovery/image_gc.h"
 #include "provider/recovery/snapshot_gc.h"
@@ -86,6 +88,7 @@ void vk_provider_free(struct vk_provider *provider) {
     json_decref(provider->base_writes);
     json_decref(provider->tag_writes);
     vk_checks_free(provider);
+    vk_cache_free(provider);
     json_decref(provider->copies.owners);
     json_decref(provider->copies.full);
     free(provider->copies.removing);
@@ -118,6 +121,8 @@ void vk_provider_start(struct vk_provider *provider) {
     vk_latest_guards_resume(provider);
     if (vk_registry(provider) && provider->options.check_journal.store)
         vk_task_start(provider, "deferred checks", vk_deferred_check_loop, provider, NULL);
+    if (vk_registry(provider) && provider->options.cached_snapshots_max > 0)
+        vk_task_start(provider, "cache expiry", vk_cache_expiry_loop, provider, NULL);
     if (provider->options.snapshot_directory)
         vk_task_start(provider, "copy limit", vk_copy_limit_loop, provider, NULL);
 }
@@ -292,9 +297,11 @@ int vk_provider_delete(struct vk_provider *provider, const struct cc_pod *pod, s
         return vk_refused_pod_check_delete(provider, pod, err);
     if (rc == 0)
         rc = delete_pod(provider, accepted, err);
-    if (rc == 0)
-        vk_copy_limit_notice(provider, accepted);
-    return rc;
+    if (rc != 0)
+        return rc;
+    vk_copy_limit_notice(provider, accepted);
+    cc_event_set(&provider->cache.is_due); /* its snapshots may have been deleted with it */
+    return 0;
 }
 
 /* --- news from the watch ------------------------------------------------------------------------------------------ */

@@ -14,7 +14,6 @@
 #include "oci/reference.h"
 #include "oci/spool.h"
 #include "snapshots/snapshots_internal.h"
-#include "meta/keys.h"
 
 #define PULL_BUDGET_MIB 2048 /* the library's own default is larger (contract/05 7) */
 
@@ -131,7 +130,7 @@ static void free_pull(void *arg) {
 static int pull_snapshot(struct vk_pull *pull, struct cc_err *err) {
     const struct vk_runtime *runtime = &pull->snapshots->runtime;
     struct cc_scope patience cc_cleanup(cc_scope_close);
-    bool is_resume = strcmp(pull->tag, CC_TAG_HIBERNATE) == 0 || cc_text_ends_with(pull->local, CC_IMPORT_SUFFIX);
+    bool is_resume = strcmp(pull->tag, CC_TAG_HIBERNATE) == 0 || !pull->skip_if_local;
     const char *vm_name = is_resume ? pull->repository : NULL;
     struct vk_meter meter = vk_meter_begin(pull->snapshots, vm_name, "downloading", false);
     struct vk_import import = {.runtime = runtime, .name = pull->local, .patience = &patience, .meter = &meter};

@@ -65,7 +65,8 @@ static int build(struct job *job, struct cc_err *err) {
 }
 
 /* A sub-agent is bound to the node of its main past the scheduler. After an eviction that node may be cordoned or full,
- * and it may be too old for the snapshot. Without a registry a guest can resume on one node only. */
+ * and it may be too old for the snapshot. Without a registry a guest can resume on one node only.
+ * A fork that may run anywhere prefers the node that captured its snapshot. */
 static void place(const struct job *job, const struct cc_guest_status *guest) {
     struct op_pass *pass = job->pass;
     json_t *spec = json_object_get(job->pod, "spec");
@@ -88,6 +89,9 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
              !cc_text_is_empty(guest->node_name) && !cc_text_equal(guest->node_name, bound) &&
              op_reclaim_needs_restore(&pass->record, job->vm_name))
         cc_pod_place(job->pod, guest->node_name, NULL);
+    else if (!bound && !json_object_get(spec, "affinity") && job->snapshot && *job->snapshot->copied_from &&
+             *job->snapshot->captured_on)
+        cc_pod_place(job->pod, NULL, job->snapshot->captured_on);
     if (needs_v3 && !json_object_get(spec, "nodeSelector"))
         cc_json_set_new(spec, "nodeSelector", json_object());
     if (needs_v3)

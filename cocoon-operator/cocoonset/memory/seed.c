@@ -6,6 +6,7 @@
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
+#include "meta/fork_source.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "obs/log.h"
@@ -120,6 +121,19 @@ static void take_over(struct op_pass *pass, struct cc_manifest *manifest, const 
     cc_strmap_set(&manifest->annotations, &manifest->arena, CC_ANNOTATION_COPIED_FOR, pass->set->base.meta.uid);
 }
 
+/* The source may itself be a copy of a fork's manifest, with the notes of that one. */
+static void note_source(struct cc_manifest *manifest, const char *repository, const char *tag, bool is_fork) {
+    struct cc_strmap *annotations = &manifest->annotations;
+    const char *node = cc_strmap_text(annotations, CC_ANNOTATION_FROM_NODE);
+    cc_strmap_remove(annotations, CC_ANNOTATION_FORK_SOURCE);
+    cc_strmap_remove(annotations, CC_ANNOTATION_CAPTURED_ON);
+    if (is_fork)
+        cc_strmap_set(annotations, &manifest->arena, CC_ANNOTATION_FORK_SOURCE,
+                      cc_arena_printf(&manifest->arena, "%s:%s", repository, tag));
+    if (is_fork && *node)
+        cc_strmap_set(annotations, &manifest->arena, CC_ANNOTATION_CAPTURED_ON, node);
+}
+
 /* Without it the first hibernate of a fork would upload the whole guest. */
 CC_YIELDS static void give_base(struct op_pass *pass, const char *vm_name, const struct op_stored *copy) {
     struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
@@ -199,6 +213,7 @@ CC_YIELDS static int write_copy(struct op_pass *pass, const struct cc_cocoonsnap
         return rc;
     cc_epoch_mark_copy(replaced, offer->mark, &stored.manifest->annotations, &stored.manifest->arena);
     take_over(pass, stored.manifest, seed);
+    note_source(stored.manifest, source, tag, offer->kind == OP_OFFER_FORK);
     rc = op_stored_copy(op_pass_registry(pass), source, &stored, seed->vm_name, CC_TAG_HIBERNATE,
                         (struct cc_pair){CC_ANNOTATION_COPIED_FROM, offer->mark}, err);
     if (rc == 0)

@@ -1,5 +1,5 @@
 /* Starting a guest from a CocoonSnapshot: the snapshot is copied to the VM's :hibernate tag, and the guest resumes as
- * any hibernated one does. Nodes need to know nothing of it. */
+ * any hibernated one does. Nodes need to know nothing of it; meta/fork_source.h has hints for their caches. */
 #ifndef OP_COCOONSET_MEMORY_SEED_H
 #define OP_COCOONSET_MEMORY_SEED_H
 

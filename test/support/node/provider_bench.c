@@ -178,12 +178,15 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
     cc_event_recorder_set_tap(bench->recorder, on_event, bench);
     rc = vk_snapshots_new(
         bench->loop,
-        &(struct vk_snapshots_options){.runtime = fake_host_runtime(bench->host),
-                                       .registry = bench->options.no_registry ? NULL : &bench->registry,
-                                       .node_name = "n1",
-                                       .spool_directory = bench->spool,
-                                       .writes_v3 = bench->options.writes_v3,
-                                       .peers = bench->options.peers},
+        &(struct vk_snapshots_options){
+            .runtime = fake_host_runtime(bench->host),
+            .registry = bench->options.no_registry ? NULL : &bench->registry,
+            .node_name = "n1",
+            .spool_directory = bench->spool,
+            .writes_v3 = bench->options.writes_v3,
+            .base_check = bench->options.check_journal.store ? CC_BASE_CHECK_DEFERRED : CC_BASE_CHECK_CONTENT,
+            .keys = {bench->options.encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &bench->kube, "keys"},
+            .peers = bench->options.peers},
         &bench->snapshots, err);
     ck_assert_int_eq(rc, 0);
     bench->provider =
@@ -201,6 +204,9 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .grants = bench->options.grants ? *bench->options.grants : usual_grants,
                                          .snapshot_cpu_class = bench->options.cpu_class,
                                          .tag_journal = bench->options.tag_journal,
+                                         .check_journal = bench->options.check_journal,
+                                         .check_delay_ms = VK_CHECK_DELAY_MS,
+                                         .cached_snapshots_max = bench->options.cached_snapshots_max,
                                          .late_write_ms = CC_LATE_WRITE_MS,
                                          .root_directory = cc_text_or(bench->options.disk, bench->spool),
                                          .snapshot_directory = bench->options.disk,

@@ -47,6 +47,8 @@ struct provider_bench_options {
     bool macos, vnc;  /* the node has macOS guests, with VNC */
     bool has_console; /* of windows guests */
     bool writes_v3;
+    bool encrypts; /* with keys in the namespace "keys" */
+    size_t cached_snapshots_max;
     const char *cpu_class;
     const char *disk; /* a directory that stands for the snapshot store; NULL: local copies have no limit */
     int64_t copy_limit_bytes;
@@ -54,9 +56,10 @@ struct provider_bench_options {
     bool *has_disk_pressure;
     const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;
-    struct vk_peer_port peers;     /* zeroed = none */
-    struct vk_journal tag_journal; /* zeroed = none */
-    uint64_t seed;                 /* of the order of fibers; 0 = first in, first out */
+    struct vk_peer_port peers;       /* zeroed = none */
+    struct vk_journal tag_journal;   /* zeroed = none */
+    struct vk_journal check_journal; /* zeroed: no read-back is deferred */
+    uint64_t seed;                   /* of the order of fibers; 0 = first in, first out */
 };
 
 struct provider_bench {

@@ -9,9 +9,11 @@
 #include "meta/deferred_check.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/host/tag_writes.h"
 #include "provider/state/entry.h"
 
 #define PUBLISH_MS 10000
+#define REPAIR_POLL_MS 100
 #define PATCH_ATTEMPTS 5 /* others write the Node too */
 
 /* --- the list ----------------------------------------------------------------------------------------------------- */
@@ -108,6 +110,14 @@ bool vk_check_retains(struct vk_provider *provider, const char *snapshot) {
     return vk_check_is_pending(provider, snapshot);
 }
 
+int vk_check_await_repair(struct vk_provider *provider, const char *vm_name, struct cc_err *err) {
+    int rc = 0;
+
+    while (rc == 0 && vk_check_is_pending(provider, vm_name) && vk_tag_writes_pending_ms(provider, vm_name) > 0)
+        rc = cc_sleep_ms(REPAIR_POLL_MS, err);
+    return rc;
+}
+
 /* --- the journal and the Node ------------------------------------------------------------------------------------- */
 
 CC_YIELDS static int store(struct vk_provider *provider, struct cc_err *err) {
@@ -179,7 +189,7 @@ int vk_check_begin(struct vk_provider *provider, const struct vk_check_subject *
     struct vk_check *check = add(&provider->checks, record);
 
     check->is_pushing = provider->checks.is_unstored = true;
-    check->due = cc_mono_add_ms(cc_now_mono(), VK_CHECK_DELAY_MS);
+    check->due = cc_mono_add_ms(cc_now_mono(), provider->options.check_delay_ms);
     int rc = publish(provider, err);
 
     if (rc == 0)

@@ -5,7 +5,6 @@
 
 #include "provider/state/context.h"
 
-#define VK_CHECK_DELAY_MS 600000 /* a guest that resumes sooner needs no check */
 #define VK_CHECKS_MAX 1024
 
 /* What the journal has of a check. No string is NULL. */
@@ -44,6 +43,9 @@ void vk_check_cancel(struct vk_provider *provider, const char *snapshot);
 bool vk_check_is_pending(const struct vk_provider *provider, const char *snapshot);
 /* Ask right before a local snapshot is removed. True: it must stay for now, and its check has become due. */
 bool vk_check_retains(struct vk_provider *provider, const char *snapshot);
+/* Before a resume reads the guest's tag: waits while the manifest of a repair may still arrive. That takes the next
+ * epoch, so the pod has to see it, or its own next save would get the same one. Fails only when it is interrupted. */
+CC_YIELDS CC_MUST_USE int vk_check_await_repair(struct vk_provider *provider, const char *vm_name, struct cc_err *err);
 
 /* For the one fiber that runs the checks. Frees those that have ended, updates the journal and the Node, and makes all
  * checks due if the Node is cordoned. Failures are logged. False: nothing is left to do until checks.changed is set. */

@@ -6,8 +6,10 @@
 #include "meta/vm_name_hash.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "provider/host/cached_source.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/copy_removal.h"
+#include "provider/host/snapshot_cache.h"
 
 enum local_verdict { LOCAL_USE, LOCAL_AHEAD, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
 
@@ -143,7 +145,9 @@ static int fetch(struct vk_provider *provider, const char *namespace, const char
                  struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
     bool is_incremental = false;
 
-    if (fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
+    if (vk_cached_source_find(provider, namespace, vm_name, reference, ret, err) != 0)
+        return err->code;
+    if (ret->cached || fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);
@@ -203,6 +207,7 @@ int vk_wake_source_resolve(struct vk_provider *provider, const char *namespace, 
 
 void vk_wake_source_release(struct vk_provider *provider, struct vk_wake_source *source) {
     vk_snapshot_record_free(cc_take(source->record));
+    vk_cache_release(provider, cc_take(source->cached));
     if (source->release && *source->directory)
         vk_snapshots_drop_staged(provider->options.snapshots, source->directory);
     else if (source->release)

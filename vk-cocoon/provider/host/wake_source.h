@@ -1,4 +1,5 @@
-/* Where a hibernated guest is cloned from: the local copy, a peer or the registry (contract/07 chapter 7). */
+/* Where a hibernated guest is cloned from: the local copy, the snapshot cache, a peer or the registry (contract/07
+ * chapter 7). */
 #ifndef VK_PROVIDER_HOST_WAKE_SOURCE_H
 #define VK_PROVIDER_HOST_WAKE_SOURCE_H
 
@@ -9,8 +10,10 @@ struct vk_wake_source {
     const char *directory; /* of a peer restore; "" = none */
     const char *label;     /* for the Woken event */
     struct vk_snapshot_record *record;
-    bool is_ahead; /* the local copy, which is newer than the manifest */
-    bool release;  /* an import or a directory: removed after the clone */
+    struct vk_cached *cached; /* held until the release; NULL = the snapshot is not in the cache */
+    bool is_cache_hit;        /* it was not imported for this pod */
+    bool is_ahead;            /* the local copy, which is newer than the manifest */
+    bool release;             /* an import or a directory: removed after the clone */
 };
 /* Asked before the tag is downloaded or a local copy gives way to it; its error ends the search. */
 struct vk_tag_guard {

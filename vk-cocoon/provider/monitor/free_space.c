@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "obs/log.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/publish/events.h"
 #include "provider/publish/refresh.h"
 #include "provider/state/inbox.h"
@@ -121,7 +122,7 @@ static void watch_guest(const struct watcher *watcher, struct vk_entry *entry, s
 
 static bool measure(struct watcher *watcher) {
     const struct vk_disk_space *port = &watcher->provider->options.disk_space;
-    int64_t size, memory = 0;
+    int64_t size, memory = 0, all_memory = 0;
 
     if (!port->ops->measure(port->ctx, &size, &watcher->free))
         return false;
@@ -131,6 +132,7 @@ static bool measure(struct watcher *watcher) {
     for (const struct vk_entry *entry = watcher->provider->entries; entry; entry = entry->hh.next) {
         struct vk_guest_disk disk;
 
+        all_memory += entry->vm ? MIN(entry->vm->memory_bytes, size / 2 - all_memory) : 0;
         if (inspect(entry, &disk)) {
             watcher->needed_now += disk.memory_bytes;
             watcher->largest_paused = MAX(watcher->largest_paused, disk.is_paused ? disk.bytes : 0);
@@ -141,6 +143,8 @@ static bool measure(struct watcher *watcher) {
     watcher->reserve = server_bytes(size) + memory;
     watcher->margin = server_bytes(size) / 4;
     watcher->has_pressure = watcher->free < watcher->reserve + (watcher->has_pressure ? watcher->margin : 0);
+    /* The cache gives way before any guest is paused. It also leaves space to save the guests that cannot be paused. */
+    vk_cache_note_space(watcher->provider, watcher->free < server_bytes(size) + all_memory + 2 * watcher->margin);
     return true;
 }
 
@@ -183,7 +187,7 @@ void vk_free_space_loop(void *provider) {
     } while (cc_sleep_ms(interval_ms(&watcher), NULL) == 0);
 }
 
-int vk_free_space_check_copies(const struct vk_entry *entry, int copies, struct cc_err *err) {
+static int check_copies(const struct vk_entry *entry, int copies, struct cc_err *err) {
     const struct vk_disk_space *port = &entry->provider->options.disk_space;
     struct vk_guest_disk disk;
     int64_t size, available;
@@ -198,4 +202,17 @@ int vk_free_space_check_copies(const struct vk_entry *entry, int copies, struct 
                       "no space left on the host: saving the guest needs %" PRId64 " MiB; free some, or to delete the "
                       "guest unsaved, set snapshotPolicy: never",
                       needed / MIB);
+}
+
+int vk_free_space_check_copies(const struct vk_entry *entry, int copies, struct cc_err *err) {
+    int rc = check_copies(entry, copies, err);
+
+    return rc != 0 && vk_cache_clear(entry->provider) ? check_copies(entry, copies, err) : rc;
+}
+
+int vk_free_space_check_spool(struct vk_provider *provider, int64_t bytes, struct cc_err *err) {
+    const struct vk_snapshots *snapshots = provider->options.snapshots;
+    int rc = vk_snapshots_check_space(snapshots, bytes, err);
+
+    return rc == CC_LIMIT && vk_cache_clear(provider) ? vk_snapshots_check_space(snapshots, bytes, err) : rc;
 }

@@ -12,6 +12,8 @@
 #include "provider/guest/guest.h"
 #include "provider/host/launch.h"
 #include "provider/host/local_snapshots.h"
+#include "provider/host/pending_checks.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/host/stale_creates.h"
 #include "provider/host/vms.h"
 #include "provider/host/wake_source.h"
@@ -187,11 +189,13 @@ static int check_owner(void *op, struct cc_err *err) {
 
 /* A delete need not wait for the download of a wake: the snapshot stays where it is. */
 static int find_source(struct vk_op *op, struct vk_wake_source *ret, const char **ret_reference, struct cc_err *err) {
-    struct vk_committed committed;
+    struct vk_committed committed = {0};
 
     vk_interrupts_allow(op->entry, op->request ? VK_INTERRUPT_NEVER : VK_INTERRUPT_PULL);
-    int rc = vk_commit_find(op, &committed, err);
+    int rc = vk_check_await_repair(op->provider, op->spec.vm_name, err);
 
+    if (rc == 0)
+        rc = vk_commit_find(op, &committed, err);
     if (cc_text_equal(committed.reference, op->entry->pushed_manifest))
         committed.copy_id = op->entry->pushed_copy;
     if (rc == 0)
@@ -203,6 +207,17 @@ static int find_source(struct vk_op *op, struct vk_wake_source *ret, const char 
         vk_loss_report(op->entry, CC_LOSS_OLDER_SNAPSHOT, "",
                        "the registry has lost the last snapshot of vm %s; the guest resumes from the older %s",
                        op->spec.vm_name, committed.reference);
+    return rc;
+}
+
+static int clone_source(struct vk_op *op, struct vk_bring_up *work, const struct vk_wake_source *source, bool pulls,
+                        struct cc_err *err) {
+    int rc = clone_vm(op, work, source->snapshot, source->directory, pulls, err);
+
+    if (rc == 0 || !source->cached || cc_fiber_is_canceled())
+        return rc;
+    vk_cache_invalidate(op->provider, source->cached);
+    work->has_cache_failed = source->is_cache_hit;
     return rc;
 }
 
@@ -229,7 +244,7 @@ static int restore(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     if (rc == 0)
         rc = remove_leftover(op, work, err);
     if (rc == 0)
-        rc = clone_vm(op, work, source.snapshot, source.directory, pulls, err);
+        rc = clone_source(op, work, &source, pulls, err);
     vk_wake_source_release(op->provider, &source);
     return rc;
 }
@@ -420,6 +435,14 @@ static int make_vm(struct vk_op *op, struct vk_bring_up *work, struct cc_err *er
     return clone_image(op, work, err);
 }
 
+static int try_once(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {
+    int rc = make_vm(op, work, err);
+
+    vk_image_wait_done(&work->wait);
+    vk_vm_unref(cc_take(work->leftover));
+    return rc;
+}
+
 static enum vk_setup setup_of_new(const struct vk_op *op, const struct vk_bring_up *work) {
     if (work->is_of_capture)
         return vk_clone_needs_setup(op->pod, work->vm) ? VK_SETUP_PENDING : VK_SETUP_NONE;
@@ -464,10 +487,14 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
 
     work->source_image = work->label = "";
     vk_launch_expect(entry);
-    int rc = make_vm(op, work, err);
+    int rc = try_once(op, work, err);
 
-    vk_image_wait_done(&work->wait);
-    vk_vm_unref(cc_take(work->leftover));
+    if (rc != 0 && work->has_cache_failed) {
+        vk_count1(op->provider->metrics.snapshot_cache, "failed");
+        cc_log_warn("cached snapshot not cloned, it is pulled", CC_KV("vm", op->spec.vm_name),
+                    CC_KV("error", err->msg));
+        rc = try_once(op, work, err);
+    }
     if (rc != 0)
         return rc;
     cc_metric_observe(op->provider->metrics.vm_boot_seconds,

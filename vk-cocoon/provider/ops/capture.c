@@ -11,6 +11,7 @@
 #include "obs/log.h"
 #include "oci/late_write.h"
 #include "oci/reference.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/free_space.h"
 #include "provider/monitor/guest_clock.h"
@@ -31,6 +32,7 @@
 #define TURN_RECHECK_MS 2000
 #define DONE_RECHECK_MS 60000 /* a request that is still there then may mean that the registry has lost the tag */
 #define REMOVE_MS 10000       /* what is left then goes with the next collection of local snapshots */
+#define READ_MS 10000
 #define RESULT_BYTES 1024
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
@@ -225,7 +227,7 @@ int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
     struct cc_quantity memory = {0};
 
     cc_ignore(cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL), "it stays zero");
-    int rc = vk_snapshots_check_space(op->provider->options.snapshots, cc_quantity_units(&memory), err);
+    int rc = vk_free_space_check_spool(op->provider, cc_quantity_units(&memory), err);
 
     if (rc == 0)
         rc = vk_free_space_check_copies(op->entry, 2, err);
@@ -265,7 +267,7 @@ static int save(struct vk_op *op, const char *name, struct cc_err *err) {
 }
 
 const char *vk_capture_name(struct vk_op *op) {
-    return cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
+    return op->cached ? op->cached->name : cc_arena_printf(&op->arena, "%s" CC_CAPTURE_SUFFIX, op->spec.vm_name);
 }
 
 int vk_capture_save(struct vk_op *op, struct cc_err *err) {
@@ -284,8 +286,8 @@ static int push(struct vk_op *op, const char *name, const char *tag, struct cc_e
     struct cc_strmap annotations = {0};
     struct cc_snapshot_owner owner;
     const struct cc_push_fence fence = {before_manifest, op};
-    const struct vk_push_target target = {name, op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
-                                          NULL, op->entry->namespace, NULL};
+    const struct vk_push_target target = {name,       op->spec.vm_name,     tag, op->spec.image, &fence, &annotations,
+                                          op->pushed, op->entry->namespace, NULL};
 
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, &annotations, &op->arena);
@@ -323,10 +325,21 @@ int vk_capture_end_pause(struct vk_op *op, struct cc_err *err) {
     return rc;
 }
 
+/* Without this, the first fork imports the snapshot again. */
+static void keep_for_forks(struct vk_op *op, const char *tag) {
+    struct cc_base_tag pushed cc_cleanup(cc_base_tag_done) = {0};
+    char content[CC_DIGEST_BYTES];
+    CC_DEADLINE_MS(READ_MS);
+
+    if (cc_base_tag_read(vk_registry(op->provider), op->spec.vm_name, op->pushed, &pushed, &(struct cc_err){0}) != 0 ||
+        !pushed.manifest || !vk_cache_content_of(op->entry->namespace, pushed.manifest, content))
+        return;
+    vk_cache_describe(op->cached, content, op->spec.vm_name, tag, cc_manifest_key(pushed.manifest));
+    op->cached->is_complete = true;
+}
+
 /* *ret_is_new false: the tag was complete already. */
 static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct cc_err *err) {
-    const char *name = vk_capture_name(op);
-
     if (allow_interrupts(op, err) != 0)
         return err->code;
     int rc = cc_snapshot_check_blobs(vk_registry(op->provider), op->spec.vm_name, tag, err);
@@ -334,6 +347,9 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     if (rc != CC_NOT_FOUND && rc != CC_PROTOCOL)
         return rc;
     op->may_be_published = rc == CC_PROTOCOL;
+    if (!is_checkpoint(tag))
+        op->cached = vk_cache_reserve(
+            op->provider, cc_arena_printf(&op->arena, "%s/%s:%s", op->entry->namespace, op->spec.vm_name, tag));
     rc = vk_vm_check_resumable(op->entry->vm, err);
     if (rc == 0)
         rc = vk_capture_prepare(op, err);
@@ -345,9 +361,12 @@ static int capture(struct vk_op *op, const char *tag, bool *ret_is_new, struct c
     if (rc == 0)
         rc = allow_interrupts(op, err);
     if (rc == 0)
-        rc = push(op, name, tag, err);
+        rc = push(op, vk_capture_name(op), tag, err);
     vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
-    vk_capture_remove(op);
+    if (!op->cached)
+        vk_capture_remove(op);
+    else if (rc == 0)
+        keep_for_forks(op, tag);
     return rc;
 }
 
@@ -395,6 +414,7 @@ static void run(struct vk_op *op, const char *tag) {
     const char *result = is_cut_short ? "interrupted" : failure.code != 0 ? "failed" : "ok";
 
     vk_interrupts_end(op->entry);
+    vk_cache_release(op->provider, cc_take(op->cached));
     state->tag = NULL;
     if (is_new)
         vk_count2(op->provider->metrics.captures, state->is_checkpoint ? "checkpoint" : "snapshot", result);

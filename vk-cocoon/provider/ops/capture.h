@@ -1,6 +1,7 @@
 /* A snapshot of a guest that keeps running, for a CocoonSnapshot. The operator requests it with an annotation
  * (CC_KEY_CAPTURE_PREFIX), and finds the result in the registry. It has a local name and a tag of its own, so neither a
- * failure nor a crash touches what a hibernate has stored. A complete tag is never written again.
+ * failure nor a crash touches what a hibernate has stored. A complete tag is never written again. The local
+ * snapshot of a named one stays in the snapshot cache.
  *
  * A node runs one named snapshot and one checkpoint at a time. Any request for the pod interrupts both; a checkpoint
  * also gives way to the hibernate or delete of any other pod. */
@@ -16,7 +17,7 @@ void vk_capture_notice(struct vk_entry *entry, enum vk_pod_event event);
 /* Interrupts the capture under way if its request is withdrawn or its pod is going. */
 void vk_capture_end_if_unwanted(struct vk_entry *entry);
 
-/* The steps that a pre-copy shares. The local snapshot's name is in op->arena. */
+/* The steps that a pre-copy shares. The local snapshot's name is valid during the capture. */
 const char *vk_capture_name(struct vk_op *op);
 /* Checks the spool's space, and opens the base. */
 CC_YIELDS CC_MUST_USE int vk_capture_prepare(struct vk_op *op, struct cc_err *err);

@@ -6,6 +6,7 @@
 #include "obs/log.h"
 #include "provider/host/vms.h"
 #include "provider/monitor/activity.h"
+#include "provider/monitor/free_space.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pre_copy.h"
@@ -242,7 +243,7 @@ static int check_push_can_start(struct vk_op *op, struct cc_err *err) {
         return 0;
     bool is_known = cc_quantity_parse(vk_memory_flag_of(op->pod, &op->arena), &memory, NULL) == 0;
 
-    if (vk_snapshots_check_space(op->provider->options.snapshots, is_known ? cc_quantity_units(&memory) : 0, err) != 0)
+    if (vk_free_space_check_spool(op->provider, is_known ? cc_quantity_units(&memory) : 0, err) != 0)
         return cc_err_wrap(err, "no space left to push vm %s", op->spec.vm_name);
     int rc = vk_tag_check_owner(op, err);
 

@@ -23,10 +23,11 @@ struct vk_op {
     bool owns_tag;                /* the :hibernate tag was found to be absent or the pod's own */
     bool may_be_published;        /* the manifest of the VM's last save may have reached the registry */
     const char *saved_id;         /* of the local snapshot that it has saved; NULL = none */
-    char pushed[CC_DIGEST_BYTES]; /* the manifest of its last push to :hibernate, :latest or :previous */
+    char pushed[CC_DIGEST_BYTES]; /* the manifest of its last push */
     struct cc_wall saved;         /* when this operation began to save the guest; not set if it has not */
     struct cc_memory_id memory;   /* of its push to :hibernate; ops/commit.h */
     struct cc_position position;  /* of its capture */
+    struct vk_cached *cached;     /* the cache entry into which it captures; NULL = none */
     bool has_looked_for_base;
     struct cc_page_table *base; /* ops/push_base.h; freed after the operation */
     bool has_skipped_packs;     /* some of that base were not read back */

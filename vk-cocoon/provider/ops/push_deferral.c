@@ -5,6 +5,7 @@
 #include "meta/deferred_check.h"
 #include "meta/move.h"
 #include "obs/log.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/host/vms.h"
 
 bool vk_push_may_defer(const struct vk_op *op) {
@@ -17,7 +18,8 @@ bool vk_push_may_defer(const struct vk_op *op) {
     if (entry->capture.tag) {
         char *key cc_cleanup(cc_free_p) = cc_xasprintf(CC_KEY_FORK_CAPTURE_PREFIX "%s", entry->capture.tag);
 
-        return cc_flag_is_set(&pod->base.meta.annotations, key);
+        /* Only the cache keeps a capture after its push, and captures that outpace their checks would overfill it. */
+        return op->cached && !vk_cache_awaits_check(op->provider) && cc_flag_is_set(&pod->base.meta.annotations, key);
     }
     /* Only an epoch orders a repair. The first checkpoint after a resume is a copy of this snapshot. */
     return cc_pod_is_hibernating(pod) && !cc_pod_move_target(pod) && cc_pod_number(pod) > 0 &&

@@ -68,15 +68,18 @@ CC_YIELDS static int repair(struct vk_provider *provider, struct vk_check *check
     if (rc == 0 && !has_copy) {
         report(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "cannot be repaired from",
                "that copy is gone; restore the blob from a backup of the registry");
+        vk_count1(provider->metrics.snapshot_check, "unrepairable");
         check->has_ended = true;
         return 0;
     }
     if (rc == 0)
         rc = vk_repair(provider, check, damaged, err);
-    if (rc == 0)
+    if (rc == 0) {
+        vk_count1(provider->metrics.snapshot_check, "repaired");
         report(provider, check, CC_EVENT_NORMAL, "SnapshotRepaired", "was repaired from", "");
-    else if (rc != CC_CANCELED)
+    } else if (rc != CC_CANCELED) {
         report(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "is not yet repaired from", err->msg);
+    }
     return rc;
 }
 
@@ -94,13 +97,16 @@ CC_YIELDS static int run(struct vk_provider *provider, struct vk_check *check, s
     rc = vk_snapshots_verify(provider->options.snapshots, check->of.vm_name, found.manifest, err);
     if (rc == 0) {
         cc_log_info("snapshot read back", CC_KV("repository", check->of.vm_name), CC_KV("tag", check->of.tag));
+        vk_count1(provider->metrics.snapshot_check, "intact");
         check->has_ended = true;
     }
     if (rc != CC_PROTOCOL || check->has_ended)
         return rc;
-    if (!cc_text_equal(check->damaged, found.digest))
+    if (!cc_text_equal(check->damaged, found.digest)) {
+        vk_count1(provider->metrics.snapshot_check, "damaged");
         report(provider, check, CC_EVENT_WARNING, "SnapshotDamaged",
                "is damaged in the registry, and is pushed again from", err->msg);
+    }
     memcpy(check->damaged, found.digest, sizeof check->damaged);
     return repair(provider, check, &found, err);
 }
@@ -128,8 +134,10 @@ CC_YIELDS static void attempt(struct vk_provider *provider, struct vk_check *che
                     CC_KV("tag", check->of.tag), CC_KV("error", err.msg));
     check->retry_delay_ms = vk_backoff_ms(check->retry_delay_ms, POLL_MS, RETRY_LONGEST_MS);
     check->due = check->retry_at = cc_mono_add_ms(cc_now_mono(), check->retry_delay_ms);
-    if (check->has_ended)
+    if (check->has_ended) {
         cc_event_set(&provider->copies.is_due);
+        cc_event_set(&provider->cache.is_due);
+    }
 }
 
 CC_YIELDS static void await_next_poll(struct vk_provider *provider) {

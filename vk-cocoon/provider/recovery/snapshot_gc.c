@@ -10,6 +10,7 @@
 #include "provider/host/copy_age.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/pending_checks.h"
+#include "provider/host/snapshot_cache.h"
 #include "provider/state/entry.h"
 #include "provider/state/names.h"
 #include "snapshots/incremental.h"
@@ -54,7 +55,7 @@ bool vk_snapshot_is_used(struct vk_provider *provider, const char *base) {
     bool found;
 
     collect_used(provider, &arena, &used);
-    found = cc_strlist_has(&used, base);
+    found = cc_strlist_has(&used, base) || vk_cache_has_name(provider, base);
     cc_arena_done(&arena);
     return found;
 }

@@ -9,7 +9,7 @@
 CC_YIELDS void vk_snapshot_gc_once(struct vk_provider *provider);
 CC_YIELDS void vk_snapshot_gc_one(struct vk_provider *provider, const char *id, const char *name,
                                   int64_t created_unix_s);
-/* A tracked pod has that VM name or clones it, or a VM of this host has it. */
+/* A tracked pod has that VM name or clones it, a VM of this host has it, or the snapshot cache does. */
 bool vk_snapshot_is_used(struct vk_provider *provider, const char *base);
 /* Until cancelled. */
 CC_YIELDS void vk_snapshot_gc_loop(void *provider);

@@ -28,6 +28,13 @@ struct vk_checks {
     struct cc_mono late_until; /* of such a write */
 };
 
+/* host/snapshot_cache.h */
+struct vk_cache {
+    struct vk_cached *first;
+    struct cc_event is_due; /* a pass of recovery/cache_expiry.c */
+    bool is_short_of_space;
+};
+
 struct vk_provider {
     struct cc_loop *loop;
     struct vk_provider_options options; /* strings in the arena */
@@ -55,6 +62,7 @@ struct vk_provider {
     struct vk_gate late_launches;              /* ops/image_wait.c */
     struct vk_copies copies;
     struct vk_checks checks;
+    struct vk_cache cache;
     uint64_t gc_passes;
     bool is_stopping;      /* no task starts any more */
     bool is_quiet;         /* VMs that go down are left to the next process */

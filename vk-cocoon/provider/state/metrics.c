@@ -43,6 +43,8 @@ static void declare_transfers(struct cc_metrics *metrics, struct vk_provider_met
     ret->peer_seconds = HISTOGRAM("snapshot_peer_restore_duration_seconds", "Time to fetch a snapshot from a node.",
                                   by_namespace, peer_bounds);
     ret->snapshot_verify = COUNTER("snapshot_verify_total", "Local snapshots compared with the registry.", by_result);
+    ret->snapshot_cache = COUNTER("snapshot_cache_total", "Look-ups of forks in the snapshot cache.", by_result);
+    ret->snapshot_check = COUNTER("snapshot_check_total", "Deferred read-backs and their repairs.", by_result);
     ret->clone_from_dir = COUNTER("clone_from_dir_total", "Clones from a host directory.", by_result);
 }
 

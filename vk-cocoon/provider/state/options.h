@@ -15,6 +15,9 @@
 #include "snapshots/journal.h"
 #include "snapshots/snapshots.h"
 
+#define VK_CACHED_SNAPSHOTS_MAX 32
+#define VK_CHECK_DELAY_MS 600000 /* a guest that resumes sooner needs no check */
+
 enum vk_orphan_policy { VK_ORPHAN_ALERT, VK_ORPHAN_KEEP, VK_ORPHAN_DESTROY };
 
 /* What a VM has used since it began. */
@@ -59,6 +62,8 @@ struct vk_provider_options {
     int64_t pre_copy_ms;            /* by which a pre-copy may delay a hibernate; 0 = there are none */
     struct vk_grants grants;
     struct vk_journal check_journal; /* zeroed: no read-back is deferred (host/pending_checks.h) */
+    int64_t check_delay_ms;          /* from a push until its deferred read-back */
+    size_t cached_snapshots_max;     /* 0: there is no cache (host/snapshot_cache.h) */
     enum vk_orphan_policy orphan_policy;
     bool allows_foreign_clones; /* VK_SNAPSHOT_OWNER_CHECK=false: any namespace may clone any snapshot */
 };

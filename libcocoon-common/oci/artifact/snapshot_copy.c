@@ -127,15 +127,55 @@ static CC_YIELDS int stream(const struct cc_registry *registry, const char *from
     return rc;
 }
 
-static CC_YIELDS int bring_blob(const struct cc_registry *registry, const char *from, const struct cc_descriptor *blob,
-                                const char *to, struct cc_err *err) {
+/* --- all blobs ---------------------------------------------------------------------------------------------------- */
+
+#define BLOBS_AT_ONCE 8
+
+struct blob_copy {
+    const struct cc_registry *registry;
+    const char *from, *to;
+    const struct cc_manifest *manifest;
+    size_t next;           /* layer; the config comes last */
+    struct cc_mutex relay; /* a stream takes two connections, so several could wait for each other's */
+};
+
+static CC_YIELDS int bring_blob(struct blob_copy *copy, const struct cc_descriptor *blob, struct cc_err *err) {
+    const struct cc_registry *registry = copy->registry;
     bool is_there = false;
     int rc = registry->ops->mount_blob
-                 ? registry->ops->mount_blob(registry->ctx, to, blob->digest, from, &is_there, err)
+                 ? registry->ops->mount_blob(registry->ctx, copy->to, blob->digest, copy->from, &is_there, err)
                  : 0;
     if (rc == 0 && !is_there)
-        rc = registry->ops->has_blob(registry->ctx, to, blob->digest, &is_there, err);
-    return rc != 0 || is_there ? rc : stream(registry, from, blob, to, err);
+        rc = registry->ops->has_blob(registry->ctx, copy->to, blob->digest, &is_there, err);
+    if (rc != 0 || is_there)
+        return rc;
+    rc = cc_mutex_lock(&copy->relay, err);
+    if (rc != 0)
+        return rc;
+    rc = stream(registry, copy->from, blob, copy->to, err);
+    cc_mutex_unlock(&copy->relay);
+    return rc;
+}
+
+static CC_YIELDS int bring_next_blobs(void *arg, struct cc_err *err) {
+    struct blob_copy *copy = arg;
+    const struct cc_manifest *manifest = copy->manifest;
+    int rc = 0;
+    while (rc == 0 && copy->next <= manifest->layer_count) {
+        size_t i = copy->next++;
+        rc = bring_blob(copy, i < manifest->layer_count ? &manifest->layers[i] : &manifest->config, err);
+    }
+    return rc;
+}
+
+static CC_YIELDS int bring_blobs(struct blob_copy *copy, struct cc_err *err) {
+    struct cc_group group;
+    int rc = 0;
+    cc_group_init(&group, 0);
+    for (size_t i = 0; rc == 0 && i < BLOBS_AT_ONCE; i++)
+        rc = cc_group_go(&group, "mount blobs", bring_next_blobs, copy, err);
+    int waited = cc_group_wait(&group, err);
+    return waited ? waited : rc;
 }
 
 /* --- the whole ---------------------------------------------------------------------------------------------------- */
@@ -149,9 +189,10 @@ int cc_snapshot_copy(const struct cc_registry *registry, const char *from_reposi
     int rc = cc_buf_check(&bytes, "manifest", err);
     if (rc == 0)
         rc = cc_manifest_check_blobs(registry, from_repository, manifest, err);
-    for (size_t i = 0; rc == 0 && i <= manifest->layer_count && strcmp(from_repository, repository) != 0; i++)
-        rc = bring_blob(registry, from_repository, i < manifest->layer_count ? &manifest->layers[i] : &manifest->config,
-                        repository, err);
+    if (rc == 0 && strcmp(from_repository, repository) != 0)
+        rc = bring_blobs(
+            &(struct blob_copy){.registry = registry, .from = from_repository, .to = repository, .manifest = manifest},
+            err);
     if (rc == 0)
         rc = registry->ops->put_manifest(registry->ctx, repository, tag, CC_TYPE_OCI_MANIFEST, bytes.data, bytes.len,
                                          err);

@@ -54,7 +54,8 @@ sleep 9999 & wait
 def image():
     """Its USER may edit /etc/passwd, and so become root for the later checks."""
     records = ["env=A=image", "env=B=image", "env=C=image", "user=app", "workdir=/srv/new", "entrypoint=sh", "entrypoint=-c",
-               "cmd=echo own program", "stopsignal=SIGUSR1"]
+               "cmd=echo own program", "stopsignal=SIGUSR1",
+               *(f"volume={path}" for path in ("/store/inner", "linked/", "/sys/fs/cgroup", "/", "/data/one", "/new/volume"))]
     with tarfile.open(BUILD / "boot-layer.tar") as tar:
         boot = [(header, tar.extractfile(header).read() if header.isfile() else b"") for header in tar]
     return tar_of([entry("./"), *busybox_entries(), *boot, entry(".cocoon/image", "\0".join([*records, ""]).encode()),
@@ -63,6 +64,9 @@ def image():
                    symlink("etc/resolv.conf", "../run/absent/resolv.conf"), entry("run/"), entry("run/app/", uid=7),
                    entry("init", INIT, mode=0o755), entry("sbin/"), symlink("sbin/init", "/bin/busybox"),
                    entry("bin/bomb", fork_bomb(), mode=0o755),
+                   entry("store/", uid=7, mode=0o2750), symlink("linked", "store"), entry("store/inner/"),
+                   entry("store/inner/one", b"1\n", uid=7, gid=9, mode=0o4711), hard_link("store/two", "store/inner/one"),
+                   symlink("store/link", "absent"), entry("store/pipe", type=tarfile.FIFOTYPE),
                    entry("data/"), entry("data/one", b"1\n"), hard_link("data/two", "data/one")])
 
 
@@ -290,6 +294,28 @@ def changes_the_images_files_as_root(guest):
 
 
 @check
+def mounts_volumes_with_the_images_files(guest):
+    expect("mounts of the disk", sorted(guest.sh("awk '$3 == \"ext4\" { print $2 }' /proc/mounts").split()),
+           ["/new/volume", "/store", *(f"/var/lib/{name}" for name in ("buildkit", "containerd", "containers", "docker", "rancher"))])
+    expect("the files", guest.sh("cd /store; stat -c '%A %u %g %Y' . inner/one pipe; readlink link").split("\n"),
+           ["drwxr-s--- 7 0 1700000000", "-rws--x--x 7 9 1700000000", "prw-r--r-- 0 0 1700000000", "absent"])
+    expect("a hard link", guest.sh("echo stored >>/store/inner/one; rm /store/pipe; cat /store/two"), "1\nstored")
+    guest.sh("cd /var/lib/docker; mkdir u w m; mount -t overlay -o lowerdir=/bin,upperdir=u,workdir=w o m; touch m/a; umount m")
+
+
+@check
+def loads_modules_on_demand(guest):
+    guest.sh("[ ! -e /sys/module/bridge ]; rm /bin/modprobe; ip link add br0 type bridge; ip link add dummy0 type dummy;"
+             "ip link delete dummy0; [ -e /sys/module/stp ]")
+    expect("modes", guest.sh("stat -c %a /dev/net/tun /dev/fuse /dev/loop-control").split(), ["666", "666", "600"])
+    guest.sh("/.cocoon/modprobe -va br-netfilter nbd nbds_max=3 ext4; [ -e /proc/sys/net/bridge ]")
+    expect("a parameter", guest.sh("cat /sys/module/nbd/parameters/nbds_max"), "3")
+    expect("the message names it", "module absent" in guest.sh("/.cocoon/modprobe absent 2>&1", code=1), True)
+    guest.sh("/.cocoon/modprobe -r nbd", code=2)
+    guest.sh("busybox modprobe veth; [ -e /sys/module/veth ]")
+
+
+@check
 def runs_the_init_of_busybox(guest):
     guest.sh("printf '::sysinit:/bin/echo booted\\n::shutdown:/bin/touch /tmp/halted\\n' >/etc/inittab")
     guest.ensure("busybox", "own", "/sbin/init")
@@ -456,6 +482,7 @@ def works_and_reboots_with_a_full_disk(guest):
     cli("vm", "start", guest.name)
     guest.await_agent()
     expect("after the boot", guest.sh("rm /full; echo $A; hostname; cat /etc/machine-id /file /moved/two"), f"image\nthird\n{new_id}\nkept\n2")
+    expect("a volume", guest.sh("[ ! -e /store/pipe ]; cat /store/two"), "1\nstored")
     guest.await_address("10.77.0.103")
 
 

@@ -1,6 +1,7 @@
 """A cluster for cases.py whose hosts run cocoon-qemu, and a second registry that serves plain images to them."""
 import base64
 import os
+import re
 import socket
 import sys
 
@@ -13,7 +14,10 @@ from real_guests import kubelet_access
 # What a guest has other than its image, as docs/reference/image-files.md states it.
 OUR_TREES = ("/.cocoon", "/dev", "/proc", "/sys")
 OUR_PATHS = ("/", "/boot", "/boot/vmlinuz-cocoon", "/boot/initrd.img-cocoon", "/etc", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",
-             "/etc/machine-id", "/var/lib/dbus/machine-id", "/run", "/run/cocoon", "/run/cocoon/env")
+             "/etc/machine-id", "/var/lib/dbus/machine-id", "/run", "/run/cocoon", "/run/cocoon/env",
+             "/lib", "/lib/modules", "/usr/lib/modules", "/var", "/var/lib", "/var/lib/docker", "/var/lib/containerd",
+             "/var/lib/containers", "/var/lib/buildkit", "/var/lib/rancher")
+OUR_MODULES = re.compile(r"(/usr)?/lib/modules/.+")
 
 
 class ImageCluster(SharedCluster):
@@ -72,7 +76,8 @@ class Guest:
     def expect_files(self, layout):
         """Returns them."""
         def of_the_image(files):
-            return {path: file for path, file in files.items() if path not in OUR_PATHS and "/" + path.split("/")[1] not in OUR_TREES}
+            return {path: file for path, file in files.items()
+                    if path not in OUR_PATHS and not OUR_MODULES.fullmatch(path) and "/" + path.split("/")[1] not in OUR_TREES}
         found, expected = of_the_image(parse_files(self.run(WITNESS, "files"))), of_the_image(unpacked_files(layout))
         expect_same_files(found, {WITNESS: found[WITNESS]} | expected)
         return found

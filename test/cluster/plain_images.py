@@ -53,7 +53,7 @@ def busybox(folder):
 
 
 def static_binary(folder):
-    return write_layout(folder, [tar_of([witness_entry()])], {"Cmd": [WITNESS, "serve"]})
+    return write_layout(folder, [tar_of([witness_entry(), symlink("init", WITNESS)])], {"Cmd": [WITNESS, "serve"]})
 
 
 def server(folder):

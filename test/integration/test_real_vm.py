@@ -7,7 +7,8 @@ import sys
 os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import plain_images  # noqa: E402
-from cases import cocoonset, expect  # noqa: E402
+from cases import PATIENCE, cocoonset, expect  # noqa: E402
+from cluster import wait  # noqa: E402
 from plain_guests import Guest, agent_of, run_on_qemu  # noqa: E402
 
 
@@ -29,6 +30,9 @@ def resumes_from_the_registry_alone(case):
     case.await_running_on(second)
     guest.count()
     guest.expect_files(layout)
+    expect("a TUN interface", guest.run(plain_images.WITNESS, "tun"), "tun0, module loaded on demand\n")
+    case.edit(agent={"command": ["/init", "pid"]})
+    wait("/init is process 1", PATIENCE, lambda: case.kubectl("logs", "demo-0") == "pid 1\n", 0.5)
     expect("losses", case.losses(), {})
 
 

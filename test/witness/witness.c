@@ -2,16 +2,21 @@
  *   witness self [WORD...]    prints its user, directory, arguments and variables
  *   witness serve [WORD...]   the same; then tells each client of port 8080 the boot id and how many it has served
  *   witness daemon            serves in the background
+ *   witness tun               creates a TUN interface, and says whether that loaded the module
+ *   witness pid               prints its process id, and waits
  *   witness files             lists the root file system for test/cluster/plain_images.py */
 #include <err.h>
 #include <fcntl.h>
 #include <fts.h>
 #include <limits.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
 #include <netinet/in.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -104,6 +109,18 @@ static void print_files(void) {
     fts_close(walk);
 }
 
+static void create_tun(void) {
+    bool was_loaded = access("/sys/module/tun", F_OK) == 0;
+    struct ifreq request = {.ifr_flags = IFF_TUN};
+    must(ioctl(must(open("/dev/net/tun", O_RDWR), "/dev/net/tun"), TUNSETIFF, &request), "TUNSETIFF");
+    printf("%s, module %s\n", request.ifr_name, was_loaded ? "already loaded" : "loaded on demand");
+}
+
+static void print_pid(void) {
+    dprintf(STDOUT_FILENO, "pid %d\n", getpid());
+    pause();
+}
+
 int main(int argc, char **argv) {
     const char *verb = argc > 1 ? argv[1] : "";
     if (strcmp(verb, "self") == 0)
@@ -112,7 +129,11 @@ int main(int argc, char **argv) {
         serve(argv + 2, strcmp(verb, "daemon") == 0);
     else if (strcmp(verb, "files") == 0)
         print_files();
+    else if (strcmp(verb, "tun") == 0)
+        create_tun();
+    else if (strcmp(verb, "pid") == 0)
+        print_pid();
     else
-        errx(2, "usage: witness self|serve|daemon|files");
+        errx(2, "usage: witness self|serve|daemon|tun|pid|files");
     return 0;
 }

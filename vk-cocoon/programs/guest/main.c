@@ -3,12 +3,14 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "agent/session.h"
 #include "init/init.h"
+#include "modules/modprobe.h"
 #include "process/variables.h"
 #include "service/join.h"
 #include "setup/clock.h"
@@ -78,6 +80,8 @@ static int install(const char *self, const char *size, const char *path) {
 
 /* The verbs that change a machine are reachable only through an init that has found itself in a guest. */
 int main(int argc, char **argv) {
+    if (argc > 0 && cg_equal(basename(argv[0]), basename(CG_MODPROBE_PATH)))
+        return cg_modprobe((size_t)argc - 1, argv + 1);
     if (argc == 2 && cg_equal(argv[1], "version"))
         return print_version(NULL, 0, NULL);
     if (argc == 4 && cg_equal(argv[1], "install"))

@@ -6,6 +6,8 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
+#include "init/devices.h"
+#include "init/volumes.h"
 #include "process/cgroup.h"
 #include "setup/etc.h"
 #include "system/io.h"
@@ -22,23 +24,11 @@ static bool mount_at(const char *path, const char *type, unsigned long flags, co
 /* favordynmods saves each command an RCU grace period when it enters its cgroup. */
 static bool mount_kernel_file_systems(void) {
     return mount_at("/proc", "proc", RESTRICTED, NULL) && mount_at("/sys", "sysfs", RESTRICTED, NULL) &&
-           mount_at("/sys/fs/cgroup", "cgroup2", RESTRICTED, "favordynmods") &&
+           mount_at(CG_CGROUPS_PATH, "cgroup2", RESTRICTED, "favordynmods") &&
            mount_at("/dev", "devtmpfs", MS_NOSUID, NULL) &&
            mount_at("/dev/pts", "devpts", MS_NOSUID | MS_NOEXEC, "gid=5,mode=620,ptmxmode=666") &&
            mount_at("/dev/shm", "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777") &&
            mount_at("/dev/mqueue", "mqueue", RESTRICTED, NULL);
-}
-
-static void link_streams(void) {
-    static const char *const links[][2] = {{"/dev/fd", "/proc/self/fd"},
-                                           {"/dev/stdin", "/proc/self/fd/0"},
-                                           {"/dev/stdout", "/proc/self/fd/1"},
-                                           {"/dev/stderr", "/proc/self/fd/2"}};
-
-    for (size_t i = 0; i < CG_LENGTH(links); i++) {
-        if (symlink(links[i][1], links[i][0]) < 0)
-            cg_fail("create %s", links[i][0]);
-    }
 }
 
 static void set_limits(void) {
@@ -52,6 +42,12 @@ static void set_limits(void) {
         /* As under Docker and containerd, any USER may listen on port 80, and ping. */
         {"/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"},
         {"/proc/sys/net/ipv4/ping_group_range", "0 2147483647"},
+        /* The kernel's defaults are too low for file watchers, databases and many containers. */
+        {"/proc/sys/fs/inotify/max_user_watches", "1048576"},
+        {"/proc/sys/fs/inotify/max_user_instances", "8192"},
+        {"/proc/sys/fs/file-max", "9223372036854775807"},
+        {"/proc/sys/fs/aio-max-nr", "1048576"},
+        {"/proc/sys/vm/max_map_count", "1048576"},
     };
 
     for (size_t i = 0; i < CG_LENGTH(settings); i++) {
@@ -79,10 +75,12 @@ static bool load_image(struct cg_image *ret) {
 bool cg_container_prepare(struct cg_guest *guest) {
     if (!mount_kernel_file_systems() || !load_image(&guest->image) || (guest->state = open_memory(STATE_PATH)) < 0)
         return false;
+    /* First, since a volume would hide the mounts below it. */
+    cg_volumes_mount(guest);
     cg_etc_mount(guest);
     umount2(STATE_PATH, MNT_DETACH);
     rmdir(STATE_PATH);
-    link_streams();
+    cg_devices_prepare();
     set_limits();
     /* The rest of /run is the image's. */
     guest->variables = open_memory("/run/cocoon");
@@ -90,8 +88,6 @@ bool cg_container_prepare(struct cg_guest *guest) {
     guest->random = open("/dev/urandom", O_WRONLY | O_CLOEXEC);
     guest->wake_supervisor = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     guest->wake_dhcp = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (pipe2(guest->output, O_CLOEXEC) < 0 || fcntl(guest->output[0], F_SETFL, O_NONBLOCK) < 0)
-        return cg_fail("create a pipe for the command's output");
-    guest->cgroups = cg_cgroups_create("/sys/fs/cgroup");
+    guest->cgroups = cg_cgroups_create(CG_CGROUPS_PATH);
     return guest->cgroups >= 0 || cg_fail("create the commands' cgroup");
 }

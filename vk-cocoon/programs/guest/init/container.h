@@ -4,8 +4,8 @@
 
 #include "system/guest.h"
 
-/* Runs in the image's root, and fills all of *guest but `disk`. Failures are reported on stderr; the result is false
- * only if the guest cannot serve. */
+/* Runs in the image's root, and fills all of *guest but `disk` and `output`. Failures are reported on stderr; the
+ * result is false only if the guest cannot serve. */
 bool cg_container_prepare(struct cg_guest *guest);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "system/guest.h"
 
+#define CG_CGROUPS_PATH "/sys/fs/cgroup"
 #define CG_CGROUPS_NAME "commands"
 
 /* Creates the parent of the commands' cgroups in a mounted hierarchy. Returns its descriptor, or -1 with errno. */

@@ -12,7 +12,7 @@
 
 struct cg_leader {
     pid_t pid;    /* 0 = nothing runs */
-    bool is_init; /* it is process 1 of a PID namespace, and has a mount namespace */
+    bool is_init; /* it is process 1 of a PID namespace, and has mount and cgroup namespaces */
 };
 
 struct cg_leader cg_leader_load(const struct cg_guest *guest);

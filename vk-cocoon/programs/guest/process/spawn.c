@@ -176,8 +176,8 @@ static bool fork_below(pid_t init_pid, const int streams[3], struct cg_child *re
     bool has_forked = cg_child_fork(streams, ret);
 
     if (ret->pid == 0) {
-        if (setns(init, CLONE_NEWNS) < 0) {
-            cg_fail("join the mounts of the pod's init system");
+        if (setns(init, CLONE_NEWNS | CLONE_NEWCGROUP) < 0) {
+            cg_fail("join the namespaces of the pod's init system");
             _exit(CG_EXIT_CANNOT_RUN);
         }
         return true;

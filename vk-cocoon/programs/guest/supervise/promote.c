@@ -20,21 +20,30 @@
 
 /* Higher descriptors are not passed on. */
 #define DESCRIPTORS_MAX 256
+#define RESTRICTED (MS_NOSUID | MS_NODEV | MS_NOEXEC)
 
-/* An init system manages the cgroup that it starts in, and leaves it unable to take a process. */
+/* An init system manages the cgroup that it starts in, and leaves it unable to take a process. It must see
+ * that cgroup as the root, where container engines look for the cgroups that they had systemd create. */
 static bool enter_new_cgroup(const struct cg_guest *guest) {
     cg_cgroup_remove(guest, CG_INIT_CGROUP);
     int cgroup CG_AUTO_CLOSE = cg_cgroup_open(guest, CG_INIT_CGROUP);
 
-    return cg_cgroup_enter(cgroup) || cg_fail("enter the init system's cgroup");
+    return (cg_cgroup_enter(cgroup) && unshare(CLONE_NEWCGROUP) == 0) || cg_fail("enter the init system's cgroup");
 }
 
-static bool mount_own_proc(void) {
+static bool mount_own_views(void) {
     /* What the init system unmounts at its end must stay mounted for the next command. */
     return (unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0 &&
-            mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) == 0 &&
+            mount("proc", "/proc", "proc", RESTRICTED, NULL) == 0 && umount2(CG_CGROUPS_PATH, MNT_DETACH) == 0 &&
+            mount("cgroup2", CG_CGROUPS_PATH, "cgroup2", RESTRICTED, NULL) == 0 &&
             mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL) == 0) ||
-           cg_fail("mount the init system's /proc");
+           cg_fail("mount the init system's /proc and " CG_CGROUPS_PATH);
+}
+
+static bool mask(const char *directory, const char *name) {
+    char *path CG_AUTO_FREE = cg_format("%s/%s", directory, name);
+
+    return (cg_make_path(directory, S_IFDIR) && symlink("/dev/null", path) == 0) || cg_fail("mask %s", path);
 }
 
 /* systemd needs an empty /run, and the one that it would mount hides the pod's variables. */
@@ -44,9 +53,9 @@ static bool prepare_for_systemd(void) {
     if (mount("tmpfs", "/run", "tmpfs", MS_NOSUID | MS_NODEV, "mode=755") < 0 || mkdir("/run/cocoon", 0700) < 0 ||
         (variables >= 0 && move_mount(variables, "", AT_FDCWD, "/run/cocoon", MOVE_MOUNT_F_EMPTY_PATH) < 0))
         return cg_fail("mount /run for systemd");
-    return (cg_make_path("/run/systemd/network", S_IFDIR) &&
-            symlink("/dev/null", "/run/systemd/network/99-default.link") == 0) ||
-           cg_fail("keep udev from renaming the NICs");
+    /* The one renames the NICs. The other unmounts /etc/machine-id, so that a fork would keep its source's. */
+    return mask("/run/systemd/network", "99-default.link") &&
+           mask("/run/systemd/system", "systemd-machine-id-commit.service");
 }
 
 static bool copy_descriptors(int process) {
@@ -110,7 +119,7 @@ static void take_over(const struct cg_guest *guest, pid_t pid, int process, cons
     cg_write_text(AT_FDCWD, "/proc/self/oom_score_adj", "0");
     if (!status || chdir(directory) < 0)
         cg_fail("enter the init system's directory");
-    else if (enter_new_cgroup(guest) && mount_own_proc() && (!is_systemd || prepare_for_systemd()) &&
+    else if (enter_new_cgroup(guest) && mount_own_views() && (!is_systemd || prepare_for_systemd()) &&
              copy_descriptors(process) && copy_user(status))
         execute(program);
 }

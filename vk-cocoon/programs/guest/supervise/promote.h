@@ -7,9 +7,10 @@
 
 #define CG_INIT_CGROUP "init"
 
-/* Replaces `pid`, which is stopped at its exec of `program`, with process 1 of new PID and mount namespaces. That has
- * the same user, directory, descriptors, limits and umask, is a child of the caller's parent, and is recorded as the
- * leader before `pid` is killed. A failure is printed, and ends the command. The caller gets those limits too. */
+/* Replaces `pid`, which is stopped at its exec of `program`, with process 1 of new PID, mount and cgroup namespaces.
+ * That has the same user, directory, descriptors, limits and umask, is a child of the caller's parent, and is recorded
+ * as the leader before `pid` is killed. A failure is printed, and ends the command. The caller gets those limits too.
+ */
 void cg_promote(const struct cg_guest *guest, pid_t pid, const struct cg_program *program);
 
 #endif

@@ -47,7 +47,13 @@ const struct cc_object *op_pool_snapshot(const struct op_pool *controller, const
 struct op_template op_pool_template(const struct op_pool *controller, const struct cc_cocoonpool *pool,
                                     struct cc_arena *arena) {
     const struct cc_object *snapshot cc_cleanup(op_object_unref_p) = op_pool_snapshot(controller, pool);
-    return op_template_of(pool, cc_cocoonsnapshot_of(snapshot), arena);
+    struct op_template template = op_template_of(pool, cc_cocoonsnapshot_of(snapshot), arena);
+    const struct op_pool_notes *notes =
+        template.boot_snapshot ? op_pool_notes_find(controller, pool->base.meta.namespace, pool->base.meta.name) : NULL;
+    /* The snapshot may be why a set has failed, so its replacement boots. */
+    if (notes && (notes->failed_rounds > 0 || notes->replace_at.ns != 0))
+        template.boot_snapshot = NULL;
+    return template;
 }
 
 const struct cc_object *op_pool_main_pod(const struct op_pool *controller, const struct cc_object *set) {

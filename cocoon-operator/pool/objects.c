@@ -48,6 +48,11 @@ struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct
     bool exists = snapshot && !cc_object_is_deleting(&snapshot->base.meta);
     if (!*pool->from_snapshot)
         return template;
+    /* Its guests equal booted ones, so it is no part of the revision. */
+    if (pool->is_snapshot_optional) {
+        template.boot_snapshot = exists &&cc_cocoonsnapshot_is_ready(snapshot) ? pool->from_snapshot : NULL;
+        return template;
+    }
     if (exists && cc_cocoonsnapshot_is_ready(snapshot)) {
         template.revision = cc_arena_printf(arena, "%s.%s", pool->hash, snapshot->base.meta.uid);
         return template;
@@ -99,8 +104,11 @@ json_t *op_warm_set(const struct op_template *template, const char *name) {
         json_pack("{s:s, s:s}", CC_KEY_POOL_NAME, pool->base.meta.name, CC_KEY_POOL_REVISION, template->revision));
     cc_json_set_new(metadata, "annotations",
                     json_pack("{s:s}", CC_KEY_POOLED, pool->starts_on_claim ? CC_POOLED_ON_CLAIM : CC_POOLED_AHEAD));
+    json_t *spec = parse(pool->warm_spec);
+    if (template->boot_snapshot)
+        cc_json_set_text(spec, "fromSnapshot", template->boot_snapshot);
     return json_pack("{s:s, s:s, s:o, s:o}", "apiVersion", cc_cocoonset_resource.api_version, "kind",
-                     cc_cocoonset_resource.kind, "metadata", metadata, "spec", parse(pool->warm_spec));
+                     cc_cocoonset_resource.kind, "metadata", metadata, "spec", spec);
 }
 
 /* Returns `set`, which is a manifest or a patch. */

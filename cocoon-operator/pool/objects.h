@@ -26,8 +26,9 @@ struct op_template {
      * part, so that the sets which exist are still handed out. */
     const char *revision;
     const char *reason, *message; /* why no set can be created; NULL = one can */
+    const char *boot_snapshot;    /* from which new sets start, though the template names none; NULL = none */
 };
-/* snapshot: the one that the template names, or NULL. Strings are in the arena, or borrowed from the pool. */
+/* snapshot: the pool's from_snapshot, or NULL. Strings are in the arena, or borrowed from the pool. */
 struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct cc_cocoonsnapshot *snapshot,
                                   struct cc_arena *arena);
 

@@ -20,6 +20,17 @@ static const char *dump(const json_t *value, struct cc_arena *arena) {
     return cc_arena_strdup(arena, text);
 }
 
+static void decode_boot_snapshot(const json_t *warm_spec, struct cc_cocoonpool *pool) {
+    const char *text = cc_strmap_text(&pool->base.meta.annotations, CC_KEY_BOOT_SNAPSHOT);
+    json_t *record cc_cleanup(cc_json_decref_p) = NULL;
+
+    if (!*text || cc_json_parse(text, strlen(text), CC_BOOT_SNAPSHOT_BYTES_MAX, &record, NULL) != 0 ||
+        !json_equal(cc_json_member(record, "spec"), warm_spec))
+        return;
+    pool->from_snapshot = cc_api_text(record, "name", &pool->base.arena);
+    pool->is_snapshot_optional = true;
+}
+
 static void decode_template(const json_t *template, struct cc_cocoonpool *pool) {
     struct cc_arena *arena = &pool->base.arena;
     static const char *const added_by_claim[] = {"idle", "checkpoints", "service"};
@@ -36,6 +47,8 @@ static void decode_template(const json_t *template, struct cc_cocoonpool *pool) 
     pool->warm_spec = dump(warm, arena);
     pool->claimed_spec = dump(claimed, arena);
     pool->from_snapshot = cc_api_text(template, "fromSnapshot", arena);
+    if (!*pool->from_snapshot)
+        decode_boot_snapshot(warm, pool);
     char *hashed cc_cleanup(cc_free_p) = cc_xasprintf("%d%s", pool->starts_on_claim, pool->warm_spec);
     cc_sha256_hex_of(hashed, strlen(hashed), hash);
     pool->hash = cc_arena_strndup(arena, hash, CC_POOL_HASH_LENGTH);

@@ -11,6 +11,10 @@
 /* Labels of a pool's sets, also once they are claimed. Only its owner reference makes a set part of the pool. */
 #define CC_KEY_POOL_NAME "cocoonset.cocoonstack.io/pool-name"
 #define CC_KEY_POOL_REVISION "cocoonset.cocoonstack.io/pool-revision"
+/* Annotation of a pool, by its user: {"name": a CocoonSnapshot, "spec": the template that its guest was booted from}.
+ */
+#define CC_KEY_BOOT_SNAPSHOT "cocoonset.cocoonstack.io/boot-snapshot"
+#define CC_BOOT_SNAPSHOT_BYTES_MAX 65536 /* a longer or malformed value is ignored */
 
 /* Reasons of the condition Ready, besides some of a claim's (api/cocoonclaim.h). */
 #define CC_POOL_FULL "Full"
@@ -35,7 +39,9 @@ struct cc_cocoonpool {
     /* template.spec as two JSON objects: the spec of an unclaimed set, and the fields that a claim adds. */
     const char *warm_spec, *claimed_spec;
     const char *hash; /* of warm_spec and starts_on_claim */
+    /* The template's, or else that of a CC_KEY_BOOT_SNAPSHOT with this warm_spec, which sets can do without. */
     const char *from_snapshot;
+    bool is_snapshot_optional;
     struct cc_cocoonpool_status status;
     bool is_rolling; /* spec.updateStrategy */
 };

@@ -377,6 +377,47 @@ static void new_template_rolls_even_with_a_full_quota(void) {
     ck_assert_uint_eq(fake_kube_count(t.api, SETS), OP_POOL_STARTING_MAX);
 }
 
+static void annotate_boot_snapshot(const char *value) {
+    edit(POOLS, "pool", TEXT("{'metadata':{'annotations':{'" CC_KEY_BOOT_SNAPSHOT "':'%s'}}}", value));
+    pass_ms(1);
+}
+
+/* The fromSnapshot of the set that replaces the newest one. */
+static const char *source_of_refill(void) {
+    size_t count = requests("POST", SETS);
+    drop(SETS, created(count - 1));
+    pass_ms(3000);
+    return field(SETS, created(count), "spec/fromSnapshot");
+}
+
+static void boot_snapshot_serves_only_its_template(void) {
+    const char *record = "{\\'name\\':\\'s\\',\\'spec\\':{\\'agent\\':{\\'image\\':\\'i\\'}}}";
+    fill(1, "");
+    annotate_boot_snapshot(record);
+    ck_assert_str_eq(source_of_refill(), "");
+    fake_kube_put_text(t.api,
+                       TEXT(OBJECT("CocoonSnapshot") "},'status':{'phase':'Ready','tag':'t','members':[{}]}}", "s"));
+    pass_ms(3000);
+    ck_assert_uint_eq(requests("DELETE", SETS), 0);
+    ck_assert_str_eq(source_of_refill(), "s");
+
+    edit(SETS, created(2), "{'status':{'conditions':[{'type':'Stalled'}]}}");
+    pass_ms(4000);
+    ck_assert_str_eq(field(SETS, created(3), "spec/fromSnapshot"), "");
+    boot(created(3));
+    claim("ready", "");
+    pass_ms(3000);
+    ck_assert_str_eq(field(SETS, created(4), "spec/fromSnapshot"), "s");
+
+    annotate_boot_snapshot("[");
+    ck_assert_str_eq(source_of_refill(), "");
+    annotate_boot_snapshot(record);
+    ck_assert_str_eq(source_of_refill(), "s");
+    edit(POOLS, "pool", "{'spec':{'template':{'spec':{'agent':{'image':'other'}}}}}");
+    pass_ms(3000);
+    ck_assert_str_eq(source_of_refill(), "");
+}
+
 static void (*const cases[])(void) = {
     burst_takes_two_writes_each_and_no_time,
     status_waits_for_the_node,
@@ -394,6 +435,7 @@ static void (*const cases[])(void) = {
     refused_claims_back_off,
     unfit_sets_are_replaced_and_not_handed_out,
     new_template_rolls_even_with_a_full_quota,
+    boot_snapshot_serves_only_its_template,
 };
 
 static void note_event(void *ctx CC_UNUSED, const struct cc_event_object *object CC_UNUSED, enum cc_event_type type,

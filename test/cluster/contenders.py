@@ -39,7 +39,8 @@ class BuildCluster(ActivatorCluster):
             archive = subprocess.check_output(["git", "-C", REPO, "archive", folder.name.removeprefix("release-"), "charts", "python"])
             subprocess.run(["tar", "-xC", self.dir], input=archive, check=True)
             self.build.mkdir()
-            for program in (folder / "cocoon-operator", folder / "vk-cocoon", folder / "cocoon-guest", THIS_BUILD / "cocoon-sim"):
+            own = ("cocoon-operator", "vk-cocoon", "cocoon-guest", "cocoon-qemu", "boot-layer.tar")
+            for program in (*(folder / name for name in own), THIS_BUILD / "cocoon-sim"):
                 (self.build / program.name).symlink_to(program)
 
     def install(self) -> None:
@@ -97,19 +98,25 @@ class Contender:
 
 
 @contextlib.contextmanager
-def both_builds(subject_of: Callable[[BuildCluster], object]) -> Iterator[list[Contender]]:
-    """[the last release, this build]. It forks, so no thread may have been started."""
-    both = [Contender(folder, subject_of) for folder in (bench.previous_release(), THIS_BUILD)]
+def builds_of(folders: Sequence[pathlib.Path],
+              subject_of: Callable[[BuildCluster], object]) -> Iterator[list[Contender]]:
+    """It forks, so no thread may have been started."""
+    contenders = [Contender(folder, subject_of) for folder in folders]
     try:
-        for contender in both:
+        for contender in contenders:
             contender.result()
-        yield both
+        yield contenders
     finally:
-        for contender in both:
+        for contender in contenders:
             with contextlib.suppress(OSError):
                 contender.pipe.send(None)
-        for contender in both:
+        for contender in contenders:
             contender.process.join()
+
+
+def both_builds(subject_of: Callable[[BuildCluster], object]) -> contextlib.AbstractContextManager[list[Contender]]:
+    """[the last release, this build]"""
+    return builds_of((bench.previous_release(), THIS_BUILD), subject_of)
 
 
 def spread_row(what: str, rounds: Sequence[float], unit: str, bar: float | None = None) -> None:

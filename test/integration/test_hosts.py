@@ -174,6 +174,39 @@ class Suite:
             expect(record["requestURI"], record.get("annotations", {}).get("authorization.k8s.io/decision"), "allow")
         expect("permissions that nothing needs", sorted(set(USED_FOR_HOSTS) - used), [])
 
+    def test_a_drain_waits_for_a_deferred_check(self):
+        """The guest has no pod, so only the check keeps the host."""
+        c, node = self.cluster, self.other
+
+        def is_pending():
+            return "cocoonstack.io/pending-checks" in c.node(node.name)["metadata"]["annotations"]
+
+        def change(suspend, phase):
+            c.patch("cocoonset", "paused", {"spec": {"suspend": suspend}}, "default")
+            wait(f"the set is {phase}", PATIENCE, lambda: c.cocoonset("paused").get("status", {}).get("phase") == phase)
+        expect("exit status", node.vk.stop(), 0)
+        node.vk.env.update(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+        node.vk.start()
+        c.apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet",
+                 "metadata": {"name": "paused", "namespace": "default"},
+                 "spec": {"snapshotPolicy": "never", "hibernatePolicy": "release", "nodeName": node.name,
+                          "agent": {"image": IMAGE, "mode": "run"}}})
+        for _ in range(2):
+            change(False, "Running")
+            change(True, "Suspended")
+            wait("the pod is released", PATIENCE, lambda: "paused-0" not in c.pods())
+        expect("the mark", is_pending(), True)
+        self.run_guards(node)
+        c.kubectl("drain", host_of(node), "--ignore-daemonsets", f"--timeout={2 * PATIENCE}s")
+        expect("the mark and the check when the drain has returned",
+               (is_pending(), 'cocoon_vk_snapshot_check_total{result="intact"} 1\n' in c.metrics(node)), (False, True))
+        c.kubectl("delete", "cocoonset", "paused")
+        c.kubectl("uncordon", host_of(node))
+        wait("the virtual Node is uncordoned", PATIENCE, lambda: not self.is_cordoned(node))
+        expect("exit status", node.vk.stop(), 0)
+        del node.vk.env["SNAPSHOT_FORMAT"], node.vk.env["SNAPSHOT_BASE_CHECK"]
+        node.vk.start()
+
     def set_ready(self, name, status):
         self.api.merge(f"/api/v1/nodes/{name}/status", {"status": {"conditions": [{"type": "Ready", "status": status}]}})
 

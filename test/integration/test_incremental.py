@@ -11,6 +11,7 @@ from cases import PATIENCE, cocoonset, expect, expect_in, run_suite  # noqa: E40
 from cluster import enter_namespace, wait  # noqa: E402
 
 LABEL = "cocoonstack.io/snapshot-v3"
+PENDING = "cocoonstack.io/pending-checks"
 DATA = 2 << 20
 DELTA = DATA // 10
 RELEASING = cocoonset(hibernatePolicy="release")
@@ -121,6 +122,37 @@ def damaged_base_is_not_used(case):
     expect_data(case, data)
 
 
+def drain_waits_for_the_repair(case):
+    home = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    guests, data = start_with_data(case, cocoonset())
+    [away] = add_nodes(case, 1)
+
+    def is_pending():
+        return PENDING in case.api.must("GET", f"/api/v1/nodes/{home.name}")["metadata"]["annotations"]
+    case.suspend()
+    case.edit(suspend=False)
+    case.await_running_on(home)
+    wait("the tag is reclaimed", PATIENCE, lambda: not case.snapshot_digest())
+    pack, _ = damage_first_pack(case, "base")
+
+    def needs_the_damaged_pack():
+        return pack in [layer["digest"] for layer in case.cluster.manifest(case.vm_name(), "hibernate")[0]["layers"]]
+    case.suspend()
+    expect("bytes read back, damage and mark", (moved(case, home, "checked") < DELTA, needs_the_damaged_pack(), is_pending()),
+           (True, True, True))
+    case.drain(home)
+    expect("damage when the drain has returned", needs_the_damaged_pack(), False)
+    expect_in("the Warning", pack, case.await_warning("SnapshotDamaged"))
+    expect_in("metrics", 'cocoon_vk_snapshot_check_total{result="repaired"} 1\n', case.cluster.metrics(home))
+    wait("the mark is gone", PATIENCE, lambda: not is_pending())
+    case.cluster.lose_node(home)
+    case.nodes.remove(home)
+    case.edit(suspend=False)
+    case.await_running_on(away)
+    case.expect_kept(guests)
+    expect_data(case, data)
+
+
 def damaged_snapshot_is_kept(case):
     home, away = add_nodes(case, 2)
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
@@ -212,4 +244,4 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
                         peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
-                        latest_is_a_template, wait_shows_progress]))
+                        latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair]))

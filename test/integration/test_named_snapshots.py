@@ -182,6 +182,31 @@ def fork(case, environment):
     expect("tags", tags(case), {})
 
 
+def forks_clone_the_capture(case):
+    home = case.add_node(**V3, SNAPSHOT_BASE_CHECK="deferred")
+    guests = case.start(cocoonset())
+    away = case.add_node(**V3)
+    take(case, "first")
+    work(case)
+    marked = cocoonsnapshot("template")
+    marked["metadata"]["annotations"] = {"client.cocoonstack.io/for-fork": "true"}
+    case.api.must("POST", case.snapshots, marked)
+    manifest, _ = case.cluster.manifest(case.vm_name(), await_snapshot(case, "template")["tag"])
+    expect("the read-back is deferred", "cocoonstack.snapshot.deferred-check" in manifest["annotations"], True)
+    work(case)
+    near, far = ("a", "b"), ("c", "d")
+    forks = case.start(*(cocoonset(name, fromSnapshot="template") for name in near),
+                       *(cocoonset(name, fromSnapshot="template", nodeName=away.name) for name in far))
+    for name in near + far:
+        expect(f"boot id, state and node of {name}", (forks[f"{name}-0"], steps(case, name), case.placement()[f"{name}-0"]),
+               (guests["demo-0"], {f"{name}-0": 1}, (home if name in near else away).name))
+    expect("imports", (home.calls("snapshot.import"), away.calls("snapshot.import")), (0, 1))
+    await_metric(case, home, 'cocoon_vk_snapshot_cache_total{result="hit"}')
+    delete_snapshots(case)
+    case.api.must("DELETE", case.sets)
+    wait("the caches are empty", PATIENCE, lambda: not home.snapshots() and not away.snapshots(), 0.5)
+
+
 def fork_v2(case):
     fork(case, V2)
 
@@ -576,5 +601,5 @@ if __name__ == "__main__":
     sys.exit(run_suite([failover, checkpoints_rotate, failed_capture_is_retried, rollback_v1, rollback_v3, fork_v2, fork_v3,
                         hibernated_source, expiry, unusable_snapshots, other_kind_of_host, macos_source, undo_image_edit,
                         undo_deleted_tag, damaged_discard_is_not_kept, refused_checkpoint_is_retried, rollback_ends_early,
-                        checkpoints_with_a_full_quota],
+                        checkpoints_with_a_full_quota, forks_clone_the_capture],
                        alone=[deleted_on_a_dead_host, restored_from_a_backup, backup_repeats_no_rollback, without_the_crd]))

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "hosts/controller.h"
 #include "hosts/guard_objects.h"
+#include "meta/deferred_check.h"
 #include "meta/keys.h"
 #include "obs/log.h"
 #include "support/fake_kube.h"
@@ -166,6 +167,20 @@ static void a_drain_evicts_and_waits(void) {
     ck_assert(!has_pod(GUARD));
     ck_assert_uint_eq(fake_kube_count(t.api, "poddisruptionbudgets"), 0);
     ck_assert(is_cordoned());
+}
+
+static void a_drain_waits_for_a_pending_check(void) {
+    start();
+    touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_PENDING_CHECKS "':'true'}}}");
+    drop_pod("ns", "a");
+    ck_assert(has_pod(GUARD) && node_text("h", KARPENTER) && node_text("h", AUTOSCALER));
+    cordon("h", true);
+    drop_pod("sys", SENSOR);
+    wait_ms(600000);
+    ck_assert(is_cordoned() && has_pod(GUARD));
+    ck_assert_msg(strstr(t.warning, "h DrainBlocked: its agent has not yet read back"), "%s", t.warning);
+    touch_node("v", "{'metadata':{'annotations':{'" CC_KEY_PENDING_CHECKS "':null}}}");
+    ck_assert(!has_pod(GUARD) && !node_text("h", KARPENTER));
 }
 
 static void an_uncordon_ends_a_drain(void) {
@@ -378,6 +393,7 @@ static void (*const stories[])(void) = {
     a_virtual_node_is_kept_while_its_host_is_up,
     a_cordon_is_passed_on_and_moves_nothing,
     a_drain_evicts_and_waits,
+    a_drain_waits_for_a_pending_check,
     an_uncordon_ends_a_drain,
     a_guest_that_would_be_lost_is_not_evicted,
     nothing_is_evicted_before_the_virtual_node_is_cordoned,

@@ -7,7 +7,6 @@
 #include "meta/fork_source.h"
 #include "obs/log.h"
 #include "oci/reference.h"
-#include "provider/host/snapshot_cache.h"
 
 /* It outlives the pods that wait for it, and holds the entry until it has ended. */
 struct import {
@@ -78,7 +77,7 @@ static struct vk_cached *add(struct vk_provider *provider, const struct cc_manif
 }
 
 CC_YIELDS static int find(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                          const struct cc_base_tag *copy, struct vk_wake_source *ret, struct cc_err *err) {
+                          const struct cc_base_tag *copy, struct vk_cached_source *ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &provider->options.runtime;
     char content[CC_DIGEST_BYTES];
 
@@ -97,10 +96,8 @@ CC_YIELDS static int find(struct vk_provider *provider, const char *namespace, c
         rc = runtime->ops->snapshot_inspect(runtime->ctx, entry->name, &ret->record, err);
     if (rc == 0) {
         vk_count1(provider->metrics.snapshot_cache, is_hit ? "hit" : "miss");
-        ret->cached = entry;
-        ret->is_cache_hit = is_hit;
-        ret->snapshot = entry->name;
-        ret->label = is_hit ? "the node's snapshot cache" : "registry";
+        ret->entry = entry;
+        ret->is_hit = is_hit;
         return 0;
     }
     if (!cc_fiber_is_canceled())
@@ -115,10 +112,11 @@ CC_YIELDS static int find(struct vk_provider *provider, const char *namespace, c
 }
 
 int vk_cached_source_find(struct vk_provider *provider, const char *namespace, const char *vm_name,
-                          const char *reference, struct vk_wake_source *ret, struct cc_err *err) {
+                          const char *reference, struct vk_cached_source *ret, struct cc_err *err) {
     struct cc_base_tag copy cc_cleanup(cc_base_tag_done) = {0};
     bool is_usable = false;
 
+    *ret = (struct vk_cached_source){0};
     if (!vk_registry(provider) || provider->options.cached_snapshots_max == 0)
         return 0;
     int rc = cc_base_tag_read(vk_registry(provider), vm_name, reference, &copy, err);

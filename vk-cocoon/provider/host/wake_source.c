@@ -9,7 +9,6 @@
 #include "provider/host/cached_source.h"
 #include "provider/host/local_snapshots.h"
 #include "provider/host/copy_removal.h"
-#include "provider/host/snapshot_cache.h"
 
 enum local_verdict { LOCAL_USE, LOCAL_AHEAD, LOCAL_ABSENT, LOCAL_STALE, LOCAL_STALE_BY_V3 };
 
@@ -143,11 +142,20 @@ static bool fetch_from_peer(struct vk_provider *provider, const char *namespace,
 
 static int fetch(struct vk_provider *provider, const char *namespace, const char *vm_name, const char *reference,
                  struct cc_arena *arena, struct vk_wake_source *ret, struct cc_err *err) {
+    struct vk_cached_source cached;
     bool is_incremental = false;
 
-    if (vk_cached_source_find(provider, namespace, vm_name, reference, ret, err) != 0)
+    if (vk_cached_source_find(provider, namespace, vm_name, reference, &cached, err) != 0)
         return err->code;
-    if (ret->cached || fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
+    if (cached.entry) {
+        ret->cached = cached.entry;
+        ret->is_cache_hit = cached.is_hit;
+        ret->record = cached.record;
+        ret->snapshot = cached.entry->name;
+        ret->label = cached.is_hit ? "the node's snapshot cache" : "registry";
+        return 0;
+    }
+    if (fetch_from_peer(provider, namespace, vm_name, reference, &is_incremental, arena, ret))
         return 0;
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "restore %s was cancelled", vm_name);

@@ -74,7 +74,7 @@ CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
 }
 
 /* A second manifest needs an epoch of its own, which the next attempt derives from the tag. */
-CC_NO_YIELD static int refuse_repeat(void *ctx CC_UNUSED, struct cc_err *err) {
+static CC_NO_YIELD int refuse_repeat(void *ctx CC_UNUSED, struct cc_err *err) {
     return cc_err_set(err, CC_UNAVAILABLE, "the registry did not keep the new manifest or one of its blobs");
 }
 

@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "kubelet/console.h"
+#include "kubelet/no_vm.h"
 #include "kubelet/session.h"
 #include "kubelet/spdy_link.h"
 #include "obs/log.h"
@@ -31,7 +32,7 @@ static int open_console(struct attach_job *job, struct cc_err *err) {
     const struct vk_session_target *target = job->target;
     const struct vk_vm *vm = job->host->ops->vm(job->host->ctx, target->namespace, target->pod);
     if (!vm)
-        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", target->namespace, target->pod);
+        return vk_no_vm_error(job->host, target->namespace, target->pod, err);
     char *usual cc_cleanup(cc_free_p) =
         cc_xasprintf("%s/run/cloudhypervisor/%s/console.sock", job->root_directory, vm->id);
     char *named cc_cleanup(cc_free_p) = NULL;
@@ -107,9 +108,11 @@ static void work(void *arg) {
         rc = copy(job, &err);
     if (vk_session_is_gone(job->session) || (cc_fiber_is_canceled() && !job->is_stopping))
         return;
+    if (rc == CC_CONFLICT && !job->is_stopping)
+        return finish(job, VK_SESSION_REFUSED, err.msg);
     char *failure cc_cleanup(cc_free_p) =
         cc_xasprintf("error attaching to container: %s", job->is_stopping ? "the node agent is stopping" : err.msg);
-    finish(job, rc == 0 && !job->is_stopping ? 0 : -1, failure);
+    finish(job, rc == 0 && !job->is_stopping ? 0 : VK_SESSION_FAILED, failure);
 }
 
 static void stop(void *arg) {

@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "kubelet/guest_program.h"
+#include "kubelet/no_vm.h"
 #include "kubelet/respond.h"
 #include "kubelet/session.h"
 #include "kubelet/spdy_link.h"
@@ -256,7 +257,7 @@ static int run_command(struct exec_job *job, int *ret_exit_code, struct cc_err *
     const struct vk_session_target *target = job->target;
     const struct vk_vm *vm = job->host->ops->vm(job->host->ctx, target->namespace, target->pod);
     if (!vm)
-        return cc_err_set(err, CC_NOT_FOUND, "pod %s/%s has no live VM", target->namespace, target->pod);
+        return vk_no_vm_error(job->host, target->namespace, target->pod, err);
     if (vk_vm_is_macos(vm)) {
         vk_vm_unref(vm);
         return cc_err_set(err, CC_UNSUPPORTED,
@@ -291,9 +292,11 @@ static void work(void *arg) {
     int rc = run_command(job, &exit_code, &err);
     if (vk_session_is_gone(job->session) || (cc_fiber_is_canceled() && !job->is_stopping))
         return;
+    if (rc == CC_CONFLICT && !job->is_stopping)
+        return finish(job, VK_SESSION_REFUSED, err.msg);
     char *failure cc_cleanup(cc_free_p) = cc_xasprintf("error executing command in container: %s",
                                                        job->is_stopping ? "the node agent is stopping" : err.msg);
-    finish(job, rc == 0 && !job->is_stopping ? exit_code : -1, failure);
+    finish(job, rc == 0 && !job->is_stopping ? exit_code : VK_SESSION_FAILED, failure);
 }
 
 static void stop(void *arg) {

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/time.h"
 #include "kubelet/command_log.h"
+#include "kubelet/no_vm.h"
 #include "kubelet/respond.h"
 #include "meta/env_report.h"
 #include "meta/keys.h"
@@ -190,11 +191,14 @@ static void serve_command_log(struct log_stream *stream, const struct vk_vm *vm,
 }
 
 static void say_no_vm(const struct cc_pod *pod, struct cc_http_server_response *response) {
-    const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), *hint = vk_no_vm_wake_hint(pod, &arena);
     if (cc_text_equal(state, CC_STATE_HIBERNATED))
         cc_buf_puts(&response->body, "vk-cocoon: pod is hibernated: it has no VM, and so no log, until it wakes\n");
     else
         cc_buf_puts(&response->body, "vk-cocoon: pod has no live VM\n");
+    if (hint)
+        cc_buf_puts(&response->body, cc_arena_printf(&arena, "vk-cocoon: %s\n", hint));
 }
 
 void vk_logs_serve(const struct vk_kubelet_host *host, const char *namespace, const char *name, const char *container,

@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "base/text.h"
+#include "kubelet/no_vm.h"
 #include "kubelet/guest_program.h"
 #include "kubelet/port_forward_internal.h"
 
@@ -28,7 +29,7 @@ static int guest_address(const struct vk_forward *forward, const char *port, str
     /* Never the address in the pod's status: once the lease has gone, that may be another guest's. */
     int rc = host->ops->address(host->ctx, target->namespace, target->pod, &ip, err);
     if (rc != 0)
-        return rc;
+        return rc == CC_NOT_FOUND ? vk_no_vm_error(host, target->namespace, target->pod, err) : rc;
     *ret = (struct sockaddr_storage){0};
     cc_ignore(cc_parse_int32(port, 1, 65535, &number), "it was checked when the stream came");
     struct sockaddr_in *v4 = (struct sockaddr_in *)(void *)ret;

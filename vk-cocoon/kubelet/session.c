@@ -197,6 +197,11 @@ char *vk_session_status_json(int exit_code, const char *failure) {
         cc_json_set_text(status, "message", message);
         cc_json_set_text(status, "reason", "NonZeroExitCode");
         add_cause(status, "ExitCode", code);
+    } else if (exit_code == VK_SESSION_REFUSED) {
+        cc_json_set_text(status, "message", failure);
+        cc_json_set_text(status, "reason", "Conflict");
+        add_cause(status, "", failure);
+        cc_json_set_int(status, "code", 409);
     } else if (exit_code < 0) {
         message = cc_xasprintf("Internal error occurred: %s", failure);
         cc_json_set_text(status, "message", message);
@@ -209,6 +214,8 @@ char *vk_session_status_json(int exit_code, const char *failure) {
 
 /* Before v4: text, and nothing on success. */
 static char *status_text(int exit_code, const char *failure) {
+    if (exit_code == VK_SESSION_REFUSED)
+        return cc_xstrdup(failure);
     return exit_code == 0  ? cc_xstrdup("")
            : exit_code > 0 ? cc_xasprintf("command terminated with non-zero exit code: exit status %d", exit_code)
                            : cc_xasprintf("Internal error occurred: %s", failure);

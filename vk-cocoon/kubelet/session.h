@@ -58,7 +58,9 @@ CC_YIELDS CC_MUST_USE int vk_session_read_terminal(struct vk_session *session, v
  * for, or has reset, is dropped. */
 CC_YIELDS CC_MUST_USE int vk_session_send(struct vk_session *session, enum vk_channel channel, const void *bytes,
                                           size_t count, struct cc_err *err);
-/* The end of the outputs, then how it went: exit code 0 to 255, or -1 and the text of what went wrong. */
+#define VK_SESSION_FAILED (-1)  /* clients show it as an internal error */
+#define VK_SESSION_REFUSED (-2) /* nothing is broken, and the user can remove the cause */
+/* The end of the outputs, then how it went: exit code 0 to 255, or one of those two and the text of what went wrong. */
 CC_YIELDS CC_MUST_USE int vk_session_finish(struct vk_session *session, int exit_code, const char *failure,
                                             struct cc_err *err);
 

@@ -1,5 +1,6 @@
 #include "plan/predicates.h"
 
+#include "api/summary.h"
 #include "base/text.h"
 #include "meta/program.h"
 #include "meta/vm_spec.h"
@@ -42,7 +43,9 @@ static bool may_have_become_idle(const struct cc_cocoonset *before, const struct
 
 bool op_set_update_is_relevant(const struct cc_cocoonset *before, const struct cc_cocoonset *after) {
     return op_set_is_edited(before, after) || !cc_cocoonset_status_equal(&before->status, &after->status) ||
-           may_have_become_idle(before, after);
+           may_have_become_idle(before, after) ||
+           !cc_text_equal(cc_strmap_text(&before->base.meta.annotations, CC_KEY_CREATED_BY),
+                          cc_strmap_text(&after->base.meta.annotations, CC_KEY_CREATED_BY));
 }
 
 static bool program_changed(const struct cc_pod *before, const struct cc_pod *after) {

@@ -1,12 +1,14 @@
 #include "plan/status.h"
 
 #include "api/conditions.h"
+#include "api/summary.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/program.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
 #include "plan/network.h"
+#include "plan/summary.h"
 #include "plan/waiting.h"
 
 const char *op_derived_phase(const struct cc_cocoonset_status *counts, bool has_main) {
@@ -224,6 +226,7 @@ void op_status_compute(const struct cc_cocoonset *set, const struct op_pods *pod
         .guest_count = set->status.guest_count,
         .losses = set->status.losses,
         .loss_count = set->status.loss_count,
+        .summary = op_summary_compute(set, pods, arena),
     };
     list_agents(pods, arena, &status);
     list_toolboxes(pods, arena, &status);
@@ -267,6 +270,7 @@ static const struct {
     {OP_STATUS_GUESTS, "guests"},
     {OP_STATUS_LOSSES, "stateLosses"},
     {OP_STATUS_SCALE, "replicas, selector"},
+    {OP_STATUS_SUMMARY, "summary"},
 };
 
 unsigned op_status_members(const struct cc_cocoonset_status *status) {
@@ -289,6 +293,8 @@ unsigned op_status_members(const struct cc_cocoonset_status *status) {
         members |= OP_STATUS_LOSSES;
     if (!cc_text_is_empty(status->selector))
         members |= OP_STATUS_SCALE;
+    if (!cc_summary_is_empty(&status->summary))
+        members |= OP_STATUS_SUMMARY;
     return members;
 }
 
@@ -328,6 +334,8 @@ bool op_status_equal_but(const struct cc_cocoonset_status *a, const struct cc_co
         left.guest_count = right.guest_count = 0;
     if (members & OP_STATUS_LOSSES)
         left.loss_count = right.loss_count = 0;
+    if (members & OP_STATUS_SUMMARY)
+        left.summary = right.summary = (struct cc_summary){0};
     if (members & OP_STATUS_SCALE) {
         left.replicas = right.replicas = 0;
         left.selector = right.selector = "";

@@ -46,6 +46,7 @@ enum op_status_member {
     OP_STATUS_GUESTS = 1 << 6,
     OP_STATUS_LOSSES = 1 << 7,
     OP_STATUS_SCALE = 1 << 8, /* replicas and selector */
+    OP_STATUS_SUMMARY = 1 << 9,
 };
 /* Bits of enum op_status_member: those that are neither zero nor empty. */
 unsigned op_status_members(const struct cc_cocoonset_status *status);

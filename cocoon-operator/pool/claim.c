@@ -1,6 +1,7 @@
 #include "pool/claim.h"
 
 #include "api/ready_condition.h"
+#include "api/summary.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -159,6 +160,19 @@ CC_YIELDS static int follow_set(struct op_claim_reconcile *reconcile, struct cc_
     return pod_rc;
 }
 
+/* Without a set, what was last known of it stays. */
+static void summarize(struct op_claim_reconcile *reconcile) {
+    const struct cc_cocoonclaim *claim = reconcile->claim;
+    const struct cc_summary *of_set =
+        reconcile->set && *reconcile->status.set_name ? &cc_cocoonset_of(reconcile->set)->status.summary : NULL;
+    struct cc_summary *summary = &reconcile->status.summary;
+    if (of_set)
+        *summary = *of_set;
+    summary->created_by = cc_created_by(&claim->base.meta, &reconcile->arena);
+    summary->end = cc_summary_earlier_end(cc_summary_earlier_end(claim->shutdown_time, reconcile->status.deadline),
+                                          of_set ? of_set->end : (struct cc_wall){0});
+}
+
 CC_YIELDS static int write_status(struct op_claim_reconcile *reconcile, struct cc_err *err) {
     const struct op_pool *controller = reconcile->controller;
     const struct cc_cocoonclaim *claim = reconcile->claim;
@@ -169,6 +183,9 @@ CC_YIELDS static int write_status(struct op_claim_reconcile *reconcile, struct c
     if (!*status->set_name && cc_claim_reason_is_error(status->ready.reason) && is_younger_than(reconcile, SETTLE_MS))
         return 0;
     status->ready.observed_generation = claim->base.meta.generation;
+    /* A claim that has nothing else to report yet is not written for its summary. */
+    if (!cc_text_is_empty(status->ready.reason))
+        summarize(reconcile);
     json_t *patch cc_cleanup(cc_json_decref_p) = op_status_change(
         &claim->base, cc_cocoonclaim_status_encode(&claim->status), cc_cocoonclaim_status_encode(status));
     int rc =

@@ -1,13 +1,13 @@
 #include "pool/claim_end.h"
 
+#include "api/summary.h"
 #include "pods/live.h"
 
 #define RECHECK_LONGEST_MS 3600000 /* the clock may be set meanwhile */
 
 /* Not set = never. */
 static struct cc_wall expiry_of(const struct cc_cocoonclaim *claim) {
-    struct cc_wall own = claim->shutdown_time, limit = claim->status.deadline;
-    return cc_wall_is_set(own) && (!cc_wall_is_set(limit) || own.ns < limit.ns) ? own : limit;
+    return cc_summary_earlier_end(claim->shutdown_time, claim->status.deadline);
 }
 
 static bool has_expired(const struct cc_cocoonclaim *claim) {

@@ -3,6 +3,7 @@
 #include "api/cocoonset_internal.h"
 #include "api/decode_internal.h"
 #include "api/ready_condition.h"
+#include "api/summary.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
@@ -64,6 +65,7 @@ static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_
     ret->is_warm = cc_json_bool(json, "warm");
     ret->deadline = cc_api_time(json, "deadline");
     ret->losses = cc_losses_decode(cc_json_member(json, "stateLosses"), arena, &ret->loss_count);
+    ret->summary = cc_summary_decode(cc_json_member(json, "summary"), arena);
     ret->ready = cc_ready_condition_decode(json, arena);
 }
 
@@ -97,6 +99,8 @@ json_t *cc_cocoonclaim_status_encode(const struct cc_cocoonclaim_status *status)
         cc_json_set_text(json, "deadline", cc_rfc3339_seconds(status->deadline, time));
     cc_json_set_new(json, "stateLosses",
                     status->loss_count > 0 ? cc_losses_encode(status->losses, status->loss_count) : json_null());
+    cc_json_set_new(json, "summary",
+                    cc_summary_is_empty(&status->summary) ? json_null() : cc_summary_patch(&status->summary));
     cc_ready_condition_encode(&status->ready, json);
     return json;
 }

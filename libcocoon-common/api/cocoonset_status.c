@@ -3,6 +3,7 @@
 
 #include "api/conditions.h"
 #include "api/decode_internal.h"
+#include "api/summary.h"
 #include "base/json.h"
 #include "base/text.h"
 
@@ -98,6 +99,7 @@ void cc_cocoonset_status_decode(const json_t *json, struct cc_arena *arena, stru
     ret->desired_toolboxes = cc_api_int32(json, "desiredToolboxes", 0);
     ret->replicas = cc_api_int32(json, "replicas", 0);
     ret->selector = cc_api_text(json, "selector", arena);
+    ret->summary = cc_summary_decode(cc_json_member(json, "summary"), arena);
     ret->lacks_counters = false;
     for (size_t i = 0; i < CC_ARRAY_LENGTH(COUNTERS); i++)
         ret->lacks_counters |= !cc_json_member(json, COUNTERS[i]);
@@ -212,6 +214,8 @@ json_t *cc_cocoonset_status_encode(const struct cc_cocoonset_status *status) {
     set_list(object, "conditions", conditions);
     set_list(object, "guests", encode_guests(status));
     set_list(object, "stateLosses", cc_losses_encode(status->losses, status->loss_count));
+    if (!cc_summary_is_empty(&status->summary))
+        cc_json_set_new(object, "summary", cc_summary_encode(&status->summary));
     return object;
 }
 
@@ -299,7 +303,8 @@ static bool scalars_are_equal(const struct cc_cocoonset_status *a, const struct 
 
 bool cc_cocoonset_status_equal(const struct cc_cocoonset_status *a, const struct cc_cocoonset_status *b) {
     return scalars_are_equal(a, b) && agents_are_equal(a, b) && toolboxes_are_equal(a, b) &&
-           conditions_are_equal(a, b) && guests_are_equal(a, b) && losses_are_equal(a, b);
+           conditions_are_equal(a, b) && guests_are_equal(a, b) && losses_are_equal(a, b) &&
+           cc_summary_equal(&a->summary, &b->summary);
 }
 
 json_t *cc_cocoonset_status_patch(const struct cc_cocoonset_status *from, const struct cc_cocoonset_status *to) {
@@ -321,6 +326,8 @@ json_t *cc_cocoonset_status_patch(const struct cc_cocoonset_status *from, const 
         if (!json_object_get(after, key))
             cc_json_set_new(status, key, json_null());
     }
+    if (json_is_object(json_object_get(status, "summary")) && !cc_summary_is_empty(&from->summary))
+        cc_json_set_new(status, "summary", cc_summary_patch(&to->summary));
     /* Times alone are no difference. */
     if (conditions_are_equal(from, to))
         json_object_del(status, "conditions");

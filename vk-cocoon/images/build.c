@@ -52,17 +52,24 @@ CC_YIELDS static int import(const struct vk_images_options *options, const struc
 }
 
 CC_YIELDS static int download_and_merge(const struct vk_images_options *options, const struct vk_image_source *source,
-                                        struct vk_gate *merges, const char *namespace, struct vk_image_file *into,
-                                        enum cc_merge_exit *ret, struct cc_err *err) {
+                                        struct vk_gate *merges, const char *namespace, struct vk_image_task *task,
+                                        struct vk_image_file *into, enum cc_merge_exit *ret, struct cc_err *err) {
     struct vk_image_file blobs cc_cleanup(vk_image_file_close) = {0};
     const struct cc_writer sink = vk_image_file_sink(into);
+    int64_t bytes = 0;
     /* The result is about as large as the layers. */
     int rc = vk_image_disk_check(&options->spool, 2 * source->manifest.bytes, err);
 
     if (rc == 0)
         rc = vk_image_file_open(&blobs, &options->spool, false, err);
-    if (rc == 0)
-        rc = vk_image_source_download(source, &blobs, err);
+    if (rc != 0)
+        return rc;
+    task->stage = VK_IMAGE_DOWNLOADING;
+    task->bytes = &bytes;
+    task->total_bytes = source->manifest.bytes;
+    rc = vk_image_source_download(source, &blobs, &bytes, err);
+    task->stage = VK_IMAGE_MERGING;
+    task->bytes = NULL;
     if (rc == 0)
         rc = vk_gate_enter(merges, namespace, err);
     if (rc != 0)
@@ -75,14 +82,14 @@ CC_YIELDS static int download_and_merge(const struct vk_images_options *options,
 }
 
 int vk_image_build(const struct vk_images_options *options, const struct vk_image_source *source,
-                   struct vk_gate *merges, const char *namespace, struct cc_arena *arena, const char **ret,
-                   bool *ret_is_rejected, struct cc_err *err) {
+                   struct vk_gate *merges, const char *namespace, struct vk_image_task *task, struct cc_arena *arena,
+                   const char **ret, bool *ret_is_rejected, struct cc_err *err) {
     struct vk_image_file file cc_cleanup(vk_image_file_close) = {0};
     enum cc_merge_exit verdict = CC_MERGE_FAILED;
     int rc = vk_image_file_open(&file, &options->spool, true, err);
 
     if (rc == 0)
-        rc = download_and_merge(options, source, merges, namespace, &file, &verdict, err);
+        rc = download_and_merge(options, source, merges, namespace, task, &file, &verdict, err);
     *ret_is_rejected = verdict == CC_MERGE_REJECTED;
     *ret = VK_IMAGE_UNCHANGED;
     if (rc == 0 && verdict == CC_MERGE_MERGED)
@@ -96,22 +103,30 @@ int vk_image_build(const struct vk_images_options *options, const struct vk_imag
 
     memcpy(image.digest, file.spool->digest, sizeof image.digest);
     *ret = vk_prepared_name(&image, arena);
+    task->stage = VK_IMAGE_UPLOADING;
     if (options->sources.own)
         rc = vk_image_store_put(options->sources.own, &image, &file, err);
+    task->stage = VK_IMAGE_IMPORTING;
     /* A second import would replace the disk of the host's guests, perhaps with other bytes. */
     if (rc == 0)
         rc = options->runtime.ops->image_present(options->runtime.ctx, *ret, &is_present, err);
     return rc != 0 || is_present ? rc : import(options, &image, &file, err);
 }
 
-int vk_image_fetch(const struct vk_images_options *options, const struct vk_prepared *image, struct cc_err *err) {
+int vk_image_fetch(const struct vk_images_options *options, const struct vk_prepared *image, struct vk_image_task *task,
+                   struct cc_err *err) {
     struct vk_image_file file cc_cleanup(vk_image_file_close) = {0};
 
     if (!options->sources.own)
         return cc_err_set(err, CC_NOT_FOUND, "it was removed from this host, and no registry is configured");
     int rc = vk_image_file_open(&file, &options->spool, false, err);
 
-    if (rc == 0)
-        rc = vk_image_store_get(options->sources.own, image, &file, err);
+    if (rc != 0)
+        return rc;
+    task->stage = VK_IMAGE_DOWNLOADING;
+    task->bytes = &file.spool->size;
+    rc = vk_image_store_get(options->sources.own, image, &file, err);
+    task->stage = VK_IMAGE_IMPORTING;
+    task->bytes = NULL;
     return rc != 0 ? rc : import(options, image, &file, err);
 }

@@ -22,6 +22,7 @@ struct vk_images {
     struct vk_gate preparations, merges, fetches;
     json_t *building; /* its keys are the pinned names of the sources that are being prepared */
     struct cc_event build_ended;
+    struct vk_image_task *tasks;
 };
 
 /* What the host's earlier result for a name is worth. */
@@ -86,12 +87,15 @@ CC_YIELDS static int run_fetch(void *arg, struct cc_err *err) {
     rc = runtime->ops->image_present(runtime->ctx, job->prepared, &is_present, err);
     if (rc != 0 || is_present)
         return rc;
+    struct vk_image_task task cc_cleanup(vk_image_task_end) = {.image = job->prepared, .stage = VK_IMAGE_QUEUED};
+
+    vk_image_task_begin(&images->tasks, &task);
     rc = vk_gate_enter(&images->fetches, job->namespace, err);
     if (rc != 0)
         return rc;
     rc = vk_image_space_reserve(&images->space, err);
     if (rc == 0)
-        rc = vk_image_fetch(&images->options, &image, err);
+        rc = vk_image_fetch(&images->options, &image, &task, err);
     vk_gate_leave(&images->fetches, job->namespace);
     if (rc == 0)
         cc_log_info("prepared image fetched", CC_KV("image", job->prepared));
@@ -117,6 +121,10 @@ CC_YIELDS static int check_durable(const struct vk_images *images, const char *p
 CC_YIELDS static int reuse(struct job *job, const char *result, struct cc_err *err) {
     if (cc_text_equal(result, VK_IMAGE_UNCHANGED))
         return 0;
+    struct vk_image_task task cc_cleanup(vk_image_task_end) = {
+        .image = job->image, .prepared = result, .stage = VK_IMAGE_REUSING};
+
+    vk_image_task_begin(&job->images->tasks, &task);
     int rc = check_durable(job->images, result, err);
 
     return rc != 0 ? rc : fetch(job->images, job->namespace, result, err);
@@ -144,8 +152,8 @@ CC_YIELDS static int find_result(struct job *job, const char *tag, const char **
     return rc != 0 ? rc : reuse(job, *ret, err);
 }
 
-CC_YIELDS static int build(struct job *job, const struct vk_image_source *source, const char **ret,
-                           struct cc_err *err) {
+CC_YIELDS static int build(struct job *job, const struct vk_image_source *source, struct vk_image_task *task,
+                           const char **ret, struct cc_err *err) {
     struct vk_images *images = job->images;
     const char *tag = tag_of(job, source);
     bool is_rejected = false;
@@ -157,8 +165,8 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
     cc_log_info("preparing image", CC_KV("image", source->pinned));
     rc = vk_image_space_reserve(&images->space, err);
     if (rc == 0)
-        rc = vk_image_build(&images->options, source, &images->merges, job->namespace, &job->arena, ret, &is_rejected,
-                            err);
+        rc = vk_image_build(&images->options, source, &images->merges, job->namespace, task, &job->arena, ret,
+                            &is_rejected, err);
     images->space.has_garbage |= rc == CC_CANCELED;
     if (is_rejected)
         vk_image_cache_set(&images->cache, VK_IMAGE_REJECTS, tag, err->msg);
@@ -174,8 +182,8 @@ CC_YIELDS static int build(struct job *job, const struct vk_image_source *source
 }
 
 /* By name and not by digest alone: a slow registry that serves a copy of a manifest must not delay the original. */
-CC_YIELDS static int build_once(struct job *job, const struct vk_image_source *source, const char **ret,
-                                struct cc_err *err) {
+CC_YIELDS static int build_once(struct job *job, const struct vk_image_source *source, struct vk_image_task *task,
+                                const char **ret, struct cc_err *err) {
     struct vk_images *images = job->images;
 
     while (json_object_get(images->building, source->pinned)) {
@@ -184,7 +192,7 @@ CC_YIELDS static int build_once(struct job *job, const struct vk_image_source *s
             return err->code;
     }
     json_object_set_new(images->building, source->pinned, json_true());
-    int rc = build(job, source, ret, err);
+    int rc = build(job, source, task, ret, err);
 
     json_object_del(images->building, source->pinned);
     cc_event_set(&images->build_ended);
@@ -198,9 +206,12 @@ CC_YIELDS static int prepare(struct job *job, const struct vk_image_source *sour
     int rc = find_result(job, tag, ret, err);
 
     if (rc == CC_NOT_FOUND) {
+        struct vk_image_task task cc_cleanup(vk_image_task_end) = {.image = job->image, .stage = VK_IMAGE_QUEUED};
+
+        vk_image_task_begin(&images->tasks, &task);
         if (vk_gate_enter(&images->preparations, job->namespace, err) != 0)
             return cc_err_wrap(err, "wait for the preparation of other images");
-        rc = build_once(job, source, ret, err);
+        rc = build_once(job, source, &task, ret, err);
         vk_gate_leave(&images->preparations, job->namespace);
     }
     if (rc == 0)
@@ -391,8 +402,16 @@ CC_YIELDS static int store_disk(void *ctx, const char *name, const char *prepare
 
 /* --- the port ----------------------------------------------------------------------------------------------------- */
 
-CC_YIELDS static int pull(void *images, const struct vk_image_pull *request, struct cc_err *err) {
-    return vk_image_space_pull(&((struct vk_images *)images)->space, request, err);
+CC_YIELDS static int pull(void *ctx, const struct vk_image_pull *request, struct cc_err *err) {
+    struct vk_images *images = ctx;
+    struct vk_image_task task cc_cleanup(vk_image_task_end) = {.image = request->name, .stage = VK_IMAGE_PULLING};
+
+    vk_image_task_begin(&images->tasks, &task);
+    return vk_image_space_pull(&images->space, request, err);
+}
+
+static const char *progress(void *images, const char *image, struct cc_arena *arena) {
+    return vk_image_progress(((struct vk_images *)images)->tasks, image, arena);
 }
 
 CC_YIELDS static void keep(void *images, const char *name) {
@@ -442,6 +461,7 @@ struct vk_image_preparer vk_images_port(struct vk_images *images) {
                                       .pull = pull,
                                       .keep = keep,
                                       .remove_unused = remove_unused,
+                                      .progress = progress,
                                       .ctx = images,
                                       .disks = images->options.disks};
 }

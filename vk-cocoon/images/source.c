@@ -144,12 +144,14 @@ struct download {
     const struct vk_image_disk *disk;
     size_t index;
     struct cc_scratch_sink range;
+    int64_t *bytes; /* of all blobs */
 };
 
 CC_YIELDS static int write_range(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
     struct download *download = ctx;
     int rc = vk_image_disk_check(download->disk, (int64_t)count, err);
 
+    *download->bytes += (int64_t)count;
     return rc != 0 ? rc : cc_scratch_sink_write(&download->range, bytes, count, err);
 }
 
@@ -166,7 +168,7 @@ CC_YIELDS static int download_blob(void *arg, struct cc_err *err) {
                                 : cc_err_wrap(err, "download layer %zu", download->index);
 }
 
-int vk_image_source_download(const struct vk_image_source *source, const struct vk_image_file *into,
+int vk_image_source_download(const struct vk_image_source *source, const struct vk_image_file *into, int64_t *bytes,
                              struct cc_err *err) {
     const struct vk_image_manifest *manifest = &source->manifest;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -177,8 +179,8 @@ int vk_image_source_download(const struct vk_image_source *source, const struct 
 
     cc_group_init(&group, DOWNLOADS_AT_ONCE);
     for (size_t i = 0; rc == 0 && i < manifest->blob_count; i++) {
-        downloads[i] =
-            (struct download){source, into->disk, i, {into->spool->fd, offset, offset + manifest->blobs[i].bytes}};
+        downloads[i] = (struct download){
+            source, into->disk, i, {into->spool->fd, offset, offset + manifest->blobs[i].bytes}, bytes};
         offset += manifest->blobs[i].bytes;
         rc = cc_group_go(&group, "image layer", download_blob, &downloads[i], err);
     }

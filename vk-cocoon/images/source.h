@@ -37,8 +37,10 @@ CC_YIELDS void vk_image_source_close(struct vk_image_source *source);
  * no digest. own_only: no other registry than the snapshot registry is asked. NOT_FOUND, and a registry's errors. */
 CC_YIELDS CC_MUST_USE int vk_image_source_peek(const struct vk_image_sources *sources, const struct vk_image_ref *ref,
                                                bool own_only, char ret[CC_DIGEST_BYTES], struct cc_err *err);
-/* Writes all blobs into the file without gaps, and verifies their digests. UNSUPPORTED as above. */
+/* Writes all blobs into the file without gaps, and verifies their digests. UNSUPPORTED as above. *bytes grows as they
+ * arrive. */
 CC_YIELDS CC_MUST_USE int vk_image_source_download(const struct vk_image_source *source,
-                                                   const struct vk_image_file *into, struct cc_err *err);
+                                                   const struct vk_image_file *into, int64_t *bytes,
+                                                   struct cc_err *err);
 
 #endif

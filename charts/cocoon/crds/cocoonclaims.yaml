@@ -27,6 +27,11 @@ spec:
     - {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
     - {name: Reason, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].reason'}
     - {name: Age, type: date, jsonPath: '.metadata.creationTimestamp'}
+    - {name: Created-By, type: string, priority: 1, jsonPath: '.status.summary.createdBy'}
+    - {name: CPUs, type: integer, priority: 1, jsonPath: '.status.summary.cpus'}
+    - {name: Memory, type: string, priority: 1, jsonPath: '.status.summary.memory'}
+    - {name: Last-Use, type: date, priority: 1, jsonPath: '.status.summary.lastUse'}
+    - {name: End, type: string, priority: 1, jsonPath: '.status.summary.end'}
     schema:
       openAPIV3Schema:
         description: Takes one CocoonSet from a CocoonPool. Deleting the claim deletes that set.
@@ -255,6 +260,32 @@ spec:
                 description: When the pool's maxClaimDuration ends for this claim.
                 type: string
                 format: date-time
+              summary:
+                description: An overview for people. Each field is absent when it is unknown.
+                # BEGIN summary, written by hack/sync-crds
+                type: object
+                properties:
+                  createdBy:
+                    description: The annotation client.cocoonstack.io/created-by, as printable ASCII. Any user can write
+                      that.
+                    type: string
+                    maxLength: 128
+                  cpus:
+                    description: The vCPUs of the main agent.
+                    type: integer
+                    format: int64
+                  memory:
+                    description: The memory of the main agent, as a quantity.
+                    type: string
+                  lastUse:
+                    description: The last exec, attach or port-forward session. It lags by up to a minute.
+                    type: string
+                    format: date-time
+                  end:
+                    description: When it expires.
+                    type: string
+                    format: date-time
+                # END
               stateLosses:
                 description: The losses of guest memory that the claim's set reports.
                 # BEGIN stateLosses, written by hack/sync-crds

@@ -41,6 +41,26 @@ spec:
     - name: Age
       type: date
       jsonPath: '.metadata.creationTimestamp'
+    - name: Created-By
+      type: string
+      priority: 1
+      jsonPath: '.status.summary.createdBy'
+    - name: CPUs
+      type: integer
+      priority: 1
+      jsonPath: '.status.summary.cpus'
+    - name: Memory
+      type: string
+      priority: 1
+      jsonPath: '.status.summary.memory'
+    - name: Last-Use
+      type: date
+      priority: 1
+      jsonPath: '.status.summary.lastUse'
+    - name: End
+      type: string
+      priority: 1
+      jsonPath: '.status.summary.end'
     schema:
       openAPIV3Schema:
         description: >-
@@ -1281,6 +1301,35 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - podName
+              summary:
+                description: >-
+                  An overview for people. Each field is absent when it is unknown.
+                type: object
+                properties:
+                  createdBy:
+                    description: >-
+                      The annotation client.cocoonstack.io/created-by, as printable ASCII. Any user can write that.
+                    type: string
+                    maxLength: 128
+                  cpus:
+                    description: >-
+                      The vCPUs of the main agent.
+                    type: integer
+                    format: int64
+                  memory:
+                    description: >-
+                      The memory of the main agent, as a quantity.
+                    type: string
+                  lastUse:
+                    description: >-
+                      The last exec, attach or port-forward session. It lags by up to a minute.
+                    type: string
+                    format: date-time
+                  end:
+                    description: >-
+                      When it expires.
+                    type: string
+                    format: date-time
               stateLosses:
                 description: >-
                   The latest loss of a guest's memory for each pod name.

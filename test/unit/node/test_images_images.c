@@ -433,6 +433,41 @@ static void a_preparation_ends_unless_a_pod_waits(void) {
     ck_assert_int_eq(cc_test_open_fds(), descriptors);
 }
 
+static int take_a_second(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
+                         const char *reference CC_UNUSED, struct cc_err *error) {
+    return cc_sleep_ms(1000, error);
+}
+
+/* What the node reports of the image until it boots, each text once. */
+static struct cc_strlist progress_of(struct node *node) {
+    struct request request = {node, "ns", IMAGE, NULL};
+    struct cc_fiber *fiber = begin(&request);
+    struct cc_strlist texts = {0};
+
+    for (int i = 0; i < 1000 && !request.result; i++) {
+        const char *text = vk_images_port(node->images).progress(node->images, IMAGE, &arena);
+
+        if (text)
+            cc_strlist_add_unique(&texts, &arena, text);
+        ck_assert_ptr_null(vk_images_port(node->images).progress(node->images, "other", &arena));
+        ck_assert_int_eq(cc_sleep_ms(300, NULL), 0);
+    }
+    cc_fiber_join(fiber);
+    ck_assert_ptr_null(vk_images_port(node->images).progress(node->images, IMAGE, &arena));
+    return texts;
+}
+
+static void a_preparation_and_a_fetch_report_their_progress(void) {
+    cc_memory_registry_set_hook(source, take_a_second, NULL);
+    cc_memory_registry_set_hook(own, take_a_second, NULL);
+    struct cc_strlist first = progress_of(&a), second = progress_of(&b);
+
+    ck_assert(cc_strlist_has(&first, "downloading, 0 of 1 MiB"));
+    ck_assert(cc_strlist_has(&first, "uploading to the registry"));
+    ck_assert(cc_strlist_has(&second, "downloading, 0 MiB so far"));
+    cc_memory_registry_set_hook(own, NULL, NULL);
+}
+
 static int steps_left;
 
 static int crash_in_registry(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED, const char *repository CC_UNUSED,
@@ -563,6 +598,7 @@ static void (*const tests[])(void) = {
     one_namespace_cannot_stall_another,
     a_preparation_ends_unless_a_pod_waits,
     an_image_stays_while_its_disk_is_lost,
+    a_preparation_and_a_fetch_report_their_progress,
     a_crash_after_any_step_is_recovered,
     only_unused_images_of_our_own_are_removed,
     a_short_disk_gets_no_new_image_and_is_freed_soon,

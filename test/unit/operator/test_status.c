@@ -4,7 +4,9 @@
 #include <check.h>
 #include <stdlib.h>
 
+#include "api/summary.h"
 #include "base/alloc.h"
+#include "base/json.h"
 #include "support/api_objects.h"
 #include "support/vectors.h"
 
@@ -274,6 +276,33 @@ START_TEST(status__scale_counts_sub_agents) {
 }
 END_TEST
 
+START_TEST(status__summary_has_the_real_size_and_the_newest_use) {
+    struct scene s;
+
+    begin(&s, "{'agent':{'image':'i','replicas':1,'resources':{'limits':{'cpu':'1500m','memory':'4Gi'}}},"
+              "'lifecycle':{'shutdownTime':'2026-08-30T12:01:00Z'}}");
+    compute(&s, NULL);
+    ck_assert(s.status.summary.cpus == 2 && s.status.summary.memory_bytes == INT64_C(4) << 30);
+    ck_assert(s.status.summary.end.ns == later.ns && !cc_wall_is_set(s.status.summary.last_use));
+    op_pods_done(&s.pods);
+    add(&s, "demo-0", "main", "0", true,
+        "'vm.cocoonstack.io/size':'1048576/3','" CC_KEY_LAST_USE "':'2026-08-30T11:00:00Z'");
+    add(&s, "demo-1", "sub-agent", "1", true, "'" CC_KEY_LAST_USE "':'2026-08-30T12:00:00Z'");
+    add(&s, "demo-2", "sub-agent", "2", true, "'" CC_KEY_LAST_USE "':'soon'");
+    compute(&s, NULL);
+    ck_assert(s.status.summary.cpus == 3 && s.status.summary.memory_bytes == 1048576);
+    ck_assert_int_eq(s.status.summary.last_use.ns, noon.ns);
+
+    struct cc_cocoonset_status extended = s.status;
+    extended.summary.end = (struct cc_wall){0};
+    json_t *patch = cc_cocoonset_status_patch(&s.status, &extended);
+    ck_assert(json_is_null(json_object_get(cc_json_path(patch, "status", "summary", NULL), "end")));
+    ck_assert(op_status_equal_but(&s.status, &extended, OP_STATUS_SUMMARY));
+    json_decref(patch);
+    end(&s);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("operator status");
     TCase *tests = tcase_create("all");
@@ -289,6 +318,7 @@ int main(void) {
     tcase_add_test(tests, status__conditions_of_others_stay);
     tcase_add_test(tests, status__dropped_members_are_named_and_overlooked);
     tcase_add_test(tests, status__scale_counts_sub_agents);
+    tcase_add_test(tests, status__summary_has_the_real_size_and_the_newest_use);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

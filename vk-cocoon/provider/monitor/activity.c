@@ -6,6 +6,7 @@
 #include "kube/patch.h"
 #include "meta/idle.h"
 #include "network/frames.h"
+#include "provider/monitor/last_use.h"
 #include "provider/publish/patch.h"
 #include "provider/state/inbox.h"
 #include "provider/state/tasks.h"
@@ -226,6 +227,7 @@ void vk_activity_notice(struct vk_entry *entry) {
     struct vk_activity *activity = &entry->activity;
     struct cc_idle_spec policy;
 
+    vk_last_use_forget_deleted(entry);
     activity->is_stopping = false;
     cc_event_set(&activity->changed);
     if (activity->traffic && !watches_connections(entry))
@@ -245,6 +247,8 @@ bool vk_activity_forbids_hibernate(struct vk_entry *entry, bool is_last) {
     struct vk_activity *activity = &entry->activity;
     struct cc_idle_spec policy;
 
+    if (is_last)
+        vk_last_use_flush(entry);
     if (!is_conditional(entry) || !entry->vm)
         return false;
     if (policy_of(entry, &policy))
@@ -283,8 +287,10 @@ int vk_activity_begin(struct vk_entry *entry, struct cc_err *err) {
     for (;;) {
         activity->is_wanted |= is_conditional(entry);
         publish_news(entry);
-        if (!is_on_its_way(entry))
+        if (!is_on_its_way(entry)) {
+            vk_last_use_note(entry);
             return 0;
+        }
         cc_event_clear(&activity->changed);
         if (cc_event_wait(&activity->changed, err) != 0)
             return cc_err_wrap(err, "wait for the guest of pod %s to resume; see the events of its CocoonSet",
@@ -295,4 +301,5 @@ int vk_activity_begin(struct vk_entry *entry, struct cc_err *err) {
 void vk_activity_end(struct vk_entry *entry) {
     entry->activity.sessions--;
     note_use(&entry->activity);
+    vk_last_use_note(entry);
 }

@@ -14,7 +14,7 @@
 void vk_activity_notice(struct vk_entry *entry);
 /* True when the pod is to hibernate only if it is idle, and it is not. The operator is told, and the worker gets
  * VK_ON_UPDATE should the guest become idle again first. is_last: the guest is stopped next, so after false, sessions
- * wait until the worker's action has ended. */
+ * wait until the worker's action has ended. With is_last, the pod's last use is also flushed (monitor/last_use.h). */
 bool vk_activity_forbids_hibernate(struct vk_entry *entry, bool is_last);
 /* The guest is in use from now until vk_activity_end, which the caller calls in any case. If it is hibernated for
  * idleness, asks for it and waits until it is ready: TIMEOUT after VK_SESSION_WAKE_MS, or CANCELED. */

@@ -1,5 +1,39 @@
 #include "provider/ops/image_wait.h"
 
+#include "base/text.h"
+#include "provider/publish/refresh.h"
+#include "runtime/image_name.h"
+#include "snapshots/images.h"
+
+static void report(struct vk_image_wait *wait, const char *text) {
+    const struct vk_op *op = wait->op;
+    const struct vk_published *published = &op->entry->published;
+    bool is_shown = published->progress_serial == op->entry->intent.serial && published->progress &&
+                    cc_text_ends_with(published->progress, text);
+
+    wait->has_reported = true;
+    if (!is_shown)
+        vk_report_transfer(op->provider, op->spec.vm_name, text);
+}
+
+/* A retry keeps the reason of the last failure on its pod, since the operator decides on that. */
+static void report_progress(struct vk_image_wait *wait) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct vk_provider *provider = wait->op->provider;
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(provider->options.snapshots);
+    struct cc_mono now = cc_loop_now_mono(provider->loop);
+
+    if (!preparer || !preparer->progress || cc_mono_is_before(now, wait->next_report) ||
+        wait->op->entry->intent.reason != CC_POD_REASON_NONE)
+        return;
+    const char *stage = preparer->progress(preparer->ctx, wait->image, &arena);
+    const char *name = vk_prepared_parse(wait->image, NULL) ? "of the snapshot" : wait->image;
+
+    wait->next_report = cc_mono_add_ms(now, VK_TRANSFER_REPORT_MS);
+    if (stage)
+        report(wait, cc_arena_printf(&arena, "image %s: %s", name, stage));
+}
+
 static void check_later(struct vk_image_wait *wait) {
     struct cc_loop *loop = wait->op->provider->loop;
 
@@ -18,11 +52,16 @@ static void check(struct cc_timer *timer) {
     if (provider->is_quiet || entry->has_left ||
         cc_object_is_deleting(&vk_entry_newest(entry, wait->op->pod)->base.meta))
         vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
+    report_progress(wait);
     check_later(wait);
 }
 
 void vk_image_wait_begin(struct vk_image_wait *wait, struct vk_op *op, const char *image) {
-    *wait = (struct vk_image_wait){.timer.fire = check, .op = op};
+    *wait = (struct vk_image_wait){.timer.fire = check,
+                                   .op = op,
+                                   .image = image,
+                                   .next_report =
+                                       cc_mono_add_ms(cc_loop_now_mono(op->provider->loop), VK_TRANSFER_REPORT_MS)};
     vk_pull_begin(&wait->pull, op->provider, op->pod, image);
     check_later(wait);
 }
@@ -35,6 +74,8 @@ int vk_image_wait_end(struct vk_image_wait *wait, int rc, struct cc_err *err) {
         wait->holds_slot = rc == 0;
     }
     cc_timer_stop(op->provider->loop, &wait->timer);
+    if (rc == 0 && wait->has_reported)
+        report(wait, "starting the VM");
     if (wait->is_long)
         vk_interrupts_end(op->entry);
     return rc;

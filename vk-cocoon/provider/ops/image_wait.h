@@ -1,5 +1,6 @@
 /* The wait of a pod's worker for an image, whose registry can be as slow as it likes. Once the wait is long, the
- * worker's caller no longer holds up other pods, and the pod's deletion or a stop of the daemon interrupts it. */
+ * worker's caller no longer holds up other pods, and the pod's deletion or a stop of the daemon interrupts it.
+ * The pod's lifecycle message shows how far the image has come. */
 #ifndef VK_PROVIDER_OPS_IMAGE_WAIT_H
 #define VK_PROVIDER_OPS_IMAGE_WAIT_H
 
@@ -14,7 +15,9 @@ struct vk_image_wait {
     struct cc_timer timer;
     struct vk_pull pull;
     struct vk_op *op;
-    bool is_long, holds_slot;
+    const char *image;
+    struct cc_mono next_report;
+    bool is_long, holds_slot, has_reported;
 };
 /* op and image are borrowed. */
 void vk_image_wait_begin(struct vk_image_wait *wait, struct vk_op *op, const char *image);

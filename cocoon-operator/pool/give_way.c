@@ -6,6 +6,7 @@
 #include "obs/log.h"
 #include "plan/waiting.h"
 #include "pods/failures.h"
+#include "pool/room.h"
 
 #define POLL_MS 2000
 #define DELETION_MS 120000 /* a set on a host that is down never goes */
@@ -69,8 +70,9 @@ const char *op_gives_way_to(const struct op_pool *controller, const char *namesp
 /* --- the sets that are in the way --------------------------------------------------------------------------------- */
 
 struct rivals {
-    struct cc_strlist unplaced; /* they would race for what is freed */
-    const char *running;        /* one that holds quota and a place on a host; NULL = none */
+    struct cc_strlist small_hosts; /* on these, no deletion makes enough room */
+    struct cc_strlist unplaced;    /* they would race for what is freed */
+    const char *running;           /* one that holds quota and a place on a host; NULL = none */
 };
 
 static bool shares_hosts(const struct cc_cocoonset *set, const struct cc_cocoonset *warm, const char *node) {
@@ -87,7 +89,7 @@ static void add_rivals(const struct op_pool *controller, const struct cc_object 
         const struct cc_object *warm = sets.items[i];
         const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(controller, warm);
         const char *node = pod ? cc_pod_of(pod)->node_name : "";
-        if (op_stock_is_reserved(&controller->stock, warm) ||
+        if (op_stock_is_reserved(&controller->stock, warm) || cc_strlist_has(&rivals->small_hosts, node) ||
             (needs_host && !shares_hosts(cc_cocoonset_of(set), cc_cocoonset_of(warm), node)))
             continue;
         if (needs_host ? !*node : !pod)
@@ -98,9 +100,9 @@ static void add_rivals(const struct op_pool *controller, const struct cc_object 
 }
 
 static struct rivals find_rivals(const struct op_pool *controller, const struct cc_object *set,
-                                 struct cc_arena *arena) {
+                                 struct cc_strlist small_hosts, struct cc_arena *arena) {
     struct cc_object_list pools cc_cleanup(cc_object_list_done);
-    struct rivals rivals = {0};
+    struct rivals rivals = {.small_hosts = small_hosts};
     cc_cache_by_index(controller->options.pools, controller->pools_by_namespace, set->meta.namespace, &pools);
     for (size_t i = 0; i < pools.count; i++)
         if (!op_warm_owner(set) || !has_waiting_claims(controller, pools.items[i]))
@@ -135,18 +137,43 @@ static void follow_deletion(const struct op_pool *controller, struct op_waiter *
         refused->retry(refused->ctx, set);
 }
 
+/* The room is only worked out when there is something to delete, and after a no only every OP_GIVE_WAY_SETTLE_MS. */
+CC_YIELDS static struct rivals find_useful_rivals(const struct op_pool *controller, struct op_waiter *waiter,
+                                                  const struct cc_object *set, struct cc_arena *arena) {
+    struct cc_strlist small_hosts = {0};
+    if (!find_rivals(controller, set, small_hosts, arena).running)
+        return (struct rivals){0};
+    waiter->next_step = cc_mono_add_ms(cc_now_mono(), OP_GIVE_WAY_SETTLE_MS);
+    if (shortage_of(controller, set) == SHORT_OF_HOSTS)
+        small_hosts = op_hosts_without_room(controller, set, arena);
+    else if (!op_quotas_have_room(controller, set))
+        return (struct rivals){0};
+    return find_rivals(controller, set, small_hosts, arena);
+}
+
+static void announce(const struct op_pool *controller, const struct cc_object *deleted, const struct cc_object *set,
+                     struct cc_arena *arena) {
+    const struct cc_object *pool cc_cleanup(op_object_unref_p) =
+        cc_cache_get(controller->options.pools, set->meta.namespace, op_warm_owner(deleted)->name);
+    if (pool)
+        op_pool_event(controller, &cc_cocoonpool_resource, pool, CC_EVENT_NORMAL, OP_EVENT_GAVE_WAY,
+                      cc_arena_printf(arena, "unclaimed set %s was deleted, because CocoonSet %s waits for %s",
+                                      deleted->meta.name, set->meta.name,
+                                      shortage_of(controller, set) == SHORT_OF_HOSTS ? "a host" : "quota"));
+}
+
 CC_YIELDS static int step(struct op_pool *controller, struct op_waiter *waiter, const struct cc_object *set,
                           struct cc_arena *arena, struct cc_err *err) {
     struct rivals rivals = {0};
     if (shortage_of(controller, set) != SHORT_OF_NOTHING && waiter->deleted_count < OP_GIVE_WAY_SETS_MAX)
-        rivals = find_rivals(controller, set, arena);
+        rivals = find_useful_rivals(controller, waiter, set, arena);
     if (!rivals.running) {
         end_attempt(controller, waiter);
         return 0;
     }
     cc_object_unref(waiter->deleted);
     waiter->deleted = cc_cache_get(controller->options.sets, set->meta.namespace, rivals.running);
-    waiter->deletion_ends = cc_now_mono();
+    waiter->deletion_ends = waiter->next_step = cc_now_mono();
     int rc = 0;
     for (size_t i = 0; i < rivals.unplaced.count && rc == 0; i++) {
         const struct cc_object *warm cc_cleanup(op_object_unref_p) =
@@ -158,6 +185,7 @@ CC_YIELDS static int step(struct op_pool *controller, struct op_waiter *waiter, 
     if (rc != 0)
         return rc;
     cc_log_info("unclaimed set deleted to make room", CC_KV("set", rivals.running), CC_KV("for", waiter->key));
+    announce(controller, waiter->deleted, set, arena);
     waiter->deleted_count++;
     waiter->deletion_ends = cc_mono_add_ms(cc_now_mono(), DELETION_MS);
     waiter->next_step = cc_mono_add_ms(cc_now_mono(), OP_GIVE_WAY_SETTLE_MS);

@@ -1,13 +1,15 @@
 /* Deletes unclaimed sets for a set that waits for quota or for a host.
  *
- * Only the pools of that set's namespace give way, since anybody can create a set that never fits. Nothing tells
- * whether a deletion will help. So an attempt deletes running guests one by one, up to a limit, while the pools create
- * none, and the pause before the next attempt doubles. */
+ * Only the pools of that set's namespace give way, since anybody can create a set that never fits. They keep sets
+ * whose room could not be enough (pool/room.h). Beyond that, nothing tells whether a deletion will help. So an attempt
+ * deletes running guests one by one, up to a limit, while the pools create none, and the pause before the next attempt
+ * doubles. */
 #ifndef OP_POOL_GIVE_WAY_H
 #define OP_POOL_GIVE_WAY_H
 
 #include "pool/context.h"
 
+#define OP_EVENT_GAVE_WAY "GaveWay"
 #define OP_GIVE_WAY_SETS_MAX 8
 #define OP_GIVE_WAY_SETTLE_MS 15000 /* after a set has gone; longer than the scheduler's backoff */
 #define OP_GIVE_WAY_PAUSE_FIRST_MS INT64_C(60000)

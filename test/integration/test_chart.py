@@ -40,6 +40,7 @@ UNUSED = {
     (OPERATOR, "cocoonclaims/finalizers", "update"): "the same",
     (OPERATOR, "cocoonhibernations", "get"): "after a conflict: test_sequences",
     (OPERATOR, "cocoonsnapshots", "get"): "before a capture is requested again: test/sim",
+    (OPERATOR, "resourcequotas", "list"): "before a pool gives way to a set that waits for quota: test_pool_upkeep",
     (OPERATOR, "leases", "create"): "leader election, which needs a Pod: make e2e",
     (OPERATOR, "leases", "get"): "the same",
     (OPERATOR, "leases", "update"): "the same",

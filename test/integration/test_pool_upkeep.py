@@ -68,6 +68,39 @@ def another_namespace_cannot_empty_a_pool(case):
     expect("the pool's pods", case.uids(), before)
 
 
+def gave_way_for(case):
+    """The sets for which the pools have given way, by their events."""
+    events = case.api.get(f"{case.core}/events")["items"]
+    return {event["message"].split("CocoonSet ")[1].split()[0] for event in events if event["reason"] == "GaveWay"}
+
+
+def keeps_its_guest_for_a_set_that_cannot_fit(case, too_much):
+    """There is room for one guest of 1 GiB. The large set has waited longer when the pool gives way to the small one."""
+    def sized(memory):
+        return {"resources": {"limits": {"memory": memory}}}
+    fill_pool(case, cocoonpool(case, template={"agent": sized("1Gi")}))
+    (warm,) = warm_sets(case)
+    case.apply(cocoonset("large", agent=sized(too_much), nodePool=case.pool))
+    wait("it waits", PATIENCE, lambda: any(condition["reason"] in ("PodUnschedulable", "ReconcileFailed")
+                                           for condition in case.cocoonset("large")["status"]["conditions"]))
+    case.start(cocoonset("small", agent=sized("1Gi")))
+    case.await_deleted(warm)
+    expect("the sets that the pool gave way for", wait("the event", PATIENCE, lambda: gave_way_for(case)), {"small"})
+
+
+def too_large_for_the_hosts(case):
+    case.add_node(VK_NODE_PODS="1")
+    keeps_its_guest_for_a_set_that_cannot_fit(case, "4Ti")
+
+
+def too_large_for_the_quota(case):
+    case.add_node()
+    hard = {"limits.memory": "1Gi"}
+    case.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "memory"}, "spec": {"hard": hard}})
+    wait("the quota", PATIENCE, lambda: case.api.get(f"{case.core}/resourcequotas/memory")["status"].get("hard"))
+    keeps_its_guest_for_a_set_that_cannot_fit(case, "2Gi")
+
+
 def drain_saves_only_the_claimed(case):
     first = case.add_node(SNAPSHOT_FORMAT="v3")
     fill_pool(case, cocoonpool(case, replicas=3))
@@ -177,6 +210,7 @@ def template_of_a_deleted_claim(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([resume_at_a_full_quota, resume_on_full_hosts, claim_beside_another_pool, another_namespace_cannot_empty_a_pool,
+                        too_large_for_the_hosts, too_large_for_the_quota,
                         drain_saves_only_the_claimed, cordoned_host, probe_that_begins_to_fail, rotated_secret, claim_shows_a_loss,
                         rolling_update, selector_of_the_scale, template_of_a_deleted_claim], cluster_class=TenantCluster,
                        prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

@@ -26,6 +26,7 @@ struct fake_kube *fake_kube_new(struct cc_loop *loop) {
     fake_kube_add_resource(kube, "v1", "ConfigMap", "configmaps", true);
     fake_kube_add_resource(kube, "v1", "Secret", "secrets", true);
     fake_kube_add_resource(kube, "v1", "LimitRange", "limitranges", true);
+    fake_kube_add_resource(kube, "v1", "ResourceQuota", "resourcequotas", true);
     fake_kube_add_resource(kube, "coordination.k8s.io/v1", "Lease", "leases", true);
     fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonSet", "cocoonsets", true);
     fake_kube_add_resource(kube, "cocoonset.cocoonstack.io/v1", "CocoonHibernation", "cocoonhibernations", true);

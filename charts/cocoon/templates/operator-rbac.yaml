@@ -51,6 +51,10 @@ rules:
 - apiGroups: [""]
   resources: [limitranges]
   verbs: [list]
+# A pool keeps its guests if a set that waits for quota would not fit without them either.
+- apiGroups: [""]
+  resources: [resourcequotas]
+  verbs: [list]
 # Warns of a fork that is outside a policy of its source.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]

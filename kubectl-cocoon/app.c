@@ -1,5 +1,7 @@
 #include "app.h"
 
+#include <limits.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -7,6 +9,8 @@
 #include "aio/io.h"
 #include "aio/loop.h"
 #include "aio/signal.h"
+#include "api/summary.h"
+#include "args/home.h"
 #include "args/usage.h"
 #include "base/alloc.h"
 #include "base/json.h"
@@ -14,6 +18,7 @@
 #include "base/version.h"
 #include "cluster/connection.h"
 #include "cluster/requests.h"
+#include "cluster/set_names.h"
 #include "commands/commands.h"
 #include "doctor/doctor.h"
 #include "images/images.h"
@@ -25,6 +30,8 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
     switch (app->arguments.command) {
     case KC_STATUS:
         return kc_status(app, err);
+    case KC_LIST:
+        return kc_list_sandboxes(app, err);
     case KC_SUSPEND:
     case KC_WAKE:
         return kc_suspend(app, err);
@@ -55,12 +62,24 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
     return 0;
 }
 
+static void warn_of_unused_timeout(const struct kc_app *app) {
+    const struct kc_arguments *arguments = &app->arguments;
+
+    if (arguments->has_timeout && !arguments->wait && !arguments->dry_run && arguments->command != KC_DOCTOR)
+        fputs("warning: --timeout limits only --wait, so this command has not waited\n", app->progress);
+}
+
 int kc_run(struct kc_app *app, struct cc_err *err) {
     struct kc_requests requests = {.inner = app->kube.transport, .arguments = &app->arguments, .log = app->progress};
 
     app->kube.transport = kc_requests_port(&requests);
-    int rc = run_command(app, err);
+    int rc = kc_resolve_set_names(app, err);
+
+    if (rc == 0)
+        rc = run_command(app, err);
     app->kube.transport = requests.inner;
+    if (rc == 0)
+        warn_of_unused_timeout(app);
     return rc;
 }
 
@@ -109,6 +128,8 @@ CC_YIELDS static void main_fiber(void *arg) {
     cc_fiber_join(signals);
     if (rc != 0) {
         fprintf(stderr, "%s\n", rc == CC_CANCELED ? "interrupted" : kc_error_text(&err, &program->app.arena));
+        if (program->app.hint && rc == CC_NOT_FOUND)
+            fprintf(stderr, "%s\n", program->app.hint);
         program->app.exit_code = rc == CC_TIMEOUT && program->app.wait_timed_out ? KC_EXIT_TIMEOUT : KC_EXIT_FAILED;
     }
     if (is_load && rc == CC_NOT_FOUND)
@@ -137,6 +158,15 @@ static void print_version(enum kc_output output) {
         printf("kubectl-cocoon %s (commit %s, built %s)\n", cc_version(), cc_revision(), cc_build_time());
 }
 
+static const char *user_at_host(struct cc_arena *arena) {
+    const struct passwd *user = getpwuid(getuid());
+    const char *name = user ? user->pw_name : cc_arena_printf(arena, "%u", (unsigned)getuid());
+    char host[HOST_NAME_MAX + 1] = "";
+
+    cc_ignore(gethostname(host, sizeof host - 1), "the name stays empty");
+    return cc_created_by_printable(cc_arena_printf(arena, "%s@%s", name, host), arena);
+}
+
 int kc_main(int argc, char **argv) {
     struct program program = {.app = {.out = stdout, .progress = stderr, .is_terminal = isatty(STDERR_FILENO)}};
     struct cc_err err = {0};
@@ -146,7 +176,7 @@ int kc_main(int argc, char **argv) {
         return KC_EXIT_USAGE;
     }
     if (program.app.arguments.command == KC_HELP) {
-        fputs(kc_usage(), stdout);
+        kc_usage_print(program.app.arguments.help_topic, stdout);
         return 0;
     }
     if (program.app.arguments.command == KC_VERSION) {
@@ -157,6 +187,8 @@ int kc_main(int argc, char **argv) {
     cc_log_set_level(CC_LOG_WARN);
     cc_signal_setup();
     cc_arena_init(&program.app.arena);
+    kc_arguments_expand_home(&program.app.arguments, getenv("HOME"), &program.app.arena);
+    program.app.created_by = user_at_host(&program.app.arena);
     program.app.loop = cc_loop_new();
     cc_fiber_detach(cc_fiber_start(program.app.loop, "main", main_fiber, &program));
     cc_loop_run(program.app.loop);

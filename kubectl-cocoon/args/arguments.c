@@ -1,5 +1,6 @@
 #include "args/arguments.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -41,12 +42,13 @@ static bool read_number(const char **text, double *ret) {
     return has_digit;
 }
 
-/* A duration in Go's syntax, such as 1m30s or 1.5h, up to KC_TIMEOUT_MAX_MS. Only a zero gives 0. */
-static bool parse_duration(const char *text, int64_t *ret_ms) {
+/* A duration in Go's syntax, such as 1m30s or 1.5h, or with the days that kubectl prints. Only a zero gives 0. */
+static bool parse_duration(const char *text, int64_t max_ms, int64_t *ret_ms) {
     static const struct {
         const char *name;
         double ms;
-    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"µs", 1e-3}, {"ms", 1}, {"s", 1e3}, {"m", 6e4}, {"h", 36e5}};
+    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"µs", 1e-3}, {"ms", 1},
+                 {"s", 1e3},   {"m", 6e4},   {"h", 36e5},  {"d", 864e5}};
     double total = 0;
 
     if (cc_text_equal(text, "0"))
@@ -59,7 +61,7 @@ static bool parse_duration(const char *text, int64_t *ret_ms) {
         for (size_t i = 0; i < CC_ARRAY_LENGTH(units); i++)
             unit = is_word(text, length, units[i].name) ? units[i].ms : unit;
         total += number * unit;
-        if (unit <= 0 || total > (double)KC_TIMEOUT_MAX_MS)
+        if (unit <= 0 || total > (double)max_ms)
             return false;
         text += length;
     } while (*text);
@@ -68,8 +70,9 @@ static bool parse_duration(const char *text, int64_t *ret_ms) {
 }
 
 static int set_timeout(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
-    if (!parse_duration(value, &arguments->timeout_ms))
+    if (!parse_duration(value, KC_TIMEOUT_MAX_MS, &arguments->timeout_ms))
         return cc_err_set(err, CC_INVALID, "--timeout=%s: expected a duration up to 168h, such as 90s or 1m30s", value);
+    arguments->has_timeout = true;
     if (arguments->timeout_ms == 0)
         arguments->timeout_ms = KC_TIMEOUT_MAX_MS;
     return 0;
@@ -81,17 +84,25 @@ static int set_request_timeout(struct kc_arguments *arguments, const char *value
 
     if (cc_parse_int64(value, 0, KC_TIMEOUT_MAX_MS / 1000, &seconds))
         arguments->request_timeout_ms = seconds * 1000;
-    else if (!parse_duration(value, &arguments->request_timeout_ms))
+    else if (!parse_duration(value, KC_TIMEOUT_MAX_MS, &arguments->request_timeout_ms))
         return cc_err_set(err, CC_INVALID, "--request-timeout=%s: expected seconds or a duration, such as 5 or 500ms",
                           value);
     return 0;
 }
 
 static int set_ttl(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
-    if (!cc_duration_parse(value, &arguments->ttl_s) || arguments->ttl_s == 0)
-        return cc_err_set(err, CC_INVALID,
-                          "--ttl=%s: expected whole hours, minutes and seconds from 1s to 87600h, such as 24h or 1h30m",
+    int64_t ms = 0;
+
+    if (!parse_duration(value, CC_DURATION_SECONDS_MAX * 1000, &ms) || ms < 1000)
+        return cc_err_set(err, CC_INVALID, "--ttl=%s: expected a duration from 1s to 87600h, such as 1h30m or 7d",
                           value);
+    arguments->ttl_s = (ms + 999) / 1000;
+    return 0;
+}
+
+static int set_count(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    if (!cc_parse_int32(value, 1, KC_FORKS_MAX, &arguments->fork_count))
+        return cc_err_set(err, CC_INVALID, "--count=%s: expected a number from 1 to %d", value, KC_FORKS_MAX);
     return 0;
 }
 
@@ -183,6 +194,7 @@ static const struct flag flags[] = {
     {"field-manager", .offset = AT(field_manager)},
     {"wake", .is_switch = true, .offset = AT(wake)},
     {"ttl", .set = set_ttl},
+    {"count", .set = set_count},
     {"node", .offset = AT(node)},
     {"env", .is_list = true, .is_pair = true, .offset = AT(claim.env)},
     {"pod-label", .is_list = true, .is_pair = true, .offset = AT(claim.pod_labels)},
@@ -233,10 +245,19 @@ static bool has_control_character(const char *text) {
 static int add_value(const struct flag *flag, struct kc_values *values, const char *value, struct cc_err *err) {
     if (values->count == KC_VALUES_MAX)
         return cc_err_set(err, CC_INVALID, "--%s is given more than %d times", flag->name, KC_VALUES_MAX);
+    size_t type_length = strlen(flag->name);
+
+    /* secret/NAME, as `kubectl get -o name` prints it. */
+    if (!flag->is_pair && strncmp(value, flag->name, type_length) == 0 && value[type_length] == '/')
+        value += type_length + 1;
+    if (cc_text_equal(flag->name, "pod-label") && strchr(value, ','))
+        return cc_err_set(err, CC_INVALID, "--pod-label takes one label; repeat it: --pod-label a=1 --pod-label b=2");
     if (flag->is_pair && (*value == '=' || !strchr(value, '=') || !cc_utf8_is_valid(value, strlen(value))))
-        return cc_err_set(err, CC_INVALID, "--%s: expected KEY=VALUE in UTF-8", flag->name);
+        return cc_err_set(err, CC_INVALID, "--%s: expected KEY=VALUE in UTF-8, such as --%s mode=test", flag->name,
+                          flag->name);
     if (!flag->is_pair && !cc_name_is_dns1123_subdomain(value))
-        return cc_err_set(err, CC_INVALID, "--%s: expected the name of one object", flag->name);
+        return cc_err_set(err, CC_INVALID, "--%s: expected the name of one object; repeat the flag for several",
+                          flag->name);
     values->items[values->count++] = value;
     return 0;
 }
@@ -312,6 +333,7 @@ struct type {
 static const struct type set_type = {"cocoonset", "cocoonsets", "cs", "cocoonset.cocoonstack.io"};
 static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "csnap", "cocoonset.cocoonstack.io"};
 static const struct type pool_type = {"cocoonpool", "cocoonpools", "cpool", "cocoonset.cocoonstack.io"};
+static const struct type claim_type = {"cocoonclaim", "cocoonclaims", "cclaim", "cocoonset.cocoonstack.io"};
 static const struct type pod_type = {"pod", "pods", "po", NULL};
 static const struct type node_type = {"node", "nodes", "no", NULL};
 
@@ -325,14 +347,18 @@ static const struct command {
 } commands[] = {
     {"status", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]", &set_type},
     {"get", KC_STATUS, 0, KC_NAMES_MAX, &set_type, "[SET...]", &set_type},
+    {"list", KC_LIST, 0, 0, NULL, "no name; for one sandbox, use `status NAME`", NULL},
+    {"ls", KC_LIST, 0, 0, NULL, "no name; for one sandbox, use `status NAME`", NULL},
     {"suspend", KC_SUSPEND, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
+    {"pause", KC_SUSPEND, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
     {"wake", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
     {"resume", KC_WAKE, 1, KC_NAMES_MAX, &set_type, "SET..., -l LABELS or --all", &set_type},
     {"migrate", KC_MIGRATE, 2, 2, &set_type, "SET NODE", &node_type},
     {"hibernate", KC_HIBERNATE, 1, KC_NAMES_MAX, &pod_type, "POD...", &pod_type},
     {"snapshot", KC_SNAPSHOT, 1, 2, &set_type, "SET [NAME] or pod/POD [NAME]", &snapshot_type},
     {"restore", KC_RESTORE, 2, 2, &set_type, "SET SNAPSHOT", &snapshot_type},
-    {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET...", &set_type},
+    {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET..., SET NEWSET..., or either and --count N",
+     &set_type},
     {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
     {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
     {"image", KC_IMAGE_LOAD, 1, 3, NULL, "load SOURCE [NAME[:TAG]], or unused", NULL},
@@ -341,6 +367,28 @@ static const struct command {
     {"help", KC_HELP, 0, 1, NULL, "[COMMAND]", NULL},
 };
 
+/* For the verbs of kubectl, Docker and the Python client that are no command here; "" for other words. */
+static const char *remedy_for_verb(const char *name) {
+    static const char *const remedies[][2] = {
+        {" delete rm ", "; use `kubectl delete cocoonset NAME` or `kubectl delete cocoonclaim NAME`"},
+        {" exec logs attach cp port-forward describe ",
+         "; use it with kubectl itself, on a pod that `kubectl cocoon status` shows"},
+        {" create apply run ", "; use `kubectl cocoon claim POOL`, or `kubectl apply` with a CocoonSet"},
+        {" stop sleep ", "; use `kubectl cocoon suspend`"},
+        {" start unpause ", "; use `kubectl cocoon wake`"},
+        {" clone copy ", "; use `kubectl cocoon fork`"},
+        {" rollback ", "; use `kubectl cocoon restore`"},
+        {" ps sandboxes ", "; use `kubectl cocoon list`"},
+    };
+    char word[32];
+
+    snprintf(word, sizeof word, " %s ", name);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(remedies); i++)
+        if (strlen(name) + 2 < sizeof word && strstr(remedies[i][0], word))
+            return remedies[i][1];
+    return "";
+}
+
 static int find_command(const char *name, const struct command **ret, struct cc_err *err) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(commands); i++) {
         if (cc_text_equal(commands[i].name, name)) {
@@ -348,7 +396,7 @@ static int find_command(const char *name, const struct command **ret, struct cc_
             return 0;
         }
     }
-    return cc_err_set(err, CC_INVALID, "unknown command \"%s\"", name);
+    return cc_err_set(err, CC_INVALID, "unknown command \"%s\"%s", name, remedy_for_verb(name));
 }
 
 /* The spellings that kubectl knows: CocoonSet, cocoonsets, cs, and each with .GROUP or .v1.GROUP. */
@@ -378,15 +426,20 @@ static bool names_a_pod(const struct kc_arguments *arguments) {
            is_type(arguments->names[0], length, &pod_type);
 }
 
-/* `suspend cocoonset demo`. A lone word stays a name, so that a set may be called "cs". */
-static void drop_leading_type(const struct command *command, const struct type *type, struct kc_arguments *arguments) {
+static int least_names(const struct command *command, const struct kc_arguments *arguments) {
+    return command->command == KC_FORK && arguments->fork_count > 0 ? 1 : command->names_min;
+}
+
+/* `suspend cocoonset demo`. A lone word stays a name, so that a set may be called "cs". True if it was dropped. */
+static bool drop_leading_type(const struct command *command, const struct type *type, struct kc_arguments *arguments) {
     bool is_selected = arguments->selector || arguments->all || arguments->all_namespaces;
-    int following = is_selected ? 0 : command->names_min > 1 ? command->names_min : 1;
+    int following = is_selected ? 0 : least_names(command, arguments) > 1 ? least_names(command, arguments) : 1;
 
     if (!type || arguments->name_count <= following || !is_type(arguments->names[0], strlen(arguments->names[0]), type))
-        return;
+        return false;
     arguments->name_count--;
     memmove(arguments->names, arguments->names + 1, (size_t)arguments->name_count * sizeof *arguments->names);
+    return true;
 }
 
 static int read_name(const char **name, const struct type *type, struct cc_err *err) {
@@ -402,22 +455,55 @@ static int read_name(const char **name, const struct type *type, struct cc_err *
     return 0;
 }
 
+/* A name of an existing set, for which that of its claim may stand. leading: the type that came before all names. */
+static int read_set_name(const char **name, const struct type *type, enum kc_name_type leading, enum kc_name_type *ret,
+                         struct cc_err *err) {
+    const char *slash = strchr(*name, '/');
+    size_t length = slash ? (size_t)(slash - *name) : 0;
+
+    *ret = !slash ? leading : is_type(*name, length, &set_type) ? KC_NAME_OF_SET : KC_NAME_OF_OTHER;
+    if (slash && (is_type(*name, length, &claim_type) || is_word(*name, length, "claim"))) {
+        *ret = KC_NAME_OF_CLAIM;
+        *name = slash + 1;
+    }
+    return read_name(name, *ret == KC_NAME_OF_SET ? &set_type : type, err);
+}
+
+static enum kc_name_type read_leading_type(const struct command *command, const struct type *type,
+                                           struct kc_arguments *arguments) {
+    if (drop_leading_type(command, type, arguments))
+        return type == &set_type ? KC_NAME_OF_SET : KC_NAME_OF_OTHER;
+    /* A selector selects sets, so `suspend cocoonclaims --all` would reach more than it says. */
+    if (type == &set_type && !arguments->selector && !arguments->all && !arguments->all_namespaces &&
+        drop_leading_type(command, &claim_type, arguments))
+        return KC_NAME_OF_CLAIM;
+    return KC_NAME_UNTYPED;
+}
+
 static int check_names(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     bool is_selected = arguments->selector || arguments->all;
-    bool can_select = command->command == KC_STATUS || command->command == KC_SUSPEND || command->command == KC_WAKE;
+    bool can_select = command->command == KC_STATUS || command->command == KC_SUSPEND || command->command == KC_WAKE ||
+                      command->command == KC_LIST;
     int rc = 0;
 
     arguments->source_is_pod = command->command == KC_SNAPSHOT && names_a_pod(arguments);
     const struct type *type = arguments->source_is_pod ? &pod_type : command->type;
-    drop_leading_type(command, type, arguments);
+    enum kc_name_type leading = read_leading_type(command, type, arguments);
     if (is_selected && !can_select)
-        return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake");
+        return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake, and to list");
     if (is_selected && arguments->name_count > 0)
         return cc_err_set(err, CC_INVALID, "a name cannot be combined with -l or --all");
-    if (!is_selected && (arguments->name_count < command->names_min || arguments->name_count > command->names_max))
+    if (!is_selected &&
+        (arguments->name_count < least_names(command, arguments) || arguments->name_count > command->names_max))
         return cc_err_set(err, CC_INVALID, "%s takes %s", command->name, command->syntax);
-    for (int i = 0; type && i < arguments->name_count && rc == 0; i++)
-        rc = read_name(&arguments->names[i], i == 0 ? type : command->other_type, err);
+    for (int i = 0; type && i < arguments->name_count && rc == 0; i++) {
+        const struct type *expected = i == 0 ? type : command->other_type;
+        bool may_be_set = command->command == KC_FORK ? i == 0 : expected == &set_type;
+
+        arguments->name_types[i] = KC_NAME_OF_OTHER;
+        rc = may_be_set ? read_set_name(&arguments->names[i], expected, leading, &arguments->name_types[i], err)
+                        : read_name(&arguments->names[i], expected, err);
+    }
     return rc == 0 && arguments->node ? read_name(&arguments->node, &node_type, err) : rc;
 }
 
@@ -438,8 +524,17 @@ static int check_flags(const struct kc_arguments *arguments, struct cc_err *err)
         skips = skips || arguments->skip[i];
     if (arguments->all_namespaces && arguments->name_count > 0)
         return cc_err_set(err, CC_INVALID, "a resource cannot be retrieved by name across all namespaces");
-    if (arguments->all_namespaces && command != KC_STATUS)
-        return cc_err_set(err, CC_INVALID, "only status works across all namespaces; use -n NAMESPACE");
+    if (arguments->all_namespaces && command != KC_STATUS && command != KC_LIST)
+        return cc_err_set(err, CC_INVALID, "only status and list work across all namespaces; use -n NAMESPACE");
+    if (arguments->namespace && !cc_name_is_dns1123_subdomain(arguments->namespace))
+        return cc_err_set(err, CC_INVALID,
+                          "-n %s: expected one namespace, in lower-case letters, digits and -; -A is for all",
+                          arguments->namespace);
+    if (arguments->fork_count > 0 && (command != KC_FORK || arguments->name_count > 2))
+        return cc_err_set(err, CC_INVALID,
+                          "--count belongs to fork, with at most one prefix: fork SOURCE [PREFIX] --count N");
+    if (arguments->wait && command == KC_LIST)
+        return cc_err_set(err, CC_INVALID, "list does not wait or watch; use `status --watch`");
     if (arguments->wake && command != KC_HIBERNATE)
         return cc_err_set(err, CC_INVALID, "--wake belongs to hibernate; to resume a set, use `wake SET`");
     if (arguments->ttl_s > 0 && command != KC_SNAPSHOT)
@@ -489,8 +584,15 @@ static int check_image(const struct command *command, struct kc_arguments *argum
     return 0;
 }
 
+static enum kc_command help_topic_of(const char *name) {
+    const struct command *command = NULL;
+
+    return name && find_command(name, &command, NULL) == 0 ? command->command : KC_HELP;
+}
+
 static int finish(const struct command *command, struct kc_arguments *arguments, struct cc_err *err) {
     arguments->command = command->command;
+    arguments->help_topic = help_topic_of(command->command == KC_HELP ? arguments->names[0] : NULL);
     if (arguments->watch && command->command != KC_STATUS) {
         arguments->watch = false;
         arguments->wait = true;
@@ -520,8 +622,11 @@ int kc_arguments_parse(int argc, char *const *argv, struct kc_arguments *ret, st
         bool is_help = cc_text_equal(word, "-h") || cc_text_equal(word, "--help");
 
         if (is_flag && (is_help || cc_text_equal(word, "--version"))) {
-            *ret =
-                (struct kc_arguments){.command = is_help ? KC_HELP : KC_VERSION, .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
+            *ret = (struct kc_arguments){.command = is_help ? KC_HELP : KC_VERSION,
+                                         .help_topic = help_topic_of(command                   ? command->name
+                                                                     : parser.index + 1 < argc ? argv[parser.index + 1]
+                                                                                               : NULL),
+                                         .timeout_ms = KC_DEFAULT_TIMEOUT_MS};
             return 0;
         }
         if (command && command->command == KC_CLAIM && cc_text_equal(word, "--")) {

@@ -9,6 +9,7 @@
 #include "base/error.h"
 
 #define KC_NAMES_MAX 256
+#define KC_FORKS_MAX (KC_NAMES_MAX - 1)
 #define KC_VALUES_MAX 64
 #define KC_GROUPS_MAX 32
 #define KC_DEFAULT_TIMEOUT_MS INT64_C(600000)
@@ -25,6 +26,7 @@ enum kc_command {
     KC_FORK,
     KC_CLAIM,
     KC_SNAPSHOTS,
+    KC_LIST,
     KC_IMAGE_LOAD,
     KC_IMAGE_UNUSED,
     KC_DOCTOR,
@@ -74,11 +76,16 @@ struct kc_claim_arguments {
     bool has_stdin, has_tty;
 };
 
+/* The type with which a name was given, where a command takes several. */
+enum kc_name_type { KC_NAME_UNTYPED, KC_NAME_OF_SET, KC_NAME_OF_CLAIM, KC_NAME_OF_OTHER };
+
 /* Strings are borrowed from argv; NULL = not given. */
 struct kc_arguments {
     enum kc_command command;
     const char *names[KC_NAMES_MAX]; /* without their TYPE/ */
+    enum kc_name_type name_types[KC_NAMES_MAX];
     int name_count;
+    enum kc_command help_topic; /* of KC_HELP; KC_HELP = all commands */
     const char *namespace, *selector;
     struct kc_connection connection;
     struct kc_claim_arguments claim;
@@ -97,6 +104,8 @@ struct kc_arguments {
     bool client;                     /* version --client; the plugin has no other version to print */
     bool skip[KC_CHECK_COUNT];
     int64_t timeout_ms;         /* of --wait; always positive */
+    bool has_timeout;           /* --timeout was given */
+    int32_t fork_count;         /* fork --count; 0 = not given */
     int64_t request_timeout_ms; /* 0 = the client's own limit */
     int64_t ttl_s;              /* snapshot --ttl; 0 = none */
     int32_t verbosity;

@@ -1,61 +1,164 @@
 #include "args/usage.h"
 
-const char *kc_usage(void) {
-    return "usage: kubectl cocoon COMMAND [flags]\n"
-           "\n"
-           "Commands:\n"
-           "  status [SET...]    show CocoonSets with their VMs, and what each one waits for\n"
-           "  suspend SET...     hibernate all VMs of a set\n"
-           "  wake SET...        resume them\n"
-           "  migrate SET NODE   move the main agent to a node, with its memory\n"
-           "  hibernate POD...   hibernate single pods; with --wake, resume them\n"
-           "  snapshot SET|pod/POD [NAME]\n"
-           "                     save the guests as a CocoonSnapshot; they keep running\n"
-           "  restore SET SNAPSHOT\n"
-           "                     roll a set back; its present state is kept as a snapshot\n"
-           "  fork SNAPSHOT NEWSET...\n"
-           "                     create sets that start from a snapshot\n"
-           "  claim POOL [-- COMMAND...]\n"
-           "                     take a guest from a pool; with a command, run it and delete the guest\n"
-           "  snapshots SET      list a set's tags in the registry, and its CocoonSnapshots\n"
-           "  image load SOURCE [NAME[:TAG]]\n"
-           "                     copy an archive, or an image of the local Docker or Podman, to the registry\n"
-           "  image unused       list the prepared images that no guest or snapshot needs\n"
-           "  doctor             check the installation, and name the remedy for each failure\n"
-           "  version, help\n"
-           "Names may have a type: cocoonset/demo, cs/demo, pod/demo-1, csnap/before, node/host-1-cocoon.\n"
-           "\n"
-           "Flags:\n"
-           "  -n, --namespace NAME     default: that of the context; for doctor, cocoon-system\n"
-           "  -A, --all-namespaces     status: all namespaces\n"
-           "  -l, --selector LABELS    status, suspend, wake: select sets by label\n"
-           "      --all                suspend, wake: all sets of the namespace\n"
-           "  -o, --output FORMAT      json, yaml, name or wide\n"
-           "      --no-headers         omit the header of a table\n"
-           "  -w, --watch              status: keep printing sets as they change; elsewhere the same as --wait\n"
-           "      --wait               wait until the change is complete, with progress on standard error;\n"
-           "                           doctor: repeat the checks of the cluster until they pass\n"
-           "      --timeout DURATION   limit of --wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"
-           "      --dry-run[=server]   let the API server validate the change without storing it\n"
-           "      --field-manager NAME owner of the fields that are written (default cocoon-plugin)\n"
-           "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h (default: never)\n"
-           "      --node NODE          fork: pin the main agent of each new set to this node\n"
-           "      --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
-           "                           claim: the guest's variables and labels; each may be repeated\n"
-           "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"
-           "      --registry BASE      snapshots, image, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"
-           "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
-           "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
-           "      --keys NAMESPACE     doctor: also name the snapshots that are plain, or need an old or missing key\n"
-           "      --sandbox IMAGE      doctor: also boot, hibernate and resume a guest in the namespace cocoon-test\n"
-           "      --node-pool NAME     doctor: the node pool of that guest\n"
-           "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"
-           "\n"
-           "As in kubectl:\n"
-           "  --kubeconfig, --context, --as, --as-group, --as-uid, --request-timeout, -s/--server, --token,\n"
-           "  --certificate-authority, --client-certificate, --client-key, --tls-server-name,\n"
-           "  --insecure-skip-tls-verify, -v (from 6 on, requests are logged)\n"
-           "\n"
-           "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out or no such SOURCE.\n"
-           "After the command of a claim, it is that of the command.\n";
+#include "base/attributes.h"
+
+#define ONLY(command) (1U << (command))
+#define CHANGES                                                                                                        \
+    (ONLY(KC_SUSPEND) | ONLY(KC_WAKE) | ONLY(KC_MIGRATE) | ONLY(KC_HIBERNATE) | ONLY(KC_SNAPSHOT) | ONLY(KC_RESTORE) | \
+     ONLY(KC_FORK))
+#define CLUSTER (~(ONLY(KC_VERSION) | ONLY(KC_IMAGE_LOAD)))
+
+static const char OVERVIEW[] =
+    "usage: kubectl cocoon COMMAND [flags]\n"
+    "\n"
+    "Commands:\n"
+    "  status [SET...]    show CocoonSets with their VMs, and what each one waits for\n"
+    "  list               show each sandbox's maker, state, size, last use and end\n"
+    "  suspend SET...     hibernate all VMs of a set\n"
+    "  wake SET...        resume them\n"
+    "  migrate SET NODE   move the main agent to a node, with its memory\n"
+    "  hibernate POD...   hibernate single pods; with --wake, resume them\n"
+    "  snapshot SET|pod/POD [NAME]\n"
+    "                     save the guests as a CocoonSnapshot; they keep running\n"
+    "  restore SET SNAPSHOT\n"
+    "                     roll a set back; its present state is kept as a snapshot\n"
+    "  fork SNAPSHOT|SET NEWSET...\n"
+    "                     create sets that start from a snapshot, or as copies of a running set\n"
+    "  claim POOL [-- COMMAND...]\n"
+    "                     take a guest from a pool; with a command, run it and delete the guest\n"
+    "  snapshots SET      list a set's tags in the registry, and its CocoonSnapshots\n"
+    "  image load SOURCE [NAME[:TAG]]\n"
+    "                     copy an archive, or an image of the local Docker or Podman, to the registry\n"
+    "  image unused       list the prepared images that no guest or snapshot needs\n"
+    "  doctor             check the installation, and name the remedy for each failure\n"
+    "  version, help [COMMAND]\n"
+    "Names may have a type: cocoonset/demo, cs/demo, pod/demo-1, csnap/before, node/host-1-cocoon.\n"
+    "The name of a CocoonClaim works wherever that of a set does.\n";
+
+static const struct topic {
+    const char *syntax, *description, *examples;
+} topics[KC_HELP + 1] = {
+    [KC_STATUS] = {"status [SET...]",
+                   "Shows CocoonSets with their VMs. The last column says what each one waits for. Alias: get.\n",
+                   "  kubectl cocoon status demo -o wide\n"
+                   "  kubectl cocoon status -A --watch\n"},
+    [KC_LIST] = {"list",
+                 "Shows one row for each sandbox: each CocoonClaim, and each CocoonSet that is no claim's or pool's. "
+                 "Alias: ls.\n"
+                 "CREATED-BY is what the client has reported. LAST-USE is the last exec, attach or port-forward, and "
+                 "lags by up to a minute.\n",
+                 "  kubectl cocoon list -A\n"
+                 "  kubectl cocoon list -l team=a -o name | xargs kubectl delete\n"},
+    [KC_SUSPEND] = {"suspend SET... | -l LABELS | --all",
+                    "Hibernates all VMs of each set into the registry, with their memory. Alias: pause.\n",
+                    "  kubectl cocoon suspend demo --wait\n"},
+    [KC_WAKE] = {"wake SET... | -l LABELS | --all",
+                 "Resumes the VMs of each set where they stopped, also after a suspend for idleness. Alias: resume.\n",
+                 "  kubectl cocoon wake demo --wait --timeout 2m\n"},
+    [KC_MIGRATE] = {"migrate SET NODE",
+                    "Moves the main agent to a virtual Node, with its memory, and pins it there. A hibernated one "
+                    "moves when it is woken.\n",
+                    "  kubectl cocoon migrate demo host-2-cocoon --wait\n"},
+    [KC_HIBERNATE] = {"hibernate POD...",
+                      "Hibernates single pods until --wake, and leaves the other pods of their set running. For a "
+                      "whole set, use suspend.\n",
+                      "  kubectl cocoon hibernate demo-1 --wait\n"
+                      "  kubectl cocoon hibernate demo-1 --wake\n"},
+    [KC_SNAPSHOT] = {"snapshot SET|pod/POD [NAME]",
+                     "Saves the guests as a CocoonSnapshot; they keep running. The default name is that of the source "
+                     "with the time.\n",
+                     "  kubectl cocoon snapshot demo before-upgrade --wait --ttl 7d\n"},
+    [KC_RESTORE] = {"restore SET SNAPSHOT",
+                    "Rolls the set back to a CocoonSnapshot. Its present state is kept as another one.\n",
+                    "  kubectl cocoon restore demo before-upgrade --wait\n"},
+    [KC_FORK] =
+        {"fork SNAPSHOT|SET NEWSET... | SNAPSHOT|SET [PREFIX] --count N",
+         "Creates sets that start with the memory and disk of a CocoonSnapshot. Given a set, it takes one snapshot for "
+         "all forks,\n"
+         "waits until they run, and deletes it. If a snapshot and a set share a name, write cs/NAME for the set.\n",
+         "  kubectl cocoon fork before-upgrade trial\n"
+         "  kubectl cocoon fork demo worker --count 8\n"},
+    [KC_CLAIM] = {"claim POOL [-- COMMAND...]",
+                  "Takes a guest from a CocoonPool, and waits until it is Ready. With a command, it runs that, deletes "
+                  "the guest and exits\n"
+                  "with the command's code. Without one, the guest stays until `kubectl delete cocoonclaim NAME`.\n",
+                  "  kubectl cocoon claim python -it -- bash\n"
+                  "  kubectl cocoon claim python --secret api-keys --env MODE=test -o name\n"},
+    [KC_SNAPSHOTS] = {"snapshots SET", "Lists the set's tags in the registry, and its CocoonSnapshots.\n",
+                      "  kubectl cocoon snapshots demo --registry registry.example/cocoon\n"},
+    [KC_IMAGE_LOAD] = {"image load SOURCE [NAME[:TAG]] | unused",
+                       "load copies an archive, an OCI layout, or an image of the local Docker or Podman to the "
+                       "registry. It needs skopeo.\n"
+                       "unused lists the prepared images that no guest or snapshot needs, and deletes nothing.\n",
+                       "  kubectl cocoon image load app:dev\n"
+                       "  kubectl cocoon image load ./saved.tar app:dev\n"},
+    [KC_DOCTOR] = {"doctor", "Checks the installation, and names the remedy for each warning and failure.\n",
+                   "  kubectl cocoon doctor --skip=registry\n"
+                   "  kubectl cocoon doctor --sandbox python:3.12\n"},
+    [KC_VERSION] = {"version", "Prints the version of this plugin.\n", "  kubectl cocoon version -o json\n"},
+};
+
+static const struct {
+    unsigned commands;
+    const char *text;
+} flags[] = {
+    {CLUSTER, "  -n, --namespace NAME     default: that of the context; for doctor, cocoon-system\n"},
+    {ONLY(KC_STATUS) | ONLY(KC_LIST), "  -A, --all-namespaces     status, list: all namespaces\n"},
+    {ONLY(KC_STATUS) | ONLY(KC_LIST) | ONLY(KC_SUSPEND) | ONLY(KC_WAKE),
+     "  -l, --selector LABELS    status, list, suspend, wake: select by label\n"},
+    {ONLY(KC_SUSPEND) | ONLY(KC_WAKE), "      --all                suspend, wake: all sets of the namespace\n"},
+    {~ONLY(KC_IMAGE_LOAD), "  -o, --output FORMAT      json, yaml, name or wide\n"},
+    {ONLY(KC_STATUS) | ONLY(KC_LIST) | ONLY(KC_SNAPSHOTS), "      --no-headers         omit the header of a table\n"},
+    {ONLY(KC_STATUS),
+     "  -w, --watch              status: keep printing sets as they change; elsewhere the same as --wait\n"},
+    {CHANGES, "      --wait               wait until the change is complete, with progress on standard error\n"},
+    {ONLY(KC_DOCTOR), "      --wait               doctor: repeat the checks of the cluster until they pass\n"},
+    {CHANGES | ONLY(KC_CLAIM) | ONLY(KC_DOCTOR),
+     "      --timeout DURATION   limit of the wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"},
+    {CHANGES | ONLY(KC_CLAIM),
+     "      --dry-run[=server]   let the API server validate the change without storing it\n"
+     "      --field-manager NAME owner of the fields that are written (default cocoon-plugin)\n"},
+    {ONLY(KC_HIBERNATE), "      --wake               hibernate: resume the pods\n"},
+    {ONLY(KC_SNAPSHOT), "      --ttl DURATION       snapshot: delete it so long after it is finished, such as 24h or "
+                        "7d (default: never)\n"},
+    {ONLY(KC_FORK),
+     "      --count N            fork: create N sets, named PREFIX-1 to PREFIX-N, or at random without a prefix\n"
+     "      --node NODE          fork: pin the main agent of each new set to this node\n"},
+    {ONLY(KC_CLAIM), "      --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
+                     "                           claim: the guest's variables and labels; each may be repeated\n"
+                     "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"},
+    {ONLY(KC_SNAPSHOTS) | ONLY(KC_IMAGE_LOAD) | ONLY(KC_DOCTOR),
+     "      --registry BASE      snapshots, image, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"},
+    {ONLY(KC_DOCTOR),
+     "      --skip CHECKS        doctor: omit any of crds,operator,nodes,cli,kubelet,registry,network\n"
+     "      --direct-kubelet     doctor: connect to the kubelet ports from here, not through the API server\n"
+     "      --keys NAMESPACE     doctor: also name the snapshots that are plain, or need an old or missing key\n"
+     "      --sandbox IMAGE      doctor: also boot, hibernate and resume a guest in the namespace cocoon-test\n"
+     "      --node-pool NAME     doctor: the node pool of that guest\n"
+     "      --back-to-go         doctor: also name the sets that the Go operator would boot fresh\n"},
+};
+
+static const char CLOSING[] =
+    "As in kubectl:\n"
+    "  --kubeconfig, --context, --as, --as-group, --as-uid, --request-timeout, -s/--server, --token,\n"
+    "  --certificate-authority, --client-certificate, --client-key, --tls-server-name,\n"
+    "  --insecure-skip-tls-verify, -v (from 6 on, requests are logged)\n"
+    "\n"
+    "Exit status: 0 success, 1 error or failed check, 2 wrong usage, 3 --wait timed out or no such SOURCE.\n"
+    "After the command of a claim, it is that of the command.\n";
+
+void kc_usage_print(enum kc_command topic, FILE *out) {
+    const struct topic *own = topics[topic].syntax ? &topics[topic] : NULL;
+
+    if (own)
+        fprintf(out, "usage: kubectl cocoon %s\n\n%s\nExamples:\n%s", own->syntax, own->description, own->examples);
+    else
+        fputs(OVERVIEW, out);
+    fputs("\nFlags:\n", out);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(flags); i++)
+        if (!own || (flags[i].commands & ONLY(topic)))
+            fputs(flags[i].text, out);
+    fprintf(out, "\n%s",
+            own ? "`kubectl cocoon help` lists the flags of kubectl that also apply, and the exit statuses.\n"
+                : CLOSING);
 }

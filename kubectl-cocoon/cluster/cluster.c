@@ -4,9 +4,11 @@
 
 #include "aio/fiber.h"
 #include "api/node.h"
+#include "api/summary.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/keys.h"
 
 struct listing {
     struct kc_app *app;
@@ -69,9 +71,20 @@ int kc_list_if_allowed(struct kc_app *app, const struct cc_kube_resource *resour
 
 int kc_check_node(struct kc_app *app, const char *node, struct cc_err *err) {
     struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = node};
-    int rc = cc_kube_get(&app->kube, &ref, NULL, err);
+    json_t *json cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
+    int rc = cc_kube_get(&app->kube, &ref, &json, err);
 
-    return rc == CC_DENIED ? 0 : rc;
+    if (rc == CC_NOT_FOUND)
+        app->hint = "`kubectl get nodes -l " CC_KEY_NODE_ROLE "` lists the nodes that run guests";
+    if (rc != 0 || cc_json_path(json, "metadata", "labels", CC_KEY_NODE_ROLE, NULL))
+        return rc == CC_DENIED ? 0 : rc;
+    rc = kc_list_if_allowed(app, &cc_node_resource, CC_KEY_NODE_ROLE, &nodes, err);
+    for (size_t i = 0; i < nodes.count; i++)
+        if (cc_text_equal(cc_strmap_text(&nodes.items[i]->meta.annotations, CC_KEY_HOST_NODE), node))
+            return cc_err_set(err, CC_INVALID, "Node %s is a host; its guests run on the virtual Node %s, so name that",
+                              node, nodes.items[i]->meta.name);
+    return rc;
 }
 
 int kc_get_path(struct kc_app *app, const char *path, int64_t limit_ms, struct kc_response *ret, struct cc_err *err) {
@@ -98,6 +111,15 @@ int kc_get_path(struct kc_app *app, const char *path, int64_t limit_ms, struct k
     char *message cc_cleanup(cc_free_p) = cc_text_trim(is_status ? cc_json_text(document, "message") : body);
     *ret = (struct kc_response){answer.status, is_status, cc_arena_strdup(&app->arena, message)};
     return 0;
+}
+
+void kc_mark_created_by(const struct kc_app *app, json_t *object) {
+    if (!app->created_by)
+        return;
+    json_t *mark cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:{s:s}}}", "metadata", "annotations", CC_KEY_CREATED_BY, app->created_by);
+
+    json_object_update_recursive(object, mark);
 }
 
 struct cc_kube_ref kc_ref(const struct kc_app *app, const struct cc_kube_resource *resource, const char *name) {

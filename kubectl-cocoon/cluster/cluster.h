@@ -15,7 +15,8 @@ CC_YIELDS CC_MUST_USE int kc_list(struct kc_app *app, const struct cc_kube_resou
 CC_YIELDS CC_MUST_USE int kc_list_if_allowed(struct kc_app *app, const struct cc_kube_resource *resource,
                                              const char *label_selector, struct cc_object_list *ret,
                                              struct cc_err *err);
-/* NOT_FOUND for a misspelt node, which would leave a main agent unschedulable. Passes if Nodes may not be read. */
+/* NOT_FOUND for a misspelt node, which would leave a main agent unschedulable, and INVALID for a host's own Node.
+ * Passes if Nodes may not be read. */
 CC_YIELDS CC_MUST_USE int kc_check_node(struct kc_app *app, const char *node, struct cc_err *err);
 /* One object, typed; caller cc_object_unref()s. */
 CC_YIELDS CC_MUST_USE int kc_get(struct kc_app *app, const struct cc_kube_resource *resource, const char *name,
@@ -31,6 +32,8 @@ struct kc_response {
 /* One GET, without retries, of a path that need not return an object. An HTTP status is not an error. */
 CC_YIELDS CC_MUST_USE int kc_get_path(struct kc_app *app, const char *path, int64_t limit_ms, struct kc_response *ret,
                                       struct cc_err *err);
+/* Adds the annotation CC_KEY_CREATED_BY to the manifest of a set or a claim. */
+void kc_mark_created_by(const struct kc_app *app, json_t *object);
 /* Reference to an object of app->namespace. */
 struct cc_kube_ref kc_ref(const struct kc_app *app, const struct cc_kube_resource *resource, const char *name);
 

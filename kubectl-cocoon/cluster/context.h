@@ -11,6 +11,7 @@
 
 #define KC_CALL_MS 30000 /* of one read or write */
 #define KC_SET_TYPE "cocoonset.cocoonset.cocoonstack.io"
+#define KC_CLAIM_TYPE "cocoonclaim.cocoonset.cocoonstack.io"
 #define KC_SNAPSHOT_TYPE "cocoonsnapshot.cocoonset.cocoonstack.io"
 
 struct kc_app {
@@ -19,10 +20,12 @@ struct kc_app {
     struct cc_kube kube;
     const char *namespace; /* of the flag or the context; "" = all */
     struct cc_arena arena;
-    FILE *out, *progress; /* results; the progress of --wait */
-    bool is_terminal;     /* of the progress */
-    bool wait_timed_out;  /* --timeout has passed, as opposed to the limit of one request */
-    int exit_code;        /* of the program; an error replaces it */
+    FILE *out, *progress;   /* results; the progress of --wait */
+    const char *created_by; /* user@host, for the sets and claims that are created; NULL = unknown */
+    const char *hint;       /* printed after the command's error; NULL = none */
+    bool is_terminal;       /* of the progress */
+    bool wait_timed_out;    /* --timeout has passed, as opposed to the limit of one request */
+    int exit_code;          /* of the program; an error replaces it */
 };
 
 #endif

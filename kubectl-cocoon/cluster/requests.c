@@ -6,6 +6,7 @@
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/text.h"
+#include "cluster/notice.h"
 #include "http/url.h"
 
 /* The API server would take the name from the User-Agent, and Flux reverts what a manager named kubectl... wrote. */
@@ -53,7 +54,13 @@ CC_YIELDS static int request_open(void *ctx, const struct cc_kube_exchange *exch
         sent.path = path.data;
     }
     CC_DEADLINE_MS(limit_ms);
+    struct kc_notice notice;
+
+    kc_notice_begin(&notice, requests->log, "the API server to respond to %s %.*s", sent.method,
+                    (int)strcspn(sent.path, "?"), sent.path);
     int rc = requests->inner.ops->open(requests->inner.ctx, &sent, ret, err);
+
+    kc_notice_end(&notice);
     int64_t took_ms = cc_mono_diff_ms(cc_now_mono(), start);
 
     if (arguments->verbosity >= KC_VERBOSITY_REQUESTS && rc == 0)

@@ -1,4 +1,5 @@
-/* A kube port in front of another one, which applies --request-timeout, --dry-run, --field-manager and -v. */
+/* A kube port in front of another one, which applies --request-timeout, --dry-run, --field-manager and -v, and
+ * says so when a response is slow. */
 #ifndef KC_CLUSTER_REQUESTS_H
 #define KC_CLUSTER_REQUESTS_H
 

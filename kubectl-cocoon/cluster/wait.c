@@ -8,6 +8,8 @@
 #include "meta/vm_spec.h"
 #include "view/output.h"
 
+#define LOST_BEFORE_NOTICE 3
+
 /* A terminal shows one line that changes; elsewhere each change is a line. */
 static void tell(struct kc_app *app, const struct kc_progress *progress, char last[sizeof progress->text],
                  int64_t seconds) {
@@ -51,6 +53,9 @@ CC_YIELDS static int poll_until_done(struct kc_app *app, struct cc_mono start, k
             *err = failure;
             return rc;
         }
+        if (lost == LOST_BEFORE_NOTICE)
+            fprintf(app->progress, "%sstill waiting, but the last reads have failed: %s\n",
+                    app->is_terminal ? "\n" : "", failure.msg);
         if (rc == 0)
             tell(app, &progress, last, cc_mono_diff_ms(cc_now_mono(), start) / 1000);
         if (rc == 0 && progress.is_done)

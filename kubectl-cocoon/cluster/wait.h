@@ -13,7 +13,7 @@ struct kc_progress {
     int64_t poll_ms; /* until the next probe, which finds it here; 0 and the maximum are KC_WAIT_POLL_MS */
     char text[400];  /* "demo: Suspending, 1/3 ready" */
 };
-/* Appends what the pod's node reports of a transfer of its snapshot, if anything. */
+/* Appends what the pod's node reports of a transfer of its snapshot or its image, if anything. */
 void kc_progress_add_transfer(struct kc_progress *progress, const struct cc_pod *pod);
 /* One poll. NOT_FOUND, DENIED and INVALID end the wait, other errors are tried again. */
 typedef CC_YIELDS int (*kc_probe_fn)(void *ctx, struct kc_progress *ret, struct cc_err *err);

@@ -11,9 +11,9 @@
 #include "cluster/apply.h"
 #include "cluster/cluster.h"
 #include "cluster/kubectl_exec.h"
+#include "cluster/set_progress.h"
 #include "view/output.h"
 
-#define CLAIM_TYPE "cocoonclaim.cocoonset.cocoonstack.io"
 #define FIRST_POLL_MS 10
 #define NAME_SUFFIX_VALUES (UINT64_C(1) << 48)
 
@@ -60,6 +60,7 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
         json_pack("{s:s, s:s, s:{s:s}, s:o}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
                   "metadata", "name", change->name, "spec", build_spec(app));
 
+    kc_mark_created_by(app, object);
     /* An interrupt waits for the response, or the deletion could overtake the creation. */
     CC_SHIELD_MS(KC_CALL_MS);
     int rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
@@ -96,6 +97,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
         ret->is_done = true;
         state_of(change)->pod = cc_arena_strdup(&change->app->arena, status->pod_name);
         change->result = cc_arena_printf(&change->app->arena, "is ready: pod/%s", status->pod_name);
+    } else if (*status->set_name && ret->poll_ms >= KC_WAIT_POLL_MS) {
+        kc_progress_add_transfers(change->app, status->set_name, ret);
     }
     cc_object_unref(object);
     return rc;
@@ -119,7 +122,7 @@ CC_YIELDS static void release(struct kc_app *app, const char *name) {
 int kc_claim(struct kc_app *app, struct cc_err *err) {
     struct claim_state *state = CC_ARENA_ARRAY(&app->arena, struct claim_state, 1);
     const struct kc_change_kind kind = {.resource = &cc_cocoonclaim_resource,
-                                        .type = CLAIM_TYPE,
+                                        .type = KC_CLAIM_TYPE,
                                         .write = create,
                                         .probe = probe,
                                         .ctx = (const void *)&state};

@@ -6,6 +6,7 @@
 #include "oci/registry.h"
 
 CC_YIELDS CC_MUST_USE int kc_status(struct kc_app *app, struct cc_err *err);
+CC_YIELDS CC_MUST_USE int kc_list_sandboxes(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_suspend(struct kc_app *app, struct cc_err *err); /* and wake */
 CC_YIELDS CC_MUST_USE int kc_migrate(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_hibernate(struct kc_app *app, struct cc_err *err);

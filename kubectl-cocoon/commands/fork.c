@@ -1,13 +1,15 @@
-/* `kubectl cocoon fork SNAPSHOT NEWSET...`: creates sets with spec.fromSnapshot. */
+/* `kubectl cocoon fork SNAPSHOT|SET NEWSET...`: creates sets with spec.fromSnapshot. */
 #include "commands/commands.h"
+
+#include <inttypes.h>
 
 #include "aio/fiber.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/apply.h"
 #include "cluster/cluster.h"
-#include "cluster/named_snapshot.h"
 #include "cluster/restore_progress.h"
+#include "commands/fork_source.h"
 #include "commands/fork_spec.h"
 #include "commands/fork_template.h"
 #include "view/output.h"
@@ -16,13 +18,12 @@
 #define CHECK_POLL_MS 100
 
 struct origin {
-    struct kc_named_snapshot snapshot;
+    struct kc_fork_source source;
     json_t *template;
     json_t *created; /* an array of the new sets' names */
 };
 
 static void origin_done(struct origin *origin) {
-    kc_named_snapshot_done(&origin->snapshot);
     json_decref(origin->template);
     json_decref(origin->created);
 }
@@ -54,8 +55,10 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
         json_pack("{s:s, s:s, s:{s:s, s:O*}, s:o}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
                   "metadata", "name", change->name, "annotations",
                   cc_json_path(origin->template, "metadata", "annotations", NULL), "spec",
-                  kc_fork_spec(cc_json_member(origin->template, "spec"), origin->snapshot.object, change->name,
+                  kc_fork_spec(cc_json_member(origin->template, "spec"), origin->source.snapshot.object, change->name,
                                app->arguments.node));
+
+    kc_mark_created_by(app, object);
     int rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
 
     if (rc == CC_EXISTS)
@@ -119,19 +122,38 @@ CC_YIELDS static void print_warnings(struct kc_app *app, const json_t *names) {
     }
 }
 
-int kc_fork(struct kc_app *app, struct cc_err *err) {
+/* Those of the command line, or those that --count makes. */
+static struct cc_strlist new_names(struct kc_app *app) {
     const struct kc_arguments *arguments = &app->arguments;
+    const char *prefix = arguments->name_count > 1
+                             ? arguments->names[1]
+                             : cc_arena_printf(&app->arena, "fork-%08" PRIx32, (uint32_t)cc_random());
+    struct cc_strlist names = {0};
+
+    for (int i = 1; arguments->fork_count == 0 && i < arguments->name_count; i++)
+        cc_strlist_add(&names, &app->arena, arguments->names[i]);
+    for (int i = 1; i <= arguments->fork_count; i++)
+        cc_strlist_add(&names, &app->arena, cc_arena_printf(&app->arena, "%s-%d", prefix, i));
+    return names;
+}
+
+int kc_fork(struct kc_app *app, struct cc_err *err) {
     struct origin origin cc_cleanup(origin_done) = {.created = json_array()};
     const struct kc_change_kind kind = {
         .resource = &cc_cocoonset_resource, .type = KC_SET_TYPE, .write = create, .probe = probe, .ctx = &origin};
-    int rc = kc_named_snapshot_get(app, arguments->names[0], &origin.snapshot, err);
+    struct cc_strlist names = new_names(app);
+    int rc = app->arguments.node ? kc_check_node(app, app->arguments.node, err) : 0;
 
     if (rc == 0)
-        rc = kc_fork_template(app, &origin.snapshot, &origin.template, err);
-    if (rc == 0 && arguments->node)
-        rc = kc_check_node(app, arguments->node, err);
+        rc = kc_fork_source_open(app, &origin.source, err);
     if (rc == 0)
-        rc = kc_apply(app, &kind, arguments->names + 1, (size_t)arguments->name_count - 1, err);
+        rc = kc_fork_template(app, &origin.source.snapshot, &origin.template, err);
+    bool may_have_forks = rc == 0;
+
+    if (rc == 0)
+        rc = kc_apply(app, &kind, names.items, names.count, err);
     print_warnings(app, origin.created);
+    /* Also a create that has failed may have taken effect. */
+    kc_fork_source_close(app, &origin.source, rc != 0 && may_have_forks);
     return rc;
 }

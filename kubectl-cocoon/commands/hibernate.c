@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "cluster/apply.h"
 #include "cluster/cluster.h"
+#include "cluster/set_names.h"
 
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
@@ -68,6 +69,8 @@ CC_YIELDS static int create(struct kc_app *app, const char *pod, const char *des
     /* A misspelt name would wait for its pod for ever. */
     int rc = cc_kube_get(&app->kube, &pod_ref, NULL, err);
 
+    if (rc == CC_NOT_FOUND)
+        kc_hint_at_set(app, pod);
     return rc ? rc : cc_kube_create(&app->kube, &ref, object, ret, err);
 }
 

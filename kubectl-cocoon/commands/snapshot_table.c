@@ -138,28 +138,18 @@ static struct line line_of(const json_t *row, struct cc_wall now, struct cc_aren
 }
 
 static void print_table(struct kc_app *app, const json_t *rows, struct cc_wall now) {
+    static const struct line titles = {
+        {"SNAPSHOT", "KIND", "SOURCE", "STATE", "AGE", "STORED", "UPLOADED", "EXPIRES", "MESSAGE"}};
     size_t count = json_array_size(rows) + 1;
-    struct line *lines = CC_ARENA_ARRAY(&app->arena, struct line, count);
-    size_t widths[COLUMNS] = {0};
+    const char **cells = CC_ARENA_ARRAY(&app->arena, const char *, count *COLUMNS);
 
-    lines[0] =
-        (struct line){{"SNAPSHOT", "KIND", "SOURCE", "STATE", "AGE", "STORED", "UPLOADED", "EXPIRES", "MESSAGE"}};
-    for (size_t i = 1; i < count; i++)
-        lines[i] = line_of(json_array_get(rows, i - 1), now, &app->arena);
     for (size_t i = 0; i < count; i++) {
-        for (int column = 0; column < COLUMNS; column++) {
-            size_t width = strlen(lines[i].cells[column]);
-            widths[column] = width > widths[column] ? width : widths[column];
-        }
+        struct line line = i == 0 ? titles : line_of(json_array_get(rows, i - 1), now, &app->arena);
+
+        for (size_t column = 0; column < COLUMNS; column++)
+            cells[i * COLUMNS + column] = line.cells[column];
     }
-    for (size_t i = app->arguments.no_headers; i < count; i++) {
-        for (int column = 0; column < COLUMNS - 1; column++) {
-            kc_print_inline(app->out, lines[i].cells[column]);
-            fprintf(app->out, "%*s", (int)(widths[column] - strlen(lines[i].cells[column])) + 3, "");
-        }
-        kc_print_inline(app->out, lines[i].cells[COLUMNS - 1]);
-        fputc('\n', app->out);
-    }
+    kc_print_table(app->out, cells, count, COLUMNS, app->arguments.no_headers);
 }
 
 void kc_snapshot_table_print(struct kc_app *app, const json_t *rows, struct cc_wall now) {

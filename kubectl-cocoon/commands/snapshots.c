@@ -13,6 +13,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
+#include "cluster/notice.h"
 #include "cluster/registry.h"
 #include "commands/snapshot_table.h"
 #include "meta/epoch.h"
@@ -242,6 +243,9 @@ CC_YIELDS static int read_rows(struct table *table, json_t **ret_objects, struct
     rc = registry_rc != 0 ? registry_rc : rc;
     if (rc == 0) {
         struct cc_registry port = cc_http_registry_port(registry);
+        struct kc_notice notice cc_cleanup(kc_notice_end);
+
+        kc_notice_begin(&notice, app->progress, "registry %s", kc_registry_base(app));
         rc = kc_list_snapshots(app, &port, set, table->rows, err);
     } else if (json_array_size(*ret_objects) > 0) {
         fprintf(app->progress, "warning: the registry's tags are not listed: %s\n", err->msg);

@@ -1,5 +1,5 @@
 /* `kubectl cocoon snapshot SET|pod/POD [NAME]`: creates a CocoonSnapshot. */
-#include "commands/commands.h"
+#include "commands/take_snapshot.h"
 
 #include <string.h>
 
@@ -7,8 +7,8 @@
 #include "api/cocoonsnapshot.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "cluster/apply.h"
 #include "cluster/cluster.h"
+#include "commands/commands.h"
 
 #define NAME_BYTES_MAX 253
 #define TIME_SUFFIX_BYTES (sizeof "-20260830-120000" - 1)
@@ -25,7 +25,7 @@ static const char *default_name(const char *source, struct cc_wall now, struct c
                            time + 11, time + 14, time + 17);
 }
 
-CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
+int kc_snapshot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const struct cc_object *object = NULL;
     int rc = kc_get(change->app, &cc_cocoonsnapshot_resource, change->name, &object, err);
@@ -45,15 +45,16 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     return rc;
 }
 
-CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
+int kc_snapshot_create(struct kc_change *change, json_t *annotations, struct cc_err *err) {
     struct kc_app *app = change->app;
     const struct kc_arguments *arguments = &app->arguments;
     const struct cc_kube_resource *source = arguments->source_is_pod ? &cc_pod_resource : &cc_cocoonset_resource;
     struct cc_kube_ref source_ref = kc_ref(app, source, arguments->names[0]);
     struct cc_kube_ref ref = kc_ref(app, &cc_cocoonsnapshot_resource, change->name);
-    json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
-        "{s:s, s:s, s:{s:s}, s:{s:{s:s, s:s}}}", "apiVersion", ref.resource->api_version, "kind", ref.resource->kind,
-        "metadata", "name", change->name, "spec", "source", "kind", source->kind, "name", source_ref.name);
+    json_t *object cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:{s:s, s:O*}, s:{s:{s:s, s:s}}}", "apiVersion", ref.resource->api_version, "kind",
+                  ref.resource->kind, "metadata", "name", change->name, "annotations", annotations, "spec", "source",
+                  "kind", source->kind, "name", source_ref.name);
     /* A snapshot of a misspelt name would wait for its source forever. */
     int rc = cc_kube_get(&app->kube, &source_ref, NULL, err);
 
@@ -74,9 +75,13 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     return rc;
 }
 
+CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
+    return kc_snapshot_create(change, NULL, err);
+}
+
 int kc_take_snapshot(struct kc_app *app, struct cc_err *err) {
     static const struct kc_change_kind kind = {
-        .resource = &cc_cocoonsnapshot_resource, .type = KC_SNAPSHOT_TYPE, .write = create, .probe = probe};
+        .resource = &cc_cocoonsnapshot_resource, .type = KC_SNAPSHOT_TYPE, .write = create, .probe = kc_snapshot_probe};
     const struct kc_arguments *arguments = &app->arguments;
     const char *name =
         arguments->name_count > 1 ? arguments->names[1] : default_name(arguments->names[0], cc_now_wall(), &app->arena);

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
+#include "cluster/notice.h"
 #include "doctor/checks.h"
 
 #define RETRY_MS 2000
@@ -46,6 +47,10 @@ CC_YIELDS static int check_cluster(struct kc_doctor *doctor, struct cc_err *err)
     for (int check = 0; check < KC_CHECK_REGISTRY; check++)
         is_wanted = is_wanted || !arguments->skip[check];
     int rc = is_wanted ? check_api_server(doctor->app, err) : 0;
+    struct kc_notice notice cc_cleanup(kc_notice_end);
+
+    kc_notice_begin(&notice, doctor->app->progress, "the checks of the operator and the nodes to %s",
+                    arguments->wait ? "pass; without --wait, doctor shows what fails" : "end");
     while (rc == 0) {
         check_cluster_once(doctor);
         if (!arguments->wait || kc_doctor_count(doctor, KC_FAILED) == 0 ||
@@ -64,8 +69,12 @@ int kc_doctor(struct kc_app *app, struct cc_err *err) {
 
     if (rc != 0)
         return rc;
-    if (!app->arguments.skip[KC_CHECK_REGISTRY])
+    if (!app->arguments.skip[KC_CHECK_REGISTRY]) {
+        struct kc_notice notice cc_cleanup(kc_notice_end);
+
+        kc_notice_begin(&notice, app->progress, "the check of the registry");
         kc_doctor_check_registry(&doctor);
+    }
     if (app->arguments.sandbox && kc_doctor_count(&doctor, KC_FAILED) > 0)
         kc_doctor_add(&doctor, KC_CHECK_SANDBOX, KC_SKIPPED, NULL, "another check has failed");
     else if (app->arguments.sandbox)

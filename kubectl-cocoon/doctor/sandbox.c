@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
+#include "cluster/notice.h"
 
 #define POLL_MS 1000
 #define LINE_START "cocoon-doctor "
@@ -40,6 +41,7 @@ CC_YIELDS static int create(struct trial *trial, struct cc_err *err) {
                   "nodePool", arguments->node_pool, "agent", agent, "lifecycle", "shutdownTime",
                   cc_rfc3339_seconds(end, time), "shutdownPolicy", "Delete");
 
+    kc_mark_created_by(trial->app, set);
     return cc_kube_create(&trial->app->kube, &ref, set, NULL, err);
 }
 
@@ -128,6 +130,10 @@ static const struct step {
 
 CC_YIELDS static int run_step(struct trial *trial, const struct step *step, struct cc_err *err) {
     struct cc_mono end = cc_mono_add_ms(cc_now_mono(), trial->app->arguments.timeout_ms);
+    struct kc_notice notice cc_cleanup(kc_notice_end);
+
+    kc_notice_begin(&notice, trial->app->progress, "CocoonSet " KC_DOCTOR_SANDBOX_NAMESPACE "/%s to %s", trial->name,
+                    step->name);
     int rc = step->start ? step->start(trial, err) : 0;
 
     if (rc != 0 || !step->check)

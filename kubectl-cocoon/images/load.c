@@ -2,6 +2,7 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/notice.h"
 #include "cluster/registry.h"
 #include "images/images.h"
 #include "images/source.h"
@@ -105,10 +106,14 @@ CC_YIELDS static int copy(struct kc_app *app, const struct kc_image_source *sour
     const char *digest_path = cc_arena_printf(arena, "%s/digest", source->directory);
     struct cc_buf digest cc_cleanup(cc_buf_done) = {0};
     struct cc_registry_access access = {0};
+    struct kc_notice notice;
+
+    kc_notice_begin(&notice, app->progress, "registry %s", target->base.host);
     int rc = cc_http_registry_access(target->registry, target->repository, arena, &access, err);
 
     if (rc == 0)
         rc = check_repository(target, arena, err);
+    kc_notice_end(&notice);
     if (rc == 0)
         rc = write_login(login, target->base.host, &access.credentials, err);
     if (rc != 0)

@@ -10,6 +10,7 @@
 #include "base/file.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/notice.h"
 
 #define TERM_GRACE_MS 2000
 #define OPEN_DIRECTORIES_MAX 8
@@ -23,6 +24,9 @@ int kc_run_tool(struct kc_app *app, const char *const *argv, const char **ret_ou
 
     cc_buf_init(&output, KC_TOOL_OUTPUT_BYTES_MAX);
     cc_buf_init(&errors, KC_TOOL_OUTPUT_BYTES_MAX);
+    struct kc_notice notice cc_cleanup(kc_notice_end);
+
+    kc_notice_begin(&notice, app->progress, "%s, which may take minutes for a large image", argv[0]);
     int rc = cc_process_run_with(&options, NULL, 0, &output, &errors, &result, err);
 
     if (rc == CC_NOT_FOUND || rc == CC_DENIED)

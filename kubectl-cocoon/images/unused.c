@@ -4,6 +4,7 @@
 #include "api/conditions.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cluster/notice.h"
 #include "cluster/registry.h"
 #include "images/images.h"
 #include "meta/keys.h"
@@ -137,7 +138,11 @@ int kc_image_unused(struct kc_app *app, struct cc_err *err) {
     if (rc != 0)
         return rc;
     survey.registry = cc_http_registry_port(survey.client);
+    struct kc_notice notice;
+
+    kc_notice_begin(&notice, app->progress, "the manifests of all snapshots in registry %s", base.host);
     rc = find_unused(&survey, &unused, err);
+    kc_notice_end(&notice);
     cc_http_registry_free(survey.client);
     if (rc != 0)
         return rc;

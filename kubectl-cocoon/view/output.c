@@ -18,6 +18,21 @@ void kc_print_inline(FILE *out, const char *text) {
         fputc((unsigned char)*text < ' ' || *text == 0x7f ? ' ' : *text, out);
 }
 
+void kc_print_table(FILE *out, const char *const *cells, size_t rows, size_t columns, bool omits_titles) {
+    size_t *widths cc_cleanup(cc_free_p) = cc_xcalloc(columns, sizeof *widths);
+
+    for (size_t i = 0; i < rows * columns; i++)
+        if (strlen(cells[i]) > widths[i % columns])
+            widths[i % columns] = strlen(cells[i]);
+    for (size_t i = omits_titles ? columns : 0; i < rows * columns; i++) {
+        kc_print_inline(out, cells[i]);
+        if ((i + 1) % columns == 0)
+            fputc('\n', out);
+        else
+            fprintf(out, "%*s", (int)(widths[i % columns] - strlen(cells[i])) + 3, "");
+    }
+}
+
 const char *kc_size_text(int64_t bytes, struct cc_arena *arena) {
     static const char *const units[] = {"Ki", "Mi", "Gi", "Ti"};
     double size = (double)bytes / 1024;

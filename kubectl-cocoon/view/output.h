@@ -15,6 +15,8 @@ bool kc_output_is_document(enum kc_output output);
 void kc_print_document(FILE *out, enum kc_output output, const json_t *value);
 /* Control characters become spaces, so that a message stays on its line and cannot steer the terminal. */
 void kc_print_inline(FILE *out, const char *text);
+/* cells: row after row, of which the first has the titles. Columns are as wide as their longest cell, in bytes. */
+void kc_print_table(FILE *out, const char *const *cells, size_t rows, size_t columns, bool omits_titles);
 /* "1.0Mi", "12Gi"; "-" for a negative size. In the arena. */
 const char *kc_size_text(int64_t bytes, struct cc_arena *arena);
 /* "Error from server (NotFound): cocoonsets... \"x\" not found", as kubectl says it. In the arena. */

@@ -6,10 +6,12 @@
 
 #include <uthash.h>
 
+#include "api/cocoonclaim.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "meta/pod_reason.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 #include "view/output.h"
@@ -103,6 +105,8 @@ static const char *pod_waits_for(const struct kc_view *view, const struct cc_pod
                    : "the scheduler";
     if (cc_text_equal(lifecycle.state, CC_STATE_FAILED))
         return cc_text_or(lifecycle.message, "it failed; see its events");
+    if (cc_text_equal(lifecycle.state, CC_STATE_CREATING) && cc_pod_reason(pod) == CC_POD_REASON_PROGRESSING)
+        return lifecycle.message;
     if (cc_text_equal(annotation(&pod->base.meta, CC_KEY_HIBERNATE), "true") &&
         !cc_text_equal(lifecycle.state, CC_STATE_HIBERNATED))
         return "its snapshot to be saved and pushed";
@@ -184,6 +188,19 @@ static const char *times_of(const struct cc_cocoonset *set, struct cc_wall now, 
         end = cc_arena_printf(arena, "%s in %s", is_deleted_at_expiry(set) ? "is deleted" : "expires",
                               kc_age(now, expiry->time, arena));
     return cc_arena_printf(arena, "%s%s%s", idle, *idle && *end ? ", " : "", end);
+}
+
+/* "" for a set that is no claim's. */
+static const char *claim_of(const struct cc_cocoonset *set) {
+    const struct cc_owner_reference *owner = cc_object_controller(&set->base.meta);
+
+    return owner && cc_text_equal(owner->kind, cc_cocoonclaim_resource.kind) ? owner->name : "";
+}
+
+static const char *remarks_of(const struct cc_cocoonset *set, struct cc_wall now, struct cc_arena *arena) {
+    const char *times = times_of(set, now, arena);
+
+    return *claim_of(set) ? cc_arena_printf(arena, "%s%sclaim %s", times, *times ? ", " : "", claim_of(set)) : times;
 }
 
 static const char *set_waits_for(const struct kc_view *view, const struct cc_cocoonset *set, struct cc_arena *arena) {
@@ -297,7 +314,7 @@ static void add_set(struct builder *builder, const struct cc_cocoonset *set) {
                                   status->desired_agents + status->desired_toolboxes);
     line->age = kc_age(set->base.meta.creation, builder->view->now, builder->arena);
     line->waits_for = with_restore(set, set_waits_for(builder->view, set, builder->arena), builder->arena);
-    line->times = times_of(set, builder->view->now, builder->arena);
+    line->times = remarks_of(set, builder->view->now, builder->arena);
 }
 
 static void add_pod(struct builder *builder, const struct cc_pod *pod) {
@@ -455,8 +472,11 @@ static void print_row(const struct kc_table *table, const char *prefix, const ch
         fprintf(out, "%*s", (int)(table->widths[column] - used) + 3, "");
     }
     kc_print_inline(out, last);
-    if (!cc_text_is_empty(times))
-        fprintf(out, " (%s)", times);
+    if (!cc_text_is_empty(times)) {
+        fputs(" (", out);
+        kc_print_inline(out, times);
+        fputc(')', out);
+    }
     fputc('\n', out);
 }
 
@@ -541,6 +561,7 @@ static json_t *set_json(const struct kc_line *line) {
     cc_json_set_int(json, "readyToolboxes", set->status.ready_toolboxes);
     cc_json_set_int(json, "desiredToolboxes", set->status.desired_toolboxes);
     cc_json_set_text_nonempty(json, "waitsFor", line->waits_for);
+    cc_json_set_text_nonempty(json, "claim", claim_of(set));
     if (set->status.loss_count > 0)
         cc_json_set_new(json, "stateLosses", losses_json(&set->status));
     add_times_json(json, set);

@@ -24,8 +24,8 @@ struct kc_line {
     const char *name, *role; /* role: "set", "main", "sub-agent", "toolbox" */
     const char *state, *ready, *vm, *vm_id, *address, *node, *age;
     const char *waits_for;
-    const char *times;              /* of a set: "idle for 12m, expires in 3h". Not in JSON, which a watch compares */
-    bool is_last;                   /* pod of its set */
+    const char *times; /* of a set: "idle for 12m, expires in 3h, claim c". Not in JSON, which a watch compares */
+    bool is_last;      /* pod of its set */
     const struct cc_object *object; /* NULL: a pod that is not there */
 };
 struct kc_lines {

@@ -30,7 +30,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     fuzz_require(!arguments.node || cc_name_is_dns1123_subdomain(arguments.node));
     fuzz_require((arguments.command != KC_MIGRATE && arguments.command != KC_RESTORE) || arguments.name_count == 2);
     fuzz_require(arguments.command != KC_SNAPSHOT || arguments.name_count == 1 || arguments.name_count == 2);
-    fuzz_require(arguments.command != KC_FORK || arguments.name_count >= 2);
+    fuzz_require(arguments.command != KC_FORK || arguments.name_count >= (arguments.fork_count > 0 ? 1 : 2));
+    fuzz_require(arguments.fork_count >= 0 && arguments.fork_count <= KC_FORKS_MAX && arguments.help_topic <= KC_HELP);
     fuzz_require(arguments.command != KC_CLAIM || arguments.name_count == 1);
     fuzz_require(!arguments.claim.command == (arguments.claim.command_count == 0));
     for (int i = 0; i < arguments.claim.env.count; i++)

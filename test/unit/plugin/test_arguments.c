@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "args/home.h"
+#include "args/usage.h"
 #include "base/text.h"
 
 #define WORDS_MAX 16
@@ -117,6 +119,9 @@ START_TEST(arguments__names_with_a_type) {
         {"suspend cocoonset.cocoonset.cocoonstack.io/demo", "demo"},
         {"suspend cocoonsets.v1.cocoonset.cocoonstack.io demo", "demo"},
         {"suspend -- demo", "demo"},
+        {"pause claim/a cocoonclaim.cocoonset.cocoonstack.io/b", "a", "b"},
+        {"suspend cclaim a", "a"},
+        {"suspend claim a", "claim", "a"},
         {"suspend cs", "cs"},
         {"hibernate pod/demo-1 po/demo-2", "demo-1", "demo-2"},
         {"migrate cs n1", "cs", "n1"},
@@ -143,6 +148,7 @@ START_TEST(arguments__durations) {
         {"wake a --timeout=1.5h --request-timeout=250ms", 5400000, 250},
         {"wake a --timeout=.5s --request-timeout=1ns", 500, 1},
         {"wake a --timeout=0 --request-timeout=0", KC_TIMEOUT_MAX_MS, 0},
+        {"wake a --timeout=1d12h", 129600000, 0},
         {"wake a --timeout=168h --request-timeout=0s", KC_TIMEOUT_MAX_MS, 0},
     };
 
@@ -170,6 +176,63 @@ START_TEST(arguments__flags_of_kubectl) {
     ck_assert(a.dry_run && !a.wait);
     ck_assert_int_eq(parse("suspend demo --dry-run=none", &a, NULL), 0);
     ck_assert(!a.dry_run);
+}
+END_TEST
+
+START_TEST(arguments__paths_in_the_home_directory) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct kc_arguments a;
+
+    ck_assert_int_eq(parse("image load ~/app.tar --kubeconfig=~/k --certificate-authority=a/~/b", &a, NULL), 0);
+    kc_arguments_expand_home(&a, NULL, &arena);
+    ck_assert_str_eq(a.connection.kubeconfig, "~/k");
+    kc_arguments_expand_home(&a, "/home/jane", &arena);
+    ck_assert_str_eq(a.names[0], "/home/jane/app.tar");
+    ck_assert_str_eq(a.connection.kubeconfig, "/home/jane/k");
+    ck_assert_str_eq(a.connection.certificate_authority, "a/~/b");
+}
+END_TEST
+
+/* The caller frees it. */
+static char *help_for(const char *line) {
+    struct kc_arguments a;
+    char *text = NULL;
+    size_t bytes;
+    FILE *out = open_memstream(&text, &bytes);
+
+    ck_assert_int_eq(parse(line, &a, NULL), 0);
+    ck_assert_int_eq(a.command, KC_HELP);
+    kc_usage_print(a.help_topic, out);
+    fclose(out);
+    return text;
+}
+
+START_TEST(arguments__each_command_has_help_whose_examples_parse) {
+    static const char *const commands[] = {"status",    "list",     "suspend", "wake",   "migrate",
+                                           "hibernate", "snapshot", "restore", "fork",   "claim",
+                                           "snapshots", "image",    "doctor",  "version"};
+    static const char example[] = "\n  kubectl cocoon ";
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(commands); i++) {
+        char *text = help_for(cc_arena_printf(&arena, "help %s", commands[i]));
+        char *same = help_for(cc_arena_printf(&arena, "%s --help", commands[i]));
+        struct kc_arguments a;
+
+        ck_assert_str_eq(text, same);
+        ck_assert(cc_text_starts_with(text, cc_arena_printf(&arena, "usage: kubectl cocoon %s", commands[i])));
+        ck_assert(cc_text_contains(text, "--ttl") == cc_text_equal(commands[i], "snapshot"));
+        ck_assert_ptr_nonnull(strstr(text, example));
+        for (const char *at = strstr(text, example); at; at = strstr(at, example)) {
+            at += strlen(example);
+            size_t length = strcspn(at, "|\n");
+            const char *line = cc_arena_strndup(&arena, at, length - (at[length] == '|'));
+
+            ck_assert_msg(parse(line, &a, NULL) == 0, "%s", line);
+        }
+        free(text);
+        free(same);
+    }
 }
 END_TEST
 
@@ -201,7 +264,18 @@ START_TEST(arguments__refused) {
         {"suspend cocoonset.other.io/demo", "is not a name of a cocoonset"},
         {"migrate demo pod/n1", "is not a name of a node"},
         {"suspend demo --all", "cannot be combined"},
-        {"suspend --all -A", "only status works across all namespaces"},
+        {"suspend --all -A", "only status and list work across all namespaces"},
+        {"delete demo", "kubectl delete cocoonset NAME"},
+        {"stop demo", "kubectl cocoon suspend"},
+        {"status -n a,b", "expected one namespace"},
+        {"list demo", "status NAME"},
+        {"list -w", "status --watch"},
+        {"fork demo --count 0", "from 1 to 255"},
+        {"fork demo --count 256", "from 1 to 255"},
+        {"fork demo a b --count 2", "at most one prefix"},
+        {"claim p --count 2", "--count belongs to fork"},
+        {"claim p --pod-label a=1,b=2", "repeat it"},
+        {"suspend cocoonclaims --all", "cannot be combined"},
         {"hibernate --all", "apply to status, suspend and wake"},
         {"suspend demo --dry-run=maybe", "none, server or client"},
         {"status --as=a\r\nb", "control character"},
@@ -236,6 +310,8 @@ int main(void) {
     tcase_add_test(tests, arguments__names_with_a_type);
     tcase_add_test(tests, arguments__durations);
     tcase_add_test(tests, arguments__flags_of_kubectl);
+    tcase_add_test(tests, arguments__paths_in_the_home_directory);
+    tcase_add_test(tests, arguments__each_command_has_help_whose_examples_parse);
     tcase_add_test(tests, arguments__refused);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

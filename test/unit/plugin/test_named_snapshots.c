@@ -7,10 +7,12 @@
 #include <string.h>
 
 #include "aio/fiber.h"
+#include "api/node.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "commands/commands.h"
+#include "meta/deferred_check.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 #include "view/output.h"
@@ -187,7 +189,7 @@ static const struct cc_pair refused[] = {
     {"snapshot a ../b", "not a name of a cocoonsnapshot"},
     {"snapshot a b?c", "is not a name"},
     {"snapshot a --ttl 0s", "from 1s"},
-    {"snapshot a --ttl 2d", "from 1s"},
+    {"snapshot a --ttl 2", "such as 1h30m or 7d"},
     {"snapshot a --ttl 87601h", "to 87600h"},
     {"snapshot --all", "apply to status"},
     {"restore a", "restore takes SET SNAPSHOT"},
@@ -195,7 +197,7 @@ static const struct cc_pair refused[] = {
     {"restore a s --ttl 1h", "--ttl belongs to snapshot"},
     {"restore a s --node n", "--node belongs to fork"},
     {"fork s", "fork takes SNAPSHOT NEWSET"},
-    {"fork cs/a b", "not a name of a cocoonsnapshot"},
+    {"fork pod/a b", "not a name of a cocoonsnapshot"},
     {"fork s a --node ../x", "not a name of a node"},
 };
 
@@ -211,7 +213,7 @@ END_TEST
 
 START_TEST(snapshot__is_named_by_its_source_and_the_time) {
     fake_kube_admit(the.kube);
-    run("snapshot pod/demo-0 --ttl 720h", NULL, 0, NULL);
+    run("snapshot pod/demo-0 --ttl 30d", NULL, 0, NULL);
     ck_assert_str_eq(the.out, KC_SNAPSHOT_TYPE "/demo-0-20260830-120000 created\n");
     expect_posted_spec("{'source':{'kind':'Pod','name':'demo-0'},'ttlSecondsAfterFinished':2592000}");
     run("snapshot demo demo-0-20260830-120000", NULL, CC_EXISTS, "give another name");
@@ -416,6 +418,86 @@ START_TEST(fork__leaves_an_existing_set_alone_and_creates_the_others) {
 }
 END_TEST
 
+/* Plays the operator for the snapshot that the plugin has named, and then for the fork w-1 alone. */
+static void finish_capture(void *arg CC_UNUSED) {
+    ck_assert_int_eq(cc_sleep_ms(STEP_MS, NULL), 0);
+    const json_t *metadata =
+        cc_json_member(fake_kube_request_at(the.kube, "POST", "cocoonsnapshots", 0)->body, "metadata");
+    const char *name = cc_json_text(metadata, "name");
+
+    ck_assert_str_eq(cc_json_text(cc_json_member(metadata, "annotations"), CC_KEY_FOR_FORK), "true");
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsets"), 0);
+    ck_assert(fake_kube_touch(the.kube, "cocoonsnapshots", "prod", name, "{'status':{" OF_ALL "}}"));
+    ck_assert_int_eq(cc_sleep_ms(STEP_MS, NULL), 0);
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", NULL), 0);
+    ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "w-1",
+                              cc_arena_printf(&the.arena,
+                                              "{'status':{'observedGeneration':1,'phase':'Running','fromSnapshot':{'"
+                                              "snapshotName':'%s','phase':'Completed'}}}",
+                                              name)));
+}
+
+START_TEST(fork__of_a_set_deletes_its_snapshot_only_when_every_fork_runs) {
+    cc_fiber_detach(cc_fiber_start(the.loop, "operator", finish_capture, NULL));
+    run(_i ? "fork demo w --count 2" : "fork demo w --count 1", NULL, _i ? CC_TIMEOUT : 0, NULL);
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsnapshots"), 1);
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsets"), 1 + _i);
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", "cocoonsnapshots"), !_i);
+    ck_assert(cc_text_contains(the.progress, "stays for the forks that do not run yet") == _i);
+}
+END_TEST
+
+START_TEST(fork__of_a_set_leaves_nothing_without_a_capture) {
+    run("fork cs/demo a --dry-run", NULL, CC_INVALID, "name a CocoonSnapshot");
+    run("fork typo --count 2", NULL, CC_NOT_FOUND, "CocoonSnapshot typo does not exist");
+    run("fork csnap/demo a", NULL, CC_NOT_FOUND, "CocoonSnapshot demo does not exist");
+    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
+    run("fork demo --count 2 --timeout 5s", NULL, CC_TIMEOUT, "waiting for the operator");
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", "cocoonsnapshots"), 1);
+    ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsets"), 0);
+}
+END_TEST
+
+START_TEST(fork__names_the_virtual_node_of_a_host) {
+    fake_kube_put_text(the.kube,
+                       "{'apiVersion':'v1','kind':'Node','metadata':{'name':'n2-cocoon','labels':{'" CC_KEY_NODE_ROLE
+                       "':''},'annotations':{'" CC_KEY_HOST_NODE "':'n2'}}}");
+    run("fork demo a --node n2", NULL, CC_INVALID, "virtual Node n2-cocoon");
+    run("migrate demo n2", NULL, CC_INVALID, "virtual Node n2-cocoon");
+    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
+}
+END_TEST
+
+static void put_claim(const char *name, const char *status) {
+    fake_kube_put_text(the.kube, cc_arena_printf(&the.arena,
+                                                 "{" GROUP ",'kind':'CocoonClaim','metadata':{'name':'%s','namespace':'"
+                                                           "prod'},'spec':{'poolRef':{'name':'p'}},'status':{%s}}",
+                                                 name, status));
+}
+
+START_TEST(snapshot__of_a_claim_is_that_of_its_set) {
+    put_claim("box", "'setName':'demo'");
+    put_claim("demo", "'setName':'other'");
+    put_claim("late", READY("the pool is empty"));
+    run("snapshot late a", NULL, CC_INVALID, "CocoonClaim late has no guest yet (the pool is empty)");
+    run("snapshot cs/box a", NULL, CC_NOT_FOUND, NULL);
+    run("snapshot cclaim/demo a", NULL, CC_NOT_FOUND, "other");
+    run("snapshot box a", NULL, 0, NULL);
+    run("snapshot demo b", NULL, 0, NULL);
+    ck_assert_str_eq(stored("cocoonsnapshots", "a", "spec/source/name"), "demo");
+    ck_assert_str_eq(stored("cocoonsnapshots", "b", "spec/source/name"), "demo");
+}
+END_TEST
+
+START_TEST(snapshot__says_what_it_does_and_does_not_wait_for) {
+    run("snapshot demo a --timeout 1m", NULL, 0, NULL);
+    ck_assert(cc_text_contains(the.progress, "--timeout limits only --wait"));
+    fake_kube_set_latency(the.kube, 9000);
+    run("snapshot demo b", NULL, 0, NULL);
+    ck_assert(cc_text_contains(the.progress, "waiting for the API server to respond to POST"));
+}
+END_TEST
+
 START_TEST(fork__waits_for_each_set) {
     static const struct step steps[] = {
         ORIGIN("a", "'phase':'Completed'"),
@@ -530,6 +612,11 @@ int main(void) {
     tcase_add_test(tests, fork__needs_a_spec_and_its_node);
     tcase_add_test(tests, fork__leaves_an_existing_set_alone_and_creates_the_others);
     tcase_add_test(tests, fork__waits_for_each_set);
+    tcase_add_loop_test(tests, fork__of_a_set_deletes_its_snapshot_only_when_every_fork_runs, 0, 2);
+    tcase_add_test(tests, fork__of_a_set_leaves_nothing_without_a_capture);
+    tcase_add_test(tests, fork__names_the_virtual_node_of_a_host);
+    tcase_add_test(tests, snapshot__of_a_claim_is_that_of_its_set);
+    tcase_add_test(tests, snapshot__says_what_it_does_and_does_not_wait_for);
     tcase_add_test(tests, snapshots__lists_every_kind_of_the_set_the_oldest_first);
     tcase_add_test(tests, snapshots__outlive_their_set);
     tcase_add_loop_test(tests, snapshots__goes_on_to_the_registry_without_the_crd_or_the_right, 0, 2);

@@ -1,0 +1,68 @@
+#include "commands/fork_source.h"
+
+#include <inttypes.h>
+
+#include "aio/fiber.h"
+#include "base/json.h"
+#include "cluster/cluster.h"
+#include "cluster/set_names.h"
+#include "commands/take_snapshot.h"
+#include "meta/deferred_check.h"
+#include "view/output.h"
+
+CC_YIELDS static int capture(struct kc_app *app, struct kc_fork_source *source, struct cc_err *err) {
+    struct kc_arguments *arguments = &app->arguments;
+    struct kc_change change = {.app = app, .name = cc_arena_printf(&app->arena, "fork-%016" PRIx64, cc_random())};
+
+    if (arguments->dry_run)
+        return cc_err_set(err, CC_INVALID,
+                          "a fork of a set needs a new snapshot, which --dry-run cannot take; name a CocoonSnapshot");
+    json_t *annotations cc_cleanup(cc_json_decref_p) = json_pack("{s:s}", CC_KEY_FOR_FORK, "true");
+
+    arguments->wait = true;
+    arguments->ttl_s = arguments->timeout_ms / 1000 + KC_FORK_SNAPSHOT_TTL_S;
+    int rc = kc_snapshot_create(&change, annotations, err);
+
+    json_decref(change.object);
+    if (rc != CC_DENIED && rc != CC_NOT_FOUND && rc != CC_INVALID)
+        source->temporary = change.name;
+    if (rc == 0)
+        rc = kc_wait(app, cc_now_mono(), kc_snapshot_probe, &change, err);
+    arguments->names[0] = change.name;
+    return rc != 0 ? rc : kc_named_snapshot_get(app, change.name, &source->snapshot, err);
+}
+
+int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct cc_err *err) {
+    const enum kc_name_type *type = &app->arguments.name_types[0];
+
+    if (*type == KC_NAME_UNTYPED || *type == KC_NAME_OF_OTHER) {
+        int rc = kc_named_snapshot_get(app, app->arguments.names[0], &ret->snapshot, err);
+
+        if (rc != CC_NOT_FOUND || *type == KC_NAME_OF_OTHER)
+            return rc;
+    }
+    int rc = kc_resolve_set_name(app, 0, err);
+
+    if (rc != 0)
+        return rc;
+    return *type == KC_NAME_OF_SET ? capture(app, ret, err) : CC_NOT_FOUND; /* err is still that of the snapshot */
+}
+
+void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, bool is_needed) {
+    struct cc_kube_ref ref = kc_ref(app, &cc_cocoonsnapshot_resource, source->temporary);
+    struct cc_err why = {0};
+
+    kc_named_snapshot_done(&source->snapshot);
+    if (!source->temporary)
+        return;
+    if (!is_needed) {
+        CC_SHIELD_MS(KC_CALL_MS);
+        int rc = cc_kube_delete(&app->kube, &ref, &(struct cc_kube_delete_options){.grace_s = -1}, &why);
+
+        if (rc == 0 || rc == CC_NOT_FOUND)
+            return;
+        fprintf(app->progress, "%s\n", kc_error_text(&why, &app->arena));
+    }
+    fprintf(app->progress, "CocoonSnapshot %s stays%s, and expires within %" PRId64 " minutes\n", source->temporary,
+            is_needed ? " for the forks that do not run yet" : "", app->arguments.ttl_s / 60);
+}

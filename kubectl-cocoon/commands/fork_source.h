@@ -1,0 +1,19 @@
+/* What `fork` starts from: a CocoonSnapshot, or a set, of which it takes one. */
+#ifndef KC_COMMANDS_FORK_SOURCE_H
+#define KC_COMMANDS_FORK_SOURCE_H
+
+#include "cluster/named_snapshot.h"
+
+#define KC_FORK_SNAPSHOT_TTL_S 3600 /* beyond --timeout, for a snapshot that this program fails to delete */
+
+struct kc_fork_source {
+    struct kc_named_snapshot snapshot;
+    const char *temporary; /* the name of a snapshot that may have been created for the forks; NULL = none */
+};
+/* Opens the first name. That of a set or a claim is replaced by that of the new snapshot, which is ready, and --wait is
+ * turned on. *ret must be zeroed, and closed also after an error. */
+CC_YIELDS CC_MUST_USE int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct cc_err *err);
+/* Deletes a temporary snapshot, unless a fork may still need it. Also after an interrupt; a failure is only printed. */
+CC_YIELDS void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, bool is_needed);
+
+#endif

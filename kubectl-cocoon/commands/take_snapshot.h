@@ -1,0 +1,12 @@
+/* The steps of `snapshot` that `fork` shares. */
+#ifndef KC_COMMANDS_TAKE_SNAPSHOT_H
+#define KC_COMMANDS_TAKE_SNAPSHOT_H
+
+#include "cluster/apply.h"
+
+/* Creates CocoonSnapshot change->name of the command's first name, with its --ttl. annotations: borrowed, or NULL. */
+CC_YIELDS CC_MUST_USE int kc_snapshot_create(struct kc_change *change, json_t *annotations, struct cc_err *err);
+/* A kc_probe_fn for that kc_change. */
+CC_YIELDS int kc_snapshot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err);
+
+#endif

@@ -366,7 +366,8 @@ static int clone_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err
         return rc;
     work->source_image = record ? cc_arena_strdup(&op->arena, record->image) : "";
     vk_environment_inherit(op, record ? record->description : NULL);
-    return clone_vm(op, work, local, "", pulls, err);
+    rc = clone_vm(op, work, local, "", pulls, err);
+    return rc != 0 && rc != CC_CANCELED && !record ? vk_clone_source_suggest_run(err) : rc;
 }
 
 static int run_image(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) {

@@ -258,6 +258,10 @@ static int find_local(struct vk_op *op, struct source source, struct vk_snapshot
     return rc == CC_DENIED ? 0 : rc;
 }
 
+int vk_clone_source_suggest_run(struct cc_err *err) {
+    return cc_err_wrap(err, "mode clone needs a VM snapshot; for a container image, set `mode: run`");
+}
+
 int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_snapshot_record **ret_record,
                            struct cc_err *err) {
     struct source source = {0};
@@ -274,6 +278,9 @@ int vk_clone_source_ensure(struct vk_op *op, const char **ret_name, struct vk_sn
     vk_pull_begin(&report, op->provider, op->pod, op->spec.image);
     rc = vk_pull_end(&report, fetch(op, &source, ret_record, err));
     vk_count1(op->provider->metrics.snapshot_pull, rc == 0 ? "ok" : "failed");
+    /* Registries report an unknown repository in all three ways. */
+    if (rc == CC_NOT_FOUND || rc == CC_INVALID || (rc == CC_DENIED && err->status != 0))
+        return vk_clone_source_suggest_run(err);
     /* The beginning of an id may stand for another snapshot by the time of the clone. */
     *ret_name =
         *ret_record && vk_name_may_be_id(source.local) ? cc_arena_strdup(&op->arena, (*ret_record)->id) : source.local;

@@ -11,5 +11,8 @@
  * namespace or cluster. UNAVAILABLE: only the registry knows whose the host's copy is, and it fails. */
 CC_YIELDS CC_MUST_USE int vk_clone_source_ensure(struct vk_op *op, const char **ret_name,
                                                  struct vk_snapshot_record **ret_record, struct cc_err *err);
+/* Adds to err that a container image needs mode run, and returns its code. clone is the default mode, so that is the
+ * usual reason why no snapshot has the image's name. */
+int vk_clone_source_suggest_run(struct cc_err *err);
 
 #endif

@@ -1,5 +1,6 @@
 #include "pool/objects.h"
 
+#include "api/summary.h"
 #include "base/alloc.h"
 #include "base/codec.h"
 #include "base/json.h"
@@ -122,6 +123,8 @@ static json_t *add_claim(json_t *set, const struct cc_cocoonpool *pool, const ch
     cc_json_set_new(metadata, "labels", json_pack("{s:s}", CC_KEY_CLAIM_UID, meta->uid));
     cc_json_set_new(metadata, "annotations",
                     json_pack("{s:s, s:s}", CC_KEY_CLAIM_RECORD, record, CC_KEY_CLAIM_TERMS, terms));
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    cc_json_set_text_nonempty(json_object_get(metadata, "annotations"), CC_KEY_CREATED_BY, cc_created_by(meta, &arena));
     json_t *added cc_cleanup(cc_json_decref_p) =
         json_pack("{s:o, s:o}", "metadata", metadata, "spec", parse(pool->claimed_spec));
     json_object_update_recursive(set, added);

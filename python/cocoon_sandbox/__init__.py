@@ -4,10 +4,12 @@
         print(box.run(["uname", "-a"]).text)
 """
 from . import aio
-from ._errors import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Paused, Timeout,
-                      Unsupported)
+from ._errors import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Paused,
+                      SandboxGone, Timeout, Unsupported)
 from ._results import FileInfo, Output, Result
 from ._sandbox import Process, Sandbox, attach, claim, create, sandboxes
+from ._summary import Summary
 
-__all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error", "FileError", "FileInfo", "Output", "OutputTooLarge",
-           "Paused", "Process", "Result", "Sandbox", "Timeout", "Unsupported", "aio", "attach", "claim", "create", "sandboxes"]
+__all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error", "FileError", "FileInfo", "Output",
+           "OutputTooLarge", "Paused", "Process", "Result", "Sandbox", "SandboxGone", "Summary", "Timeout",
+           "Unsupported", "aio", "attach", "claim", "create", "sandboxes"]

@@ -3,7 +3,6 @@ are not used, because their handling of merge patches and timeouts differs betwe
 import contextlib
 import json
 import math
-import re
 import time
 from collections.abc import Callable, Generator
 from typing import Any
@@ -12,8 +11,10 @@ import urllib3
 from kubernetes import client
 
 from ._access import access_of
-from ._deadline import Deadline, in_background
-from ._errors import ApiError, ConditionError, Disturbed, excerpt
+from ._deadline import NO_RESPONSE, Deadline, in_background
+from ._errors import ApiError, Disturbed, excerpt
+from ._notices import OBSTACLE, ORDINARY, Wait
+from ._values import object_name
 
 Object = dict[str, Any]
 GROUP = "cocoonset.cocoonstack.io"
@@ -21,50 +22,76 @@ REQUEST_SECONDS = 30
 TRANSIENT = (429, 500, 502, 503, 504)
 # Each write can be repeated: objects are named by the client, and patches set absolute values.
 RETRY = urllib3.Retry(total=5, backoff_factor=0.2, allowed_methods=None, status_forcelist=TRANSIENT, raise_on_status=False)
-
-
-def checked_name(name: str) -> str:
-    if not re.fullmatch(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?", name):
-        raise ValueError(f"{name!r} is not a Kubernetes name: expected lower-case letters, digits, - and .")
-    return name
+# The reasons with which claims, sets and snapshots wait when nothing is wrong.
+ORDINARY_REASONS = frozenset({
+    "Pending", "Scaling", "Running", "Suspending", "Suspended", "Claimed", "AllAgentsReady", "AgentsNotReady",
+    "PodMissing", "PodNotReady", "PodHibernating", "ScalingDown", "ReplacingPod", "Evicting", "Capturing", "Restoring",
+    "Copying", "Hibernating", "Replacing"})
+REMEDIES = {
+    401: "log in to the cluster again, or renew the kubeconfig's credentials",
+    403: "check the namespace, its quotas, and that you have the role `edit` there"}
 
 
 def condition(found: Object, kind: str = "Ready") -> Object:
     return next((c for c in found.get("status", {}).get("conditions", []) if c["type"] == kind), {})
 
 
+def wait_of(found: Object) -> Wait:
+    """What the status of a claim, set or snapshot says that it is waiting for."""
+    variables = condition(found, "EnvironmentDelivered")
+    shown = (condition(found, "Stalled") or condition(found, "Reconciling")
+             or (variables if variables.get("status") == "False" else condition(found)))
+    if not shown:
+        return Wait("NoStatus", "no status yet; check that the operator runs")
+    reason = str(shown.get("reason"))
+    text = f"{reason}: {shown.get('message')}"
+    if reason not in ORDINARY_REASONS:
+        return Wait(reason, text, OBSTACLE)
+    generation = found["metadata"].get("generation")
+    if found["status"].get("observedGeneration", generation) != generation:
+        return Wait("NoStatus", "the operator has not seen the request yet; check that it runs")
+    return Wait(reason, text, ORDINARY)
+
+
 def describe(found: Object) -> str:
-    shown = condition(found, "Stalled") or condition(found, "Reconciling") or condition(found)
-    return f"{shown.get('reason')}: {shown.get('message')}" if shown else "no status yet; check that the operator runs"
+    return wait_of(found).text
+
+
+def disturbance(error: Exception) -> Wait:
+    if not isinstance(error, Disturbed):
+        return Wait("", str(error))
+    return Wait(error.reason, str(error), ORDINARY if error.is_ordinary else OBSTACLE)
 
 
 def refusal(what: str, status: int, body: bytes) -> ApiError:
     try:
         message = json.loads(body)["message"]
     except (ValueError, KeyError, TypeError):
-        message = excerpt(body)
-    return ApiError(f"{what}: HTTP {status}: {message}", status)
+        # An unknown resource type gets a 404 without a Status.
+        message = excerpt(body) + ("; check that Cocoon is installed in this cluster" if status == 404 else "")
+    remedy = f"; {REMEDIES[status]}" if status in REMEDIES else ""
+    return ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
 
 
 def _patiently(request: Callable[[], Object], deadline: Deadline) -> Object:
-    while True:
-        try:
-            found, deadline.state = request(), ""
-            return found
-        except (ApiError, Disturbed) as error:
-            if isinstance(error, ApiError) and error.status not in TRANSIENT:
-                raise
-            deadline.state = str(error)
-        time.sleep(min(0.5, deadline.step()))
-        deadline.step()
+    with deadline.waiting(NO_RESPONSE):
+        while True:
+            try:
+                return request()
+            except (ApiError, Disturbed) as error:
+                if isinstance(error, ApiError) and error.status not in TRANSIENT:
+                    raise
+                deadline.state = disturbance(error)
+            time.sleep(min(0.5, deadline.step()))
+            deadline.step()
 
 
 class Api:
-    """A path is `plural` or `plural/name` of Cocoon's API group."""
+    """A path is `plural` or `plural/name` of Cocoon's API group, or `pods/name`."""
 
     def __init__(self, api_client: client.ApiClient | None, namespace: str | None) -> None:
         self.access = access_of(api_client)
-        self.namespace = checked_name(self.access.namespace if namespace is None else namespace)
+        self.namespace = object_name("namespace", self.access.namespace if namespace is None else namespace)
         self.server: str = self.client.configuration.host.rstrip("/")
 
     @property
@@ -78,9 +105,10 @@ class Api:
                 **{item["key"]: item["value"].strip() for item in credentials if item["value"]}}
 
     def _open(self, method: str, path: str, may_renew: bool = True, **options: Any) -> Any:
+        group = "api" if path.startswith("pods/") else f"apis/{GROUP}"
         form = "application/merge-patch+json" if method == "PATCH" else "application/json"
         response = self.client.rest_client.pool_manager.request(
-            method, f"{self.server}/apis/{GROUP}/v1/namespaces/{self.namespace}/{path}",
+            method, f"{self.server}/{group}/v1/namespaces/{self.namespace}/{path}",
             headers={**self.headers(), "content-type": form}, redirect=False, **options)
         if response.status == 401 and may_renew and self.access.renew():
             response.close()
@@ -94,7 +122,8 @@ class Api:
             return dict(json.loads(self._open(method, path, body=body and json.dumps(body), retries=RETRY,
                                               timeout=REQUEST_SECONDS).data))
         except (urllib3.exceptions.HTTPError, json.JSONDecodeError) as error:
-            raise Disturbed(f"{method} {path} in namespace {self.namespace}: {error}") from error
+            raise Disturbed(f"{method} {path} in namespace {self.namespace}: {error}; check that the API server "
+                            f"{self.server} is running and reachable") from error
 
     def get(self, path: str, deadline: Deadline) -> Object:
         """Outlasts an outage of the API server."""
@@ -124,20 +153,19 @@ class Api:
 
     def _versions(self, found: Object, deadline: Deadline) -> Generator[Object, None, None]:
         """This version and the later ones, until the object is gone. Outlasts restarts of the API server."""
-        plural, is_current, state = found["kind"].lower() + "s", True, describe(found)
+        plural, is_current = found["kind"].lower() + "s", True
         while True:
             try:
                 if not is_current:
-                    time.sleep(min(0.5, deadline.step(state)))
+                    time.sleep(min(0.5, deadline.step()))
                     found = json.loads(self._open("GET", f"{plural}/{found['metadata']['name']}", retries=False,
-                                                  timeout=deadline.step(state)).data)
-                is_current, state = False, describe(found)
+                                                  timeout=deadline.step()).data)
+                is_current = False
                 yield found
-                for event in self._events(plural, found["metadata"], deadline.step(state)):
+                for event in self._events(plural, found["metadata"], deadline.step()):
                     if event["type"] != "MODIFIED":
                         break
                     found = event["object"]
-                    state = describe(found)
                     yield found
             except urllib3.exceptions.ReadTimeoutError:
                 pass
@@ -146,13 +174,15 @@ class Api:
                     return
                 if isinstance(error, ApiError) and error.status not in (410, *TRANSIENT):
                     raise
-                state = f"{describe(found)}; then: {error}"
+                deadline.state = Wait(NO_RESPONSE.reason, f"{describe(found)}; then: {error}")
 
-    def wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object:
-        with contextlib.closing(self._versions(first, deadline)) as versions:
+    def wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object | None:
+        """The first version that is done, or None if the object is deleted before that."""
+        with deadline.waiting(wait_of(first)), contextlib.closing(self._versions(first, deadline)) as versions:
             for found in versions:
                 if found["metadata"]["uid"] != first["metadata"]["uid"] or "deletionTimestamp" in found["metadata"]:
                     break
                 if is_done(found):
                     return found
-        raise ConditionError(f"{deadline.what}: {first['kind']} {first['metadata']['name']} was deleted", "Deleted")
+                deadline.state = wait_of(found)
+        return None

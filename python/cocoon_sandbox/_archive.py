@@ -118,9 +118,11 @@ class _Links:
 
 
 class Extractor:
-    """Writes a hostile archive, whose top is called ".", to `target`. Close it to remove an unfinished file."""
+    """Writes a hostile archive, whose top is called ".", to `target`. Close it to remove an unfinished file.
+    With `file_name`, an archive of one file is written to that name in the directory `target`."""
 
-    def __init__(self, what: str, target: str, limit: int) -> None:
+    def __init__(self, what: str, target: str, limit: int, file_name: str = "") -> None:
+        self._file_name = file_name
         self._what, self._target, self._limit = what, pathlib.Path(target).resolve(), limit
         self._used, self._links = 0, _Links(self._target)
         self._parser = self._parse()
@@ -162,7 +164,8 @@ class Extractor:
                 raise self._malformed(str(error)) from None
             self._used += abs(info.size) + (0 if info.name == "." and not long else ENTRY_BYTES)
             if self._used > self._limit:
-                raise OutputTooLarge(f"{self._what}: the files exceed the limit of {self._limit} bytes")
+                raise OutputTooLarge(f"{self._what}: the files exceed the limit of {self._limit} bytes; "
+                                     "pass a larger limit")
             if info.type in (tarfile.GNUTYPE_LONGNAME, tarfile.GNUTYPE_LONGLINK) and 0 < info.size <= NAME_BYTES_MAX:
                 long[info.type] = (yield info.size + -info.size % BLOCK).partition(b"\0")[0].decode(errors="surrogateescape")
             else:
@@ -184,9 +187,16 @@ class Extractor:
             path /= part
         return path
 
+    def _locate_file(self) -> pathlib.Path:
+        if not _is_local_name(self._file_name):
+            raise Error(f"{self._what}: {self._file_name!r} cannot name a file here; give the target's full path")
+        return self._target / self._file_name
+
     def _create(self, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
         path = self._locate(info.name)
         if info.type == tarfile.REGTYPE and info.size >= 0:
+            if path == self._target and self._file_name:
+                path = self._locate_file()
             yield from self._write(path, info)
         elif info.isdir():
             if path.is_symlink():
@@ -202,7 +212,8 @@ class Extractor:
 
     def _write(self, path: pathlib.Path, info: tarfile.TarInfo) -> Generator[int, bytearray, None]:
         if path.exists() and not path.is_symlink() and not path.is_file():
-            raise Error(f"{self._what}: {path} exists and is not a regular file; choose another target")
+            raise Error(f"{self._what}: {path} exists and is not a regular file; choose another target, or end it "
+                        "with / to download into a directory")
         path.parent.mkdir(parents=True, exist_ok=True)
         draft = path.with_name(f".cocoon-download-{token_hex(8)}")
         try:

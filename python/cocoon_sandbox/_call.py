@@ -3,19 +3,22 @@ and neither the command nor a byte of its input or output is repeated."""
 import collections
 import contextlib
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from secrets import token_hex
+from typing import TypeVar
 
 from ._deadline import STOP_SECONDS, Deadline
-from ._errors import ApiError, CommandLost, Error, Timeout, Unsupported
+from ._errors import CommandLost, Error, SandboxGone, Timeout, Unsupported
 from ._guest import Connection, Guest
 from ._link import Link
 from ._protocol import OPEN, STDIN_END, WINDOW_BYTES, Channel, Exit, Fields, frame, records
 from ._streams import CHUNK_BYTES, STDERR, STDIN, STDOUT, Collector
 from ._waiting import complete, result, run_blocking, wait
 
+T = TypeVar("T")
 CONGESTED_SECONDS = 0.02
+ATTEMPTS = 5
 Goal = Callable[[Channel], object]
 
 
@@ -91,9 +94,9 @@ class Call:
     async def follow(self, goal: Goal) -> Channel:
         """Until the goal is reached or the command has ended. After any exception, a new command is killed."""
         try:
-            while not (channel := await self._attempt(goal)):
-                self._deadline.state = "the session broke"
-            return channel
+            while True:
+                if channel := await self._attempt(goal):
+                    return channel
         except GeneratorExit:
             raise
         except BaseException as error:
@@ -102,12 +105,13 @@ class Call:
             raise
 
     async def _abort(self, cause: BaseException) -> None:
-        killer = Call(self._guest, Deadline("kill it", STOP_SECONDS), [("kill", 1)], command_id=self.id)
+        deadline = self._guest.objects.deadline("kill the command", STOP_SECONDS)
+        killer = Call(self._guest, deadline, [("kill", 1)], command_id=self.id)
         try:
             with contextlib.suppress(CommandLost):
                 await complete(lambda: run_blocking(killer.run()))
         except Error as error:
-            if isinstance(cause, Error) and not (isinstance(error, ApiError) and error.status == 404):
+            if isinstance(cause, Error) and not isinstance(error, SandboxGone):
                 limit = " until the guest enforces its timeout" if isinstance(cause, Timeout) else ""
                 cause.args = (f"{cause}; the command may still be running{limit}: {error}",)
 
@@ -150,7 +154,8 @@ class Call:
             link.send(self._opening(number))
             if self._feeder:
                 self._feeder.interrupt()
-            channel = await self._exchange(link, number, goal)
+            with self._deadline.notices.about(lambda: self._guest.objects.silence if link.is_quiet else None):
+                channel = await self._exchange(link, number, goal)
             return channel
         finally:
             link.leave(number, forgets=self._is_foreground and channel is not None)
@@ -187,6 +192,14 @@ class Call:
             if data:
                 self.positions[stream] += len(data)
                 await self._collector.take((stream, bytes(data)))
+
+
+async def repeating(attempt: Callable[[], Awaitable[T]]) -> T:
+    """For an operation that does no harm if it runs twice."""
+    for _ in range(ATTEMPTS - 1):
+        with contextlib.suppress(CommandLost):
+            return await attempt()
+    return await attempt()
 
 
 def milliseconds(seconds: float) -> int:

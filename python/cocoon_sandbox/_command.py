@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Callable, Sequence
 
 from ._deadline import STOP_SECONDS, Deadline
-from ._errors import ApiError, Disturbed, Error, excerpt
+from ._errors import ApiError, Disturbed, Error, SandboxGone, excerpt
 from ._objects import Objects
 from ._session import STATUS, Session, exec_session, exit_code_of
 from ._streams import MESSAGE_BYTES_MAX, STDERR, STDOUT, Source
@@ -42,17 +42,21 @@ class Command:
     def __init__(self, objects: Objects, deadline: Deadline, sink: Callable[[tuple[int, bytes]], object]) -> None:
         self._objects, self._deadline, self._sink = objects, deadline, sink
         self._id, self._pid, self._is_killer = secrets.token_hex(16), "", False
+        self._starting = contextlib.ExitStack()  # closed once the guest has responded
 
     def run(self, words: Sequence[str], source: Source, cwd: str = ".", draft: str = "") -> int:
         """After any error or interrupt, the command is killed and the guest's file `draft` is removed."""
         words = ["sh", "-c", START, "sh", self._id, cwd, str(source.size), *words]
-        while True:
-            try:
-                return self._attempt(words, source, draft)
-            except (Disturbed, ApiError) as error:
-                if self._pid:
-                    raise
-                self._objects.await_retry(error, self._deadline)
+        self._objects.check_not_deleted(self._deadline.what)
+        with self._starting:
+            self._starting.enter_context(self._deadline.waiting(self._objects.silence))
+            while True:
+                try:
+                    return self._attempt(words, source, draft)
+                except (Disturbed, ApiError) as error:
+                    if self._pid:
+                        raise
+                    self._objects.await_retry(error, self._deadline)
 
     def _attempt(self, words: Sequence[str], source: Source, draft: str) -> int:
         with contextlib.closing(exec_session(self._objects.api, self._objects.pod_name, words, self._deadline)) as session:
@@ -76,7 +80,8 @@ class Command:
                 elif channel in kept:
                     kept[channel] = (kept[channel] + data)[:MESSAGE_BYTES_MAX]
                 if not self._pid and re.fullmatch(rb"[0-9]{1,10}\n", kept[STDOUT]):
-                    self._pid, self._deadline.state = kept[STDOUT].decode().strip(), ""
+                    self._pid = kept[STDOUT].decode().strip()
+                    self._starting.close()
                     session.send(b"\n")
                 self._deadline.step()  # a sink may be slow
         code = exit_code_of(self._deadline.what, kept[STATUS])
@@ -86,11 +91,14 @@ class Command:
 
     def _stop(self, draft: str, cause: BaseException) -> None:
         """The guest's agent may let a command outlive its session, so this takes a second one."""
-        killer = Command(self._objects, Deadline("kill it", STOP_SECONDS), len)
+        killer = Command(self._objects, self._objects.deadline("kill the command", STOP_SECONDS), len)
         killer._is_killer = True
         try:
             if code := killer.run(["sh", "-c", STOP, "sh", self._id, self._pid, draft], Source(b"")):
-                raise Error(f"kill it: exit code {code}")
+                raise Error(f"kill the command: exit code {code}")
+        except SandboxGone as error:
+            if isinstance(cause, Disturbed):
+                raise self._objects.gone(str(cause), error.reason) from None
         except Error as error:
             if isinstance(cause, Error):
                 raise Error(f"{cause}; the command may still be running: {error}") from cause

@@ -1,16 +1,20 @@
-"""Time limits, also for calls that take none."""
+"""Time limits, also for calls that take none, and what each call is waiting for."""
+import contextlib
 import math
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from typing import TypeVar
 
 from ._errors import Timeout
+from ._notices import Notices, Wait
+from ._values import Duration, duration
 
 T = TypeVar("T")
 STEP_SECONDS = 60
 STOP_SECONDS = 30  # to kill a command
+NO_RESPONSE = Wait("NoResponse", "no response from the API server")
 
 
 def in_background(call: Callable[[], T], delays_exit: bool = False) -> Future[T]:
@@ -27,12 +31,13 @@ def in_background(call: Callable[[], T], delays_exit: bool = False) -> Future[T]
 
 
 class Deadline:
-    """The limit of one operation. `what` names the operation in errors, and `state` what it waits for."""
+    """The limit of one operation, which `what` names in messages. Inside waiting(), `state` says what it waits for.
+    One that is not `is_announced` is part of another operation, which informs the user."""
 
-    def __init__(self, what: str, seconds: float | None) -> None:
-        if seconds is not None and not seconds > 0:
-            raise ValueError(f"timeout must be positive or None, not {seconds}")
-        self.what, self.state, self._seconds = what, "", seconds or math.inf
+    def __init__(self, what: str, timeout: Duration | None, is_announced: bool = True) -> None:
+        self.what, self._seconds, self._is_announced = what, duration("timeout", timeout), is_announced
+        self.notices = Notices(what)
+        self.state: Wait | None = None
         self._end = time.monotonic() + self._seconds
 
     def left(self) -> float:
@@ -41,17 +46,32 @@ class Deadline:
     def cancel(self) -> None:
         self._end = -math.inf
 
-    def expired(self, state: str = "") -> Timeout:
-        state = self.state or state
-        return Timeout(f"{self.what}: timed out after {self._seconds:g} s" + (f": {state}" if state else ""))
+    @contextlib.contextmanager
+    def waiting(self, first: Wait) -> Iterator[None]:
+        """The block may update `state`. An enclosing block knows more about the cause, so its state stays."""
+        if self.state:
+            yield
+            return
+        self.state = first
+        try:
+            with self.notices.about(lambda: self.state) if self._is_announced else contextlib.nullcontext():
+                yield
+        finally:
+            self.state = None
 
-    def step(self, state: str = "") -> float:
+    def expired(self) -> Timeout:
+        cause = f": {self.state.text}" if self.state else "; if it needs longer, pass a larger timeout"
+        return Timeout(f"{self.what}: timed out after {self._seconds:g} s{cause}")
+
+    def step(self) -> float:
         """Seconds for which the next call may block. Raises Timeout, quoting `state`, when none are left."""
         if (left := self.left()) <= 0:
-            raise self.expired(state)
+            raise self.expired()
         return min(left, STEP_SECONDS)
 
     def result(self, future: Future[T]) -> T:
-        while not future.done():
-            wait([future], self.step("no response from the API server"))
+        """Of a request to the API server."""
+        with self.waiting(NO_RESPONSE):
+            while not future.done():
+                wait([future], self.step())
         return future.result()

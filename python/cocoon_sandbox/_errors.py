@@ -3,20 +3,27 @@ import errno
 import os
 
 QUOTE_MAX = 2048
+OUT_OF_MEMORY = "the sandbox ran out of memory, and its kernel killed a process of this command"
 # Linux's numbers, where other systems have their own.
 ERRNOS = {11: errno.EAGAIN, 36: errno.ENAMETOOLONG, 38: errno.ENOSYS, 39: errno.ENOTEMPTY, 40: errno.ELOOP, 122: errno.EDQUOT}
+
+
+def printable(text: str) -> str:
+    """Messages quote guests and other users, who must not control a terminal or forge a line of a log."""
+    return "".join(c if c.isprintable() else repr(c)[1:-1] for c in text[:2 * QUOTE_MAX])
 
 
 class Error(Exception):
     """The base class."""
 
     def __init__(self, message: str) -> None:
-        # Messages quote guests, which must not control a terminal or forge a line of a log.
-        super().__init__("".join(c if c.isprintable() else repr(c)[1:-1] for c in message[:2 * QUOTE_MAX]))
+        super().__init__(printable(message))
 
 
 class Disturbed(Error):
-    """A connection or session has failed, and a later one may work."""
+    """A connection or session has failed, and a later one may work.
+    If the sandbox's status was read, `reason` is from there, and `is_ordinary` says that it is on its way back."""
+    reason, is_ordinary = "", False
 
 
 class Paused(Error):
@@ -48,9 +55,18 @@ class ConditionError(Error):
         self.reason = reason
 
 
+class SandboxGone(ApiError, ConditionError):
+    """The sandbox was deleted, has reached its time limit or never existed. `status` is 404."""
+
+    def __init__(self, message: str, reason: str = "Deleted") -> None:
+        super().__init__(message, 404)
+        self.reason = reason
+
+
 class CommandError(Error):
-    """A checked command, or the transfer of a file, ended with `exit_code`."""
+    """A checked command, or the transfer of a file, ended with `exit_code`. `out_of_memory` is that of Result."""
     stdout = stderr = b""
+    out_of_memory = False
 
     def __init__(self, message: str, exit_code: int = 1) -> None:
         super().__init__(message)

@@ -12,6 +12,7 @@ from ._errors import ApiError, Disturbed, Error, excerpt
 from ._objects import TIMEOUT, Objects
 from ._session import PING_SECONDS, Session
 from ._streams import CHUNK_BYTES
+from ._values import integer
 
 CONNECTIONS_MAX = 64
 # The protocol cannot pass on a half-close. After one, the connection ends when the guest has been silent for so long.
@@ -79,18 +80,19 @@ class _Forwarder:
                 self._connections.discard(local)
 
 
-def forward(objects: Objects, port: int, local_port: int) -> contextlib.AbstractContextManager[int]:
-    if not 0 < port < 65536:
-        raise ValueError(f"port must be from 1 to 65535, not {port}")
+def forward(objects: Objects, port: int | str, local_port: int | str | None) -> contextlib.AbstractContextManager[int]:
+    port = integer("port", port, 1, 65535)
+    objects.check_not_deleted(objects.deadline(f"forward port {port}", None).what)
 
     def connect() -> Session:
         deadline = objects.deadline(f"forward port {port}", TIMEOUT)
-        while True:
-            try:
-                return Session(objects.api, objects.pod_name, "portforward", [("ports", str(port))], deadline)
-            except (ApiError, Disturbed) as error:
-                objects.await_retry(error, deadline)
-    return _listen(connect, local_port)
+        with deadline.waiting(objects.silence):
+            while True:
+                try:
+                    return Session(objects.api, objects.pod_name, "portforward", [("ports", str(port))], deadline)
+                except (ApiError, Disturbed) as error:
+                    objects.await_retry(error, deadline)
+    return _listen(connect, integer("local_port", local_port or 0, 0, 65535))
 
 
 @contextlib.contextmanager

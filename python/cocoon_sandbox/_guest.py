@@ -8,8 +8,9 @@ import time
 from concurrent.futures import Future
 from secrets import token_hex
 
+from ._api import disturbance
 from ._deadline import Deadline, in_background
-from ._errors import ApiError, Disturbed, Error, Paused, Timeout, Unsupported
+from ._errors import ApiError, Disturbed, Error, Paused, SandboxGone, Timeout, Unsupported
 from ._link import COMMAND, Link
 from ._objects import Objects
 from ._protocol import records
@@ -50,23 +51,24 @@ class Guest:
         self._attempts, self._attempted, self._delay = 0, -math.inf, RETRY_SECONDS
 
     async def connect(self, deadline: Deadline, outlasts_pause: bool) -> Connection:
+        self.objects.check_not_deleted(deadline.what)
         if not self.has_sessions:
             raise Unsupported(f"{deadline.what}: this needs a session, and sessions=False or {VARIABLE}=0 has turned those off")
-        while True:
-            deadline.step()
-            opening = self._current()
-            try:
-                connection = await result(opening, deadline)
-                deadline.state = ""
-                return connection
-            except Timeout:
-                raise
-            except Error as error:
-                if not isinstance(error, Disturbed) and not (outlasts_pause and isinstance(error, Paused)):
-                    own = copy.copy(error)  # other calls have got the same one
-                    own.args = (f"{deadline.what}: {error}",)
-                    raise own from None
-                deadline.state = str(error)
+        with deadline.waiting(self.objects.silence):
+            while True:
+                deadline.step()
+                try:
+                    return await result(self._current(), deadline)
+                except Timeout:
+                    raise
+                except Error as error:
+                    if isinstance(error, SandboxGone):
+                        raise self.objects.gone(deadline.what, error.reason) from None
+                    if not isinstance(error, Disturbed) and not (outlasts_pause and isinstance(error, Paused)):
+                        own = copy.copy(error)  # other calls have got the same one
+                        own.args = (f"{deadline.what}: {error}",)
+                        raise own from None
+                    deadline.state = disturbance(error)
 
     def hurry(self) -> None:
         """The guest is back, so the next attempt need not wait."""
@@ -97,14 +99,14 @@ class Guest:
         while (left := self._attempted + self._delay - time.monotonic()) > 0:
             time.sleep(min(left, RETRY_SECONDS))
         self._attempts, self._attempted = self._attempts + 1, time.monotonic()
-        objects, last, deadline = self.objects, self._last, Deadline("connect", OPEN_SECONDS)
+        objects, last, deadline = self.objects, self._last, Deadline("connect", OPEN_SECONDS, is_announced=False)
         hello = records([("owner", objects.set_uid), ("client", self._client), ("session", self._attempts),
                          ("previous", last.number if last else 0)])
         try:
             link = Link(exec_session(objects.api, objects.pod_name, COMMAND, deadline), hello, deadline)
         except (Disturbed, ApiError, Timeout) as error:
             self._delay = min(2 * self._delay, RETRY_SECONDS_MAX)
-            raise Disturbed(objects.diagnose(error, deadline.what)) from None
+            raise objects.diagnose(error, deadline.what) from None
         history = last.history if last and last.link.run == link.run else in_background(objects.history)
         self._last, self._delay = Connection(link, self._attempts, history), RETRY_SECONDS
         return self._last

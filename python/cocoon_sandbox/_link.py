@@ -18,7 +18,7 @@ from ._streams import CHUNK_BYTES, MESSAGE_BYTES_MAX, STDOUT
 # A node replaces this command by the service. Where there is none, it succeeds without output.
 COMMAND = ["sh", "-c", ":", "cocoon-guest-session"]
 IDLE_SECONDS = 3  # an open session keeps a guest awake
-PING_SECONDS = 5
+PING_SECONDS = 2
 SILENCE_SECONDS = 60
 CHANNELS_MAX = 1024
 
@@ -71,6 +71,11 @@ class Link:
     def is_congested(self) -> bool:
         """A guest can acknowledge input that it has not read, so windows alone would not bound the queue."""
         return self._backlog > 2 * WINDOW_BYTES
+
+    @property
+    def is_quiet(self) -> bool:
+        """The response to a ping is overdue."""
+        return time.monotonic() > self._heard + PING_SECONDS + 1
 
     def send(self, *frames: bytes) -> None:
         with self._lock:

@@ -2,13 +2,18 @@
 import concurrent.futures
 import contextlib
 import logging
+import threading
 import time
+from collections.abc import Callable, Iterator
 from secrets import token_hex
 
-from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, checked_name, condition, describe
-from ._deadline import Deadline, in_background
-from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, Unsupported
-from ._specs import end_of, lifecycle
+from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, describe, disturbance, wait_of
+from ._deadline import NO_RESPONSE, Deadline, in_background
+from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
+from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
+from ._specs import CREATED_BY, FOR_FORK, end_of, lifecycle, maker
+from ._summary import Summary, summary_of
+from ._values import Duration, object_name
 
 CLAIM, SET = "CocoonClaim", "CocoonSet"
 TIMEOUT = 600
@@ -22,6 +27,7 @@ ERROR_REASONS = frozenset({
     "IdentityNotConfirmed", "InvalidClaimRecord", "Forbidden", "SourceNotFound", "TooLarge", "CommandFailed"})
 # The API server's responses to an exec into a pod that is missing or not scheduled.
 NO_POD = (400, 404)
+LIFECYCLE = "vm.cocoonstack.io/lifecycle-"
 log = logging.getLogger(__package__)
 
 
@@ -31,28 +37,101 @@ def random_name(prefix: str) -> str:
 
 class Objects:
     """`kind` and `name` are those of the object whose deletion ends the sandbox."""
+    summary: Summary  # as of the last read of that object
 
     def __init__(self, api: Api, kind: str, name: str) -> None:
-        self.api, self.kind, self.name, self.path = api, kind, name, f"{kind.lower()}s/{checked_name(name)}"
-        self.set_name = self.set_uid = self.pod_name = ""
+        self.api, self.kind, self.name, self.path = api, kind, name, f"{kind.lower()}s/{object_name('sandbox', name)}"
+        self.set_name = self.set_uid = ""
+        self.pod_name = f"{name}-0" if kind == SET else ""
+        self._is_deleted = False
 
     @property
     def set_path(self) -> str:
         return f"cocoonsets/{self.set_name}"
 
-    def deadline(self, operation: str, seconds: float | None) -> Deadline:
-        return Deadline(f"sandbox {self.api.namespace}/{self.name}: {operation}", seconds)
+    @property
+    def silence(self) -> Wait:
+        return Wait("Silence", "no response from the guest; it may be resuming, or its host may be down: "
+                               f"see `kubectl describe -n {self.api.namespace} pod {self.pod_name}`")
+
+    def deadline(self, operation: str, timeout: Duration | None) -> Deadline:
+        return Deadline(f"sandbox {self.api.namespace}/{self.name}: {operation}", timeout)
+
+    def gone(self, what: str, reason: str = "Deleted") -> SandboxGone:
+        subject = "the sandbox" if f"/{self.name}:" in what else f"sandbox {self.name}"
+        return SandboxGone(f"{what}: {subject} was deleted or has reached its time limit, and its files are gone; "
+                           "claim or create a new one", reason)
+
+    def check_not_deleted(self, what: str) -> None:
+        """The guest outlives delete() by a moment, during which it would still run commands."""
+        if self._is_deleted:
+            raise self.gone(what)
 
     def bind(self, found: Object) -> "Objects":
         if self.kind == SET:
-            self.set_name, self.set_uid, self.pod_name = self.name, found["metadata"]["uid"], f"{self.name}-0"
+            self.set_name, self.set_uid = self.name, found["metadata"]["uid"]
         else:
             status = found["status"]
-            self.set_name, self.set_uid, self.pod_name = checked_name(status["setName"]), status["setUID"], status["podName"]
+            self.set_name, self.set_uid = object_name("set", status["setName"]), status["setUID"]
+            self.pod_name = status["podName"]
+        self.summary = summary_of(found)
         return self
 
+    def _existing(self, request: Callable[[], Object], what: str) -> Object:
+        """The claim or set that `request` returns, unless the sandbox is gone."""
+        self.check_not_deleted(what)
+        try:
+            found = request()
+        except ApiError as error:
+            if error.status == 404:
+                raise self.gone(what) from None
+            raise
+        if "deletionTimestamp" in found["metadata"]:
+            raise self.gone(what)
+        if condition(found).get("reason") == "SetDeleted":
+            raise self.gone(what, "SetDeleted")
+        if found["kind"] == self.kind:
+            self.summary = summary_of(found)
+        return found
+
+    def read(self, deadline: Deadline, path: str = "") -> Object:
+        return self._existing(lambda: self.api.get(path or self.path, deadline), deadline.what)
+
+    def patch(self, body: Object, deadline: Deadline, path: str = "") -> Object:
+        return self._existing(lambda: self.api.patch(path or self.path, body, deadline), deadline.what)
+
+    def _wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object:
+        """For the claim or set."""
+        def check(found: Object) -> bool:
+            self.pod_name = self.pod_name or found.get("status", {}).get("podName", "")
+            return is_done(self._existing(lambda: found, deadline.what))
+        with self._showing_progress(deadline):
+            if found := self.api.wait(first, check, deadline):
+                return found
+        raise self.gone(deadline.what)
+
+    @contextlib.contextmanager
+    def _showing_progress(self, deadline: Deadline) -> Iterator[None]:
+        """A node reports the progress of an image or snapshot on the pod, which is read only for a terminal."""
+        if not has_terminal():
+            yield
+            return
+        ended, latest = threading.Event(), list[Wait | None]([None])
+
+        def poll() -> None:
+            while not ended.wait(PROGRESS_SECONDS / 2):
+                with contextlib.suppress(Error, ValueError):
+                    latest[0] = _progress_of(self.api.call("GET", f"pods/{object_name('pod', self.pod_name)}"))
+        in_background(poll)
+        try:
+            with deadline.notices.about(lambda: latest[0]):
+                yield
+        finally:
+            ended.set()
+
     def begin_create(self, spec: Object, annotations: Object | None) -> concurrent.futures.Future[Object]:
-        metadata = {"labels": {MANAGED_BY: MANAGER} if self.kind == SET else {}, "annotations": annotations or {}}
+        metadata = {"labels": {MANAGED_BY: MANAGER} if self.kind == SET else {},
+                    "annotations": {**(annotations or {}), CREATED_BY: maker()}}
         return in_background(lambda: self.api.create(self.kind, self.name, spec, True, metadata))
 
     def undo_create(self, creating: concurrent.futures.Future[Object]) -> None:
@@ -68,10 +147,12 @@ class Objects:
 
     def delete(self, path: str) -> None:
         try:
-            self.api.call("DELETE", path)
+            with Deadline(f"delete {path} in namespace {self.api.namespace}", None).waiting(NO_RESPONSE):
+                self.api.call("DELETE", path)
         except ApiError as error:
             if error.status != 404:
                 raise
+        self._is_deleted |= path == self.path
 
     def discard(self, path: str) -> None:
         try:
@@ -86,7 +167,7 @@ class Objects:
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
             return ready.get("status") == "True"
-        found = self.api.wait(first, is_done, deadline)
+        found = self._wait(first, is_done, deadline)
         is_new = not self.set_uid
         if is_new and (warning := found["status"].get("fork", {}).get("warning")):
             log.warning("%s: %s", deadline.what, warning)
@@ -95,75 +176,88 @@ class Objects:
     def pause(self, deadline: Deadline) -> None:
         self._change_set({"spec": {"suspend": True}}, deadline)
         # The claim's status follows the set's, and resume() must not find the Ready from before the pause.
-        self.api.wait(self.api.get(self.path, deadline), lambda found: condition(found).get("status") != "True", deadline)
+        self._wait(self.read(deadline), lambda found: condition(found).get("status") != "True", deadline)
 
     def resume(self, deadline: Deadline) -> None:
-        is_idle = "idle" in self.api.get(self.set_path, deadline)["spec"]
+        is_idle = "idle" in self.read(deadline, self.set_path)["spec"]
         self._change_set({"spec": {"suspend": False}, **(_wake_request() if is_idle else {})}, deadline)
-        self.await_ready(self.api.get(self.path, deadline), deadline, has_state=True)
+        self.await_ready(self.read(deadline), deadline, has_state=True)
 
-    def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline) -> Object:
+    def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline,
+                 annotations: Object | None = None) -> Object:
+        def is_done(found: Object) -> bool:
+            if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
+                self.read(deadline)
+            return found.get("status", {}).get("phase") in ("Ready", "Failed")
+
         spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl}
-        self.api.get(self.path, deadline)  # the snapshot of a deleted sandbox would wait for its source
-        created = deadline.result(in_background(lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, {})))
-        ended = self.api.wait(created, lambda found: found.get("status", {}).get("phase") in ("Ready", "Failed"), deadline)
+        self.read(deadline)  # the snapshot of a deleted sandbox would wait for its source
+        created = deadline.result(in_background(
+            lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, {"annotations": annotations or {}})))
+        with self._showing_progress(deadline):
+            ended = self.api.wait(created, is_done, deadline)
+        if not ended:
+            raise ConditionError(f"{deadline.what}: CocoonSnapshot {name} was deleted", "Deleted")
         if ended["status"]["phase"] == "Failed":
             raise ConditionError(f"{deadline.what}: {describe(ended)}", condition(ended).get("reason", ""))
         return ended
 
     def prepare_fork(self, name: str, ttl: int, deadline: Deadline) -> tuple[Object, Object]:
         """Takes a snapshot of that name, and returns the spec and annotations of its fork."""
-        template = self.snapshot(name, True, ttl, deadline)["status"].get("forkTemplate")
+        template = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"})["status"].get("forkTemplate")
         if not template:
             raise Unsupported(f"{deadline.what}: the snapshot has no status.forkTemplate, so the fork would lack its "
                               "source's restrictions; that needs the operator and CRDs of 0.5.0 or later, and a spec "
                               "of less than 384 KiB")
-        shutdown = lifecycle(SET, end_of(self.api.get(self.path, deadline)))
+        shutdown = lifecycle(SET, end_of(self.read(deadline)))
         return {**template["spec"], **shutdown}, template["metadata"].get("annotations", {})
 
     def history(self) -> object:
         """A value that changes when the guest loses state or is rolled back. If that is unknown, it equals no other."""
         try:
-            status = self.api.get(self.set_path, Deadline("read the set", TIMEOUT)).get("status", {})
+            deadline = Deadline("read the set", TIMEOUT, is_announced=False)
+            status = self.api.get(self.set_path, deadline).get("status", {})
         except Error:
             return object()
         restore = status.get("restore", {})
         return ([loss for loss in status.get("stateLosses", []) if loss.get("podName") == self.pod_name],
                 restore.get("phase") in ("Replacing", "Completed", "Failed") and (restore.get("snapshotName"), restore.get("requestID")))
 
-    def diagnose(self, error: Error, what: str) -> str:
+    def diagnose(self, error: Error, what: str) -> Disturbed:
         """After a session could not be opened. Raises if waiting is useless, wakes an idle set, and describes the state."""
         # A node that has just started responds with 401 until it has the client CA. The next request tests our own credentials.
         if isinstance(error, ApiError) and error.status not in (401, *NO_POD, *TRANSIENT):
             raise error
         try:
-            found = self.api.call("GET", self.path)
-            if self.kind == CLAIM and "deletionTimestamp" not in found["metadata"]:
-                found = self.api.call("GET", self.set_path)
+            found = self._existing(lambda: self.api.call("GET", self.path), what)
+            if self.kind == CLAIM:
+                found = self._existing(lambda: self.api.call("GET", self.set_path), what)
             reason = found.get("status", {}).get("suspendReason")
-            if "deletionTimestamp" in found["metadata"]:
-                raise ApiError("deleted", 404)
             if found["spec"].get("suspend") or reason == "Expired":
-                raise Paused(f"{what}: the sandbox " + ("has expired" if reason == "Expired" else "is paused; call resume()"))
+                state = "has expired; call extend()" if reason == "Expired" else "is paused; call resume()"
+                raise Paused(f"{what}: the sandbox {state}")
             if condition(found, "Reconciling").get("reason") == "DiskFull":
                 raise Paused(f"{what}: {describe(found)}")
             if reason == "Idle":
                 self.api.call("PATCH", self.set_path, _wake_request())
-            return f"{error}; {describe(found)}"
+            cause = wait_of(found)
+            # A guest that is resuming or moving is expected to be unreachable, but one that is Ready is not.
+            is_ordinary = cause.patience == ORDINARY and condition(found).get("status") != "True"
         except (ApiError, Disturbed) as second:
-            if isinstance(second, ApiError) and second.status == 404:
-                raise ApiError(f"{what}: the sandbox was deleted", 404) from None
-            if isinstance(second, ApiError) and second.status == 401:
+            if isinstance(second, ApiError) and second.status in (401, 404):
                 raise
-            return f"{error}; {second}"
+            cause, is_ordinary = disturbance(second), False
+        described = Disturbed(f"{error}; {cause.text}")
+        described.reason, described.is_ordinary = cause.reason, is_ordinary
+        return described
 
     def await_retry(self, error: Error, deadline: Deadline) -> None:
-        deadline.state = str(error)
-        deadline.state = deadline.result(in_background(lambda: self.diagnose(error, deadline.what)))
+        """Inside deadline.waiting()."""
+        deadline.state = disturbance(deadline.result(in_background(lambda: self.diagnose(error, deadline.what))))
         time.sleep(min(RETRY_SECONDS, deadline.step()))
 
     def _change_set(self, patch: Object, deadline: Deadline) -> None:
-        written, suspend = self.api.patch(self.set_path, patch, deadline), patch["spec"]["suspend"]
+        written, suspend = self.patch(patch, deadline, self.set_path), patch["spec"]["suspend"]
 
         def is_done(found: Object) -> bool:
             status = found.get("status", {})
@@ -174,7 +268,15 @@ class Objects:
             if "metadata" in patch and status.get("wakeRequest") != found["metadata"]["annotations"].get(WAKE_REQUEST):
                 return False
             return bool(status["phase"] == "Suspended" if suspend else status["phase"] not in ("Suspending", "Suspended"))
-        self.api.wait(written, is_done, deadline)
+        self._wait(written, is_done, deadline)
+
+
+def _progress_of(pod: Object) -> Wait | None:
+    annotations = pod["metadata"].get("annotations", {})
+    if annotations.get(LIFECYCLE + "reason", "").partition(" ")[0] != "Progressing":
+        return None
+    text = annotations.get(LIFECYCLE + "state-message", "")
+    return Wait("Progressing", text.removeprefix("in progress: "), TRANSFER)
 
 
 def _wake_request() -> Object:
@@ -206,12 +308,21 @@ def find(api: Api, name: str, deadline: Deadline) -> Objects:
             raise ConditionError(f"{deadline.what}: {describe(found)}", reason)
         return _has_guest(found)
     try:
-        return claim.bind(api.wait(deadline.result(in_background(lambda: api.call("GET", claim.path))), is_done, deadline))
+        first = deadline.result(in_background(lambda: api.call("GET", claim.path)))
     except ApiError as error:
-        with contextlib.suppress(ApiError):
-            if error.status == 404 and (found := api.get(alone.path, deadline))["metadata"].get("labels", {}).get(MANAGED_BY) == MANAGER:
-                return alone.bind(found)
-        raise
+        if error.status != 404:
+            raise
+        missing = f"{deadline.what}: not found"
+    else:
+        return claim.bind(claim._wait(first, is_done, deadline))
+    with contextlib.suppress(ApiError):
+        metadata = (found := api.get(alone.path, deadline))["metadata"]
+        if metadata.get("labels", {}).get(MANAGED_BY) == MANAGER and "deletionTimestamp" not in metadata:
+            return alone.bind(found)
+        for owner in metadata.get("ownerReferences", []):
+            if owner["kind"] == CLAIM:
+                missing += f"; that is the CocoonSet of sandbox {owner['name']}, so attach to that name"
+    raise SandboxGone(f"{missing}; sandboxes() lists those that exist in this namespace")
 
 
 def find_all(api: Api) -> list[Objects]:

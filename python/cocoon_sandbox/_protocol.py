@@ -51,6 +51,7 @@ class Exit:
     code: int
     errno: int = 0
     timed_out: bool = False
+    out_of_memory: bool = False
 
 
 class Channel:
@@ -87,7 +88,7 @@ class Channel:
         elif kind in (STDIN, STDIN_END):
             self.consumed, self.is_input_closed = value, kind == STDIN_END
         elif kind == EXIT and value < 256 and len(payload) >= 2:
-            self.exit = Exit(value, local_errno(payload[0]), bool(payload[1]))
+            self.exit = Exit(value, local_errno(payload[0]), bool(payload[1]), any(payload[2:3]))
         else:
             raise ValueError(f"a frame of type {kind} is malformed")
 

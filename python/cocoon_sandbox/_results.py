@@ -10,12 +10,16 @@ ENTRY = re.compile(rb"(\d{1,5}) (\d{1,10}) (\d{1,10}) (\d{1,19}) (-?\d{1,19}) (\
 
 @dataclasses.dataclass(frozen=True)
 class Result:
-    """The exit code is 128 + N after signal N. If the program could not start, it is 126 or 127, and `errno` says why."""
+    """The exit code is 128 + N after signal N. If the program could not start, it is 126 or 127, and `errno` says why.
+
+    `out_of_memory`: the guest's kernel killed one of its processes for lack of memory. Only sessions with guests
+    that a node of 0.5.0 or later has started report that."""
     exit_code: int
     stdout: bytes
     stderr: bytes
     truncated: bool = False
     errno: int = dataclasses.field(default=0, compare=False, repr=False)
+    out_of_memory: bool = dataclasses.field(default=False, compare=False)
 
     @property
     def text(self) -> str:
@@ -30,9 +34,11 @@ class Output:
     stdout: bytes
     stderr: bytes
     truncated: bool
+    out_of_memory: bool = dataclasses.field(default=False, compare=False)
 
     @property
     def text(self) -> str:
+        """Standard output as UTF-8, with invalid bytes replaced."""
         return self.stdout.decode(errors="replace")
 
 

@@ -1,47 +1,33 @@
-"""The blocking interface. Each call runs the coroutine of the same name in `aio`, and has its signature and docstring."""
+"""The blocking interface. Each call runs the coroutine of the same name in `aio`.
+hack/python-blocking generates this file: edit the coroutines, and then run that."""
+import builtins
 import contextlib
-import functools
-from collections.abc import Callable, Coroutine
-from typing import Any, Concatenate, ParamSpec, TypeVar
+import datetime
+from collections.abc import Mapping, Sequence
+from typing import Any, overload
+
+from kubernetes.client import ApiClient
 
 from . import aio
+from ._execute import User
 from ._forward import forward
+from ._objects import TIMEOUT
+from ._paths import Path
+from ._process import OUTPUT_BYTES
+from ._programs import COLUMNS, ROWS
+from ._results import FileInfo, Output, Result
+from ._specs import Names
+from ._streams import Input, Sink
+from ._summary import Summary
+from ._values import Duration, Moment, Size, Variables, Word
 from ._waiting import run_blocking
-
-P = ParamSpec("P")
-T = TypeVar("T")
-R = TypeVar("R")
-
-
-def _function(source: Callable[P, Coroutine[Any, Any, T]], convert: Callable[[T], R]) -> Callable[P, R]:
-    @functools.wraps(source, assigned=("__name__", "__qualname__", "__doc__"))
-    def call(*arguments: P.args, **options: P.kwargs) -> R:
-        return convert(run_blocking(source(*arguments, **options)))
-    return call
-
-
-def _converting(source: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]], convert: Callable[[T], R]) -> Callable[Concatenate[Any, P], R]:
-    def call(self: Any, /, *arguments: P.args, **options: P.kwargs) -> R:
-        return convert(run_blocking(source(self.aio, *arguments, **options)))
-    functools.update_wrapper(call, source)
-    return call
-
-
-def _method(source: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
-    return _converting(source, lambda value: value)
 
 
 class Process:
-    __doc__ = aio.Process.__doc__
+    """From Sandbox.start(), process() or processes(). A timeout or an error of a call leaves it running.
 
-    wait = _method(aio.Process.wait)
-    read = _method(aio.Process.read)
-    poll = _method(aio.Process.poll)
-    write = _method(aio.Process.write)
-    close_stdin = _method(aio.Process.close_stdin)
-    resize = _method(aio.Process.resize)
-    signal = _method(aio.Process.signal)
-    kill = _method(aio.Process.kill)
+    `command` is the start of its command line, and `exit_code` is None until a call has seen its end.
+    Each object reads the output once, for one reader at a time. A process takes one writer at a time."""
 
     def __init__(self, process: aio.Process) -> None:
         self.aio, self.id, self.pid, self.command = process, process.id, process.pid, process.command
@@ -51,36 +37,54 @@ class Process:
 
     @property
     def exit_code(self) -> int | None:
+        """None until a call has seen its end."""
         return self.aio.exit_code
+
+    def wait(self, *, timeout: Duration | None = TIMEOUT, check: bool = False, limit: Size | None = OUTPUT_BYTES,
+             truncate: bool = False, on_stdout: Sink | None = None, on_stderr: Sink | None = None) -> Result:
+        """Its exit code, with the output that this object has not read yet. The options are those of run()."""
+        return run_blocking(self.aio.wait(timeout=timeout, check=check, limit=limit, truncate=truncate,
+                                          on_stdout=on_stdout, on_stderr=on_stderr))
+
+    def read(self, *, wait: bool = True, timeout: Duration | None = TIMEOUT) -> Output:
+        """The output since the last read. With `wait`, it returns only when there is some or the process has ended."""
+        return run_blocking(self.aio.read(wait=wait, timeout=timeout))
+
+    def poll(self, *, timeout: Duration | None = TIMEOUT) -> int | None:
+        """Its exit code, or None while it runs."""
+        return run_blocking(self.aio.poll(timeout=timeout))
+
+    def write(self, data: Input, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Writes to its input, and returns when its pipe or terminal has taken the data."""
+        run_blocking(self.aio.write(data, timeout=timeout))
+
+    def close_stdin(self, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Ends its input. A terminal gets Ctrl-D."""
+        run_blocking(self.aio.close_stdin(timeout=timeout))
+
+    def resize(self, rows: int, columns: int, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Sets the size of its terminal, if it has one."""
+        run_blocking(self.aio.resize(rows, columns, timeout=timeout))
+
+    def signal(self, number: int | str = "TERM", *, timeout: Duration | None = TIMEOUT) -> None:
+        """Sends a signal to its process group: a name such as "INT", signal.SIGINT, or its number on Linux."""
+        run_blocking(self.aio.signal(number, timeout=timeout))
+
+    def kill(self, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Kills it and its descendants, and returns when it has ended."""
+        run_blocking(self.aio.kill(timeout=timeout))
 
 
 class Sandbox:
-    """As aio.Sandbox, which the attribute `aio` holds. The end of a `with` block deletes it. Threads may share it."""
+    """A microVM, from claim(), create(), attach() or fork(). The end of a `with` block deletes it.
+    Tasks and threads may share it. Once it is gone, its calls raise SandboxGone.
 
-    run = _method(aio.Sandbox.run)
-    shell = _method(aio.Sandbox.shell)
-    start = _converting(aio.Sandbox.start, Process)
-    terminal = _converting(aio.Sandbox.terminal, Process)
-    process = _converting(aio.Sandbox.process, Process)
-    processes = _converting(aio.Sandbox.processes, lambda found: [Process(process) for process in found])
-    read = _method(aio.Sandbox.read)
-    write = _method(aio.Sandbox.write)
-    list = _method(aio.Sandbox.list)
-    stat = _method(aio.Sandbox.stat)
-    mkdir = _method(aio.Sandbox.mkdir)
-    remove = _method(aio.Sandbox.remove)
-    upload = _method(aio.Sandbox.upload)
-    download = _method(aio.Sandbox.download)
-    pause = _method(aio.Sandbox.pause)
-    resume = _method(aio.Sandbox.resume)
-    snapshot = _method(aio.Sandbox.snapshot)
-    fork = _converting(aio.Sandbox.fork,
-                       lambda made: Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(box) for box in made])
-    extend = _method(aio.Sandbox.extend)
-    delete = _method(aio.Sandbox.delete)
+    `name` is that of its CocoonClaim, or else of its CocoonSet. `set_name` and `pod_name` are those of the set and
+    its main pod. In paths, a leading ~ is the home directory."""
 
     def __init__(self, box: aio.Sandbox) -> None:
-        self.aio, self.name, self.namespace, self.set_name, self.pod_name = box, box.name, box.namespace, box.set_name, box.pod_name
+        self.aio, self.name, self.namespace = box, box.name, box.namespace
+        self.set_name, self.pod_name = box.set_name, box.pod_name
 
     def __repr__(self) -> str:
         return repr(self.aio)
@@ -91,12 +95,195 @@ class Sandbox:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         run_blocking(self.aio.__aexit__(kind, error, traceback))
 
-    def forward(self, port: int, *, local_port: int = 0) -> contextlib.AbstractContextManager[int]:
-        """As aio.Sandbox.forward()."""
+    def run(self, command: Sequence[Word], *, stdin: Input | None = b"", cwd: Path | None = ".",
+            env: Variables | None = None, user: User = None, timeout: Duration | None = TIMEOUT, check: bool = False,
+            limit: Size | None = OUTPUT_BYTES, truncate: bool = False, on_stdout: Sink | None = None,
+            on_stderr: Sink | None = None) -> Result:
+        """Runs a program at most once, also through a pause or a move. Nothing in the arguments is expanded.
+
+        Each stream is passed to its callback as it arrives, or else kept up to `limit` bytes. More is an error, or
+        with `truncate` is discarded. Any exception kills the command and its children. With `check`, an exit code
+        other than 0 is a CommandError."""
+        return run_blocking(self.aio.run(command, stdin=stdin, cwd=cwd, env=env, user=user, timeout=timeout,
+                                         check=check, limit=limit, truncate=truncate, on_stdout=on_stdout,
+                                         on_stderr=on_stderr))
+
+    def shell(self, text: str, *, stdin: Input | None = b"", cwd: Path | None = ".", env: Variables | None = None,
+              user: User = None, timeout: Duration | None = TIMEOUT, check: bool = False,
+              limit: Size | None = OUTPUT_BYTES, truncate: bool = False, on_stdout: Sink | None = None,
+              on_stderr: Sink | None = None) -> Result:
+        """As run(), for a script. It is given to bash if the image has that, and else to sh."""
+        return run_blocking(self.aio.shell(text, stdin=stdin, cwd=cwd, env=env, user=user, timeout=timeout, check=check,
+                                           limit=limit, truncate=truncate, on_stdout=on_stdout, on_stderr=on_stderr))
+
+    def start(self, command: Sequence[Word], *, cwd: Path | None = ".", env: Variables | None = None, user: User = None,
+              terminal: tuple[int, int] | bool | None = None, lifetime: Duration | None = None,
+              timeout: Duration | None = TIMEOUT) -> Process:
+        """Starts a program that outlives this one, with its input open. One that cannot start is a CommandError.
+
+        `terminal` is True or (rows, columns). The guest kills the process after `lifetime`. `timeout` limits only
+        the start."""
+        made = run_blocking(self.aio.start(command, cwd=cwd, env=env, user=user, terminal=terminal, lifetime=lifetime,
+                                           timeout=timeout))
+        return Process(made)
+
+    def terminal(self, rows: int = ROWS, columns: int = COLUMNS, *, cwd: Path | None = ".",
+                 env: Variables | None = None, user: User = None, timeout: Duration | None = TIMEOUT) -> Process:
+        """Starts an interactive bash, or else sh, on a terminal."""
+        made = run_blocking(self.aio.terminal(rows, columns, cwd=cwd, env=env, user=user, timeout=timeout))
+        return Process(made)
+
+    def processes(self, *, timeout: Duration | None = TIMEOUT) -> builtins.list[Process]:
+        """Those that any client has started in this sandbox, oldest first, with the ended ones that the guest still
+        remembers."""
+        made = run_blocking(self.aio.processes(timeout=timeout))
+        return [Process(each) for each in made]
+
+    def process(self, process_id: str | int, *, timeout: Duration | None = TIMEOUT) -> Process:
+        """The process whose `id` that is, or the newest with that `pid`. It reads from the oldest output that the
+        guest has kept."""
+        made = run_blocking(self.aio.process(process_id, timeout=timeout))
+        return Process(made)
+
+    def read(self, path: Path, *, limit: Size | None = 256 << 20, user: User = None,
+             timeout: Duration | None = TIMEOUT) -> bytes:
+        """The whole file. One of more than `limit` bytes raises OutputTooLarge."""
+        return run_blocking(self.aio.read(path, limit=limit, user=user, timeout=timeout))
+
+    def write(self, path: Path, data: Input, *, mode: int | str | None = None, in_place: bool = False,
+              user: User = None, timeout: Duration | None = TIMEOUT) -> None:
+        """Replaces the file, or a symbolic link, atomically, and creates its directories. The mode defaults to that
+        of the old file, or 0o644. `in_place` writes as a shell's > does: through links, keeping the owner, and not
+        atomically."""
+        run_blocking(self.aio.write(path, data, mode=mode, in_place=in_place, user=user, timeout=timeout))
+
+    def list(self, path: Path = ".", *, limit: Size | None = 16 << 20, user: User = None,
+             timeout: Duration | None = TIMEOUT) -> builtins.list[FileInfo]:
+        """A directory's entries, by name. Links are not followed. An entry takes its name and about 40 bytes of
+        `limit`."""
+        return run_blocking(self.aio.list(path, limit=limit, user=user, timeout=timeout))
+
+    def stat(self, path: Path, *, follow_symlinks: bool = True, user: User = None,
+             timeout: Duration | None = TIMEOUT) -> FileInfo:
+        """The type, size, mode, owner and time of a file. A missing one raises FileNotFoundError."""
+        return run_blocking(self.aio.stat(path, follow_symlinks=follow_symlinks, user=user, timeout=timeout))
+
+    def mkdir(self, path: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
+        """Creates a directory with its parents. It may exist."""
+        run_blocking(self.aio.mkdir(path, user=user, timeout=timeout))
+
+    def remove(self, path: Path, *, recursive: bool = False, user: User = None,
+               timeout: Duration | None = TIMEOUT) -> None:
+        """Removes a file, a link or an empty directory; with `recursive`, any directory. Links are not followed."""
+        run_blocking(self.aio.remove(path, recursive=recursive, user=user, timeout=timeout))
+
+    def upload(self, local: Path, remote: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
+        """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.
+        A file goes into `remote` if that ends with a slash, or is "." or "~"."""
+        run_blocking(self.aio.upload(local, remote, user=user, timeout=timeout))
+
+    def download(self, remote: Path, local: Path, *, limit: Size | None = 4 << 30, user: User = None,
+                 timeout: Duration | None = TIMEOUT) -> None:
+        """Streams a file or a directory of up to `limit` bytes to the path `local`, and writes nowhere else.
+
+        A directory is merged into an existing one, without the links that could lead outside it. A file goes into
+        `local` if that ends with a slash, or is "." or "~"."""
+        run_blocking(self.aio.download(remote, local, limit=limit, user=user, timeout=timeout))
+
+    @property
+    def summary(self) -> Summary:
+        """Its state, maker, size, last use and end, as this object last read them. refresh() reads them again."""
+        return self.aio.summary
+
+    def forward(self, port: int | str, *, local_port: int | str | None = 0) -> contextlib.AbstractContextManager[int]:
+        """For a `with` block: a port on 127.0.0.1 that leads to `port` at the guest's address, or else on its
+        loopback. A connection that fails is reset, and the cause is logged."""
         return forward(self.aio._objects, port, local_port)
 
+    def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:
+        """Reads `summary` again, and returns it. This does not count as a use of the sandbox."""
+        return run_blocking(self.aio.refresh(timeout=timeout))
 
-claim = _function(aio.claim, Sandbox)
-create = _function(aio.create, Sandbox)
-attach = _function(aio.attach, Sandbox)
-sandboxes = _function(aio.sandboxes, lambda found: [Sandbox(box) for box in found])
+    def pause(self, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Returns when the guest's memory and disk are in the registry. A timeout does not undo the request.
+        Calls that are under way wait for resume(); new ones raise Paused."""
+        run_blocking(self.aio.pause(timeout=timeout))
+
+    def resume(self, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Returns when the sandbox is Ready again. Also resumes a set that is suspended for idleness."""
+        run_blocking(self.aio.resume(timeout=timeout))
+
+    def snapshot(self, name: str | None = None, *, ttl: Duration | None = None,
+                 timeout: Duration | None = TIMEOUT) -> str:
+        """Returns the name of a new CocoonSnapshot once it is ready. It outlives the sandbox, and expires after
+        `ttl`."""
+        return run_blocking(self.aio.snapshot(name, ttl=ttl, timeout=timeout))
+
+    @overload
+    def fork(self, count: None = None, *, timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
+
+    @overload
+    def fork(self, count: int, *, timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
+
+    def fork(self, count: int | None = None, *,
+             timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
+        """A new sandbox with a copy of this one's memory and disk, and with its variables, labels, domain list and
+        time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
+        Running programs continue in both, but only this one reports on them.
+
+        With `count`, a list of that many, from one snapshot. After an error or interrupt, all of them are deleted."""
+        made: Any = run_blocking(self.aio.fork(count, timeout=timeout))
+        return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
+
+    def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
+        """Sets when the cluster deletes the sandbox: at a time, or after a duration from now. Returns the time in
+        force, which is earlier if the pool's maxClaimDuration ends first."""
+        return run_blocking(self.aio.extend(until, timeout=timeout))
+
+    def delete(self) -> None:
+        """Deletes the sandbox, if it still exists. The cluster then deletes the guest, also a paused one."""
+        run_blocking(self.aio.delete())
+
+
+def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), config_maps: Names = (),
+          pod_labels: Variables | None = None, shutdown_time: Moment | None = None, timeout: Duration | None = TIMEOUT,
+          namespace: str | None = None, api_client: ApiClient | None = None, sessions: bool | None = None) -> Sandbox:
+    """Takes a guest from a CocoonPool, and returns when it is Ready. After an error or interrupt, the claim is deleted.
+
+    The keys of `config_maps`, `secrets` and `env` become its variables; the last wins. The cluster deletes the sandbox
+    at `shutdown_time`, which is a time or a duration such as "2h". Without `api_client`, cluster and namespace come
+    from the kubeconfig, or else from the pod. With sessions=False, each command is an exec of its own, which audit
+    logs show."""
+    made = run_blocking(aio.claim(pool, env=env, secrets=secrets, config_maps=config_maps, pod_labels=pod_labels,
+                                  shutdown_time=shutdown_time, timeout=timeout, namespace=namespace,
+                                  api_client=api_client, sessions=sessions))
+    return Sandbox(made)
+
+
+def create(image: str, *, cpu: float | str | None = None, memory: Size | None = None,
+           spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
+           config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
+           timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
+           sessions: bool | None = None) -> Sandbox:
+    """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
+    size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim()."""
+    made = run_blocking(aio.create(image, cpu=cpu, memory=memory, spec=spec, env=env, secrets=secrets,
+                                   config_maps=config_maps, pod_labels=pod_labels, shutdown_time=shutdown_time,
+                                   timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions))
+    return Sandbox(made)
+
+
+def attach(name: str, *, timeout: Duration | None = TIMEOUT, namespace: str | None = None,
+           api_client: ApiClient | None = None, sessions: bool | None = None) -> Sandbox:
+    """The sandbox whose `name` that is, which need not be Ready. An error deletes nothing."""
+    made = run_blocking(aio.attach(name, timeout=timeout, namespace=namespace, api_client=api_client,
+                                   sessions=sessions))
+    return Sandbox(made)
+
+
+def sandboxes(*, timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
+              sessions: bool | None = None) -> list[Sandbox]:
+    """All of the namespace, whoever made them: claims that have a guest, and the results of create() and fork().
+    The `summary` of each has its state, maker, size, last use and end."""
+    made = run_blocking(aio.sandboxes(timeout=timeout, namespace=namespace, api_client=api_client, sessions=sessions))
+    return [Sandbox(each) for each in made]

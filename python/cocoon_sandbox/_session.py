@@ -15,9 +15,10 @@ import websocket
 from kubernetes.stream import ws_client
 from websocket import ABNF
 
-from ._api import Api, checked_name, refusal
+from ._api import Api, refusal
 from ._deadline import Deadline, in_background
 from ._errors import Disturbed
+from ._values import object_name
 
 STATUS = 3
 FRAME_BYTES_MAX = 1 << 22
@@ -47,7 +48,8 @@ class Session:
     """For one thread. Once it is open, only wait() blocks."""
 
     def __init__(self, api: Api, pod: str, route: str, query: Sequence[tuple[str, str]], deadline: Deadline) -> None:
-        url = (f"ws{api.server.removeprefix('http')}/api/v1/namespaces/{api.namespace}/pods/{checked_name(pod)}/{route}?"
+        pod = object_name("pod", pod)
+        url = (f"ws{api.server.removeprefix('http')}/api/v1/namespaces/{api.namespace}/pods/{pod}/{route}?"
                + urlencode(query, errors="surrogateescape"))
         opening = in_background(lambda: _connect(api, url))
         try:

@@ -1,38 +1,80 @@
-"""The specs of the claims and sets that the client creates. Pure."""
+"""The specs and annotations of the claims and sets that the client creates."""
 import datetime
+import getpass
+import socket
 from collections.abc import Mapping, Sequence
 
+from . import _values
 from ._api import Object
+from ._values import Moment, Variables
+
+CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
+FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
+Names = str | Sequence[str] | None
 
 
-def variables(env: Mapping[str, str] | None, secrets: Sequence[str], config_maps: Sequence[str]) -> Object:
-    if isinstance(secrets, str) or isinstance(config_maps, str):
-        raise TypeError("secrets and config_maps must be lists of names")
+def maker() -> str:
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError, ImportError):  # the process's uid has no account, as in many containers
+        user = "unknown"
+    return "".join(filter(str.isprintable, f"{user[:CREATED_BY_MAX // 2]}@{socket.gethostname()}"))[:CREATED_BY_MAX]
+
+
+def variables(env: Variables | None, secrets: Names, config_maps: Names) -> Object:
     return without_empty({
-        "env": [{"name": name, "value": value} for name, value in (env or {}).items()],
-        "envFrom": [{"configMapRef": {"name": name}} for name in config_maps] + [{"secretRef": {"name": name}} for name in secrets]})
+        "env": [{"name": name, "value": value} for name, value in _values.strings("env", env).items()],
+        "envFrom": [*({"configMapRef": {"name": name}} for name in _values.object_names("configmap", config_maps)),
+                    *({"secretRef": {"name": name}} for name in _values.object_names("secret", secrets))]})
 
 
 def without_empty(fields: Object) -> Object:
     return {key: value for key, value in fields.items() if value}
 
 
-def lifecycle(kind: str, shutdown_time: datetime.datetime | None) -> Object:
+def lifecycle(kind: str, shutdown_time: Moment | None) -> Object:
     if shutdown_time is None:
         return {}
-    if shutdown_time.utcoffset() is None:
-        raise ValueError("shutdown_time must have a time zone")
-    policy = {"shutdownPolicy": "Delete"} if kind == "CocoonSet" else {}
-    return {"lifecycle": {"shutdownTime": shutdown_time.isoformat(timespec="seconds"), **policy}}
+    text = _values.moment("shutdown_time", shutdown_time).isoformat(timespec="seconds")
+    return {"lifecycle": {"shutdownTime": text, **({"shutdownPolicy": "Delete"} if kind == "CocoonSet" else {})}}
+
+
+def time_of(text: str | None) -> datetime.datetime | None:
+    """To the second. None unless it is an RFC 3339 time."""
+    if not text:
+        return None
+    try:
+        return datetime.datetime.fromisoformat(text[:19] + ("+00:00" if text[-1] in "Zz" else text[-6:]))
+    except ValueError:
+        return None
 
 
 def end_of(found: Object) -> datetime.datetime | None:
-    """When the cluster deletes a claim or set, to the second."""
+    """When the cluster deletes a claim or set."""
     texts = [found["spec"].get("lifecycle", {}).get("shutdownTime"), found.get("status", {}).get("deadline"),
              found["spec"].get("fork", {}).get("deadline")]
-    return min((datetime.datetime.fromisoformat(text[:19] + ("+00:00" if text[-1] in "Zz" else text[-6:])) for text in texts if text),
-               default=None)
+    return min(filter(None, map(time_of, texts)), default=None)
 
 
-def merged(base: Object, more: Mapping[str, object]) -> Object:
-    return {**base, **{key: merged(base.get(key, {}), value) if isinstance(value, Mapping) else value for key, value in more.items()}}
+def resources(cpu: object, memory: object) -> Object:
+    limits = without_empty({"cpu": cpu is not None and _values.cpus("cpu", cpu),
+                            "memory": memory is not None and _values.memory("memory", memory)})
+    return without_empty({"limits": limits})
+
+
+def _merged(base: Object, more: Mapping[str, object]) -> Object:
+    return {**base, **{key: _merged(base.get(key, {}), value) if isinstance(value, Mapping) else value
+                       for key, value in more.items()}}
+
+
+def with_fields(own: Object, more: Mapping[str, object] | None) -> Object:
+    """`more` is the argument `spec`. The sizes of its agent are read like the argument `memory`."""
+    if more and (not isinstance(more, Mapping) or not isinstance(more.get("agent", {}), Mapping)):
+        raise TypeError('spec must be a mapping such as {"agent": {"storage": "20Gi"}}')
+    spec = _merged(own, more or {})
+    agent = spec["agent"]
+    stated = agent.get("resources") or {}
+    for fields, key in ((agent, "storage"), (stated.get("limits"), "memory"), (stated.get("requests"), "memory")):
+        if isinstance(fields, dict) and fields.get(key):
+            fields[key] = _values.memory(key, fields[key])
+    return spec

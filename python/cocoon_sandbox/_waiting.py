@@ -93,4 +93,10 @@ def from_thread(function: Callable[[T], Coroutine[Any, Any, None]], deadline: De
     loop = _loop()
     if loop is None:
         return lambda value: run_blocking(function(value))
-    return lambda value: deadline.result(asyncio.run_coroutine_threadsafe(function(value), loop))
+
+    def call(value: T) -> None:
+        running = asyncio.run_coroutine_threadsafe(function(value), loop)
+        while not running.done():
+            concurrent.futures.wait([running], deadline.step())
+        running.result()
+    return call

@@ -38,6 +38,11 @@ def prepare(cluster):
     cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))
 
 
+def without_notices(errors):
+    """On a busy machine, any call may take long enough to say what it waits for."""
+    return re.sub(r"(?m)^.*: still waiting: .*\n", "", errors)
+
+
 class Tenant(User):
     """`access` has the arguments that make the client act as this user."""
 
@@ -59,7 +64,7 @@ class Tenant(User):
     def run(self, *words, stdin=""):
         process = self.spawn(*words)
         out, errors = process.communicate(stdin, 5 * PATIENCE)
-        return process.returncode, out, errors
+        return process.returncode, out, without_notices(errors)
 
     def claims(self):
         return self.api.must("GET", claims_of(self.case))["items"]
@@ -115,6 +120,8 @@ def package(_):
            yaml.safe_load((REPO / "charts/cocoon/Chart.yaml").read_text())["appVersion"])
     needed = next(item for item in importlib.metadata.requires("cocoon-sandbox") if item.startswith("kubernetes"))
     expect("releases that send no token", sorted(re.findall(r"!=([\d.]+)", needed)), ["32.0.0", "36.0.0"])
+    expect_in("its README", 'with claim("python")', importlib.metadata.metadata("cocoon-sandbox")["Description"])
+    expect("the blocking calls are those of aio", subprocess.call([REPO / "hack/python-blocking", "--check"]), 0)
     rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/reference/api.md").read_text(), re.M)
     expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(re.findall(r"\w+", " ".join(rows))))
 

@@ -1,6 +1,7 @@
 """The Python client under disturbances, without sessions, and beside release 0.3.0. A snapshot of a process guest has none of
 its processes, so commands that survive one are in client_real_vms.py."""
 import http.server
+import signal
 import subprocess
 import sys
 import threading
@@ -8,7 +9,7 @@ import time
 
 from client_cases import (PATIENCE, REPO, commands, commands_are_ended, expect, expect_in, files, interrupted_writes_without_sessions, prepare,
                           processes, raised, sh, start, wait)
-from client_tools import Proxy, append_through_cuts, begin, in_background, previous_client
+from client_tools import Proxy, append_through_cuts, begin, in_background, previous_client, warnings_about
 from cocoon_sandbox import CommandLost, Error, Paused, Result, Unsupported, attach, claim
 
 from cases import run_suite
@@ -120,6 +121,21 @@ def node_agent_is_away(case):
         expect("the command without a session", processes(box, "tail"), 0)
 
 
+def silent_host_is_reported(case):
+    user, agent = start(case), case.nodes[0].vk
+    with user.claim() as box, warnings_about(box.name) as seen:
+        running = begin(box, "until [ -e /go ]; do sleep 0.2; done")
+        others = [attach(box.name, sessions=sessions, **user.access) for sessions in (True, False)]
+        agent.process.send_signal(signal.SIGSTOP)
+        try:
+            calls = [running, *(in_background(lambda other=other: other.run(["true"])) for other in others)]
+            wait("each call warns", PATIENCE, lambda: sum("its host may be down" in text for text in seen()) == 3)
+        finally:
+            agent.process.send_signal(signal.SIGCONT)
+        box.write("/go", "")
+        expect("they have waited", [call.result().exit_code for call in calls], [0, 0, 0])
+
+
 def guest_enforces_the_timeout(case):
     user = start(case, node=STRICT)
     with user.claim() as box:
@@ -200,4 +216,5 @@ if __name__ == "__main__":
     sys.exit(run_suite([calls_wait_for_a_drain, idle_guests_resume, no_false_exit_codes, node_agent_is_away, guest_enforces_the_timeout,
                         connections_are_cut, unconfirmed_command_is_not_repeated, commands_without_sessions, ended_without_sessions,
                         files_without_sessions, interrupted_writes_without_sessions, variable_turns_sessions_off, previous_client_on_this_node,
-                        this_client_on_the_previous_node], [resume_waits_for_the_registry], prepare, TenantCluster))
+                        this_client_on_the_previous_node, silent_host_is_reported],
+                       [resume_waits_for_the_registry], prepare, TenantCluster))

@@ -13,7 +13,9 @@ import sys
 
 import client_cases
 import client_hostile
+import client_mistakes
 from client_cases import MIB, ODD, PATIENCE, Tenant, expect, expect_in, prepare, processes, raised, sh, start, wait
+from client_cases import without_notices
 from client_tools import Proxy, check_kubectl_terminal, make_tree, read_until, tree_of
 from cocoon_sandbox import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Result, Timeout,
                             Unsupported, aio, attach, create, sandboxes)
@@ -191,14 +193,15 @@ def token_file_and_proxy(user, box):
             wait("the token is refused", PATIENCE, lambda old=accounts[step - 1]: old.api.call("GET", user.case.sets)[0] == 401, 0.5)
             token.write_text(accounts[step].api.token + "\n")
             print(file=client.stdin, flush=True)
-        expect("its end", client.communicate(timeout=PATIENCE), ("1\n", ""))
+        out, errors = client.communicate(timeout=PATIENCE)
+        expect("its end", (out, without_notices(errors)), ("1\n", ""))
 
 
 def sessions(case):
     user = start(case, node={"COCOON_SIM_AGENT": "strict"})
     with user.claim() as box:
         for part in (long_arguments, servers_in_the_background, background_processes, terminals, file_errors_and_links, directories,
-                     coroutines, rights):
+                     coroutines, rights, client_mistakes.home_directories, client_mistakes.values):
             part(user, box)
         expect("a signal, for the agent and the client",
                (user.run("kubectl", "exec", box.pod_name, "--", *sh("kill $$"))[0], box.shell("kill $$").exit_code), (255, 143))
@@ -246,5 +249,5 @@ def forks_and_images(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, sessions, credentials, forks_and_images], prepare=prepare,
-                       cluster_class=TenantCluster))
+    sys.exit(run_suite([*client_cases.CASES, *client_hostile.CASES, *client_mistakes.CASES, sessions, credentials,
+                        forks_and_images], prepare=prepare, cluster_class=TenantCluster))

@@ -1,4 +1,5 @@
 """A fork has its source's restrictions, whichever client makes it. test_forks.py runs this."""
+import contextlib
 import datetime
 import json
 import logging
@@ -8,7 +9,7 @@ import sys
 from client_cases import PATIENCE, expect, expect_in, prepare, raised, start, wait
 from cocoon_sandbox import ApiError, ConditionError, Unsupported, sandboxes
 
-from cases import SET, cocoonset, run_suite
+from cases import SET, History, cocoonset, run_suite
 from claims import claims_of, cocoonclaim, cocoonpool, fill_pool, take
 from cluster import enter_namespace
 from tenants import TenantCluster, attempt
@@ -61,7 +62,10 @@ def several_at_once(case):
     user = start(case, template=TEMPLATE, **POOL)
     with user.claim(**CLAIM) as box:
         box.write("/file", "source")
+        history = case.stack.enter_context(contextlib.closing(History(case.api, case.snapshots)))
         forks = box.fork(count=3)
+        taken, *_ = wait("the snapshot", PATIENCE, lambda: history.versions(forks[0].name))
+        expect("its mark", taken["metadata"]["annotations"]["client.cocoonstack.io/for-fork"], "true")
         for number, fork in enumerate(forks):
             fork.shell(f"printf {number} >> /file")
             expect("what it inherits", inherited(case, fork.name), restrictions(case, box))

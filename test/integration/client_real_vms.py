@@ -7,7 +7,7 @@ import time
 
 from client_cases import PATIENCE, Tenant, expect, expect_in, processes, raised, sh, wait
 from client_tools import Proxy, append_through_cuts, begin, check_kubectl_terminal, in_background, make_tree, read_until, tree_of
-from cocoon_sandbox import CommandLost, Paused, Result, Timeout, attach, create
+from cocoon_sandbox import CommandError, CommandLost, Paused, Result, Timeout, attach, create
 
 import plain_images
 from cases import cocoonset, run_suite
@@ -124,7 +124,13 @@ def users_and_limits(case):
         raised(Timeout, "now", box.shell, "env -i /bin/setsid /bin/sh -c 'echo; exec /bin/sleep 999' & wait", on_stdout=interrupt)
         wait("a child without session and variables has ended", PATIENCE, lambda: not processes(box, "sleep"))
         server = box.start(["httpd", "-f", "-p", "127.0.0.1:8000", "-h", "/tmp"])
-        expect("a greedy command, and its neighbour", (box.run(["dd", "if=/dev/zero", "of=/dev/null", "bs=450M", "count=1"]).exit_code, server.poll()), (137, None))
+        greedy = box.run(words := ["dd", "if=/dev/zero", "of=/dev/null", "bs=450M", "count=1"])
+        expect("a greedy command, and its neighbour", (greedy.exit_code, greedy.out_of_memory, server.poll()),
+               (137, True, None))
+        raised(CommandError, "ran out of memory", box.start(words).wait, check=True)
+        expect("another SIGKILL", box.shell("kill -9 $$").out_of_memory, False)
+        box.write("~/note", "", user="app")
+        expect("the user's home", box.stat("/tmp/note").uid, 7)
         with box.forward(8000) as port:
             expect("a server on loopback", wait("the page", PATIENCE, lambda: http_get(f"http://127.0.0.1:{port}/own")), "new")
         check_kubectl_terminal(user, box.pod_name)
@@ -141,6 +147,7 @@ def image_without_tar_or_shell(case):
         expect("the copies", [tree_of(case.cluster.dir / name) for name in ("back", "downloaded")], [tree_of(source)] * 2)
         expect("one file, and its owner", ((case.cluster.dir / "one").read_bytes() == (source / "large").read_bytes(), box.stat("one").uid), (True, 1234))
         expect_in("a copy beyond the USER's rights", "Permission denied", user.run("kubectl", "cp", source / "none", f"{box.pod_name}:/etc/x")[2])
+        expect("the home of a user without an account", box.list("~"), box.list("/"))
         expect_in("the image's defaults", "user 1234:4321\ndirectory /srv\n", box.run([plain_images.WITNESS, "self"]).text)
 
 

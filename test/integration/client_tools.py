@@ -1,6 +1,7 @@
 """Shared by the tests of the Python client: a proxy that can lose data, calls in the background, and kubectl on a terminal."""
 import contextlib
 import fcntl
+import logging.handlers
 import os
 import random
 import select
@@ -85,6 +86,17 @@ def begin(box, script, **options):
     running = in_background(lambda: box.run(["sh", "-c", f"echo >&2; {script}"], on_stderr=lambda _: started.set(), **options))
     wait("the command runs", 5 * PATIENCE, lambda: started.is_set() or (running.done() and running.result()))
     return running
+
+
+@contextlib.contextmanager
+def warnings_about(name):
+    """Yields a function that returns the client's warnings that have this text."""
+    log, handler = logging.getLogger("cocoon_sandbox"), logging.handlers.BufferingHandler(10000)
+    log.addHandler(handler)
+    try:
+        yield lambda: [text for record in handler.buffer if name in (text := record.getMessage())]
+    finally:
+        log.removeHandler(handler)
 
 
 def read_until(process, end):

@@ -1,0 +1,45 @@
+"""What the cluster says about a sandbox, as in the columns of `kubectl get`. Pure."""
+import dataclasses
+import datetime
+
+from ._api import Object, condition
+from ._errors import printable
+from ._specs import CREATED_BY, CREATED_BY_MAX, end_of, time_of
+
+
+@dataclasses.dataclass(frozen=True)
+class Summary:
+    """A sandbox's state, maker, size, last use and end. What the cluster does not report is None.
+
+    `state` is `Running`, `Suspended`, or what it waits for. `created_by` is user@host as its maker has reported it,
+    which any user can forge. `memory` is a quantity such as "2Gi". `last_use` lags by up to a minute."""
+    name: str
+    state: str
+    created_by: str | None
+    cpus: int | None
+    memory: str | None
+    created: datetime.datetime | None
+    last_use: datetime.datetime | None
+    end: datetime.datetime | None
+
+
+def _state(found: Object) -> str:
+    if found["kind"] == "CocoonSet":
+        return str(found.get("status", {}).get("phase") or "Pending")
+    ready = condition(found)
+    return "Running" if ready.get("status") == "True" else str(ready.get("reason") or "Pending")
+
+
+def summary_of(found: Object) -> Summary:
+    """Of a claim or set. Operators before 0.5.0 write no status.summary."""
+    metadata, reported = found["metadata"], found.get("status", {}).get("summary", {})
+    maker = reported.get("createdBy") or metadata.get("annotations", {}).get(CREATED_BY)
+    resources = found["spec"].get("agent", {}).get("resources", {})
+    stated = {**resources.get("limits", {}), **resources.get("requests", {})}
+    memory, cpus = reported.get("memory") or stated.get("memory"), str(reported.get("cpus") or stated.get("cpu"))
+    # After an edit of the spec, the status has the earlier end until the operator has seen the edit.
+    is_current = condition(found).get("observedGeneration") == metadata.get("generation")
+    return Summary(metadata["name"], _state(found), printable(maker[:CREATED_BY_MAX]) if maker else None,
+                   int(cpus) if cpus.isdecimal() else None, str(memory) if memory else None,
+                   time_of(metadata.get("creationTimestamp")), time_of(reported.get("lastUse")),
+                   (time_of(reported.get("end")) if is_current else None) or end_of(found))

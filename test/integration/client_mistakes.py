@@ -1,0 +1,217 @@
+"""What the Python client makes of the values that people type, and what it says when a call waits or fails.
+client_features.py runs these cases."""
+import contextlib
+import datetime
+import getpass
+import io
+import os
+import pathlib
+import pickle
+import select
+import signal
+import socket
+import subprocess
+import sys
+import time
+
+from client_cases import PATIENCE, expect, expect_in, raised, start, wait
+from client_tools import in_background, tree_of, warnings_about
+from cocoon_sandbox import (ApiError, CommandError, ConditionError, Error, OutputTooLarge, SandboxGone, _values, attach,
+                            claim, create, sandboxes)
+from cocoon_sandbox._protocol import EXIT, OPEN, RANGES, Channel
+from cocoon_sandbox._streams import Collector
+from cocoon_sandbox._summary import summary_of
+
+from cases import VM
+from cluster import IMAGE
+
+UTC, HOUR = datetime.timezone.utc, datetime.timedelta(hours=1)
+
+
+def readings(_):
+    for read, table in (
+            (_values.memory, {"2GB": "2Gi", "2 gb": "2Gi", "2g": "2Gi", "512m": "512Mi", "1.5GiB": "1.5Gi", "2G": "2G",
+                              "2Gi": "2Gi", 1 << 30: "1073741824", "2e9": "2000000000"}),
+            (_values.cpus, {2: "2", 0.5: "0.5", "500m": "500m"}),
+            (_values.duration, {1.5: 1.5, "90": 90, "1h30m": 5400, "5 minutes": 300, "500ms": 0.5, HOUR: 3600}),
+            (lambda _, value: _values.byte_limit(value), {0: 0, 1e6: 10 ** 6, "10MB": 10 << 20, "1k": 1000}),
+            (lambda _, value: _values.file_mode(value), {0o777: 0o777, "0755": 0o755, 0o100644: 0o644, 0o1777: 0o1777}),
+            (lambda _, value: _values.signal_number(value), {"int": 2, "SIGKILL": 9, signal.SIGUSR1: 10, 34: 34}),
+            (_values.moment, {"2030-01-31T18:00:00Z": datetime.datetime(2030, 1, 31, 18, tzinfo=UTC)})):
+        expect("what the values mean", {value: read("it", value) for value in table}, table)
+    # The api_client is checked last, and keeps a value that is wrongly accepted from reaching any cluster.
+    for call, options, example in (
+            (create, {"memory": 512}, '"2Gi"'), (create, {"memory": "2 gigs"}, '"2Gi"'),
+            (create, {"memory": -1}, "2Gi"),
+            (create, {"cpu": "2 cores"}, '"500m"'), (create, {"spec": {"agent": {"storage": 20}}}, '"2Gi"'),
+            (create, {"spec": "x"}, '"storage"'), (claim, {"env": ["A=b"]}, '{"NAME": "value"}'),
+            (claim, {"env": {"A": [1]}}, "json.dumps"), (claim, {"secrets": {"A": "b"}}, "as env"),
+            (claim, {"secrets": "API_KEY"}, '"my-secret"'), (claim, {"shutdown_time": "tomorrow"}, '"1h30m"'),
+            (claim, {"shutdown_time": datetime.datetime(2030, 1, 1)}, "timezone.utc"),
+            (claim, {"shutdown_time": time.time() + 60}, "fromtimestamp"), (claim, {}, "ApiClient")):
+        raised((ValueError, TypeError), example, call, "python", api_client="none", **options)
+    raised(ValueError, "create('python:3.12')", claim, "python:3.12", api_client="none")
+    raised(ValueError, "python:3.12", create, "", api_client="none")
+
+
+def memory_in_the_protocol(_):
+    """Guests before 0.5.0 send two bytes. client_real_vms.py fills a real guest's memory."""
+    for details, wanted in ((b"\0\0", False), (b"\0\0\0", False), (b"\0\0\1", True)):
+        channel = Channel()
+        channel.receive(OPEN, 7, bytes(RANGES.size))
+        channel.receive(EXIT, 137, details)
+        error = raised(CommandError, "ran out of memory" if wanted else "SIGKILL", Collector("run").result, 137,
+                       check=True, out_of_memory=channel.exit.out_of_memory)
+        expect("the error's field", error.out_of_memory, wanted)
+
+
+def home_directories(user, box):
+    (home := user.cluster.dir / "home").mkdir()
+    box.write("/etc/passwd", "root:x:0:0::/root:/bin/sh\n")
+    script = f"""if True:
+        import cocoon_sandbox
+        for sessions in (False, True):
+            box = cocoon_sandbox.attach("{box.name}", sessions=sessions)
+            box.write("~/note", "text")
+            print(box.read("~root/note"), box.run(["echo", "~"], cwd="~").text + box.run(["pwd"], cwd="~").text, end="")
+        box.download("~/note", "~/got")
+        box.download("~/note", "~")
+        box.download("~/note", "~/new/")
+        box.upload("~/got", "~")
+        box.upload("~/got", "/into/")
+        box.upload("~/new", "~/tree/")"""
+    expect("the script", user.run("env", "-C", home, f"HOME={home}", sys.executable, "-c", script),
+           (0, "b'text' ~\n/root\n" * 2, ""))
+    expect("the files here", sorted(tree_of(home)), ["got", "new", "new/note", "note"])
+    expect("those in the guest", {box.read(path) for path in ("/root/got", "/into/got", "/root/tree/note")}, {b"text"})
+    raised(FileNotFoundError, "./~", box.stat, "./~")
+    box.mkdir("~/a/b")
+    box.remove("~/a", recursive=True)
+    for path in ("./~", "~backup", "~$lock.docx"):
+        box.write(path, "plain")
+        expect("a name that is no home", box.read(f"/{path}"), b"plain")
+    raised(ValueError, "is a home directory", box.remove, "~/", recursive=True)
+    raised(ValueError, "no such user", box.write, "~stranger/note", "")
+    raised(ValueError, "no such user", box.download, "~/note", "~no-such-user/note")
+    raised(ValueError, '"~/name"', box.write, "$HOME/note", "")
+    raised(ValueError, "/root/notes.txt", box.write, "~", "")
+    raised(IsADirectoryError, "'/into/'", box.upload, home / "got", "/into")
+    raised(Error, "end it with /", box.download, "~/note", home / "new")
+    raised(FileNotFoundError, "wildcards", box.download, "/into/*", home)
+    raised(FileNotFoundError, "wildcards", box.upload, home / "*", "/into/")
+    raised(FileNotFoundError, "", box.upload, "", "/into/")
+    raised(OSError, "recursive=True", box.remove, "/into")
+
+
+def values(user, box):
+    result = box.run(["sh", "-c", 'echo $0 $N ${UNSET-none}', 5], env={"N": 1, "UNSET": None}, stdin=None,
+                     timeout="5m", limit=None)
+    expect("numbers and None", result.text, "5 1 none\n")
+    box.write(b"/script", io.StringIO("text"), mode="755")
+    box.write("/copy", "", mode=box.stat("/script").mode)
+    expect("the mode", box.stat("/copy").mode & 0o777, 0o755)
+    raised(OutputTooLarge, "1024 bytes; pass a larger limit", box.read, "/dev/zero", limit="1KB")
+    process = box.start(["sleep", 999], terminal=True, lifetime=HOUR)
+    box.process(process.pid).signal("KILL")
+    expect("the signal", process.wait(timeout=HOUR).exit_code, 137)
+    expect("a name from kubectl", attach(user.kubectl("get", "cclaim", "-oname").strip(), **user.access).name, box.name)
+    raised(SandboxGone, f"of sandbox {box.name}", attach, box.set_name, **user.access)
+    for example, call in (("0o755", lambda: box.write("/x", "", mode=755)), ("run()", lambda: box.shell(["ls"])),
+                          ("upload()", lambda: box.write("/x", pathlib.Path("x"))), ("1 to 1000", lambda: box.fork(0)),
+                          ("buffer.write", lambda: box.run(["true"], on_stdout=sys.stdout)),
+                          ('"1h30m"', lambda: box.run(["true"], timeout=0)), ("65535", lambda: box.forward("http")),
+                          ('"my-snapshot"', lambda: box.snapshot("My Snapshot")),
+                          ('"TERM"', lambda: process.signal(""))):
+        raised((ValueError, TypeError), example, call)
+
+
+def screen_of(user, script):
+    """Starts a client whose standard error is a terminal. Returns it, and a function for what it has written."""
+    ours, theirs = os.openpty()
+    user.case.stack.callback(os.close, ours)
+    client = subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stderr=theirs,
+                              env=dict(user.cluster.env, KUBECONFIG=str(user.kubeconfig), TERM="xterm"))
+    user.case.stack.callback(client.kill)
+    os.close(theirs)
+    seen = bytearray()
+
+    def screen():
+        with contextlib.suppress(OSError):  # the client has ended
+            while select.select([ours], [], [], 0)[0]:
+                seen.extend(os.read(ours, 4096))
+        return seen.decode()
+    return client, screen
+
+
+def progress_on_a_terminal(case, user, box):
+    """The pod of a set that no node takes stands in for one whose node prepares an image."""
+    client, screen = screen_of(user, f"""if True:
+        import cocoon_sandbox, io, sys
+        class Stalls(io.BytesIO):
+            def read(self, count):
+                if self.tell() == 1 << 20:
+                    sys.stdin.readline()
+                return super().read(count)
+        cocoon_sandbox.attach("{box.name}").write("/large", Stalls(bytes(2 << 20)))
+        cocoon_sandbox.create("{IMAGE}", spec={{"nodePool": "none"}})""")
+    wait("the transfer's progress", PATIENCE, lambda: "1.0 of 2.0 MiB" in screen())
+    client.stdin.close()
+    pod, = wait("its pod", PATIENCE, lambda: [name for name in case.pods() if name.startswith("sandbox-")], 0.2)
+    case.api.merge(f"{case.core}/pods/{pod}", {"metadata": {"annotations": {
+        VM + "lifecycle-reason": "Progressing 1",
+        VM + "lifecycle-state-message": "in progress: 120 of 350 MiB\x1b"}}})
+    wait("the image's progress", PATIENCE, lambda: r": 120 of 350 MiB\x1b" in screen())
+    wait("a warning on a clean line", PATIENCE, lambda: " \rsandbox" in screen() and "PodUnschedulable" in screen())
+    client.kill()
+    case.delete(name=pod.removesuffix("-0"))
+
+
+def waits_are_explained(case):
+    user = start(case, replicas=0)
+    with user.claim() as box, warnings_about(f"sandbox {case.namespace}/") as seen:
+        progress_on_a_terminal(case, user, box)
+        case.limit_pods(1)
+        calls = {"claim from": in_background(user.claim), "fork into": in_background(box.fork),
+                 "boot": in_background(lambda: create(IMAGE, spec={"nodePool": case.pool}, **user.access))}
+        for what in calls:
+            wait(f"a warning of {what}", PATIENCE,
+                 lambda what=what: any(what in text and "exceeded quota" in text for text in seen()))
+        case.limit_pods(4)
+        for call in calls.values():
+            call.result(3 * PATIENCE).delete()
+        expect("warnings of the quota", sum("exceeded quota" in text for text in seen()), 3)
+
+
+def listed_and_gone(case):
+    user, now = start(case, replicas=0, maxClaimDuration="2h"), datetime.datetime.now(UTC)
+    claimed = claim("cpool/pool", secrets="keys", env={"N": 1}, **user.access)
+    alone = create(IMAGE, cpu=1, memory="1GB", shutdown_time="1h", spec={"nodePool": case.pool}, **user.access)
+    expect("the variables", claimed.shell("echo $A $N").text, "secret 1\n")
+    listed = {box.name: box.summary for box in sandboxes(**user.access)}
+    for box, hours in ((claimed, 2), (alone, 1)):
+        summary = listed[box.name]
+        expect("maker and end", (summary.created_by, round((summary.end - now) / HOUR)),
+               (f"{getpass.getuser()}@{socket.gethostname()}", hours))
+        wait("its state", PATIENCE, lambda box=box: box.refresh().state == "Running")
+    expect("the size", (listed[alone.name].cpus, listed[alone.name].memory), (1, "1Gi"))
+    expect("the end after extend()", claimed.extend("30m"), claimed.summary.end)
+    forged = {"kind": "CocoonClaim", "spec": {}, "metadata": {
+        "name": "old", "annotations": {"client.cocoonstack.io/created-by": "\x1b[2J"}}}
+    expect("without a status", (summary_of(forged).created_by, summary_of(forged).last_use), (r"\x1b[2J", None))
+
+    for box in (claimed, alone):
+        others = [attach(box.name, sessions=sessions, **user.access) for sessions in (True, False)]
+        box.delete()
+        for each in (box, *others):
+            for call in (each.pause, each.resume, each.snapshot, each.fork, each.refresh, lambda e=each: e.extend(60)):
+                raised(SandboxGone, "the sandbox was deleted", call)
+            if each is not box:
+                case.await_deleted(box.set_name)
+            raised(SandboxGone, "the sandbox was deleted", each.read, "~/file")
+            error = pickle.loads(pickle.dumps(raised(SandboxGone, "create a new one", each.run, ["true"])))
+            expect("what earlier releases caught", (isinstance(error, ApiError), error.status), (True, 404))
+            expect("and", (isinstance(error, ConditionError), error.reason), (True, "Deleted"))
+        expect_in("the remedy", "sandboxes()", str(raised(SandboxGone, "not found", attach, box.name, **user.access)))
+
+
+CASES = [readings, memory_in_the_protocol, waits_are_explained, listed_and_gone]

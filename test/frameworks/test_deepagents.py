@@ -16,3 +16,7 @@ class TestBackend(SandboxIntegrationTests):
     def test_a_timeout_keeps_the_output(self, sandbox):
         response = sandbox.execute("echo out; echo error >&2; sleep 600", timeout=10)
         assert (response.exit_code, response.output[:10]) == (124, "out\nerror\n")
+
+    def test_a_relative_path_leaves_nothing_behind(self, sandbox):
+        assert "absolute" in sandbox.write("~/note", "text").error
+        assert sandbox.execute("test -e './~'").exit_code == 1

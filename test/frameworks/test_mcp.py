@@ -56,3 +56,26 @@ async def test_another_namespace_is_refused():
     async with connect("--pool", "python", "--namespace", "default") as client:
         for _ in range(2):
             assert "forbidden" in await call(client, "run_command", fails=True, command="true")
+
+
+async def test_the_server_outlives_its_sandbox():
+    before = {box.name for box in await aio.sandboxes()}
+    async with connect("--pool", "python") as client:
+        await call(client, "write_file", path="~/note", content="old")
+        box, = [box for box in await aio.sandboxes() if box.name not in before]
+        await box.extend(1)
+        news = await call(client, "run_command", fails=True, command="sleep 999")
+        assert "files and processes are gone" in news and "next call gets a new" in news
+        assert "No such file" in await call(client, "read_file", fails=True, path="~/note")
+        assert (await call(client, "run_command", command="echo new"))["stdout"] == "new\n"
+
+
+async def test_an_attached_server_creates_nothing():
+    box = await aio.claim("python")
+    async with connect("--attach", box.name) as client:
+        done = await call(client, "run_command", command="tail /dev/zero", timeout=300)
+        assert done["exit_code"] == 137 and "ran out of memory" in done["stderr"]
+        await box.delete()
+        for _ in range(2):
+            assert "cannot create another" in await call(client, "run_command", fails=True, command="sleep 999")
+        assert await aio.sandboxes() == []

@@ -2,10 +2,12 @@
 import errno
 import posixpath
 
-from deepagents.backends.protocol import ExecuteResponse, FileDownloadResponse, FileUploadResponse
+from deepagents.backends.protocol import ExecuteResponse, FileDownloadResponse, FileUploadResponse, WriteResult
 from deepagents.backends.sandbox import BaseSandbox
 
 from .. import FileError, OutputTooLarge, Sandbox, Timeout
+from .._values import Duration
+from ._output import with_memory_note
 
 OUTPUT_BYTES = 2 << 20
 TIMED_OUT = 124
@@ -20,6 +22,10 @@ def _absolute(path: str) -> str:
     return path
 
 
+def _not_absolute(path: str) -> WriteResult:
+    return WriteResult(error=f"Failed to write file '{path}': invalid_path; use an absolute one such as /tmp/notes.txt")
+
+
 def _code(error: Exception) -> str:
     if isinstance(error, FileError):
         return FILE_ERRORS.get(error.errno, str(error))
@@ -27,9 +33,9 @@ def _code(error: Exception) -> str:
 
 
 class CocoonBackend(BaseSandbox):
-    """The caller still owns `box`, whose image needs python3. `timeout` is in seconds, for commands that name none."""
+    """The caller still owns `box`, whose image needs python3. `timeout` is for commands that name none."""
 
-    def __init__(self, box: Sandbox, *, user: str | int | None = None, timeout: int = 1800) -> None:
+    def __init__(self, box: Sandbox, *, user: str | int | None = None, timeout: Duration | None = 1800) -> None:
         self._box, self._user, self._timeout = box, user, timeout
 
     @property
@@ -43,7 +49,15 @@ class CocoonBackend(BaseSandbox):
             done = self._box.shell(f"exec 2>&1; {command}", user=self._user, timeout=seconds or None, limit=OUTPUT_BYTES, truncate=True)
         except Timeout as error:
             return ExecuteResponse(f"{error.stdout.decode(errors='replace')}\n{error}", TIMED_OUT)
-        return ExecuteResponse((done.stdout + done.stderr).decode(errors="replace"), done.exit_code, done.truncated)
+        return ExecuteResponse(with_memory_note(done.stdout + done.stderr, done), done.exit_code, done.truncated)
+
+    def write(self, file_path: str, content: str) -> WriteResult:
+        """The base class would create a directory such as `~` before the upload refuses the path."""
+        return super().write(file_path, content) if posixpath.isabs(file_path) else _not_absolute(file_path)
+
+    async def awrite(self, file_path: str, content: str) -> WriteResult:
+        """As write()."""
+        return await super().awrite(file_path, content) if posixpath.isabs(file_path) else _not_absolute(file_path)
 
     def upload_files(self, files: list[tuple[str, bytes]]) -> list[FileUploadResponse]:
         return [self._upload(path, content) for path, content in files]

@@ -11,18 +11,19 @@ from inspect_ai.util import (ExecResult, OutputLimitExceededError, SandboxEnviro
 from pydantic import BaseModel, ConfigDict
 
 from .. import OutputTooLarge, Paused, Timeout, aio
+from ._output import with_memory_note
 
 
 class CocoonConfig(BaseModel):
-    """Either `pool`, or `image` with optional `cpu` and `memory`. `timeout` limits the wait for a VM, in seconds."""
+    """Either `pool`, or `image` with optional `cpu` and `memory`. `timeout` limits the wait for a VM."""
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     pool: str | None = None
     image: str | None = None
-    cpu: int | str | None = None
-    memory: str | None = None
+    cpu: int | float | str | None = None
+    memory: int | str | None = None
     namespace: str | None = None
-    timeout: float = 600
+    timeout: float | str | None = 600
 
 
 async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
@@ -33,7 +34,8 @@ async def _start(config: SandboxEnvironmentConfigType | None) -> aio.Sandbox:
             return await aio.create(config.image, cpu=config.cpu, memory=config.memory, namespace=config.namespace, timeout=config.timeout)
         if config.pool and not (config.image or config.cpu or config.memory):
             return await aio.claim(config.pool, namespace=config.namespace, timeout=config.timeout)
-    raise ValueError("the sandbox `cocoon` needs a CocoonConfig or a cocoon.yaml with either `pool`, or `image` and its size")
+    raise ValueError("the sandbox `cocoon` needs a CocoonConfig or a cocoon.yaml with either `pool`, or `image` "
+                     "and its size, such as `pool: python`")
 
 
 @sandboxenv(name="cocoon")
@@ -80,7 +82,7 @@ class CocoonEnvironment(SandboxEnvironment):
             raise SandboxUnavailableError(str(error)) from error
         if done.errno == errno.EACCES:
             raise PermissionError(done.errno, os.strerror(done.errno), cmd[0])
-        return ExecResult(done.exit_code == 0, done.exit_code, done.text, done.stderr.decode(errors="replace"))
+        return ExecResult(done.exit_code == 0, done.exit_code, done.text, with_memory_note(done.stderr, done))
 
     async def write_file(self, file: str, contents: str | bytes, *, user: str | None = None) -> None:
         await self.box.write(file, contents, in_place=True, user=user)

@@ -11,7 +11,9 @@ from collections.abc import AsyncIterator
 from mcp.server.mcpserver import MCPServer
 from mcp.server.mcpserver.exceptions import ToolError
 
-from .. import Error, Timeout, aio
+from .. import Error, OutputTooLarge, SandboxGone, Timeout, aio
+from .._specs import resources
+from ._output import with_memory_note
 
 RESPONSE_BYTES = 64 << 10
 FILE_BYTES = 16 << 20
@@ -46,10 +48,29 @@ class Tools:
         """The first call starts the VM, since hosts start every server early and give it little time."""
         if self._opening is None or (self._opening.done() and self._opening.exception()):
             self._opening = asyncio.create_task(self._open())
+        opening = self._opening
         try:
-            yield await asyncio.shield(self._opening)
+            box = await asyncio.shield(opening)
+            try:
+                yield box
+            except SandboxGone as error:
+                raise ToolError(await self._forget(opening, box)) from error
+        except OutputTooLarge as error:
+            raise ToolError("that exceeds this tool's size limit; use run_command, as with head or grep") from error
         except (Error, ValueError) as error:
             raise ToolError(str(error)) from error
+
+    async def _forget(self, opening: asyncio.Task[aio.Sandbox], box: aio.Sandbox) -> str:
+        """Returns what the model is told. The failed call is not repeated, since it may depend on the lost files."""
+        news = f"The sandbox {box.name} was deleted or has reached its time limit. Its files and processes are gone."
+        if self._options.attach:
+            return f"{news} This server cannot create another: ask the user to restart it with a new sandbox."
+        # A concurrent call may have started the next sandbox already.
+        if self._opening is opening:
+            self._opening = None
+            with contextlib.suppress(Error):
+                await box.delete()  # a claim outlives a set that was deleted alone
+        return f"{news} The next call gets a new, empty sandbox: create there again what you need."
 
     async def close(self) -> None:
         if self._opening is not None:
@@ -66,12 +87,16 @@ class Tools:
                 done = await box.shell(command, cwd=cwd, timeout=timeout, limit=RESPONSE_BYTES, truncate=True)
             except Timeout as error:
                 return CommandResult(None, error.stdout.decode(errors="replace"), f"{error.stderr.decode(errors='replace')}\n{error}", True)
-            return CommandResult(done.exit_code, done.text, done.stderr.decode(errors="replace"), done.truncated)
+            return CommandResult(done.exit_code, done.text, with_memory_note(done.stderr, done), done.truncated)
 
     async def read_file(self, path: str) -> str:
         """Returns a UTF-8 file of up to 64 KiB from the VM. Read parts of a larger one with run_command."""
         async with self._sandbox() as box:
-            return (await box.read(path, limit=RESPONSE_BYTES)).decode()
+            content = await box.read(path, limit=RESPONSE_BYTES)
+        try:
+            return content.decode()
+        except UnicodeDecodeError:
+            raise ToolError(f"{path} is not UTF-8 text; use run_command, as with od or base64") from None
 
     async def write_file(self, path: str, content: str) -> str:
         """Creates or overwrites a file in the VM, with its directories."""
@@ -118,11 +143,15 @@ def main() -> None:
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--pool", help="claim a sandbox from this CocoonPool, and delete it at the end")
     source.add_argument("--image", help="boot this container image, and delete the sandbox at the end")
-    source.add_argument("--attach", metavar="NAME", help="use this sandbox, and keep it")
-    parser.add_argument("--cpu", help="with --image: a quantity such as 2")
-    parser.add_argument("--memory", help="with --image: a quantity such as 4Gi")
+    source.add_argument("--attach", metavar="NAME", help="use this sandbox, keep it, and never create another")
+    parser.add_argument("--cpu", help="with --image: a number of CPUs such as 2")
+    parser.add_argument("--memory", help="with --image: a size such as 4Gi or 4GB")
     parser.add_argument("-n", "--namespace", help="by default that of the kubeconfig")
     options = parser.parse_args()
     if (options.cpu or options.memory) and not options.image:
         parser.error("--cpu and --memory need --image")
+    try:
+        resources(options.cpu, options.memory)
+    except ValueError as error:
+        parser.error(str(error))
     asyncio.run(_serve(options))

@@ -9,6 +9,7 @@
 #include "kubelet/auth.h"
 #include "kubelet/exec.h"
 #include "kubelet/logs.h"
+#include "kubelet/no_vm.h"
 #include "kubelet/pods.h"
 #include "kubelet/port_forward.h"
 #include "kubelet/respond.h"
@@ -99,16 +100,22 @@ static bool begin_session(struct call *call, const struct vk_session_target *tar
     return false;
 }
 
+/* False with the response filled. */
+static bool begin_guest_session(struct call *call, const struct vk_session_target *target) {
+    return begin_session(call, target) && !vk_no_vm_refuse_upgrade(&call->kubelet->options.host, target->namespace,
+                                                                   target->pod, call->request, call->response);
+}
+
 static void exec(struct call *call) {
     struct vk_session_target target = target_of(call);
-    if (begin_session(call, &target))
+    if (begin_guest_session(call, &target))
         vk_exec_serve(&call->kubelet->options.host, &target, call->request, call->response);
 }
 
 static void attach(struct call *call) {
     const struct vk_kubelet_options *options = &call->kubelet->options;
     struct vk_session_target target = target_of(call);
-    if (begin_session(call, &target))
+    if (begin_guest_session(call, &target))
         vk_attach_serve(&options->host, options->root_directory, &target, call->request, call->response);
 }
 

@@ -1,6 +1,10 @@
 #include "kubelet/no_vm.h"
 
+#include "base/alloc.h"
+#include "base/json.h"
 #include "base/text.h"
+#include "kubelet/respond.h"
+#include "kubelet/upgrade.h"
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 
@@ -32,4 +36,24 @@ int vk_no_vm_error(const struct vk_kubelet_host *host, const char *namespace, co
                       "pod %s/%s has no live VM; wait until it is Ready, or see why not with `kubectl describe pod -n "
                       "%s %s`",
                       namespace, name, namespace, name);
+}
+
+bool vk_no_vm_refuse_upgrade(const struct vk_kubelet_host *host, const char *namespace, const char *name,
+                             const struct cc_http_server_request *request, struct cc_http_server_response *response) {
+    const struct vk_vm *vm = host->ops->vm(host->ctx, namespace, name);
+    struct cc_err why = {0};
+    bool is_refused =
+        !vm && vk_upgrade_asks_for(request, "SPDY/3.1") && vk_no_vm_error(host, namespace, name, &why) == CC_CONFLICT;
+
+    vk_vm_unref(vm);
+    if (!is_refused)
+        return false;
+    json_t *status cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:s, s:s, s:s, s:i}", "apiVersion", "v1", "kind", "Status", "status", "Failure", "reason",
+                  "Conflict", "message", why.msg, "code", 409);
+    char *text cc_cleanup(cc_free_p) = cc_json_dump(status);
+
+    vk_respond_text(response, 409, text);
+    response->content_type = "application/json";
+    return true;
 }

@@ -448,6 +448,9 @@ START_TEST(kubelet__status_json) {
                      "code: exit status 7\",\"reason\":\"NonZeroExitCode\",\"details\":{\"causes\":[{\"reason\":"
                      "\"ExitCode\",\"message\":\"7\"}]}}");
     free(text);
+    text = vk_session_status_json(VK_SESSION_REFUSED, "wake it");
+    ck_assert(cc_text_contains(text, "\"message\":\"wake it\",\"reason\":\"Conflict\""));
+    free(text);
     text = vk_session_status_json(-1, "it broke");
     ck_assert_str_eq(text, "{\"metadata\":{},\"status\":\"Failure\",\"message\":\"Internal error occurred: it broke\","
                            "\"reason\":\"InternalError\",\"details\":{\"causes\":[{\"message\":\"it broke\"}]},"

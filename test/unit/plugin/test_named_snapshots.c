@@ -471,7 +471,7 @@ END_TEST
 static void put_claim(const char *name, const char *status) {
     fake_kube_put_text(the.kube, cc_arena_printf(&the.arena,
                                                  "{" GROUP ",'kind':'CocoonClaim','metadata':{'name':'%s','namespace':'"
-                                                           "prod'},'spec':{'poolRef':{'name':'p'}},'status':{%s}}",
+                                                 "prod'},'spec':{'poolRef':{'name':'p'}},'status':{%s}}",
                                                  name, status));
 }
 

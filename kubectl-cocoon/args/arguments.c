@@ -100,6 +100,11 @@ static int set_ttl(struct kc_arguments *arguments, const char *value, struct cc_
     return 0;
 }
 
+static int set_registry(struct kc_arguments *arguments, const char *value, struct cc_err *err CC_UNUSED) {
+    arguments->registry = value + (cc_text_starts_with(value, "https://") ? strlen("https://") : 0);
+    return 0;
+}
+
 static int set_count(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
     if (!cc_parse_int32(value, 1, KC_FORKS_MAX, &arguments->fork_count))
         return cc_err_set(err, CC_INVALID, "--count=%s: expected a number from 1 to %d", value, KC_FORKS_MAX);
@@ -148,7 +153,7 @@ static int add_group(struct kc_arguments *arguments, const char *value, struct c
 
 static int add_skips(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
     for (const char *at = value; *at;) {
-        size_t length = strcspn(at, ",");
+        size_t length = strcspn(at, ", ");
         enum kc_check check = KC_CHECK_CRDS;
         while (check < KC_CHECK_COUNT && !is_word(at, length, kc_check_name(check)))
             check++;
@@ -156,7 +161,7 @@ static int add_skips(struct kc_arguments *arguments, const char *value, struct c
             return cc_err_set(err, CC_INVALID,
                               "--skip=%s: the checks are crds,operator,nodes,cli,kubelet,registry,network", value);
         arguments->skip[check] = true;
-        at += length + (at[length] == ',');
+        at += length + strspn(at + length, ", ");
     }
     return 0;
 }
@@ -196,13 +201,13 @@ static const struct flag flags[] = {
     {"ttl", .set = set_ttl},
     {"count", .set = set_count},
     {"node", .offset = AT(node)},
-    {"env", .is_list = true, .is_pair = true, .offset = AT(claim.env)},
+    {"env", 'e', .is_list = true, .is_pair = true, .offset = AT(claim.env)},
     {"pod-label", .is_list = true, .is_pair = true, .offset = AT(claim.pod_labels)},
     {"secret", .is_list = true, .offset = AT(claim.secrets)},
     {"configmap", .is_list = true, .offset = AT(claim.config_maps)},
     {"stdin", 'i', .is_switch = true, .offset = AT(claim.has_stdin)},
     {"tty", 't', .is_switch = true, .offset = AT(claim.has_tty)},
-    {"registry", .offset = AT(registry)},
+    {"registry", .set = set_registry},
     {"skip", .set = add_skips},
     {"direct-kubelet", .is_switch = true, .offset = AT(direct_kubelet)},
     {"keys", .offset = AT(keys)},
@@ -242,6 +247,13 @@ static bool has_control_character(const char *text) {
     return false;
 }
 
+/* Whether KEY of KEY=VALUE is a name that a shell takes. */
+static bool is_variable(const char *pair) {
+    size_t length = strspn(pair, DIGITS "_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ");
+
+    return pair[length] == '=' && strspn(pair, DIGITS) == 0;
+}
+
 static int add_value(const struct flag *flag, struct kc_values *values, const char *value, struct cc_err *err) {
     if (values->count == KC_VALUES_MAX)
         return cc_err_set(err, CC_INVALID, "--%s is given more than %d times", flag->name, KC_VALUES_MAX);
@@ -250,6 +262,10 @@ static int add_value(const struct flag *flag, struct kc_values *values, const ch
     /* secret/NAME, as `kubectl get -o name` prints it. */
     if (!flag->is_pair && strncmp(value, flag->name, type_length) == 0 && value[type_length] == '/')
         value += type_length + 1;
+    else if (cc_text_equal(flag->name, "configmap") && cc_text_starts_with(value, "cm/"))
+        value += strlen("cm/");
+    if (cc_text_equal(flag->name, "env") && strchr(value, '=') && !is_variable(value))
+        return cc_err_set(err, CC_INVALID, "--env: a name has letters, digits and _, and no digit first: MY_KEY=value");
     if (cc_text_equal(flag->name, "pod-label") && strchr(value, ','))
         return cc_err_set(err, CC_INVALID, "--pod-label takes one label; repeat it: --pod-label a=1 --pod-label b=2");
     if (flag->is_pair && (*value == '=' || !strchr(value, '=') || !cc_utf8_is_valid(value, strlen(value))))
@@ -489,6 +505,8 @@ static int check_names(const struct command *command, struct kc_arguments *argum
     arguments->source_is_pod = command->command == KC_SNAPSHOT && names_a_pod(arguments);
     const struct type *type = arguments->source_is_pod ? &pod_type : command->type;
     enum kc_name_type leading = read_leading_type(command, type, arguments);
+    if (command->command == KC_CLAIM && arguments->name_count > 1)
+        return cc_err_set(err, CC_INVALID, "claim takes %s; the command follows --", command->syntax);
     if (is_selected && !can_select)
         return cc_err_set(err, CC_INVALID, "-l and --all apply to status, suspend and wake, and to list");
     if (is_selected && arguments->name_count > 0)

@@ -124,7 +124,7 @@ static const struct {
     {ONLY(KC_FORK),
      "      --count N            fork: create N sets, named PREFIX-1 to PREFIX-N, or at random without a prefix\n"
      "      --node NODE          fork: pin the main agent of each new set to this node\n"},
-    {ONLY(KC_CLAIM), "      --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
+    {ONLY(KC_CLAIM), "  -e, --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
                      "                           claim: the guest's variables and labels; each may be repeated\n"
                      "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"},
     {ONLY(KC_SNAPSHOTS) | ONLY(KC_IMAGE_LOAD) | ONLY(KC_DOCTOR),

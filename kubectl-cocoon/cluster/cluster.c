@@ -75,6 +75,11 @@ int kc_check_node(struct kc_app *app, const char *node, struct cc_err *err) {
     struct cc_object_list nodes cc_cleanup(cc_object_list_done) = {0};
     int rc = cc_kube_get(&app->kube, &ref, &json, err);
 
+    if (rc == CC_DENIED)
+        fprintf(app->progress,
+                "warning: you may not read Nodes, so %s is not checked; if no virtual Node has that name, the guest "
+                "waits until you name another\n",
+                node);
     if (rc == CC_NOT_FOUND)
         app->hint = "`kubectl get nodes -l " CC_KEY_NODE_ROLE "` lists the nodes that run guests";
     if (rc != 0 || cc_json_path(json, "metadata", "labels", CC_KEY_NODE_ROLE, NULL))

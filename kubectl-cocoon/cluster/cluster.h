@@ -16,7 +16,7 @@ CC_YIELDS CC_MUST_USE int kc_list_if_allowed(struct kc_app *app, const struct cc
                                              const char *label_selector, struct cc_object_list *ret,
                                              struct cc_err *err);
 /* NOT_FOUND for a misspelt node, which would leave a main agent unschedulable, and INVALID for a host's own Node.
- * Passes if Nodes may not be read. */
+ * Only warns if Nodes may not be read. */
 CC_YIELDS CC_MUST_USE int kc_check_node(struct kc_app *app, const char *node, struct cc_err *err);
 /* One object, typed; caller cc_object_unref()s. */
 CC_YIELDS CC_MUST_USE int kc_get(struct kc_app *app, const struct cc_kube_resource *resource, const char *name,

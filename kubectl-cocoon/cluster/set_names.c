@@ -1,6 +1,7 @@
 #include "cluster/set_names.h"
 
 #include "api/cocoonclaim.h"
+#include "base/alloc.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
 #include "meta/vm_name.h"
@@ -37,9 +38,29 @@ CC_YIELDS static int follow_claim(struct kc_app *app, int index, struct cc_err *
     return rc;
 }
 
-CC_YIELDS static void hint_at_owner(struct kc_app *app, const char *name) {
+/* For words that were probably not meant as a name. NULL for others. */
+static const char *hint_at_syntax(const char *name) {
+    static const char *const hints[][2] = {
+        {" all ", "for every set, use --all"},
+        {" true false client server none ",
+         "the value of --wait or --dry-run follows an equals sign: --dry-run=client"},
+        {" claims cocoonclaims sandboxes sets ", "`kubectl cocoon list` shows claims and sets"},
+        {" list pools cocoonpools snapshots cocoonsnapshots pods ",
+         "use `kubectl get cocoonpools`, `cocoonsnapshots` or `pods`"},
+    };
+    char *word cc_cleanup(cc_free_p) = cc_xasprintf(" %s ", name);
+    int64_t seconds;
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(hints); i++)
+        if (cc_text_contains(hints[i][0], word))
+            return hints[i][1];
+    return cc_duration_parse(name, &seconds) ? "--wait takes no time; use --wait --timeout=30s" : NULL;
+}
+
+CC_YIELDS static void hint_at_meaning(struct kc_app *app, const char *name) {
     const struct cc_object *pod = NULL;
 
+    app->hint = hint_at_syntax(name);
     if (kc_get(app, &cc_pod_resource, name, &pod, &(struct cc_err){0}) == 0 &&
         !cc_text_is_empty(cc_owner_set(&pod->meta)))
         app->hint = cc_arena_printf(&app->arena, "%s is a pod; give the name of its CocoonSet, %s", name,
@@ -63,7 +84,7 @@ int kc_resolve_set_name(struct kc_app *app, int index, struct cc_err *err) {
     if (rc == CC_NOT_FOUND)
         rc = follow_claim(app, index, &why);
     if (rc == CC_NOT_FOUND)
-        hint_at_owner(app, name);
+        hint_at_meaning(app, name);
     if (rc == 0 || rc == CC_NOT_FOUND || rc == CC_DENIED)
         return 0;
     *err = why;

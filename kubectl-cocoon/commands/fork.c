@@ -20,7 +20,8 @@
 struct origin {
     struct kc_fork_source source;
     json_t *template;
-    json_t *created; /* an array of the new sets' names */
+    json_t *created;      /* an array of the new sets' names */
+    bool *may_have_forks; /* a create has succeeded, or its outcome is unknown */
 };
 
 static void origin_done(struct origin *origin) {
@@ -61,6 +62,7 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     kc_mark_created_by(app, object);
     int rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
 
+    *origin->may_have_forks |= rc != CC_EXISTS && rc != CC_DENIED && rc != CC_INVALID;
     if (rc == CC_EXISTS)
         return cc_err_set(
             err, CC_EXISTS,
@@ -130,6 +132,10 @@ static struct cc_strlist new_names(struct kc_app *app) {
                              : cc_arena_printf(&app->arena, "fork-%08" PRIx32, (uint32_t)cc_random());
     struct cc_strlist names = {0};
 
+    if (arguments->fork_count == 0 && arguments->name_count == 2 &&
+        cc_parse_int32(prefix, 1, KC_FORKS_MAX, &(int32_t){0}))
+        fprintf(app->progress, "warning: %s is the name of one new set; for %s sets, use --count %s\n", prefix, prefix,
+                prefix);
     for (int i = 1; arguments->fork_count == 0 && i < arguments->name_count; i++)
         cc_strlist_add(&names, &app->arena, arguments->names[i]);
     for (int i = 1; i <= arguments->fork_count; i++)
@@ -138,7 +144,8 @@ static struct cc_strlist new_names(struct kc_app *app) {
 }
 
 int kc_fork(struct kc_app *app, struct cc_err *err) {
-    struct origin origin cc_cleanup(origin_done) = {.created = json_array()};
+    bool may_have_forks = false;
+    struct origin origin cc_cleanup(origin_done) = {.created = json_array(), .may_have_forks = &may_have_forks};
     const struct kc_change_kind kind = {
         .resource = &cc_cocoonset_resource, .type = KC_SET_TYPE, .write = create, .probe = probe, .ctx = &origin};
     struct cc_strlist names = new_names(app);
@@ -148,12 +155,9 @@ int kc_fork(struct kc_app *app, struct cc_err *err) {
         rc = kc_fork_source_open(app, &origin.source, err);
     if (rc == 0)
         rc = kc_fork_template(app, &origin.source.snapshot, &origin.template, err);
-    bool may_have_forks = rc == 0;
-
     if (rc == 0)
         rc = kc_apply(app, &kind, names.items, names.count, err);
     print_warnings(app, origin.created);
-    /* Also a create that has failed may have taken effect. */
     kc_fork_source_close(app, &origin.source, rc != 0 && may_have_forks);
     return rc;
 }

@@ -82,6 +82,11 @@ START_TEST(arguments__claim) {
     ck_assert(a.command == KC_CLAIM && a.wait && a.claim.has_stdin && a.claim.has_tty);
     ck_assert_str_eq(a.claim.env.items[1], "B==\n");
     ck_assert_int_eq(a.claim.command_count, 4);
+    ck_assert_int_eq(parse("claim p -e A=b --secret secret/s --configmap cm/c --registry https://r.example", &a, NULL),
+                     0);
+    ck_assert(a.claim.env.count == 1 && cc_text_equal(a.claim.secrets.items[0], "s") &&
+              cc_text_equal(a.claim.config_maps.items[0], "c"));
+    ck_assert_str_eq(a.registry, "r.example");
     for (size_t i = 0; i < CC_ARRAY_LENGTH(refused); i++)
         ck_assert_msg(parse(refused[i], &a, NULL) == CC_INVALID, "%s", refused[i]);
 
@@ -268,6 +273,8 @@ START_TEST(arguments__refused) {
         {"delete demo", "kubectl delete cocoonset NAME"},
         {"stop demo", "kubectl cocoon suspend"},
         {"status -n a,b", "expected one namespace"},
+        {"claim p ls -la", "the command follows --"},
+        {"claim p --env my-key=1", "MY_KEY=value"},
         {"list demo", "status NAME"},
         {"list -w", "status --watch"},
         {"fork demo --count 0", "from 1 to 255"},

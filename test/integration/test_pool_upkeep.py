@@ -82,7 +82,7 @@ def keeps_its_guest_for_a_set_that_cannot_fit(case, too_much):
     (warm,) = warm_sets(case)
     case.apply(cocoonset("large", agent=sized(too_much), nodePool=case.pool))
     wait("it waits", PATIENCE, lambda: any(condition["reason"] in ("PodUnschedulable", "ReconcileFailed")
-                                           for condition in case.cocoonset("large")["status"]["conditions"]))
+                                           for condition in case.cocoonset("large").get("status", {}).get("conditions", [])))
     case.start(cocoonset("small", agent=sized("1Gi")))
     case.await_deleted(warm)
     expect("the sets that the pool gave way for", wait("the event", PATIENCE, lambda: gave_way_for(case)), {"small"})

@@ -341,6 +341,11 @@ def shared_directory(case):
     foreign = create_files(node.root, "log/app.log", "run/app.pid", "snapshot/monday/db", "oci/a", "vk-cocoon/main.c")
     ours = create_files(node.root, "vk-staging/spool/a", "vk-cocoon-serving.pem")
     ours += node.root.glob("snapshot/localfile/*/*")
+    checks = node.root / "vk-cocoon.checks"
+    checks.write_text(json.dumps({"ID": {"snapshot": "vk-a"}}))
+    wait("the refusal", PATIENCE, lambda: refuses(node.cocoon_host("remove"), "not yet read back 1 snapshot", IN_USE) or True, 1)
+    checks.write_text("{}")
+    ours.append(checks)
     wait("the removal", PATIENCE, lambda: succeeds(node.cocoon_host("remove")), 1)
     expect("the files that stay", ([path for path in foreign + ours if path.exists()], len(ours) > 2), (foreign, True))
 

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "encryption.h"
+#include "local_copies.h"
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "oci/reference.h"
@@ -222,11 +223,12 @@ void sim_check_fork(struct sim_daemon *daemon, const char *vm_name, const char *
     struct sim_vm *fork = sim_ledger_vm(world, vm_name);
     bool is_fork = strncmp(snapshot, CC_FORK_PREFIX, strlen(CC_FORK_PREFIX)) == 0;
     struct sim_vm *main = is_fork ? sim_ledger_vm(world, snapshot + strlen(CC_FORK_PREFIX)) : NULL;
+    bool is_own = cc_text_starts_with(snapshot, vm_name) || sim_local_copies_note_clone(daemon, vm_name, snapshot);
 
     if (fork)
         fork->lineage.is_forking = is_fork;
     /* It stays one through its sleeps: the image of its main is not that of its own pod while an edit is on its way. */
-    if (fork && !cc_text_starts_with(snapshot, vm_name) && *snapshot && !fork->is_stray[daemon->index])
+    if (fork && !is_own && *snapshot && !fork->is_stray[daemon->index])
         fork->is_of_any_image = is_fork;
     /* What a lagging watch makes for a pod that is on its way out goes with it. */
     if (!main || !fork || fork->is_stray[daemon->index] || is_pod_deleting(world, fork) ||

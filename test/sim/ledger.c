@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "local_copies.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
@@ -169,7 +170,7 @@ static uint64_t manifest_value(struct sim_world *world, const char *repository, 
     uint64_t memory = read_manifest(world, repository, digest);
 
     if (memory == 0)
-        return 0;
+        return sim_stand_in(world, repository, digest);
     world->values = cc_xrealloc(world->values, (world->value_count + 1) * sizeof *world->values);
     struct sim_value *value = &world->values[world->value_count++];
     snprintf(value->digest, sizeof value->digest, "%s", digest);
@@ -196,7 +197,7 @@ static uint64_t tag_value(struct sim_world *world, struct sim_vm *vm) {
         if (digest && cc_text_equal(digest, vm->late.digest))
             digest = cc_text_or(displaced_digest(world, vm), digest);
         vm->tag_value = digest ? manifest_value(world, vm->name, digest) : 0;
-        vm->tag_seen = digest && vm->tag_value == 0 ? 0 : changes;
+        vm->tag_seen = digest && (vm->tag_value == 0 || sim_stand_in(world, vm->name, digest) > 0) ? 0 : changes;
     }
     return vm->tag_value;
 }

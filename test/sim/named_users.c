@@ -5,6 +5,8 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "local_copies.h"
+#include "meta/deferred_check.h"
 #include "pools.h"
 #include "meta/keys.h"
 #include "sim.h"
@@ -43,6 +45,9 @@ bool sim_user_snapshot(struct sim_world *world, const char *name, const char *ki
                   "CocoonSnapshot", "metadata", "name", name, "namespace", SIM_NAMESPACE, "spec", "source", "kind",
                   kind, "name", source);
 
+    if (cc_text_ends_with(name, SIM_FOR_FORK))
+        cc_json_set_new(json_object_get(snapshot, "metadata"), "annotations",
+                        json_pack("{s:s}", CC_KEY_FOR_FORK, "true"));
     if (ttl_s > 0)
         cc_json_set_int(json_object_get(snapshot, "spec"), "ttlSecondsAfterFinished", ttl_s);
     bool done = sim_user_send(world, "POST", SNAPSHOTS_PATH, NULL, snapshot);
@@ -132,6 +137,7 @@ void sim_host_lose(struct sim_world *world, size_t node) {
     world->nodes[node].losses++;
     json_object_clear(world->nodes[node].base_journal);
     json_object_clear(world->nodes[node].tag_journal);
+    json_object_clear(world->nodes[node].check_journal);
     sim_daemon_kill(&world->nodes[node], "with its host");
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         if (vm->value == 0 ||
@@ -250,7 +256,7 @@ static bool act(struct sim_world *world, enum sim_action *ret) {
                                     1 + (int)below(world, 2));
     bool is_of_pod = sim_pod(world, vm->pod) && below(world, 2) == 0;
 
-    snprintf(name, sizeof name, "s%lld", (long long)sim_clock_ms(&world->clock));
+    snprintf(name, sizeof name, "s%lld%s", (long long)sim_clock_ms(&world->clock), choice > 7 ? SIM_FOR_FORK : "");
     *ret = SIM_SNAPSHOT;
     return sim_user_snapshot(world, name, is_of_pod ? "Pod" : "CocoonSet", is_of_pod ? vm->pod : set,
                              below(world, 3) ? 0 : 1 + (int)below(world, 100));

@@ -6,6 +6,7 @@
 #include "encryption.h"
 #include "isolation.h"
 #include "kube/event_recorder.h"
+#include "local_copies.h"
 #include "node/node_controller.h"
 #include "obs/metrics.h"
 #include "oci/late_write.h"
@@ -91,6 +92,7 @@ static int open_snapshots(struct sim_node_core *core, struct cc_err *err) {
         .peers = sim_peer_port(daemon),
         .keys = {daemon->world->encrypts ? CC_ENCRYPTION_ENCRYPT : CC_ENCRYPTION_OFF, &daemon->kube, SIM_KEY_NAMESPACE},
         .writes_v3 = daemon->world->writes_v3,
+        .base_check = daemon->world->defers_checks ? CC_BASE_CHECK_DEFERRED : CC_BASE_CHECK_CONTENT,
         .cache_mib = VK_PACK_CACHE_MIB, /* without a directory: a prefetch downloads, and every pull does so again */
     };
     return vk_snapshots_new(daemon->world->loop, &options, &core->snapshots, err);
@@ -201,6 +203,9 @@ static void open_provider(struct sim_node_core *core, bool is_list_whole) {
         .root_directory = daemon->spool,
         .base_journal = {load_journal, store_journal, daemon},
         .tag_journal = {load_tag_journal, store_tag_journal, daemon},
+        .check_journal = sim_check_journal(daemon),
+        .check_delay_ms = SIM_CHECK_DELAY_MS,
+        .cached_snapshots_max = SIM_CACHED_SNAPSHOTS,
         .late_write_ms = CC_LATE_WRITE_MS,
         .pre_copy_ms = SIM_PRE_COPY_MS,
         .orphan_policy = is_list_whole && daemon->world->destroys_orphans ? VK_ORPHAN_DESTROY : VK_ORPHAN_ALERT,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "runtimes.h"
+#include "local_copies.h"
 #include "sim.h"
 #include "isolation.h"
 #include "support/node/fake_host_internal.h"
@@ -179,6 +180,7 @@ static struct fake_fault of_way(struct sim_passage *passage, const char *verb, c
 static struct fake_fault decide(void *ctx, const char *verb, const char *line) {
     struct sim_daemon *daemon = ctx;
     struct sim_passage passage;
+    char name[128];
 
     if (daemon->is_dead)
         return canceled(FAKE_FAIL);
@@ -186,6 +188,8 @@ static struct fake_fault decide(void *ctx, const char *verb, const char *line) {
         sim_check_lease_release(daemon, line + strlen("release "));
     if (is_verb(verb, "snapshot rm"))
         sim_check_snapshot_remove(daemon, line + strlen("snapshot rm "));
+    if (is_verb(verb, "snapshot save"))
+        sim_local_copies_note_save(daemon, value_after(line, "snapshot save ", name, sizeof name));
     /* Looks that change nothing and decide nothing: no place to die at. */
     if (is_verb(verb, "lease") || is_verb(verb, "ping") || is_verb(verb, "tcp") || is_verb(verb, "vm status"))
         return (struct fake_fault){.kind = FAKE_OK};

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "encryption.h"
+#include "local_copies.h"
 #include "meta/keys.h"
 #include "pre_copy.h"
 #include "oci/reference.h"
@@ -496,6 +497,15 @@ const struct sim_scenario sim_scenarios[] = {
      story_fork_from_snapshot},
     {"rollback-loses-blobs", "the registry loses blobs of a rollback's copy", 1, story_rollback_loses_blobs},
     {"v3-from-snapshot", "the same with packs, which the registry loses once", 1, story_fork_from_snapshot},
+    {"v3-cached-forks", "two forks clone their source's capture", 2, story_cached_forks},
+    {"cached-import", "two forks on another node share an import", 2, story_cached_import},
+    {"v3-deferred-repair", "a hibernate reuses a damaged pack, and its check repairs it", 1, story_deferred_repair},
+    {"v3-deferred-released", "the same without a pod, after a restart", 1, story_deferred_released},
+    {"v3-deferred-drain", "its node is drained before the check is due", 2, story_deferred_drain},
+    {"v3-deferred-deleted", "its set is deleted then, and keeps it as :latest", 1, story_deferred_deleted},
+    {"v3-encrypted-deferred-deleted", "the same without a pod or a conversion", 1, story_deferred_deleted},
+    {"v3-deferred-snapshot", "a user takes a snapshot of it then", 1, story_deferred_snapshot},
+    {"v3-deferred-fork", "a fork's capture reuses a damaged pack", 2, story_deferred_fork},
     {"snapshot-backup", "a snapshot is lost with its cluster, and restored from a backup", 1,
      story_snapshot_from_backup},
     {"withdrawn", "a snapshot is deleted while its manifest is being written", 1, story_snapshot_withdrawn},

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "local_copies.h"
+#include "meta/deferred_check.h"
 #include "meta/keys.h"
 #include "oci/media_types.h"
 #include "oci/reference.h"
@@ -49,6 +51,19 @@ static void one_main_asleep(struct sim_world *world) {
 
 static void latest_in_the_new_format(struct sim_world *world) {
     sim_check_manifest(&world->operators[0], "vm", CC_TAG_LATEST, CC_TYPE_SNAPSHOT_V3);
+}
+
+static void deferred_without_a_check(struct sim_world *world) {
+    sim_local_copies_before_put(&world->nodes[0], "vm", CC_TAG_HIBERNATE, CC_ANNOTATION_DEFERRED_CHECK);
+}
+
+static void deleted_snapshot_is_cached(struct sim_world *world) {
+    static const char name[] = "vk-pulled-0123456789abcdef0123456789abcdef";
+
+    one_main(world);
+    fake_host_add_snapshot(world->hosts[0], &(struct fake_snapshot_spec){.name = name, .memory = 1});
+    sim_local_copies_note_save(&world->nodes[0], name);
+    sim_await_rest(world, 1000);
 }
 
 static void ready_snapshot_is_gone(struct sim_world *world) {
@@ -520,6 +535,8 @@ static const struct {
     {"m", {"pool-claim gets a second guest", "gets a second guest", 1, story_pool_breaks_one_guest}},
     {"m", {"pool-guest serves a second claim", "serves a second claim", 1, story_pool_breaks_one_claim}},
     {"m", {"pool-set is deleted under its claim", "while its claim lives", 1, story_pool_breaks_keeping}},
+    {"n", {"a push skips packs without a record", "in the journal", 1, deferred_without_a_check}},
+    {"f", {"a host caches a snapshot that is gone", "whose snapshot is gone", 1, deleted_snapshot_is_cached}},
 };
 
 /* In a process of its own: a world that has failed is left as it stood. */

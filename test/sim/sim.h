@@ -139,7 +139,7 @@ struct sim_daemon {
     struct vk_macos macos;
     struct vk_runtime_ops runtime_ops;
     char spool[128];
-    json_t *base_journal, *tag_journal, *image_journal; /* on its host */
+    json_t *base_journal, *tag_journal, *image_journal, *check_journal; /* on its host */
 
     struct sim_node_core *node_core;
     struct sim_operator_core *operator_core;
@@ -392,6 +392,8 @@ struct sim_world {
     struct cc_memory_registry *store;
     struct cc_memory_registry *image_source; /* NULL = nodes prepare no images */
     bool has_registry, destroys_orphans, has_clones, writes_v3, encrypts;
+    bool defers_checks;        /* SNAPSHOT_BASE_CHECK=deferred */
+    json_t *cached_names;      /* local_copies.c: its keys are the names that caches have used; NULL = none */
     bool collects_garbage;     /* the registry does, at any moment */
     bool has_no_undo;          /* the operators keep no discarded snapshots */
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */

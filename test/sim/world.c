@@ -10,6 +10,7 @@
 
 #include "backups.h"
 #include "base/alloc.h"
+#include "local_copies.h"
 #include "pools.h"
 #include "quotas.h"
 #include "plain_images.h"
@@ -58,6 +59,7 @@ static void draw_manners(struct sim_world *world) {
     world->has_clones = world->has_registry && sim_random_below(&world->clones_random, 2) == 0;
     world->writes_v3 = world->has_registry && sim_random_below(&world->packs_random, 2) == 0;
     world->encrypts = world->writes_v3 && world->options->seed % 4 == 0;
+    world->defers_checks = world->writes_v3 && world->options->seed % 3 != 0;
     world->collects_garbage =
         world->writes_v3 || (world->has_registry && sim_random_below(&world->packs_random, 3) == 0);
     world->has_named =
@@ -112,6 +114,7 @@ static void build(struct sim_world *world) {
     if (scenario && strstr(scenario->name, "prepared-image"))
         world->image_source = cc_memory_registry_new();
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
+    world->defers_checks = scenario && world->writes_v3 && strstr(scenario->name, "-deferred-");
     world->has_no_undo = scenario && strncmp(scenario->name, "no-undo-", strlen("no-undo-")) == 0;
     world->clock.in_order = scenario != NULL;
     world->clock.on_step = on_step;
@@ -168,6 +171,7 @@ static void tear_down(struct sim_world *world) {
         json_decref(world->nodes[i].base_journal);
         json_decref(world->nodes[i].tag_journal);
         json_decref(world->nodes[i].image_journal);
+        json_decref(world->nodes[i].check_journal);
     }
     fake_kube_free(world->api);
     cc_memory_registry_free(world->image_source);
@@ -177,6 +181,7 @@ static void tear_down(struct sim_world *world) {
     sim_ledger_free(world);
     free(world->writers);
     json_decref(world->named);
+    json_decref(world->cached_names);
 }
 
 /* --- the story ------------------------------------------------------------------------------------------------------

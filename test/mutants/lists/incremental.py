@@ -63,7 +63,8 @@ MUTANTS = [
         "name": "latest-stays-v3",
         "scenario": "v3-delta",
         "why": "older nodes and the Go implementation cannot clone what a deleted set has left",
-        "edits": [(OP + "memory/keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)", "CC_ANNOTATION_FORMAT), vm_name)")],
+        "edits": [(OP + "memory/keep_latest.c", "CC_ANNOTATION_FORMAT), CC_FORMAT_V3)\n               ?",
+                   "CC_ANNOTATION_FORMAT), vm_name)\n               ?")],
     },
     {
         "name": "base-of-a-deleted-set",

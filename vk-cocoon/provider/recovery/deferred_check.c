@@ -19,7 +19,7 @@
 #define MESSAGE_BYTES 512
 
 /* The event goes to the set, since a hibernated guest may have no pod. */
-static void report(struct vk_provider *provider, const struct vk_check *check, enum cc_event_type type,
+static void record(struct vk_provider *provider, const struct vk_check *check, enum cc_event_type type,
                    const char *reason, const char *what, const char *detail) {
     const struct cc_event_object set = {.resource = &cc_cocoonset_resource,
                                         .namespace = check->of.namespace,
@@ -66,7 +66,7 @@ CC_YIELDS static int repair(struct vk_provider *provider, struct vk_check *check
     int rc = vk_repair_has_copy(provider, check, &has_copy, err);
 
     if (rc == 0 && !has_copy) {
-        report(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "cannot be repaired from",
+        record(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "cannot be repaired from",
                "that copy is gone; restore the blob from a backup of the registry");
         vk_count1(provider->metrics.snapshot_check, "unrepairable");
         check->has_ended = true;
@@ -76,9 +76,9 @@ CC_YIELDS static int repair(struct vk_provider *provider, struct vk_check *check
         rc = vk_repair(provider, check, damaged, err);
     if (rc == 0) {
         vk_count1(provider->metrics.snapshot_check, "repaired");
-        report(provider, check, CC_EVENT_NORMAL, "SnapshotRepaired", "was repaired from", "");
+        record(provider, check, CC_EVENT_NORMAL, "SnapshotRepaired", "was repaired from", "");
     } else if (rc != CC_CANCELED) {
-        report(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "is not yet repaired from", err->msg);
+        record(provider, check, CC_EVENT_WARNING, "SnapshotDamaged", "is not yet repaired from", err->msg);
     }
     return rc;
 }
@@ -104,7 +104,7 @@ CC_YIELDS static int run(struct vk_provider *provider, struct vk_check *check, s
         return rc;
     if (!cc_text_equal(check->damaged, found.digest)) {
         vk_count1(provider->metrics.snapshot_check, "damaged");
-        report(provider, check, CC_EVENT_WARNING, "SnapshotDamaged",
+        record(provider, check, CC_EVENT_WARNING, "SnapshotDamaged",
                "is damaged in the registry, and is pushed again from", err->msg);
     }
     memcpy(check->damaged, found.digest, sizeof check->damaged);

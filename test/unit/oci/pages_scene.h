@@ -65,7 +65,11 @@ static inline void scene_close(struct scene *scene) {
 
 /* NULL when there is no usable base. */
 static inline struct cc_page_table *open_base(struct scene *scene, const char *repository, const char *target) {
-    const struct cc_base_options options = {repository, target, scene->spool, scene->cache, scene->check, NULL};
+    const struct cc_base_options options = {.repository = repository,
+                                            .target = target,
+                                            .spool_directory = scene->spool,
+                                            .cache = scene->cache,
+                                            .check = scene->check};
     struct cc_base_tag tag cc_cleanup(cc_base_tag_done) = {0};
     struct cc_page_table *base = NULL;
     if (cc_base_tag_read(&scene->port, repository, CC_TAG_BASE, &tag, NULL) != 0 || tag.kind != CC_BASE_TAG_BASE ||

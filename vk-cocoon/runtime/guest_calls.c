@@ -72,6 +72,10 @@ static void plain_set_clock(struct cc_wall now, struct cc_arena *arena, struct v
     call((const char *[]){"clock", seconds_of(now, arena)}, 2, (struct cc_words){0}, arena, into);
 }
 
+static void plain_trim(struct cc_arena *arena, struct vk_exec_options *into) {
+    call((const char *[]){"trim"}, 1, (struct cc_words){0}, arena, into);
+}
+
 static const char *PLAIN_SETUP[] = {VK_GUEST_PROGRAM, "setup"};
 
 static const struct vk_guest_calls PLAIN = {
@@ -88,6 +92,7 @@ static const struct vk_guest_calls PLAIN = {
     .logs = plain_logs,
     .probe = plain_probe,
     .set_clock = plain_set_clock,
+    .trim = plain_trim,
 };
 
 static void script_write_variables(struct cc_arena *arena, struct vk_exec_options *into) {

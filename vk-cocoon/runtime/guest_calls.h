@@ -33,6 +33,8 @@ struct vk_guest_calls {
     void (*probe)(const struct cc_readiness_probe *probe, struct cc_arena *arena, struct vk_exec_options *into);
     /* Only forwards. The cocoon-guest of 0.4.0 lacks it. */
     void (*set_clock)(struct cc_wall now, struct cc_arena *arena, struct vk_exec_options *into);
+    /* Keeps deleted files out of the next snapshot. NULL for the scripts, and the cocoon-guest of 0.4.0 lacks it. */
+    void (*trim)(struct cc_arena *arena, struct vk_exec_options *into);
 };
 
 /* A static table. vm may be NULL, which gives that of the scripts. */

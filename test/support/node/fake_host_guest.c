@@ -67,8 +67,12 @@ static bool is_clock(const char *const *argv, size_t argc) {
            (argc > 1 && cc_text_equal(argv[0], VK_GUEST_PROGRAM) && cc_text_equal(argv[1], "clock"));
 }
 
+static bool is_trim(const char *const *argv, size_t argc) {
+    return argc == 2 && cc_text_equal(argv[0], VK_GUEST_PROGRAM) && cc_text_equal(argv[1], "trim");
+}
+
 bool fake_guest_is_agent_call(const char *const *argv, size_t argc) {
-    if (is_clock(argv, argc))
+    if (is_clock(argv, argc) || is_trim(argv, argc))
         return true;
     if (is_setup(argv, argc))
         return !has_word(argv, argc, "network");

@@ -10,6 +10,7 @@
 #include "provider/monitor/free_space.h"
 #include "provider/monitor/guest_clock.h"
 #include "provider/ops/environment.h"
+#include "provider/ops/trim.h"
 #include "provider/publish/events.h"
 #include "provider/state/transition.h"
 
@@ -74,6 +75,8 @@ static int take(struct vk_op *op, struct cc_err *err) {
 }
 
 int vk_save_take(struct vk_op *op, struct cc_err *err) {
+    if (op->event != VK_ON_SHUTDOWN)
+        vk_trim_guest(op->entry);
     struct cc_mono start = cc_now_mono();
     int rc = take(op, err);
 

@@ -12,6 +12,7 @@
 #include "agent/session.h"
 #include "init/output.h"
 #include "init/power.h"
+#include "init/trim.h"
 #include "serial/serial.h"
 #include "setup/leases.h"
 #include "supervise/supervisor.h"
@@ -153,7 +154,9 @@ void cg_services_run(const struct cg_guest *guest, cg_verb *built_in) {
         fds[BUTTONS + i] = (struct pollfd){cg_button_open(i), POLLIN, 0};
     cg_output_publish(guest);
     for (;;) {
-        if (poll(fds, CG_LENGTH(fds), cg_ms_until(start_services(guest))) <= 0)
+        int64_t start_ms = start_services(guest), tick_ms = cg_trim_tick(guest);
+
+        if (poll(fds, CG_LENGTH(fds), cg_ms_until(MIN(start_ms, tick_ms))) <= 0)
             continue;
         if (fds[SIGNALS].revents)
             handle_signal(guest, fds[SIGNALS].fd);

@@ -1,7 +1,8 @@
-/* The files that cocoon-guest reads: the image's configuration, its accounts and the pod's variables. */
+/* The files that cocoon-guest reads: the image's configuration, its accounts, variables and module lists. */
 #include <string.h>
 
 #include "fuzz/fuzz.h"
+#include "modules/index.h"
 #include "process/user.h"
 #include "process/variables.h"
 #include "setup/password.h"
@@ -41,9 +42,23 @@ static void check_variables(struct fuzz_input input) {
     cg_words_done(&variables);
 }
 
+/* The first line is a module's name or alias, and the rest the list. */
+static void check_modules(struct fuzz_input input) {
+    char *name CG_AUTO_FREE = fuzz_line(&input);
+    char *list CG_AUTO_FREE = fuzz_rest(&input, NULL);
+    struct cg_words files = cg_module_files(list, name), names = cg_modules_with_alias(list, name);
+
+    fuzz_require(files.count == 0 || cg_module_is_named(files.items[files.count - 1], name));
+    for (size_t i = 0; i < names.count; i++)
+        fuzz_require(strstr(list, names.items[i]) != NULL);
+    cg_words_done(&files);
+    cg_words_done(&names);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     check_image(data, size);
     check_accounts(fuzz_input_of(data, size));
     check_variables(fuzz_input_of(data, size));
+    check_modules(fuzz_input_of(data, size));
     return 0;
 }

@@ -5,6 +5,7 @@
 
 #include "agent/message.h"
 #include "init/command_line.h"
+#include "modules/index.h"
 #include "process/user.h"
 #include "process/variables.h"
 #include "setup/password.h"
@@ -174,6 +175,40 @@ START_TEST(message__malformed_ones_are_refused) {
 }
 END_TEST
 
+static void expect_words(struct cg_words words, const char *const *expected) {
+    size_t count = 0;
+
+    for (; expected[count]; count++)
+        ck_assert_str_eq(count < words.count ? words.items[count] : "", expected[count]);
+    ck_assert_uint_eq(words.count, count);
+    cg_words_done(&words);
+}
+
+START_TEST(modules__load_after_what_they_need) {
+    const char *list = "k/dm-mod.ko.xz:\n\nk/dm.ko:\nk/br_net.ko.xz: k/bridge.ko.xz k/stp.ko.xz\nk/ext4.ko";
+
+    expect_words(cg_module_files(list, "br-net"),
+                 (const char *[]){"k/stp.ko.xz", "k/bridge.ko.xz", "k/br_net.ko.xz", NULL});
+    expect_words(cg_module_files(list, "dm_mod"), (const char *[]){"k/dm-mod.ko.xz", NULL});
+    expect_words(cg_module_files(list, "dm"), (const char *[]){"k/dm.ko", NULL});
+    expect_words(cg_module_files(list, "ext4"), (const char *[]){"k/ext4.ko", NULL});
+    expect_words(cg_module_files(list, "br"), (const char *[]){NULL});
+    expect_words(cg_module_files(list, "k/dm"), (const char *[]){NULL});
+    expect_words(cg_module_files(list, ""), (const char *[]){NULL});
+}
+END_TEST
+
+START_TEST(modules__are_found_by_their_aliases) {
+    const char *list = "# Aliases\nalias crypto-aes one\nalias crypto_aes two\nalias broken\nalias major-[2-4]-* three";
+
+    expect_words(cg_modules_with_alias(list, "crypto-aes"), (const char *[]){"one", "two", NULL});
+    expect_words(cg_modules_with_alias(list, "major-3-17"), (const char *[]){"three", NULL});
+    expect_words(cg_modules_with_alias(list, "major-5-17"), (const char *[]){NULL});
+    expect_words(cg_modules_with_alias(list, "broken"), (const char *[]){NULL});
+    expect_words(cg_modules_with_alias(list, "*"), (const char *[]){NULL});
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("parsers");
     TCase *tests = tcase_create("parsers");
@@ -186,6 +221,8 @@ int main(void) {
     tcase_add_test(tests, command_line__of_the_cli);
     tcase_add_test(tests, setup__words_and_input);
     tcase_add_test(tests, message__malformed_ones_are_refused);
+    tcase_add_test(tests, modules__load_after_what_they_need);
+    tcase_add_test(tests, modules__are_found_by_their_aliases);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

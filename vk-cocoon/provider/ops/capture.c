@@ -21,6 +21,7 @@
 #include "provider/ops/push_image.h"
 #include "provider/ops/push_key.h"
 #include "provider/ops/save_time.h"
+#include "provider/ops/trim.h"
 #include "provider/publish/events.h"
 #include "provider/publish/patch.h"
 #include "provider/state/backoff.h"
@@ -236,6 +237,7 @@ int vk_capture_prepare(struct vk_op *op, struct cc_err *err) {
     if (rc != 0)
         return rc;
     vk_push_base_prepare(op);
+    vk_trim_guest(op->entry);
     return 0;
 }
 

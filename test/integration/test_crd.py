@@ -470,7 +470,9 @@ def names_columns_and_subresources(s):
                             ('cocoonclaims', ['Pool', 'Set', 'Ready', 'Reason', 'Age'])):
         _, crd, _ = s.api.call('GET', f'/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{plural}.{GROUP}')
         version, = crd['spec']['versions']
-        assert [c['name'] for c in version['additionalPrinterColumns']] == columns
+        wide = ['Created-By', 'CPUs', 'Memory', 'Last-Use', 'End'] if plural in ('cocoonsets', 'cocoonclaims') else []
+        assert [(c['name'], c.get('priority', 0)) for c in version['additionalPrinterColumns']] == (
+            [(name, 0) for name in columns] + [(name, 1) for name in wide])
         assert set(version['subresources']) == ({'status', 'scale'} if plural in ('cocoonsets', 'cocoonpools') else {'status'})
         assert crd['metadata']['annotations']['helm.sh/resource-policy'] == 'keep'
         problems = [c for c in crd['status']['conditions'] if c['type'] == 'NonStructuralSchema' and c['status'] == 'True']

@@ -8,6 +8,7 @@ from .commands import Word, run
 from .data import Data
 
 COCOON = "/apis/cocoonset.cocoonstack.io/v1"
+SETS = f"{COCOON}/namespaces/default/cocoonsets"
 Object = dict[str, Any]
 
 

@@ -78,6 +78,7 @@ def fill(data: Data, image: str) -> None:
         if pool.current_image(data) == data.state.default_image:
             raise
         say(f"warning: {failure}\nThe example needs python3 in the image.")
+    pool.await_refill(data)
 
 
 def _prepare_save(data: Data) -> bool:

@@ -1,8 +1,12 @@
 """The pool `python`. It is created once; after that only IMAGE changes it, so the user's edits stay."""
+import copy
+import json
 import re
+import secrets
 import time
+import urllib.parse
 
-from . import api, registry
+from . import api, boot_snapshot, registry
 from .commands import Failure, say, wait
 from .data import Data
 
@@ -28,14 +32,33 @@ def current_image(data: Data) -> str:
     return str(pool["spec"]["template"]["spec"]["agent"]["image"]) if pool else ""
 
 
-def _set_image(data: Data, image: str) -> None:
-    """An edit of a pool leaves its claimed guests as they are."""
-    if _get(data):
-        api.call(data, "PATCH", f"{POOLS}/{NAME}", {"spec": {"template": {"spec": {"agent": {"image": image}}}}})
-        return
+def _manifest(name: str, image: str) -> api.Object:
     agent = {"mode": "run", "image": image, "resources": {"requests": {"cpu": "100m", "memory": "512Mi"}}}
-    api.call(data, "POST", POOLS, {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": "CocoonPool", "metadata": {"name": NAME},
-                                   "spec": {"replicas": 1, "template": {"spec": {"agent": agent}}}})
+    return {"apiVersion": api.COCOON.removeprefix("/apis/"), "kind": "CocoonPool", "metadata": {"name": name},
+            "spec": {"replicas": 1, "template": {"spec": {"agent": agent}}}}
+
+
+def _annotations(data: Data, image: str) -> dict[str, str | None]:
+    """Takes a boot snapshot if the pool is going to boot guests from the default template with that image."""
+    if not data.state.default_image:
+        return {}
+    draft = _manifest(f"{NAME}-{secrets.token_hex(4)}", data.state.default_image)
+    default = json.loads(api.call(data, "POST", f"{POOLS}?dryRun=All", draft))["spec"]  # with the schema's defaults
+    spec = (_get(data) or {"spec": copy.deepcopy(default)})["spec"]
+    spec["template"]["spec"]["agent"]["image"] = image
+    is_needed = spec["replicas"] > 0 and spec["template"] == default["template"]
+    return {boot_snapshot.ANNOTATION: boot_snapshot.record(data, default["template"]["spec"], is_needed)}
+
+
+def _set_image(data: Data, image: str, annotations: dict[str, str | None]) -> None:
+    """An edit of a pool leaves its claimed guests as they are. None removes an annotation."""
+    if _get(data):
+        api.call(data, "PATCH", f"{POOLS}/{NAME}", {
+            "metadata": {"annotations": annotations}, "spec": {"template": {"spec": {"agent": {"image": image}}}}})
+        return
+    pool = _manifest(NAME, image)
+    pool["metadata"]["annotations"] = {key: value for key, value in annotations.items() if value}
+    api.call(data, "POST", POOLS, pool)
 
 
 def _obstacle(data: Data, is_new_image: bool, is_overdue: bool) -> str:
@@ -64,7 +87,9 @@ def fill(data: Data, image: str) -> bool:
     if not wanted:
         raise Failure(f"the pool {NAME} was deleted; name its image with IMAGE, or use IMAGE={DEFAULT}")
     say(f"Filling the pool {NAME} with {wanted}")
-    _set_image(data, wanted)
+    annotations = _annotations(data, wanted)
+    _set_image(data, wanted, annotations)
+    boot_snapshot.remove_others(data, annotations.get(boot_snapshot.ANNOTATION))
     due = time.monotonic() + 30
     try:
         wait("the pool", lambda: _obstacle(data, wanted != previous, time.monotonic() > due), 1800)
@@ -72,7 +97,7 @@ def fill(data: Data, image: str) -> bool:
         if not previous:
             api.call(data, "DELETE", f"{POOLS}/{NAME}")
         elif previous != wanted:
-            _set_image(data, previous)
+            _set_image(data, previous, {})
             say(f"The pool keeps {previous}")
         raise
     data.state.has_pool = True
@@ -82,3 +107,22 @@ def fill(data: Data, image: str) -> bool:
         say(f"warning: the pool has no guest to claim: {api.condition(pool)['message']}")
         return False
     return bool(pool["spec"]["replicas"])
+
+
+def await_refill(data: Data) -> None:
+    """After a claim, which the pool's status may not show yet. A pool that cannot refill is only worth a warning."""
+    def obstacle() -> str:
+        pool = _get(data)
+        if not pool or not pool["spec"]["replicas"]:
+            return ""
+        ready = api.condition(pool)
+        if ready["reason"] == "TemplateFailed" or (ready["reason"] == "Blocked" and time.monotonic() > due):
+            raise Failure(ready["message"])
+        sets = api.items(data, f"{api.SETS}?labelSelector={urllib.parse.quote(pool['status']['selector'])}")
+        has_guest = any(api.condition(found).get("status") == "True" for found in sets)
+        return "" if has_guest and pool["status"]["readyReplicas"] else "it is starting the next guest"
+    due = time.monotonic() + 30
+    try:
+        wait("the pool", obstacle)
+    except Failure as failure:
+        say(f"warning: the pool has no guest to claim: {failure}")

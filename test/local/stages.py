@@ -16,6 +16,7 @@ import isolation
 import reader
 import under_systemd
 import upgrade
+import warm_pool
 from machine import INTERNET, ROUTER, SITES, outside
 from steps import PATIENCE, apply, claim, contains, ensure_up, memory_kept, scale_pool
 
@@ -271,7 +272,7 @@ exec {m.build}/cocoon-sim "$@"
     expect("the boot id", m.shell(f"kubectl exec {pod} -- boot-id"), boot_id)
 
 
-ALL = [refusals, first, hashes, manual, images.examples, twice, isolated, small_mtu, kvm_repaired, failing_save,
-       interrupted, image, images.rebuilt, disk.collection, under_systemd.logout_and_reboot, reboot, power_loss, delete,
-       disk.full_disk, cli]
-ON_REQUEST = [upgrade.from_0_4]
+ALL = [refusals, first, warm_pool.warm, hashes, manual, images.examples, twice, isolated, small_mtu, kvm_repaired,
+       failing_save, interrupted, image, images.rebuilt, warm_pool.retaken, warm_pool.unchecked, disk.collection,
+       under_systemd.logout_and_reboot, reboot, power_loss, delete, disk.full_disk, cli]
+ON_REQUEST = [upgrade.from_0_4, warm_pool.ten_claims]

@@ -56,7 +56,7 @@ def main():
         sys.exit(f"{__doc__}\nIt needs root. Stages: {' '.join(known)}")
     if not os.environ.get("UP_TEST_NAMESPACE"):
         fill_caches(sys.argv[1])
-        if upgrade.from_0_4.__name__ in sys.argv:
+        if any(stage.__name__ in sys.argv for stage in stages.ON_REQUEST):
             upgrade.fill_cache()
         os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],
                    dict(os.environ, UP_TEST_NAMESPACE="1"))

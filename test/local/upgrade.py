@@ -3,7 +3,7 @@ import subprocess
 import sys
 
 from machine import REPO
-from steps import claim, memory_kept, set_of
+from steps import claim, memory_kept, scale_pool, set_of
 
 from scenario import expect
 
@@ -36,5 +36,8 @@ def from_0_4(m):
         m.shell(f"kubectl exec {running} -- true; make down; make up")  # with a collection of the registry
         m.shell(f"kubectl cocoon wake {set_of(paused)} --wait; kubectl cocoon fork named fork --wait")
     expect("the fork's memory", m.shell("kubectl exec fork-0 -- cat /dev/shm/mark"), "in the snapshot")
-    m.shell("kubectl cocoon claim python -- true")
+    scale_pool(m, 1)
+    m.shell("make up; kubectl cocoon claim python -- true")
+    expect("the pool's sets that came from a snapshot", "python-boot-" in m.shell(
+        "kubectl get cocoonsets -l cocoonset.cocoonstack.io/pool-name -o jsonpath='{..spec.fromSnapshot}'"), True)
     m.shell("kubectl delete cocoonset/fork cocoonclaim/paused cocoonsnapshot/named")

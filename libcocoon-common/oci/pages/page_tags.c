@@ -2,6 +2,7 @@
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
+#include <openssl/modes.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/random.h>
@@ -42,31 +43,48 @@ static bool ensure_header(int fd, struct header *ret) {
     return has_header;
 }
 
-/* The caller frees it. NULL when the file is unusable. */
-static EVP_CIPHER_CTX *open_gmac(const struct cc_tagged_slots *slots) {
+/* libcrypto's GCM without its EVP layer, whose parameter lookups for each page cost as much as the tag itself. */
+struct gmac {
+    EVP_CIPHER_CTX *aes;
+    GCM128_CONTEXT *mode;
+};
+
+static void gmac_done(struct gmac *gmac) {
+    CRYPTO_gcm128_release(gmac->mode);
+    EVP_CIPHER_CTX_free(gmac->aes);
+}
+
+static void encrypt_block(const unsigned char in[16], unsigned char out[16], const void *key) {
+    const struct gmac *gmac = key;
+    int written = 0;
+    cc_assert(EVP_EncryptUpdate(gmac->aes, out, &written, in, 16) == 1 && written == 16);
+}
+
+/* False when the file is unusable. *ret is zeroed before, and must not move. */
+static bool open_gmac(const struct cc_tagged_slots *slots, struct gmac *ret) {
     struct header header;
     uint8_t key[CC_SHA256_BYTES];
     cc_assert(slots->count <= CC_FRAME_PAGES && slots->first <= CC_PACK_PAGES_MAX - slots->count);
     if (slots->fd < 0 || !ensure_header(slots->fd, &header))
-        return NULL;
+        return false;
     struct cc_sha256 *hash cc_cleanup(cc_sha256_free_p) = cc_sha256_new();
     cc_sha256_update(hash, KEY_LABEL, sizeof KEY_LABEL);
     cc_sha256_update(hash, header.secret, sizeof header.secret);
     cc_sha256_update(hash, slots->pack_key->bytes, sizeof slots->pack_key->bytes);
     cc_sha256_final(hash, key);
-    EVP_CIPHER_CTX *gmac = EVP_CIPHER_CTX_new();
-    cc_assert(gmac && EVP_EncryptInit_ex(gmac, EVP_aes_256_gcm(), NULL, key, NULL) == 1);
-    return gmac;
+    ret->aes = EVP_CIPHER_CTX_new();
+    cc_assert(ret->aes && EVP_EncryptInit_ex(ret->aes, EVP_aes_256_ecb(), NULL, key, NULL) == 1);
+    ret->mode = CRYPTO_gcm128_new(ret, encrypt_block);
+    cc_assert(ret->mode);
+    return true;
 }
 
-static void make_tag(EVP_CIPHER_CTX *gmac, const uint8_t *page, const uint8_t *hash, uint8_t ret[CC_PAGE_TAG_BYTES]) {
+static void make_tag(struct gmac *gmac, const uint8_t *page, const uint8_t *hash, uint8_t ret[CC_PAGE_TAG_BYTES]) {
     static const uint8_t nonce[12];
-    int written = 0;
-    cc_assert(EVP_EncryptInit_ex(gmac, NULL, NULL, NULL, nonce) == 1);
-    cc_assert(EVP_EncryptUpdate(gmac, NULL, &written, page, CC_PAGE_BYTES) == 1);
-    cc_assert(EVP_EncryptUpdate(gmac, NULL, &written, hash, CC_SHA256_BYTES) == 1);
-    cc_assert(EVP_EncryptFinal_ex(gmac, ret, &written) == 1);
-    cc_assert(EVP_CIPHER_CTX_ctrl(gmac, EVP_CTRL_GCM_GET_TAG, CC_PAGE_TAG_BYTES, ret) == 1);
+    CRYPTO_gcm128_setiv(gmac->mode, nonce, sizeof nonce);
+    cc_assert(CRYPTO_gcm128_aad(gmac->mode, page, CC_PAGE_BYTES) == 0);
+    cc_assert(CRYPTO_gcm128_aad(gmac->mode, hash, CC_SHA256_BYTES) == 0);
+    CRYPTO_gcm128_tag(gmac->mode, ret, CC_PAGE_TAG_BYTES);
 }
 
 static int64_t offset_of(const struct cc_tagged_slots *slots) {
@@ -97,15 +115,13 @@ uint32_t cc_page_tags_hash(const struct cc_tagged_slots *slots, uint8_t ret[][CC
     uint8_t stored[CC_FRAME_PAGES][CC_PAGE_TAG_BYTES] = {0}, tags[CC_FRAME_PAGES][CC_PAGE_TAG_BYTES];
     const uint8_t *unknown[CC_FRAME_PAGES] = {0};
     bool has_new_tags = false;
-    EVP_CIPHER_CTX *gmac = open_gmac(slots);
-    if (!gmac || pread(slots->fd, stored, slots->count * CC_PAGE_TAG_BYTES, offset_of(slots)) < 0) {
-        EVP_CIPHER_CTX_free(gmac);
+    struct gmac gmac cc_cleanup(gmac_done) = {0};
+    if (!open_gmac(slots, &gmac) || pread(slots->fd, stored, slots->count * CC_PAGE_TAG_BYTES, offset_of(slots)) < 0)
         return hash_pages(slots->pages, slots->count, ret);
-    }
     for (size_t i = 0; i < slots->count; i++) {
         if (!slots->pages[i])
             continue;
-        make_tag(gmac, slots->pages[i], slots->hashes + i * CC_SHA256_BYTES, tags[i]);
+        make_tag(&gmac, slots->pages[i], slots->hashes + i * CC_SHA256_BYTES, tags[i]);
         /* In constant time, because a guest that learns of a partial match learns about the key. */
         if (CRYPTO_memcmp(tags[i], stored[i], CC_PAGE_TAG_BYTES) == 0)
             memcpy(ret[i], slots->hashes + i * CC_SHA256_BYTES, CC_SHA256_BYTES);
@@ -121,17 +137,15 @@ uint32_t cc_page_tags_hash(const struct cc_tagged_slots *slots, uint8_t ret[][CC
     }
     if (has_new_tags)
         write_tags(slots, stored);
-    EVP_CIPHER_CTX_free(gmac);
     return hashed;
 }
 
 void cc_page_tags_store(const struct cc_tagged_slots *slots) {
     uint8_t tags[CC_FRAME_PAGES][CC_PAGE_TAG_BYTES];
-    EVP_CIPHER_CTX *gmac = open_gmac(slots);
-    if (!gmac)
+    struct gmac gmac cc_cleanup(gmac_done) = {0};
+    if (!open_gmac(slots, &gmac))
         return;
     for (size_t i = 0; i < slots->count; i++)
-        make_tag(gmac, slots->pages[i], slots->hashes + i * CC_SHA256_BYTES, tags[i]);
+        make_tag(&gmac, slots->pages[i], slots->hashes + i * CC_SHA256_BYTES, tags[i]);
     write_tags(slots, tags);
-    EVP_CIPHER_CTX_free(gmac);
 }

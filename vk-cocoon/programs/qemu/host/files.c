@@ -21,7 +21,9 @@
 #include "host/sync.h"
 #include "host/util.h"
 
-#define CHUNK_BYTES 65536
+/* Aligned chunks of this size stay in the processor's cache, and let the file system allocate large folios. */
+#define CHUNK_BYTES 262144
+#define HOLE_BYTES 65536
 
 void path_of(char path[PATH_BYTES], const char *format, ...) {
     va_list arguments;
@@ -146,20 +148,31 @@ static bool has_space(int fd, int64_t bytes) {
     return bytes == 0 || fstatvfs(fd, &status) != 0 || status.f_bavail * status.f_frsize >= (uint64_t)bytes;
 }
 
+/* How many of the bytes come before the first piece of HOLE_BYTES that is all zeros. */
+static size_t data_before_hole(const char *bytes, size_t count) {
+    static const char zeros[HOLE_BYTES];
+    size_t length = 0;
+    while (length < count && memcmp(bytes + length, zeros, MIN(count - length, HOLE_BYTES)) != 0)
+        length += HOLE_BYTES;
+    return MIN(length, count);
+}
+
 static bool copy_runs(int from, int to, bool skips_zeros, int64_t floor_bytes, const char *what) {
     static char chunk[CHUNK_BYTES];
     if (ftruncate(to, file_size(from)))
         die("copy %s: %m", what);
     for (struct run run = {0}; next_run(from, &run);) {
         for (int64_t at = run.offset, end = at + run.length; at < end;) {
-            ssize_t got = pread(from, chunk, (size_t)MIN(end - at, CHUNK_BYTES), at);
+            ssize_t got = pread(from, chunk, (size_t)MIN(end - at, CHUNK_BYTES - at % CHUNK_BYTES), at);
             if (got <= 0)
                 die("copy %s: %s", what, got ? strerror(errno) : "the file has shrunk");
-            bool is_hole = skips_zeros && chunk[0] == 0 && memcmp(chunk, chunk + 1, (size_t)got - 1) == 0;
-            if (!is_hole && !has_space(to, floor_bytes))
-                return false;
-            if (!is_hole && (lseek(to, at, SEEK_SET) < 0 || !write_all(to, chunk, (size_t)got)))
-                die("copy %s: %m", what);
+            for (size_t done = 0, count; done < (size_t)got; done += count + HOLE_BYTES) {
+                count = skips_zeros ? data_before_hole(chunk + done, (size_t)got - done) : (size_t)got;
+                if (count > 0 && !has_space(to, floor_bytes))
+                    return false;
+                if (count > 0 && (lseek(to, at + (int64_t)done, SEEK_SET) < 0 || !write_all(to, chunk + done, count)))
+                    die("copy %s: %m", what);
+            }
             at += got;
         }
     }

@@ -65,12 +65,11 @@ class Sandbox(Programs, Files):
             await complete(lambda: self._objects.discard(self._objects.path))
             self._guest.disconnect()
 
-    @contextlib.asynccontextmanager
-    async def forward(self, port: int | str, *, local_port: int | str | None = 0) -> AsyncIterator[int]:
+    def forward(self, port: int | str, *,
+                local_port: int | str | None = 0) -> contextlib.AbstractAsyncContextManager[int]:
         """For a `with` block: a port on 127.0.0.1 that leads to `port` at the guest's address, or else on its
         loopback. A connection that fails is reset, and the cause is logged."""
-        with forward(self._objects, port, local_port) as chosen:
-            yield chosen
+        return _entered(forward(self._objects, port, local_port))
 
     async def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:
         """Reads `summary` again, and returns it. This does not count as a use of the sandbox."""
@@ -145,6 +144,13 @@ class Sandbox(Programs, Files):
         """Deletes the sandbox, if it still exists. The cluster then deletes the guest, also a paused one."""
         await complete(lambda: self._objects.delete(self._objects.path))
         self._guest.disconnect()
+
+
+@contextlib.asynccontextmanager
+async def _entered(manager: contextlib.AbstractContextManager[int]) -> AsyncIterator[int]:
+    """On a public method, this decorator would hide the signature from editors."""
+    with manager as value:
+        yield value
 
 
 async def _connect(api_client: ApiClient | None, namespace: str | None) -> Api:

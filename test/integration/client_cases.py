@@ -1,5 +1,6 @@
 """The installed Python client and `kubectl cocoon claim` on real servers, as a user with only the role `edit`.
 client_features.py runs these cases."""
+import asyncio
 import concurrent.futures
 import contextlib
 import datetime
@@ -229,6 +230,11 @@ def ports(case):
         with idle:
             expect("an open connection after the block", idle.recv(1), b"")
         raised(ConnectionRefusedError, "", fetch, port)
+
+        async def fetch_with_aio():
+            async with box.aio.forward("8000") as chosen:
+                return await asyncio.to_thread(fetch, chosen)
+        expect("the page through aio", asyncio.run(fetch_with_aio()), True)
         with box.forward(8001) as port:
             raised(ConnectionResetError, "", fetch, port)
 

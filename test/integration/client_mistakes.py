@@ -193,6 +193,7 @@ def listed_and_gone(case):
         expect("maker and end", (summary.created_by, round((summary.end - now) / HOUR)),
                (f"{getpass.getuser()}@{socket.gethostname()}", hours))
         wait("its state", PATIENCE, lambda box=box: box.refresh().state == "Running")
+    wait("its size and last use", 2 * PATIENCE, lambda: claimed.refresh().last_use and claimed.summary.memory, 1)
     expect("the size", (listed[alone.name].cpus, listed[alone.name].memory), (1, "1Gi"))
     expect("the end after extend()", claimed.extend("30m"), claimed.summary.end)
     forged = {"kind": "CocoonClaim", "spec": {}, "metadata": {

@@ -79,17 +79,18 @@ static bool is_announced(const struct sim_daemon *node) {
     return *sim_annotation(fake_kube_get(node->world->api, "nodes", "", node->name), CC_KEY_PENDING_CHECKS);
 }
 
-static void count(struct sim_world *world, enum sim_action action) {
+/* Returns has_happened. */
+static bool count(struct sim_world *world, enum sim_action action, bool has_happened) {
     world->result->tally.actions[action][0]++;
-    world->result->tally.actions[action][1]++;
+    world->result->tally.actions[action][1] += has_happened;
+    return has_happened;
 }
 
 void sim_local_copies_before_put(struct sim_daemon *daemon, const char *repository, const char *reference,
                                  const char *text) {
-    if (daemon->kind != SIM_NODE || daemon->is_dead || !strstr(text, CC_ANNOTATION_DEFERRED_CHECK) ||
-        strstr(reference, CC_TAG_BASE))
+    if (daemon->kind != SIM_NODE || daemon->is_dead || strstr(reference, CC_TAG_BASE) ||
+        !count(daemon->world, SIM_DEFER_CHECK, strstr(text, CC_ANNOTATION_DEFERRED_CHECK) != NULL))
         return;
-    count(daemon->world, SIM_DEFER_CHECK);
     if (!has_check(daemon->check_journal, text))
         sim_violation(daemon->world, "n", "%s writes %s:%s before its check is in the journal", daemon->name,
                       repository, reference);
@@ -116,13 +117,13 @@ void sim_local_copies_note_save(struct sim_daemon *daemon, const char *snapshot)
 bool sim_local_copies_note_clone(struct sim_daemon *daemon, const char *vm_name, const char *snapshot) {
     struct sim_world *world = daemon->world;
     const struct fake_host *host = world->hosts[daemon->index];
+    bool is_cached = vk_name_is_pulled(snapshot) && sim_ledger_vm(world, vm_name) &&
+                     fake_host_has_snapshot(host, snapshot) &&
+                     sim_ledger_tag_value(world, vm_name) == fake_host_snapshot_memory(host, snapshot);
 
-    if (!vk_name_is_pulled(snapshot) || !sim_ledger_vm(world, vm_name) || !fake_host_has_snapshot(host, snapshot) ||
-        sim_ledger_tag_value(world, vm_name) != fake_host_snapshot_memory(host, snapshot))
-        return false;
-    note_cached(world, snapshot);
-    count(world, SIM_CLONE_CACHED);
-    return true;
+    if (is_cached)
+        note_cached(world, snapshot);
+    return count(world, SIM_CLONE_CACHED, is_cached);
 }
 
 static bool is_in_a_snapshot(struct sim_world *world, uint64_t memory) {

@@ -88,7 +88,8 @@ static bool count(struct sim_world *world, enum sim_action action, bool has_happ
 
 void sim_local_copies_before_put(struct sim_daemon *daemon, const char *repository, const char *reference,
                                  const char *text) {
-    if (daemon->kind != SIM_NODE || daemon->is_dead || strstr(reference, CC_TAG_BASE) ||
+    if (daemon->kind != SIM_NODE || daemon->is_dead ||
+        (!cc_text_equal(reference, CC_TAG_HIBERNATE) && !sim_is_snapshot_tag(reference)) ||
         !count(daemon->world, SIM_DEFER_CHECK, strstr(text, CC_ANNOTATION_DEFERRED_CHECK) != NULL))
         return;
     if (!has_check(daemon->check_journal, text))

@@ -152,7 +152,6 @@ CC_YIELDS static int convert(struct op_pass *pass, const char *vm_name, const st
     if (rc != 0)
         return rc;
     cc_strmap_copy(&annotations, &pass->arena, &source->parsed->annotations);
-    cc_strmap_remove(&annotations, CC_ANNOTATION_DEFERRED_CHECK);
     cc_strmap_remove(&annotations, CC_ANNOTATION_FORMAT);
     cc_strmap_remove(&annotations, CC_ANNOTATION_LOGICAL_BYTES);
     cc_strmap_remove(&annotations, CC_ANNOTATION_UPLOADED_BYTES);
@@ -195,6 +194,14 @@ static int await_pending_save(struct op_pass *pass, const char *vm_name, const s
                       (int)(wait_ms / 1000));
 }
 
+/* A repair has the mark of the manifest that it replaces. If :latest was made from it before the record knew of it, the
+ * damaged manifest comes back as the recorded one after an interrupted deletion. */
+static bool is_of_same_save(const struct tagged *hibernate, const struct tagged *latest) {
+    const char *mark = annotation_of(hibernate, CC_ANNOTATION_DEFERRED_CHECK);
+    return *mark && cc_text_equal(mark, annotation_of(latest, CC_ANNOTATION_DEFERRED_CHECK)) &&
+           !*annotation_of(latest, CC_ANNOTATION_COPIED_FROM);
+}
+
 CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                                     const struct tagged *latest, struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
@@ -205,7 +212,7 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
     /* A node that records positions also brings a leftover tag up to date, so its clock alone keeps no tag out. */
     bool is_in_doubt =
         seems_newer && latest->position.stage != CC_STAGE_NONE && !is_proven_older(pass, vm_name, hibernate, latest);
-    if ((seems_newer && !is_in_doubt) ||
+    if ((seems_newer && !is_in_doubt) || is_of_same_save(hibernate, latest) ||
         cc_text_equal(hibernate->id.digest, annotation_of(latest, CC_ANNOTATION_MADE_FROM))) {
         /* Its push may have failed at this check. Older nodes make none. */
         int checked = seems_newer && latest->position.stage == CC_STAGE_NONE

@@ -76,6 +76,13 @@ MUTANTS = [
                    "if (!pass && read_back(pass, vm_name, hibernate, err) != 0)")],
     },
     {
+        "name": "latest-forgets-the-repair",
+        "scenario": "v3-deferred-deleted",
+        "fault": ("base-for-forks", "killed after"),
+        "why": "an interrupted deletion brings the damaged manifest back, and never ends",
+        "edits": [(OP + "memory/keep_latest.c", "    return *mark && ", "    return !mark && ")],
+    },
+    {
         "name": "snapshot-copies-unread-packs",
         "scenario": "v3-deferred-snapshot",
         "why": "a ready CocoonSnapshot refers to a damaged pack that no node repairs",

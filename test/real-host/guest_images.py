@@ -26,7 +26,8 @@ while True:
 SECOND_LAYER = [entry("usr/bin/.wh.factor"), entry("usr/share/.wh.common-licenses"),
                 entry("etc/shadow", b"root:$6$none$none:20000:0:99999:7:::\n", mode=0o600)]
 # /etc and /var change at boot. Directories are left out, since umoci gives some the time of the unpacking.
-LIST_FILES = r"find usr ! -type d -printf '%p %y %m %U:%G %s %Ts\n'"
+# A plain guest's kernel modules are mounted below /lib, and are not the image's.
+LIST_FILES = r"find usr -path usr/lib/modules -prune -o ! -type d -printf '%p %y %m %U:%G %s %Ts\n'"
 
 
 def run(*words, **options) -> str:

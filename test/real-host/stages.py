@@ -57,6 +57,10 @@ def boot(s: Session) -> None:
         guest_state.plant(s, pod)
         expect(f"root's password in {pod}", s.in_guest(pod, "passwd -S root").split()[1], "L" if pod in agents else "P")
     guest_state.expect_forks([found[pod] for pod in agents])
+    if s.kind == PLAIN:
+        loads = "test -e /sys/module/tun || echo absent; : <> /dev/net/tun; cat /sys/module/tun/initstate"
+        expect("the module tun, before and after its first use", s.in_guest(MAIN, loads).split(), ["absent", "live"])
+        say("  the module tun loads on demand")
     reasons = s.event_reasons(MAIN)
     say(f"  events of {MAIN}: {' '.join(sorted(reasons))}")
     if needs_pull:

@@ -201,7 +201,7 @@ MUTANTS = [
         "name": "capture-is-left-on-the-host",
         "scenario": "checkpoint-kept",
         "why": "the local snapshot of a checkpoint is left on the host",
-        "edits": [(VK + "ops/capture.c", "if (!op->cached)", "if (!op->cached && !tag)"),
+        "edits": [(VK + "ops/capture.c", "        vk_capture_remove(op);\n", "        (void)op;\n"),
                   (VK + "recovery/snapshot_gc.c", "if (!entry || (entry->inbox.action != VK_ACTION_CAPTURE && !entry->capture.is_pre_copying))",
                    "if (!entry && !*name)")],
     },

@@ -184,7 +184,8 @@ END
 exec /sbin/init"""
 RUNIT = """cd /etc/runit; printf '#!/bin/sh\\n' | tee 1 >2; echo 'touch /stage2; exec sleep 99999' >>2
 chmod 755 1 2; exec runit"""
-POSTGRES = ("exec setpriv --reuid postgres --regid postgres --init-groups /usr/lib/postgresql/17/bin/postgres"
+POSTGRES = ("install -d -o postgres /run/postgresql;"
+            "exec setpriv --reuid postgres --regid postgres --init-groups /usr/lib/postgresql/17/bin/postgres"
             " -c config_file=/etc/postgresql/17/main/postgresql.conf")
 
 

@@ -183,7 +183,7 @@ class Files:
         """Streams a file or a directory of up to `limit` bytes to the path `local`, and writes nowhere else.
 
         A directory is merged into an existing one, without the links that could lead outside it. A file goes into
-        `local` if that ends with a slash, or is "." or "~"."""
+        `local` if that ends with a slash, as "~/" does, or is "."."""
         target, operation = local_path(local), _Operation(self._guest, "download", remote, user, timeout)
         # Taken before locate(), because the guest must not choose a name on this machine.
         name = (posixpath.basename(operation.path) or ".") if target.endswith("/") else ""

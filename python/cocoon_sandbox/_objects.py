@@ -319,6 +319,8 @@ def find(api: Api, name: str, deadline: Deadline) -> Objects:
         metadata = (found := api.get(alone.path, deadline))["metadata"]
         if metadata.get("labels", {}).get(MANAGED_BY) == MANAGER and "deletionTimestamp" not in metadata:
             return alone.bind(found)
+        if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
+            missing += f"; to use the CocoonSet of that name, give it the label {MANAGED_BY}={MANAGER}"
         for owner in metadata.get("ownerReferences", []):
             if owner["kind"] == CLAIM:
                 missing += f"; that is the CocoonSet of sandbox {owner['name']}, so attach to that name"

@@ -40,13 +40,20 @@ def names_directory(text: str) -> bool:
 
 
 def local_path(path: Path) -> str:
-    """Ends with a slash if its spelling shows that it is a directory."""
+    """Ends with a slash if its spelling shows that it is a directory.
+
+    A guest can name a file ~. That name, from list() or from a listing of a download, must not lead to the user's
+    home directory, so a path that could be such a name is refused."""
     text = _text(path).replace(os.sep, "/")
     expanded = os.path.expanduser(text) if TILDE.match(text) else text
-    if TILDE.match(expanded) and "/" in text:
+    first, slash, _ = text.partition("/")
+    if expanded != text and (not slash or os.path.lexists(first)):
+        home = expanded if slash else text + "/"
+        raise ValueError(f"{text!r} is ambiguous; write {home!r} for the home directory, or {'./' + text!r} for the "
+                         f"entry named {first} in the working directory")
+    if TILDE.match(expanded) and slash:
         raise _no_account(text)
-    is_home = expanded != text and "/" not in text
-    return posixpath.join(expanded, "") if is_home or names_directory(text) else expanded
+    return posixpath.join(expanded, "") if names_directory(text) else expanded
 
 
 def guest_path(path: Path) -> str:

@@ -187,7 +187,7 @@ class Sandbox:
         """Streams a file or a directory of up to `limit` bytes to the path `local`, and writes nowhere else.
 
         A directory is merged into an existing one, without the links that could lead outside it. A file goes into
-        `local` if that ends with a slash, or is "." or "~"."""
+        `local` if that ends with a slash, as "~/" does, or is "."."""
         run_blocking(self.aio.download(remote, local, limit=limit, user=user, timeout=timeout))
 
     @property

@@ -35,8 +35,10 @@ def summary_of(found: Object) -> Summary:
     metadata, reported = found["metadata"], found.get("status", {}).get("summary", {})
     maker = reported.get("createdBy") or metadata.get("annotations", {}).get(CREATED_BY)
     resources = found["spec"].get("agent", {}).get("resources", {})
-    stated = {**resources.get("limits", {}), **resources.get("requests", {})}
-    memory, cpus = reported.get("memory") or stated.get("memory"), str(reported.get("cpus") or stated.get("cpu"))
+    # As the node sizes a VM: for CPUs the limit comes first, and for memory the request.
+    limits, requests = resources.get("limits", {}), resources.get("requests", {})
+    memory = reported.get("memory") or requests.get("memory") or limits.get("memory")
+    cpus = str(reported.get("cpus") or limits.get("cpu") or requests.get("cpu"))
     # After an edit of the spec, the status has the earlier end until the operator has seen the edit.
     is_current = condition(found).get("observedGeneration") == metadata.get("generation")
     return Summary(metadata["name"], _state(found), printable(maker[:CREATED_BY_MAX]) if maker else None,

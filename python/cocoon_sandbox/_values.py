@@ -136,7 +136,7 @@ def file_mode(value: int | str) -> int:
     else:
         mode = _whole(value)
         # Modes such as 0o1363, which is 755, make no sense.
-        if re.fullmatch("(5[1-7]|[67][0-7])[0-7]", str(mode)) and mode != 0o777:
+        if mode is not None and mode > 0o777 and re.fullmatch("[0-7]{3}", str(mode)):
             raise ValueError(f"mode={mode} is decimal; write 0o{mode} or \"{mode}\"")
     if mode is None or mode & ~0o7777 not in (0, stat.S_IFREG):
         raise _refusal("mode", value, 'from 0 to 0o7777, such as 0o755 or "755"')
@@ -170,8 +170,10 @@ def strings(name: str, value: Variables | None) -> dict[str, str]:
             raise ValueError(f'{key!r} is not the name of a variable or label; write {name}={{"NAME": "value"}}')
         if isinstance(item, (list, tuple, set, dict)):
             raise TypeError(f"{name}[{key!r}] must be a string or a number; convert it, as with json.dumps()")
-        if item is not None:
-            found[key] = os.fsdecode(item) if isinstance(item, (bytes, os.PathLike)) else str(item)
+        if isinstance(item, (str, bytes, os.PathLike)):
+            found[key] = str.__str__(os.fsdecode(item))  # str() would give the name of an Enum's member
+        elif item is not None:
+            found[key] = str(item)
     return found
 
 

@@ -201,7 +201,8 @@ def sessions(case):
     user = start(case, node={"COCOON_SIM_AGENT": "strict"})
     with user.claim() as box:
         for part in (long_arguments, servers_in_the_background, background_processes, terminals, file_errors_and_links, directories,
-                     coroutines, rights, client_mistakes.home_directories, client_mistakes.values):
+                     coroutines, rights, client_mistakes.home_directories, client_mistakes.tilde_from_a_guest,
+                     client_mistakes.values):
             part(user, box)
         expect("a signal, for the agent and the client",
                (user.run("kubectl", "exec", box.pod_name, "--", *sh("kill $$"))[0], box.shell("kill $$").exit_code), (255, 143))

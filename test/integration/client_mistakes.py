@@ -2,6 +2,7 @@
 client_features.py runs these cases."""
 import contextlib
 import datetime
+import enum
 import getpass
 import io
 import os
@@ -39,6 +40,12 @@ def readings(_):
             (lambda _, value: _values.signal_number(value), {"int": 2, "SIGKILL": 9, signal.SIGUSR1: 10, 34: 34}),
             (_values.moment, {"2030-01-31T18:00:00Z": datetime.datetime(2030, 1, 31, 18, tzinfo=UTC)})):
         expect("what the values mean", {value: read("it", value) for value in table}, table)
+    expect("every permission", [_values.file_mode(mode) for mode in range(0o1000)], list(range(0o1000)))
+    level = enum.Enum("Level", {"HIGH": "high"}, type=str)
+    expect("a string that is an Enum's member", repr(_values.strings("env", {"A": level.HIGH})), "{'A': 'high'}")
+    unreported = summary_of({"kind": "CocoonSet", "metadata": {"name": "old"}, "spec": {"agent": {"resources": {
+        "limits": {"cpu": 4, "memory": "2Gi"}, "requests": {"cpu": 1, "memory": "1Gi"}}}}})
+    expect("the size that a spec states", (unreported.cpus, unreported.memory), (4, "1Gi"))
     # The api_client is checked last, and keeps a value that is wrongly accepted from reaching any cluster.
     for call, options, example in (
             (create, {"memory": 512}, '"2Gi"'), (create, {"memory": "2 gigs"}, '"2Gi"'),
@@ -75,7 +82,7 @@ def home_directories(user, box):
             box.write("~/note", "text")
             print(box.read("~root/note"), box.run(["echo", "~"], cwd="~").text + box.run(["pwd"], cwd="~").text, end="")
         box.download("~/note", "~/got")
-        box.download("~/note", "~")
+        box.download("~/note", "~/")
         box.download("~/note", "~/new/")
         box.upload("~/got", "~")
         box.upload("~/got", "/into/")
@@ -101,6 +108,33 @@ def home_directories(user, box):
     raised(FileNotFoundError, "wildcards", box.upload, home / "*", "/into/")
     raised(FileNotFoundError, "", box.upload, "", "/into/")
     raised(OSError, "recursive=True", box.remove, "/into")
+
+
+def tilde_from_a_guest(user, box):
+    """The guest has a directory named ~, and a program passes on the names that it finds."""
+    home, work = user.cluster.dir / "private", user.cluster.dir / "work"
+    for directory in (home, work):
+        directory.mkdir()
+    (home / "key").write_text("own")
+    box.write("/out/~/key", "the guest's")
+    script = f"""if True:
+        import cocoon_sandbox, glob, os
+        box = cocoon_sandbox.attach("{box.name}")
+        def attempt(call, *paths):
+            try:
+                call(*paths)
+            except ValueError as error:
+                print(str(error).partition(";")[0])
+        for entry in box.list("/out"):
+            attempt(box.download, "/out/" + entry.name, entry.name)
+        box.download("/out", ".")
+        for name in os.listdir() + glob.glob("*/*"):
+            attempt(box.upload, name, "/taken/")
+        box.upload("./~/key", "/taken/")"""
+    expect("the script", user.run("env", "-C", work, f"HOME={home}", sys.executable, "-c", script),
+           (0, "'~' is ambiguous\n" * 2 + "'~/key' is ambiguous\n", ""))
+    expect("the user's file, and what the guest got", ((home / "key").read_text(), box.read("/taken/key")),
+           ("own", b"the guest's"))
 
 
 def values(user, box):
@@ -195,6 +229,9 @@ def listed_and_gone(case):
         wait("its state", PATIENCE, lambda box=box: box.refresh().state == "Running")
     wait("its size and last use", 2 * PATIENCE, lambda: claimed.refresh().last_use and claimed.summary.memory, 1)
     expect("the size", (listed[alone.name].cpus, listed[alone.name].memory), (1, "1Gi"))
+    user.kubectl("label", "cocoonset", alone.name, "app.kubernetes.io/managed-by-")
+    label = str(raised(SandboxGone, "give it the label", attach, alone.name, **user.access)).split("label ")[1]
+    user.kubectl("label", "cocoonset", alone.name, label.partition(";")[0])
     expect("the end after extend()", claimed.extend("30m"), claimed.summary.end)
     forged = {"kind": "CocoonClaim", "spec": {}, "metadata": {
         "name": "old", "annotations": {"client.cocoonstack.io/created-by": "\x1b[2J"}}}

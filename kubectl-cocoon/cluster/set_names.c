@@ -44,6 +44,7 @@ static const char *hint_at_syntax(const char *name) {
         {" all ", "for every set, use --all"},
         {" true false client server none ",
          "the value of --wait or --dry-run follows an equals sign: --dry-run=client"},
+        {" claim ", "write claim/NAME, or the claim's name alone"},
         {" claims cocoonclaims sandboxes sets ", "`kubectl cocoon list` shows claims and sets"},
         {" list pools cocoonpools snapshots cocoonsnapshots pods ",
          "use `kubectl get cocoonpools`, `cocoonsnapshots` or `pods`"},
@@ -61,8 +62,9 @@ CC_YIELDS static void hint_at_meaning(struct kc_app *app, const char *name) {
     const struct cc_object *pod = NULL;
 
     app->hint = hint_at_syntax(name);
+    /* Whoever creates a pod can put any text into its owner's name. */
     if (kc_get(app, &cc_pod_resource, name, &pod, &(struct cc_err){0}) == 0 &&
-        !cc_text_is_empty(cc_owner_set(&pod->meta)))
+        cc_name_is_dns1123_subdomain(cc_owner_set(&pod->meta)))
         app->hint = cc_arena_printf(&app->arena, "%s is a pod; give the name of its CocoonSet, %s", name,
                                     cc_owner_set(&pod->meta));
     cc_object_unref(pod);

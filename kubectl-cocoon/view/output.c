@@ -13,9 +13,13 @@ bool kc_output_is_document(enum kc_output output) {
     return output == KC_OUTPUT_JSON || output == KC_OUTPUT_YAML;
 }
 
+static bool is_control(char c) {
+    return (unsigned char)c < ' ' || c == 0x7f;
+}
+
 void kc_print_inline(FILE *out, const char *text) {
     for (; *text; text++)
-        fputc((unsigned char)*text < ' ' || *text == 0x7f ? ' ' : *text, out);
+        fputc(is_control(*text) ? ' ' : *text, out);
 }
 
 void kc_print_table(FILE *out, const char *const *cells, size_t rows, size_t columns, bool omits_titles) {
@@ -126,8 +130,11 @@ void kc_print_document(FILE *out, enum kc_output output, const json_t *value) {
 
 const char *kc_error_text(const struct cc_err *err, struct cc_arena *arena) {
     char tail[24];
-    const char *message = err->msg;
+    char *message = cc_arena_strdup(arena, err->msg);
 
+    for (char *at = message; *at; at++)
+        if (is_control(*at) && *at != '\n')
+            *at = ' ';
     if (err->status == 0 || err->reason[0] == '\0')
         return cc_arena_printf(arena, "error: %s", message);
     /* "get CocoonSet default/x: <the server's own words> (HTTP 404)" */

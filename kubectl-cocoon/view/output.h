@@ -19,7 +19,8 @@ void kc_print_inline(FILE *out, const char *text);
 void kc_print_table(FILE *out, const char *const *cells, size_t rows, size_t columns, bool omits_titles);
 /* "1.0Mi", "12Gi"; "-" for a negative size. In the arena. */
 const char *kc_size_text(int64_t bytes, struct cc_arena *arena);
-/* "Error from server (NotFound): cocoonsets... \"x\" not found", as kubectl says it. In the arena. */
+/* "Error from server (NotFound): cocoonsets... \"x\" not found", as kubectl says it. In the arena. Errors quote
+ * statuses and guests, so control characters other than line breaks become spaces. */
 const char *kc_error_text(const struct cc_err *err, struct cc_arena *arena);
 
 #endif

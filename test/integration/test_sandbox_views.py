@@ -68,20 +68,27 @@ def paused_sandbox_says_how_to_wake_it(case):
     remedy = f"kubectl cocoon wake -n {case.namespace} demo"
     for words in (("exec", "demo-0", "--", "true"), ("attach", "demo-0")):
         message = terminal.kubectl(*words, code=1)
-        expect(f"{words}: {message}", ("is suspended" in message, remedy in message, "Internal" in message), (True, True, False))
+        expect(f"{words}: {message}", ("is suspended" in message, remedy in message, "Internal" in message),
+               (True, True, False))
     expect_in("logs", remedy, terminal.kubectl("logs", "demo-0"))
     (port,) = free_ports(1)
-    with subprocess.Popen(["kubectl", *terminal.flags, "port-forward", "demo-0", f"{port}:80"], env=terminal.env, text=True,
-                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as forward:
+    with subprocess.Popen(["kubectl", *terminal.flags, "port-forward", "demo-0", f"{port}:80"], env=terminal.env,
+                          text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as forward:
         try:
             forward.stdout.readline()
             with socket.create_connection(("127.0.0.1", port)):
                 expect_in("port-forward", remedy, forward.communicate(timeout=PATIENCE)[1])
         finally:
             forward.kill()
-    expect_in("a pod's name for a set", "give the name of its CocoonSet, demo", terminal.plugin("wake", "demo-0", code=1))
+    expect_in("a pod's name for a set", "give the name of its CocoonSet, demo",
+              terminal.plugin("wake", "demo-0", code=1))
+    owner = {"apiVersion": "example.com/v1", "kind": "CocoonSet", "name": "x\x1b[2J", "uid": "1"}
+    terminal.user.api.must("POST", f"{case.core}/pods", {"metadata": {"name": "forged", "ownerReferences": [owner]},
+                                                         "spec": {"containers": [{"name": "a", "image": "none"}]}})
+    expect("a forged owner's name is printed", "[2J" in terminal.plugin("wake", "forged", code=1), False)
     expect_in("a time after --wait", "--timeout=30s", terminal.plugin("suspend", "demo", "--wait", "30s", code=1))
-    expect_in("a set's name for a pod", "kubectl cocoon wake demo", terminal.plugin("hibernate", "--wake", "demo", code=1))
+    expect_in("a set's name for a pod", "kubectl cocoon wake demo",
+              terminal.plugin("hibernate", "--wake", "demo", code=1))
 
 
 def claim_name_works_like_that_of_a_set(case):
@@ -93,8 +100,9 @@ def claim_name_works_like_that_of_a_set(case):
     set_name = await_claim(case, name)["setName"]
     guest = case.boot_ids()[f"{set_name}-0"]
     expect_in("status", f"claim {name}", terminal.plugin("status"))
-    expect("its status", [(found["name"], found["claim"]) for found in json.loads(terminal.plugin("status", name, "-ojson"))["sets"]],
-           [(set_name, name)])
+    sets = json.loads(terminal.plugin("status", name, "-ojson"))["sets"]
+    expect("its status", [(found["name"], found["claim"]) for found in sets], [(set_name, name)])
+    expect_in("a type that kubectl does not know", "claim/NAME", terminal.plugin("status", "claim", name, code=1))
     terminal.plugin("snapshot", name, "saved", "--wait")
     terminal.plugin("suspend", f"cocoonclaim/{name}", "--wait")
     case.await_phase("Suspended", set_name)
@@ -123,31 +131,37 @@ def one_table_of_sandboxes(case):
     case.apply(cocoonclaim("lost", pool="none"))
     await_claim(case, "lost", "PoolNotFound")
     status = await_claim(case, name)
-    expect("the summary before any use", status["summary"], {"createdBy": ME, "cpus": 1, "memory": "512Mi", "end": status["deadline"]})
+    expect("the summary before any use", status["summary"],
+           {"createdBy": ME, "cpus": 1, "memory": "512Mi", "end": status["deadline"]})
     expect_in("a user's own last use", "last-use", refusal(attempt(
-        terminal.user, "PATCH", f"{case.core}/pods/{status['podName']}", {"metadata": {"annotations": {VM + "last-use": FAR_FUTURE}}})))
+        terminal.user, "PATCH", f"{case.core}/pods/{status['podName']}",
+        {"metadata": {"annotations": {VM + "last-use": FAR_FUTURE}}})))
 
     terminal.kubectl("exec", status["podName"], "--", "true")
     terminal.plugin("suspend", name, "--wait")
     wait("its pod is released", PATIENCE, lambda: status["podName"] not in case.uids())
-    last_use = wait("its last use", PATIENCE, lambda: case.api.get(f"{claims_of(case)}/{name}")["status"]["summary"].get("lastUse"))
+    last_use = wait("its last use", PATIENCE,
+                    lambda: case.api.get(f"{claims_of(case)}/{name}")["status"]["summary"].get("lastUse"))
     printable = ("eve?[2J???" + "x" * 5000)[:128]
     table = rows(terminal.plugin("list"))
     expect("the table", {key: [row[title] for title in ("KIND", "STATE", "CREATED-BY", "CPUS", "MEMORY")]
                          + [row["LAST-USE"] != "-", row["ENDS-IN"] != "-"] for key, row in table.items()},
-           {name: ["claim", "Suspended", ME, "1", "512Mi", True, True], "own": ["set", "Running", printable, "2", "1Gi", False, True],
+           {name: ["claim", "Suspended", ME, "1", "512Mi", True, True],
+            "own": ["set", "Running", printable, "2", "1Gi", False, True],
             "lost": ["claim", "PoolNotFound", "-", "-", "-", False, False]})
     listed = {row["name"]: row for row in json.loads(terminal.plugin("list", "-ojson"))["sandboxes"]}
-    expect("the times in JSON", (listed[name]["lastUse"], listed[name]["end"], listed["own"]["end"]), (last_use, status["deadline"], FAR_FUTURE))
+    expect("the times in JSON", (listed[name]["lastUse"], listed[name]["end"], listed["own"]["end"]),
+           (last_use, status["deadline"], FAR_FUTURE))
     expect("a selector", terminal.plugin("list", "-l", "team=a", "-oname"), "cocoonset.cocoonset.cocoonstack.io/own\n")
     row = rows(terminal.kubectl("get", "cocoonclaim", name, "-owide"))[name]
-    expect("kubectl's columns of the claim", [row[title] for title in ("CREATED-BY", "CPUS", "MEMORY", "END")], [ME, "1", "512Mi", status["deadline"]])
+    expect("kubectl's columns of the claim", [row[title] for title in ("CREATED-BY", "CPUS", "MEMORY", "END")],
+           [ME, "1", "512Mi", status["deadline"]])
     for maker in (ME, printable):
         expect_in("kubectl's columns of the sets", f" {maker} ", terminal.kubectl("get", "cocoonsets", "-owide"))
 
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([container_image_without_a_mode, paused_sandbox_says_how_to_wake_it, claim_name_works_like_that_of_a_set,
-                        one_table_of_sandboxes], cluster_class=TenantCluster,
+    sys.exit(run_suite([container_image_without_a_mode, paused_sandbox_says_how_to_wake_it,
+                        claim_name_works_like_that_of_a_set, one_table_of_sandboxes], cluster_class=TenantCluster,
                        prepare=lambda cluster: cluster.env.update(KUBE_APISERVER_FLAGS=kubelet_access(cluster.dir))))

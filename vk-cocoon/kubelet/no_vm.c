@@ -18,7 +18,7 @@ const char *vk_no_vm_wake_hint(const struct cc_pod *pod, struct cc_arena *arena)
     const char *for_pod =
         cc_arena_printf(arena, "`kubectl cocoon hibernate --wake -n %s %s`", meta->namespace, meta->name);
 
-    if (cc_text_is_empty(set))
+    if (!cc_name_is_dns1123_subdomain(set)) /* an owner's name can be any text, and users paste this command */
         return cc_arena_printf(arena, "wake it with %s", for_pod);
     return cc_arena_printf(arena, "wake it with `kubectl cocoon wake -n %s %s`, or with %s if it was hibernated alone",
                            meta->namespace, set, for_pod);

@@ -549,6 +549,8 @@ START_TEST(commands__errors_that_are_not_the_servers) {
     cc_arena_init(&arena);
     cc_ignore(cc_err_set(&err, CC_INVALID, "no such file: x"), "wanted");
     ck_assert_str_eq(kc_error_text(&err, &arena), "error: no such file: x");
+    cc_ignore(cc_err_set(&err, CC_INVALID, "the guest said: \033[2J\rx\ny"), "wanted");
+    ck_assert_str_eq(kc_error_text(&err, &arena), "error: the guest said:  [2J x\ny");
     cc_arena_done(&arena);
 }
 END_TEST

@@ -4,6 +4,7 @@ snapshot, pulled by release 0.4.0 without a cache, must equal a full dump of the
 
 ORACLE_ROUNDS (50) and ORACLE_SEED (1) choose the rounds. The seed fixes each choice, but not the timing."""
 import collections
+import contextlib
 import os
 import pathlib
 import random
@@ -74,20 +75,24 @@ class Oracle:
 
     def damage(self) -> None:
         """Of the cache's packs, indexes and page tags. Every other time, the local snapshots vanish too."""
-        files = sorted((self.node.dir / "staging").glob("**/????????????????[-.]*"), key=os.path.getmtime)
-        expect("the cache has page tags", any(file.name[16] == "." for file in files), True)
+        files = {}
+        for file in sorted((self.node.dir / "staging/packs").iterdir()):
+            with contextlib.suppress(FileNotFoundError):  # the agent removes those of a deleted guest meanwhile
+                files[file] = file.read_bytes()
         chooser = random.Random(self.random.random())  # the number of files must not shift the later rounds
-        for file in files:
-            content, at = file.read_bytes(), chooser.randrange(file.stat().st_size + 1)
-            stale, self.earlier[file] = self.earlier.get(file, b""), content
-            other = chooser.choice([found for found in files if found.name[16] == file.name[16]])
+        for file, content in files.items():
+            at, stale = chooser.randrange(len(content) + 1), self.earlier.get(file, b"")
+            other = chooser.choice([files[found] for found in files if found.name[16] == file.name[16]])
             if chooser.random() < 0.4:
-                file.write_bytes(chooser.choice([content[:at] + b"damage" + content[at + 6:], content[:at],
-                                                 bytes(len(content)), stale, other.read_bytes()]))
+                with contextlib.suppress(FileNotFoundError), file.open("r+b") as damaged:
+                    damaged.write(chooser.choice([content[:at] + b"damage" + content[at + 6:], content[:at],
+                                                  bytes(len(content)), stale, other]))
+                    damaged.truncate()
+                    self.done["damaged tag files" if file.name[16] == "." else "damaged blobs"] += 1
+        self.earlier = files
         if self.random.random() < 0.5:
             for snapshot in self.node.snapshots():
                 self.node.cocoon("snapshot", "rm", snapshot, check=False)
-        self.done["damages"] += 1
 
     def restart_agent(self) -> None:
         self.node.vk.kill()
@@ -161,7 +166,8 @@ def build_mutant(folder: pathlib.Path) -> pathlib.Path:
     # The source comes first, so the linker leaves the original's object in the archive.
     subprocess.run(["make", "-s", f"NODE_AGENT={agent}", f"LDFLAGS=$(CPPFLAGS) {source}", agent], cwd=REPO, check=True,
                    stdout=subprocess.DEVNULL)
-    (folder / "cocoon-image").symlink_to(REPO / "build/release/cocoon-image")
+    for program in ("cocoon-image", "cocoon-guest"):
+        (folder / program).symlink_to(REPO / "build/release" / program)
     return agent
 
 

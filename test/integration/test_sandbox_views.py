@@ -45,7 +45,7 @@ class Terminal:
 def rows(table):
     """{name: {title: cell}} of a table without empty cells."""
     titles, *lines = (line.split() for line in table.splitlines())
-    return {line[0]: dict(zip(titles, line)) for line in lines}
+    return {line[0]: dict(zip(titles, line, strict=False)) for line in lines}
 
 
 def container_image_without_a_mode(case):

@@ -4,19 +4,16 @@
 
 #include "base/text.h"
 #include "guest/record.h"
-#include "kube/work_queue.h"
-#include "meta/deferred_check.h"
 #include "meta/runtime.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
-#include "oci/pack_check.h"
 #include "oci/reference.h"
 #include "pods/failures.h"
 #include "pods/live.h"
 #include "snapshot/members.h"
+#include "snapshot/read_back.h"
 #include "store/copies.h"
 #include "store/newest_pin.h"
-#include "store/slots.h"
 #include "store/tags.h"
 
 #define REASON_CAPTURING "Capturing"
@@ -25,7 +22,6 @@
 
 #define PATIENCE_S 60 /* with a cache that lags, and a node that says nothing */
 #define REFUSAL_PATIENCE_S 600
-#define REPAIR_PATIENCE_S 1800 /* a node begins its check ten minutes after the hibernate */
 
 struct step {
     struct op_snapshot_reconcile *reconcile;
@@ -34,10 +30,6 @@ struct step {
     bool is_first;            /* no earlier member is incomplete */
     bool is_outwaiting;       /* an abandoned write may still change its tag */
 };
-
-static bool is_older_than(const struct op_snapshot_reconcile *reconcile, int64_t seconds) {
-    return cc_now_wall().ns - reconcile->first->base.meta.creation.ns > seconds * CC_NS_PER_S;
-}
 
 static bool is_requested(const struct cc_snapshot_member *member) {
     return cc_text_equal(member->state, CC_MEMBER_REQUESTED);
@@ -220,26 +212,6 @@ CC_YIELDS static int send_copy(struct step *step, struct op_stored *stored, stru
     return rc;
 }
 
-/* A node repairs only :hibernate, so a user's snapshot must not copy packs that the hibernate did not read back. */
-CC_YIELDS static int read_back(struct step *step, struct op_stored *stored, struct cc_err *err) {
-    struct op_snapshot_reconcile *reconcile = step->reconcile;
-    struct op_slot slot cc_cleanup(op_slot_release) = {0};
-    if (!*op_stored_annotation(stored, CC_ANNOTATION_DEFERRED_CHECK) || *step->member->source_digest ||
-        op_snapshot_is_for_fork(reconcile))
-        return 0;
-    cc_work_queue_move_to_background(reconcile->queue, cc_object_key(&reconcile->first->base.meta, &reconcile->arena));
-    int rc = op_slot_acquire(reconcile->read_backs, op_snapshot_namespace(reconcile), &slot, err);
-    if (rc == 0)
-        rc = cc_manifest_read_blobs(reconcile->options->registry, step->member->vm_name, stored->manifest, NULL, NULL,
-                                    err);
-    cc_strmap_remove(&stored->manifest->annotations, CC_ANNOTATION_DEFERRED_CHECK);
-    if (rc != CC_PROTOCOL)
-        return rc;
-    return is_older_than(reconcile, REPAIR_PATIENCE_S)
-               ? cc_snapshot_unusable(err, rc)
-               : cc_err_wrap(err, "wait for its node to repair the snapshot of %s", step->member->vm_name);
-}
-
 /* Leaves the member as it is when there is nothing to copy. Damage and a lasting refusal are final: a discard may be
  * waiting.
  */
@@ -271,12 +243,13 @@ CC_YIELDS static int copy(struct step *step, struct cc_err *err) {
     if (*op_stored_annotation(&stored, CC_ANNOTATION_COPIED_FROM))
         cc_strmap_remove(&stored.manifest->annotations, CC_ANNOTATION_POSITION);
     if (rc == 0 && stored.manifest)
-        rc = read_back(step, &stored, err);
+        rc = op_snapshot_read_back(reconcile, step->member, &stored, err);
     if (rc == 0 && stored.manifest)
         rc = send_copy(step, &stored, err);
     if (rc == 0)
         return stored.manifest ? complete(step, &stored, err) : 0;
-    if (!cc_snapshot_is_unusable(rc, err) && !(err->status == 403 && is_older_than(reconcile, REFUSAL_PATIENCE_S)))
+    if (!cc_snapshot_is_unusable(rc, err) &&
+        !(err->status == 403 && op_snapshot_is_older_than(reconcile, REFUSAL_PATIENCE_S)))
         return rc;
     op_snapshot_conclude(reconcile, CC_SNAPSHOT_FAILED, REASON_CAPTURE_FAILED, "pod %s: %s", step->member->pod_name,
                          err->msg);
@@ -299,9 +272,10 @@ CC_YIELDS static int request(struct step *step, struct cc_err *err) {
                              "node %s retries the capture of pod %s: %s", step->pod->node_name, member->pod_name,
                              error);
     else
-        op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING,
-                             "waiting for node %s to capture pod %s%s", step->pod->node_name, member->pod_name,
-                             is_older_than(reconcile, PATIENCE_S) ? "; vk-cocoon 0.1.0 and the Go one never do" : "");
+        op_snapshot_conclude(
+            reconcile, CC_SNAPSHOT_PENDING, REASON_CAPTURING, "waiting for node %s to capture pod %s%s",
+            step->pod->node_name, member->pod_name,
+            op_snapshot_is_older_than(reconcile, PATIENCE_S) ? "; vk-cocoon 0.1.0 and the Go one never do" : "");
     int rc = op_snapshot_write(reconcile, err);
     if (rc == 0 && !is_there)
         rc = op_snapshot_confirm(reconcile, err);
@@ -324,7 +298,7 @@ static bool is_still_wanted(struct step *step) {
     if (set)
         op_managed_slots(cc_cocoonset_of(set), &reconcile->arena, &slots);
     /* The cache may not have a set that was created together with its snapshot. */
-    bool is_young = !is_older_than(reconcile, PATIENCE_S);
+    bool is_young = !op_snapshot_is_older_than(reconcile, PATIENCE_S);
     cc_object_unref(set);
     return is_young || cc_strlist_has(&slots, step->member->pod_name);
 }

@@ -115,6 +115,10 @@ int op_snapshot_patch(struct op_snapshot_reconcile *reconcile, json_t *take_patc
     return patch ? send(reconcile, NULL, patch, err) : 0;
 }
 
+bool op_snapshot_is_older_than(const struct op_snapshot_reconcile *reconcile, int64_t seconds) {
+    return cc_now_wall().ns - reconcile->first->base.meta.creation.ns > seconds * CC_NS_PER_S;
+}
+
 bool op_snapshot_is_for_fork(const struct op_snapshot_reconcile *reconcile) {
     return reconcile->first->planned_count == 0 &&
            cc_flag_is_set(&reconcile->first->base.meta.annotations, CC_KEY_FOR_FORK);

@@ -36,6 +36,7 @@ void op_snapshot_begin(struct op_snapshot_reconcile *reconcile, const struct op_
                        const struct cc_cocoonsnapshot *take_snapshot);
 void op_snapshot_end(struct op_snapshot_reconcile *reconcile);
 const char *op_snapshot_namespace(const struct op_snapshot_reconcile *reconcile);
+bool op_snapshot_is_older_than(const struct op_snapshot_reconcile *reconcile, int64_t seconds);
 /* A user's snapshot with CC_KEY_FOR_FORK. The mark has no effect on a checkpoint. */
 bool op_snapshot_is_for_fork(const struct op_snapshot_reconcile *reconcile);
 

@@ -8,7 +8,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import PATIENCE, cocoonset, expect, expect_in, run_suite  # noqa: E402
-from cluster import enter_namespace, wait  # noqa: E402
+from cluster import TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
 
 LABEL = "cocoonstack.io/snapshot-v3"
 PENDING = "cocoonstack.io/pending-checks"
@@ -153,6 +153,25 @@ def drain_waits_for_the_repair(case):
     expect_data(case, data)
 
 
+def discard_waits_only_while_a_repair_can_come(case):
+    home = case.add_node(SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred")
+    start_with_data(case, RELEASING)
+    case.suspend()
+    resume(case, home)
+    pack, _ = damage_first_pack(case, "base")
+    case.suspend()
+    case.watch.ignore(case.vm_name())
+    home.cocoon("snapshot", "rm", case.vm_name())
+    case.edit(suspend=False, agent={"image": TOOLBOX_IMAGE})
+    wait("the copy waits", PATIENCE, lambda: "wait for its node to repair" in json.dumps(case.api.must("GET", case.snapshots)))
+    expect("pods meanwhile", case.pods(), {})
+    home.vk.kill()
+    home.vk.start()  # which makes the check due
+    case.await_running()
+    expect_in("the loss", "it is kept as CocoonSnapshot", case.await_loss("demo-0", "ImageChanged")["message"])
+    wait("the Warning", PATIENCE, lambda: any("no node repairs" in text and pack in text for text in case.warnings("SnapshotDamaged")))
+
+
 def damaged_snapshot_is_kept(case):
     home, away = add_nodes(case, 2)
     guests, data = start_with_data(case, cocoonset(hibernatePolicy="release", nodeName=home.name))
@@ -244,4 +263,5 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
                         peer_stands_in_for_a_damaged_snapshot, older_node_does_not_get_it, forks_share_their_baseline,
-                        latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair]))
+                        latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair,
+                        discard_waits_only_while_a_repair_can_come]))

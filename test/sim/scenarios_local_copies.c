@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "local_copies.h"
+#include "meta/keys.h"
 #include "oci/reference.h"
 #include "scenarios.h"
 
@@ -164,6 +165,48 @@ void story_deferred_snapshot(struct sim_world *world) {
     if (is_plain(world) && !is_ready(world, "s"))
         sim_violation(world, "j", "snapshot s is not ready");
     sim_user_delete_snapshot(world, "s");
+    story_delete_set(world);
+}
+
+static void expect_kept_intact(struct sim_world *world, const char *kind) {
+    json_t *all cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+    size_t count = 0;
+
+    for (size_t i = 0; i < json_array_size(all) && is_plain(world); i++) {
+        const json_t *snapshot = json_array_get(all, i);
+        const char *name = cc_json_text(cc_json_member(snapshot, "metadata"), "name");
+
+        if (!cc_text_contains(name, kind) || !is_ready(world, name))
+            continue;
+        count++;
+        if (is_damaged(world, cc_json_text(cc_json_member(snapshot, "status"), "tag")))
+            sim_violation(world, "n", "CocoonSnapshot %s is ready and damaged", name);
+    }
+    if (is_plain(world) && count == 0)
+        sim_violation(world, "a", "no CocoonSnapshot keeps the %s guest", kind);
+}
+
+/* The rollback itself hibernates the guest. A snapshot of that guest would have revealed the damage. */
+void story_deferred_rollback(struct sim_world *world) {
+    damage_trusted_pack(world, &(struct sim_set_spec){.policy = "never"});
+    sim_ledger_add_set(world, "b");
+    sim_user_create_set(world, "b", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    story_settle(world);
+    sim_user_snapshot(world, "s", "CocoonSet", "b", 0);
+    story_settle(world);
+    sim_user_restore(world, "a", "s");
+    story_settle(world);
+    expect_kept_intact(world, CC_KIND_REPLACED);
+    sim_user_delete_set(world, "b");
+    story_delete_set(world);
+}
+
+void story_deferred_discard(struct sim_world *world) {
+    hibernate_on_damage(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    story_settle(world);
+    expect_kept_intact(world, CC_KIND_DISCARDED);
     story_delete_set(world);
 }
 

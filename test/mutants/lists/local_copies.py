@@ -86,8 +86,15 @@ MUTANTS = [
         "name": "snapshot-copies-unread-packs",
         "scenario": "v3-deferred-snapshot",
         "why": "a ready CocoonSnapshot refers to a damaged pack that no node repairs",
-        "edits": [("cocoon-operator/snapshot/capture.c", "        op_snapshot_is_for_fork(reconcile))",
-                   "        !op_snapshot_is_for_fork(reconcile))")],
+        "edits": [("cocoon-operator/snapshot/read_back.c", "|| op_snapshot_is_for_fork(reconcile)",
+                   "|| !op_snapshot_is_for_fork(reconcile)")],
+    },
+    {
+        "name": "rollback-keeps-unread-packs",
+        "scenario": "v3-deferred-rollback",
+        "why": "the state from before a rollback is damaged, and the node drops its only intact copy",
+        "edits": [("cocoon-operator/snapshot/read_back.c", "&& !keeps_a_dropped_guest(reconcile)",
+                   "&& keeps_a_dropped_guest(reconcile)")],
     },
     {
         "name": "gc-removes-an-unchecked-capture",

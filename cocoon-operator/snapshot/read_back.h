@@ -1,0 +1,16 @@
+/* A hibernate may defer the read-back of its packs, and its node then repairs only :hibernate. So the operator reads
+ * such a snapshot before it copies the manifest to a CocoonSnapshot's tag. */
+#ifndef OP_SNAPSHOT_READ_BACK_H
+#define OP_SNAPSHOT_READ_BACK_H
+
+#include "snapshot/reconcile.h"
+#include "store/copies.h"
+
+/* *stored is the manifest that is about to be copied for the member. After 0 it may be the node's repair of that
+ * manifest instead. While a repair may still come, damage is a transient error. After that it makes a user's snapshot
+ * unusable, whereas a replaced or discarded guest is copied as it is, since the rollback may be the user's remedy. */
+CC_YIELDS CC_MUST_USE int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile,
+                                                const struct cc_snapshot_member *member, struct op_stored *stored,
+                                                struct cc_err *err);
+
+#endif

@@ -15,7 +15,7 @@
 #define STOP_MS 7000
 
 static struct {
-    int64_t behind_ms;
+    int64_t behind_ms, next_delay_ms;
     int calls;
     bool lacks_verb, refuses;
 } guest;
@@ -27,6 +27,9 @@ static int run_in_guest(void *ctx CC_UNUSED, const char *vm_name, const char *co
     if (!cc_text_equal(vm_name, N) || !(is_verb || (argc == 5 && cc_text_equal(argv[3], "cocoon-clock"))))
         return 0;
     guest.calls++;
+    if (guest.next_delay_ms > 0)
+        provider_bench_sleep(guest.next_delay_ms);
+    guest.next_delay_ms = 0;
     if (guest.refuses || (is_verb && guest.lacks_verb))
         return guest.refuses ? 1 : VK_GUEST_EXIT_USAGE;
     guest.behind_ms = cc_now_wall().ns / CC_NS_PER_MS - (int64_t)(strtod(argv[argc - 1], NULL) * 1000);
@@ -79,7 +82,7 @@ static void older_plain_guest_gets_the_script(struct provider_bench *bench) {
 
 static void slow_call_is_repeated(struct provider_bench *bench) {
     start(bench, CLONE_POD);
-    fake_host_fail_nth(bench->host, "guest agent", 1, (struct fake_fault){.kind = FAKE_DELAY, .delay_ms = 3000});
+    guest.next_delay_ms = 3000;
     capture(bench, STOP_MS + 4000);
     expect_right(2);
 }

@@ -83,7 +83,8 @@ static void discard_blocks(const struct cg_guest *guest) {
 static void zero_free_memory(int64_t wanted) {
     struct sysinfo machine;
 
-    if (sysinfo(&machine) < 0)
+    /* Programs keep running, and may need this memory. Then the kernel must kill this process and none of theirs. */
+    if (!cg_write_text(AT_FDCWD, "/proc/self/oom_score_adj", "1000") || sysinfo(&machine) < 0)
         return;
     size_t bytes = MIN((size_t)MIN(wanted, ZEROED_BYTES_MAX), machine.freeram * machine.mem_unit / 4 * 3);
     char *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);

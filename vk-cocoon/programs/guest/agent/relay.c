@@ -101,6 +101,7 @@ static bool transfer(struct relay *relay, int exit_fd, int64_t deadline_ms) {
 void cg_relay(struct cg_reader *reader, struct cg_child *child, int pipes[3]) {
     struct relay relay = {.reader = reader, .pipes = pipes, .is_broken = !cg_send_started(reader->fd, child->pid)};
 
+    cg_child_reap_early(child);
     for (int i = 0; i < 3; i++)
         fcntl(pipes[i], F_SETFL, O_NONBLOCK);
     take_messages(&relay);

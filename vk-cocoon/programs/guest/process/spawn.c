@@ -48,10 +48,30 @@ bool cg_child_adopt(pid_t pid, struct cg_child *ret) {
     return ret->fd >= 0;
 }
 
+static volatile sig_atomic_t early_pid, early_status;
+
+static void reap_early(int number) {
+    int cause = errno, status;
+
+    (void)number;
+    if (waitpid(early_pid, &status, WNOHANG) > 0)
+        early_status = status;
+    errno = cause;
+}
+
+void cg_child_reap_early(const struct cg_child *child) {
+    if (child->own_pid == child->pid)
+        return;
+    early_pid = child->pid;
+    sigaction(SIGCHLD, &(struct sigaction){.sa_handler = reap_early, .sa_flags = SA_RESTART | SA_NOCLDSTOP}, NULL);
+    raise(SIGCHLD);
+}
+
 int cg_child_wait(struct cg_child *child) {
     int status = SIGKILL;
 
-    waitpid(child->pid, &status, 0);
+    if (waitpid(child->pid, &status, 0) < 0 && child->pid == early_pid)
+        status = early_status;
     cg_close(&child->fd);
     int code = WIFSIGNALED(status) ? CG_EXIT_SIGNAL_BASE + WTERMSIG(status) : WEXITSTATUS(status);
 

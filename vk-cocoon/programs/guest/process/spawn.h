@@ -53,6 +53,10 @@ bool cg_spawn(const struct cg_guest *guest, const struct cg_spawn *spawn, struct
 bool cg_child_fork(const int streams[3], struct cg_child *ret);
 /* Takes charge of a process that is already the caller's child. After a failure that process has been killed. */
 bool cg_child_adopt(pid_t pid, struct cg_child *ret);
+/* An init system cannot finish its exit until the commands in its namespace are reaped. For such a child, this installs
+ * a SIGCHLD handler that reaps it even while the caller is blocked, and keeps the status for cg_child_wait. It is for a
+ * process with one child. A poll may then fail with EINTR. */
+void cg_child_reap_early(const struct cg_child *child);
 /* Blocks. Returns the exit code, or 128 + N after signal N. */
 int cg_child_wait(struct cg_child *child);
 

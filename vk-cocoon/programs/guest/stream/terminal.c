@@ -38,6 +38,7 @@ static bool copy_output(int terminal) {
 static int relay(int terminal, struct cg_child *child, struct cg_buffer *typed) {
     enum { INPUT, KEYS, OUTPUT, EXIT };
 
+    cg_child_reap_early(child);
     for (;;) {
         struct pollfd fds[] = {[INPUT] = {STDIN_FILENO, cg_buffer_length(typed) < TYPED_BYTES_MAX ? POLLIN : 0, 0},
                                [KEYS] = {cg_buffer_length(typed) > 0 ? terminal : -1, POLLOUT, 0},

@@ -91,8 +91,26 @@ static bool copy_entry(const FTSENT *entry, const char *to, void **originals) {
     return copy_content(entry->fts_path, to, status) && copy_attributes(entry->fts_path, to, status);
 }
 
+static FTS *open_walk(const char *path) {
+    return fts_open((char *[]){(char *)path, NULL}, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
+}
+
+bool cg_directory_exceeds(const char *path, uint64_t most) {
+    FTS *walk = open_walk(path);
+    uint64_t bytes = 0;
+
+    if (!walk)
+        return false;
+    for (FTSENT *entry; bytes <= most && (entry = fts_read(walk));) {
+        if (entry->fts_info == FTS_F)
+            bytes += (uint64_t)entry->fts_statp->st_size;
+    }
+    fts_close(walk);
+    return bytes > most;
+}
+
 bool cg_copy_directory(const char *from, const char *to, uint64_t *bytes) {
-    FTS *walk = fts_open((char *[]){(char *)from, NULL}, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
+    FTS *walk = open_walk(from);
     void *originals = NULL;
     bool is_ok = true;
 

@@ -5,13 +5,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 
 #include "files/copy.h"
 #include "files/tree.h"
+#include "process/user.h"
 #include "system/io.h"
+
+/* A longer copy could outlast the node's wait for the guest, and fill the disk. */
+#define COPIED_BYTES_MAX ((uint64_t)1 << 30)
 
 /* Docker, containerd, Podman and CRI-O, BuildKit, and k3s. */
 static char *const ENGINE_STORAGE[] = {"/var/lib/docker",   "/var/lib/containerd", "/var/lib/containers",
@@ -22,6 +27,26 @@ static bool is_in_overlay(const char *path) {
     struct statfs status;
 
     return statfs(path, &status) == 0 && status.f_type == OVERLAYFS_SUPER_MAGIC;
+}
+
+/* The image's USER may expect to create these directories, and could not write to them if root did. It gets only
+ * those that it is allowed to create. */
+static void create_as_user(const struct cg_guest *guest, const char *path) {
+    struct cg_user user;
+
+    if (access(path, F_OK) == 0 || !cg_user_find(guest->image.user, &user) || user.uid == 0)
+        return;
+    setfsgid(user.gid);
+    setfsuid(user.uid);
+    /* One level at a time: in a directory such as /tmp, cg_make_path creates one and then fails to keep the time. */
+    for (const char *end = path; *end;) {
+        end = strchrnul(end + 1, '/');
+        char *prefix CG_AUTO_FREE = cg_format("%.*s", (int)(end - path), path);
+
+        cg_make_path(prefix, S_IFDIR);
+    }
+    setfsuid(0);
+    setfsgid(0);
 }
 
 /* Without links, and created if it is missing. */
@@ -54,11 +79,27 @@ static bool create(const struct cg_guest *guest, const char *path, const char *v
     return true;
 }
 
+/* An engine cannot work in the overlay, so its storage is copied at any size. */
+static bool needs_volume(const char *path) {
+    char *const *storage = ENGINE_STORAGE;
+
+    while (*storage && !cg_equal(*storage, path))
+        storage++;
+    if (!is_in_overlay(path))
+        return false;
+    if (*storage || !cg_directory_exceeds(path, COPIED_BYTES_MAX))
+        return true;
+    fprintf(stderr, "cocoon-guest: the volume %s has more than 1 GiB, and stays in the overlay\n", path);
+    return false;
+}
+
+/* An existing volume is always mounted: one around it may be newer, and lacks its files. */
 static void mount_volume(const struct cg_guest *guest, const char *path) {
     char *volume CG_AUTO_FREE =
         cg_format("/proc/self/fd/%d/volume-%016" PRIx64, guest->disk, cg_hash(path, strlen(path)));
+    bool exists = access(volume, F_OK) == 0 || (needs_volume(path) && create(guest, path, volume));
 
-    if ((access(volume, F_OK) == 0 || create(guest, path, volume)) && mount(volume, path, NULL, MS_BIND, NULL) < 0)
+    if (exists && mount(volume, path, NULL, MS_BIND, NULL) < 0)
         cg_fail("mount the volume %s", path);
 }
 
@@ -69,15 +110,17 @@ static int by_text(const void *a, const void *b) {
 void cg_volumes_mount(const struct cg_guest *guest) {
     struct cg_words directories = {0};
 
-    for (size_t i = 0; i < guest->image.volumes.count; i++)
+    for (size_t i = 0; i < guest->image.volumes.count; i++) {
+        create_as_user(guest, guest->image.volumes.items[i]);
         add_directory(&directories, guest->image.volumes.items[i]);
+    }
     for (char *const *path = ENGINE_STORAGE; *path; path++)
         add_directory(&directories, *path);
     /* A parent sorts before its children. */
     if (directories.count > 0)
         qsort(directories.items, directories.count, sizeof *directories.items, by_text);
     for (size_t i = 0; i < directories.count; i++) {
-        if (is_in_overlay(directories.items[i]))
+        if (i == 0 || !cg_equal(directories.items[i], directories.items[i - 1]))
             mount_volume(guest, directories.items[i]);
     }
     cg_words_done(&directories);

@@ -6,7 +6,8 @@
 #include "system/guest.h"
 
 /* Runs in the image's root, with the kernel's file systems mounted. A volume starts as a copy of its directory, and
- * later boots mount it again. A failure is printed, and leaves that directory in the overlay. */
+ * later boots mount it again. A failure is printed, and leaves that directory in the overlay. So does a VOLUME with
+ * more than 1 GiB of files. */
 void cg_volumes_mount(const struct cg_guest *guest);
 
 #endif

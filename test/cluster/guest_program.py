@@ -27,6 +27,7 @@ PROGRAM = "/.cocoon/cocoon-guest"
 PATIENCE = 300
 BRIDGE, GATEWAY = "guests0", "10.77.0.1"
 RUNNING, STARTED, STARTING, NO_VARIABLES, NO_DIRECTORY, NO_PROGRAM, EXITED = 0, 80, 81, 82, 83, 84, 85
+OVERLAY, EXT4 = "794c7630", "ef53"  # as statfs numbers them
 CHECKS = []
 
 
@@ -55,7 +56,8 @@ def image():
     """Its USER may edit /etc/passwd, and so become root for the later checks."""
     records = ["env=A=image", "env=B=image", "env=C=image", "user=app", "workdir=/srv/new", "entrypoint=sh", "entrypoint=-c",
                "cmd=echo own program", "stopsignal=SIGUSR1",
-               *(f"volume={path}" for path in ("/store/inner", "linked/", "/sys/fs/cgroup", "/", "/data/one", "/new/volume"))]
+               *(f"volume={path}" for path in ("/store/inner", "linked/", "/sys/fs/cgroup", "/", "/data/one",
+                                               "/new/volume", "/home/app/.cache/pip", "/tmp/a/b", "/var/lib/docker"))]
     with tarfile.open(BUILD / "boot-layer.tar") as tar:
         boot = [(header, tar.extractfile(header).read() if header.isfile() else b"") for header in tar]
     return tar_of([entry("./"), *busybox_entries(), *boot, entry(".cocoon/image", "\0".join([*records, ""]).encode()),
@@ -67,6 +69,7 @@ def image():
                    entry("store/", uid=7, mode=0o2750), symlink("linked", "store"), entry("store/inner/"),
                    entry("store/inner/one", b"1\n", uid=7, gid=9, mode=0o4711), hard_link("store/two", "store/inner/one"),
                    symlink("store/link", "absent"), entry("store/pipe", type=tarfile.FIFOTYPE),
+                   entry("home/"), entry("home/app/", uid=7),
                    entry("data/"), entry("data/one", b"1\n"), hard_link("data/two", "data/one")])
 
 
@@ -170,6 +173,12 @@ def runs_as_the_user(guest):
     expect("descriptors", guest.run("ls", "/proc/self/fd").stdout.split(), [b"0", b"1", b"2", b"3"])
     masks = guest.run("grep", "-E", "^(SigBlk|SigIgn|CapEff)", "/proc/self/status").stdout.split()[1::2]
     expect("signals and capabilities", masks, [b"0" * 16] * 3)
+
+
+@check
+def gives_the_user_the_volumes_that_it_could_create(guest):
+    expect("owners", guest.sh("stat -c %u ~/.cache ~/.cache/pip /tmp/a /tmp/a/b /new /new/volume").split(),
+           ["7", "7", "7", "7", "0", "0"])
 
 
 @check
@@ -277,6 +286,17 @@ def makes_an_init_process_1(guest):
 
 
 @check
+def ends_an_init_although_a_command_has_no_reader(guest):
+    guest.ensure("before the stall", "image", "exec /init stall 5>&1")
+    guest.until("grep stall /proc/1/cmdline")
+    guest.sh("exit 3", code=3)
+    with guest.connect("agent.sock", {"type": "exec", "argv": ["yes"]}) as responses:
+        guest.until('io=/proc/$(pidof yes)/io; before=$(cat $io); sleep 3; [ "$before" = "$(cat $io)" ]')
+        guest.ensure("after the stall", "own", "sleep", "9999")
+        expect("its end", next(one for one in responses if one["type"] == "exit")["exit_code"], 137)
+
+
+@check
 def bounds_the_log(guest):
     output = b"".join(b"%99d\n" % n for n in range(1, 20001))
     guest.ensure("g", "image", """awk 'BEGIN { while (n++ < 20000) printf "%99d\\n", n }'; exec sleep 9999""")
@@ -296,7 +316,8 @@ def changes_the_images_files_as_root(guest):
 @check
 def mounts_volumes_with_the_images_files(guest):
     expect("mounts of the disk", sorted(guest.sh("awk '$3 == \"ext4\" { print $2 }' /proc/mounts").split()),
-           ["/new/volume", "/store", *(f"/var/lib/{name}" for name in ("buildkit", "containerd", "containers", "docker", "rancher"))])
+           ["/home/app/.cache/pip", "/new/volume", "/store", "/tmp/a/b",
+            *(f"/var/lib/{name}" for name in ("buildkit", "containerd", "containers", "docker", "rancher"))])
     expect("the files", guest.sh("cd /store; stat -c '%A %u %g %Y' . inner/one pipe; readlink link").split("\n"),
            ["drwxr-s--- 7 0 1700000000", "-rws--x--x 7 9 1700000000", "prw-r--r-- 0 0 1700000000", "absent"])
     expect("a hard link", guest.sh("echo stored >>/store/inner/one; rm /store/pipe; cat /store/two"), "1\nstored")
@@ -349,6 +370,23 @@ def survives_an_oom_kill(guest):
     guest.run("dd", "if=/dev/zero", "of=/dev/null", "bs=450M", "count=1", code=137)
     guest.sh("dmesg | grep 'Killed process.*(dd)'; kill -0 $(cat /tmp/pid)")
     expect("the command's starts", guest.log()[1], b"started\n")
+
+
+@check
+def kills_a_trim_before_any_program(guest):
+    """The trim takes its memory in one system call, so a SIGSTOP during that stops it with all of it."""
+    guest.sh("""dd if=/dev/zero of=/deleted bs=1M count=200; rm /deleted
+        (while :; do for process in /proc/[0-9]*; do
+            if read _ pages _ <$process/statm && [ $pages -gt 2500 ]; then kill -STOP ${process#/proc/}; exit; fi
+        done; done) >/dev/null 2>&1 &""")
+    with guest.connect("agent.sock", {"type": "exec", "argv": [PROGRAM, "trim"]}) as responses:
+        pid = next(responses)["pid"]
+        try:
+            guest.until(f"grep 'State:.T' /proc/{pid}/status")
+            guest.run("dd", "if=/dev/zero", "of=/dev/null", "bs=300M", "count=1")
+        finally:
+            guest.sh(f"kill -CONT {pid}", code=None)
+        expect("the trim's end", next(responses), {"type": "exit", "exit_code": 137})
 
 
 @check
@@ -419,6 +457,9 @@ def forks_with_open_sessions(guest):
     for pid in pids:
         fork.until(f"[ ! -e /proc/{pid} ]")
     expect("the source", guest.sh("cat /etc/machine-id"), source)
+    # At the next boot, one VOLUME is too large to copy, and another is new and surrounds an existing one.
+    fork.sh("mkdir -p /data/one; truncate -s 1025M /data/one/large;"
+            "ln -sfn var/lib /linked; echo kept >/var/lib/docker/file")
     fork.ensure("init", "image", "rm /tmp/stopped; exec /init 5>&1")
     fork.await_log(b"cocoon\n")
     fork.monitor("system_powerdown")
@@ -426,6 +467,8 @@ def forks_with_open_sessions(guest):
     cli("vm", "start", fork.name)
     fork.await_agent()
     expect("the end of its init", fork.sh("cat /tmp/stopped"), "clean")
+    expect("its volumes", fork.sh("stat -f -c %t /data/one/large /var/lib; cat /var/lib/docker/file").split(),
+           [OVERLAY, EXT4, "kept"])
     cli("vm", "rm", "--force", fork.name)
 
 

@@ -143,6 +143,9 @@ def drain_waits_for_the_repair(case):
     case.drain(home)
     expect("damage when the drain has returned", needs_the_damaged_pack(), False)
     expect_in("the Warning", pack, case.await_warning("SnapshotDamaged"))
+    kinds = {event["involvedObject"]["kind"] for event in case.api.must("GET", f"{case.core}/events")["items"]
+             if event["reason"] in ("SnapshotDamaged", "SnapshotRepaired")}
+    expect("their objects, which the agent's admission policy must allow", kinds, {"Pod"})
     expect_in("metrics", 'cocoon_vk_snapshot_check_total{result="repaired"} 1\n', case.cluster.metrics(home))
     wait("the mark is gone", PATIENCE, lambda: not is_pending())
     case.cluster.lose_node(home)

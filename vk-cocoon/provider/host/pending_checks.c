@@ -19,9 +19,9 @@
 /* --- the list ----------------------------------------------------------------------------------------------------- */
 
 static json_t *encode(const struct vk_check_subject *of) {
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s}", "snapshot", of->snapshot, "id", of->snapshot_id,
-                     "vm", of->vm_name, "vmID", of->vm_id, "tag", of->tag, "namespace", of->namespace, "pod",
-                     of->pod_name, "set", of->set_name, "setUID", of->set_uid);
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s}", "snapshot", of->snapshot, "id", of->snapshot_id, "vm",
+                     of->vm_name, "vmID", of->vm_id, "tag", of->tag, "namespace", of->namespace, "pod", of->pod_name,
+                     "podUID", of->pod_uid);
 }
 
 static struct vk_check *add(struct vk_checks *checks, const json_t *record) {
@@ -35,8 +35,7 @@ static struct vk_check *add(struct vk_checks *checks, const json_t *record) {
     check->of.tag = cc_json_text_dup(record, "tag", arena);
     check->of.namespace = cc_json_text_dup(record, "namespace", arena);
     check->of.pod_name = cc_json_text_dup(record, "pod", arena);
-    check->of.set_name = cc_json_text_dup(record, "set", arena);
-    check->of.set_uid = cc_json_text_dup(record, "setUID", arena);
+    check->of.pod_uid = cc_json_text_dup(record, "podUID", arena);
     cc_digest_of(check->of.snapshot_id, strlen(check->of.snapshot_id), check->mark);
     check->next = checks->first;
     checks->first = check;

@@ -11,7 +11,7 @@
 struct vk_check_subject {
     const char *snapshot, *snapshot_id; /* the local copy */
     const char *vm_name, *vm_id, *tag;
-    const char *namespace, *pod_name, *set_name, *set_uid;
+    const char *namespace, *pod_name, *pod_uid;
 };
 
 struct vk_check {

@@ -38,7 +38,6 @@ CC_YIELDS static int before_repeat(void *ctx, struct cc_err *err) {
 
 CC_YIELDS static int record(struct vk_op *op, const struct vk_push_target *target, struct vk_check **ret,
                             struct cc_err *err) {
-    const struct cc_owner_reference *set = cc_object_controller(&op->pod->base.meta);
     struct vk_snapshot_record *copy cc_cleanup(vk_snapshot_record_free_p) = NULL;
     int rc = op->saved_id ? 0 : vk_snapshot_inspect(op->provider, target->snapshot, &copy, err);
     const struct vk_check_subject subject = {.snapshot = target->snapshot,
@@ -48,8 +47,7 @@ CC_YIELDS static int record(struct vk_op *op, const struct vk_push_target *targe
                                              .tag = target->tag,
                                              .namespace = op->entry->namespace,
                                              .pod_name = op->entry->name,
-                                             .set_name = set->name,
-                                             .set_uid = set->uid};
+                                             .pod_uid = op->pod->base.meta.uid};
 
     if (rc == 0 && cc_text_is_empty(subject.snapshot_id))
         rc = cc_err_set(err, CC_NOT_FOUND, "local snapshot %s is absent or has no id", target->snapshot);

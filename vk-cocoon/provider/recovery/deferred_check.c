@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "api/cocoonset.h"
+#include "api/pod.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "meta/deferred_check.h"
@@ -18,16 +18,16 @@
 #define RETRY_LONGEST_MS 300000
 #define MESSAGE_BYTES 512
 
-/* The event goes to the set, since a hibernated guest may have no pod. */
+/* The pod may be gone by now, but the admission policies refuse an agent's event about its set. */
 static void record(struct vk_provider *provider, const struct vk_check *check, enum cc_event_type type,
                    const char *reason, const char *what, const char *detail) {
-    const struct cc_event_object set = {.resource = &cc_cocoonset_resource,
+    const struct cc_event_object pod = {.resource = &cc_pod_resource,
                                         .namespace = check->of.namespace,
-                                        .name = check->of.set_name,
-                                        .uid = check->of.set_uid};
+                                        .name = check->of.pod_name,
+                                        .uid = check->of.pod_uid};
     char *text cc_cleanup(cc_free_p) = cc_utf8_publishable(detail, MESSAGE_BYTES);
 
-    cc_event_record(provider->options.events, &set, type, reason, "snapshot %s:%s %s the copy on node %s%s%s",
+    cc_event_record(provider->options.events, &pod, type, reason, "snapshot %s:%s %s the copy on node %s%s%s",
                     check->of.vm_name, check->of.tag, what, provider->options.node_name, *text ? ": " : "", text);
 }
 

@@ -26,10 +26,10 @@ class Cluster(TenantCluster, ImageCluster):
 
 
 @contextlib.contextmanager
-def booted(case, build=plain_images.busybox):
+def booted(case, build=plain_images.busybox, **node_environment):
     if build not in case.cluster.images:
         case.cluster.images[build] = case.cluster.publish(build)[0]
-    case.add_node()
+    case.add_node(**node_environment)
     user = Tenant(case)
     with create(case.cluster.images[build], cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access) as box:
         yield user, box
@@ -103,6 +103,19 @@ def forks_and_rollbacks(case):
         expect("the copy of a lost command", processes(box, "sleep"), 0)
         raised(CommandLost, "not started again", box.shell, "echo x >> /once; sync; reboot -f; sleep 999")
         expect("its runs", box.read("/once"), b"x\n")
+
+
+def clocks_are_right_after_a_fork(case):
+    def await_clock(sandbox):
+        wait(f"the clock of {sandbox.name} is right", PATIENCE, lambda: time.time() - 3 < int(sandbox.run(["date", "+%s"]).text))
+
+    with booted(case, SNAPSHOT_FORMAT="v3", SNAPSHOT_BASE_CHECK="deferred") as (_, box), contextlib.ExitStack() as stack:
+        # As if the capture had stopped the guest for an hour.
+        box.run(["date", "-u", "-s", f"@{int(time.time()) - 3600}"], check=True)
+        expect("the clock is behind", int(box.run(["date", "+%s"]).text) < time.time() - 3000, True)
+        forks = [stack.enter_context(fork) for fork in box.fork(count=2)]
+        for sandbox in (box, *forks):
+            await_clock(sandbox)
 
 
 def users_and_limits(case):
@@ -215,5 +228,5 @@ def fill_and_recover(case, node, disk, image):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([], [users_and_limits, image_without_tar_or_shell, forks_and_rollbacks, command_outlasts_everything, connections_are_cut,
-                            full_disk_pauses_only_the_writer],
+                            clocks_are_right_after_a_fork, full_disk_pauses_only_the_writer],
                        cluster_class=Cluster))

@@ -418,6 +418,18 @@ static void boot_snapshot_serves_only_its_template(void) {
     ck_assert_str_eq(source_of_refill(), "");
 }
 
+static void guest_gives_way_with_an_event(void) {
+    fill(1, "");
+    const char *warm = created(0);
+    edit("pods", TEXT("%s-0", warm), "{'spec':{'nodeName':'n1'}}");
+    fake_kube_put_text(t.api, TEXT(OBJECT("CocoonSet") "},'spec':{'agent':{'image':'i'}}}", "waits"));
+    edit(SETS, "waits",
+         "{'status':{'conditions':[{'type':'Reconciling','status':'True','reason':'PodUnschedulable'}]}}");
+    pass_ms(5000);
+    ck_assert(!exists(SETS, warm));
+    ck_assert(cc_strlist_has(&t.reasons, "GaveWay"));
+}
+
 static void (*const cases[])(void) = {
     burst_takes_two_writes_each_and_no_time,
     status_waits_for_the_node,
@@ -436,6 +448,7 @@ static void (*const cases[])(void) = {
     unfit_sets_are_replaced_and_not_handed_out,
     new_template_rolls_even_with_a_full_quota,
     boot_snapshot_serves_only_its_template,
+    guest_gives_way_with_an_event,
 };
 
 static void note_event(void *ctx CC_UNUSED, const struct cc_event_object *object CC_UNUSED, enum cc_event_type type,

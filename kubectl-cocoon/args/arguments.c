@@ -449,7 +449,8 @@ static int least_names(const struct command *command, const struct kc_arguments 
 /* `suspend cocoonset demo`. A lone word stays a name, so that a set may be called "cs". True if it was dropped. */
 static bool drop_leading_type(const struct command *command, const struct type *type, struct kc_arguments *arguments) {
     bool is_selected = arguments->selector || arguments->all || arguments->all_namespaces;
-    int following = is_selected ? 0 : least_names(command, arguments) > 1 ? least_names(command, arguments) : 1;
+    int least = least_names(command, arguments);
+    int following = is_selected ? 0 : least > 1 ? least : 1;
 
     if (!type || arguments->name_count <= following || !is_type(arguments->names[0], strlen(arguments->names[0]), type))
         return false;

@@ -25,15 +25,19 @@ void kc_print_inline(FILE *out, const char *text) {
 void kc_print_table(FILE *out, const char *const *cells, size_t rows, size_t columns, bool omits_titles) {
     size_t *widths cc_cleanup(cc_free_p) = cc_xcalloc(columns, sizeof *widths);
 
-    for (size_t i = 0; i < rows * columns; i++)
-        if (strlen(cells[i]) > widths[i % columns])
-            widths[i % columns] = strlen(cells[i]);
-    for (size_t i = omits_titles ? columns : 0; i < rows * columns; i++) {
-        kc_print_inline(out, cells[i]);
-        if ((i + 1) % columns == 0)
-            fputc('\n', out);
-        else
-            fprintf(out, "%*s", (int)(widths[i % columns] - strlen(cells[i])) + 3, "");
+    for (size_t row = 0; row < rows; row++)
+        for (size_t column = 0; column < columns; column++)
+            if (strlen(cells[row * columns + column]) > widths[column])
+                widths[column] = strlen(cells[row * columns + column]);
+    for (size_t row = omits_titles ? 1 : 0; row < rows; row++) {
+        for (size_t column = 0; column < columns; column++) {
+            const char *cell = cells[row * columns + column];
+
+            kc_print_inline(out, cell);
+            if (column + 1 < columns)
+                fprintf(out, "%*s", (int)(widths[column] - strlen(cell)) + 3, "");
+        }
+        fputc('\n', out);
     }
 }
 

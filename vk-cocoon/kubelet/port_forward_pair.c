@@ -78,7 +78,7 @@ static int await_connection(int fd, struct cc_err *err) {
 }
 
 static int connect_guest(struct vk_forward_pair *pair, struct cc_err *err) {
-    struct sockaddr_storage address;
+    struct sockaddr_storage address = {0};
     socklen_t bytes = 0, size = sizeof(int);
     int failure = 0, yes = 1;
     int rc = guest_address(pair->forward, pair->port, &address, &bytes, err);

@@ -114,8 +114,8 @@ class Story:
         return dict(machine.env, PATH=f"{self.folder}:{machine.build}:{machine.env['PATH']}", REGISTRY=machine.oci_registry, HOST=HOST,
                     LOGIN=LOGIN, COCOON=str(cli), CLOUD_HYPERVISOR="none", MAKEFLAGS="", MAKELEVEL="")
 
-    def shell(self, script):
-        done = subprocess.run(["sh", "-ec", script], cwd=REPO, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+    def shell(self, script, stderr=subprocess.STDOUT):
+        done = subprocess.run(["sh", "-ec", script], cwd=REPO, env=self.env, stdout=subprocess.PIPE, stderr=stderr, text=True,
                               stdin=subprocess.DEVNULL, timeout=1200)
         if done.returncode:
             raise Mismatch(f"{script}: exit {done.returncode}: {done.stdout[-3000:]}")
@@ -141,7 +141,8 @@ class Story:
         for name in ("cocoon-host.tar", "values.yaml"):  # they fit only this machine
             atexit.register((REPO / "build/images" / name).unlink, missing_ok=True)
         for command in commands:
-            printed = self.shell(command)
+            # On standard error, the client says what a slow boot waits for.
+            printed = self.shell(command, stderr=None if command == commands[-1] else subprocess.STDOUT)
             say(f"  {' '.join(command.split()[:3])} ...: {printed.splitlines()[-1][:100]}")
         expect("what box.run() printed", bool(re.fullmatch(r"Linux .*-cloud-amd64 .*", printed)), True)
         expect("who can read the login", (REPO / "build/images/values.yaml").stat().st_mode & 0o777, 0o600)

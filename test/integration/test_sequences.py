@@ -72,9 +72,14 @@ def retired_key_released(case):
 
 
 def corrupt_memory(case):
-    case.add_node()
-    undo_a_bad_rollback(case, lambda tag: corrupt(case, tag, lambda manifest: next(
-        layer for layer in manifest["layers"] if "memory-ranges" in json.dumps(layer))))
+    node = case.add_node()
+
+    def spoil(tag):
+        corrupt(case, tag, lambda manifest: next(
+            layer for layer in manifest["layers"] if "memory-ranges" in json.dumps(layer)))
+        for name in node.snapshots():  # the rollback would succeed from the node's cache
+            node.cocoon("snapshot", "rm", name)
+    undo_a_bad_rollback(case, spoil)
 
 
 def corrupt_config(case):

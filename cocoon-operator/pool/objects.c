@@ -51,7 +51,8 @@ struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct
         return template;
     /* Its guests equal booted ones, so it is no part of the revision. */
     if (pool->is_snapshot_optional) {
-        template.boot_snapshot = exists && cc_cocoonsnapshot_is_ready(snapshot) ? pool->from_snapshot : NULL;
+        if (exists && cc_cocoonsnapshot_is_ready(snapshot))
+            template.boot_snapshot = pool->from_snapshot;
         return template;
     }
     if (exists && cc_cocoonsnapshot_is_ready(snapshot)) {

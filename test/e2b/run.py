@@ -1,0 +1,24 @@
+#!/usr/bin/env python3
+"""run.py [--real] [CASE...]: the cases of the E2B-compatible server, on simulated guests or on real ones.
+
+Each module cases_*.py may have these lists: CASES run side by side on simulated guests, ALONE after them one by one,
+and REAL on real guests. QUICK has those of CASES that test/integration/test_e2b.py runs."""
+import importlib
+import pathlib
+import sys
+
+import harness
+
+
+def cases(kind):
+    files = sorted(pathlib.Path(__file__).parent.glob("cases_*.py"))
+    return [case for file in files for case in getattr(importlib.import_module(file.stem), kind, [])]
+
+
+if __name__ == "__main__":
+    is_real = "--real" in sys.argv
+    harness.enter(["2.31", "2.45"], is_real)
+    if is_real:
+        sys.argv.remove("--real")
+        harness.run(cases("REAL"), real=True)
+    harness.run(cases("CASES"), cases("ALONE"))

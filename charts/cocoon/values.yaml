@@ -115,6 +115,33 @@ activator:
   nodeSelector: {}            # default: the operator's. Its pods must be able to reach the guests' addresses
   tolerations: []             # default: the operator's
 
+# The server for E2B's SDKs (docs/e2b.md).
+e2b:
+  enabled: false
+  # Required: the clients' E2B_DOMAIN, as NAME or NAME:PORT. *.NAME must lead to the Service cocoon-e2b. Guests serve pages
+  # below it, so use a domain that shares no cookies with your other sites.
+  domain: ""
+  # A Secret of type kubernetes.io/tls for *.NAME. "" = plain HTTP on port 80, for an ingress that terminates TLS.
+  tlsSecret: ""
+  # A Secret with a key `secret` of at least 32 random bytes, which encrypts API keys. "" = the chart creates one and keeps
+  # it. Set it for `helm template` and Argo CD: they cannot read the existing one.
+  existingSecret: ""
+  image:                      # from `make e2b-image`
+    repository: localhost/cocoon/cocoon-e2b
+    tag: ""
+    digest: ""
+    pullPolicy: IfNotPresent
+  replicas: 2
+  service:
+    type: ClusterIP
+    annotations: {}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 1Gi}
+  podAnnotations: {}
+  nodeSelector: {}            # default: the operator's
+  tolerations: []             # default: the operator's
+
 node:
   # vk-cocoon as a DaemonSet. Turn it off where it runs as a systemd service of the hosts.
   enabled: true

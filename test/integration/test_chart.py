@@ -196,6 +196,24 @@ class Suite:
             done = helm("template", "c", CHART, "--set=registry.url=x.example,encryption.mode=Encrypt", f"--set={bad}", check=False)
             expect(f"{bad} is refused", done.returncode != 0 and "encryption" in done.stderr, True)
 
+    def test_one_value_turns_the_e2b_server_on(self):
+        def rendered(*settings):
+            text = helm("template", "c", CHART, "--set=registry.url=none", *settings).stdout
+            return {re.search(r"^kind: (.*)", part, re.M)[1]: part for part in text.split("\n---") if "cocoon-e2b" in part}
+        on = "--set=e2b.enabled=true,e2b.domain=sandboxes.example"
+        expect("by default, and with the values of an earlier release", (rendered(), rendered("--set=e2b=null")), ({}, {}))
+        plain = rendered(on)
+        expect("its objects, of which none grants it a right", sorted(plain),
+               ["ClusterRole", "Deployment", "PodDisruptionBudget", "Secret", "Service", "ServiceAccount"])
+        reused = rendered(on, *(f"--set=e2b.{name}=null" for name in ("image", "replicas", "service", "resources")))
+        expect("what differs after --reuse-values", [kind for kind in plain if plain[kind] != reused[kind]], ["Secret"])
+        expect("a Secret beside the user's", "Secret" in rendered(on, "--set=e2b.existingSecret=own"), False)
+        secure = [rendered(on, f"--set=e2b.tlsSecret=tls,e2b.domain={domain}") for domain in ("a.example", "a.example:8443")]
+        expect("ports", [re.search(r" port: (.*)", found["Service"])[1] for found in (plain, *secure)], ["80", "443", "8443"])
+        for domain in ("", "https://a.example", "*.a.example"):
+            error = self.rejected(domain, "--set=registry.url=none", on, f"--set=e2b.domain={domain}")
+            expect(f"the refusal of {domain!r} names the value", bool(re.search("e2b.domain", error)), True)
+
     def test_the_guest_network_values_reach_all_three_programs(self):
         def rendered(*settings):
             text = helm("template", "c", CHART, "--set=registry.url=none,activator.enabled=true",
@@ -535,6 +553,7 @@ class Suite:
 
 TESTS = [name for name in vars(Suite) if name.startswith("test_")]
 OFFLINE = ("test_the_threat_model_names_existing_tests", "test_one_value_turns_encryption_on",
+           "test_one_value_turns_the_e2b_server_on",
            "test_the_table_of_writers_is_complete", "test_agents_are_bound_to_the_name_that_they_use",
            "test_examples_lint_and_render", "test_every_namespace_is_there_or_made",
            "test_values_turn_the_handling_of_hosts_off", "test_the_guest_network_values_reach_all_three_programs",

@@ -22,6 +22,16 @@ app.kubernetes.io/component: activator
 {{- if (.Values.activator | default dict).enabled }}yes{{ end -}}
 {{- end }}
 
+{{- define "cocoon.e2b.labels" -}}
+app.kubernetes.io/name: cocoon-e2b
+app.kubernetes.io/component: e2b-server
+{{ include "cocoon.labels" . }}
+{{- end }}
+
+{{- define "cocoon.e2b.enabled" -}}
+{{- if (.Values.e2b | default dict).enabled }}yes{{ end -}}
+{{- end }}
+
 {{- define "cocoon.node.labels" -}}
 app.kubernetes.io/name: vk-cocoon
 app.kubernetes.io/component: node-agent

@@ -1,4 +1,5 @@
 /* The files that cocoon-guest reads: the image's configuration, its accounts, variables and module lists. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "fuzz/fuzz.h"
@@ -23,6 +24,7 @@ static void check_accounts(struct fuzz_input input) {
     struct cg_user user;
 
     fuzz_require(!locked || (strstr(locked, "root:*") && !cg_password_remove(locked)));
+    free(cg_account_name(passwd, 0));
     if (cg_user_resolve(wanted, passwd, group, &user))
         fuzz_require(user.uid != (uid_t)-1 && user.gid != (gid_t)-1 && user.groups[0] == user.gid && user.home[0]);
 }

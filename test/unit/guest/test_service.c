@@ -138,6 +138,81 @@ START_TEST(service__takes_input_once) {
 }
 END_TEST
 
+static void produce(struct cg_job *job, size_t bytes) {
+    char *output CG_AUTO_FREE = cg_format("%0*d", (int)bytes, 0);
+
+    cg_buffer_append(&job->streams[1], output, bytes);
+}
+
+/* The first session reads it, and has acknowledged 3 bytes. */
+static struct cg_job *start_with_note(void) {
+    greet(&second, "client=d session=1 ");
+    open_command(&first, "id=b origin=1 background=1 read=1 window=5 note=text arg=x ");
+    ledger.jobs->child.own_pid = 7;
+    produce(ledger.jobs, CG_WINDOW_BYTES + 100);
+    ask(&first, CG_PACKET_PING, 0, "");
+    ask(&first, CG_PACKET_STDOUT, 3, "");
+    return ledger.jobs;
+}
+
+START_TEST(service__keeps_output_for_a_broken_session) {
+    struct cg_job *job = start_with_note();
+
+    ck_assert_uint_eq(job->delivered[1], 3 + 5);
+    cg_connection_done(&first);
+    ask(&second, CG_PACKET_PING, 0, "");
+    ck_assert_uint_eq(job->streams[1].begin, 3);
+    job->awaits_reader_ms -= CG_RECONNECT_MS;
+    ask(&second, CG_PACKET_PING, 0, "");
+    ck_assert_uint_eq(job->streams[1].begin, 100);
+}
+END_TEST
+
+START_TEST(service__does_not_wait_for_a_reader_that_has_left) {
+    struct cg_job *job = start_with_note();
+
+    cg_connection_done(&first);
+    open_command(&second, "id=b read=1 stdout=4 ");
+    ck_assert_uint_eq(job->streams[1].begin, 4);
+    ask(&second, CG_PACKET_CLOSE, 0, "");
+    ck_assert_uint_eq(job->streams[1].begin, 100);
+}
+END_TEST
+
+START_TEST(service__lists_notes_and_positions) {
+    struct cg_job *job = start_with_note();
+
+    open_command(&first, "id=running origin=1 tool=1 arg=notes ");
+    ck_assert_str_eq(cg_buffer_at(&ledger.jobs->streams[1], 0), "b 7 -1 3 0 text");
+    job->has_ended = true;
+    open_command(&first, "id=none origin=1 tool=1 arg=notes ");
+    ck_assert_uint_eq(ledger.jobs->streams[1].end, 0);
+    open_command(&first, "id=ended origin=1 tool=1 arg=notes arg=7 ");
+    ck_assert_str_eq(cg_buffer_at(&ledger.jobs->streams[1], 0), "b 7 0 3 0 text");
+}
+END_TEST
+
+START_TEST(service__a_release_waits_for_other_readers) {
+    greet(&second, "client=d session=1 ");
+    open_command(&second, "id=a read=1 ");
+    ledger.jobs->has_ended = true;
+    ask(&first, CG_PACKET_CLOSE, 1, "");
+    ck_assert_int_eq(ask(&second, CG_PACKET_STDOUT, 0, ""), CG_PACKET_EXIT);
+    ck_assert_int_eq(open_command(&second, "id=a "), CG_PACKET_LOST);
+}
+END_TEST
+
+START_TEST(service__ends_a_tool_after_its_patience) {
+    open_command(&first, "id=b origin=1 tool=1 patience=9000000 arg=watch ");
+    ask(&first, CG_PACKET_CLOSE, 0, "");
+    ledger.jobs->used_ms -= CG_ABANDONED_MS;
+    ck_assert_int_eq(open_command(&first, "id=b "), CG_PACKET_OPEN);
+    ask(&first, CG_PACKET_CLOSE, 0, "");
+    ledger.jobs->used_ms -= 9000000;
+    ck_assert_int_eq(open_command(&first, "id=b "), CG_PACKET_LOST);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("service");
     TCase *tests = tcase_create("service");
@@ -149,6 +224,11 @@ int main(void) {
     tcase_add_test(tests, service__limits_running_commands);
     tcase_add_test(tests, service__continues_output_only_where_it_was_sent);
     tcase_add_test(tests, service__takes_input_once);
+    tcase_add_test(tests, service__keeps_output_for_a_broken_session);
+    tcase_add_test(tests, service__does_not_wait_for_a_reader_that_has_left);
+    tcase_add_test(tests, service__lists_notes_and_positions);
+    tcase_add_test(tests, service__a_release_waits_for_other_readers);
+    tcase_add_test(tests, service__ends_a_tool_after_its_patience);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -6,11 +6,13 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "files/describe.h"
 #include "files/tree.h"
+#include "files/watch.h"
 #include "files/write.h"
 #include "system/io.h"
 
-enum { NAME, PATH, SIZE, MODE };
+enum { NAME, PATH, SIZE, MODE, DESTINATION = SIZE, DEPTH = SIZE };
 
 static bool read_file(char *const *argv) {
     int fd CG_AUTO_CLOSE = open(argv[PATH], O_RDONLY | O_NOCTTY | O_CLOEXEC);
@@ -19,11 +21,11 @@ static bool read_file(char *const *argv) {
 }
 
 static bool write_file(char *const *argv) {
-    uint64_t size, mode = CG_KEEP_MODE;
+    uint64_t size = CG_TO_THE_END, mode = CG_KEEP_MODE;
 
     errno = EINVAL;
-    if (!argv[SIZE] || !cg_parse_number(argv[SIZE], INT64_MAX, &size) ||
-        (argv[MODE] && !cg_parse_number(argv[MODE], ALLPERMS, &mode)))
+    if ((argv[SIZE] && !cg_parse_number(argv[SIZE], INT64_MAX, &size)) ||
+        (argv[SIZE] && argv[MODE] && !cg_parse_number(argv[MODE], ALLPERMS, &mode)))
         return cg_fail("parse the size and mode");
     return cg_make_parents(argv[PATH]) &&
            (cg_equal(argv[NAME], "write") ? cg_write_replacing : cg_write_in_place)(argv[PATH], size, (mode_t)mode);
@@ -81,13 +83,43 @@ static bool unpack(char *const *argv) {
     return make_directory(argv) && (chdir(argv[PATH]) == 0 || cg_fail("enter %s", argv[PATH])) && cg_tree_unpack(true);
 }
 
+/* A missing source must not leave new directories. */
+static bool rename_file(char *const *argv) {
+    struct stat status;
+
+    errno = EINVAL;
+    if (!argv[DESTINATION] || lstat(argv[PATH], &status) < 0)
+        return cg_fail("rename %s", argv[PATH]);
+    return cg_make_parents(argv[DESTINATION]) &&
+           (rename(argv[PATH], argv[DESTINATION]) == 0 || cg_fail("move it to %s", argv[DESTINATION]));
+}
+
+static bool watch(char *const *argv) {
+    return cg_watch(argv[PATH], cg_equal(argv[NAME], "watch-tree"));
+}
+
+static bool describe_files(char *const *argv) {
+    uint64_t depth;
+
+    errno = EINVAL;
+    if (!argv[DEPTH] || !cg_parse_number(argv[DEPTH], UINT32_MAX, &depth))
+        return cg_fail("parse the depth");
+    return cg_describe_files(argv[PATH], depth);
+}
+
+static bool describe_account(char *const *argv) {
+    return cg_describe_account(argv[PATH]);
+}
+
 int cg_file_tool(char *const *argv) {
     static const struct {
         const char *name;
         bool (*run)(char *const *argv);
-    } tools[] = {{"read", read_file},  {"write", write_file}, {"overwrite", write_file}, {"stat", stat_file},
-                 {"lstat", stat_file}, {"list", list},        {"remove", remove_file},   {"remove-tree", remove_tree},
-                 {"pack", pack},       {"unpack", unpack},    {"mkdir", make_directory}};
+    } tools[] = {
+        {"read", read_file},  {"write", write_file}, {"overwrite", write_file},    {"stat", stat_file},
+        {"lstat", stat_file}, {"list", list},        {"remove", remove_file},      {"remove-tree", remove_tree},
+        {"pack", pack},       {"unpack", unpack},    {"mkdir", make_directory},    {"rename", rename_file},
+        {"watch", watch},     {"watch-tree", watch}, {"describe", describe_files}, {"account", describe_account}};
 
     for (size_t i = 0; argv[PATH] && i < CG_LENGTH(tools); i++) {
         if (!cg_equal(argv[NAME], tools[i].name))

@@ -81,11 +81,14 @@ bool cg_write_replacing(const char *path, uint64_t bytes, mode_t mode) {
 bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {
     /* With O_CREAT, fs.protected_regular refuses another user's file in /tmp even to root. */
     int fd CG_AUTO_CLOSE = open(path, O_WRONLY | O_NOCTTY | O_CLOEXEC);
+    bool is_new = fd < 0 && errno == ENOENT;
 
-    if (fd < 0 && errno == ENOENT)
-        fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, mode == CG_KEEP_MODE ? 0644 : 0600);
+    if (is_new) {
+        fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+        mode = mode == CG_KEEP_MODE ? 0644 : mode;
+    }
     /* A mode that cannot be set must not cost the content. Devices and pipes cannot be truncated. */
-    return (fd >= 0 && (mode == CG_KEEP_MODE || fchmod(fd, mode) == 0) && (ftruncate(fd, 0) == 0 || errno == EINVAL) &&
-            cg_copy_bytes(STDIN_FILENO, fd, bytes)) ||
+    return (fd >= 0 && (mode == CG_KEEP_MODE || fchmod(fd, mode) == 0) &&
+            (is_new || ftruncate(fd, 0) == 0 || errno == EINVAL) && cg_copy_bytes(STDIN_FILENO, fd, bytes)) ||
            cg_fail("write %s", path);
 }

@@ -2,11 +2,13 @@
 
 #include <errno.h>
 #include <grp.h>
+#include <linux/capability.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -136,6 +138,16 @@ static bool become(const struct cg_user *user) {
     return setgroups(user->group_count, user->groups) == 0 && setgid(user->gid) == 0 && setuid(user->uid) == 0;
 }
 
+/* The user's other processes cannot trace this one, because it has capabilities that they lack. */
+static bool become_with_file_access(const struct cg_user *user) {
+    const uint32_t kept = CAP_TO_MASK(CAP_DAC_OVERRIDE) | CAP_TO_MASK(CAP_FOWNER);
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {{.effective = kept, .permitted = kept}};
+
+    return prctl(PR_SET_KEEPCAPS, 1) == 0 && become(user) &&
+           (user->uid == 0 || syscall(SYS_capset, &header, sets) == 0);
+}
+
 static bool enter_directory(const char *workdir, const char *directory) {
     if ((!directory || directory[0] != '/') && (!cg_make_path(workdir, S_IFDIR) || chdir(workdir) < 0))
         return false;
@@ -172,7 +184,7 @@ static struct cg_spawn_error execute(const struct cg_guest *guest, const struct 
     set_environment(guest, spawn, &user);
     bool is_agents_user = guest->is_hosted && user.uid == getuid() && user.gid == getgid();
 
-    if (!is_agents_user && !become(&user))
+    if (!is_agents_user && !(spawn->tool && spawn->is_privileged ? become_with_file_access : become)(&user))
         return describe("become the user", account, strerror(errno));
     if (spawn->tool)
         run_tool(spawn->tool, spawn->argv);

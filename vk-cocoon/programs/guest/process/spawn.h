@@ -23,6 +23,7 @@ struct cg_spawn {
     const char *run_id;    /* of a client's command, which gets CG_RUN_ID and PWD; may be NULL */
     cg_tool *tool;         /* runs instead of the program; may be NULL */
     cg_tool *substitute;   /* runs if the program is missing; may be NULL */
+    bool is_privileged;    /* the tool keeps the caller's access to all files, and new ones belong to the user */
     bool is_terminal;      /* the streams become its controlling terminal */
     const char *cgroup;    /* as for cg_cgroup_open */
     int streams[3];        /* borrowed; each is above 2 */

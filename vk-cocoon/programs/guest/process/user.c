@@ -83,3 +83,18 @@ bool cg_user_find(const char *wanted, struct cg_user *ret) {
 
     return cg_user_resolve(wanted, passwd, group, ret);
 }
+
+char *cg_account_name(const char *accounts, id_t wanted) {
+    char *copy CG_AUTO_FREE = cg_format("%s", accounts ? accounts : "");
+
+    for (char *rest = copy; rest;) {
+        char *line = cg_field(&rest, "\n");
+        const char *name = cg_field(&line, ":");
+        id_t id;
+
+        cg_field(&line, ":");
+        if (name[0] != '#' && parse_id(cg_field(&line, ":"), &id) && id == wanted)
+            return cg_format("%s", name);
+    }
+    return cg_format("%u", wanted);
+}

@@ -20,5 +20,8 @@ struct cg_user {
 bool cg_user_resolve(const char *wanted, char *passwd, char *group, struct cg_user *ret);
 /* The same with the files as they are now. */
 bool cg_user_find(const char *wanted, struct cg_user *ret);
+/* The name for an id in the content of /etc/passwd or /etc/group, which may be NULL, or else the id in decimal.
+ * The caller frees it. */
+char *cg_account_name(const char *accounts, id_t wanted);
 
 #endif

@@ -11,7 +11,7 @@ struct cg_channel {
     uint32_t number;
     struct cg_job *job;
     char call[CG_ID_BYTES];
-    uint64_t sent[3], acknowledged[3];
+    uint64_t sent[3], acknowledged[3], window_bytes;
     bool reads, knows_input_end, is_finished;
 };
 
@@ -32,6 +32,9 @@ static void close_channel(struct cg_connection *connection, struct cg_channel **
 
     channel->job->channels--;
     channel->job->used_ms = cg_now_ms();
+    /* Other readers of a command that has ended still get its result. */
+    if (channel->job->is_released && (channel->job->channels == 0 || !channel->job->has_ended))
+        cg_job_forget(channel->job);
     connection->channel_count--;
     *at = channel->next;
     free(channel);
@@ -65,6 +68,12 @@ static void confirm(struct cg_connection *connection, const struct cg_channel *c
                                       (const char *)ranges, sizeof ranges});
 }
 
+static void acknowledge(struct cg_channel *channel, int stream, uint64_t position) {
+    channel->acknowledged[stream] = MAX(channel->acknowledged[stream], position);
+    if (channel->reads)
+        channel->job->acknowledged[stream] = MAX(channel->job->acknowledged[stream], position);
+}
+
 static bool open_channel(struct cg_connection *connection, uint32_t number, const struct cg_request *request) {
     struct cg_channel **at = find(connection, number);
 
@@ -80,8 +89,11 @@ static bool open_channel(struct cg_connection *connection, uint32_t number, cons
 
     *channel = (struct cg_channel){.number = number, .job = job, .reads = request->reads};
     cg_copy(channel->call, sizeof channel->call, request->call);
-    for (int i = 0; i < 3; i++)
+    channel->window_bytes = request->window_bytes ? request->window_bytes : CG_WINDOW_BYTES;
+    for (int i = 0; i < 3; i++) {
         channel->sent[i] = channel->acknowledged[i] = MAX(request->positions[i], job->streams[i].begin);
+        acknowledge(channel, i, request->positions[i]);
+    }
     connection->channel_count++;
     job->channels++;
     cg_job_control(connection->ledger->guest, job, request);
@@ -131,11 +143,11 @@ static bool serve_packet(struct cg_connection *connection, const struct cg_packe
         if (channel && packet->value > channel->sent[packet->type])
             return false;
         if (channel)
-            channel->acknowledged[packet->type] = MAX(channel->acknowledged[packet->type], packet->value);
+            acknowledge(channel, packet->type, packet->value);
         return true;
     case CG_PACKET_CLOSE:
         if (channel && packet->value)
-            cg_job_forget(channel->job);
+            channel->job->is_released = true;
         if (channel)
             close_channel(connection, at);
         return true;
@@ -164,7 +176,8 @@ bool cg_connection_serve(struct cg_connection *connection) {
 static bool send_output(struct cg_connection *connection, struct cg_channel *channel, uint8_t stream) {
     struct cg_job *job = channel->job;
     const struct cg_buffer *output = &job->streams[stream];
-    uint64_t *sent = &channel->sent[stream], end = MIN(output->end, channel->acknowledged[stream] + CG_WINDOW_BYTES);
+    uint64_t *sent = &channel->sent[stream];
+    uint64_t end = MIN(output->end, channel->acknowledged[stream] + channel->window_bytes);
     size_t bytes = MIN((size_t)(end - *sent), CG_DATA_BYTES);
 
     if (bytes > 0)
@@ -220,8 +233,11 @@ void cg_connection_report(struct cg_connection *connection) {
 }
 
 void cg_connection_done(struct cg_connection *connection) {
-    while (connection->channels)
+    while (connection->channels) {
+        if (connection->channels->reads)
+            connection->channels->job->awaits_reader_ms = cg_now_ms() + CG_RECONNECT_MS;
         close_channel(connection, &connection->channels);
+    }
     cg_buffer_clear(&connection->received);
     cg_buffer_clear(&connection->unsent);
 }

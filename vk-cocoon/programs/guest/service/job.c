@@ -27,6 +27,8 @@ struct cg_job *cg_job_new(const struct cg_request *request) {
                            .child.fd = -1,
                            .fds = {-1, -1, -1},
                            .deadline_ms = request->timeout_ms ? cg_now_ms() + (int64_t)request->timeout_ms : CG_NEVER};
+    job->patience_ms = request->patience_ms ? (int64_t)request->patience_ms : CG_ABANDONED_MS;
+    job->note = request->note ? cg_format("%.*s", CG_NOTE_BYTES, request->note) : NULL;
     cg_copy(job->id, sizeof job->id, request->id);
     for (size_t i = 0, at = 0; i < request->argv.count && at < sizeof job->title; i++)
         at += (size_t)snprintf(job->title + at, sizeof job->title - at, "%s%s", i ? " " : "", request->argv.items[i]);
@@ -59,6 +61,7 @@ void cg_job_start(const struct cg_guest *guest, struct cg_job *job, const struct
                              .directory = request->directory,
                              .user = request->user,
                              .run_id = job->id,
+                             .is_privileged = request->is_privileged,
                              .is_terminal = job->is_terminal,
                              .tool = job->is_tool ? cg_file_tool : NULL,
                              .streams = {-1, -1, -1}};
@@ -77,6 +80,7 @@ void cg_job_free(struct cg_job *job) {
     cg_streams_close(job->fds);
     for (int i = 0; i < 3; i++)
         cg_buffer_clear(&job->streams[i]);
+    free(job->note);
     free(job);
 }
 
@@ -85,13 +89,21 @@ static bool discards_output(const struct cg_job *job) {
     return job->has_ended || job->is_forgotten;
 }
 
+static uint64_t needed_without_reader(const struct cg_job *job, int stream) {
+    const struct cg_buffer *output = &job->streams[stream];
+
+    if (!job->is_background)
+        return output->begin;
+    return job->awaits_reader_ms ? MAX(job->acknowledged[stream], output->begin) : output->end;
+}
+
 /* Returns whether there is space for more. */
 static bool trim_output(struct cg_job *job, int stream) {
     struct cg_buffer *output = &job->streams[stream];
     uint64_t needed = job->needed[stream];
 
     if (needed == CG_NO_READER)
-        needed = job->is_background ? output->end : output->begin;
+        needed = needed_without_reader(job, stream);
     uint64_t newest = output->end - MIN(output->end, CG_WINDOW_BYTES);
 
     cg_buffer_drop(output, job->is_background ? MIN(needed, newest) : needed);
@@ -102,6 +114,10 @@ static bool trim_output(struct cg_job *job, int stream) {
 void cg_job_watch(struct cg_job *job, struct cg_waits *waits) {
     bool has_input = job->has_input_ended || cg_buffer_length(&job->streams[0]) > 0;
 
+    if (job->awaits_reader_ms && job->needed[1] == CG_NO_READER && cg_now_ms() < job->awaits_reader_ms)
+        cg_waits_until(waits, job->awaits_reader_ms);
+    else
+        job->awaits_reader_ms = 0;
     cg_waits_add(waits, has_input ? job->fds[0] : -1, POLLOUT, &job->is_ready[0]);
     for (int stream = 1; stream <= 2; stream++)
         cg_waits_add(waits, trim_output(job, stream) ? job->fds[stream] : -1, POLLIN, &job->is_ready[stream]);

@@ -8,6 +8,10 @@
 
 #define CG_TITLE_BYTES 256
 #define CG_NO_READER UINT64_MAX
+/* A tool without a client is ended after so long, unless its request has another time. */
+#define CG_ABANDONED_MS 600000
+/* A background command loses no output for so long after its reader's session has broken. */
+#define CG_RECONNECT_MS 120000
 
 struct cg_job {
     struct cg_job *next;
@@ -15,6 +19,8 @@ struct cg_job {
     char client[CG_ID_BYTES], title[CG_TITLE_BYTES];
     uint64_t origin; /* the session in which that client first sent it */
     bool is_tool, is_background, is_terminal;
+    char *note;          /* owned, or NULL; only clients interpret it */
+    int64_t patience_ms; /* how long a tool runs without a channel */
 
     struct cg_child child;
     int fds[3];
@@ -33,8 +39,11 @@ struct cg_job {
 
     /* Written by connections. */
     size_t channels;
-    uint64_t delivered[3]; /* the furthest position that was sent */
-    uint64_t needed[3];    /* the lowest unacknowledged position of the readers; cg_job_watch resets it */
+    uint64_t delivered[3];    /* the furthest position that was sent */
+    uint64_t needed[3];       /* the lowest unacknowledged position of the readers; cg_job_watch resets it */
+    uint64_t acknowledged[3]; /* the furthest position that a reader has */
+    int64_t awaits_reader_ms; /* until then, output is kept for a reader whose session has broken */
+    bool is_released;         /* it is forgotten when its last channel closes */
 };
 
 /* A job without a process. Release it with cg_job_free. */

@@ -1,6 +1,7 @@
 #include "service/ledger.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -58,6 +59,23 @@ static void list_background(const struct cg_ledger *ledger, struct cg_job *into)
     into->has_ended = true;
 }
 
+/* Of the commands with that pid, or else of those that are running. */
+static void list_notes(const struct cg_ledger *ledger, const char *wanted, struct cg_job *into) {
+    uint64_t pid = 0;
+    bool has_pid = wanted && cg_parse_number(wanted, UINT32_MAX, &pid);
+
+    for (const struct cg_job *job = ledger->jobs; job; job = job->next) {
+        if (!job->note || job->is_forgotten || (has_pid ? (uint64_t)job->child.own_pid != pid : job->has_ended))
+            continue;
+        char *record CG_AUTO_FREE =
+            cg_format("%s %d %d %" PRIu64 " %" PRIu64 " %s", job->id, job->child.own_pid,
+                      job->has_ended ? job->exit_code : -1, job->acknowledged[1], job->acknowledged[2], job->note);
+
+        cg_buffer_append(&into->streams[1], record, strlen(record) + 1);
+    }
+    into->has_ended = true;
+}
+
 struct cg_job *cg_ledger_open(struct cg_ledger *ledger, struct cg_client *client, const struct cg_request *request) {
     struct cg_job *job;
     size_t running = 0;
@@ -75,6 +93,8 @@ struct cg_job *cg_ledger_open(struct cg_ledger *ledger, struct cg_client *client
     cg_copy(job->client, sizeof job->client, client->id);
     if (request->is_tool && cg_equal(request->argv.items[0], "processes"))
         list_background(ledger, job);
+    else if (request->is_tool && cg_equal(request->argv.items[0], "notes"))
+        list_notes(ledger, request->argv.items[1], job);
     else if (running >= CG_RUNNING_MAX)
         cg_job_refuse(job, EAGAIN, "run more than 1024 commands at once");
     else
@@ -117,8 +137,8 @@ void cg_ledger_watch(struct cg_ledger *ledger, struct cg_waits *waits) {
         continue;
     for (struct cg_job **at = &ledger->jobs, *job; (job = *at);) {
         if (job->is_tool && job->channels == 0 && !job->is_forgotten) {
-            cg_waits_until(waits, job->used_ms + CG_ABANDONED_MS);
-            if (cg_now_ms() >= job->used_ms + CG_ABANDONED_MS)
+            cg_waits_until(waits, job->used_ms + job->patience_ms);
+            if (cg_now_ms() >= job->used_ms + job->patience_ms)
                 evict(ledger, job);
         }
         if (cg_job_is_unused(job)) {

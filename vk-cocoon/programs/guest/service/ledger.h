@@ -9,8 +9,6 @@
 #define CG_CLIENTS_MAX 1024
 #define CG_RESULTS_MAX 256
 #define CG_RESULT_BYTES_MAX ((size_t)64 << 20)
-/* A file operation without a client is ended after so long. */
-#define CG_ABANDONED_MS 600000
 
 struct cg_client {
     char id[CG_ID_BYTES];

@@ -12,6 +12,7 @@
 #define CG_DATA_BYTES ((size_t)64 << 10)  /* of a payload that the service sends */
 #define CG_WINDOW_BYTES ((size_t)2 << 20) /* of each stream, unacknowledged */
 #define CG_ID_BYTES 65
+#define CG_NOTE_BYTES 4000 /* the rest is not kept */
 
 enum cg_packet_type {
     CG_PACKET_STDIN, /* these three are data in one direction, and its acknowledgement in the other */
@@ -40,11 +41,11 @@ void cg_packet_put(struct cg_buffer *to, const struct cg_packet *packet);
 /* The records of HELLO and OPEN. What is absent is empty, NULL or 0. */
 struct cg_request {
     char owner[CG_ID_BYTES], client[CG_ID_BYTES], id[CG_ID_BYTES], call[CG_ID_BYTES];
-    const char *directory, *user; /* in the payload */
+    const char *directory, *user, *note; /* in the payload */
     struct cg_words argv, env;
     uint64_t session, previous, origin;
-    uint64_t timeout_ms, rows, columns, signal, positions[3];
-    uint64_t is_tool, is_background, reads, kills;
+    uint64_t timeout_ms, patience_ms, window_bytes, rows, columns, signal, positions[3];
+    uint64_t is_tool, is_privileged, is_background, reads, kills;
 };
 /* Unknown records are ignored. Release *ret with cg_request_done, also after a failure. */
 bool cg_request_parse(const char *payload, size_t bytes, struct cg_request *ret);

@@ -7,9 +7,10 @@ from . import aio
 from ._errors import (ApiError, CommandError, CommandLost, ConditionError, Error, FileError, OutputTooLarge, Paused,
                       SandboxGone, Timeout, Unsupported)
 from ._results import FileInfo, Output, Result
-from ._sandbox import Process, Sandbox, attach, claim, create, sandboxes
+from ._sandbox import Process, Sandbox, Watch, attach, claim, create, sandboxes
 from ._summary import Summary
+from ._watch import FileEvent
 
-__all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error", "FileError", "FileInfo", "Output",
-           "OutputTooLarge", "Paused", "Process", "Result", "Sandbox", "SandboxGone", "Summary", "Timeout",
-           "Unsupported", "aio", "attach", "claim", "create", "sandboxes"]
+__all__ = ["ApiError", "CommandError", "CommandLost", "ConditionError", "Error", "FileError", "FileEvent", "FileInfo",
+           "Output", "OutputTooLarge", "Paused", "Process", "Result", "Sandbox", "SandboxGone", "Summary", "Timeout",
+           "Unsupported", "Watch", "aio", "attach", "claim", "create", "sandboxes"]

@@ -3,7 +3,7 @@ and neither the command nor a byte of its input or output is repeated."""
 import collections
 import contextlib
 import math
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from secrets import token_hex
 from typing import TypeVar
@@ -25,7 +25,8 @@ Goal = Callable[[Channel], object]
 class Feeder:
     """Input in chunks of at most CHUNK_BYTES. Each is kept until the command has consumed it."""
 
-    def __init__(self, chunks: Iterator[bytes], closes: bool = True, position: int | None = 0) -> None:
+    def __init__(self, chunks: Iterator[bytes] | AsyncIterator[bytes], closes: bool = True,
+                 position: int | None = 0) -> None:
         """position None: after the input that the command already has."""
         self._chunks, self._closes, self._position = chunks, closes, position
         self._kept: collections.deque[tuple[int, int, bytes]] = collections.deque()
@@ -39,7 +40,7 @@ class Feeder:
     def interrupt(self) -> None:
         self._is_interrupted = bool(self._kept)
 
-    def advance(self, number: int, channel: Channel, link: Link) -> None:
+    async def advance(self, number: int, channel: Channel, link: Link) -> None:
         if (self._position is None or self._is_interrupted) and not channel.ends:
             return
         if self._position is None:
@@ -55,7 +56,7 @@ class Feeder:
             self.is_held = link.is_congested
             if self.is_held:
                 return
-            data = next(self._chunks, b"")
+            data = next(self._chunks, b"") if isinstance(self._chunks, Iterator) else await anext(self._chunks, b"")
             self._is_exhausted = not data
             if data or self._closes:
                 kind = STDIN if data else STDIN_END
@@ -67,6 +68,8 @@ class Feeder:
 class Call:
     """`request` describes a new command, or with `command_id` what to do to an existing one.
     `positions` says how much of each output the caller has, and is advanced."""
+    window = WINDOW_BYTES  # of each output; a guest before 0.5.0 knows no other
+    acknowledged_step = WINDOW_BYTES // 4
 
     def __init__(self, guest: Guest, deadline: Deadline, request: Fields = (), *, command_id: str = "", feeder: Feeder | None = None,
                  collector: Collector | None = None, positions: dict[int, int] | None = None) -> None:
@@ -136,7 +139,7 @@ class Call:
     def _opening(self, number: int) -> bytes:
         fields: dict[str, str | int] = {"id": self.id, "call": self._token}
         if self._collector:
-            fields.update(read=1, stdout=self.positions[STDOUT], stderr=self.positions[STDERR])
+            fields.update(read=1, stdout=self.positions[STDOUT], stderr=self.positions[STDERR], window=self.window)
         if self._may_start:
             fields.update(origin=self._origin)
             if self._is_foreground:
@@ -146,7 +149,7 @@ class Call:
     async def _attempt(self, goal: Goal) -> Channel | None:
         connection = await self._connect()
         link, channel = connection.link, None
-        if (number := link.open()) is None:
+        if (number := link.open(self.window)) is None:
             await wait(Future(), CONGESTED_SECONDS)
             return None
         try:
@@ -162,25 +165,30 @@ class Call:
 
     async def _exchange(self, link: Link, number: int, goal: Goal) -> Channel | None:
         acknowledged = dict(self.positions)
+
+        def acknowledge() -> None:
+            for stream, position in self.positions.items():
+                if position - acknowledged[stream] >= self.acknowledged_step:
+                    acknowledged[stream] = position
+                    link.send(frame(stream, number, position))
         while True:
             channel = link.take(number)
             if channel.begins:
                 self._may_start = False
-                await self._deliver(channel)
+                try:
+                    await self._deliver(channel)
+                finally:
+                    acknowledge()
             if channel.is_lost:
                 raise self._lost("the guest does not know the command, or is at another point of it")
             if self._feeder and not channel.exit:
-                self._feeder.advance(number, channel, link)
+                await self._feeder.advance(number, channel, link)
             if channel.exit or (channel.begins and goal(channel)):
                 return channel
             if link.violation:
                 raise Error(f"{self._deadline.what}: the guest broke the session's protocol: {link.violation}")
             if channel.is_broken:
                 return None
-            for stream, position in self.positions.items():
-                if position - acknowledged[stream] >= WINDOW_BYTES // 4:
-                    acknowledged[stream] = position
-                    link.send(frame(stream, number, position))
             await wait(channel.changed, min(self._deadline.step(), CONGESTED_SECONDS if self._feeder and self._feeder.is_held else math.inf))
 
     async def _deliver(self, channel: Channel) -> None:

@@ -1,4 +1,5 @@
 """Runs one program or one file tool of cocoon-guest to its end. Paths are taken as they are."""
+import errno
 import posixpath
 from collections.abc import Iterator, Mapping
 
@@ -13,6 +14,7 @@ from ._waiting import from_thread, offload
 
 User = str | int | None
 ERRNO_MAX = 125
+NEWER_TOOLS = ("rename", "watch", "describe", "account", "notes")  # since 0.5.0
 
 
 def operand(path: str) -> str:
@@ -20,7 +22,7 @@ def operand(path: str) -> str:
     return posixpath.join(".", path)
 
 
-def _user_field(user: User) -> tuple[str, User]:
+def user_field(user: User) -> tuple[str, User]:
     if user == "" or isinstance(user, (bool, bytes, tuple, list, float)):
         raise ValueError(f'user must be a name or number such as "app", 1000 or "1000:100", or None, not {user!r}')
     return "user", user
@@ -32,7 +34,7 @@ def _assignments(env: Mapping[str, str]) -> list[str]:
 
 def request(words: list[str], cwd: str, env: Mapping[str, str], user: User) -> Fields:
     return [*(("arg", word) for word in words), *(("env", item) for item in _assignments(env)),
-            ("cwd", operand(cwd)), _user_field(user)]
+            ("cwd", operand(cwd)), user_field(user)]
 
 
 async def execute_alone(guest: Guest, deadline: Deadline, collector: Collector, words: list[str], source: Source,
@@ -56,11 +58,19 @@ async def execute(guest: Guest, deadline: Deadline, collector: Collector, words:
 
 
 async def run_tool(guest: Guest, deadline: Deadline, collector: Collector, tool: str, path: str, user: User,
-                   *words: int | None, chunks: Iterator[bytes] | None = None) -> bytes:
+                   *words: str | int | None, chunks: Iterator[bytes] | None = None) -> bytes:
     """Returns the output that `collector` has kept. Raises FileError with the tool's errno."""
-    fields: Fields = [("tool", 1), ("arg", tool), ("arg", path), *(("arg", word) for word in words), _user_field(user)]
+    fields: Fields = [("tool", 1), ("arg", tool), ("arg", path), *(("arg", word) for word in words), user_field(user)]
     ended = await Call(guest, deadline, fields, feeder=Feeder(chunks) if chunks else None, collector=collector).run()
+    check_tool(deadline, collector, ended, tool, path)
+    return collector.kept()[0]
+
+
+def check_tool(deadline: Deadline, collector: Collector, ended: Exit, tool: str, path: str) -> None:
+    if local_errno(ended.code) == errno.ENOSYS and tool in NEWER_TOOLS:
+        raise Unsupported(f"{deadline.what}: this needs a guest that a node of 0.5.0 or later has booted; "
+                          "use a new sandbox, from a new pool if it has one")
     if 0 < ended.code <= ERRNO_MAX:
         cause = excerpt(collector.kept()[1]).removeprefix("cocoon-guest: ").removeprefix(f"{tool} {path}: ")
         raise file_error(f"{deadline.what}: {cause}", local_errno(ended.code), path)
-    return collector.result(ended.code, check=True, out_of_memory=ended.out_of_memory).stdout
+    collector.result(ended.code, check=True, out_of_memory=ended.out_of_memory)

@@ -1,5 +1,5 @@
 """The calls of a sandbox that work on files. They have the rights of `user`, by default those of commands.
-Repeating one does no harm, so one that the guest has lost is started again."""
+Except for a rename, repeating one does no harm, so one that the guest has lost is started again."""
 import builtins
 import contextlib
 import dataclasses
@@ -13,7 +13,7 @@ from ._archive import Extractor, is_file_name, pack
 from ._call import repeating
 from ._command import WRITE
 from ._errors import CommandLost, Error, FileError, Unsupported
-from ._execute import User, execute_alone, operand, run_tool
+from ._execute import User, execute_alone, operand, run_tool, user_field
 from ._guest import Guest
 from ._notices import TRANSFER, Wait
 from ._objects import TIMEOUT, random_name
@@ -21,6 +21,7 @@ from ._paths import Path, expand, guest_path, local_path, names_directory
 from ._results import FileInfo, parse_entries
 from ._streams import MESSAGE_BYTES_MAX, Collector, Input, Sink, Source
 from ._values import Duration, Size, byte_limit, file_mode
+from ._watch import Watch, start_watch
 
 NO_WILDCARDS = "wildcards are not expanded, so name one file or a directory"
 
@@ -55,7 +56,7 @@ class _Operation:
             self._packed += len(chunk)
             yield chunk
 
-    async def once(self, tool: str, *words: int | None, source: Source | None = None,
+    async def once(self, tool: str, *words: str | int | None, source: Source | None = None,
                    archive: Iterator[bytes] | None = None, sink: Sink | None = None) -> bytes:
         chunks = source.chunks() if source else archive and self._counting(archive)
         with self._collecting(sink, source) as collector:
@@ -157,6 +158,32 @@ class Files:
             if error.errno == errno.ENOTEMPTY and not recursive:
                 error.args = (f"{error}; pass recursive=True",)
             raise
+
+    async def rename(self, path: Path, destination: Path, *, user: User = None,
+                     timeout: Duration | None = TIMEOUT) -> None:
+        """Moves a file, link or directory to exactly `destination`, atomically, and creates the directories before it.
+        It replaces a file or an empty directory there. Both paths must be on one file system."""
+        target = guest_path(destination)
+        if names_directory(target):
+            raise ValueError(f'{target!r} must end with the new name, as in "/work/new"')
+        operation = await _Operation(self._guest, "rename", path, user, timeout).locate()
+        if operation.path.endswith("/") and "/" not in (name := guest_path(path)):
+            raise ValueError(f"{name!r} is a home directory; to rename it, pass {operation.path!r}, and for an entry "
+                             f"of that name, {'./' + name!r}")
+        try:
+            await operation.once("rename", await expand(self._guest, target, user, operation.deadline))
+        except FileError as error:
+            if error.errno == errno.EXDEV:
+                error.args = (f'{error}; to copy it instead, use run(["mv", ...])',)
+            raise
+
+    async def watch(self, path: Path = ".", *, recursive: bool = False, user: User = None,
+                    timeout: Duration | None = TIMEOUT) -> Watch:
+        """Collects the changes in a directory from now on; with `recursive`, also in all directories below it.
+        Links in it are not followed. `timeout` limits only the start."""
+        operation = await _Operation(self._guest, "watch", path, user, timeout).locate()
+        rights = [user_field(user)]
+        return await repeating(lambda: start_watch(self._guest, operation.deadline, operation.path, recursive, rights))
 
     async def upload(self, local: Path, remote: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.

@@ -43,13 +43,13 @@ class Link:
         self._used = self._heard = self._pinged = time.monotonic()
         threading.Thread(target=self._serve, name="cocoon-sandbox session", daemon=True).start()
 
-    def open(self) -> int | None:
+    def open(self, window: int) -> int | None:
         """The number of a new channel, unless the link is closed or full."""
         with self._lock:
             if self.is_closed or len(self._channels) >= CHANNELS_MAX:
                 return None
             number = next(self._numbers)
-            self._channels[number] = Channel()
+            self._channels[number] = Channel(window)
             return number
 
     def take(self, number: int) -> Channel:

@@ -57,8 +57,8 @@ class Exit:
 class Channel:
     """What the guest has said about one command. Tuples and lists have an item for each stream."""
 
-    def __init__(self) -> None:
-        self.pid = 0
+    def __init__(self, window: int = WINDOW_BYTES) -> None:
+        self._window, self.pid = window, 0
         self.begins: tuple[int, ...] = ()  # where the channel starts; empty until the guest has opened it
         self.ends: tuple[int, ...] = ()  # how far the streams had come then
         self.had_ended = False  # likewise
@@ -81,7 +81,7 @@ class Channel:
         elif not self.begins or self.exit:
             raise ValueError("a frame is out of order")
         elif kind in self.output:
-            if value != self._positions[kind] or len(self.output[kind]) + len(payload) > WINDOW_BYTES:
+            if value != self._positions[kind] or len(self.output[kind]) + len(payload) > self._window:
                 raise ValueError("output is out of order, or beyond its window")
             self.output[kind] += payload
             self._positions[kind] += len(payload)

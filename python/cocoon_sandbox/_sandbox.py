@@ -21,6 +21,7 @@ from ._streams import Input, Sink
 from ._summary import Summary
 from ._values import Duration, Moment, Size, Variables, Word
 from ._waiting import run_blocking
+from ._watch import FileEvent
 
 
 class Process:
@@ -73,6 +74,38 @@ class Process:
     def kill(self, *, timeout: Duration | None = TIMEOUT) -> None:
         """Kills it and its descendants, and returns when it has ended."""
         run_blocking(self.aio.kill(timeout=timeout))
+
+
+class Watch:
+    """From Sandbox.watch(). It collects events also while no call reads, and through a pause or a move.
+    For one reader at a time. A `for` loop waits without a time limit. The end of a `with` block closes it."""
+
+    def __init__(self, watch: aio.Watch) -> None:
+        self.aio, self.path = watch, watch.path
+
+    def __repr__(self) -> str:
+        return repr(self.aio)
+
+    def __enter__(self) -> "Watch":
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        run_blocking(self.aio.__aexit__(kind, error, traceback))
+
+    def __iter__(self) -> "Watch":
+        return self
+
+    def __next__(self) -> FileEvent:
+        return run_blocking(self.aio.__anext__())
+
+    def read(self, *, wait: bool = True, timeout: Duration | None = TIMEOUT) -> builtins.list[FileEvent]:
+        """The next events, oldest first. With `wait` there is at least one; without it, none means that all changes
+        before this call have been reported. After its last event, a removed directory raises FileNotFoundError."""
+        return run_blocking(self.aio.read(wait=wait, timeout=timeout))
+
+    def close(self, *, timeout: Duration | None = TIMEOUT) -> None:
+        """Ends the watch, if it still exists."""
+        run_blocking(self.aio.close(timeout=timeout))
 
 
 class Sandbox:
@@ -176,6 +209,18 @@ class Sandbox:
                timeout: Duration | None = TIMEOUT) -> None:
         """Removes a file, a link or an empty directory; with `recursive`, any directory. Links are not followed."""
         run_blocking(self.aio.remove(path, recursive=recursive, user=user, timeout=timeout))
+
+    def rename(self, path: Path, destination: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
+        """Moves a file, link or directory to exactly `destination`, atomically, and creates the directories before it.
+        It replaces a file or an empty directory there. Both paths must be on one file system."""
+        run_blocking(self.aio.rename(path, destination, user=user, timeout=timeout))
+
+    def watch(self, path: Path = ".", *, recursive: bool = False, user: User = None,
+              timeout: Duration | None = TIMEOUT) -> Watch:
+        """Collects the changes in a directory from now on; with `recursive`, also in all directories below it.
+        Links in it are not followed. `timeout` limits only the start."""
+        made = run_blocking(self.aio.watch(path, recursive=recursive, user=user, timeout=timeout))
+        return Watch(made)
 
     def upload(self, local: Path, remote: Path, *, user: User = None, timeout: Duration | None = TIMEOUT) -> None:
         """Streams a file or a directory to the path `remote`. A directory is merged into an existing one.

@@ -29,8 +29,9 @@ from ._specs import Names
 from ._summary import Summary
 from ._values import Duration, Moment, Size, Variables
 from ._waiting import complete, offload
+from ._watch import Watch
 
-__all__ = ["Process", "Sandbox", "attach", "claim", "create", "sandboxes"]
+__all__ = ["Process", "Sandbox", "Watch", "attach", "claim", "create", "sandboxes"]
 _FORK_SNAPSHOT_SECONDS = 3600  # in case the client dies before it has deleted the snapshot
 _FORKS_MAX = 1000
 _TTL_MAX = (1 << 31) - 1

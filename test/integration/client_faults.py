@@ -152,6 +152,18 @@ def connections_are_cut(case):
         append_through_cuts(box, proxy)
 
 
+def watch_through_cuts(case):
+    proxy, seen = Proxy(start(case, node=STRICT)), []
+    with claim("pool", **proxy.access) as box, box.watch("/tmp") as watch:
+        proxy.cut_rate = 0.03
+        for first in range(0, 12000, 400):
+            box.shell(f"seq -f %0200.0f {first} {first + 399} | xargs mkdir", cwd="/tmp", check=True)
+            while events := watch.read(wait=False):
+                seen += [int(event.path) for event in events]
+        proxy.cut_rate = 0
+    expect("each event once, and that connections were cut", (seen == list(range(12000)), proxy.cuts > 5), (True, True))
+
+
 def unconfirmed_command_is_not_repeated(case):
     user = start(case)
     proxy = Proxy(user)
@@ -211,10 +223,23 @@ def this_client_on_the_previous_node(case):
         raised(Unsupported, "0.4.0", box.start, ["true"])
 
 
+def guest_without_newer_tools(case):
+    previous = subprocess.check_output([REPO / "hack/previous-release", "0.4.0"], text=True).strip()
+    user, agent = start(case), case.nodes[0].vk
+    agent.stop()
+    agent.argv = [f"{previous}/vk-cocoon"]
+    agent.start()
+    with user.claim() as box:
+        expect("a process", box.start(["echo", "x"]).wait().text, "x\n")
+        raised(Unsupported, "0.5.0", box.rename, "/tmp", "/new")
+        raised(Unsupported, "0.5.0", box.watch, "/tmp")
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([calls_wait_for_a_drain, idle_guests_resume, no_false_exit_codes, node_agent_is_away, guest_enforces_the_timeout,
                         connections_are_cut, unconfirmed_command_is_not_repeated, commands_without_sessions, ended_without_sessions,
                         files_without_sessions, interrupted_writes_without_sessions, variable_turns_sessions_off, previous_client_on_this_node,
-                        this_client_on_the_previous_node, silent_host_is_reported],
+                        this_client_on_the_previous_node, silent_host_is_reported, watch_through_cuts,
+                        guest_without_newer_tools],
                        [resume_waits_for_the_registry], prepare, TenantCluster))

@@ -14,6 +14,7 @@ import sys
 import client_cases
 import client_hostile
 import client_mistakes
+import client_watches
 from client_cases import MIB, ODD, PATIENCE, Tenant, expect, expect_in, prepare, processes, raised, sh, start, wait
 from client_cases import without_notices
 from client_tools import Proxy, check_kubectl_terminal, make_tree, read_until, tree_of
@@ -202,7 +203,7 @@ def sessions(case):
     with user.claim() as box:
         for part in (long_arguments, servers_in_the_background, background_processes, terminals, file_errors_and_links, directories,
                      coroutines, rights, client_mistakes.home_directories, client_mistakes.tilde_from_a_guest,
-                     client_mistakes.values):
+                     client_mistakes.values, *client_watches.PARTS):
             part(user, box)
         expect("a signal, for the agent and the client",
                (user.run("kubectl", "exec", box.pod_name, "--", *sh("kill $$"))[0], box.shell("kill $$").exit_code), (255, 143))

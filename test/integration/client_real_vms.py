@@ -38,13 +38,15 @@ def booted(case, build=plain_images.busybox, **node_environment):
 def command_outlasts_everything(case):
     with booted(case) as (_, box):
         script = 'n=0; while [ $n -lt 300 ] || [ ! -e /go ]; do n=$((n + 1)); echo $n; sleep 0.2; done; echo $n > /last; exit 42'
-        output = bytearray()
+        output, watch = bytearray(), box.watch("/tmp")
         running = begin(box, script, on_stdout=output.extend, timeout=None)
 
         def continues(after):
             before = output.count(b"\n")
             wait(f"output after {after}", 5 * PATIENCE, lambda: output.count(b"\n") > before + 10 or running.done())
             expect("its result", running.done() and running.result(), False)
+            box.mkdir(f"/tmp/{after}")
+            expect("the watch's events", [event.path for event in watch.read(wait=False)], [after])
         continues("the start")
         box.pause()
         box.resume()

@@ -1,0 +1,151 @@
+"""One request's way into its guest: the user, the time limit and the file tools."""
+import asyncio
+import base64
+import copy
+import dataclasses
+import errno
+import posixpath
+import re
+import time
+from collections.abc import AsyncIterator, Coroutine
+
+from starlette.requests import Request
+
+from ...._call import Feeder, repeating
+from ...._deadline import Deadline
+from ...._errors import Error, OutputTooLarge
+from ...._execute import check_tool
+from ...._protocol import Fields
+from ...._relay import NarrowCall
+from ...._streams import MESSAGE_BYTES_MAX, Collector, Sink
+from ..errors import Refusal
+from ..target import SCOPE_KEY, Target
+
+DEFAULT_USER = "user"
+CALL_SECONDS = 600
+ACCOUNT_SECONDS = 60
+ACCOUNTS_MAX = 8  # cached for one sandbox
+PATH_MAX = 4096
+ACCOUNT = re.compile(r"([^\0]{0,256})\0(/[^\0]{0,4095})\0(/[^\0]{0,4095})\0")
+
+
+@dataclasses.dataclass(frozen=True)
+class Account:
+    """`user` is None for the image's USER. Commands start in `directory`."""
+    user: str | None
+    name: str
+    home: str
+    directory: str
+    expires: float
+
+    @property
+    def file_rights(self) -> Fields:
+        """As in E2B, a file call may reach every file, and what it creates belongs to the user."""
+        return [("user", self.user), ("privileged", 1)]
+
+    def resolve(self, path: str) -> str:
+        if "\0" in path or len(path) > PATH_MAX:
+            raise Refusal(400, f"a path must have at most {PATH_MAX} characters, and no NUL")
+        relative = "." + path[1:] if path == "~" or path.startswith("~/") else path
+        return "/" + posixpath.normpath(posixpath.join(self.home, relative)).lstrip("/")
+
+
+class UnknownUser(Refusal):
+    def __init__(self) -> None:
+        super().__init__(400, "the user is not in the sandbox's /etc/passwd; name another, or add it")
+
+
+class Caller:
+    """`seconds` limits the call, unless the request has its own limit."""
+
+    def __init__(self, request: Request, seconds: float | None) -> None:
+        self.request = request
+        self.target: Target = request.scope[SCOPE_KEY]
+        self.guest = self.target.box._guest
+        limit = self.number("Connect-Timeout-Ms") / 1000 or seconds
+        what = f"sandbox {self.target.box.name}: {posixpath.basename(request.scope['path'])}"
+        self.deadline = Deadline(what, limit, is_announced=False)
+
+    def number(self, header: str) -> int:
+        """0 if it is absent."""
+        if not re.fullmatch("[0-9]{1,10}", value := self.request.headers.get(header, "0")):
+            raise Refusal(400, f"the header {header} must be a number of at most 10 digits")
+        return int(value)
+
+    def seconds_left(self, most: float = CALL_SECONDS) -> float:
+        if (left := self.deadline.left()) <= 0:
+            raise self.deadline.expired()
+        return min(left, most)
+
+    async def while_connected(self, work: Coroutine[object, object, None]) -> None:
+        """Cancels `work` if the client disconnects. The rest of the request's body is discarded."""
+        async def await_disconnect() -> None:
+            while (await self.request.receive())["type"] != "http.disconnect":
+                pass
+        tasks = [asyncio.create_task(work), asyncio.create_task(await_disconnect())]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+        for task in done:
+            task.result()
+
+    async def account(self) -> Account:
+        """The request's user. By default that is `user`, or in an image without that account, its USER."""
+        name = self._user_name()
+        known: dict[str, Account] = self.target.cache.setdefault("accounts", {})
+        if name in known and time.monotonic() < known[name].expires:
+            return known[name]
+        try:
+            account = await self._read_account(name or DEFAULT_USER)
+        except UnknownUser:
+            if name:
+                raise
+            account = await self._read_account(None)
+        if len(known) >= ACCOUNTS_MAX:
+            known.clear()
+        known[name] = account
+        return account
+
+    async def resolve(self, path: str) -> str:
+        return (await self.account()).resolve(path)
+
+    async def tool(self, name: str, path: str, *words: str | int, rights: Fields | None = None,
+                   chunks: AsyncIterator[bytes] | None = None, sink: Sink | None = None,
+                   limit: int = MESSAGE_BYTES_MAX) -> bytes:
+        """Runs a tool once, and returns its output unless that goes to `sink`. Raises FileError with its errno."""
+        fields = [("tool", 1), *(("arg", word) for word in (name, path, *words)),
+                  *(rights or (await self.account()).file_rights)]
+        deadline = copy.copy(self.deadline)
+        deadline.what = f"sandbox {self.target.box.name}: {name} {path!r}"
+        collector = Collector(deadline.what, limit, on_stdout=sink, stderr_limit=MESSAGE_BYTES_MAX)
+        call = NarrowCall(self.guest, deadline, fields, feeder=Feeder(chunks) if chunks else None, collector=collector)
+        try:
+            ended = await call.run()
+        except OutputTooLarge:
+            raise Refusal(400, f"{deadline.what}: the result exceeds {limit} bytes; run a command instead") from None
+        if ended.errno == errno.EINVAL:
+            raise UnknownUser()
+        check_tool(deadline, collector, ended, name, path)
+        return collector.kept()[0]
+
+    def _user_name(self) -> str:
+        name = self.request.query_params.get("username", "")
+        scheme, _, credentials = self.request.headers.get("Authorization", "").partition(" ")
+        if not name and scheme.lower() == "basic":
+            try:
+                name = base64.b64decode(credentials, validate=True).decode().partition(":")[0]
+            except ValueError:
+                raise Refusal(400, "the header Authorization must have a user's name in base64") from None
+        if "\0" in name or len(name) > 256:
+            raise UnknownUser()
+        return name
+
+    async def _read_account(self, user: str | None) -> Account:
+        output = await repeating(lambda: self.tool("account", ".", rights=[("user", user), ("privileged", 1)]))
+        if not (match := ACCOUNT.fullmatch(output.decode(errors="replace"))):
+            raise Error(f"{self.deadline.what}: the guest sent a malformed account")
+        name, home, directory = match.groups()
+        return Account(user, name, home, home if directory == "/" else directory, time.monotonic() + ACCOUNT_SECONDS)

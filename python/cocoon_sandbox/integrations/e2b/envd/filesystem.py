@@ -1,0 +1,174 @@
+"""The service filesystem.Filesystem. A watcher's id is that of its tool in the guest."""
+import contextlib
+import datetime
+import math
+import posixpath
+import re
+import stat
+
+from pydantic import Field
+
+from ...._archive import is_file_name
+from ...._call import repeating
+from ...._deadline import STOP_SECONDS
+from ...._errors import CommandLost, Error
+from ...._watch import UNREAD_SECONDS, FileEvent, Watch, start_watch
+from ..errors import Refusal, not_supported
+from .caller import Caller
+from .rpc import Json, Message, Number, Stream, server_stream, unary
+
+LISTING_BYTES = 2 << 20
+ENTRIES_MAX = 20_000
+STREAM_UNREAD_SECONDS = 600  # a stream's watch ends so long after its replica has died
+LAST_SECOND = 253402300799  # of the year 9999
+ENTRY = re.compile(rb"(\d{1,5}) (\d{1,5}) (\d{1,19}) (-?\d{1,19}) (\d{1,9}) " + rb"([^\0]*)\0" * 4)
+EVENT_TYPES = {"create": "CREATE", "write": "WRITE", "remove": "REMOVE", "rename": "RENAME", "attributes": "CHMOD"}
+
+
+class PathRequest(Message):
+    path: str = ""
+
+
+class ListRequest(PathRequest):
+    depth: Number = 0
+
+
+class MoveRequest(Message):
+    source: str = Field(min_length=1)
+    destination: str = Field(min_length=1)
+
+
+class WatchRequest(PathRequest):
+    recursive: bool = False
+    include_entry: bool = False
+
+
+class WatcherRequest(Message):
+    watcher_id: str = Field(pattern="^[0-9a-f]{32}$")
+
+
+def _entry(top: str, match: re.Match[bytes]) -> Json:
+    mode, followed_mode, size, seconds, nanoseconds = map(int, match.groups()[:5])
+    below, owner, group, target = (text.decode(errors="replace") for text in match.groups()[5:])
+    first, *names = below.split("/")
+    if first or not all(map(is_file_name, names)):
+        raise Error(f"describe {top!r}: the guest sent a path outside the directory")
+    path = posixpath.join(top, below[1:]) if below else top
+    modified = datetime.datetime.fromtimestamp(min(max(seconds, 0), LAST_SECOND), datetime.timezone.utc)
+    return {"name": posixpath.basename(path) or "/", "path": path, "size": str(size), "owner": owner, "group": group,
+            "type": "FILE_TYPE_DIRECTORY" if stat.S_ISDIR(followed_mode & 0xffff) else "FILE_TYPE_FILE",
+            "mode": followed_mode & 0o777, "permissions": stat.filemode(mode & 0xffff),
+            "modifiedTime": f"{modified:%Y-%m-%dT%H:%M:%S}.{nanoseconds:09}Z",
+            **({"symlinkTarget": target} if target else {})}
+
+
+def parse_entries(top: str, data: bytes) -> list[Json]:
+    """Sorted by name, with each directory before its entries."""
+    entries: list[Json] = []
+    position = 0
+    while match := ENTRY.match(data, position):
+        if len(entries) == ENTRIES_MAX or len(entries) * len(top) > LISTING_BYTES:
+            raise Refusal(400, f"list {top!r}: there are more than {len(entries)} entries; run a command instead")
+        entries.append(_entry(top, match))
+        position = match.end()
+    if position != len(data):
+        raise Error(f"describe {top!r}: the guest sent a malformed entry")
+    return sorted(entries, key=lambda entry: entry["path"].replace("/", "\0"))
+
+
+async def _describe(caller: Caller, path: str) -> Json:
+    for entry in parse_entries(path, await repeating(lambda: caller.tool("describe", path, 0))):
+        return {"entry": entry}
+    raise Error(f"describe {path!r}: the guest sent no entry")
+
+
+async def stat_file(caller: Caller, message: PathRequest) -> Json:
+    try:
+        return await _describe(caller, await caller.resolve(message.path))
+    except NotADirectoryError as error:
+        raise Refusal(404, str(error)) from None
+
+
+async def list_directory(caller: Caller, message: ListRequest) -> Json:
+    path = await caller.resolve(message.path)
+    output = await repeating(lambda: caller.tool("describe", path, message.depth or 1, limit=LISTING_BYTES))
+    return {"entries": parse_entries(path, output)}
+
+
+async def make_directory(caller: Caller, message: PathRequest) -> Json:
+    path = await caller.resolve(message.path)
+    with contextlib.suppress(FileNotFoundError):
+        await _describe(caller, path + "/")
+        raise Refusal(409, f"the directory {path!r} exists")
+    await repeating(lambda: caller.tool("mkdir", path))
+    return await _describe(caller, path)
+
+
+async def move(caller: Caller, message: MoveRequest) -> Json:
+    destination = await caller.resolve(message.destination)
+    await caller.tool("rename", await caller.resolve(message.source), destination)
+    return await _describe(caller, destination)
+
+
+async def remove(caller: Caller, message: PathRequest) -> Json:
+    if (path := await caller.resolve(message.path)) == "/" or not message.path:
+        raise Refusal(400, "the path to remove must not be empty or /")
+    with contextlib.suppress(FileNotFoundError):
+        await repeating(lambda: caller.tool("remove-tree", path))
+    return {}
+
+
+async def _watch(caller: Caller, message: WatchRequest, unread_seconds: float) -> Watch:
+    if message.include_entry:
+        raise not_supported("include_entry", "call files.get_info() for an event")
+    account = await caller.account()
+    return await repeating(lambda: start_watch(caller.guest, caller.deadline, account.resolve(message.path),
+                                               message.recursive, account.file_rights, unread_seconds))
+
+
+def _event(event: FileEvent) -> Json:
+    if event.kind == "overflow":
+        raise Refusal(500, "the directory changed faster than its events were read, so some are lost; list it again")
+    name = event.path.encode(errors="surrogateescape").decode(errors="replace")
+    return {"name": name, "type": f"EVENT_TYPE_{EVENT_TYPES[event.kind]}"}
+
+
+async def watch_directory(caller: Caller, message: WatchRequest, stream: Stream) -> None:
+    watch = await _watch(caller, message, STREAM_UNREAD_SECONDS)
+    try:
+        await stream.begin({"start": {}}, {"keepalive": {}})
+        while True:
+            for event in await watch.read(timeout=caller.seconds_left(math.inf)):
+                await stream.send({"filesystem": _event(event)})
+    finally:
+        with contextlib.suppress(Error):
+            await watch.close(timeout=STOP_SECONDS)
+
+
+async def create_watcher(caller: Caller, message: WatchRequest) -> Json:
+    return {"watcherId": (await _watch(caller, message, UNREAD_SECONDS)).id}
+
+
+async def watcher_events(caller: Caller, message: WatcherRequest) -> Json:
+    watch = Watch(caller.guest, message.watcher_id, message.watcher_id)
+    try:
+        return {"events": [_event(event) for event in await watch.read(wait=False, timeout=caller.seconds_left())]}
+    except CommandLost:
+        raise Refusal(404, f"watcher {watch.id} has ended, or has another reader; start a new one") from None
+
+
+async def remove_watcher(caller: Caller, message: WatcherRequest) -> Json:
+    await Watch(caller.guest, message.watcher_id, message.watcher_id).close(timeout=caller.seconds_left())
+    return {}
+
+
+ROUTES = [
+    unary("/filesystem.Filesystem/Stat", PathRequest, stat_file),
+    unary("/filesystem.Filesystem/ListDir", ListRequest, list_directory),
+    unary("/filesystem.Filesystem/MakeDir", PathRequest, make_directory),
+    unary("/filesystem.Filesystem/Move", MoveRequest, move),
+    unary("/filesystem.Filesystem/Remove", PathRequest, remove),
+    server_stream("/filesystem.Filesystem/WatchDir", WatchRequest, watch_directory),
+    unary("/filesystem.Filesystem/CreateWatcher", WatchRequest, create_watcher),
+    unary("/filesystem.Filesystem/GetWatcherEvents", WatcherRequest, watcher_events),
+    unary("/filesystem.Filesystem/RemoveWatcher", WatcherRequest, remove_watcher)]

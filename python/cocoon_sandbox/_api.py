@@ -18,6 +18,8 @@ from ._values import object_name
 
 Object = dict[str, Any]
 GROUP = "cocoonset.cocoonstack.io"
+OTHER_GROUPS = {"pods": "api", "secrets": "api", "serviceaccounts": "api",
+                "roles": "apis/rbac.authorization.k8s.io", "rolebindings": "apis/rbac.authorization.k8s.io"}
 REQUEST_SECONDS = 30
 TRANSIENT = (429, 500, 502, 503, 504)
 # Each write can be repeated: objects are named by the client, and patches set absolute values.
@@ -87,7 +89,7 @@ def _patiently(request: Callable[[], Object], deadline: Deadline) -> Object:
 
 
 class Api:
-    """A path is `plural` or `plural/name` of Cocoon's API group, or `pods/name`."""
+    """A path is `plural` or `plural/name` of Cocoon's API group, or of OTHER_GROUPS."""
 
     def __init__(self, api_client: client.ApiClient | None, namespace: str | None) -> None:
         self.access = access_of(api_client)
@@ -105,7 +107,7 @@ class Api:
                 **{item["key"]: item["value"].strip() for item in credentials if item["value"]}}
 
     def _open(self, method: str, path: str, may_renew: bool = True, **options: Any) -> Any:
-        group = "api" if path.startswith("pods/") else f"apis/{GROUP}"
+        group = OTHER_GROUPS.get(path.partition("/")[0], f"apis/{GROUP}")
         form = "application/merge-patch+json" if method == "PATCH" else "application/json"
         response = self.client.rest_client.pool_manager.request(
             method, f"{self.server}/{group}/v1/namespaces/{self.namespace}/{path}",

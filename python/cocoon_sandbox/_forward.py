@@ -21,7 +21,7 @@ DATA = 0
 log = logging.getLogger(__package__)
 
 
-def _relay(local: socket.socket, session: Session) -> None:
+def relay(local: socket.socket, session: Session) -> None:
     greeted: set[int] = set()
     is_reading, last_use = True, time.monotonic()
     while not session.has_ended and (is_reading or time.monotonic() < last_use + LINGER_SECONDS):
@@ -71,7 +71,7 @@ class _Forwarder:
                 local.setblocking(True)
                 local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 with contextlib.closing(self._connect()) as session:
-                    _relay(local, session)
+                    relay(local, session)
             except Error as error:
                 log.warning("%s", error)
                 # A reset, so that a truncated response does not look complete.
@@ -80,19 +80,21 @@ class _Forwarder:
                 self._connections.discard(local)
 
 
+def port_session(objects: Objects, port: int, timeout: float) -> Session:
+    """Waits for a guest that is moving, and wakes an idle one."""
+    deadline = objects.deadline(f"forward port {port}", timeout)
+    with deadline.waiting(objects.silence):
+        while True:
+            try:
+                return Session(objects.api, objects.pod_name, "portforward", [("ports", str(port))], deadline)
+            except (ApiError, Disturbed) as error:
+                objects.await_retry(error, deadline)
+
+
 def forward(objects: Objects, port: int | str, local_port: int | str | None) -> contextlib.AbstractContextManager[int]:
     port = integer("port", port, 1, 65535)
     objects.check_not_deleted(objects.deadline(f"forward port {port}", None).what)
-
-    def connect() -> Session:
-        deadline = objects.deadline(f"forward port {port}", TIMEOUT)
-        with deadline.waiting(objects.silence):
-            while True:
-                try:
-                    return Session(objects.api, objects.pod_name, "portforward", [("ports", str(port))], deadline)
-                except (ApiError, Disturbed) as error:
-                    objects.await_retry(error, deadline)
-    return _listen(connect, integer("local_port", local_port or 0, 0, 65535))
+    return _listen(lambda: port_session(objects, port, TIMEOUT), integer("local_port", local_port or 0, 0, 65535))
 
 
 @contextlib.contextmanager

@@ -100,7 +100,7 @@ class Objects:
     def patch(self, body: Object, deadline: Deadline, path: str = "") -> Object:
         return self._existing(lambda: self.api.patch(path or self.path, body, deadline), deadline.what)
 
-    def _wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object:
+    def wait(self, first: Object, is_done: Callable[[Object], bool], deadline: Deadline) -> Object:
         """For the claim or set."""
         def check(found: Object) -> bool:
             self.pod_name = self.pod_name or found.get("status", {}).get("podName", "")
@@ -131,7 +131,7 @@ class Objects:
 
     def begin_create(self, spec: Object, annotations: Object | None) -> concurrent.futures.Future[Object]:
         metadata = {"labels": {MANAGED_BY: MANAGER} if self.kind == SET else {},
-                    "annotations": {**(annotations or {}), CREATED_BY: maker()}}
+                    "annotations": {CREATED_BY: maker(), **(annotations or {})}}
         return in_background(lambda: self.api.create(self.kind, self.name, spec, True, metadata))
 
     def undo_create(self, creating: concurrent.futures.Future[Object]) -> None:
@@ -167,7 +167,7 @@ class Objects:
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
             return ready.get("status") == "True"
-        found = self._wait(first, is_done, deadline)
+        found = self.wait(first, is_done, deadline)
         is_new = not self.set_uid
         if is_new and (warning := found["status"].get("fork", {}).get("warning")):
             log.warning("%s: %s", deadline.what, warning)
@@ -176,24 +176,25 @@ class Objects:
     def pause(self, deadline: Deadline) -> None:
         self._change_set({"spec": {"suspend": True}}, deadline)
         # The claim's status follows the set's, and resume() must not find the Ready from before the pause.
-        self._wait(self.read(deadline), lambda found: condition(found).get("status") != "True", deadline)
+        self.wait(self.read(deadline), lambda found: condition(found).get("status") != "True", deadline)
 
     def resume(self, deadline: Deadline) -> None:
         is_idle = "idle" in self.read(deadline, self.set_path)["spec"]
-        self._change_set({"spec": {"suspend": False}, **(_wake_request() if is_idle else {})}, deadline)
+        self._change_set({"spec": {"suspend": False}, **(wake_request() if is_idle else {})}, deadline)
         self.await_ready(self.read(deadline), deadline, has_state=True)
 
     def snapshot(self, name: str, is_random_name: bool, ttl: int | None, deadline: Deadline,
-                 annotations: Object | None = None) -> Object:
+                 annotations: Object | None = None, labels: Object | None = None) -> Object:
         def is_done(found: Object) -> bool:
             if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
                 self.read(deadline)
             return found.get("status", {}).get("phase") in ("Ready", "Failed")
 
         spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl}
+        metadata = {"annotations": annotations or {}, "labels": labels or {}}
         self.read(deadline)  # the snapshot of a deleted sandbox would wait for its source
         created = deadline.result(in_background(
-            lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, {"annotations": annotations or {}})))
+            lambda: self.api.create("CocoonSnapshot", name, spec, is_random_name, metadata)))
         with self._showing_progress(deadline):
             ended = self.api.wait(created, is_done, deadline)
         if not ended:
@@ -239,7 +240,7 @@ class Objects:
             if condition(found, "Reconciling").get("reason") == "DiskFull":
                 raise Paused(f"{what}: {describe(found)}")
             if reason == "Idle":
-                self.api.call("PATCH", self.set_path, _wake_request())
+                self.api.call("PATCH", self.set_path, wake_request())
             cause = wait_of(found)
             # A guest that is resuming or moving is expected to be unreachable, but one that is Ready is not.
             is_ordinary = cause.patience == ORDINARY and condition(found).get("status") != "True"
@@ -257,7 +258,11 @@ class Objects:
         time.sleep(min(RETRY_SECONDS, deadline.step()))
 
     def _change_set(self, patch: Object, deadline: Deadline) -> None:
-        written, suspend = self.patch(patch, deadline, self.set_path), patch["spec"]["suspend"]
+        self.await_change(self.patch(patch, deadline, self.set_path), deadline, is_woken="metadata" in patch)
+
+    def await_change(self, written: Object, deadline: Deadline, is_woken: bool = False) -> Object:
+        """Until the set's status reflects spec.suspend of the version `written`, and with `is_woken` its wake request."""
+        suspend = written["spec"].get("suspend", False)
 
         def is_done(found: Object) -> bool:
             status = found.get("status", {})
@@ -265,10 +270,10 @@ class Objects:
                 raise Error(f"{deadline.what}: another client changed spec.suspend of CocoonSet {self.set_name}")
             if status.get("observedGeneration", 0) < written["metadata"]["generation"]:
                 return False
-            if "metadata" in patch and status.get("wakeRequest") != found["metadata"]["annotations"].get(WAKE_REQUEST):
+            if is_woken and status.get("wakeRequest") != found["metadata"]["annotations"].get(WAKE_REQUEST):
                 return False
             return bool(status["phase"] == "Suspended" if suspend else status["phase"] not in ("Suspending", "Suspended"))
-        self._wait(written, is_done, deadline)
+        return self.wait(written, is_done, deadline)
 
 
 def _progress_of(pod: Object) -> Wait | None:
@@ -279,7 +284,7 @@ def _progress_of(pod: Object) -> Wait | None:
     return Wait("Progressing", text.removeprefix("in progress: "), TRANSFER)
 
 
-def _wake_request() -> Object:
+def wake_request() -> Object:
     return {"metadata": {"annotations": {WAKE_REQUEST: random_name("python")}}}
 
 
@@ -314,7 +319,7 @@ def find(api: Api, name: str, deadline: Deadline) -> Objects:
             raise
         missing = f"{deadline.what}: not found"
     else:
-        return claim.bind(claim._wait(first, is_done, deadline))
+        return claim.bind(claim.wait(first, is_done, deadline))
     with contextlib.suppress(ApiError):
         metadata = (found := api.get(alone.path, deadline))["metadata"]
         if metadata.get("labels", {}).get(MANAGED_BY) == MANAGER and "deletionTimestamp" not in metadata:

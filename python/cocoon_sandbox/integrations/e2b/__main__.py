@@ -1,0 +1,4 @@
+"""The program, for a checkout that is not installed."""
+from .cli import main
+
+main()

@@ -1,0 +1,72 @@
+"""One request and its response: the time limit on its body, and the checks that end it when its key is revoked."""
+import asyncio
+import time
+from collections.abc import Awaitable
+
+import anyio
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import Message, Receive, Scope, Send
+
+from ..._api import Api
+from ..._errors import ApiError, Error
+from . import limits, records
+from .errors import Refusal
+from .listener import connection_of
+from .tasks import T, first_of, in_thread
+
+# A browser must neither run nor keep what the server itself sends, which includes guests' files.
+_INERT = [(b"content-security-policy", b"sandbox; default-src 'none'"), (b"x-content-type-options", b"nosniff"),
+          (b"cache-control", b"no-store")]
+_INPUT_SECONDS = 2  # input that arrives later after a check needs another, since it may be a command
+
+
+class Exchange:
+    def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        self._receive, self._send = receive, send
+        self._is_body_complete = self.has_responded = False
+        self._api: Api | None = None
+        self._checked = 0.0
+        self.request, self.connection = Request(scope, self.receive), connection_of(scope)
+
+    async def receive(self) -> Message:
+        try:
+            with anyio.fail_after(None if self._is_body_complete else limits.STALL_SECONDS):
+                message = await self._receive()
+        except TimeoutError:
+            raise Refusal(408, f"the request's body has stalled for {limits.STALL_SECONDS} s") from None
+        self._is_body_complete = not message.get("more_body")
+        if message["type"] == "http.request" and time.monotonic() > self._checked + _INPUT_SECONDS:
+            await self._recheck()
+        return message
+
+    async def send_unchanged(self, message: Message) -> None:
+        self.has_responded = True
+        await self._send(message)
+
+    async def send(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            message = {**message, "headers": [*message.get("headers", []), *_INERT]}
+        await self.send_unchanged(message)
+
+    async def respond(self, response: Response) -> None:
+        await response(self.request.scope, self.receive, self.send)
+
+    async def _recheck(self) -> None:
+        """An outage of the API server ends no request."""
+        try:
+            if self._api:
+                await in_thread(records.check_rights, self._api)
+        except Error as error:
+            if isinstance(error, ApiError) and error.status in (401, 403):
+                raise
+        self._checked = time.monotonic()
+
+    async def while_authorized(self, api: Api, work: Awaitable[T]) -> T:
+        """The API server has just accepted `api`. Cancels `work` and raises when it no longer does."""
+        async def await_revocation() -> T:
+            while True:
+                await asyncio.sleep(limits.RECHECK_SECONDS)
+                await self._recheck()
+        self._api, self._checked = api, time.monotonic()
+        return await first_of(work, await_revocation())

@@ -1,0 +1,154 @@
+"""Creating, pausing, resuming and deleting sandboxes. Everything here blocks.
+
+The server may die after any write. So a sandbox's state and expiry are both on its CocoonSet, where one write changes
+them together. Until a new sandbox has its record, no request finds it, and a provisional expiry deletes it."""
+import datetime
+from collections.abc import Callable
+
+from ... import _specs, aio
+from ..._api import Api, Object, condition
+from ..._deadline import Deadline
+from ..._errors import ApiError, Paused
+from ..._objects import CLAIM, SET, Objects, wake_request
+from ..._waiting import run_blocking
+from . import limits, records
+from .errors import Refusal
+from .options import DEFAULT_SECONDS
+from .records import Entry, Record
+from .specs import Manifest, expiry, time_after
+from .tokens import Sealer, object_name_of
+
+PROVISIONAL_SECONDS = 2 * limits.START_SECONDS
+_ATTEMPTS = 20
+IsWaiting = Callable[[], bool]  # whether the caller is still connected
+
+
+def _await_restrictions(objects: Objects, found: Object, deadline: Deadline) -> None:
+    def is_known(version: Object) -> bool:
+        return condition(version, "NetworkPolicyEnforced").get("status") in ("True", "False")
+
+    # Our own client logs this warning, but an SDK has no way to show one.
+    if warning := found["status"].get("fork", {}).get("warning"):
+        raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
+    if "egress" in found["spec"]:
+        verdict = condition(objects.wait(found, is_known, deadline), "NetworkPolicyEnforced")
+        if verdict["reason"] not in ("Enforced", "Audit"):  # Audit enforces a list of names too
+            raise Refusal(409, f"the sandbox's network cannot be restricted: {verdict.get('message')}")
+
+
+def _move_expiry_to_set(claim: Objects, deadline: Deadline) -> datetime.datetime | None:
+    """Returns the end of the pool's maxClaimDuration. The owner reference deletes the claim after its set."""
+    found = claim.patch({"spec": expiry(PROVISIONAL_SECONDS, pauses=False)}, deadline, claim.set_path)
+    owner = {"apiVersion": found["apiVersion"], "kind": SET, "name": claim.set_name, "uid": claim.set_uid}
+    written = claim.patch({"metadata": {"ownerReferences": [owner]}, "spec": {"lifecycle": None}}, deadline)
+    return _specs.end_of(written)
+
+
+def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, maker: str, publisher: Sealer | None,
+           is_waiting: IsWaiting) -> Entry:
+    """The timeout starts when the guest is ready. With a `publisher`, its ports are public."""
+    objects = Objects(api, manifest.kind, object_name_of(sandbox_id) or "")
+    deadline = objects.deadline(f"create from {record.template}", limits.START_SECONDS)
+    spec = {**manifest.spec, **_specs.lifecycle(manifest.kind, PROVISIONAL_SECONDS)}
+    run_blocking(aio._create([objects], spec, deadline, {**manifest.annotations, _specs.CREATED_BY: maker}))
+    try:
+        _await_restrictions(objects, objects.read(deadline, objects.set_path), deadline)
+        if not is_waiting():
+            raise Refusal(408, "the caller has disconnected")
+        record = record.model_copy(update={
+            "claim_deadline": _move_expiry_to_set(objects, deadline) if manifest.kind == CLAIM else None,
+            "public_mark": publisher.mark(*records.public_facts(sandbox_id, objects.set_uid)) if publisher else "",
+            "started": _now_in_milliseconds(), "is_resuming": False})
+        metadata = {"uid": objects.set_uid, "labels": {records.ID_LABEL: sandbox_id},
+                    "annotations": record.annotations()}
+        patch = {"metadata": metadata, "spec": expiry(record.timeout, record.auto_pause)}
+        return Entry(api, sandbox_id, objects.patch(patch, deadline, objects.set_path), record)
+    except BaseException:
+        objects.discard(objects.path)
+        raise
+
+
+def _now_in_milliseconds() -> datetime.datetime:
+    """JavaScript's precision, so that a time that it sends back compares as equal."""
+    now = datetime.datetime.now(datetime.timezone.utc)
+    return now.replace(microsecond=now.microsecond // 1000 * 1000)
+
+
+def _update(entry: Entry, decide: Callable[[Entry], Object | None], is_resuming: bool = False) -> Entry:
+    """Writes the fields of the spec that `decide` returns, and only to the version that it has seen.
+    Otherwise a late timeout could delete a sandbox that another request has just paused."""
+    for _ in range(_ATTEMPTS):
+        if (spec := decide(entry)) is None:
+            return entry
+        record = entry.record.model_copy(update={"is_resuming": is_resuming})
+        wake = wake_request()["metadata"]["annotations"] if is_resuming and "idle" in entry.set["spec"] else {}
+        metadata = {"resourceVersion": entry.set["metadata"]["resourceVersion"],
+                    "annotations": {**record.annotations(), **wake}}
+        try:
+            written = entry.api.call("PATCH", f"cocoonsets/{entry.name}", {"metadata": metadata, "spec": spec})
+            return Entry(entry.api, entry.id, written, record)
+        except ApiError as error:
+            if error.status not in (404, 409):
+                raise
+        entry = entry.again()
+    raise Refusal(503, f"CocoonSet {entry.name} keeps changing; try again")
+
+
+def _expiry_of_running(entry: Entry, seconds: int) -> Object:
+    if entry.is_paused:
+        raise Refusal(409, "the sandbox is paused; connect to it to resume it")
+    return expiry(seconds, entry.record.auto_pause)
+
+
+def set_timeout(entry: Entry, seconds: int) -> None:
+    _update(entry, lambda current: _expiry_of_running(current, seconds))
+
+
+def pause(entry: Entry) -> None:
+    """Returns when the guest is in the registry, where it stays until it is killed."""
+    entry = _update(entry, lambda _: {"suspend": True, "lifecycle": None})
+    objects = entry.objects()
+    objects.await_change(entry.set, objects.deadline("pause", limits.START_SECONDS))
+
+
+def connect(entry: Entry, seconds: int, is_waiting: IsWaiting) -> Entry:
+    """Resumes a paused sandbox with that timeout, or lengthens the timeout of a running one.
+    If a resume fails or its caller has left, the sandbox is paused again later instead of deleted."""
+    def begin(current: Entry) -> Object | None:
+        if current.is_paused or current.record.is_resuming:
+            return {"suspend": False, **expiry(PROVISIONAL_SECONDS, pauses=True)}
+        return None
+
+    def finish(current: Entry) -> Object | None:
+        wanted = _expiry_of_running(current, seconds)
+        end = _specs.time_of(current.set["spec"].get("lifecycle", {}).get("shutdownTime"))
+        new_end = _specs.time_of(time_after(seconds))
+        is_longer = end and new_end and new_end > end
+        return wanted if is_longer or current.record.is_resuming else None
+
+    entry = _update(entry, begin, is_resuming=True)
+    if entry.record.is_resuming:
+        objects = entry.objects()
+        deadline = objects.deadline("resume", limits.START_SECONDS)
+        objects.await_ready(objects.await_change(entry.set, deadline), deadline, has_state=True)
+        if not is_waiting():
+            raise Refusal(408, "the caller has disconnected")
+        entry = entry.again()
+    return _update(entry, finish)
+
+
+def running(entry: Entry, is_waiting: IsWaiting) -> Entry:
+    """For a request with a token, which resumes a sandbox that has autoResume."""
+    if entry.record.auto_resume and (entry.is_paused or entry.record.is_resuming):
+        return connect(entry, max(entry.record.timeout, DEFAULT_SECONDS), is_waiting)
+    if entry.is_paused:
+        raise Paused("it is paused; connect to it to resume it")
+    return entry
+
+
+def kill(entry: Entry) -> None:
+    """The set comes first, because requests read that. Its claim would follow by itself, but later."""
+    objects = entry.objects()
+    objects.delete(objects.path)
+    if (name := object_name_of(entry.id)) != entry.name:
+        objects.discard(f"cocoonclaims/{name}")

@@ -1,0 +1,161 @@
+"""Relays one HTTP request to a port of a guest. After the handshake of a WebSocket, it relays bytes, so that a message
+of any size takes bounded memory. Both sides may be hostile."""
+import asyncio
+import contextlib
+import re
+import socket
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future
+
+import h11
+from starlette.requests import Request
+from starlette.types import Send
+
+from ... import _forward
+from ..._deadline import in_background
+from ..._errors import ApiError, Error
+from ..._session import Session
+from ..._waiting import result
+from . import limits
+from .errors import Refusal
+from .listener import connection_of
+from .tasks import first_of, in_thread
+from .tokens import CREDENTIAL
+
+Headers = list[tuple[bytes, bytes]]
+_CHUNK_BYTES = 1 << 16
+_HOP_BY_HOP = {b"connection", b"keep-alive", b"proxy-connection", b"proxy-authorization", b"proxy-authenticate", b"te",
+               b"trailer", b"transfer-encoding", b"upgrade", b"expect"}
+# With these, a guest would instruct a proxy in front of the server, or affect the domain's other hosts.
+_NOT_FROM_GUESTS = (b"x-accel-", b"x-sendfile", b"alt-svc", b"clear-site-data")
+_COOKIE_DOMAIN = re.compile(rb";\s*domain\s*=[^;]*", re.IGNORECASE)
+_UPGRADE = [(b"connection", b"Upgrade"), (b"upgrade", b"websocket")]
+
+
+def _end_to_end(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
+    given = list(headers)
+    is_chunked = any(name == b"transfer-encoding" for name, _ in given)
+    return [(name, value) for name, value in given
+            if name not in _HOP_BY_HOP and not (is_chunked and name == b"content-length")]
+
+
+def request_head(request: Request, host: str) -> h11.Request:
+    scope = request.scope
+    target = scope["raw_path"] + (b"?" + scope["query_string"] if scope["query_string"] else b"")
+    if request.method == "CONNECT" or not target.startswith(b"/") or CREDENTIAL.search(target.decode("latin-1")):
+        raise Refusal(400, "a request to a port needs a path, and its URL must not contain a key or token")
+    headers = [(name, value) for name, value in _end_to_end(request.headers.raw)
+               if name not in (b"host", b"x-forwarded-host") and not name.startswith(b"e2b-")
+               and not CREDENTIAL.search(value.decode("latin-1"))]
+    headers += [(b"Host", host.encode()), (b"x-forwarded-host", request.headers["host"].encode())]
+    if "x-forwarded-proto" not in request.headers:
+        headers.append((b"x-forwarded-proto", scope["scheme"].encode()))
+    if "transfer-encoding" in request.headers:
+        headers.append((b"transfer-encoding", b"chunked"))
+    is_websocket = request.method == "GET" and request.headers.get("upgrade", "").lower() == "websocket"
+    headers += _UPGRADE if is_websocket else [(b"connection", b"close")]
+    return h11.Request(method=request.method, target=target, headers=headers)
+
+
+def response_headers(response: h11.Response | h11.InformationalResponse) -> Headers:
+    return [(name, _COOKIE_DOMAIN.sub(b"", value).strip() if name == b"set-cookie" else value)
+            for name, value in _end_to_end(response.headers) if not name.startswith(_NOT_FROM_GUESTS)]
+
+
+class _Relay:
+    """`guest` is one end of a socket pair, and `relaying` the thread that serves the other."""
+
+    def __init__(self, request: Request, guest: socket.socket, relaying: Future[None]) -> None:
+        self._request, self._guest, self._relaying, self._loop = request, guest, relaying, asyncio.get_running_loop()
+        self._http = h11.Connection(h11.CLIENT, limits.HEAD_BYTES)
+        self._handshake: h11.InformationalResponse | None = None
+
+    async def _read(self) -> bytes:
+        with contextlib.suppress(ConnectionResetError):
+            if data := await self._loop.sock_recv(self._guest, _CHUNK_BYTES):
+                return data
+        await result(self._relaying)  # raises if the session broke, which must not look like the end of a body
+        return b""
+
+    async def _write(self, data: bytes | None) -> None:
+        with contextlib.suppress(ConnectionError):  # the guest may have responded early; _read() tells
+            await self._loop.sock_sendall(self._guest, data or b"")
+
+    async def _send_request(self, head: h11.Request) -> None:
+        """Returns when the client has disconnected."""
+        await self._write(self._http.send(head))
+        async for chunk in self._request.stream():
+            if chunk:
+                await self._write(self._http.send(h11.Data(chunk)))
+        await self._write(self._http.send(h11.EndOfMessage()))
+        while (await self._request.receive())["type"] != "http.disconnect":
+            pass
+
+    async def _send_response(self, send: Send) -> None:
+        while True:
+            await asyncio.sleep(0)  # a guest that always has more to say must not keep the event loop
+            event = self._http.next_event()
+            if event is h11.NEED_DATA:
+                self._http.receive_data(await self._read())
+            elif isinstance(event, h11.InformationalResponse):
+                if event.status_code == 101:
+                    self._handshake = event
+                    return
+            elif isinstance(event, h11.Response) and event.status_code < 600:
+                await send({"type": "http.response.start", "status": event.status_code,
+                            "headers": response_headers(event)})
+            elif isinstance(event, h11.Data):
+                await send({"type": "http.response.body", "body": bytes(event.data), "more_body": True})
+            elif isinstance(event, h11.EndOfMessage):
+                await send({"type": "http.response.body"})
+                return
+            else:
+                raise h11.RemoteProtocolError("the response has no valid status")
+
+    async def _tunnel(self, handshake: h11.InformationalResponse) -> None:
+        reader, writer = connection_of(self._request.scope).take_over()
+
+        async def to_guest() -> None:
+            while data := await reader.read(_CHUNK_BYTES):
+                await self._write(data)
+
+        async def to_client() -> None:
+            while data := await self._read():
+                writer.write(data)
+                await writer.drain()
+                await asyncio.sleep(0)
+        with contextlib.closing(writer):
+            lines = b"".join(b"%s: %s\r\n" % header for header in response_headers(handshake) + _UPGRADE)
+            writer.write(b"HTTP/1.1 101 Switching Protocols\r\n" + lines + b"\r\n" + self._http.trailing_data[0])
+            await first_of(to_guest(), to_client())
+
+    async def run(self, head: h11.Request, send: Send) -> None:
+        await first_of(self._send_request(head), self._send_response(send))
+        if self._handshake:
+            await self._tunnel(self._handshake)
+
+
+async def relay(request: Request, send: Send, host: str, open_session: Callable[[], Session]) -> None:
+    """`host` is the header that the guest sees. `open_session` blocks."""
+    head = request_head(request, host)
+    session = await in_thread(open_session)
+    guest, other_end = socket.socketpair()
+    guest.setblocking(False)
+
+    def serve() -> None:
+        with other_end, contextlib.closing(session), contextlib.suppress(OSError):
+            _forward.relay(other_end, session)
+    relaying = in_background(serve)
+    try:
+        await _Relay(request, guest, relaying).run(head, send)
+    except ApiError:
+        raise  # the key was revoked
+    except (Error, OSError):
+        # The node's message has the guest's address, which is not for visitors.
+        raise Refusal(502, "The sandbox is running but the port is not open, or its connection broke") from None
+    except h11.ProtocolError:
+        raise Refusal(502, "The sandbox is running but the port has not sent a valid HTTP response") from None
+    finally:
+        guest.close()
+        with contextlib.suppress(Error):
+            await result(relaying)  # the thread counts as part of the request

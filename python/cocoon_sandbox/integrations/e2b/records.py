@@ -1,0 +1,128 @@
+"""What the server stores on a sandbox's CocoonSet, and how it finds that again. Its requests block.
+
+Whoever may edit the set can write all of it. So it is parsed as outside input, and what grants access is a mark."""
+import contextlib
+import dataclasses
+from collections.abc import Iterator
+from urllib.parse import urlencode
+
+from pydantic import AwareDatetime, BaseModel, ValidationError
+
+from ..._api import Api, Object
+from ..._errors import ApiError, SandboxGone
+from ..._objects import SET, Objects
+from . import limits
+from .options import HostMask, Seconds
+from .tokens import Sealer, object_name_of
+
+ID_LABEL, RECORD = "e2b.cocoonstack.io/id", "e2b.cocoonstack.io/record"
+_ITEMS_AT_ONCE = 50
+
+
+class Record(BaseModel):
+    template: str
+    timeout: Seconds
+    metadata: dict[str, str] = {}
+    auto_pause: bool = False
+    auto_resume: bool = False
+    host_mask: HostMask = ""
+    public_mark: str = ""
+    started: AwareDatetime | None = None
+    claim_deadline: AwareDatetime | None = None
+    is_resuming: bool = False  # the set's expiry is provisional
+
+    def annotations(self) -> Object:
+        return {RECORD: self.model_dump_json(exclude_defaults=True)}
+
+
+@dataclasses.dataclass(frozen=True)
+class Entry:
+    """A sandbox, as `api` has read it."""
+    api: Api
+    id: str
+    set: Object
+    record: Record
+
+    @property
+    def name(self) -> str:
+        return str(self.set["metadata"]["name"])
+
+    @property
+    def uid(self) -> str:
+        return str(self.set["metadata"]["uid"])
+
+    @property
+    def is_paused(self) -> bool:
+        """A set that is suspended for idleness counts as running, because each command wakes it."""
+        return bool(self.set["spec"].get("suspend") or self.set.get("status", {}).get("suspendReason") == "Expired")
+
+    def is_public(self, sealer: Sealer) -> bool:
+        return sealer.is_marked(self.record.public_mark, *public_facts(self.id, self.uid))
+
+    def objects(self) -> Objects:
+        return Objects(self.api, SET, self.name).bind(self.set)
+
+    def again(self) -> "Entry":
+        return read(self.api, self.id, self.name, self.uid)
+
+
+def public_facts(sandbox_id: str, set_uid: str) -> tuple[str, ...]:
+    """The API server chooses the UID, so a mark is void on a copy, a fork, or a new set of the same name."""
+    return "public sandbox", sandbox_id, set_uid
+
+
+def get(api: Api, path: str) -> Object | None:
+    """None if it does not exist, or is being deleted."""
+    try:
+        found = api.call("GET", path)
+    except ApiError as error:
+        if error.status == 404:
+            return None
+        raise
+    return None if "deletionTimestamp" in found["metadata"] else found
+
+
+def labelled(api: Api, plural: str) -> Iterator[Object]:
+    """The objects that have ID_LABEL."""
+    query = {"labelSelector": ID_LABEL, "limit": _ITEMS_AT_ONCE}
+    while True:
+        page = api.call("GET", f"{plural}?{urlencode(query)}")
+        yield from (item for item in page["items"] if "deletionTimestamp" not in item["metadata"])
+        if not (position := page["metadata"].get("continue")):
+            return
+        query["continue"] = position
+
+
+def entry_of(api: Api, found: Object) -> Entry | None:
+    """None unless the set has a valid record, and it or its claim has the name that belongs to its id."""
+    metadata = found["metadata"]
+    sandbox_id, text = metadata.get("labels", {}).get(ID_LABEL, ""), metadata.get("annotations", {}).get(RECORD, "")
+    names = [item["name"] for item in (metadata, *metadata.get("ownerReferences", []))]
+    if object_name_of(sandbox_id) in names and len(text) <= 2 * limits.METADATA_BYTES:
+        with contextlib.suppress(ValidationError):
+            return Entry(api, sandbox_id, found, Record.model_validate_json(text))
+    return None
+
+
+def _gone(api: Api) -> SandboxGone:
+    return SandboxGone(f"namespace {api.namespace} has no sandbox with this id; it may have reached its timeout")
+
+
+def read(api: Api, sandbox_id: str, set_name: str, set_uid: str | None) -> Entry:
+    found = get(api, f"cocoonsets/{set_name}")
+    entry = entry_of(api, found) if found else None
+    if not entry or entry.id != sandbox_id or set_uid not in (None, entry.uid):
+        raise _gone(api)
+    return entry
+
+
+def find(api: Api, sandbox_id: str) -> Entry:
+    if not (name := object_name_of(sandbox_id)):
+        raise _gone(api)
+    status = (get(api, f"cocoonclaims/{name}") or {}).get("status", {})
+    return read(api, sandbox_id, status.get("setName", name), status.get("setUID"))
+
+
+def check_rights(api: Api) -> None:
+    """Raises unless the token is valid, and may read the namespace's sets."""
+    get(api, "cocoonsets/e2b")

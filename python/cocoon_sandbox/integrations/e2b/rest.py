@@ -1,0 +1,175 @@
+"""The REST routes. Each handler runs in a thread of its own, after the key has been checked, and with its rights."""
+import concurrent.futures
+import contextlib
+import dataclasses
+import re
+from collections.abc import Callable
+
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
+from starlette.routing import compile_path
+
+from ..._api import Api, Object
+from ..._errors import Error
+from . import lifecycle, options, records, snapshots, specs, views
+from .errors import Refusal, not_supported, refusal_of
+from .options import parse
+from .records import Entry, Record
+from .tokens import Grant, Purpose, Sealer, object_name_of
+
+
+@dataclasses.dataclass(frozen=True)
+class Call:
+    request: Request
+    body: bytes
+    grant: Grant
+    api: Api
+    sealer: Sealer
+    domain: str
+    is_waiting: lifecycle.IsWaiting
+    reserve: Callable[[int], contextlib.AbstractContextManager[None]]  # counts as so many more requests
+
+    def start(self, sandbox_id: str, manifest: specs.Manifest, record: Record, is_public: bool) -> Object:
+        return self.describe(lifecycle.create(
+            self.api, sandbox_id, manifest, record, maker=f"{self.grant.account}@e2b",
+            publisher=self.sealer if is_public else None, is_waiting=self.is_waiting))
+
+    def describe(self, entry: Entry) -> Object:
+        grant = dataclasses.replace(self.grant, set_name=entry.name, set_uid=entry.uid)
+        return {**views.detailed(entry, entry.is_public(self.sealer)), "domain": self.domain,
+                "envdAccessToken": self.sealer.seal(grant, Purpose.GUEST, entry.id),
+                "trafficAccessToken": self.sealer.seal(grant, Purpose.TRAFFIC, entry.id)}
+
+    def query(self) -> dict[str, str]:
+        given = self.request.query_params
+        return {name: ",".join(given.getlist(name)) for name in given}
+
+
+def create(call: Call) -> Response:
+    wanted = parse(options.Create, call.body)
+    if "idempotency-key" in call.request.headers:
+        raise not_supported("an idempotency key", "put it into the metadata, and list by that before you retry", 400)
+    names, sandbox_id = specs.allowed_names(wanted), call.sealer.new_id(call.api.namespace)
+    template = snapshots.find_template(call.api, wanted.template)
+    if template["kind"] == "CocoonPool":
+        manifest = specs.from_pool(template, object_name_of(sandbox_id) or "", names, wanted.env_vars)
+        is_public = True
+    else:
+        manifest = specs.set_from(snapshots.template_of(template), names, wanted.env_vars)
+        is_public = snapshots.had_public_source(call.api, template, call.sealer)
+    record = Record(template=wanted.template, timeout=wanted.timeout, metadata=wanted.metadata,
+                    auto_pause=wanted.auto_pause, auto_resume=wanted.auto_resume.enabled,
+                    host_mask=wanted.network.mask_request_host)
+    # Older SDKs send true unless the user says otherwise, so true cannot open the copy of a private sandbox.
+    is_public = is_public and wanted.network.allow_public_traffic
+    return JSONResponse(call.start(sandbox_id, manifest, record, is_public), 201)
+
+
+def list_sandboxes(call: Call) -> Response:
+    query = parse(options.SandboxQuery, call.query())
+    entries = (records.entry_of(call.api, found) for found in records.labelled(call.api, "cocoonsets"))
+    items = (views.listed(entry) for entry in entries if entry and views.matches(entry, query))
+    return views.page(((item["startedAt"] + item["sandboxID"], item) for item in items), query)
+
+
+def get(call: Call, sandbox: Entry) -> Response:
+    return JSONResponse(call.describe(sandbox))
+
+
+def kill(_: Call, sandbox: Entry) -> Response:
+    lifecycle.kill(sandbox)
+    return Response(status_code=204)
+
+
+def set_timeout(call: Call, sandbox: Entry) -> Response:
+    lifecycle.set_timeout(sandbox, parse(options.SetTimeout, call.body).timeout)
+    return Response(status_code=204)
+
+
+def pause(call: Call, sandbox: Entry) -> Response:
+    parse(options.Options, call.body)
+    lifecycle.pause(sandbox)
+    if sandbox.is_paused:
+        raise Refusal(409, "the sandbox is already paused")
+    return Response(status_code=204)
+
+
+def connect(call: Call, sandbox: Entry) -> Response:
+    connected = lifecycle.connect(sandbox, parse(options.Connect, call.body).timeout, call.is_waiting)
+    return JSONResponse(call.describe(connected), 201 if sandbox.is_paused else 200)
+
+
+def fork(call: Call, sandbox: Entry) -> Response:
+    wanted = parse(options.Fork, call.body)
+    record, is_public = sandbox.record.model_copy(update={"timeout": wanted.timeout}), sandbox.is_public(call.sealer)
+
+    def start(manifest: specs.Manifest) -> Object:
+        try:
+            return {"sandbox": call.start(call.sealer.new_id(call.api.namespace), manifest, record, is_public)}
+        except (Error, Refusal) as error:
+            refusal = refusal_of(error)
+            return {"error": {"code": refusal.status, "message": str(refusal)}}
+    with (call.reserve(wanted.count), snapshots.fork_template(sandbox) as template,
+          concurrent.futures.ThreadPoolExecutor(wanted.count) as threads):
+        return JSONResponse(list(threads.map(start, [specs.set_from(template)] * wanted.count)), 201)
+
+
+def take_snapshot(call: Call, sandbox: Entry) -> Response:
+    taken = snapshots.take(sandbox, parse(options.Snapshot, call.body).name, call.sealer)
+    return JSONResponse(snapshots.describe(taken), 201)
+
+
+def list_snapshots(call: Call) -> Response:
+    query = parse(options.SnapshotQuery, call.query())
+
+    def matches(found: Object) -> bool:
+        metadata = found["metadata"]
+        return (found.get("status", {}).get("phase") == "Ready"
+                and query.sandbox_id in ("", metadata["labels"][records.ID_LABEL])
+                and (not query.name or snapshots.object_name(query.name) == metadata["name"]))
+    return views.page(((found["metadata"]["creationTimestamp"] + found["metadata"]["name"], snapshots.describe(found))
+                       for found in records.labelled(call.api, "cocoonsnapshots") if matches(found)), query)
+
+
+def delete_snapshot(call: Call, name: str) -> Response:
+    snapshots.delete(call.api, name)
+    return Response(status_code=204)
+
+
+# Paths are without the prefix of a version, such as /v2. A handler gets {sandbox} as an Entry of the key's namespace.
+ROUTES: list[tuple[str, str, Callable[..., Response]]] = [
+    ("POST", "/sandboxes", create),
+    ("GET", "/sandboxes", list_sandboxes),
+    ("GET", "/sandboxes/{sandbox}", get),
+    ("DELETE", "/sandboxes/{sandbox}", kill),
+    ("POST", "/sandboxes/{sandbox}/timeout", set_timeout),
+    ("POST", "/sandboxes/{sandbox}/pause", pause),
+    ("POST", "/sandboxes/{sandbox}/connect", connect),
+    ("POST", "/sandboxes/{sandbox}/fork", fork),
+    ("POST", "/sandboxes/{sandbox}/snapshots", take_snapshot),
+    ("GET", "/snapshots", list_snapshots),
+    ("DELETE", "/templates/{name:path}", delete_snapshot)]
+_PATTERNS = {path: compile_path(path)[0] for _, path, _ in ROUTES}
+_NOT_NAMES = ("/sandboxes/metrics", "/templates/tags")
+# By a segment of the path.
+_LACKING = {
+    "templates": ("building or managing templates", "build a container image, and name it in a CocoonPool"),
+    "volumes": ("a volume", "put the files into the image or a snapshot"),
+    "secrets": ("E2B's store of secrets", "name a Secret in the template of the CocoonPool"),
+    "metrics": ("this route for metrics", "use `kubectl top pod`"),
+    "logs": ("this route for logs", "use `kubectl logs`"),
+    "network": ("changing a sandbox's network", "pass the options to create, or edit spec.egress of its CocoonSet"),
+    "paused-retention": ("a retention time", "set maxClaimDuration in the CocoonPool")}
+
+
+def respond(call: Call) -> Response:
+    path = re.sub("^/v2/", "/", call.request.scope["path"])
+    for method, route, handler in ROUTES:
+        if method == call.request.method and path not in _NOT_NAMES and (found := _PATTERNS[route].match(path)):
+            if "sandbox" in found.groupdict():
+                return handler(call, records.find(call.api, found["sandbox"]))
+            return handler(call, *found.groups())
+    for segment in path.split("/"):
+        if segment in _LACKING:
+            raise not_supported(*_LACKING[segment])
+    raise not_supported(f"{call.request.method} {path:.100}", "use a supported version of the SDK, or `kubectl cocoon`")

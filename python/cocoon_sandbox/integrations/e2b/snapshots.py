@@ -1,0 +1,94 @@
+"""E2B's snapshots and templates, which are CocoonSnapshots and CocoonPools. Everything here blocks."""
+import contextlib
+import hashlib
+import re
+from collections.abc import Iterator
+
+from ..._api import Api, Object
+from ..._errors import ApiError
+from ..._objects import random_name
+from . import limits, records
+from .errors import Refusal, not_supported
+from .records import Entry
+from .tokens import Sealer
+
+NAME, PUBLIC_MARK = "e2b.cocoonstack.io/name", "e2b.cocoonstack.io/public-mark"
+DEFAULT_TAG = ":default"  # no pool has a tag, so the id of a snapshot never means a pool
+_OBJECT_NAME = re.compile("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+
+
+def object_name(name: str) -> str:
+    """E2B allows more characters than Kubernetes does."""
+    name = name.removesuffix(DEFAULT_TAG)
+    return name if _OBJECT_NAME.fullmatch(name) else "e2b-" + hashlib.sha256(name.encode()).hexdigest()[:32]
+
+
+def describe(snapshot: Object) -> Object:
+    metadata = snapshot["metadata"]
+    given = metadata.get("annotations", {}).get(NAME, "")
+    is_named = object_name(given) == metadata["name"]
+    name = given if is_named else metadata["name"]
+    tagged = name if ":" in name else name + DEFAULT_TAG
+    return {"snapshotID": tagged, "names": [tagged] if is_named else []}
+
+
+def _public_facts(api: Api, name: str, set_name: str) -> tuple[str, ...]:
+    return "snapshot of a public sandbox", api.namespace, name, set_name
+
+
+def had_public_source(api: Api, snapshot: Object, sealer: Sealer) -> bool:
+    metadata = snapshot["metadata"]
+    return sealer.is_marked(metadata.get("annotations", {}).get(PUBLIC_MARK, ""),
+                            *_public_facts(api, metadata["name"], snapshot["spec"]["source"]["name"]))
+
+
+def take(entry: Entry, given_name: str, sealer: Sealer) -> Object:
+    objects, name = entry.objects(), object_name(given_name) if given_name else random_name("e2b")
+    annotations = {NAME: given_name} if given_name else {}
+    if entry.is_public(sealer):
+        annotations[PUBLIC_MARK] = sealer.mark(*_public_facts(entry.api, name, entry.name))
+    deadline = objects.deadline(f"take snapshot {name}", limits.START_SECONDS)
+    try:
+        return objects.snapshot(name, not given_name, None, deadline, annotations, {records.ID_LABEL: entry.id})
+    except ApiError as error:
+        if error.status == 409:
+            raise not_supported("replacing a snapshot", f"delete {given_name} first", 409) from None
+        raise
+
+
+@contextlib.contextmanager
+def fork_template(entry: Entry) -> Iterator[Object]:
+    """Its snapshot lasts for the block, and expires if the server dies."""
+    objects, name = entry.objects(), random_name("fork")
+    try:
+        spec, annotations = objects.prepare_fork(name, 2 * limits.START_SECONDS,
+                                                 objects.deadline("fork", limits.START_SECONDS))
+        yield {"metadata": {"annotations": annotations}, "spec": spec}
+    finally:
+        objects.discard(f"cocoonsnapshots/{name}")
+
+
+def find_template(api: Api, name: str) -> Object:
+    """The pool of that name, or else the snapshot."""
+    found = records.get(api, f"cocoonpools/{name}") if _OBJECT_NAME.fullmatch(name) else None
+    if not (found := found or records.get(api, f"cocoonsnapshots/{object_name(name)}")):
+        raise Refusal(404, f"template {name!r} was not found: namespace {api.namespace} has no CocoonPool or "
+                           "CocoonSnapshot of that name")
+    return found
+
+
+def template_of(snapshot: Object) -> Object:
+    """Only status.forkTemplate has the restrictions of the snapshot's source."""
+    status = snapshot.get("status", {})
+    if status.get("phase") != "Ready" or "forkTemplate" not in status:
+        raise Refusal(409, f"CocoonSnapshot {snapshot['metadata']['name']} is not ready, or has no "
+                           "status.forkTemplate; wait for it, or take a new one")
+    return dict(status["forkTemplate"])
+
+
+def delete(api: Api, name: str) -> None:
+    """Only those that this server has taken: others may be all that is left of a guest."""
+    metadata = (records.get(api, f"cocoonsnapshots/{object_name(name)}") or find_template(api, name))["metadata"]
+    if records.ID_LABEL not in metadata.get("labels", {}):
+        raise not_supported("deleting a pool, or a snapshot that no SDK has taken,", "use `kubectl delete`")
+    api.call("DELETE", f"cocoonsnapshots/{metadata['name']}", {"preconditions": {"uid": metadata["uid"]}})

@@ -1,0 +1,90 @@
+"""From E2B's options to the spec of a CocoonSet. An option can narrow what a template allows, never widen it. Pure."""
+import copy
+import dataclasses
+import datetime
+import json
+import re
+
+from ... import _specs, _values
+from ..._api import GROUP, Object
+from .errors import Refusal, not_supported
+from .options import Create
+
+ALL_TRAFFIC = "0.0.0.0/0"
+WEB_PORTS = (80, 443)  # those to which E2B applies a list of names
+CLAIM_RECORD = f"{GROUP}/claim-record"
+_DOMAIN = re.compile(r"(\*\.)?([-a-z0-9_]{1,63}\.){0,30}[a-z][-a-z0-9]{0,62}")
+
+
+@dataclasses.dataclass(frozen=True)
+class Manifest:
+    kind: str
+    spec: Object
+    annotations: Object = dataclasses.field(default_factory=dict)
+
+
+def time_after(seconds: float, precision: str = "milliseconds") -> str:
+    moment = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=seconds)
+    return moment.isoformat(timespec=precision).replace("+00:00", "Z")
+
+
+def expiry(seconds: float, pauses: bool) -> Object:
+    return {"lifecycle": {"shutdownTime": time_after(seconds), "shutdownPolicy": "Suspend" if pauses else "Delete"}}
+
+
+def allowed_names(options: Create) -> list[str] | None:
+    """None if the options do not restrict egress."""
+    network = options.network
+    if options.allow_internet_access and ALL_TRAFFIC not in network.deny_out:
+        if network.allow_out or network.deny_out:
+            raise not_supported(f"allowOut or denyOut without {ALL_TRAFFIC} in denyOut",
+                                "deny all traffic and allow domain names, or use a NetworkPolicy", 400)
+        return None
+    names = sorted({name.lower() for name in network.allow_out})
+    for name in names:
+        if not _DOMAIN.fullmatch(name):
+            raise not_supported(f"{name!r:.100} in allowOut", "list domain names, or use a NetworkPolicy", 400)
+    return names
+
+
+def _covers(pattern: str, name: str) -> bool:
+    return pattern == name or (pattern.startswith("*.") and name.endswith(pattern[1:]))
+
+
+def _narrowed(egress: Object | None, name: str) -> Object:
+    ports = set(WEB_PORTS)
+    if egress is not None:
+        ports &= {port for domain in egress.get("domains", []) if _covers(domain["name"].lower(), name)
+                  for port in domain.get("ports", [443])}
+    if not ports:
+        raise Refusal(400, f"allowOut has {name}, which spec.egress of the pool or snapshot does not allow")
+    return {"name": name, "ports": sorted(ports)}
+
+
+def _with_variables(holder: Object, variables: dict[str, str]) -> Object:
+    kept = [item for item in holder.get("env", []) if item["name"] not in variables]
+    return {**holder, "env": kept + _specs.variables(variables, (), ())["env"]}
+
+
+def set_from(template: Object, names: list[str] | None = None, variables: dict[str, str] | None = None) -> Manifest:
+    """`template` is that of a pool, or a snapshot's forkTemplate."""
+    spec, annotations = copy.deepcopy(template["spec"]), dict(template.get("metadata", {}).get("annotations", {}))
+    if names is not None:
+        spec["egress"] = _specs.without_empty({"domains": [_narrowed(spec.get("egress"), name) for name in names]})
+    if variables and CLAIM_RECORD in annotations:  # it overrides the spec
+        annotations[CLAIM_RECORD] = json.dumps(_with_variables(json.loads(annotations[CLAIM_RECORD]), variables))
+    elif variables:
+        spec["agent"] = _with_variables(spec["agent"], variables)
+    return Manifest("CocoonSet", spec, annotations)
+
+
+def from_pool(pool: Object, name: str, names: list[str] | None, variables: dict[str, str]) -> Manifest:
+    """A sandbox with its own list of names gets a new set: nodes do not confirm an edit of a running guest's list."""
+    if names is None:
+        return Manifest("CocoonClaim",
+                        {"poolRef": {"name": pool["metadata"]["name"]}, **_specs.variables(variables, (), ())})
+    manifest = set_from(pool["spec"]["template"], names, variables)
+    if longest := pool["spec"].get("maxClaimDuration"):
+        seconds = _values.duration("maxClaimDuration", longest)
+        manifest.spec["fork"] = {"family": name, "deadline": time_after(seconds, "seconds")}
+    return manifest

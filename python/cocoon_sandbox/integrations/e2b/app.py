@@ -79,7 +79,8 @@ class Application:
         with reserve(1), exchange.connection.in_use():
             await in_thread(records.check_rights, api)
             body = await exchange.while_authorized(api, limits.read_body(request))
-            call = rest.Call(request, body, grant, api, self._sealer, self._domain, exchange.connection.is_open, reserve)
+            call = rest.Call(request, body, grant, api, self._sealer, self._domain, exchange.connection.is_open,
+                             reserve)
             await exchange.respond(await in_thread(rest.respond, call))
 
     async def _new_key(self, exchange: Exchange) -> None:

@@ -16,7 +16,7 @@ _CONDITION_STATUSES = {"PoolNotFound": 404, "InvalidClaim": 400, "TooLarge": 400
 
 
 class Refusal(Exception):
-    """A request has failed with the HTTP status `status`. The caller sees the message, which must hold no credential."""
+    """A request has failed with the HTTP status `status`. The message is sent, and must hold no credential."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(printable(message))

@@ -111,13 +111,21 @@ def pause(entry: Entry) -> None:
     objects.await_change(entry.set, objects.deadline("pause", limits.START_SECONDS))
 
 
+def _needs_resume(entry: Entry) -> bool:
+    """Concurrent requests share one resume. One that no request has finished may have been suspended again since."""
+    if not entry.record.is_resuming or entry.set["spec"].get("suspend"):
+        return entry.is_paused
+    status = entry.set.get("status", {})
+    return bool(status.get("suspendReason") and status["observedGeneration"] == entry.set["metadata"]["generation"])
+
+
 def connect(entry: Entry, seconds: int, is_waiting: IsWaiting) -> Entry:
     """Resumes a paused sandbox with that timeout, or lengthens the timeout of a running one.
     If a resume fails or its caller has left, the sandbox is paused again later instead of deleted."""
     def begin(current: Entry) -> Object | None:
-        if current.is_paused or current.record.is_resuming:
-            return {"suspend": False, **expiry(PROVISIONAL_SECONDS, pauses=True)}
-        return None
+        if not _needs_resume(current):
+            return None
+        return {"suspend": False, **expiry(PROVISIONAL_SECONDS, pauses=True)}
 
     def finish(current: Entry) -> Object | None:
         wanted = _expiry_of_running(current, seconds)

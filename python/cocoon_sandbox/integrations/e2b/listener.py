@@ -1,8 +1,9 @@
 """Accepts connections, and gives them to uvicorn's HTTP protocol.
 
 uvicorn's own server limits neither TLS handshakes nor connections that send nothing, so anybody could use up its memory
-or descriptors. Here a connection without an admitted request is closed after a while, or when a new one needs its place."""
+or descriptors. Here a connection without an admitted request is closed after a while, or replaced by a new one."""
 import asyncio
+import asyncio.sslproto
 import contextlib
 import logging
 import os
@@ -19,6 +20,7 @@ from uvicorn.server import ServerState
 
 from . import limits
 
+_TLS_BUFFER_BYTES = 32 << 10  # asyncio would allocate 256 KiB for each connection
 log = logging.getLogger(__package__)
 
 
@@ -99,7 +101,8 @@ class Listener:
         # No access log: a URL may hold a secret, and the id of a public sandbox is one.
         self._config = uvicorn.Config(
             application, http="h11", ws="none", interface="asgi3", log_config=None, log_level="error", access_log=False,
-            proxy_headers=False, timeout_keep_alive=limits.IDLE_SECONDS, h11_max_incomplete_event_size=limits.HEAD_BYTES)
+            proxy_headers=False, timeout_keep_alive=limits.IDLE_SECONDS,
+            h11_max_incomplete_event_size=limits.HEAD_BYTES)
         self._certificate, self._state = certificate, ServerState()
         self._connections: dict[Connection, asyncio.Task[None]] = {}
 
@@ -142,6 +145,7 @@ class Listener:
     async def serve(self, listening: socket.socket) -> None:
         """Until SIGTERM or SIGINT. Requests under way then get some time to finish."""
         listening.setblocking(False)
+        asyncio.sslproto.SSLProtocol.max_size = _TLS_BUFFER_BYTES
         accepting = asyncio.create_task(self._accept(listening))
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, accepting.cancel)

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 
 from ..._api import Api, Object
-from ..._errors import ApiError
+from ..._errors import ApiError, ConditionError
 from ..._objects import random_name
 from . import limits, records
 from .errors import Refusal, not_supported
@@ -50,6 +50,13 @@ def take(entry: Entry, given_name: str, sealer: Sealer) -> Object:
     deadline = objects.deadline(f"take snapshot {name}", limits.START_SECONDS)
     try:
         return objects.snapshot(name, not given_name, None, deadline, annotations, {records.ID_LABEL: entry.id})
+    except ConditionError:
+        # A failed snapshot holds nothing, and an SDK could not list it.
+        found = records.get(entry.api, f"cocoonsnapshots/{name}") or {}
+        is_ours = found.get("spec", {}).get("source", {}).get("name") == entry.name
+        if is_ours and found.get("status", {}).get("phase") != "Ready":
+            objects.discard(f"cocoonsnapshots/{name}")
+        raise
     except ApiError as error:
         if error.status == 409:
             raise not_supported("replacing a snapshot", f"delete {given_name} first", 409) from None

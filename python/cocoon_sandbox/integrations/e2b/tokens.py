@@ -1,4 +1,4 @@
-"""Keys, tokens, marks and ids: all that is derived from the secret that the replicas share. Pure, except for randomness.
+"""Keys, tokens, marks and ids: all that is derived from the secret that the replicas share.
 
 A key or token is an encrypted ServiceAccount token, so it is useless anywhere but here. That matters because an SDK
 that lacks its variables sends the key to E2B. Users store keys and ids, so the formats must stay readable."""

@@ -1,0 +1,103 @@
+"""An option that restricts a sandbox is enforced or refused, and copies keep it."""
+import contextlib
+import json
+import random
+
+import harness
+from checks import claims, create, expect_response
+from cocoon_sandbox.integrations.e2b import options, specs, tokens
+from cocoon_sandbox.integrations.e2b.errors import Refusal
+
+import lab_dns as dns
+from cases import expect, expect_in
+from claims import cocoonpool
+
+ALL = ["0.0.0.0/0"]
+NAMES = ["a.example.com", "b.example.com"]
+
+
+def unsupported_is_refused(case):
+    tenant = harness.Tenant(case)
+    case.apply(cocoonpool(case, "base", {"egress": {"domains": [{"name": "*.example.com"}]}}, replicas=0))
+    for body, words in (
+            ({"readOnly": False}, "readOnly is not supported"), ({"network": {"denyIn": []}}, "network.denyIn"),
+            ({"network": {"denyOut": ["203.0.113.1"]}}, "NetworkPolicy"), ({"network": {"allowOut": NAMES}}, "deny all"),
+            ({"network": {"denyOut": ALL, "allowOut": ["203.0.113.1"]}}, "domain names"),
+            ({"network": {"denyOut": ALL, "allowOut": ["badexample.com"]}}, "does not allow"),
+            ({"network": {"egressProxy": {"address": "proxy.example.com:1"}}}, "egressProxy"),
+            ({"network": {"exposeLocalhostPorts": False}}, "allowPublicTraffic"),
+            ({"network": {"maskRequestHost": "a\r\nb: c"}}, "maskRequestHost"), ({"memoryMB": 512}, "CocoonPool"),
+            ({"autoPauseMemory": False}, "memory"), ({"pausedRetentionSeconds": 0}, "maxClaimDuration"),
+            ({"timeout": -1}, "timeout"), ({"envVars": {"a b": ""}}, "envVars"),
+            ({"metadata": {"a": "b" * 20000}}, "exceeds")):
+        expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "base", **body}), 400, words)
+    expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "../secrets"}), 404)
+    expect_response(tenant.rest("POST", "/sandboxes", b" " * ((256 << 10) + 1)), 413)
+    for method, path, words in (("POST", "/v3/templates", "container image"), ("GET", "/sandboxes/metrics", "kubectl"),
+                                ("PUT", "/sandboxes/x/network", "spec.egress"), ("GET", "/files?signature=x", "signed")):
+        expect_response(tenant.rest(method, path), 501, words)
+    expect("claims and sets", claims(case) + case.api.get(case.sets)["items"], [])
+
+
+def options_and_tokens_are_fuzzed(_case):
+    """A parser may only succeed or refuse, and no changed key or id is accepted."""
+    chance, sealer = random.Random(1), tokens.Sealer(bytes(32))
+    token = "e30.eyJzdWIiOiJzeXN0ZW06c2VydmljZWFjY291bnQ6YTpiIn0.e30"
+    key, sandbox_id = sealer.seal(tokens.grant_of(token), tokens.Purpose.KEY), sealer.new_id("a")
+    expect("unchanged", (sealer.open(key, tokens.Purpose.KEY).token, sealer.namespace_of(sandbox_id)), (token, "a"))
+    body = json.dumps({"templateID": "a", "timeout": 1, "metadata": {"a": "b"}, "envVars": {"A": "b"}, "iam": {},
+                       "network": {"denyOut": ALL, "allowOut": NAMES}})
+
+    def changed(text):
+        start = chance.randrange(len(text))
+        part = chance.choice(["", "a", "0", "-", "é", "\n", "\\ud800", "null", "[]", "1e999", '"', "[" * 999])
+        new = text[:start] + part + text[start + chance.randrange(4):]
+        return changed(text) if new == text else new
+    for _ in range(3000):
+        with contextlib.suppress(Refusal):
+            wanted = options.parse(options.Create, changed(body).encode())
+            manifest = specs.set_from({"spec": {"agent": {}}}, specs.allowed_names(wanted), wanted.env_vars)
+            expect("it is still restricted", "egress" in manifest.spec, True)
+        with contextlib.suppress(Refusal):
+            tokens.grant_of(changed(token))
+        with contextlib.suppress(Refusal):
+            expect("a changed key", sealer.open(changed(key), tokens.Purpose.KEY), None)
+        expect("a changed id", sealer.namespace_of(changed(sandbox_id)), None)
+
+
+def copies_keep_restrictions(case):
+    """It runs last, because its node installs a firewall in the network namespace that all nodes share."""
+    dns.DnsServer("127.0.0.1", {name: ["203.0.113.10"] for name in NAMES}, 5301)
+    tenant = harness.start(case, node={"VK_GUEST_NETWORK": "Enforce", "VK_GUEST_DNS_UPSTREAMS": "127.0.0.1:5301"},
+                           maxClaimDuration="1h")
+
+    def resolved(sandbox):
+        sandbox.files.write("/tmp/ask.py", f"""import socket
+server = socket.socket(type=socket.SOCK_DGRAM)
+for query in {[dns.query(name) for name in NAMES]}:
+    server.sendto(query, ("{case.nodes[0].subnet}.1", 53))
+    print(server.recv(512)[3] & 15)""")
+        return [{dns.NOERROR: True, dns.REFUSED: False}[int(code)]
+                for code in sandbox.commands.run("python3 /tmp/ask.py").stdout.split()]
+    with create(tenant, allow_internet_access=False, envs={"A": "a"}) as closed:
+        expect("without the internet", (resolved(closed), closed.commands.run("echo $A").stdout), ([False] * 2, "a\n"))
+    source = create(tenant, network={"deny_out": ALL, "allow_out": NAMES[:1]}, timeout=9000)
+    snapshot, info = source.create_snapshot().snapshot_id, source.get_info()
+    expect("the pool's time limit applies", (info.end_at - info.started_at).total_seconds() <= 3600, True)
+    for copy in (*source.fork(timeout=9000), create(tenant, snapshot, allow_internet_access=True, timeout=9000), source):
+        with copy:
+            expect("names and end", (resolved(copy), copy.get_info().end_at), ([True, False], info.end_at))
+    expect_response(tenant.rest("POST", "/sandboxes", {
+        "templateID": snapshot, "network": {"denyOut": ALL, "allowOut": NAMES}}), 400, NAMES[1])
+
+    selected = create(tenant)
+    with create(tenant, selected.create_snapshot().snapshot_id, allow_internet_access=False) as narrowed:
+        expect("a copy with a new restriction", resolved(narrowed), [False, False])
+    labels = {"cocoonset.cocoonstack.io/name": tenant.set_of(selected)["metadata"]["name"]}
+    case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "by-name"},
+                "spec": {"podSelector": {"matchLabels": labels}, "policyTypes": ["Egress"]}})
+    expect_in("a fork that a policy would miss", "by-name", str(selected.fork()[0]))
+
+
+CASES = QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed]
+ALONE = [copies_keep_restrictions]

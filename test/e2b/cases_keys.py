@@ -70,7 +70,8 @@ def other_namespace_is_refused(case):
     own = case.stack.enter_context(create(stranger))
     expect_statuses(server, rest_routes(sandbox, snapshot, only="{"), {"X-API-Key": stranger.key}, 404)
     expect_response(stranger.rest("POST", "/sandboxes", {"templateID": snapshot}), 404)
-    expect("its lists", [len(json.loads(stranger.rest("GET", path).text)) for path in ("/sandboxes", "/snapshots")], [1, 0])
+    expect("its lists", [len(json.loads(stranger.rest("GET", path).text)) for path in ("/sandboxes", "/snapshots")],
+           [1, 0])
     for token in ("", own._envd_access_token, stranger.key, sandbox.traffic_access_token):
         expect_statuses(server, guest_routes(), {**harness.guest_headers(sandbox), "X-Access-Token": token}, 401)
     for token in ("", sandbox._envd_access_token, sandbox.traffic_access_token, tenant.admin.api.token):

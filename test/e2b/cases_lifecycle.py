@@ -103,7 +103,8 @@ def lists(case):
     expect("filters", [listed("asc", metadata={"odd": "1"}), listed(state=[e2b.SandboxState.PAUSED]),
                        listed("asc", started_after=made[2].get_info().started_at), listed(template="other")],
            [ids[1::2], ids[:1], ids[2:], []])
-    tenant.admin.kubectl("annotate", "--overwrite", "cocoonset", name_of(tenant, made[3]), "e2b.cocoonstack.io/record={")
+    tenant.admin.kubectl("annotate", "--overwrite", "cocoonset", name_of(tenant, made[3]),
+                         "e2b.cocoonstack.io/record={")
     expect("beside a damaged record", listed("asc"), ids[:3])
 
 
@@ -223,7 +224,8 @@ def abandoned_create(case):
     tenant = harness.start(case)
     case.apply(cocoonpool(case, "empty", replicas=0, whenEmpty="Wait"))
     with contextlib.closing(tenant.server.connect()) as connection:
-        connection.request("POST", "/sandboxes", '{"templateID": "empty", "autoPause": true}', {"X-API-Key": tenant.key})
+        connection.request("POST", "/sandboxes", '{"templateID": "empty", "autoPause": true}',
+                           {"X-API-Key": tenant.key})
         wait("its claim", PATIENCE, lambda: claims(case))
     case.apply(cocoonpool(case, "empty", replicas=0, whenEmpty="Create"))
     await_only(case)

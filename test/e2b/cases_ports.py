@@ -163,7 +163,8 @@ def limits_spare_the_others(case):
     unread = begin("GET", "/endless?" + quote(OK + "\r\n"), None, {"Host": sandbox.get_host(8000)}).getresponse()
     expect_response(visit(replica, sandbox), 429, "limit of 2")
     time.sleep(5)
-    expect("a slow reader holds little", (memory_mib(replica) - before < 16, len(unread.read(20 * MIB))), (True, 20 * MIB))
+    expect("a slow reader holds little", (memory_mib(replica) - before < 16, len(unread.read(20 * MIB))),
+           (True, 20 * MIB))
     silent = [case.stack.enter_context(socket.create_connection(("127.0.0.1", replica.port))) for _ in range(60)]
     closed = select.poll()
     for connection in silent:

@@ -21,7 +21,8 @@ def unsupported_is_refused(case):
     case.apply(cocoonpool(case, "base", {"egress": {"domains": [{"name": "*.example.com"}]}}, replicas=0))
     for body, words in (
             ({"readOnly": False}, "readOnly is not supported"), ({"network": {"denyIn": []}}, "network.denyIn"),
-            ({"network": {"denyOut": ["203.0.113.1"]}}, "NetworkPolicy"), ({"network": {"allowOut": NAMES}}, "deny all"),
+            ({"network": {"denyOut": ["203.0.113.1"]}}, "NetworkPolicy"),
+            ({"network": {"allowOut": NAMES}}, "deny all"),
             ({"network": {"denyOut": ALL, "allowOut": ["203.0.113.1"]}}, "domain names"),
             ({"network": {"denyOut": ALL, "allowOut": ["badexample.com"]}}, "does not allow"),
             ({"network": {"egressProxy": {"address": "proxy.example.com:1"}}}, "egressProxy"),
@@ -34,7 +35,8 @@ def unsupported_is_refused(case):
     expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "../secrets"}), 404)
     expect_response(tenant.rest("POST", "/sandboxes", b" " * ((256 << 10) + 1)), 413)
     for method, path, words in (("POST", "/v3/templates", "container image"), ("GET", "/sandboxes/metrics", "kubectl"),
-                                ("PUT", "/sandboxes/x/network", "spec.egress"), ("GET", "/files?signature=x", "signed")):
+                                ("PUT", "/sandboxes/x/network", "spec.egress"),
+                                ("GET", "/files?signature=x", "signed")):
         expect_response(tenant.rest(method, path), 501, words)
     expect("claims and sets", claims(case) + case.api.get(case.sets)["items"], [])
 
@@ -84,7 +86,8 @@ for query in {[dns.query(name) for name in NAMES]}:
     source = create(tenant, network={"deny_out": ALL, "allow_out": NAMES[:1]}, timeout=9000)
     snapshot, info = source.create_snapshot().snapshot_id, source.get_info()
     expect("the pool's time limit applies", (info.end_at - info.started_at).total_seconds() <= 3600, True)
-    for copy in (*source.fork(timeout=9000), create(tenant, snapshot, allow_internet_access=True, timeout=9000), source):
+    for copy in (*source.fork(timeout=9000), create(tenant, snapshot, allow_internet_access=True, timeout=9000),
+                 source):
         with copy:
             expect("names and end", (resolved(copy), copy.get_info().end_at), ([True, False], info.end_at))
     expect_response(tenant.rest("POST", "/sandboxes", {

@@ -209,7 +209,8 @@ class Tenant:
 
     def set_of(self, sandbox):
         """The CocoonSet of an SDK's sandbox."""
-        found, = self.case.api.get(f"{self.case.sets}?labelSelector=e2b.cocoonstack.io/id={sandbox.sandbox_id}")["items"]
+        selector = f"e2b.cocoonstack.io/id={sandbox.sandbox_id}"
+        found, = self.case.api.get(f"{self.case.sets}?labelSelector={selector}")["items"]
         return found
 
 

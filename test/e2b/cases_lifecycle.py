@@ -12,8 +12,9 @@ import harness
 from checks import claims, create, expect_response, own_replica, program_after
 
 from cases import PATIENCE, expect
-from claims import claims_of, cocoonpool, warm_sets
+from claims import claims_of, cocoonpool, take, warm_sets
 from cluster import wait
+from test_manual import block, user_shell
 
 PAST = {"spec": {"lifecycle": {"shutdownTime": "2020-01-01T00:00:00Z"}}}
 # The file has the number of writes after which the replica dies.
@@ -189,8 +190,8 @@ def replica_dies_after_each_write(case):
     sandbox = create(tenant)
     name, path = name_of(tenant, sandbox), f"/sandboxes/{sandbox.sandbox_id}"
     boot_id = case.boot_ids()[f"{name}-0"]
-    for route, phase in (("pause", "Suspended"), ("connect", "Running")):
-        die(1, "POST", f"{path}/{route}")
+    for route, writes, phase in (("pause", 1, "Suspended"), ("connect", 1, "Running"), ("connect", 2, "Running")):
+        die(writes, "POST", f"{path}/{route}")
         case.await_phase(phase, name)
         let_time_pass(case)
         case.await_phase("Suspended", name)
@@ -231,7 +232,40 @@ def abandoned_create(case):
     await_only(case)
 
 
+def other_users_of_the_objects(case):
+    tenant = harness.start(case)
+    sandbox = create(tenant)
+    fork, = sandbox.fork()
+    take(case, name := name_of(tenant, fork), pool="base")
+    expect("a fork whose name a claim has taken", (fork.connect().is_running(), fork.kill()), (True, True))
+    tenant.admin.kubectl("delete", "cocoonclaim", name)
+    for path in (f"cocoonclaim/e2b-{sandbox.sandbox_id[:16]}", f"cocoonset/{name_of(tenant, create(tenant))}"):
+        tenant.admin.kubectl("delete", "--cascade=foreground", "--wait=false", path)
+    await_only(case)
+
+
+def restored_from_a_backup(case):
+    """With the commands of docs/reference/backup.md."""
+    tenant = harness.start(case, replicas=0)
+    sandboxes = [create(tenant), create(tenant, lifecycle={"on_timeout": "pause"})]
+    guests = case.boot_ids()
+    sandboxes[0].pause()
+    expect("owners that a tool could restore", [each["metadata"].get("ownerReferences") for each in claims(case)],
+           [None, None])
+    shell = user_shell(case, case.cluster.dir / "backup")
+    shell(block("reference/backup.md", "Back up"))
+    case.kubectl("delete", "cocoonpools,cocoonclaims,cocoonsets", "--all")
+    shell(block("reference/backup.md", "Restore"))
+    for sandbox in sandboxes:
+        wait("its claim has found it", PATIENCE, lambda path=f"/sandboxes/{sandbox.sandbox_id}":
+             tenant.rest("GET", path).status == 200)
+        restored = e2b.Sandbox.connect(sandbox.sandbox_id, **tenant.options)
+        expect("a command", restored.commands.run("echo x").stdout, "x\n")
+    case.expect_kept(guests)
+
+
 QUICK = [life_of_a_sandbox]
 CASES = [*QUICK, each_sdk_in_both_modes, lists, timeouts, pauses_and_resumes_by_itself, snapshots_and_forks,
-         replica_restarts, replica_dies_after_each_write, late_timeout_spares_a_pause, abandoned_create]
+         replica_restarts, replica_dies_after_each_write, late_timeout_spares_a_pause, abandoned_create,
+         other_users_of_the_objects, restored_from_a_backup]
 REAL = [pauses_and_resumes_by_itself, snapshots_and_forks]

@@ -36,12 +36,23 @@ def _await_restrictions(objects: Objects, found: Object, deadline: Deadline) -> 
             raise Refusal(409, f"the sandbox's network cannot be restricted: {verdict.get('message')}")
 
 
+def _claim_owners(found: Object | None) -> Object:
+    """While a timeout is to delete the set, that set owns its claim, which would otherwise be left behind.
+    A sandbox that is kept has no such reference: restored from a backup, a stale one would get it deleted."""
+    owners = found and [{"apiVersion": found["apiVersion"], "kind": SET, "name": found["metadata"]["name"],
+                         "uid": found["metadata"]["uid"]}]
+    return {"metadata": {"ownerReferences": owners}}
+
+
+def _tie_claim(entry: Entry, is_tied: bool) -> None:
+    if entry.claim_path:
+        entry.api.call("PATCH", entry.claim_path, _claim_owners(entry.set if is_tied else None))
+
+
 def _move_expiry_to_set(claim: Objects, deadline: Deadline) -> datetime.datetime | None:
-    """Returns the end of the pool's maxClaimDuration. The owner reference deletes the claim after its set."""
+    """Returns the end of the pool's maxClaimDuration."""
     found = claim.patch({"spec": expiry(PROVISIONAL_SECONDS, pauses=False)}, deadline, claim.set_path)
-    owner = {"apiVersion": found["apiVersion"], "kind": SET, "name": claim.set_name, "uid": claim.set_uid}
-    written = claim.patch({"metadata": {"ownerReferences": [owner]}, "spec": {"lifecycle": None}}, deadline)
-    return _specs.end_of(written)
+    return _specs.end_of(claim.patch({**_claim_owners(found), "spec": {"lifecycle": None}}, deadline))
 
 
 def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, maker: str, publisher: Sealer | None,
@@ -62,7 +73,10 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
         metadata = {"uid": objects.set_uid, "labels": {records.ID_LABEL: sandbox_id},
                     "annotations": record.annotations()}
         patch = {"metadata": metadata, "spec": expiry(record.timeout, record.auto_pause)}
-        return Entry(api, sandbox_id, objects.patch(patch, deadline, objects.set_path), record)
+        entry = Entry(api, sandbox_id, objects.patch(patch, deadline, objects.set_path), record)
+        if record.auto_pause:
+            _tie_claim(entry, False)
+        return entry
     except BaseException:
         objects.discard(objects.path)
         raise
@@ -107,6 +121,7 @@ def set_timeout(entry: Entry, seconds: int) -> None:
 def pause(entry: Entry) -> None:
     """Returns when the guest is in the registry, where it stays until it is killed."""
     entry = _update(entry, lambda _: {"suspend": True, "lifecycle": None})
+    _tie_claim(entry, False)
     objects = entry.objects()
     objects.await_change(entry.set, objects.deadline("pause", limits.START_SECONDS))
 
@@ -142,6 +157,7 @@ def connect(entry: Entry, seconds: int, is_waiting: IsWaiting) -> Entry:
         if not is_waiting():
             raise Refusal(408, "the caller has disconnected")
         entry = entry.again()
+        _tie_claim(entry, not entry.record.auto_pause and not entry.is_paused)
     return _update(entry, finish)
 
 
@@ -155,8 +171,8 @@ def running(entry: Entry, is_waiting: IsWaiting) -> Entry:
 
 
 def kill(entry: Entry) -> None:
-    """The set comes first, because requests read that. Its claim would follow by itself, but later."""
+    """The set would follow its claim by itself, but until then requests would still find it."""
     objects = entry.objects()
+    if entry.claim_path:
+        objects.delete(entry.claim_path)
     objects.delete(objects.path)
-    if (name := object_name_of(entry.id)) != entry.name:
-        objects.discard(f"cocoonclaims/{name}")

@@ -10,7 +10,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError
 
 from ..._api import Api, Object
 from ..._errors import ApiError, SandboxGone
-from ..._objects import SET, Objects
+from ..._objects import CLAIM, SET, Objects
 from . import limits
 from .options import HostMask, Seconds
 from .tokens import Sealer, object_name_of
@@ -50,6 +50,12 @@ class Entry:
     @property
     def uid(self) -> str:
         return str(self.set["metadata"]["uid"])
+
+    @property
+    def claim_path(self) -> str | None:
+        owners = self.set["metadata"].get("ownerReferences", [])
+        has_claim = any((owner["kind"], owner["name"]) == (CLAIM, object_name_of(self.id)) for owner in owners)
+        return f"cocoonclaims/{object_name_of(self.id)}" if has_claim else None
 
     @property
     def is_paused(self) -> bool:
@@ -120,7 +126,10 @@ def find(api: Api, sandbox_id: str) -> Entry:
     if not (name := object_name_of(sandbox_id)):
         raise _gone(api)
     status = (get(api, f"cocoonclaims/{name}") or {}).get("status", {})
-    return read(api, sandbox_id, status.get("setName", name), status.get("setUID"))
+    if "setName" in status:
+        with contextlib.suppress(SandboxGone):  # any user of claims can take the name of a sandbox that has none
+            return read(api, sandbox_id, status["setName"], status.get("setUID"))
+    return read(api, sandbox_id, name, None)
 
 
 def check_rights(api: Api) -> None:

@@ -1,5 +1,4 @@
 """One request's way into its guest: the user, the time limit and the file tools."""
-import asyncio
 import base64
 import copy
 import dataclasses
@@ -7,7 +6,7 @@ import errno
 import posixpath
 import re
 import time
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Awaitable
 
 from starlette.requests import Request
 
@@ -20,6 +19,7 @@ from ...._relay import NarrowCall
 from ...._streams import MESSAGE_BYTES_MAX, Collector, Sink
 from ..errors import Refusal
 from ..target import SCOPE_KEY, Target
+from ..tasks import first_of
 
 DEFAULT_USER = "user"
 CALL_SECONDS = 600
@@ -77,20 +77,12 @@ class Caller:
             raise self.deadline.expired()
         return min(left, most)
 
-    async def while_connected(self, work: Coroutine[object, object, None]) -> None:
+    async def while_connected(self, work: Awaitable[None]) -> None:
         """Cancels `work` if the client disconnects. The rest of the request's body is discarded."""
         async def await_disconnect() -> None:
             while (await self.request.receive())["type"] != "http.disconnect":
                 pass
-        tasks = [asyncio.create_task(work), asyncio.create_task(await_disconnect())]
-        try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
-        for task in done:
-            task.result()
+        await first_of(work, await_disconnect())
 
     async def account(self) -> Account:
         """The request's user. By default that is `user`, or in an image without that account, its USER."""

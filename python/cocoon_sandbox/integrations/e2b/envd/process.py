@@ -116,7 +116,7 @@ async def _running(caller: Caller, selector: Selector) -> tuple[Process, StartRe
 
 
 def _writer(caller: Caller, selector: Selector) -> asyncio.Lock:
-    """Keeps the order of requests on this replica. The guest refuses a write that overlaps another replica's."""
+    """A process takes one writer at a time. The guest refuses a write that overlaps another replica's."""
     return _writers.setdefault((caller.target.uid, selector.pid, selector.tag), asyncio.Lock())
 
 

@@ -4,7 +4,7 @@ import base64
 import contextlib
 import json
 import struct
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Annotated, Any, TypeVar
 
 import pydantic
@@ -143,7 +143,7 @@ def streams(path: str, kind: type[M], handle: Callable[[Caller, AsyncIterator[M]
     return Route(path, Endpoint(serve), methods=["POST"])
 
 
-def server_stream(path: str, kind: type[M], handle: Callable[[Caller, M, Stream], Coroutine[Any, Any, None]]) -> Route:
+def server_stream(path: str, kind: type[M], handle: Callable[[Caller, M, Stream], Awaitable[None]]) -> Route:
     async def serve(caller: Caller, received: AsyncIterator[M], stream: Stream) -> None:
         message = await anext(received, None)
         if message is None or await anext(received, None):

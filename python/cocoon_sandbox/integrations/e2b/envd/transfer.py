@@ -23,8 +23,8 @@ async def download(caller: Caller, send: Send) -> None:
         nonlocal has_begun
         if not has_begun:
             has_begun = True
-            await send({"type": "http.response.start", "status": 200, "headers": [
-                (b"content-type", b"application/octet-stream"), (b"x-content-type-options", b"nosniff")]})
+            await send({"type": "http.response.start", "status": 200,
+                        "headers": [(b"content-type", b"application/octet-stream")]})
         await send({"type": "http.response.body", "body": data, "more_body": bool(data)})
 
     async def send_file() -> None:

@@ -72,6 +72,12 @@ class Caller:
             raise Refusal(400, f"the header {header} must be a number of at most 10 digits")
         return int(value)
 
+    def deadline_of(self, tool: str, path: str) -> Deadline:
+        """The request's, whose errors name that step."""
+        deadline = copy.copy(self.deadline)
+        deadline.what = f"sandbox {self.target.box.name}: {tool} {path!r}"
+        return deadline
+
     def seconds_left(self, most: float = CALL_SECONDS) -> float:
         if (left := self.deadline.left()) <= 0:
             raise self.deadline.expired()
@@ -110,8 +116,7 @@ class Caller:
         """Runs a tool once, and returns its output unless that goes to `sink`. Raises FileError with its errno."""
         fields = [("tool", 1), *(("arg", word) for word in (name, path, *words)),
                   *(rights or (await self.account()).file_rights)]
-        deadline = copy.copy(self.deadline)
-        deadline.what = f"sandbox {self.target.box.name}: {name} {path!r}"
+        deadline = self.deadline_of(name, path)
         collector = Collector(deadline.what, limit, on_stdout=sink, stderr_limit=MESSAGE_BYTES_MAX)
         call = NarrowCall(self.guest, deadline, fields, feeder=Feeder(chunks) if chunks else None, collector=collector)
         try:

@@ -122,7 +122,8 @@ async def _watch(caller: Caller, message: WatchRequest, unread_seconds: float) -
     if message.include_entry:
         raise not_supported("include_entry", "call files.get_info() for an event")
     account = await caller.account()
-    return await repeating(lambda: start_watch(caller.guest, caller.deadline, account.resolve(message.path),
+    path = account.resolve(message.path)
+    return await repeating(lambda: start_watch(caller.guest, caller.deadline_of("watch", path), path,
                                                message.recursive, account.file_rights, unread_seconds))
 
 

@@ -4,7 +4,7 @@ import time
 from collections.abc import Awaitable
 
 import anyio
-from starlette.requests import Request
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import Message, Receive, Scope, Send
 
@@ -63,10 +63,14 @@ class Exchange:
         self._checked = time.monotonic()
 
     async def while_authorized(self, api: Api, work: Awaitable[T]) -> T:
-        """The API server has just accepted `api`. Cancels `work` and raises when it no longer does."""
+        """The API server has just accepted `api`. Cancels `work` and raises when it no longer does, or the
+        client has gone."""
         async def await_revocation() -> T:
             while True:
                 await asyncio.sleep(limits.RECHECK_SECONDS)
+                if self.connection.is_broken():
+                    self.connection.abort()
+                    raise ClientDisconnect
                 await self._recheck()
         self._api, self._checked = api, time.monotonic()
         return await first_of(work, await_revocation())

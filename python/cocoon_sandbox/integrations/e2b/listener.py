@@ -33,6 +33,8 @@ class Connection:
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            if hasattr(socket, "TCP_KEEPIDLE"):
+                self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, limits.STALL_SECONDS)
             await asyncio.get_running_loop().connect_accepted_socket(lambda: self._protocol, self._socket, ssl=tls)
         except OSError:
             asyncio.get_running_loop().call_soon(self._socket.close)  # after its transport, if it has got one
@@ -40,6 +42,13 @@ class Connection:
     def is_open(self) -> bool:
         """For any thread."""
         return self._socket.fileno() >= 0
+
+    def is_broken(self) -> bool:
+        """Also while a request's body is not being read, when the transport would not notice."""
+        try:
+            return not self._socket.getpeername()
+        except OSError:
+            return True
 
     @contextlib.contextmanager
     def in_use(self) -> Iterator[None]:

@@ -1,6 +1,8 @@
 """A key has the rights of one ServiceAccount in one namespace, until it is revoked."""
 import base64
+import concurrent.futures
 import contextlib
+import http.client
 import json
 import re
 
@@ -8,6 +10,7 @@ import e2b
 import harness
 from cases_envd import enveloped, raised
 from checks import claims, create, expect_response, own_replica, program_after
+from cocoon_sandbox._deadline import in_background
 from cocoon_sandbox.integrations.e2b import envd, rest
 
 from cases import Case, expect, expect_in
@@ -48,9 +51,15 @@ def revoked_key_starts_nothing(case):
         early.request("POST", "/process.Process/Start", headers={
             **harness.guest_headers(sandbox), "Content-Type": "application/connect+json", "Content-Length": len(start)})
         response = early.getresponse()
-        tenant.command("revoke-key", "default")
-        early.send(start)
-        expect_in("a request that began before", b"revoked", response.read())
+        revoking, sent = in_background(lambda: tenant.command("revoke-key", "default")), 0
+        # The server refuses the next part, or closes the connection if its periodic check comes first.
+        with contextlib.suppress(OSError, http.client.IncompleteRead):
+            while concurrent.futures.wait([revoking], 20).not_done:  # the body must not stall
+                early.send(start[sent:sent + 1])
+                sent += 1
+            early.send(start[sent:])
+            expect_in("a request that began before", b"revoked", response.read())
+        revoking.result()
     expect_statuses(server, [*rest_routes(sandbox), ("GET", "/volumes")], {"X-API-Key": tenant.key}, 401)
     expect_statuses(server, guest_routes(), harness.guest_headers(sandbox), 401)
     expect_response(server.request("GET", "/", port_headers(sandbox, sandbox.traffic_access_token)), 401, "revoked")

@@ -15,7 +15,7 @@ from . import limits, records
 from .errors import Refusal
 from .options import DEFAULT_SECONDS
 from .records import Entry, Record
-from .specs import Manifest, expiry, time_after
+from .specs import Manifest, expiry
 from .tokens import Sealer, object_name_of
 
 PROVISIONAL_SECONDS = 2 * limits.START_SECONDS
@@ -108,14 +108,20 @@ def _update(entry: Entry, decide: Callable[[Entry], Object | None], is_resuming:
     raise Refusal(503, f"CocoonSet {entry.name} keeps changing; try again")
 
 
-def _expiry_of_running(entry: Entry, seconds: int) -> Object:
-    if entry.is_paused:
-        raise Refusal(409, "the sandbox is paused; connect to it to resume it")
-    return expiry(seconds, entry.record.auto_pause)
+def _end(spec: Object) -> datetime.datetime | None:
+    return _specs.time_of(spec.get("lifecycle", {}).get("shutdownTime"))
 
 
-def set_timeout(entry: Entry, seconds: int) -> None:
-    _update(entry, lambda current: _expiry_of_running(current, seconds))
+def set_timeout(entry: Entry, seconds: int, may_shorten: bool = True) -> Entry:
+    # Once for all attempts, or concurrent requests would keep outbidding each other.
+    wanted = expiry(seconds, entry.record.auto_pause)
+
+    def decide(current: Entry) -> Object | None:
+        if current.is_paused:
+            raise Refusal(409, "the sandbox is paused; connect to it to resume it")
+        old, new = _end(current.set["spec"]), _end(wanted)
+        return wanted if may_shorten or current.record.is_resuming or (old and new and new > old) else None
+    return _update(entry, decide)
 
 
 def pause(entry: Entry) -> None:
@@ -142,13 +148,6 @@ def connect(entry: Entry, seconds: int, is_waiting: IsWaiting) -> Entry:
             return None
         return {"suspend": False, **expiry(PROVISIONAL_SECONDS, pauses=True)}
 
-    def finish(current: Entry) -> Object | None:
-        wanted = _expiry_of_running(current, seconds)
-        end = _specs.time_of(current.set["spec"].get("lifecycle", {}).get("shutdownTime"))
-        new_end = _specs.time_of(time_after(seconds))
-        is_longer = end and new_end and new_end > end
-        return wanted if is_longer or current.record.is_resuming else None
-
     entry = _update(entry, begin, is_resuming=True)
     if entry.record.is_resuming:
         objects = entry.objects()
@@ -158,7 +157,7 @@ def connect(entry: Entry, seconds: int, is_waiting: IsWaiting) -> Entry:
             raise Refusal(408, "the caller has disconnected")
         entry = entry.again()
         _tie_claim(entry, not entry.record.auto_pause and not entry.is_paused)
-    return _update(entry, finish)
+    return set_timeout(entry, seconds, may_shorten=False)
 
 
 def running(entry: Entry, is_waiting: IsWaiting) -> Entry:

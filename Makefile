@@ -280,14 +280,14 @@ unit: $(if $(ONLY),$(BUILD)/unit/$(ONLY),$(UNIT_TESTS) $(FUZZ_TESTS)) ## the uni
 deps:
 	@hack/deps
 .PHONY: up down env up-test
-up: ## a lasting installation on this machine, with real VMs; IMAGE=name or archive, COCOON_DATA=directory (docs/reference/local.md)
+up: ## a lasting installation on this machine, with real VMs; IMAGE=name or archive, E2B=1, COCOON_DATA=directory (docs/reference/local.md)
 	@hack/preflight
 	@hack/deps up
 	@PYTHONPATH=packaging python3 -B -m local up --build=$(BUILD)
 # A variable that happens to be in the environment must not delete anything.
 down: ## hibernates its guests and stops it; DELETE_DATA=1 deletes them and all its data
 	@PYTHONPATH=packaging python3 -B -m local down $(if $(filter command line,$(origin DELETE_DATA)),--delete="$$DELETE_DATA")
-env: ## prints the variables for kubectl and the Python client: eval "$$(make -s env)"
+env: ## prints the variables for kubectl, the Python client and E2B's SDKs: eval "$$(make -s env)"
 	@PYTHONPATH=packaging python3 -B -m local env
 up-test: ## make up, make down and the manual's examples, in their own namespaces, as root; ONLY=stages limits it
 	@hack/deps up-test
@@ -331,6 +331,12 @@ frameworks-check: deps ## the sandbox suites of Inspect and LangChain, and an MC
 	@bin=$$(hack/python-frameworks) && FRAMEWORKS_BIN=$$bin VARIANT=$(VARIANT) ONLY="$(ONLY)" test/frameworks/run.py \
 		&& "$$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes \
 			--python-executable "$$bin/python" python/cocoon_sandbox python/examples
+.PHONY: e2b-check
+e2b-check: ## E2B's SDKs, OpenAI Agents and Chromium against our server, on simulated and real guests; needs root
+	@hack/deps e2b
+	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
+	@(hack/kube build && hack/kube helm && hack/python-e2b agents && hack/node-e2b) > /dev/null
+	@export VARIANT=$(VARIANT); test/e2b/run.py; simulated=$$?; test/e2b/run.py --real && exit $$simulated
 .PHONY: real-host
 real-host: ## the main job on the real cocoon CLI; needs COCOON and CLOUD_HYPERVISOR (docs/internals/real-host.md)
 	@test/real-host/real_host.py check
@@ -408,7 +414,7 @@ valgrind: deps ## the unit tests under valgrind; PARTS=n: every n-th, chosen by 
 valgrind-build: $(if $(filter valgrind,$(VARIANT)),$(shell PARTS=$(PARTS) BASE=$(BASE) hack/run-valgrind $(BUILD) --list))
 .PHONY: valgrind-build
 # A bar that is missed must not hide the rows after it.
-BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_large bench_boot bench_hibernates bench_claims bench_client bench_network bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
+BENCHES ?= bench bench_burst bench_scale bench_cost bench_wake bench_waits bench_large bench_boot bench_hibernates bench_claims bench_client bench_e2b bench_network bench_tunnel bench_drain bench_kubelet bench_incremental bench_checkpoints bench_move bench_snapshots bench_peers bench_images bench_sim
 bench: deps ## the numbers to hold, each with its bar; BENCHES=names limits it
 	@hack/deps bench
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer build/release/sim build/release/snapshot-bench build/release/peer-bench build/release/tls-bench VARIANT=release
@@ -480,12 +486,12 @@ fuzz: ## libFuzzer on every parser, FUZZ_S seconds each; ONLY=name limits it
 fuzz-build: $(if $(ONLY),$(BUILD)/fuzz/$(ONLY),$(FUZZERS))
 .PHONY: fuzz fuzz-build
 
-e2e: deps ## the chart on a real kubelet, if the machine can run one; ONLY=e2e, prepared or by_hand
+e2e: deps ## the chart on a real kubelet, if the machine can run one; ONLY=e2e, prepared, by_hand or e2b_chart
 	@hack/deps e2e
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build kubelet kube-proxy > /dev/null
 	@hack/kube helm > /dev/null
-	@for story in $(or $(ONLY),e2e prepared by_hand); do VARIANT=$(VARIANT) python3 test/e2e/$$story.py || exit; done
+	@for story in $(or $(ONLY),e2e prepared by_hand e2b_chart); do VARIANT=$(VARIANT) python3 test/e2e/$$story.py || exit; done
 images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
@@ -494,11 +500,14 @@ host-image: ## the image with which the chart prepares hosts; downloads COCOON a
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) build/release/cocoon-host build/release/cocoon-launcher VARIANT=release
 	@hack/image build/images cocoon-host
-release: ## the three images, the chart, the client's wheel and their checksums, into build/dist
+e2b-image: ## the image of the server for E2B's SDKs, into build/images
+	@hack/deps image
+	@hack/image build/images cocoon-e2b
+release: ## the four images, the chart, the client's wheel and their checksums, into build/dist
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release
 	@hack/release
-.PHONY: e2e images host-image release
+.PHONY: e2e images host-image e2b-image release
 
 # --- installation ------------------------------------------------------------------------------------------------------
 install: all ## into DESTDIR and PREFIX: programs, the boot layer, man pages, completions, the systemd unit, the CRDs

@@ -159,7 +159,7 @@ def release(rig):
         session.run("make release COCOON=/bin/true CLOUD_HYPERVISOR=/bin/true")
         version = session.output("sed -n 's/^version: //p' charts/cocoon/Chart.yaml")
         expect("verified files", set(session.output("cd build/dist; sha256sum -c SHA256SUMS | cut -d : -f 1").split()),
-               {"cocoon-host.tar", "cocoon-operator.tar", "vk-cocoon.tar", f"cocoon-{version}.tgz",
+               {"cocoon-e2b.tar", "cocoon-host.tar", "cocoon-operator.tar", "vk-cocoon.tar", f"cocoon-{version}.tgz",
                 f"cocoon_sandbox-{version}-py3-none-any.whl"})
 
 

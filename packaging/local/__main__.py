@@ -32,6 +32,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--build", default="build/release")
     parser.add_argument("--data", default=os.environ.get("COCOON_DATA") or DEFAULT_DATA)
     parser.add_argument("--image", default=os.environ.get("IMAGE", ""))
+    parser.add_argument("--e2b", default=os.environ.get("E2B", ""))
     parser.add_argument("--delete", default="")
     parser.add_argument("--parts", type=json.loads, help="set by the unprivileged half for the privileged one")
     return parser.parse_args()
@@ -42,6 +43,12 @@ def _as_root(data: Data, verb: str, parts: build.Parts, *flags: str) -> list[str
     return ["env", "-C", str(REPO / "packaging"), *systemd.new_scope(data, build.as_root()),
             os.path.realpath(sys.executable), "-B", "-m", "local", verb, f"--data={data.root}",
             f"--parts={json.dumps(parts)}", *flags]
+
+
+def _wants_e2b(data: Data, options: argparse.Namespace) -> bool:
+    if options.e2b not in ("", "0", "1"):
+        raise Failure(f"E2B={options.e2b}: use 1 to turn on the server for E2B's SDKs, or 0 to turn it off")
+    return bool(options.e2b == "1") if options.e2b else data.has_e2b
 
 
 def unprivileged(options: argparse.Namespace) -> None:
@@ -55,23 +62,26 @@ def unprivileged(options: argparse.Namespace) -> None:
         if data.root.is_relative_to(REPO):
             raise Failure(f"COCOON_DATA={data.root}: cleaning the checkout would delete the guests; use a directory outside it")
         image.check(options.image)
-        parts = build.missing_parts(data, options.build, options.image)
-    verb, name = options.verb, options.image
+        parts = build.missing_parts(data, options.build, options.image, _wants_e2b(data, options))
+    verb, name, e2b = options.verb, options.image, f"--e2b={options.e2b}"
     if verb == "up" and image.may_be_local(name):
-        if status := subprocess.Popen(_as_root(data, "start", parts, "--image=")).wait():
+        if status := subprocess.Popen(_as_root(data, "start", parts, "--image=", e2b)).wait():
             sys.exit(status)
         verb, name = "fill", image.load(Data(options.data), name)
-    words = _as_root(data, verb, parts, f"--image={name}", f"--delete={options.delete}")
+    words = _as_root(data, verb, parts, f"--image={name}", f"--delete={options.delete}", e2b)
     os.execvp(words[0], words)
 
 
 def _up(data: Data, options: argparse.Namespace) -> None:
     if options.verb != "fill":
-        lifecycle.start(data, int(os.environ.get("SUDO_UID", "0")), options.parts, options.image)
+        lifecycle.start(data, int(os.environ.get("SUDO_UID", "0")), options.parts, options.image,
+                        _wants_e2b(data, options))
     if options.verb != "start":
         lifecycle.fill(data, options.image)
         say(USAGE.format(data="" if str(data.root) == DEFAULT_DATA else f" COCOON_DATA={data.root}",
                          reboot="so does a reboot" if systemd.is_installed(data) else "run it before a reboot"))
+        if data.has_e2b:
+            say("In a shell with the variables of make env, E2B's SDKs use this machine; see docs/e2b.md.")
 
 
 def _try_lock(lock: IO[str]) -> bool:

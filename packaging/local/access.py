@@ -5,7 +5,7 @@ import signal
 import subprocess
 import textwrap
 
-from . import credentials, registry
+from . import credentials, e2b, registry
 from .commands import REPO, SYSTEM_PATH, Failure, say
 from .data import Data, write
 
@@ -18,8 +18,13 @@ def grant(data: Data) -> None:
 def shell_variables(data: Data) -> str:
     if not (data.user / "kubeconfig").exists():
         raise Failure(f"{data.root} has no installation; run make up")
-    return (f'export KUBECONFIG={data.user}/kubeconfig\nexport PATH="{data.client}/bin:$PATH"\n'
-            f'export OCI_REGISTRY={registry.snapshots(data)}\nexport DOCKER_AUTH_CONFIG="$(cat {data.user}/registry.json)"')
+    lines = [f'export KUBECONFIG={data.user}/kubeconfig', f'export PATH="{data.client}/bin:$PATH"',
+             f'export OCI_REGISTRY={registry.snapshots(data)}',
+             f'export DOCKER_AUTH_CONFIG="$(cat {data.user}/registry.json)"']
+    if data.has_e2b:
+        lines += [f"export {name}={value}" for name, value in e2b.variables(data).items()]
+        lines.append(f'export E2B_API_KEY="$(cat {e2b.key_file(data)})"')
+    return "\n".join(lines)
 
 
 def run_example(data: Data) -> None:

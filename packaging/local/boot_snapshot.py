@@ -1,4 +1,4 @@
-"""The snapshot of a freshly booted guest, from which the pool refills while it has the default template.
+"""The snapshot of a freshly booted guest, from which a pool refills while it has the default template.
 
 Its guest is in a set of its own. One of the pool could be claimed meanwhile, and hand its user's data to all others."""
 import hashlib
@@ -26,13 +26,13 @@ def _inputs(data: Data, spec: api.Object) -> str:
     return hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:32]
 
 
-def _owned(data: Data, path: str) -> list[api.Object]:
+def _owned(data: Data, pool: str, path: str) -> list[api.Object]:
     return [found for found in api.items(data, f"{path}?labelSelector={INPUTS_LABEL}")
-            if "deletionTimestamp" not in found["metadata"]]
+            if "deletionTimestamp" not in found["metadata"] and found["metadata"]["name"].startswith(f"{pool}-boot-")]
 
 
-def _delete_owned(data: Data, path: str, kept: str = "") -> None:
-    for found in _owned(data, path):
+def _delete_owned(data: Data, pool: str, path: str, kept: str = "") -> None:
+    for found in _owned(data, pool, path):
         if found["metadata"]["name"] != kept:
             api.call(data, "DELETE", f"{path}/{found['metadata']['name']}")
 
@@ -54,33 +54,33 @@ def _create(data: Data, path: str, kind: str, metadata: api.Object, spec: api.Ob
     wait(f"{kind} {metadata['name']}", obstacle)
 
 
-def _take(data: Data, spec: api.Object, inputs: str) -> str:
+def _take(data: Data, pool: str, warm_up: str, spec: api.Object, inputs: str) -> str:
     """Returns the snapshot's name."""
-    name = f"python-boot-{secrets.token_hex(3)}"
+    name = f"{pool}-boot-{secrets.token_hex(3)}"
     metadata = {"name": name, "labels": {INPUTS_LABEL: inputs}}
     say("Booting a guest, from whose snapshot the pool refills")
     _create(data, api.SETS, "CocoonSet", metadata, spec)
-    api.kubectl(data, "exec", f"{name}-0", "--", "python3", "-c", "")  # reads Python into the guest's page cache
+    api.kubectl(data, "exec", f"{name}-0", "--", "sh", "-c", warm_up)
     _create(data, SNAPSHOTS, "CocoonSnapshot", metadata, {"source": {"kind": "CocoonSet", "name": name}})
     return name
 
 
-def record(data: Data, spec: api.Object, is_needed: bool) -> str | None:
+def record(data: Data, pool: str, warm_up: str, spec: api.Object, is_needed: bool) -> str | None:
     """The value of ANNOTATION for that template; None without a current snapshot. Takes one only if it is needed."""
     inputs = _inputs(data, spec)
-    name = next((found["metadata"]["name"] for found in _owned(data, SNAPSHOTS)
+    name = next((found["metadata"]["name"] for found in _owned(data, pool, SNAPSHOTS)
                  if found["metadata"]["labels"][INPUTS_LABEL] == inputs
                  and api.condition(found).get("status") == "True"), "")
-    _delete_owned(data, api.SETS)  # of an interrupted make up
+    _delete_owned(data, pool, api.SETS)  # of an interrupted make up
     if not name and is_needed:
         try:
-            name = _take(data, spec, inputs)
+            name = _take(data, pool, warm_up, spec, inputs)
         except Failure as failure:
             say(f"warning: the pool boots each guest, until a make up can take that snapshot: {failure}")
-        _delete_owned(data, api.SETS)
+        _delete_owned(data, pool, api.SETS)
     return json.dumps({"name": name, "spec": spec}) if name else None
 
 
-def remove_others(data: Data, current: str | None) -> None:
+def remove_others(data: Data, pool: str, current: str | None) -> None:
     """`current` is the result of record(), and is on the pool by now."""
-    _delete_owned(data, SNAPSHOTS, json.loads(current)["name"] if current else "")
+    _delete_owned(data, pool, SNAPSHOTS, json.loads(current)["name"] if current else "")

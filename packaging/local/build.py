@@ -8,16 +8,18 @@ import shutil
 import time
 from collections.abc import Callable
 
-from . import pool, runtime
+from . import pool, resident, runtime
 from .commands import NETWORK_VARIABLES, REPO, Failure, run, say, succeeds
-from .data import Data
+from .data import Data, read
 
 OURS = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "cocoon-image", "cocoon-guest", "cocoon-qemu")
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
 DEBIAN = {"etcd": "etcd-server", "docker-registry": "docker-registry"}
 SOURCES = ("vk-cocoon", "cocoon-operator", "kubectl-cocoon", "libcocoon-common", "charts", "python/cocoon_sandbox", "Makefile",
-           "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py")
-# Paths by the name of a program, "boot-layer", "python" or "image"; and the digest of the "sources". Absent means installed.
+           "hack/boot-layer", "hack/initramfs.py", "hack/python-client", "packaging/local/chart.py", "packaging/local/programs.py",
+           "hack/e2b-server", "python/pyproject.toml")
+# Paths by the name of a program, "boot-layer", "python", "e2b", "image" or "base-image"; and the digest of the
+# "sources". Absent means installed.
 Parts = dict[str, str]
 
 
@@ -51,6 +53,18 @@ def _kernel() -> Parts:
 def _kubernetes() -> Parts:
     folder = run(REPO / "hack/kube", "build")
     return {name: f"{folder}/{name}" for name in KUBERNETES} | {"helm": run(REPO / "hack/kube", "helm")}
+
+
+def e2b_version(sources: str) -> str:
+    """That server's compiled modules also depend on the system's Python."""
+    return f"{sources} {os.path.realpath(resident.SYSTEM_PYTHON)}"
+
+
+def _e2b_server(folder: str) -> Parts:
+    server = REPO / folder / "e2b-server"
+    shutil.rmtree(server, ignore_errors=True)
+    run(REPO / "hack/e2b-server", server)
+    return {"e2b": str(server)}
 
 
 def _unpack(program: str, folder: pathlib.Path) -> str:
@@ -89,7 +103,7 @@ def _run_all(jobs: dict[str, Callable[[], Parts]]) -> Parts:
     return parts
 
 
-def missing_parts(data: Data, folder: str, image: str) -> Parts:
+def missing_parts(data: Data, folder: str, image: str, wants_e2b: bool = False) -> Parts:
     """`folder` is the Makefile's BUILD. Servers of other projects are never replaced, since their data depends on their version."""
     sources = _sources_digest()
     jobs: dict[str, Callable[[], Parts]] = {"packages": lambda: _packages(data, folder)}
@@ -101,6 +115,10 @@ def missing_parts(data: Data, folder: str, image: str) -> Parts:
         jobs["Kubernetes"] = _kubernetes
     if not data.state.default_image and (image == pool.DEFAULT or not (image or data.state.has_pool)):
         jobs["the default image"] = lambda: {"image": run(*as_root(), REPO / "hack/default-image")}
+    if wants_e2b and read(data.e2b / "version") != e2b_version(sources):
+        jobs["the server for E2B's SDKs"] = lambda: _e2b_server(folder)
+    if wants_e2b and not data.has_e2b:
+        jobs["the image `base`"] = lambda: {"base-image": run(*as_root(), REPO / "hack/default-image", "base")}
     run(*as_root(), "true")  # asks for the password before several jobs do
     with open(REPO / "Makefile") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # two builds in one checkout would overwrite each other's files

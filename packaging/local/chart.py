@@ -11,6 +11,11 @@ WORKLOADS = re.compile(r"^kind: (Deployment|PodDisruptionBudget|NetworkPolicy|Se
 VALUES = "node.enabled=false,node.followHost=false,admission.policies=on,node.environmentNamespaces={default}"
 
 
+def render(data: Data, *flags: str) -> str:
+    return run(data.bin / "helm", "template", "cocoon", CHART, "--namespace=cocoon-system", "--no-hooks",
+               "--set", f"registry.url={data.address('registry')},{VALUES}", *flags)
+
+
 def apply(data: Data) -> None:
     state = data.state
     if state.chart == state.sources:
@@ -21,8 +26,7 @@ def apply(data: Data) -> None:
     wait("the CRDs", lambda: ", ".join(
         crd["metadata"]["name"] for crd in api.items(data, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions")
         if crd["spec"]["group"].endswith("cocoonstack.io") and api.condition(crd, "Established").get("status") != "True"))
-    rendered = run(data.bin / "helm", "template", "cocoon", CHART, "--namespace=cocoon-system", "--no-hooks",
-                   "--set", f"registry.url={data.address('registry')},{VALUES}")
+    rendered = render(data)
     documents = [NAMESPACE, *(text for text in re.split(r"^---$", rendered, flags=re.M) if not WORKLOADS.search(text))]
     applied = api.kubectl(data, *words, "-", stdin="\n---\n".join(documents)).split()
     policies = [name for name in applied if name.startswith("validatingadmissionpolicy")]

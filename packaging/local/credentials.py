@@ -51,12 +51,13 @@ def create(data: Data, node_address: str) -> None:
     draft.rename(path(data, ""))
 
 
-def kubeconfig(data: Data, name: str) -> str:
+def kubeconfig(data: Data, name: str, own_token: str = "") -> str:
+    """A name that is not in USERS needs own_token."""
     cluster = {"server": f"https://{data.address('api')}",
                "certificate-authority-data": base64.b64encode(path(data, "ca.crt").read_bytes()).decode()}
     return json.dumps({"apiVersion": "v1", "kind": "Config", "current-context": "cocoon-local",
                        "clusters": [{"name": "cocoon-local", "cluster": cluster}],
-                       "users": [{"name": name, "user": {"token": token(data, name)}}],
+                       "users": [{"name": name, "user": {"token": own_token or token(data, name)}}],
                        "contexts": [{"name": "cocoon-local", "context": {"cluster": "cocoon-local", "user": name}}]}, indent=2)
 
 

@@ -68,6 +68,7 @@ class Data:
         self.bin, self.client, self.user = (self.root / name for name in ("bin", "client", "user"))
         self.private, self.vms, self.logs = (self.root / name for name in ("private", "vms", "logs"))
         self.boot_layer = self.root / "share/cocoon/boot-layer.tar"
+        self.e2b = self.root / "e2b"
         self.exists = (self.root / MARKER).exists()
         if not re.fullmatch(r"[\w./-]+", str(self.root), re.ASCII) or len(str(self.root)) > PATH_BYTES_MAX:
             raise Failure(f"COCOON_DATA={self.root}: use at most {PATH_BYTES_MAX} letters, digits and _ . / -")
@@ -116,12 +117,18 @@ class Data:
         shutil.rmtree(self.logs, ignore_errors=True)  # the disk may be full
         self.state.is_deleting = True
         self.save()
-        for folder in (self.user, self.vms, self.private, self.logs, self.client, self.root / "share", self.bin):
+        for folder in (self.user, self.vms, self.private, self.logs, self.client, self.e2b, self.root / "share",
+                       self.bin):
             if folder.exists():
                 shutil.rmtree(folder)
         (self.root / MARKER).unlink()
         if not os.listdir(self.root) and not self.root.is_mount():
             self.root.rmdir()
+
+    @property
+    def has_e2b(self) -> bool:
+        """That server is on while it has a port. Earlier releases would refuse a new field of State."""
+        return "e2b" in self.state.ports
 
     def address(self, server: str) -> str:
         return f"127.0.0.1:{self.state.ports[server]}"

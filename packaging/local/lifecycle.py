@@ -1,8 +1,8 @@
 """The order of the steps of `make up` and `make down`. The caller is root, and holds the lock."""
 import pathlib
 
-from . import (access, build, chart, credentials, deadlines, firewall, guests, network, pool, ports, programs, registry,
-               runtime, servers, space, systemd)
+from . import (access, build, chart, credentials, deadlines, e2b, firewall, guests, network, pool, ports, programs,
+               registry, runtime, servers, space, systemd)
 from .commands import Failure, run, say
 from .data import Data
 from .processes import Process
@@ -23,6 +23,7 @@ def _start_base(data: Data) -> None:
 
 def _stop_base(data: Data) -> None:
     """No VM may run."""
+    e2b.stop(data)
     servers.stop(data, *servers.CONTROLLERS, servers.NODE_AGENT, *servers.STORAGE)
     runtime.release_networks(data)
     network.set_forwarding(data, False)
@@ -41,7 +42,7 @@ def _resume(data: Data) -> None:
         say(f"warning: {loss}")
 
 
-def start(data: Data, user: int, parts: build.Parts, image: str) -> None:
+def start(data: Data, user: int, parts: build.Parts, image: str, wants_e2b: bool) -> None:
     firewall.check_unused(data)
     if data.exists:
         space.adjust_reserve(data)
@@ -56,9 +57,21 @@ def start(data: Data, user: int, parts: build.Parts, image: str) -> None:
     systemd.install(data)
     chart.apply(data)
     if "image" in parts:
-        registry.push_default_image(data, pathlib.Path(parts["image"]))
+        data.state.default_image = registry.push_image(data, pathlib.Path(parts["image"]), pool.NAME)
+        data.save()
     say("Starting the node agent and the operator, and resuming any saved guests")
     _resume(data)
+    e2b.apply(data, parts, wants_e2b)
+
+
+def _run_example(data: Data) -> None:
+    try:
+        access.run_example(data)
+    except Failure as failure:
+        if pool.current_image(data, pool.python(data)) == data.state.default_image:
+            raise
+        say(f"warning: {failure}\nThe example needs python3 in the image.")
+    pool.await_refill(data, pool.python(data))
 
 
 def fill(data: Data, image: str) -> None:
@@ -70,15 +83,13 @@ def fill(data: Data, image: str) -> None:
         if image or not data.state.has_pool:
             raise Failure(f"fill the pool {pool.NAME}: {pressure}")
         return say(f"warning: the disk is nearly full: {pressure}")
-    if not pool.fill(data, image):
-        return
-    try:
-        access.run_example(data)
-    except Failure as failure:
-        if pool.current_image(data) == data.state.default_image:
-            raise
-        say(f"warning: {failure}\nThe example needs python3 in the image.")
-    pool.await_refill(data)
+    has_guest = pool.fill(data, pool.python(data), image)
+    data.state.has_pool = True
+    data.save()
+    if has_guest:
+        _run_example(data)
+    if data.has_e2b:
+        pool.fill(data, pool.base(data), "")
 
 
 def _prepare_save(data: Data) -> bool:

@@ -1,5 +1,6 @@
-"""The pool `python`. It is created once; after that only IMAGE changes it, so the user's edits stay."""
+"""The pools `python` and `base`. Each is created once, and changed only by IMAGE or E2B, so the user's edits stay."""
 import copy
+import dataclasses
 import json
 import re
 import secrets
@@ -15,6 +16,22 @@ NAME = "python"
 DEFAULT = "default"  # as IMAGE
 
 
+@dataclasses.dataclass(frozen=True)
+class Pool:
+    name: str
+    default_image: str  # empty if it was never built
+    warm_up: str  # a script that reads that image's common programs into the page cache of the boot snapshot
+
+
+def python(data: Data) -> Pool:
+    return Pool(NAME, data.state.default_image, "python3 -c ''")
+
+
+def base(data: Data) -> Pool:
+    """The default template of E2B's SDKs, which run each command in a login shell."""
+    return Pool("base", f"{registry.images(data)}/base:latest", "bash -l -c 'python3 -c pass; git --version'")
+
+
 def allow_image(data: Data, image: str) -> None:
     """A node reads a registry on loopback only if its administrator allows that, which IMAGE does for one repository."""
     match = re.match(r"(localhost|127\.[\d.]+)(:\d+)?/[^:@]+", image)
@@ -23,13 +40,19 @@ def allow_image(data: Data, image: str) -> None:
         data.save()
 
 
-def _get(data: Data) -> api.Object:
-    return next(iter(api.items(data, f"{POOLS}?fieldSelector=metadata.name={NAME}")), {})
+def _get(data: Data, pool: Pool) -> api.Object:
+    return next(iter(api.items(data, f"{POOLS}?fieldSelector=metadata.name={pool.name}")), {})
 
 
-def current_image(data: Data) -> str:
-    pool = _get(data)
-    return str(pool["spec"]["template"]["spec"]["agent"]["image"]) if pool else ""
+def current_image(data: Data, pool: Pool) -> str:
+    found = _get(data, pool)
+    return str(found["spec"]["template"]["spec"]["agent"]["image"]) if found else ""
+
+
+def scale(data: Data, pool: Pool, replicas: int) -> None:
+    """Does nothing if the pool does not exist."""
+    if _get(data, pool):
+        api.call(data, "PATCH", f"{POOLS}/{pool.name}", {"spec": {"replicas": replicas}})
 
 
 def _manifest(name: str, image: str) -> api.Object:
@@ -38,89 +61,88 @@ def _manifest(name: str, image: str) -> api.Object:
             "spec": {"replicas": 1, "template": {"spec": {"agent": agent}}}}
 
 
-def _annotations(data: Data, image: str) -> dict[str, str | None]:
+def _annotations(data: Data, pool: Pool, image: str) -> dict[str, str | None]:
     """Takes a boot snapshot if the pool is going to boot guests from the default template with that image."""
-    if not data.state.default_image:
+    if not pool.default_image:
         return {}
-    draft = _manifest(f"{NAME}-{secrets.token_hex(4)}", data.state.default_image)
+    draft = _manifest(f"{pool.name}-{secrets.token_hex(4)}", pool.default_image)
     default = json.loads(api.call(data, "POST", f"{POOLS}?dryRun=All", draft))["spec"]  # with the schema's defaults
-    spec = (_get(data) or {"spec": copy.deepcopy(default)})["spec"]
+    spec = (_get(data, pool) or {"spec": copy.deepcopy(default)})["spec"]
     spec["template"]["spec"]["agent"]["image"] = image
     is_needed = spec["replicas"] > 0 and spec["template"] == default["template"]
-    return {boot_snapshot.ANNOTATION: boot_snapshot.record(data, default["template"]["spec"], is_needed)}
+    record = boot_snapshot.record(data, pool.name, pool.warm_up, default["template"]["spec"], is_needed)
+    return {boot_snapshot.ANNOTATION: record}
 
 
-def _set_image(data: Data, image: str, annotations: dict[str, str | None]) -> None:
+def _set_image(data: Data, pool: Pool, image: str, annotations: dict[str, str | None]) -> None:
     """An edit of a pool leaves its claimed guests as they are. None removes an annotation."""
-    if _get(data):
-        api.call(data, "PATCH", f"{POOLS}/{NAME}", {
+    if _get(data, pool):
+        api.call(data, "PATCH", f"{POOLS}/{pool.name}", {
             "metadata": {"annotations": annotations}, "spec": {"template": {"spec": {"agent": {"image": image}}}}})
         return
-    pool = _manifest(NAME, image)
-    pool["metadata"]["annotations"] = {key: value for key, value in annotations.items() if value}
-    api.call(data, "POST", POOLS, pool)
+    found = _manifest(pool.name, image)
+    found["metadata"]["annotations"] = {key: value for key, value in annotations.items() if value}
+    api.call(data, "POST", POOLS, found)
 
 
-def _obstacle(data: Data, is_new_image: bool, is_overdue: bool) -> str:
+def _obstacle(data: Data, pool: Pool, is_new_image: bool, is_overdue: bool) -> str:
     """Until it is overdue, a bad status may be from before this start."""
-    pool = _get(data)
-    ready = api.condition(pool)
-    if not ready or ready.get("observedGeneration") != pool["metadata"]["generation"]:
+    found = _get(data, pool)
+    ready = api.condition(found)
+    if not ready or ready.get("observedGeneration") != found["metadata"]["generation"]:
         return "the operator has not seen it yet"
-    if ready["status"] == "True" or pool["status"].get("readyReplicas"):
+    if ready["status"] == "True" or found["status"].get("readyReplicas"):
         return ""
     if ready["reason"] == "Blocked" and is_overdue:
         return ""
     if ready["reason"] == "TemplateFailed" and (is_overdue or is_new_image):
-        raise Failure(f"start a guest of the pool {NAME}: {ready['message']}")
+        raise Failure(f"start a guest of the pool {pool.name}: {ready['message']}")
     return str(ready["message"])
 
 
-def fill(data: Data, image: str) -> bool:
+def fill(data: Data, pool: Pool, image: str) -> bool:
     """Waits for a guest to claim; false if the machine is full or the pool is scaled to 0.
 
     An image that does not start is replaced by the previous one."""
-    previous = current_image(data)
-    wanted = data.state.default_image
+    previous = current_image(data, pool)
+    wanted = pool.default_image
     if image != DEFAULT:
         wanted = registry.pinned(data, image) or previous or wanted
     if not wanted:
-        raise Failure(f"the pool {NAME} was deleted; name its image with IMAGE, or use IMAGE={DEFAULT}")
-    say(f"Filling the pool {NAME} with {wanted}")
-    annotations = _annotations(data, wanted)
-    _set_image(data, wanted, annotations)
-    boot_snapshot.remove_others(data, annotations.get(boot_snapshot.ANNOTATION))
+        raise Failure(f"the pool {pool.name} was deleted; name its image with IMAGE, or use IMAGE={DEFAULT}")
+    say(f"Filling the pool {pool.name} with {wanted}")
+    annotations = _annotations(data, pool, wanted)
+    _set_image(data, pool, wanted, annotations)
+    boot_snapshot.remove_others(data, pool.name, annotations.get(boot_snapshot.ANNOTATION))
     due = time.monotonic() + 30
     try:
-        wait("the pool", lambda: _obstacle(data, wanted != previous, time.monotonic() > due), 1800)
+        wait("the pool", lambda: _obstacle(data, pool, wanted != previous, time.monotonic() > due), 1800)
     except Failure:
         if not previous:
-            api.call(data, "DELETE", f"{POOLS}/{NAME}")
+            api.call(data, "DELETE", f"{POOLS}/{pool.name}")
         elif previous != wanted:
-            _set_image(data, previous, {})
+            _set_image(data, pool, previous, {})
             say(f"The pool keeps {previous}")
         raise
-    data.state.has_pool = True
-    data.save()
-    pool = _get(data)
-    if api.condition(pool).get("reason") == "Blocked" and not pool["status"].get("readyReplicas"):
-        say(f"warning: the pool has no guest to claim: {api.condition(pool)['message']}")
+    found = _get(data, pool)
+    if api.condition(found).get("reason") == "Blocked" and not found["status"].get("readyReplicas"):
+        say(f"warning: the pool has no guest to claim: {api.condition(found)['message']}")
         return False
-    return bool(pool["spec"]["replicas"])
+    return bool(found["spec"]["replicas"])
 
 
-def await_refill(data: Data) -> None:
+def await_refill(data: Data, pool: Pool) -> None:
     """After a claim, which the pool's status may not show yet. A pool that cannot refill is only worth a warning."""
     def obstacle() -> str:
-        pool = _get(data)
-        if not pool or not pool["spec"]["replicas"]:
+        found = _get(data, pool)
+        if not found or not found["spec"]["replicas"]:
             return ""
-        ready = api.condition(pool)
+        ready = api.condition(found)
         if ready["reason"] == "TemplateFailed" or (ready["reason"] == "Blocked" and time.monotonic() > due):
             raise Failure(ready["message"])
-        sets = api.items(data, f"{api.SETS}?labelSelector={urllib.parse.quote(pool['status']['selector'])}")
+        sets = api.items(data, f"{api.SETS}?labelSelector={urllib.parse.quote(found['status']['selector'])}")
         has_guest = any(api.condition(found).get("status") == "True" for found in sets)
-        return "" if has_guest and pool["status"]["readyReplicas"] else "it is starting the next guest"
+        return "" if has_guest and found["status"]["readyReplicas"] else "it is starting the next guest"
     due = time.monotonic() + 30
     try:
         wait("the pool", obstacle)

@@ -8,6 +8,7 @@ from .processes import Process
 CANDIDATES = range(920, 989)
 OWNERS = {"api": "kube-apiserver", "registry": "docker-registry", "operator": "cocoon-operator",
           "kubelet": "vk-cocoon", "metrics": "vk-cocoon", "peer": "vk-cocoon", "dns": "vk-cocoon"}
+OPTIONAL_OWNERS = {"e2b": "cocoon-sandbox-e2b"}
 
 
 def is_free(port: int) -> bool:
@@ -21,10 +22,11 @@ def is_free(port: int) -> bool:
     return True
 
 
-def choose(data: Data) -> None:
-    """Keeps each port unless another program has taken it."""
+def choose(data: Data, *added: str) -> None:
+    """Keeps each port unless another program has taken it. An optional server has none until it is added."""
     ports = data.state.ports
-    for name, owner in OWNERS.items():
+    optional = {name: owner for name, owner in OPTIONAL_OWNERS.items() if name in ports or name in added}
+    for name, owner in (OWNERS | optional).items():
         old = ports.get(name)
         if old and (Process(data, owner).is_running() or is_free(old)):
             continue

@@ -73,18 +73,19 @@ def call(data: Data, method: str, path: str, body: bytes | None = None, kind: st
                        {"Authorization": f"Basic {_login(data)}", "Content-Type": kind}, body)[1]
 
 
-def push_default_image(data: Data, layout: pathlib.Path) -> None:
+def push_image(data: Data, layout: pathlib.Path, name: str) -> str:
+    """Returns the image's full name."""
     def blob(entry: dict[str, str]) -> bytes:
         return (layout / "blobs" / entry["digest"].replace(":", "/")).read_bytes()
 
     top = json.loads((layout / "index.json").read_text())["manifests"][0]
     manifest = json.loads(blob(top))
     for entry in (manifest["config"], *manifest["layers"]):
-        call(data, "PUT", f"{call(data, 'POST', '/v2/images/python/blobs/uploads/')}&digest={entry['digest']}", blob(entry))
-    call(data, "PUT", "/v2/images/python/manifests/latest", blob(top), top["mediaType"])
+        upload = call(data, "POST", f"/v2/images/{name}/blobs/uploads/")
+        call(data, "PUT", f"{upload}&digest={entry['digest']}", blob(entry))
+    call(data, "PUT", f"/v2/images/{name}/manifests/latest", blob(top), top["mediaType"])
     run("sync", "--file-system", data.root)
-    data.state.default_image = f"{images(data)}/python:latest"
-    data.save()
+    return f"{images(data)}/{name}:latest"
 
 
 def pinned(data: Data, image: str) -> str:

@@ -8,8 +8,9 @@ import re
 
 REPO = pathlib.Path(__file__).resolve().parents[2]
 PAGES = ["README.md", *(f"docs/{name}.md" for name in
-                        ("quick-start", "concepts", "sandboxes", "sets", "install", "operate", "security", "guarantees"))]
-BLOCK = re.compile(r"^(?:<!-- ((?:tested by|not run:) [^\n]*) -->\n)?```(sh|python)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.S | re.M)
+                        ("quick-start", "concepts", "sandboxes", "e2b", "sets", "install", "operate", "security",
+                         "guarantees"))]
+BLOCK = re.compile(r"^(?:<!-- ((?:tested by|not run:) [^\n]*) -->\n)?```(sh|python|ts)\n(.*?)^```\n(?:```text\n(.*?)^```\n)?", re.S | re.M)
 
 
 @dataclasses.dataclass

@@ -11,6 +11,7 @@ import sys
 import tempfile
 import time
 
+import e2b_sdks
 import stages
 import upgrade
 from machine import Machine, create_outside
@@ -18,12 +19,15 @@ from machine import Machine, create_outside
 from cluster import REPO, Mismatch
 
 
-def fill_caches(build):
+def fill_caches(build, wants_e2b):
     sys.path.append(str(REPO / "packaging"))
     from local.build import missing_parts
     from local.data import Data
     with tempfile.TemporaryDirectory(dir="/var/tmp") as empty:
-        missing_parts(Data(empty), build, "")
+        missing_parts(Data(empty), build, "", wants_e2b)
+    if wants_e2b:
+        subprocess.run([REPO / "hack/deps", "node"], check=True)
+        e2b_sdks.sdk_folders()
     subprocess.run(["make", "-s", f"{build}/cocoon-sim"], cwd=REPO, check=True)
 
 
@@ -55,7 +59,7 @@ def main():
     if len(sys.argv) < 2 or set(sys.argv[2:]) - set(known) or os.geteuid():
         sys.exit(f"{__doc__}\nIt needs root. Stages: {' '.join(known)}")
     if not os.environ.get("UP_TEST_NAMESPACE"):
-        fill_caches(sys.argv[1])
+        fill_caches(sys.argv[1], "e2b" in sys.argv[2:] or not sys.argv[2:])
         if any(stage.__name__ in sys.argv for stage in stages.ON_REQUEST):
             upgrade.fill_cache()
         os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],

@@ -1,0 +1,104 @@
+"""The stage for `make up E2B=1` and the examples of docs/e2b.md."""
+import functools
+import subprocess
+
+import documented
+from isolation import as_user, gateway, reached
+from machine import OWNER, STRANGER
+from steps import PATIENCE, contains, ensure_up, scale_pool
+
+from cluster import REPO
+from scenario import expect
+
+PAGE = "docs/e2b.md"
+SERVER_USER = 65529
+SERVE_A_MARK = """sandbox = Sandbox.create(timeout=3600)
+sandbox.files.write("/dev/shm/mark", "only in memory")
+sandbox.commands.run("python3 -m http.server -d /dev/shm 8000", background=True, timeout=0).disconnect()
+print(sandbox.sandbox_id, sandbox.get_host(8000))"""
+
+
+@functools.cache
+def sdk_folders():
+    return [subprocess.check_output([REPO / "hack" / name], text=True).strip() for name in ("python-e2b", "node-e2b")]
+
+
+def _python(m, code):
+    """Without the variables, the SDK would call E2B's service."""
+    return m.shell(f': "${{E2B_API_URL:?}}"; {sdk_folders()[0]}/python -', stdin=f"from e2b import Sandbox\n{code}")
+
+
+def _examples(m):
+    python, typescript = (block for block in documented.blocks(PAGE) if block.language != "sh")
+    expect(python.place, _python(m, python.code), python.output.strip())
+    output = m.shell(f"""cd "$(mktemp -dp /run)"; ln -s {sdk_folders()[1]}/node_modules; cat > example.mts
+                         node --import=tsx example.mts""", stdin=typescript.code)
+    expect(typescript.place, output, typescript.output.strip())
+
+
+def _servers(m):
+    return [pid for words, pid in m.processes().items() if "/e2b/server serve" in words]
+
+
+def _expect_off(m):
+    expect("servers, and variables for them", (_servers(m), "E2B" in m.run("make -s env")), ([], False))
+
+
+def _check_rights(m, sandbox):
+    [pid], port, key = _servers(m), m.state()["ports"]["e2b"], m.data / "user/e2b-key"
+    status = dict(line.split(":", 1) for line in m.run(f"cat /proc/{pid}/status").splitlines())
+    expect("the server's user and capabilities", (set(status["Uid"].split()), int(status["CapPrm"], 16)),
+           ({str(SERVER_USER)}, 0))
+    expect("its addresses", m.run(f"ss -Hltn sport = {port} | awk '{{print $4}}'"), f"127.0.0.1:{port}")
+    files = f"{m.data}/{{private,user/kubeconfig,user/e2b-key,e2b/secret,e2b/kubeconfig}}"
+    for user, readable in ((STRANGER, []), (OWNER, ["user/kubeconfig", "user/e2b-key"]),
+                           (SERVER_USER, ["e2b/secret", "e2b/kubeconfig"])):
+        expect(f"what user {user} can read", m.run(f"{as_user(user)} find {files} -maxdepth 0 -readable").split(),
+               [f"{m.data}/{name}" for name in readable])
+    for action in ("get secrets", "create cocoonclaims", "create pods --subresource=exec"):
+        expect(action, m.shell(f"kubectl --kubeconfig={m.data}/e2b/kubeconfig auth can-i {action}", fails=True), "no")
+    contains(m.run(f"{as_user(STRANGER)} curl -si http://127.0.0.1:{port}/v2/sandboxes"), "HTTP/1.1 401")
+    expect("the key in logs and in make env", m.run(f"make -s env | grep -rlFf {key} - {m.data}/logs", fails=True), "")
+    [found] = m.get(f"cocoonsets -l e2b.cocoonstack.io/id={sandbox}")["items"]
+    contains(found["spec"]["fromSnapshot"], "base-boot-")
+    guest = f"kubectl exec {found['metadata']['name']}-0 --"
+    expect("what a guest reaches of it", reached(m, guest, [f"{gateway(m)}:{port}"]), [])
+
+
+def e2b(m):
+    """E2B=1 runs the manual's examples without root; a sandbox, its URL and the key outlast a reboot and E2B=0"""
+    def expect_kept():
+        expect("the mark", _python(m, f"print(Sandbox.connect({sandbox!r}).files.read('/dev/shm/mark'))"), "only in memory")
+        expect("the port's URL", m.run(f"curl -fs --retry {PATIENCE // 10} --retry-delay 1 http://{host}/mark"),
+               "only in memory")
+
+    ensure_up(m)
+    scale_pool(m, 0)
+    _expect_off(m)
+    contains(m.run("make up E2B=yes", fails=True), "use 1")
+    m.run(documented.block(PAGE, "E2B=1"))
+    _examples(m)
+    sandbox, host = _python(m, SERVE_A_MARK).split()
+    _check_rights(m, sandbox)
+    servers = _servers(m)
+    m.shell("cocoon-sandbox-e2b revoke-key local")
+    m.run("make up")
+    expect("the server after another make up", _servers(m), servers)
+    expect_kept()
+
+    key = m.shell("printenv E2B_API_KEY")
+    m.run("make down")
+    expect("processes after make down", m.processes(), {})
+    m.power_off()
+    m.boot()
+    m.run("make up")
+    expect_kept()
+    m.run("make up E2B=0")
+    _expect_off(m)
+    expect("the pool's size", m.get("cocoonpool base")["spec"]["replicas"], 0)
+    m.run("make up E2B=1")
+    expect_kept()
+    expect("the key is the same", m.shell("printenv E2B_API_KEY") == key, True)
+    _python(m, f"Sandbox.kill({sandbox!r})")
+    m.shell("make up E2B=0; kubectl delete cocoonpool base; kubectl get cocoonsnapshots -o name | grep /base-boot- | "
+            "xargs kubectl delete")

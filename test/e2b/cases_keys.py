@@ -50,8 +50,12 @@ def revoked_key_starts_nothing(case):
     with contextlib.closing(server.connect()) as early:
         early.request("POST", "/process.Process/Start", headers={
             **harness.guest_headers(sandbox), "Content-Type": "application/connect+json", "Content-Length": len(start)})
+        early.sock.settimeout(1)
+        raised(TimeoutError, "", early.sock.recv, 1)  # an SDK would discard its body after so early a response
+        early.sock.settimeout(early.timeout)
+        early.send(start[:1])
         response = early.getresponse()
-        revoking, sent = in_background(lambda: tenant.command("revoke-key", "default")), 0
+        revoking, sent = in_background(lambda: tenant.command("revoke-key", "default")), 1
         # The server refuses the next part, or closes the connection if its periodic check comes first.
         with contextlib.suppress(OSError, http.client.IncompleteRead):
             while concurrent.futures.wait([revoking], 20).not_done:  # the body must not stall

@@ -80,7 +80,7 @@ def only_the_server_makes_public(case):
         expect_in("the response", "not public" if response.status == 403 else "port is not open", response.text)
         return response.status != 403
     for source in (private, public):
-        fork, = source.fork()
+        fork, = source.fork(timeout=3600)
         with create(tenant, source.create_snapshot().snapshot_id, network={"allow_public_traffic": True}) as copy:
             expect("source, fork and copy", [is_public(each) for each in (source, fork, copy)], [source is public] * 3)
     record = tenant.set_of(public)["metadata"]["annotations"][RECORD]
@@ -93,11 +93,10 @@ def only_the_server_makes_public(case):
     with cocoon_sandbox.attach(name, namespace=case.namespace, api_client=client).fork() as ours:
         expect("our own client's fork has a mark", "e2b.cocoonstack.io" in json.dumps(case.cocoonset(ours.name)), False)
     case.delete(name=name)
-    del original["spec"]["fromSnapshot"]
     case.apply({"apiVersion": original["apiVersion"], "kind": "CocoonSet", "spec": original["spec"], "metadata": {
         "name": name, "labels": original["metadata"]["labels"],
         "annotations": {RECORD: original["metadata"]["annotations"][RECORD]}}})
-    case.await_running(name)
+    expect("the server finds it", fork.get_info().sandbox_id, fork.sandbox_id)
     expect("a new set of that name, and the old token", (is_public(fork), fork.is_running()), (False, False))
 
 

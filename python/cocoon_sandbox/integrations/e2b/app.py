@@ -100,7 +100,11 @@ class Application:
         with self._requests.hold(grant.namespace), exchange.connection.in_use():
             entry = await in_thread(self._running, exchange, grant, sandbox_id)
             scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry.objects())}
-            await exchange.while_authorized(entry.api, self._envd(scope, exchange.receive, exchange.send))
+
+            async def serve() -> None:
+                await exchange.await_body()
+                await self._envd(scope, exchange.receive, exchange.send)
+            await exchange.while_authorized(entry.api, serve())
 
     def _public(self, namespace: str, sandbox_id: str) -> Entry:
         """Blocks. A visitor wakes no guest."""

@@ -27,9 +27,17 @@ class Exchange:
         self._is_body_complete = self.has_responded = False
         self._api: Api | None = None
         self._checked = 0.0
+        self._unread: list[Message] = []
         self.request, self.connection = Request(scope, self.receive), connection_of(scope)
 
+    async def await_body(self) -> None:
+        """Until its first part has arrived. The Python SDK discards a body that it has not begun to send when the
+        response begins."""
+        self._unread.append(await self.receive())
+
     async def receive(self) -> Message:
+        if self._unread:
+            return self._unread.pop()
         try:
             with anyio.fail_after(None if self._is_body_complete else limits.STALL_SECONDS):
                 message = await self._receive()

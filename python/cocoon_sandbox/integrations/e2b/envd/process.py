@@ -25,8 +25,8 @@ _writers: weakref.WeakValueDictionary[object, asyncio.Lock] = weakref.WeakValueD
 
 
 class Size(Message):
-    cols: int = Field(80, ge=1, le=65535)
-    rows: int = Field(24, ge=1, le=65535)
+    cols: int = Field(default=80, ge=1, le=65535)
+    rows: int = Field(default=24, ge=1, le=65535)
 
 
 class Terminal(Message):
@@ -35,8 +35,8 @@ class Terminal(Message):
 
 class Config(Message):
     cmd: Text
-    args: list[Text] = Field([], max_length=ITEMS_MAX, fail_fast=True)
-    envs: dict[Text, Text] = Field({}, max_length=ITEMS_MAX, fail_fast=True)
+    args: list[Text] = Field(default=[], max_length=ITEMS_MAX, fail_fast=True)
+    envs: dict[Text, Text] = Field(default={}, max_length=ITEMS_MAX, fail_fast=True)
     cwd: Text | None = None
 
 

@@ -146,7 +146,7 @@ def streams(path: str, kind: type[M], handle: Callable[[Caller, AsyncIterator[M]
 def server_stream(path: str, kind: type[M], handle: Callable[[Caller, M, Stream], Awaitable[None]]) -> Route:
     async def serve(caller: Caller, received: AsyncIterator[M], stream: Stream) -> None:
         message = await anext(received, None)
-        if message is None or await anext(received, None):
+        if message is None or await anext(received, None) is not None:
             raise Refusal(400, "the request must have exactly one message")
         await caller.while_connected(handle(caller, message, stream))
     return streams(path, kind, serve)

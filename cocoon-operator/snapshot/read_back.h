@@ -1,5 +1,4 @@
-/* A hibernate may defer the read-back of its packs, and its node then repairs only :hibernate. So the operator reads
- * such a snapshot before it copies the manifest to a CocoonSnapshot's tag. */
+/* The read-back of store/repairs.h, before a manifest is copied to a CocoonSnapshot's tag. */
 #ifndef OP_SNAPSHOT_READ_BACK_H
 #define OP_SNAPSHOT_READ_BACK_H
 

@@ -36,6 +36,7 @@ CC_YIELDS void story_deferred_deleted(struct sim_world *world);
 CC_YIELDS void story_deferred_snapshot(struct sim_world *world);
 CC_YIELDS void story_deferred_rollback(struct sim_world *world);
 CC_YIELDS void story_deferred_discard(struct sim_world *world);
+CC_YIELDS void story_deferred_quota(struct sim_world *world);
 CC_YIELDS void story_deferred_fork(struct sim_world *world);
 
 #endif

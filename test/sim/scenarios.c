@@ -506,6 +506,7 @@ const struct sim_scenario sim_scenarios[] = {
     {"v3-encrypted-deferred-deleted", "the same without a pod or a conversion", 1, story_deferred_deleted},
     {"v3-deferred-snapshot", "a user takes a snapshot of it then", 1, story_deferred_snapshot},
     {"v3-deferred-discard", "it is discarded then, and kept for an undo", 1, story_deferred_discard},
+    {"v3-deferred-quota", "the same, and a quota refuses the CocoonSnapshot", 1, story_deferred_quota},
     {"v3-deferred-rollback", "the hibernate for a rollback reuses a damaged pack", 1, story_deferred_rollback},
     {"v3-deferred-fork", "a fork's capture reuses a damaged pack", 2, story_deferred_fork},
     {"snapshot-backup", "a snapshot is lost with its cluster, and restored from a backup", 1,

@@ -7,6 +7,7 @@
 #include "local_copies.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
+#include "quotas.h"
 #include "scenarios.h"
 
 #define FIRST_PACK 2 /* among the layers */
@@ -207,6 +208,28 @@ void story_deferred_discard(struct sim_world *world) {
     sim_ledger_permit_set(world, "a", "its image was edited");
     story_settle(world);
     expect_kept_intact(world, CC_KIND_DISCARDED);
+    story_delete_set(world);
+}
+
+static void expect_discarded_tag_intact(struct sim_world *world) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+    size_t count = 0;
+
+    cc_memory_registry_tags(world->store, main_vm(world), &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        count += cc_text_contains(tags.items[i], CC_KIND_DISCARDED) && !is_damaged(world, tags.items[i]);
+    if (is_plain(world) && count == 0)
+        sim_violation(world, "n", "no tag keeps the discarded guest intact");
+}
+
+void story_deferred_quota(struct sim_world *world) {
+    hibernate_on_damage(world, &(struct sim_set_spec){.releases = true, .policy = "never"});
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    story_settle(world);
+    expect_discarded_tag_intact(world);
     story_delete_set(world);
 }
 

@@ -42,6 +42,7 @@ static void drop(struct op_notes *notes, struct op_notes_entry *entry) {
         cc_object_unref(&entry->notes.pruned->base);
     witness_done(&entry->notes.witness);
     json_decref(entry->notes.pins);
+    json_decref(entry->notes.damages);
     free(entry->notes.departed);
     free(entry->uid);
     free(entry);
@@ -186,4 +187,13 @@ struct op_pin op_notes_take_pin(struct op_notes *notes, const struct cc_cocoonse
     snprintf(pin.pinned, sizeof pin.pinned, "%s", json_string_value(json_array_get(digests, 1)));
     json_object_del(of_set->pins, vm_name);
     return pin;
+}
+
+int64_t op_notes_damage_age_ms(struct op_set_notes *set_notes, const char *digest) {
+    if (!set_notes->damages)
+        set_notes->damages = json_object();
+    if (!json_object_get(set_notes->damages, digest))
+        cc_json_set_new(set_notes->damages, digest, json_integer(cc_now_mono().ns));
+    struct cc_mono found = {.ns = json_integer_value(json_object_get(set_notes->damages, digest))};
+    return cc_mono_diff_ms(cc_now_mono(), found);
 }

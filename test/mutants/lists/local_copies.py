@@ -97,6 +97,13 @@ MUTANTS = [
                    "&& keeps_a_dropped_guest(reconcile)")],
     },
     {
+        "name": "quota-keeps-unread-packs",
+        "scenario": "v3-deferred-quota",
+        "why": "the tag of a discarded guest is damaged, and the node drops its only intact copy",
+        "edits": [(OP + "memory/undo.c", "if (rc == 0 && op_stored_is_unread(&stored))",
+                   "if (rc != 0 && op_stored_is_unread(&stored))")],
+    },
+    {
         "name": "gc-removes-an-unchecked-capture",
         "scenario": "v3-deferred-fork",
         "why": "after a restart, a fork's damaged snapshot cannot be repaired",

@@ -1,0 +1,61 @@
+#include "store/repairs.h"
+
+#include "api/node.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/deferred_check.h"
+#include "oci/pack_check.h"
+#include "oci/reference.h"
+
+bool op_stored_is_unread(const struct op_stored *stored) {
+    return *op_stored_annotation(stored, CC_ANNOTATION_DEFERRED_CHECK) != '\0';
+}
+
+int op_stored_read_blobs(const struct cc_registry *registry, const char *vm_name, struct op_stored *stored,
+                         struct cc_err *err) {
+    int rc = cc_manifest_read_blobs(registry, vm_name, stored->manifest, NULL, NULL, err);
+    if (rc == 0)
+        cc_strmap_remove(&stored->manifest->annotations, CC_ANNOTATION_DEFERRED_CHECK);
+    return rc;
+}
+
+/* Unknown means yes. */
+CC_YIELDS static bool may_have_checks(const struct cc_kube *kube, const char *node_name) {
+    const struct cc_kube_ref ref = {.resource = &cc_node_resource, .name = node_name};
+    json_t *node cc_cleanup(cc_json_decref_p) = NULL;
+    if (!cc_name_is_dns1123_subdomain(node_name))
+        return false;
+    int rc = cc_kube_get(kube, &ref, &node, &(struct cc_err){0});
+    return rc == 0 ? cc_json_path(node, "metadata", "annotations", CC_KEY_PENDING_CHECKS, NULL) != NULL
+                   : rc != CC_NOT_FOUND;
+}
+
+static bool is_of_same_save(const struct op_stored *tag, const struct op_stored *stored) {
+    return cc_text_equal(op_stored_annotation(tag, CC_ANNOTATION_DEFERRED_CHECK),
+                         op_stored_annotation(stored, CC_ANNOTATION_DEFERRED_CHECK)) &&
+           !*op_stored_annotation(tag, CC_ANNOTATION_COPIED_FROM);
+}
+
+/* A node ends its check after the repair, so the Node is read before the tag. */
+int op_follow_repair(const struct cc_kube *kube, const struct cc_registry *registry, const char *vm_name, bool may_wait,
+                     struct op_stored *stored, struct cc_err *err) {
+    struct op_stored tag cc_cleanup(op_stored_done) = {0};
+    const char *node = op_stored_annotation(stored, CC_ANNOTATION_FROM_NODE);
+    bool is_awaited = may_wait && may_have_checks(kube, node);
+    struct cc_err failure = {0};
+    int rc = op_stored_read(registry, vm_name, CC_TAG_HIBERNATE, &tag, &failure);
+    if (rc != 0)
+        return cc_err_set(err, rc == CC_PROTOCOL ? CC_UNAVAILABLE : rc, "%s", failure.msg);
+    if (!is_of_same_save(&tag, stored))
+        return CC_PROTOCOL;
+    rc = CC_PROTOCOL;
+    if (!cc_text_equal(tag.digest, stored->digest)) {
+        op_stored_done(stored);
+        *stored = tag;
+        tag.manifest = NULL;
+        rc = op_stored_read_blobs(registry, vm_name, stored, err);
+    }
+    return rc == CC_PROTOCOL && is_awaited
+               ? cc_err_set(err, CC_UNAVAILABLE, "wait for its node to repair the damaged snapshot of %s", vm_name)
+               : rc;
+}

@@ -40,6 +40,7 @@ class NodeAgent:
         settings = {
             "OCI_REGISTRY": self.registry, "VK_NODE_NAME": NODE, "VK_NODE_IP": ADDRESS, "VK_DEFAULT_NETWORK": "cocoon-bridge",
             "SNAPSHOT_FORMAT": "v3" if snapshot_format == "v3" else "auto",
+            "SNAPSHOT_BASE_CHECK": "deferred",
             "COCOON_CNI_CONF_DIR": "/etc/cocoon/cni",
             "COCOON_DNS": GUEST_GATEWAY,  # the CLI's default is a public resolver
             "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_DNS_UPSTREAMS": CLUSTER_ADDRESS,

@@ -27,6 +27,14 @@ struct frame {
     struct cc_page_job job;
 };
 
+/* The frame that was stored last. It is tagged while the next one is stored, so it owns its pages and their hashes. */
+struct tagging {
+    uint8_t *pages;
+    uint8_t hashes[CC_FRAME_PAGES][CC_SHA256_BYTES];
+    struct cc_tagged_slots slots;
+    struct cc_page_job job; /* borrows the pack's key and its file of tags, so it ends before the pack does */
+};
+
 struct cc_pack_writer {
     struct cc_pack_target target;
     uint32_t generation;
@@ -35,6 +43,7 @@ struct cc_pack_writer {
     struct cc_spool *pack; /* NULL between packs */
     struct cc_buf index;   /* of that pack, without the ends of its frames */
     int tags;              /* of that pack; -1 = none */
+    struct tagging tagging;
     uint32_t pages;
     uint8_t header[CC_PAGE_HEADER_BYTES];
     struct cc_cipher_key key;
@@ -55,6 +64,10 @@ struct cc_pack_writer *cc_pack_writer_new(const struct cc_pack_target *target) {
     return writer;
 }
 
+static CC_YIELDS void await_tags(struct cc_pack_writer *writer) {
+    cc_ignore(cc_page_job_wait(&writer->tagging.job, NULL), "tags only save time");
+}
+
 void cc_pack_writer_free(struct cc_pack_writer *writer) {
     if (!writer)
         return;
@@ -65,6 +78,8 @@ void cc_pack_writer_free(struct cc_pack_writer *writer) {
         free(frame->pages);
         free(frame->stored);
     }
+    await_tags(writer);
+    free(writer->tagging.pages);
     cc_fd_close(writer->tags);
     cc_buf_done(&writer->index);
     free(writer->lanes);
@@ -150,6 +165,7 @@ static CC_YIELDS int end_pack(struct cc_pack_writer *writer, struct cc_err *err)
         rc = append(index, writer->index.data, writer->index.len, err);
     if (rc == 0)
         rc = upload(writer, cc_take(index), pack->index_digest, err);
+    await_tags(writer);
     if (rc == 0 && writer->tags >= 0)
         cc_pack_cache_put_tags(&writer->target.cache, pack->origin, pack->index_digest, writer->tags);
     cc_fd_close_p(&writer->tags);
@@ -174,28 +190,37 @@ static int encrypt_frame(void *arg, struct cc_err *err CC_UNUSED) {
     return 0;
 }
 
-static int tag_frame(void *arg, struct cc_err *err CC_UNUSED) {
-    const struct cc_pack_writer *writer = arg;
-    const struct frame *frame = &writer->lanes[writer->lane];
-    struct cc_tagged_slots slots = {.fd = writer->tags,
-                                    .pack_key = &writer->key,
-                                    .first = writer->pages,
-                                    .count = frame->count,
-                                    .hashes = (const uint8_t *)frame->hashes};
-    for (uint32_t i = 0; i < frame->count; i++)
-        slots.pages[i] = frame->pages + i * CC_PAGE_BYTES;
-    cc_page_tags_store(&slots);
+static int store_tags(void *slots, struct cc_err *err CC_UNUSED) {
+    cc_page_tags_store(slots);
     return 0;
 }
 
-static CC_YIELDS int store_frame(struct cc_pack_writer *writer, const struct frame *frame, struct cc_err *err) {
+/* Takes the frame's pages, and leaves it a spare buffer or NULL. */
+static CC_YIELDS void begin_tags(struct cc_pack_writer *writer, struct frame *frame) {
+    struct tagging *tagging = &writer->tagging;
+    await_tags(writer);
+    uint8_t *spare = tagging->pages;
+    tagging->pages = frame->pages;
+    frame->pages = spare;
+    memcpy(tagging->hashes, frame->hashes, sizeof tagging->hashes);
+    tagging->slots = (struct cc_tagged_slots){.fd = writer->tags,
+                                              .pack_key = &writer->key,
+                                              .first = writer->pages,
+                                              .count = frame->count,
+                                              .hashes = (const uint8_t *)tagging->hashes};
+    for (uint32_t i = 0; i < frame->count; i++)
+        tagging->slots.pages[i] = tagging->pages + i * CC_PAGE_BYTES;
+    cc_page_job_start(&tagging->job, store_tags, &tagging->slots);
+}
+
+static CC_YIELDS int store_frame(struct cc_pack_writer *writer, struct frame *frame, struct cc_err *err) {
     int rc = writer->pack ? 0 : begin_pack(writer, err);
     if (rc == 0 && writer->target.table->is_encrypted)
         rc = cc_work(encrypt_frame, writer, err);
     if (rc == 0)
         rc = cc_spool_write(writer->pack, frame->stored, frame->stored_bytes, err);
     if (rc == 0 && writer->tags >= 0)
-        cc_ignore(cc_work(tag_frame, writer, NULL), "tags only save time");
+        begin_tags(writer, frame);
     if (rc == 0)
         rc = cc_spool_wait(writer->pack, err);
     if (rc)

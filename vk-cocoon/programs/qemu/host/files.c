@@ -24,6 +24,7 @@
 /* Aligned chunks of this size stay in the processor's cache, and let the file system allocate large folios. */
 #define CHUNK_BYTES 262144
 #define HOLE_BYTES 65536
+#define WRITE_BEHIND_BYTES (8 << 20)
 
 void path_of(char path[PATH_BYTES], const char *format, ...) {
     va_list arguments;
@@ -157,8 +158,22 @@ static size_t data_before_hole(const char *bytes, size_t count) {
     return MIN(length, count);
 }
 
-static bool copy_runs(int from, int to, bool skips_zeros, int64_t floor_bytes, const char *what) {
+struct copy_options {
+    bool skips_zeros, writes_behind;
+    int64_t floor_bytes;
+};
+
+/* Does not wait for the disk. An error is left for the sync that follows. */
+static void write_behind(int fd, int64_t *begin, int64_t end) {
+    if (end - *begin < WRITE_BEHIND_BYTES)
+        return;
+    sync_file_range(fd, *begin, end - *begin, SYNC_FILE_RANGE_WRITE);
+    *begin = end;
+}
+
+static bool copy_runs(int from, int to, struct copy_options options, const char *what) {
     static char chunk[CHUNK_BYTES];
+    int64_t submitted = 0;
     if (ftruncate(to, file_size(from)))
         die("copy %s: %m", what);
     for (struct run run = {0}; next_run(from, &run);) {
@@ -167,22 +182,28 @@ static bool copy_runs(int from, int to, bool skips_zeros, int64_t floor_bytes, c
             if (got <= 0)
                 die("copy %s: %s", what, got ? strerror(errno) : "the file has shrunk");
             for (size_t done = 0, count; done < (size_t)got; done += count + HOLE_BYTES) {
-                count = skips_zeros ? data_before_hole(chunk + done, (size_t)got - done) : (size_t)got;
-                if (count > 0 && !has_space(to, floor_bytes))
+                count = options.skips_zeros ? data_before_hole(chunk + done, (size_t)got - done) : (size_t)got;
+                if (count > 0 && !has_space(to, options.floor_bytes))
                     return false;
                 if (count > 0 && (lseek(to, at + (int64_t)done, SEEK_SET) < 0 || !write_all(to, chunk + done, count)))
                     die("copy %s: %m", what);
             }
             at += got;
+            if (options.writes_behind)
+                write_behind(to, &submitted, at);
         }
     }
     return true;
 }
 
 void copy_data(int from, int to, bool skips_zeros, const char *what) {
-    copy_runs(from, to, skips_zeros, 0, what);
+    copy_runs(from, to, (struct copy_options){.skips_zeros = skips_zeros}, what);
 }
 
 bool copy_data_leaving(int from, int to, int64_t floor_bytes, const char *what) {
-    return copy_runs(from, to, true, floor_bytes, what);
+    return copy_runs(from, to, (struct copy_options){.skips_zeros = true, .floor_bytes = floor_bytes}, what);
+}
+
+void copy_data_to_disk(int from, int to, const char *what) {
+    copy_runs(from, to, (struct copy_options){.skips_zeros = true, .writes_behind = true}, what);
 }

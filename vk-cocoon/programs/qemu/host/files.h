@@ -37,5 +37,8 @@ bool next_run(int fd, struct run *run);
 void copy_data(int from, int to, bool skips_zeros, const char *what);
 /* Likewise, with skips_zeros. False, after a partial copy, if it would leave less than floor_bytes free. */
 bool copy_data_leaving(int from, int to, int64_t floor_bytes, const char *what);
+/* Like copy_data with skips_zeros, but the disk writes during the copy. That shortens the caller's sync, which is still
+ * needed, and may lengthen the copy. */
+void copy_data_to_disk(int from, int to, const char *what);
 
 #endif

@@ -77,9 +77,13 @@ static bool pause_and_save_devices(const char *directory, const char *files) {
     return monitor >= 0 && monitor_pause(monitor) && drain_port(monitor) && monitor_save_devices(monitor, devices);
 }
 
-static void save_file(int from, const char *files, const char *name, int64_t floor_bytes) {
+/* A hibernate may be the last chance to keep the memory, so it can use all free space. A guest that runs on after the
+ * copy must not wait for the disk. */
+static void save_file(int from, const char *files, const char *name, bool stays_paused) {
     int to cc_cleanup(cc_fd_close_p) = open_file(files, name, O_WRONLY | O_CREAT | O_EXCL);
-    if (!copy_data_leaving(from, to, floor_bytes, name))
+    if (stays_paused)
+        copy_data_to_disk(from, to, name);
+    else if (!copy_data_leaving(from, to, DISK_FLOOR_BYTES, name))
         die("save %s/%s: " DISK_NO_SPACE, files, name);
 }
 
@@ -97,13 +101,12 @@ void guest_capture(const json_t *vm, json_t *snapshot, const char *files, bool s
     int hold = relay_hold(directory);
     if (!pause_and_save_devices(directory, files))
         die("save vm %s: %s", vm_name(vm), monitor_error());
-    /* A hibernate may be the last chance to keep the memory, so it can use all free space. */
-    save_file(memory, files, MEMORY_FILE, stays_paused ? 0 : DISK_FLOOR_BYTES);
+    save_file(memory, files, MEMORY_FILE, stays_paused);
     close(hold);
     if (stays_paused)
         disk_share(directory, files);
     else
-        save_file(disk, files, DISK_FILE, DISK_FLOOR_BYTES);
+        save_file(disk, files, DISK_FILE, stays_paused);
 }
 
 bool guest_resume(const json_t *vm) {

@@ -2,7 +2,8 @@
 """Runs the tests of E2B's own repository, unchanged, on real guests, and reports the results by folder.
 
 A first pass with an invalid key finds the tests that need a server; only those count. The default time limit of a test
-is four times E2B's. Outcomes and messages are kept in build/e2b-tests-LANGUAGE.json; delete it for another checkout."""
+is four times E2B's, and the sandboxes of Python's git tests last as long.
+Outcomes and messages are kept in build/e2b-tests-LANGUAGE.json; delete it for another checkout."""
 import argparse
 import collections
 import json
@@ -36,7 +37,8 @@ class Python:
 
     @staticmethod
     def command(options, tests, report):
-        return [options.python, "-m", "pytest", "-q", "--tb=native", "--no-summary", "-p", "no:cacheprovider",
+        return ["env", f"PYTHONPATH={REPO}/test/e2b", options.python, "-m", "pytest", "-q", "--tb=native",
+                "--no-summary", "-p", "no:cacheprovider", "-p", "upstream_plugin",
                 f"--timeout={TEST_SECONDS}", f"--junitxml={report}",
                 *([f"--numprocesses={options.jobs}"] if options.jobs > 1 else []), *tests]
 

@@ -13,10 +13,9 @@ from urllib.parse import quote
 import cocoon_sandbox
 import harness
 import kubernetes
-import websockets.sync.client
 from cases_envd import MIB, memory_mib, raised
 from checks import create, expect_response, own_replica, with_limits
-from websockets.exceptions import ConnectionClosed, InvalidStatus
+from websocket import WebSocketBadStatusException, WebSocketConnectionClosedException, create_connection
 
 from cases import PATIENCE, Case, expect, expect_in
 from cluster import wait
@@ -34,8 +33,7 @@ def visit(replica, sandbox, path="/", headers=None, body=None, port=8000):
 
 
 def websocket(sandbox, scheme="wss"):
-    return websockets.sync.client.connect(f"{scheme}://{sandbox.get_host(8000)}/socket", max_size=None,
-                                          open_timeout=PATIENCE, ping_interval=None)
+    return contextlib.closing(create_connection(f"{scheme}://{sandbox.get_host(8000)}/socket", PATIENCE))
 
 
 def serving(tenant, **options):
@@ -50,7 +48,7 @@ def port_urls(case):
     tenant = harness.start(case)
     server, sandbox = tenant.server, serving(tenant, network={"mask_request_host": "localhost:${PORT}"})
     expect_response(visit(server, sandbox), 403, "cocoon-e2b-ports")
-    raised(InvalidStatus, "403", lambda: websocket(sandbox).__enter__())
+    raised(WebSocketBadStatusException, "403", websocket, sandbox)
     tenant.allow_ports()
     credentials = {**token_of(sandbox), **harness.guest_headers(sandbox), "X-API-Key": tenant.key,
                    "Authorization": f"Bearer {tenant.key}", "Cookie": "own=1"}
@@ -63,8 +61,8 @@ def port_urls(case):
     for body in (data, iter([data[:5], data[5:]])):
         expect("the body returns", visit(server, sandbox, body=body).data == data, True)
     with websocket(sandbox) as connection:
-        connection.send(data)
-        expect("messages", (connection.recv(PATIENCE), connection.recv(PATIENCE) == data), ("hello", True))
+        connection.send_binary(data)
+        expect("messages", (connection.recv(), connection.recv() == data), ("hello", True))
     expect_response(visit(server, sandbox, port=8001), 502, "port is not open")
     sandbox.kill()
     expect_response(visit(server, sandbox), 502, "was not found")
@@ -176,9 +174,9 @@ def limits_spare_the_others(case):
     expect_response(replica.request("GET", "/sandboxes", key), 429, case.namespace)
     expect_response(replica.request("GET", "/sandboxes", {"X-API-Key": bystander.key}), 200)
     open_socket.send("still")
-    expect("the WebSocket", [open_socket.recv(PATIENCE) for _ in range(2)], ["hello", "still"])
+    expect("the WebSocket", [open_socket.recv() for _ in range(2)], ["hello", "still"])
     tenant.admin.kubectl("delete", "rolebinding", "e2b-ports")
-    raised(ConnectionClosed, "", open_socket.recv, PATIENCE)
+    raised(WebSocketConnectionClosedException, "", open_socket.recv)
     wait("both requests have ended", PATIENCE, lambda: visit(replica, sandbox).status == 403)
 
 

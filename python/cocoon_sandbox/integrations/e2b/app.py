@@ -102,7 +102,8 @@ class Application:
             scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry.objects())}
 
             async def serve() -> None:
-                await exchange.await_body()
+                if exchange.request.headers.get("content-type", "").startswith("application/connect+"):
+                    await exchange.await_body()  # only the response of a stream begins before the body is read
                 await self._envd(scope, exchange.receive, exchange.send)
             await exchange.while_authorized(entry.api, serve())
 

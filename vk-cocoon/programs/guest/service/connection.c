@@ -34,7 +34,7 @@ static void close_channel(struct cg_connection *connection, struct cg_channel **
     channel->job->used_ms = cg_now_ms();
     /* Other readers of a command that has ended still get its result. */
     if (channel->job->is_released && (channel->job->channels == 0 || !channel->job->has_ended))
-        cg_job_forget(channel->job);
+        cg_job_release(channel->job);
     connection->channel_count--;
     *at = channel->next;
     free(channel);
@@ -195,7 +195,7 @@ static void report_input(struct cg_connection *connection, struct cg_channel *ch
     if (channel->knows_input_end || (!is_closed && input->begin == channel->sent[0]))
         return;
     /* A reader waits for the exit, so it only needs its window to stay open. */
-    if (channel->reads && input->begin - channel->sent[0] < CG_WINDOW_BYTES / 4)
+    if (channel->reads && input->begin - channel->sent[0] < channel->window_bytes / 4)
         return;
     channel->sent[0] = input->begin;
     channel->knows_input_end = is_closed;

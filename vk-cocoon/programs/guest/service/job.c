@@ -234,6 +234,15 @@ void cg_job_forget(struct cg_job *job) {
         cg_buffer_clear(&job->streams[stream]);
 }
 
+void cg_job_release(struct cg_job *job) {
+    if (!job->note || !job->has_ended) {
+        cg_job_forget(job);
+        return;
+    }
+    for (int stream = 0; stream <= 2; stream++)
+        cg_buffer_clear(&job->streams[stream]);
+}
+
 bool cg_job_is_unused(const struct cg_job *job) {
     return job->is_forgotten && job->has_ended && job->channels == 0 && job->fds[1] < 0 && job->fds[2] < 0;
 }

@@ -43,7 +43,7 @@ struct cg_job {
     uint64_t needed[3];       /* the lowest unacknowledged position of the readers; cg_job_watch resets it */
     uint64_t acknowledged[3]; /* the furthest position that a reader has */
     int64_t awaits_reader_ms; /* until then, output is kept for a reader whose session has broken */
-    bool is_released;         /* it is forgotten when its last channel closes */
+    bool is_released;         /* a client has its result; see cg_job_release */
 };
 
 /* A job without a process. Release it with cg_job_free. */
@@ -65,6 +65,9 @@ bool cg_job_take_input(struct cg_job *job, const char *call, const struct cg_pac
 void cg_job_control(const struct cg_guest *guest, struct cg_job *job, const struct cg_request *request);
 /* A program keeps running, until its deadline. A tool is ended. */
 void cg_job_forget(struct cg_job *job);
+/* Forgets it, except for the exit code of an ended command with a note: the client that has released such a command
+ * is a relay, which cannot tell whether its own client got the result. */
+void cg_job_release(struct cg_job *job);
 /* It is forgotten, and no process or channel needs it. */
 bool cg_job_is_unused(const struct cg_job *job);
 

@@ -49,7 +49,7 @@ struct cg_client *cg_ledger_greet(struct cg_ledger *ledger, const struct cg_requ
 
 static void list_background(const struct cg_ledger *ledger, struct cg_job *into) {
     for (const struct cg_job *job = ledger->jobs; job; job = job->next) {
-        if (!job->is_background || job->is_forgotten)
+        if (!job->is_background || job->is_forgotten || job->is_released)
             continue;
         char *record CG_AUTO_FREE =
             cg_format("%s %d %d %s", job->id, job->child.own_pid, job->has_ended ? job->exit_code : -1, job->title);
@@ -103,16 +103,20 @@ struct cg_job *cg_ledger_open(struct cg_ledger *ledger, struct cg_client *client
     return ledger->jobs = job;
 }
 
-/* Its client may not know that it has started, and must not be able to start it again. */
+/* Unless it is released, its client may not know that it has started, and must not be able to start it again. */
 static void evict(struct cg_ledger *ledger, struct cg_job *job) {
     struct cg_client *client = find_slot(ledger, job->client);
 
-    if (cg_equal(client->id, job->client))
+    if (!job->is_released && cg_equal(client->id, job->client))
         client->first = MAX(client->first, job->origin + 1);
     cg_job_forget(job);
 }
 
 /* Age counts from the last use, so that a command which ran for long keeps its result. */
+static bool is_evicted_before(const struct cg_job *job, const struct cg_job *other) {
+    return job->is_released == other->is_released ? job->used_ms <= other->used_ms : job->is_released;
+}
+
 static bool evict_a_result(struct cg_ledger *ledger) {
     struct cg_job *oldest = NULL;
     size_t count = 0, bytes = 0;
@@ -123,7 +127,7 @@ static bool evict_a_result(struct cg_ledger *ledger) {
         count++;
         for (int i = 0; i < 3; i++)
             bytes += job->streams[i].skipped + cg_buffer_length(&job->streams[i]);
-        if (!oldest || job->used_ms <= oldest->used_ms)
+        if (!oldest || is_evicted_before(job, oldest))
             oldest = job;
     }
     if (!oldest || (count <= CG_RESULTS_MAX && bytes <= CG_RESULT_BYTES_MAX))

@@ -5,7 +5,7 @@
 #include "service/job.h"
 
 #define CG_RUNNING_MAX 1024
-/* Beyond these, the oldest are forgotten. Results that a channel is reading do not count. */
+/* Beyond these, the oldest are forgotten, released results first. Results that a channel is reading do not count. */
 #define CG_CLIENTS_MAX 1024
 #define CG_RESULTS_MAX 256
 #define CG_RESULT_BYTES_MAX ((size_t)64 << 20)

@@ -40,7 +40,7 @@ class Feeder:
     def interrupt(self) -> None:
         self._is_interrupted = bool(self._kept)
 
-    async def advance(self, number: int, channel: Channel, link: Link) -> None:
+    async def advance(self, number: int, channel: Channel, link: Link, window: int) -> None:
         if (self._position is None or self._is_interrupted) and not channel.ends:
             return
         if self._position is None:
@@ -52,8 +52,8 @@ class Feeder:
         self._consumed = min(max(self._consumed, channel.consumed), self._position)
         while len(self._kept) > 1 and self._kept[1][1] <= self._consumed:
             self._kept.popleft()
-        while not self._is_exhausted and self._position + CHUNK_BYTES - self._consumed <= WINDOW_BYTES:
-            self.is_held = link.is_congested
+        while not self._is_exhausted and self._position + CHUNK_BYTES - self._consumed <= window:
+            self.is_held = link.is_congested(window)
             if self.is_held:
                 return
             data = next(self._chunks, b"") if isinstance(self._chunks, Iterator) else await anext(self._chunks, b"")
@@ -68,7 +68,7 @@ class Feeder:
 class Call:
     """`request` describes a new command, or with `command_id` what to do to an existing one.
     `positions` says how much of each output the caller has, and is advanced."""
-    window = WINDOW_BYTES  # of each output; a guest before 0.5.0 knows no other
+    window = WINDOW_BYTES  # of each stream; a guest before 0.5.0 knows no other
     acknowledged_step = WINDOW_BYTES // 4
 
     def __init__(self, guest: Guest, deadline: Deadline, request: Fields = (), *, command_id: str = "", feeder: Feeder | None = None,
@@ -149,7 +149,7 @@ class Call:
     async def _attempt(self, goal: Goal) -> Channel | None:
         connection = await self._connect()
         link, channel = connection.link, None
-        if (number := link.open(self.window)) is None:
+        if (number := link.open(self.window if self._collector else CHUNK_BYTES)) is None:
             await wait(Future(), CONGESTED_SECONDS)
             return None
         try:
@@ -182,7 +182,7 @@ class Call:
             if channel.is_lost:
                 raise self._lost("the guest does not know the command, or is at another point of it")
             if self._feeder and not channel.exit:
-                await self._feeder.advance(number, channel, link)
+                await self._feeder.advance(number, channel, link, self.window)
             if channel.exit or (channel.begins and goal(channel)):
                 return channel
             if link.violation:

@@ -11,7 +11,7 @@ from concurrent.futures import Future
 
 from ._deadline import Deadline
 from ._errors import Disturbed, Error, Unsupported
-from ._protocol import CLOSE, HELLO, PING, VERSION, WINDOW_BYTES, Channel, frame, take_frames
+from ._protocol import CLOSE, HEADER, HELLO, PING, VERSION, Channel, frame, take_frames
 from ._session import STATUS, Session, exit_code_of
 from ._streams import CHUNK_BYTES, MESSAGE_BYTES_MAX, STDOUT
 
@@ -21,6 +21,7 @@ IDLE_SECONDS = 3  # an open session keeps a guest awake
 PING_SECONDS = 2
 SILENCE_SECONDS = 60
 CHANNELS_MAX = 1024
+UNSENT_FRAMES_MAX = 8 * CHANNELS_MAX  # a guest that writes but never reads would pile up acknowledgements
 
 
 class Link:
@@ -62,15 +63,19 @@ class Link:
             return taken
 
     def leave(self, number: int, forgets: bool) -> None:
+        """Drops the request and input that are still queued, so that they hold no memory after their call."""
         self.send(frame(CLOSE, number, forgets))
         with self._lock:
             del self._channels[number]
+            if self._backlog > CHUNK_BYTES:
+                self._unsent = collections.deque(
+                    each for each in self._unsent if len(each) == HEADER.size or HEADER.unpack_from(each)[1] != number)
+                self._backlog = sum(map(len, self._unsent))
             self._used = time.monotonic()
 
-    @property
-    def is_congested(self) -> bool:
+    def is_congested(self, window: int) -> bool:
         """A guest can acknowledge input that it has not read, so windows alone would not bound the queue."""
-        return self._backlog > 2 * WINDOW_BYTES
+        return self._backlog > 2 * window
 
     @property
     def is_quiet(self) -> bool:
@@ -147,7 +152,8 @@ class Link:
                 if channel := self._channels.get(number):
                     channel.receive(kind, value, payload)
                     channel.notify()
-            if not self._channels and time.monotonic() > self._used + IDLE_SECONDS:
+            is_idle = not self._channels and time.monotonic() > self._used + IDLE_SECONDS
+            if is_idle or len(self._unsent) > UNSENT_FRAMES_MAX:
                 self.is_closed = True
 
     def _serve(self) -> None:

@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable
 from ._call import Call, Feeder
 from ._deadline import Deadline
 from ._errors import CommandError, Error, excerpt
-from ._execute import check_tool
 from ._guest import Guest
 from ._protocol import Channel, Exit, Fields
 from ._streams import CHUNK_BYTES, STDERR, STDOUT, Collector
@@ -18,7 +17,7 @@ NOTED = re.compile(rb"([0-9a-f]{32}) (\d{1,9}) (-1|\d{1,3}) (\d{1,18}) (\d{1,18}
 
 class NarrowCall(Call):
     """Holds little memory while its reader is slow."""
-    window = 512 << 10
+    window = 128 << 10
     acknowledged_step = 1
 
 
@@ -42,18 +41,10 @@ def parse_notes(what: str, data: bytes) -> list[Noted]:
     return found
 
 
-async def noted_commands(guest: Guest, deadline: Deadline, pid: int | None = None) -> list[Noted]:
-    """Those with that pid, or else those that are running. Newest first."""
-    collector = Collector(deadline.what, NOTES_BYTES if pid is None else CHUNK_BYTES, stderr_limit=CHUNK_BYTES)
-    ended = await NarrowCall(guest, deadline, [("tool", 1), ("arg", "notes"), ("arg", pid)], collector=collector).run()
-    check_tool(deadline, collector, ended, "notes", "")
-    return parse_notes(deadline.what, collector.kept()[0])
-
-
 class Relay(NarrowCall):
     """Follows a new or an existing background command. Output counts as read once on_output(stream, data) returns.
     First, on_start(pid, skipped) gets the number of bytes that the guest discarded unread; a later gap is an Error.
-    From then on, an exception leaves the command running."""
+    From then on, an exception leaves the command running. With a note, the guest keeps its exit code after run()."""
 
     def __init__(self, guest: Guest, deadline: Deadline, command: Fields | Noted,
                  on_start: Callable[[int, int], Awaitable[None]], on_output: Callable[[int, bytes], Awaitable[None]],

@@ -85,8 +85,8 @@ def commands(tenant, sandbox):
     raised(e2b.TimeoutException, "timeout", run, "sleep 999", timeout=1)
     wait("the guest has ended the late command", PATIENCE, lambda: not sandbox.commands.list())
 
-    copier = run("cat", background=True, stdin=True, envs={"A": "a"}, cwd="/tmp")
-    sleeper = run("sleep 999 #" + "x" * 9000, background=True)
+    copier = run("cat", background=True, stdin=True, envs={"A": "a"}, cwd="/tmp", timeout=0)
+    sleeper = run("sleep 999 #" + "x" * 9000, background=True, timeout=0)
     expect("the list", [(each.pid, each.args[2][:9], each.envs, each.cwd) for each in sandbox.commands.list()],
            [(copier.pid, "cat", {"A": "a"}, "/tmp"), (sleeper.pid, "sleep 999", {}, None)])
     for writing in [in_background(lambda letter=letter: copier.send_stdin(letter)) for letter in "abcdefgh"]:
@@ -98,7 +98,7 @@ def commands(tenant, sandbox):
     raised(e2b.CommandExitException, "137", sleeper.wait)
     raised(e2b.NotFoundException, "999999", sandbox.commands.connect, 999999)
 
-    terminal, screen = sandbox.pty.create(e2b.PtySize(rows=24, cols=80)), bytearray()
+    terminal, screen = sandbox.pty.create(e2b.PtySize(rows=24, cols=80), timeout=0), bytearray()
     sandbox.pty.resize(terminal.pid, e2b.PtySize(rows=31, cols=101))
     sandbox.pty.send_stdin(terminal.pid, b"stty size; exit\n")
     terminal.wait(on_pty=screen.extend)

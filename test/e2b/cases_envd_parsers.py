@@ -12,6 +12,7 @@ from cocoon_sandbox._relay import NOTE_BYTES, parse_notes
 from cocoon_sandbox._watch import parse_events
 from cocoon_sandbox.integrations.e2b.envd import bodies, filesystem, process, rpc
 from cocoon_sandbox.integrations.e2b.errors import Refusal
+from cocoon_sandbox.integrations.e2b.limits import Allowance, Shares
 
 from cases import expect
 
@@ -48,7 +49,8 @@ async def form(chunks):
 
 
 async def tags(chunks):
-    return [message.tag async for message in rpc.messages(process.StartRequest, chunks)]
+    allowance = Allowance(Shares("bytes", 1 << 20, 1 << 20), "fuzz")
+    return [message.tag async for message in rpc.messages(process.StartRequest, chunks, allowance)]
 
 
 async def request_bodies():

@@ -148,7 +148,7 @@ def limits_spare_the_others(case):
     tenant = harness.start(case)
     tenant.allow_ports()
     replica = own_replica(case, tls=False, program=with_limits(
-        PORT_REQUESTS_PER_SANDBOX=2, REQUESTS_PER_NAMESPACE=3, IDLE_CONNECTIONS=20, RECHECK_SECONDS=1))
+        PORT_REQUESTS_PER_SANDBOX=2, MEMORY_BYTES_PER_NAMESPACE=6 * MIB, IDLE_CONNECTIONS=20, RECHECK_SECONDS=1))
     sandbox, key = serving(tenant, replica=replica), {"X-API-Key": tenant.key}
     bystander = harness.Tenant(case.stack.enter_context(Case(case.cluster, "bystander")))
 
@@ -168,7 +168,7 @@ def limits_spare_the_others(case):
         closed.register(connection, select.POLLIN)
     wait("the oldest silent connections are closed", PATIENCE, lambda: len(closed.poll(0)) >= 40)
     expect("a command meanwhile", sandbox.commands.run("echo x").stdout, "x\n")
-    expect_response(replica.request("POST", f"/sandboxes/{sandbox.sandbox_id}/fork", key, {"count": 3}), 429)
+    expect_response(replica.request("POST", f"/sandboxes/{sandbox.sandbox_id}/fork", key, {"count": 20}), 429)
     for _ in range(3):
         begin("POST", "/sandboxes", None, {**key, "Content-Length": 9})
     expect_response(replica.request("GET", "/sandboxes", key), 429, case.namespace)

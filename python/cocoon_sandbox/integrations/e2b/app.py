@@ -19,7 +19,7 @@ from .errors import Refusal, not_running, not_supported, refusal_of
 from .exchange import Exchange
 from .limits import Shares
 from .records import Entry
-from .target import SCOPE_KEY
+from .target import ALLOWANCE_KEY, SCOPE_KEY
 from .tasks import in_thread
 from .tokens import Grant, Purpose, Sealer, grant_of
 
@@ -34,13 +34,20 @@ class Application:
         self._clients, self._sealer, self._domain, self._envd = clients, sealer, domain, envd.application()
         suffix = re.escape(domain.partition(":")[0])
         self._guest_host = re.compile(rf"([0-9]{{1,5}})-([-a-z0-9]{{1,61}})\.{suffix}\.?(?::[0-9]{{1,5}})?")
-        self._requests = Shares("requests", limits.REQUESTS, limits.REQUESTS_PER_NAMESPACE)
+        self._memory = Shares("bytes of memory for requests", limits.MEMORY_BYTES, limits.MEMORY_BYTES_PER_NAMESPACE)
         self._key_requests = Shares("requests for keys", limits.KEY_REQUESTS, limits.KEY_REQUESTS)
         self._namespace_ports = Shares("requests to ports", limits.PORT_REQUESTS, limits.PORT_REQUESTS_PER_NAMESPACE)
         self._sandbox_ports = Shares("requests to ports", limits.PORT_REQUESTS, limits.PORT_REQUESTS_PER_SANDBOX)
+        self._namespace_visits = Shares("requests without a token", limits.VISITS, limits.VISITS_PER_NAMESPACE)
+        self._sandbox_visits = Shares("requests without a token", limits.VISITS, limits.VISITS_PER_SANDBOX)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         exchange = Exchange(scope, receive, send)
+        with exchange.held:
+            await self._respond(exchange)
+            await exchange.finish()
+
+    async def _respond(self, exchange: Exchange) -> None:
         headers = exchange.request.headers
         host = self._guest_host.fullmatch(headers.get("host", "").lower())
         sandbox_id = host[2] if host else headers.get("e2b-sandbox-id", "")
@@ -75,13 +82,13 @@ class Application:
             return await self._new_key(exchange)
         _refuse_signed_url(request)
         grant = self._open(request, Purpose.KEY)
-        api, reserve = self._clients.api(grant), functools.partial(self._requests.hold, grant.namespace)
-        with reserve(1), exchange.connection.in_use():
-            await in_thread(records.check_rights, api)
-            body = await exchange.while_authorized(api, limits.read_body(request))
-            call = rest.Call(request, body, grant, api, self._sealer, self._domain, exchange.connection.is_open,
-                             reserve)
-            await exchange.respond(await in_thread(rest.respond, call))
+        api, allowance = self._clients.api(grant), exchange.admit(self._memory, grant.namespace)
+        await in_thread(records.check_rights, api)
+        body = await exchange.while_authorized(
+            api, limits.read_body(request.stream(), allowance, limits.BODY_BYTES, "put large values into files"))
+        call = rest.Call(request, body, grant, api, self._sealer, self._domain, exchange.connection.is_open, allowance)
+        response = await in_thread(rest.respond, call)
+        await exchange.while_authorized(api, exchange.respond(response))
 
     async def _new_key(self, exchange: Exchange) -> None:
         grant = grant_of(exchange.request.headers.get("authorization", "").removeprefix("Bearer "))
@@ -97,15 +104,17 @@ class Application:
     async def _guest_call(self, exchange: Exchange, sandbox_id: str) -> None:
         _refuse_signed_url(exchange.request)
         grant = self._open(exchange.request, Purpose.GUEST, sandbox_id)
-        with self._requests.hold(grant.namespace), exchange.connection.in_use():
-            entry = await in_thread(self._running, exchange, grant, sandbox_id)
-            scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry.objects())}
+        allowance = exchange.admit(self._memory, grant.namespace)
+        entry = await in_thread(self._running, exchange, grant, sandbox_id)
+        allowance.need("set", records.memory_of(entry.set))
+        scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry.objects()),
+                 ALLOWANCE_KEY: allowance}
 
-            async def serve() -> None:
-                if exchange.request.headers.get("content-type", "").startswith("application/connect+"):
-                    await exchange.await_body()  # only the response of a stream begins before the body is read
-                await self._envd(scope, exchange.receive, exchange.send)
-            await exchange.while_authorized(entry.api, serve())
+        async def serve() -> None:
+            if exchange.request.headers.get("content-type", "").startswith("application/connect+"):
+                await exchange.await_body()  # only the response of a stream begins before the body is read
+            await self._envd(scope, exchange.receive, exchange.send)
+        await exchange.while_authorized(entry.api, serve())
 
     def _public(self, namespace: str, sandbox_id: str) -> Entry:
         """Blocks. A visitor wakes no guest."""
@@ -121,14 +130,19 @@ class Application:
         grant = self._open(request, Purpose.TRAFFIC, sandbox_id) if Purpose.TRAFFIC.value in request.headers else None
         if not (namespace := grant.namespace if grant else self._sealer.namespace_of(sandbox_id)):
             raise Refusal(403, _NOT_PUBLIC)
+        if not grant:
+            exchange.held.enter_context(self._sandbox_visits.hold(sandbox_id))
+            exchange.held.enter_context(self._namespace_visits.hold(namespace))
+        exchange.held.enter_context(self._sandbox_ports.hold(sandbox_id))
+        exchange.held.enter_context(self._namespace_ports.hold(namespace))
+        allowance = exchange.admit(self._memory, namespace, is_visitor=not grant)
         try:
-            with (self._sandbox_ports.hold(sandbox_id), self._namespace_ports.hold(namespace),
-                  exchange.connection.in_use()):
-                entry = await (in_thread(self._running, exchange, grant, sandbox_id) if grant
-                               else in_thread(self._public, namespace, sandbox_id))
-                host = entry.record.host_mask.replace("${PORT}", str(port)) or request.headers["host"]
-                connect = functools.partial(port_session, entry.objects(), port, limits.STALL_SECONDS)
-                await exchange.while_authorized(entry.api, ports.relay(request, exchange.send_unchanged, host, connect))
+            entry = await (in_thread(self._running, exchange, grant, sandbox_id) if grant
+                           else in_thread(self._public, namespace, sandbox_id))
+            allowance.need("set", records.memory_of(entry.set))
+            host = entry.record.host_mask.replace("${PORT}", str(port)) or request.headers["host"]
+            connect = functools.partial(port_session, entry.objects(), port, limits.STALL_SECONDS)
+            await exchange.while_authorized(entry.api, ports.relay(request, exchange.send_unchanged, host, connect))
         except SandboxGone:
             body = {"code": 502, "message": "The sandbox was not found", "sandboxId": sandbox_id}
             await exchange.respond(JSONResponse(body, 502))

@@ -8,7 +8,7 @@ from ..._errors import (ApiError, ConditionError, Disturbed, Error, FileError, P
 
 CONNECT_CODES = {
     400: "invalid_argument", 401: "unauthenticated", 403: "permission_denied", 404: "not_found",
-    408: "deadline_exceeded", 409: "already_exists", 413: "resource_exhausted", 429: "resource_exhausted",
+    408: "deadline_exceeded", 409: "already_exists", 413: "invalid_argument", 429: "resource_exhausted",
     501: "unimplemented", 502: "unavailable", 503: "unavailable", 504: "deadline_exceeded", 507: "resource_exhausted"}
 _FILE_STATUSES: dict[int | None, int] = {
     errno.ENOENT: 404, errno.EEXIST: 409, errno.EACCES: 403, errno.EPERM: 403, errno.ENOSPC: 507, errno.EDQUOT: 507}

@@ -1,7 +1,9 @@
-"""One request and its response: the time limit on its body, and the checks that end it when its key is revoked."""
+"""One request and its response: what it holds, its time limits, and the checks that end it when its key is revoked."""
 import asyncio
+import contextlib
 import time
 from collections.abc import Awaitable
+from typing import NoReturn
 
 import anyio
 from starlette.requests import ClientDisconnect, Request
@@ -18,6 +20,7 @@ from .tasks import T, first_of, in_thread
 # A browser must neither run nor keep what the server itself sends, which includes guests' files.
 _INERT = [(b"content-security-policy", b"sandbox; default-src 'none'"), (b"x-content-type-options", b"nosniff"),
           (b"cache-control", b"no-store")]
+_WRITE_BYTES = 48 << 10  # the buffer of TLS keeps the size of its largest write
 _INPUT_SECONDS = 2  # input that arrives later after a check needs another, since it may be a command
 
 
@@ -29,6 +32,25 @@ class Exchange:
         self._checked = 0.0
         self._unread: list[Message] = []
         self.request, self.connection = Request(scope, self.receive), connection_of(scope)
+        self.held = contextlib.ExitStack()  # its shares, until the response has been sent
+        self._is_admitted = self._is_visitor = False
+
+    def admit(self, memory: limits.Shares, namespace: str, is_visitor: bool = False) -> limits.Allowance:
+        allowance = self.held.enter_context(contextlib.closing(limits.Allowance(memory, namespace)))
+        allowance.need("request", limits.REQUEST_BYTES)
+        self.held.enter_context(self.connection.in_use())
+        self._is_admitted, self._is_visitor = True, is_visitor
+        return allowance
+
+    async def finish(self) -> None:
+        """Waits until the response has left the buffers. A caller with valid credentials may take any time."""
+        if not self._is_admitted or self.connection.flush():
+            return
+        try:
+            with anyio.fail_after(limits.VISITOR_SECONDS if self._is_visitor or not self._api else None):
+                await first_of(self.connection.await_flushed(), self._await_revocation())
+        except (TimeoutError, ClientDisconnect, Error):
+            self.connection.abort()
 
     async def await_body(self) -> None:
         """Until its first part has arrived. The Python SDK discards a body that it has not begun to send when the
@@ -50,7 +72,11 @@ class Exchange:
 
     async def send_unchanged(self, message: Message) -> None:
         self.has_responded = True
-        await self._send(message)
+        body, start = message.get("body", b""), 0
+        while len(body) - start > _WRITE_BYTES:
+            await self._send({**message, "body": body[start:start + _WRITE_BYTES], "more_body": True})
+            start += _WRITE_BYTES
+        await self._send({**message, "body": body[start:]} if start else message)
 
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
@@ -73,12 +99,13 @@ class Exchange:
     async def while_authorized(self, api: Api, work: Awaitable[T]) -> T:
         """The API server has just accepted `api`. Cancels `work` and raises when it no longer does, or the
         client has gone."""
-        async def await_revocation() -> T:
-            while True:
-                await asyncio.sleep(limits.RECHECK_SECONDS)
-                if self.connection.is_broken():
-                    self.connection.abort()
-                    raise ClientDisconnect
-                await self._recheck()
         self._api, self._checked = api, time.monotonic()
-        return await first_of(work, await_revocation())
+        return await first_of(work, self._await_revocation())
+
+    async def _await_revocation(self) -> NoReturn:
+        while True:
+            await asyncio.sleep(self._checked + limits.RECHECK_SECONDS - time.monotonic())
+            if self.connection.is_broken():
+                self.connection.abort()
+                raise ClientDisconnect
+            await self._recheck()

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from ... import _specs, aio
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
-from ..._errors import ApiError, Paused
+from ..._errors import ApiError, Paused, SandboxGone
 from ..._objects import CLAIM, SET, Objects, wake_request
 from ..._waiting import run_blocking
 from . import limits, records
@@ -61,7 +61,14 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
     objects = Objects(api, manifest.kind, object_name_of(sandbox_id) or "")
     deadline = objects.deadline(f"create from {record.template}", limits.START_SECONDS)
     spec = {**manifest.spec, **_specs.lifecycle(manifest.kind, PROVISIONAL_SECONDS)}
-    run_blocking(aio._create([objects], spec, deadline, {**manifest.annotations, _specs.CREATED_BY: maker}))
+    try:
+        run_blocking(aio._create([objects], spec, deadline, {**manifest.annotations, _specs.CREATED_BY: maker}))
+    except SandboxGone:
+        if end := spec.get("fork", {}).get("deadline"):
+            raise Refusal(409, f"create from {record.template}: the sandbox was deleted before it was ready. It has "
+                               f"the deadline {end} from the maxClaimDuration of its source's pool, and no copy "
+                               "starts after that; create a sandbox from the pool") from None
+        raise
     try:
         _await_restrictions(objects, objects.read(deadline, objects.set_path), deadline)
         if not is_waiting():

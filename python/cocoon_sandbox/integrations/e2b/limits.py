@@ -2,16 +2,17 @@
 import collections
 import contextlib
 import threading
-from collections.abc import Iterator
-
-from starlette.requests import Request
+from collections.abc import AsyncIterator, Iterator
 
 from .errors import Refusal
 
 IDLE_CONNECTIONS = 512  # those without one of the requests below; a new one replaces the oldest
-REQUESTS, REQUESTS_PER_NAMESPACE = 1024, 512  # under way with a key or an access token
+# What requests may reserve. The rest of the chart's 1 GiB is for the program, idle connections and kernel buffers.
+MEMORY_BYTES, MEMORY_BYTES_PER_NAMESPACE = 640 << 20, 320 << 20
+REQUEST_BYTES = 1 << 20  # for any request: its connection, thread and session, and the windows of a NarrowCall
 PORT_REQUESTS, PORT_REQUESTS_PER_SANDBOX = 512, 64  # WebSockets included
 PORT_REQUESTS_PER_NAMESPACE = 128  # a node has 224 streams for a namespace, and commands need some
+VISITS, VISITS_PER_NAMESPACE, VISITS_PER_SANDBOX = 256, 64, 48  # those of the requests to ports that have no token
 KEY_REQUESTS = 16  # POST /keys, which anybody can send
 UNUSED_TARGETS = 512  # cached clients of sandboxes
 
@@ -26,6 +27,9 @@ IDLE_SECONDS = 120  # for a connection's next request; longer than load balancer
 RECHECK_SECONDS = 30  # between checks that a request under way is still authorized
 SHUTDOWN_SECONDS = 20
 STALL_SECONDS = 60  # for the next part of a request's body
+VISITOR_SECONDS = 60  # for a request without a token to read the buffered end of its response
+
+_STEP_BYTES = 16 << 10  # each reservation takes some memory itself
 
 
 class Shares:
@@ -54,10 +58,36 @@ class Shares:
                     del self._held[owner]
 
 
-async def read_body(request: Request, limit: int = BODY_BYTES) -> bytes:
-    body = bytearray()
-    async for chunk in request.stream():
+class Allowance:
+    """The memory that one request has reserved, until close(). For one thread at a time."""
+
+    def __init__(self, memory: Shares, namespace: str) -> None:
+        self._memory, self._namespace, self._held = memory, namespace, contextlib.ExitStack()
+        self._amounts: collections.Counter[str] = collections.Counter()
+
+    def need(self, purpose: str, size: int) -> None:
+        """Raises the reservation for that purpose to at least `size` bytes, or refuses the request."""
+        if (missing := size - self._amounts[purpose]) > 0:
+            step = max(missing, _STEP_BYTES)
+            self._held.enter_context(self._memory.hold(self._namespace, step))
+            self._amounts[purpose] += step
+
+    def close(self) -> None:
+        self._held.close()
+
+
+def parsed_bytes(data: bytes | bytearray) -> int:
+    """The memory for a part of a JSON text, the objects that it becomes, and their copies on the way to a guest."""
+    return 12 * len(data) + 200 * sum(map(data.count, b",[{"))
+
+
+async def read_body(chunks: AsyncIterator[bytes], allowance: Allowance, limit: int, remedy: str) -> bytes:
+    """Also reserves the memory to parse it."""
+    body, needed = bytearray(), 0
+    async for chunk in chunks:
         body += chunk
         if len(body) > limit:
-            raise Refusal(413, f"the request's body exceeds {limit} bytes")
+            raise Refusal(413, f"the request's body exceeds {limit} bytes; {remedy}")
+        needed += parsed_bytes(chunk)
+        allowance.need("body", needed)
     return bytes(body)

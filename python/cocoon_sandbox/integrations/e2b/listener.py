@@ -12,6 +12,7 @@ import socket
 import ssl
 import time
 from collections.abc import Iterator
+from typing import cast
 
 import uvicorn
 from starlette.types import ASGIApp, Scope
@@ -19,14 +20,30 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
 from . import limits
+from .transport import POLL_SECONDS, Transport
 
 _TLS_BUFFER_BYTES = 32 << 10  # asyncio would allocate 256 KiB for each connection
 log = logging.getLogger(__package__)
 
 
+class _Http(H11Protocol):
+    accepted: socket.socket
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(cast(asyncio.Transport, Transport(transport, self.accepted)))
+
+    def data_received(self, data: bytes) -> None:
+        if not self.transport.is_closing():
+            super().data_received(data)
+
+    def timeout_keep_alive_handler(self) -> None:
+        """The listener closes idle connections. This timer starts before the client has read the response."""
+
+
 class Connection:
     def __init__(self, accepted: socket.socket, config: uvicorn.Config, state: ServerState) -> None:
-        self._socket, self._protocol = accepted, H11Protocol(config, state, {"connection": self})
+        self._protocol = _Http(config, state, {"connection": self})
+        self._socket = self._protocol.accepted = accepted
         self.requests, self.last_use, self.was_used = 0, time.monotonic(), False
 
     async def start(self, tls: ssl.SSLContext | None) -> None:
@@ -59,6 +76,14 @@ class Connection:
         finally:
             self.requests -= 1
             self.last_use, self.was_used = time.monotonic(), True
+
+    def flush(self) -> bool:
+        """Returns whether a request may end: its response is sent, or another request holds the connection."""
+        return cast(Transport, self._protocol.transport).flush() or self.requests > 1
+
+    async def await_flushed(self) -> None:
+        while not self.flush():
+            await asyncio.sleep(POLL_SECONDS)
 
     def abort(self) -> None:
         """The client can tell that a response under way is incomplete."""
@@ -110,8 +135,7 @@ class Listener:
         # No access log: a URL may hold a secret, and the id of a public sandbox is one.
         self._config = uvicorn.Config(
             application, http="h11", ws="none", interface="asgi3", log_config=None, log_level="error", access_log=False,
-            proxy_headers=False, timeout_keep_alive=limits.IDLE_SECONDS,
-            h11_max_incomplete_event_size=limits.HEAD_BYTES)
+            proxy_headers=False, h11_max_incomplete_event_size=limits.HEAD_BYTES)
         self._certificate, self._state = certificate, ServerState()
         self._connections: dict[Connection, asyncio.Task[None]] = {}
 

@@ -3,7 +3,10 @@
 Whoever may edit the set can write all of it. So it is parsed as outside input, and what grants access is a mark."""
 import contextlib
 import dataclasses
+import json
+import types
 from collections.abc import Iterator
+from typing import Any
 from urllib.parse import urlencode
 
 from pydantic import AwareDatetime, BaseModel, ValidationError
@@ -11,6 +14,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError
 from ..._api import Api, Object
 from ..._errors import ApiError, SandboxGone
 from ..._objects import CLAIM, SET, Objects
+from ..._streams import CHUNK_BYTES
 from . import limits
 from .options import HostMask, Seconds
 from .tokens import Sealer, object_name_of
@@ -88,12 +92,34 @@ def get(api: Api, path: str) -> Object | None:
     return None if "deletionTimestamp" in found["metadata"] else found
 
 
-def labelled(api: Api, plural: str) -> Iterator[Object]:
+def memory_of(found: Object) -> int:
+    """In bytes."""
+    return limits.parsed_bytes(json.dumps(found).encode())
+
+
+class _ReservingApi(Api):
+    """Reserves the memory for a response while that arrives. Only for call()."""
+
+    def __init__(self, api: Api, allowance: limits.Allowance) -> None:
+        super().__init__(api.client, api.namespace)
+        self._allowance = allowance
+
+    def _open(self, method: str, path: str, may_renew: bool = True, **options: Any) -> Any:
+        data, needed = bytearray(), 0
+        with contextlib.closing(super()._open(method, path, False, preload_content=False, **options)) as response:
+            for chunk in response.stream(CHUNK_BYTES):
+                needed += limits.parsed_bytes(chunk)
+                self._allowance.need("objects", needed)
+                data += chunk
+        return types.SimpleNamespace(data=data)
+
+
+def labelled(api: Api, plural: str, allowance: limits.Allowance) -> Iterator[Object]:
     """The objects that have ID_LABEL."""
     query = {"labelSelector": ID_LABEL, "limit": _ITEMS_AT_ONCE}
     while True:
-        page = api.call("GET", f"{plural}?{urlencode(query)}")
-        yield from (item for item in page["items"] if "deletionTimestamp" not in item["metadata"])
+        page = _ReservingApi(api, allowance).call("GET", f"{plural}?{urlencode(query)}")
+        yield from (item for item in page.pop("items") if "deletionTimestamp" not in item["metadata"])
         if not (position := page["metadata"].get("continue")):
             return
         query["continue"] = position

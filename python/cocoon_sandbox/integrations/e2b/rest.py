@@ -1,6 +1,5 @@
 """The REST routes. Each handler runs in a thread of its own, after the key has been checked, and with its rights."""
 import concurrent.futures
-import contextlib
 import dataclasses
 import re
 from collections.abc import Callable
@@ -11,7 +10,7 @@ from starlette.routing import compile_path
 
 from ..._api import Api, Object
 from ..._errors import Error
-from . import lifecycle, options, records, snapshots, specs, views
+from . import lifecycle, limits, options, records, snapshots, specs, views
 from .errors import Refusal, not_supported, refusal_of
 from .options import parse
 from .records import Entry, Record
@@ -27,7 +26,7 @@ class Call:
     sealer: Sealer
     domain: str
     is_waiting: lifecycle.IsWaiting
-    reserve: Callable[[int], contextlib.AbstractContextManager[None]]  # counts as so many more requests
+    allowance: limits.Allowance
 
     def start(self, sandbox_id: str, manifest: specs.Manifest, record: Record, is_public: bool) -> Object:
         return self.describe(lifecycle.create(
@@ -51,6 +50,7 @@ def create(call: Call) -> Response:
         raise not_supported("an idempotency key", "put it into the metadata, and list by that before you retry", 400)
     names, sandbox_id = specs.allowed_names(wanted), call.sealer.new_id(call.api.namespace)
     template = snapshots.find_template(call.api, wanted.template)
+    call.allowance.need("template", 2 * records.memory_of(template))  # and the set that it becomes
     if template["kind"] == "CocoonPool":
         manifest = specs.from_pool(template, object_name_of(sandbox_id) or "", names, wanted.env_vars)
         is_public = True
@@ -67,9 +67,9 @@ def create(call: Call) -> Response:
 
 def list_sandboxes(call: Call) -> Response:
     query = parse(options.SandboxQuery, call.query())
-    entries = (records.entry_of(call.api, found) for found in records.labelled(call.api, "cocoonsets"))
+    entries = (records.entry_of(call.api, found) for found in records.labelled(call.api, "cocoonsets", call.allowance))
     items = (views.listed(entry) for entry in entries if entry and views.matches(entry, query))
-    return views.page(((item["startedAt"] + item["sandboxID"], item) for item in items), query)
+    return views.page(((item["startedAt"] + item["sandboxID"], item) for item in items), query, call.allowance)
 
 
 def get(call: Call, sandbox: Entry) -> Response:
@@ -109,8 +109,8 @@ def fork(call: Call, sandbox: Entry) -> Response:
         except (Error, Refusal) as error:
             refusal = refusal_of(error)
             return {"error": {"code": refusal.status, "message": str(refusal)}}
-    with (call.reserve(wanted.count), snapshots.fork_template(sandbox) as template,
-          concurrent.futures.ThreadPoolExecutor(wanted.count) as threads):
+    call.allowance.need("forks", wanted.count * (limits.REQUEST_BYTES // 4 + 2 * records.memory_of(sandbox.set)))
+    with snapshots.fork_template(sandbox) as template, concurrent.futures.ThreadPoolExecutor(wanted.count) as threads:
         return JSONResponse(list(threads.map(start, [specs.set_from(template)] * wanted.count)), 201)
 
 
@@ -127,8 +127,9 @@ def list_snapshots(call: Call) -> Response:
         return (found.get("status", {}).get("phase") == "Ready"
                 and query.sandbox_id in ("", metadata["labels"][records.ID_LABEL])
                 and (not query.name or snapshots.object_name(query.name) == metadata["name"]))
+    wanted = filter(matches, records.labelled(call.api, "cocoonsnapshots", call.allowance))
     return views.page(((found["metadata"]["creationTimestamp"] + found["metadata"]["name"], snapshots.describe(found))
-                       for found in records.labelled(call.api, "cocoonsnapshots") if matches(found)), query)
+                       for found in wanted), query, call.allowance)
 
 
 def delete_snapshot(call: Call, name: str) -> Response:
@@ -167,7 +168,9 @@ def respond(call: Call) -> Response:
     for method, route, handler in ROUTES:
         if method == call.request.method and path not in _NOT_NAMES and (found := _PATTERNS[route].match(path)):
             if "sandbox" in found.groupdict():
-                return handler(call, records.find(call.api, found["sandbox"]))
+                entry = records.find(call.api, found["sandbox"])
+                call.allowance.need("set", records.memory_of(entry.set))
+                return handler(call, entry)
             return handler(call, *found.groups())
     for segment in path.split("/"):
         if segment in _LACKING:

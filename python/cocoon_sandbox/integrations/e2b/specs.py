@@ -40,6 +40,8 @@ def allowed_names(options: Create) -> list[str] | None:
             raise not_supported(f"allowOut or denyOut without {ALL_TRAFFIC} in denyOut",
                                 "deny all traffic and allow domain names, or use a NetworkPolicy", 400)
         return None
+    if set(network.deny_out) - {ALL_TRAFFIC}:
+        raise not_supported(f"an entry other than {ALL_TRAFFIC} in denyOut", "use a NetworkPolicy", 400)
     names = sorted({name.lower() for name in network.allow_out})
     for name in names:
         if not _DOMAIN.fullmatch(name):

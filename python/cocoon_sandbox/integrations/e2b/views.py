@@ -1,15 +1,17 @@
-"""Sandboxes as E2B's API describes, filters and paginates them. Pure."""
+"""Sandboxes as E2B's API describes, filters and paginates them."""
 import datetime
 import heapq
+import json
 from collections.abc import Iterable
 from urllib.parse import parse_qsl, unquote
 
 from kubernetes.utils import parse_quantity
-from starlette.responses import JSONResponse
+from starlette.responses import Response
 
 from ..._api import Object
 from ..._specs import end_of
 from ..._summary import summary_of
+from .limits import Allowance
 from .options import Page, SandboxQuery
 from .records import Entry
 from .specs import ALL_TRAFFIC
@@ -62,11 +64,15 @@ def matches(entry: Entry, query: SandboxQuery) -> bool:
             and (not query.started_after or (record.started or _NEVER) >= query.started_after))
 
 
-def page(items: Iterable[tuple[str, Object]], query: Page) -> JSONResponse:
+def page(items: Iterable[tuple[str, Object]], query: Page, allowance: Allowance) -> Response:
     """Each item comes with a unique string to sort it by. Only one page is in memory."""
+    def encoded(item: Object) -> str:
+        text = json.dumps(item)
+        allowance.need("page", 3 * (query.limit + 1) * len(text))  # the items, their list, and its bytes
+        return text
     ascends, last = query.order == "asc", query.next_token
-    positioned = ((position.encode().hex(), item) for position, item in items)
+    positioned = ((position.encode().hex(), encoded(item)) for position, item in items)
     later = (pair for pair in positioned if not last or (pair[0] > last if ascends else pair[0] < last))
     chosen = (heapq.nsmallest if ascends else heapq.nlargest)(query.limit + 1, later, key=lambda pair: pair[0])
     headers = {"X-Next-Token": chosen[-2][0]} if len(chosen) > query.limit else {}
-    return JSONResponse([item for _, item in chosen[:query.limit]], headers=headers)
+    return Response(f"[{','.join(text for _, text in chosen[:query.limit])}]", 200, headers, "application/json")

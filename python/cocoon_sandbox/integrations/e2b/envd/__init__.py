@@ -12,7 +12,7 @@ async def _unknown(scope: Scope, _receive: Receive, _send: Send) -> None:
 
 
 def application() -> ASGIApp:
-    """The scope must have a Target. A Refusal or Error that is raised before a response begins is the caller's."""
+    """The scope must have a Target and an Allowance. A Refusal or Error before a response begins is the caller's."""
     return Router([*process.ROUTES, *filesystem.ROUTES, *transfer.ROUTES,
                    Route("/health", Response(status_code=204), methods=["GET"])],
                   redirect_slashes=False, default=_unknown)

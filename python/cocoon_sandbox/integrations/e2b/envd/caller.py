@@ -12,13 +12,14 @@ from starlette.requests import Request
 
 from ...._call import Feeder, repeating
 from ...._deadline import Deadline
-from ...._errors import Error, OutputTooLarge
+from ...._errors import Error
 from ...._execute import check_tool
 from ...._protocol import Fields
 from ...._relay import NarrowCall
 from ...._streams import MESSAGE_BYTES_MAX, Collector, Sink
 from ..errors import Refusal
-from ..target import SCOPE_KEY, Target
+from ..limits import Allowance
+from ..target import ALLOWANCE_KEY, SCOPE_KEY, Target
 from ..tasks import first_of
 
 DEFAULT_USER = "user"
@@ -26,6 +27,8 @@ CALL_SECONDS = 600
 ACCOUNT_SECONDS = 60
 ACCOUNTS_MAX = 8  # cached for one sandbox
 PATH_MAX = 4096
+# Memory for a byte of a guest's text. JSON may need six, a name is also in its path, and there are four copies.
+TEXT_FACTOR = 48
 ACCOUNT = re.compile(r"([^\0]{0,256})\0(/[^\0]{0,4095})\0(/[^\0]{0,4095})\0")
 
 
@@ -61,6 +64,7 @@ class Caller:
     def __init__(self, request: Request, seconds: float | None) -> None:
         self.request = request
         self.target: Target = request.scope[SCOPE_KEY]
+        self.allowance: Allowance = request.scope[ALLOWANCE_KEY]
         self.guest = self.target.box._guest
         limit = self.number("Connect-Timeout-Ms") / 1000 or seconds
         what = f"sandbox {self.target.box.name}: {posixpath.basename(request.scope['path'])}"
@@ -110,23 +114,30 @@ class Caller:
     async def resolve(self, path: str) -> str:
         return (await self.account()).resolve(path)
 
-    async def tool(self, name: str, path: str, *words: str | int, rights: Fields | None = None,
+    async def tool(self, name: str, path: str | None, *words: str | int, rights: Fields | None = None,
                    chunks: AsyncIterator[bytes] | None = None, sink: Sink | None = None,
-                   limit: int = MESSAGE_BYTES_MAX) -> bytes:
-        """Runs a tool once, and returns its output unless that goes to `sink`. Raises FileError with its errno."""
+                   limit: int = MESSAGE_BYTES_MAX, window: int = NarrowCall.window) -> bytes:
+        """Runs a tool once. Unless its output goes to `sink`, returns that, and reserves the memory to make a response
+        of it. Raises FileError with the tool's errno."""
         fields = [("tool", 1), *(("arg", word) for word in (name, path, *words)),
-                  *(rights or (await self.account()).file_rights)]
-        deadline = self.deadline_of(name, path)
-        collector = Collector(deadline.what, limit, on_stdout=sink, stderr_limit=MESSAGE_BYTES_MAX)
+                  *((await self.account()).file_rights if rights is None else rights)]
+        deadline, output = self.deadline_of(name, path) if path else self.deadline, bytearray()
+
+        def keep(data: bytes) -> None:
+            output.extend(data)
+            if len(output) > limit:
+                raise Refusal(400, f"{deadline.what}: the result exceeds {limit} bytes; run a command instead")
+            self.allowance.need("output", TEXT_FACTOR * len(output))
+        collector = Collector(deadline.what, on_stdout=sink or keep)
         call = NarrowCall(self.guest, deadline, fields, feeder=Feeder(chunks) if chunks else None, collector=collector)
-        try:
-            ended = await call.run()
-        except OutputTooLarge:
-            raise Refusal(400, f"{deadline.what}: the result exceeds {limit} bytes; run a command instead") from None
+        # Each of the three streams may have one window in the call, and another in its link.
+        self.allowance.need("windows", 6 * (window - call.window))
+        call.window = window
+        ended = await call.run()
         if ended.errno == errno.EINVAL:
             raise UnknownUser()
-        check_tool(deadline, collector, ended, name, path)
-        return collector.kept()[0]
+        check_tool(deadline, collector, ended, name, path or "")
+        return bytes(output)
 
     def _user_name(self) -> str:
         name = self.request.query_params.get("username", "")

@@ -1,6 +1,7 @@
 """The service filesystem.Filesystem. A watcher's id is that of its tool in the guest."""
 import contextlib
 import datetime
+import functools
 import math
 import posixpath
 import re
@@ -12,9 +13,10 @@ from ...._archive import is_file_name
 from ...._call import repeating
 from ...._deadline import STOP_SECONDS
 from ...._errors import CommandLost, Error
-from ...._watch import UNREAD_SECONDS, FileEvent, Watch, start_watch
+from ...._watch import BATCH_BYTES, UNREAD_SECONDS, FileEvent, Watch, start_watch
 from ..errors import Refusal, not_supported
-from .caller import Caller
+from ..tasks import parsed
+from .caller import TEXT_FACTOR, Caller
 from .rpc import Json, Message, Number, Stream, server_stream, unary
 
 LISTING_BYTES = 2 << 20
@@ -77,8 +79,8 @@ def parse_entries(top: str, data: bytes) -> list[Json]:
 
 
 async def _describe(caller: Caller, path: str) -> Json:
-    for entry in parse_entries(path, await repeating(lambda: caller.tool("describe", path, 0))):
-        return {"entry": entry}
+    if match := ENTRY.match(await repeating(lambda: caller.tool("describe", path, 0))):
+        return {"entry": _entry(path, match)}
     raise Error(f"describe {path!r}: the guest sent no entry")
 
 
@@ -92,7 +94,9 @@ async def stat_file(caller: Caller, message: PathRequest) -> Json:
 async def list_directory(caller: Caller, message: ListRequest) -> Json:
     path = await caller.resolve(message.path)
     output = await repeating(lambda: caller.tool("describe", path, message.depth or 1, limit=LISTING_BYTES))
-    return {"entries": parse_entries(path, output)}
+    # Each entry has four fields, and repeats the directory's path.
+    caller.allowance.need("paths", TEXT_FACTOR // 2 * min(output.count(0) // 4 * len(path.encode()), 4 * LISTING_BYTES))
+    return {"entries": await parsed(functools.partial(parse_entries, path), output)}
 
 
 async def make_directory(caller: Caller, message: PathRequest) -> Json:
@@ -139,7 +143,9 @@ async def watch_directory(caller: Caller, message: WatchRequest, stream: Stream)
     try:
         await stream.begin({"start": {}}, {"keepalive": {}})
         while True:
-            for event in await watch.read(timeout=caller.seconds_left(math.inf)):
+            events = await watch.read(timeout=caller.seconds_left(math.inf))
+            caller.allowance.need("events", TEXT_FACTOR // 2 * sum(len(each.kind + each.path) for each in events))
+            for event in events:
                 await stream.send({"filesystem": _event(event)})
     finally:
         with contextlib.suppress(Error):
@@ -152,6 +158,7 @@ async def create_watcher(caller: Caller, message: WatchRequest) -> Json:
 
 async def watcher_events(caller: Caller, message: WatcherRequest) -> Json:
     watch = Watch(caller.guest, message.watcher_id, message.watcher_id)
+    caller.allowance.need("events", TEXT_FACTOR * BATCH_BYTES)  # a later refusal would lose them
     try:
         return {"events": [_event(event) for event in await watch.read(wait=False, timeout=caller.seconds_left())]}
     except CommandLost:

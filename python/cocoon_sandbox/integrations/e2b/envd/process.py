@@ -13,9 +13,10 @@ from ...._errors import OUT_OF_MEMORY, CommandError, CommandLost
 from ...._execute import request
 from ...._process import Process, terminal_size
 from ...._protocol import Fields
-from ...._relay import NOTE_BYTES, Noted, Relay, noted_commands
+from ...._relay import NOTE_BYTES, NOTES_BYTES, Noted, Relay, parse_notes
 from ...._streams import STDERR, STDOUT
 from ..errors import Refusal
+from ..tasks import parsed
 from .caller import Caller
 from .rpc import Bytes, Json, Message, Number, Stream, Text, parse, server_stream, streams, unary
 
@@ -94,11 +95,16 @@ class SignalRequest(Selection):
 
 
 async def _commands(caller: Caller, pid: int | None) -> list[tuple[Noted, StartRequest]]:
-    found = []
-    for noted in await repeating(lambda: noted_commands(caller.guest, caller.deadline, pid)):
-        with contextlib.suppress(Refusal):  # the note of another program
-            found.append((noted, parse(StartRequest, noted.note)))
-    return found
+    """Those with that pid, or else those that are running. Newest first."""
+    def commands_of(output: bytes) -> list[tuple[Noted, StartRequest]]:
+        found = []
+        for noted in parse_notes(caller.deadline.what, output):
+            with contextlib.suppress(Refusal):  # the note of another program
+                found.append((noted, parse(StartRequest, noted.note)))
+        return found
+    words = [] if pid is None else [pid]
+    notes = await repeating(lambda: caller.tool("notes", None, *words, rights=[], limit=NOTES_BYTES))
+    return await parsed(commands_of, notes)
 
 
 async def _find(caller: Caller, selector: Selector, may_have_ended: bool = False) -> tuple[Noted, StartRequest]:

@@ -10,16 +10,17 @@ from typing import Annotated, Any, TypeVar
 import pydantic
 from pydantic.alias_generators import to_camel
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import JSONResponse
+from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
 from ...._errors import Error, SandboxGone
 from ..errors import Refusal, not_running, not_supported, refusal_of
-from ..limits import read_body
+from ..limits import Allowance, parsed_bytes, read_body
 from .caller import CALL_SECONDS, Caller
 
 MESSAGE_BYTES = 2 << 20
+SMALLER_INPUT = "send input in parts of at most 1,500,000 bytes, or write it to a file"  # base64 adds a third
 KEEPALIVE_SECONDS = 20
 PREFIX = struct.Struct("!BI")
 END_OF_STREAM = 2
@@ -54,21 +55,32 @@ def parse(kind: type[M], data: bytes | bytearray) -> M:
         raise Refusal(400, f"{'.'.join(map(str, first['loc'])) or 'the message'}: {first['msg']}") from None
 
 
-async def messages(kind: type[M], chunks: AsyncIterator[bytes]) -> AsyncIterator[M]:
+async def messages(kind: type[M], chunks: AsyncIterator[bytes], allowance: Allowance) -> AsyncIterator[M]:
     received = bytearray()
     async for chunk in chunks:
         received += chunk
+        allowance.need("body", len(received))
         while len(received) >= PREFIX.size:
             flags, size = PREFIX.unpack_from(received)
             if flags or size > MESSAGE_BYTES:
                 raise Refusal(400, f"a message is compressed, or exceeds {MESSAGE_BYTES} bytes")
             if len(received) < PREFIX.size + size:
                 break
+            allowance.need("message", parsed_bytes(received[:PREFIX.size + size]))
             message = parse(kind, received[PREFIX.size:PREFIX.size + size])
             del received[:PREFIX.size + size]
             yield message
     if received:
         raise Refusal(400, "the request ends inside a message")
+
+
+def _encoded(message: Json | list[Json]) -> bytes:
+    """As ASCII, because one wide character would make Python store the whole text with four bytes for each."""
+    return json.dumps(message, separators=(",", ":")).encode()
+
+
+def response_of(message: Json | list[Json]) -> Response:
+    return Response(_encoded(message), media_type="application/json")
 
 
 class Stream:
@@ -77,11 +89,13 @@ class Stream:
     def __init__(self, send: Send, keepalive_seconds: float) -> None:
         self._send, self._keepalive_seconds = send, keepalive_seconds
         self._keeper: asyncio.Task[None] | None = None
+        self._sending = asyncio.Lock()  # a long message takes several writes
 
     async def send(self, message: Json, flags: int = 0) -> None:
-        data = json.dumps(message, separators=(",", ":")).encode()
-        await self._send({"type": "http.response.body", "body": PREFIX.pack(flags, len(data)) + data,
-                          "more_body": flags != END_OF_STREAM})
+        data = _encoded(message)
+        data = PREFIX.pack(flags, len(data)) + data
+        async with self._sending:
+            await self._send({"type": "http.response.body", "body": data, "more_body": flags != END_OF_STREAM})
 
     async def begin(self, first: Json, keepalive: Json) -> None:
         """The SDKs accept no keepalive before the first message."""
@@ -128,9 +142,10 @@ def _require_type(caller: Caller, wanted: str) -> None:
 def unary(path: str, kind: type[M], handle: Callable[[Caller, M], Awaitable[Json]]) -> Route:
     async def serve(caller: Caller, send: Send) -> None:
         async def respond(message: M) -> None:
-            await JSONResponse(await handle(caller, message))(caller.request.scope, caller.request.receive, send)
+            await response_of(await handle(caller, message))(caller.request.scope, caller.request.receive, send)
         _require_type(caller, "application/json")
-        await caller.while_connected(respond(parse(kind, await read_body(caller.request, MESSAGE_BYTES))))
+        message = parse(kind, await read_body(caller.request.stream(), caller.allowance, MESSAGE_BYTES, SMALLER_INPUT))
+        await caller.while_connected(respond(message))
     return Route(path, Endpoint(serve, CALL_SECONDS), methods=["POST"])
 
 
@@ -139,7 +154,7 @@ def streams(path: str, kind: type[M], handle: Callable[[Caller, AsyncIterator[M]
     async def serve(caller: Caller, send: Send) -> None:
         _require_type(caller, STREAM_TYPE)
         stream = Stream(send, min(caller.number("Keepalive-Ping-Interval") or KEEPALIVE_SECONDS, KEEPALIVE_SECONDS))
-        await stream.serve(lambda: handle(caller, messages(kind, caller.request.stream()), stream))
+        await stream.serve(lambda: handle(caller, messages(kind, caller.request.stream(), caller.allowance), stream))
     return Route(path, Endpoint(serve), methods=["POST"])
 
 

@@ -2,16 +2,19 @@
 import posixpath
 
 from python_multipart.multipart import parse_options_header
-from starlette.responses import JSONResponse
 from starlette.routing import Route
 from starlette.types import Send
 
+from ...._relay import NarrowCall
+from ...._streams import CHUNK_BYTES
 from ..errors import Refusal, not_supported
 from .bodies import Chunks, Form, decompressed, evened, limited
-from .caller import Caller
-from .rpc import MESSAGE_BYTES, Endpoint, Json
+from .caller import TEXT_FACTOR, Caller
+from .rpc import MESSAGE_BYTES, Endpoint, Json, response_of
 
 UPLOAD_BYTES = 16 << 30  # of one request, both before and after decompression
+UPLOAD_WINDOW_BYTES = 512 << 10  # for a file of more than one chunk
+ENTRY_BYTES = 512  # of memory for a file in the response, without its path
 TRANSFER_SECONDS = 6 * 3600
 
 
@@ -55,7 +58,8 @@ async def _write(caller: Caller, name: str, content: Chunks) -> Json:
         yield first
         async for chunk in chunks:
             yield chunk
-    await caller.tool("overwrite", path, chunks=whole())
+    window = NarrowCall.window if len(first) < CHUNK_BYTES else UPLOAD_WINDOW_BYTES
+    await caller.tool("overwrite", path, chunks=whole(), window=window)
     return {"name": posixpath.basename(path), "type": "file", "path": path}
 
 
@@ -72,10 +76,11 @@ async def upload(caller: Caller, send: Send) -> None:
             if size > MESSAGE_BYTES:
                 raise Refusal(413, f"the upload's paths exceed {MESSAGE_BYTES} bytes; send it in several requests")
             written.append(await _write(caller, path or name, content))
-            size += len(written[-1]["path"])
+            size += len(written[-1]["path"].encode())
+            caller.allowance.need("paths", TEXT_FACTOR * size + ENTRY_BYTES * len(written))
     else:
         raise not_supported("this Content-Type", "send application/octet-stream or multipart/form-data", 400)
-    await JSONResponse(written)(request.scope, request.receive, send)
+    await response_of(written)(request.scope, request.receive, send)
 
 
 ROUTES = [Route("/files", Endpoint(download, TRANSFER_SECONDS), methods=["GET"]),

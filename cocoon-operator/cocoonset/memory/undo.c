@@ -52,8 +52,8 @@ CC_YIELDS static int read_back(struct op_pass *pass, const struct cc_snapshot_me
 
 /* A quota or a policy has refused the CocoonSnapshot with *err. That may neither stop the new pod nor cost the guest.
  */
-CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapshot_plan *plan, const char **ret_note,
-                                    struct cc_err *err) {
+CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapshot_plan *plan, bool may_wait,
+                                    const char **ret_note, struct cc_err *err) {
     const struct cc_snapshot_member *member = plan->members;
     const char *tag = plan->name + strlen(member->pod_name) + 1, *cause = cc_arena_strdup(&pass->arena, err->msg);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
@@ -63,7 +63,7 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     int rc = op_snapshots_exists(pass, plan->name, &exists, err);
     if (rc == 0 && !exists)
         rc = op_stored_read(op_pass_registry(pass), member->vm_name, member->source_digest, &stored, err);
-    if (rc == 0 && op_stored_is_unread(&stored))
+    if (rc == 0 && may_wait && op_stored_is_unread(&stored))
         rc = read_back(pass, member, &stored, err);
     if (rc == 0 && stored.manifest)
         rc = op_stored_copy(op_pass_registry(pass), member->vm_name, &stored, member->vm_name, tag,
@@ -81,8 +81,9 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     return 0;
 }
 
-int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *stored,
-                 const char **ret_note, struct cc_err *err) {
+/* may_wait: the snapshot stays until this has succeeded, so a failed read-back cannot cost it. */
+CC_YIELDS static int keep(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *stored,
+                          bool may_wait, const char **ret_note, struct cc_err *err) {
     struct cc_snapshot_member member = op_snapshots_member_of_tag(pass, pod_name, stored->id.digest);
     struct op_snapshot_plan plan = {.kind = CC_KIND_DISCARDED,
                                     .members = &member,
@@ -99,7 +100,7 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
         *ret_note = NULL;
         int rc = kept ? 0 : op_snapshots_create(pass, &plan, err);
         if (rc != 0 && err->status == 403)
-            rc = keep_under_tag(pass, &plan, ret_note, err);
+            rc = keep_under_tag(pass, &plan, may_wait, ret_note, err);
         if (rc != 0 || *ret_note)
             return rc;
         op_pass_wait_for(pass, "KeepingSnapshot", "pod %s waits until CocoonSnapshot %s has its discarded guest",
@@ -113,13 +114,18 @@ int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name
     return 0;
 }
 
+int op_undo_keep(struct op_pass *pass, const char *pod_name, const char *vm_name, const struct op_tag *stored,
+                 const char **ret_note, struct cc_err *err) {
+    return keep(pass, pod_name, vm_name, stored, true, ret_note, err);
+}
+
 int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
                            const struct op_tag *displaced, struct cc_err *err) {
     struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
     const char *note = NULL;
     if (notes)
         notes->has_displaced_pin = true;
-    int rc = op_undo_keep(pass, pod_name, vm_name, displaced, &note, err);
+    int rc = keep(pass, pod_name, vm_name, displaced, false, &note, err);
     if (rc != 0 && cc_code_is_transient(rc))
         return rc;
     op_pass_event(

@@ -100,8 +100,7 @@ MUTANTS = [
         "name": "quota-keeps-unread-packs",
         "scenario": "v3-deferred-quota",
         "why": "the tag of a discarded guest is damaged, and the node drops its only intact copy",
-        "edits": [(OP + "memory/undo.c", "if (rc == 0 && op_stored_is_unread(&stored))",
-                   "if (rc != 0 && op_stored_is_unread(&stored))")],
+        "edits": [(OP + "memory/undo.c", "&& may_wait &&", "&& !may_wait &&")],
     },
     {
         "name": "gc-removes-an-unchecked-capture",

@@ -43,6 +43,9 @@ def wait_of(found: Object) -> Wait:
     variables = condition(found, "EnvironmentDelivered")
     shown = (condition(found, "Stalled") or condition(found, "Reconciling")
              or (variables if variables.get("status") == "False" else condition(found)))
+    is_seen = f"{GROUP}/finalizer" in found["metadata"].get("finalizers", [])
+    if not shown and is_seen and "fromSnapshot" in found.get("spec", {}):
+        return Wait("Copying", "the operator is copying its snapshot in the registry", ORDINARY)
     if not shown:
         return Wait("NoStatus", "no status yet; check that the operator runs")
     reason = str(shown.get("reason"))

@@ -8,6 +8,7 @@ import sys
 
 from client_cases import PATIENCE, expect, expect_in, prepare, raised, start, wait
 from cocoon_sandbox import ApiError, ConditionError, Unsupported, sandboxes
+from cocoon_sandbox._api import wait_of
 
 from cases import SET, History, cocoonset, run_suite
 from claims import claims_of, cocoonclaim, cocoonpool, fill_pool, take
@@ -49,6 +50,9 @@ def by_the_client(case):
     with user.claim(**CLAIM) as box, box.fork() as fork, fork.fork() as second:
         for copy in (fork, second):
             expect("what it inherits", inherited(case, copy.name), restrictions(case, box))
+        copying = {**case.cocoonset(fork.name), "status": {}}
+        expect("the wait for a fork without a status, before and after the operator has seen it",
+               [wait_of(found).reason for found in ({**copying, "metadata": {}}, copying)], ["NoStatus", "Copying"])
         day = datetime.timedelta(days=1)
         expect("the end after extend()", second.extend(day), box.extend(day))
         for change in (None, {"deadline": "2099-01-01T00:00:00Z"}, {"family": "other"}):

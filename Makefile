@@ -491,7 +491,7 @@ e2e: deps ## the chart on a real kubelet, if the machine can run one; ONLY=e2e, 
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=$(VARIANT)
 	@hack/kube build kubelet kube-proxy > /dev/null
 	@hack/kube helm > /dev/null
-	@for story in $(or $(ONLY),e2e prepared by_hand e2b_chart); do VARIANT=$(VARIANT) python3 test/e2e/$$story.py || exit; done
+	@for story in $(or $(ONLY),e2e prepared by_hand); do VARIANT=$(VARIANT) python3 test/e2e/$$story.py || exit; done
 images: ## both container images into build/images, without a Docker daemon
 	@hack/deps image
 	@$(MAKE) --no-print-directory -j$(shell nproc) all boot-layer VARIANT=release

@@ -25,7 +25,7 @@ from cluster import REPO
 TEST_SECONDS, SUITE_SECONDS = 120, 90 * 60
 # Files that test the SDK against mocks, some of which expect E2B's domain.
 MOCKED = re.compile(r"config_?propagation|client_lifecycle|/(iam|networkTransform|abortSignal|rpcHeaders|"
-                    r"lifecycleRequest|egressProxy|http2|urls|inflight|validateApiKey)\.test", re.I)
+                    r"lifecycleRequest|egressProxy|http2|urls|in.?flight|validateApiKey)\.test", re.I)
 # Their guests would call hosts on the internet, so they never get a guest.
 INTERNET = re.compile(r"internet_?access\.|network\.(py|test\.ts)::(?!.*(public_?traffic|mask_?request))", re.I)
 OUTCOMES = ("passed", "failed", "needs the internet", "not run")

@@ -27,9 +27,9 @@ static const char *read_domain(const json_t *entry, struct cc_arena *arena, stru
         !cc_egress_name_is_valid(cc_text_starts_with(name, "*.") ? name + 2 : name))
         return "name must be a lower-case domain name, which may start with \"*.\"";
     /* A field of a later release may narrow the entry. */
-    if (json_object_size(entry) != (ports ? 2 : 1))
-        return "only the fields name and ports are supported";
-    *ret = (struct cc_egress_domain){cc_arena_strdup(arena, name), {CC_EGRESS_DEFAULT_PORT}, 1};
+    if (json_object_size(entry) != 1U + (ports != NULL) + (json_object_get(entry, "credential") != NULL))
+        return "only the fields name, ports and credential are supported";
+    *ret = (struct cc_egress_domain){cc_arena_strdup(arena, name), {CC_EGRESS_DEFAULT_PORT}, 1, NULL};
     if (!ports)
         return NULL;
     ret->port_count = json_array_size(ports);
@@ -41,6 +41,28 @@ static const char *read_domain(const json_t *entry, struct cc_arena *arena, stru
             return "a port must be a number from 1 to 65535";
         ret->ports[i] = (uint16_t)port;
     }
+    return NULL;
+}
+
+/* For the entry that follows `earlier`. Returns what is wrong, or NULL. */
+static const char *read_credential(const json_t *credential, const struct cc_egress *earlier, struct cc_arena *arena,
+                                   struct cc_egress_domain *domain) {
+    const char *secret_name = cc_text_or(cc_json_text(credential, "secretName"), "");
+    bool has_https = false;
+    size_t count = 0;
+
+    if (json_object_size(credential) != 1 || !cc_name_is_dns1123_subdomain(secret_name) ||
+        strlen(secret_name) != json_string_length(json_object_get(credential, "secretName")))
+        return "credential must have one field, secretName, with the name of a Secret";
+    for (size_t i = 0; i < domain->port_count; i++)
+        has_https = has_https || domain->ports[i] == CC_EGRESS_DEFAULT_PORT;
+    if (domain->name[0] == '*' || !has_https)
+        return "a credential needs an exact name and port 443";
+    for (size_t i = 0; i < earlier->count; i++)
+        count += earlier->domains[i].secret_name != NULL;
+    if (count == CC_EGRESS_CREDENTIALS_MAX || cc_egress_secret_of(earlier, domain->name))
+        return "a name may have one credential, and a list 16";
+    domain->secret_name = cc_arena_strdup(arena, secret_name);
     return NULL;
 }
 
@@ -58,7 +80,10 @@ int cc_egress_parse(const char *annotation, struct cc_arena *arena, struct cc_eg
         return cc_err_set(err, CC_INVALID, "egress must be a JSON object whose only field is the list domains");
     ret->domains = CC_ARENA_ARRAY(arena, struct cc_egress_domain, count);
     for (size_t i = 0; i < count; i++) {
-        const char *problem = read_domain(json_array_get(domains, i), arena, &ret->domains[ret->count]);
+        const json_t *entry = json_array_get(domains, i), *credential = json_object_get(entry, "credential");
+        const char *problem = read_domain(entry, arena, &ret->domains[ret->count]);
+        if (!problem && credential)
+            problem = read_credential(credential, ret, arena, &ret->domains[ret->count]);
         if (!problem)
             ret->count++;
         else if (rc == 0)
@@ -76,6 +101,26 @@ bool cc_egress_domain_matches(const struct cc_egress_domain *domain, const char 
 bool cc_egress_allows(const struct cc_egress *egress, const char *name) {
     for (size_t i = 0; i < egress->count; i++)
         if (cc_egress_domain_matches(&egress->domains[i], name))
+            return true;
+    return false;
+}
+
+const char *cc_egress_secret_of(const struct cc_egress *egress, const char *name) {
+    for (size_t i = 0; i < egress->count; i++)
+        if (egress->domains[i].secret_name && cc_text_equal(egress->domains[i].name, name))
+            return egress->domains[i].secret_name;
+    return NULL;
+}
+
+bool cc_egress_has_credentials(const char *annotation) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_egress egress;
+
+    if (cc_text_is_empty(annotation))
+        return false;
+    cc_ignore(cc_egress_parse(annotation, &arena, &egress, NULL), "an invalid entry names no credential");
+    for (size_t i = 0; i < egress.count; i++)
+        if (egress.domains[i].secret_name)
             return true;
     return false;
 }

@@ -17,11 +17,13 @@
 #define CC_EGRESS_NAME_BYTES_MAX 253
 #define CC_EGRESS_ANNOTATION_BYTES_MAX 65536
 #define CC_EGRESS_DEFAULT_PORT 443
+#define CC_EGRESS_CREDENTIALS_MAX 16 /* entries with a credential, all for different names */
 
 struct cc_egress_domain {
     const char *name;                    /* lower case, without a final dot; may start with "*." */
     uint16_t ports[CC_EGRESS_PORTS_MAX]; /* TCP and UDP */
     size_t port_count;                   /* at least 1 */
+    const char *secret_name;             /* of its credential, or NULL. Then the name is exact, and 443 is a port */
 };
 struct cc_egress {
     struct cc_egress_domain *domains;
@@ -39,5 +41,9 @@ bool cc_egress_name_is_valid(const char *name);
  * invalid name matches nothing. */
 bool cc_egress_domain_matches(const struct cc_egress_domain *domain, const char *name);
 bool cc_egress_allows(const struct cc_egress *egress, const char *name);
+/* The Secret whose credential requests for the name get, or NULL. Borrowed. */
+const char *cc_egress_secret_of(const struct cc_egress *egress, const char *name);
+/* Whether a valid entry names a credential. annotation may be NULL or empty. */
+bool cc_egress_has_credentials(const char *annotation);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "kube/client.h"
 #include "kube/event_recorder.h"
+#include "network/credentials.h"
 #include "network/isolation.h"
 #include "network/network.h"
 #include "network/traffic.h"
@@ -42,6 +43,7 @@ struct vk_provider_options {
     struct vk_runtime runtime;
     struct vk_network network;
     struct vk_isolation isolation;
+    struct vk_credentials_port credentials;
     struct vk_macos macos;     /* ops NULL: macOS guests are refused */
     struct vk_console console; /* of Windows guests; ops NULL: their static addresses are not set */
     struct vk_usage_port usage;

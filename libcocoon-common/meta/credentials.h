@@ -1,0 +1,29 @@
+/* Credentials that a host adds to a guest's HTTPS requests: what the operator, the nodes and the plugin agree on. */
+#ifndef CC_META_CREDENTIALS_H
+#define CC_META_CREDENTIALS_H
+
+/* Types of Secrets. A node never delivers either as variables. */
+#define CC_SECRET_TYPE_CREDENTIAL "cocoonstack.io/egress-credential"
+#define CC_SECRET_TYPE_EGRESS_CA "cocoonstack.io/egress-ca"
+
+/* A label, "true", of Nodes that can add credentials. New pods that name a credential select it. */
+#define CC_KEY_EGRESS_CREDENTIALS "cocoonstack.io/egress-credentials"
+
+/* A condition of pods whose domain list names a credential; other pods do not have it. The operator copies the reason
+ * and the message of one that is not True to the set. No message contains a value of a Secret. */
+#define CC_POD_CONDITION_CREDENTIALS "vm.cocoonstack.io/CredentialsReady"
+#define CC_SET_CONDITION_CREDENTIALS "CredentialsReady"
+
+#define CC_CREDENTIALS_READY "Ready" /* the only reason with the status True */
+#define CC_CREDENTIALS_PENDING "Pending"
+#define CC_CREDENTIALS_FORBIDDEN "Forbidden" /* the node may not read the namespace's Secrets */
+#define CC_CREDENTIALS_SECRET_NOT_FOUND "SecretNotFound"
+#define CC_CREDENTIALS_INVALID_SECRET "InvalidSecret" /* its type, fields, header or domains */
+#define CC_CREDENTIALS_UNAVAILABLE "Unavailable"      /* the API server, the CA or the proxy; the node retries */
+#define CC_CREDENTIALS_UNSUPPORTED "Unsupported"      /* by this node, or for this guest or its network */
+#define CC_CREDENTIALS_NOT_TRUSTED "CANotInstalled"   /* in the guest */
+
+/* The reason in the environment report of a claimed pod, and so of its claim, while any of the above holds. */
+#define CC_CLAIM_CREDENTIALS_NOT_READY "CredentialsNotReady"
+
+#endif

@@ -287,6 +287,7 @@ class Scenario:
                     lambda: (now := self.read_counters()) and all(now[vm] >= goals[vm] for vm in goals) and now, 0.5)
 
     def roll_back(self):
+        """Needs the running watch: the first guest to resume may count past its old value before the last one is ready."""
         self.say(f"applying CocoonSnapshot {SNAPSHOT} of the running set")
         self.before_snapshot = self.read_counters()
         processes = {vm: record["pid"] for vm, (_, record) in self.host_vms().items()}
@@ -305,8 +306,10 @@ class Scenario:
             wait("the guests run again", self.patience, self.check_running, 0.2)
         for vm in sorted(worked):
             self.tell_resume(vm)
-            if not self.before_snapshot[vm] <= self.watch.history(vm).resume.after < worked[vm]:
-                raise Mismatch(f"guest {vm} did not return to the snapshot, which was taken at {self.before_snapshot[vm]}")
+            resume = self.watch.history(vm).resume
+            if not self.before_snapshot[vm] <= resume.after < worked[vm]:
+                raise Mismatch(f"guest {vm} did not return from {worked[vm]} to the snapshot, which was taken at"
+                               f" {self.before_snapshot[vm]}: {resume}")
         expect("snapshots", sorted(self.snapshots()), sorted([SNAPSHOT, restore["replacedSnapshotName"]]))
         self.say(f"  the state that this replaced is CocoonSnapshot {restore['replacedSnapshotName']}")
 

@@ -339,7 +339,8 @@ class Suite:
         self.plugin_flows(scenario)
         scenario.scale_up()
         scenario.scale_down()
-        scenario.roll_back()
+        with scenario.watch.running():
+            scenario.roll_back()
         self.snapshot_rights()
         scenario.expire_snapshots()
         scenario.delete()

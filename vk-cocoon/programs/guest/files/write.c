@@ -84,8 +84,10 @@ bool cg_write_in_place(const char *path, uint64_t bytes, mode_t mode) {
     bool is_new = fd < 0 && errno == ENOENT;
 
     if (is_new) {
-        fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-        mode = mode == CG_KEEP_MODE ? 0644 : mode;
+        mode_t mask = umask(0); /* the default mode must not need chmod, which some file systems refuse */
+
+        fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode == CG_KEEP_MODE ? 0644 : 0600);
+        umask(mask);
     }
     /* A mode that cannot be set must not cost the content. Devices and pipes cannot be truncated. */
     return (fd >= 0 && (mode == CG_KEEP_MODE || fchmod(fd, mode) == 0) &&

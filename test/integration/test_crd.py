@@ -347,6 +347,25 @@ def egress_domains(s):
 
 
 @case()
+def egress_credentials(s):
+    def domains(*names, secret='key', **fields):
+        return {'egress': {'domains': [{'name': name, 'credential': {'secretName': secret}, **fields} for name in names]}, **with_agent()}
+    names = [f'n{number}.example' for number in range(17)]
+    for kind, spec_of in (('CocoonSet', dict), ('CocoonPool', lambda spec: {'replicas': 0, 'template': {'spec': spec}})):
+        assert json.dumps(s.created(spec_of(domains(*names[:16])), kind)['spec']).count('secretName') == 16
+        for spec, words in ((domains(*names), 'at most 16 domains'), (domains('*.example'), 'an exact name'),
+                            (domains('a.example', ports=[8443]), 'port 443'), (domains('a.example', 'a.example'), 'Duplicate'),
+                            (domains('a.example', secret='other/key'), 'should match')):
+            s.refused(spec_of(spec), words, kind=kind)
+    pool, own = {'poolRef': {'name': 'p'}}, {'domain': 'a.example', 'secretName': 'key'}
+    s.refused({**pool, 'credentials': [own, own]}, 'Duplicate', kind='CocoonClaim')
+    for before, after in (([own], None), (None, [own]), ([], [own]), ([own], [{**own, 'secretName': 'other'}])):
+        made = s.created({**pool, 'credentials': before}, 'CocoonClaim')
+        refused(s.patch(made, {'spec': {'credentials': after}}), 'credentials is immutable')
+        s.patched(made, {'spec': {'lifecycle': {'shutdownTime': '2030-01-31T18:00:00Z'}}})
+
+
+@case()
 def port_names_are_those_that_a_pod_accepts(s):
     for name in ('http', '9p', '1-a-2', '80', '8-0', 'a--b', '-a', 'a-', 'Web', 'a' * 16):
         ports = [{'name': name, 'containerPort': 80}]

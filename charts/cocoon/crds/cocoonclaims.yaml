@@ -68,6 +68,8 @@ spec:
               message: envFrom is immutable
             - rule: 'has(self.podLabels) ? has(oldSelf.podLabels) && self.podLabels == oldSelf.podLabels : !has(oldSelf.podLabels)'
               message: podLabels is immutable
+            - rule: 'has(self.credentials) ? has(oldSelf.credentials) && self.credentials == oldSelf.credentials : !has(oldSelf.credentials)'
+              message: credentials is immutable
             properties:
               poolRef:
                 description: A CocoonPool in the same namespace.
@@ -206,6 +208,26 @@ spec:
                           type: boolean
                       x-kubernetes-map-type: atomic
                 # END
+              credentials:
+                description: Secrets that replace those of the credentials in the template's egress.domains.
+                type: array
+                maxItems: 16
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys: [domain]
+                items:
+                  type: object
+                  required: [domain, secretName]
+                  properties:
+                    domain:
+                      description: A name that has a credential in the pool's template.
+                      type: string
+                      maxLength: 253
+                      pattern: '^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$'
+                    secretName:
+                      description: A Secret of the type cocoonstack.io/egress-credential that the claim's creator may get.
+                      type: string
+                      maxLength: 253
+                      pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'
               podLabels:
                 description: Labels for the main pod. The pool's claimLabels must list each key.
                 # BEGIN labels, written by hack/sync-crds
@@ -255,6 +277,9 @@ spec:
                 type: string
               warm:
                 description: True if the set was ready in the pool, and false if it was created for this claim.
+                type: boolean
+              credentialsReplaced:
+                description: True while the set names the Secrets of spec.credentials. Operators that ignore that field omit it.
                 type: boolean
               deadline:
                 description: When the pool's maxClaimDuration ends for this claim.

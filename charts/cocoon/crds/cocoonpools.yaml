@@ -267,10 +267,16 @@ spec:
                             x-kubernetes-list-type: map
                             x-kubernetes-list-map-keys:
                             - name
+                            x-kubernetes-validations:
+                            - rule: size(self.filter(d, has(d.credential))) <= 16
+                              message: at most 16 domains may have a credential
                             items:
                               type: object
                               required:
                               - name
+                              x-kubernetes-validations:
+                              - rule: '!has(self.credential) || (!self.name.startsWith(''*'') && 443 in self.ports)'
+                                message: a credential needs an exact name and port 443
                               properties:
                                 name:
                                   description: A lower-case DNS name without a final dot. With an asterisk as its first label,
@@ -291,6 +297,19 @@ spec:
                                     format: int32
                                     minimum: 1
                                     maximum: 65535
+                                credential:
+                                  description: A header that the host adds to HTTPS requests for this name on port 443, outside
+                                    the guest.
+                                  type: object
+                                  required:
+                                  - secretName
+                                  properties:
+                                    secretName:
+                                      description: A Secret of the type cocoonstack.io/egress-credential in the same namespace,
+                                        whose key domains lists this name.
+                                      type: string
+                                      maxLength: 253
+                                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       service:
                         description: Gives the set a Service of the same name that leads to its main agent.
                         type: object

@@ -79,7 +79,7 @@ spec:
     message: only a user who may create CocoonSets may orphan the set of a claim; delete the claim with its set
     reason: Forbidden
 ---
-# The node reads a claim's sources with its own rights. The schema makes env and envFrom immutable.
+# The node reads a claim's sources with its own rights. The schema makes env, envFrom and credentials immutable.
 {{ include "cocoon.policy" (list . "cocoonclaims.validate.cocoonstack.io") }}
 spec:
   failurePolicy: Fail
@@ -91,8 +91,8 @@ spec:
       resources: [cocoonclaims]
       scope: Namespaced
   matchConditions:
-  - name: has-variables
-    expression: has(object.spec.env) || has(object.spec.envFrom)
+  - name: has-sources
+    expression: has(object.spec.env) || has(object.spec.envFrom) || has(dyn(object.spec).credentials)
   variables:
   {{- range $ref, $resource := dict "secret" "secrets" "configMap" "configmaps" }}
   - name: {{ $resource }}
@@ -106,7 +106,9 @@ spec:
   # that depends on the authorizer.
   {{- $limit := 8 }}
   - name: left0
-    expression: variables.secrets.map(n, ['secrets', string(n)]) + variables.configmaps.map(n, ['configmaps', string(n)])
+    expression: >-
+      dyn(object.spec).?credentials.orValue([]).map(c, ['secrets', string(c.secretName)]) +
+      variables.secrets.map(n, ['secrets', string(n)]) + variables.configmaps.map(n, ['configmaps', string(n)])
   {{- range until $limit }}
   - {name: left{{ add1 . }}, expression: "variables.left{{ . }}.filter(s, s != variables.left{{ . }}[0])"}
   {{- end }}
@@ -118,7 +120,7 @@ spec:
       authorizer.group('').resource({{ $source }}[0]).namespace(request.namespace).name({{ $source }}[1]).check('get').allowed()
     messageExpression: >-
       size(variables.left{{ . }}) == 0 ? '' :
-      'the claim names ' + {{ $source }}.join('/') + ', which you may not get; ask for that right, or remove it from env and envFrom'
+      'the claim names ' + {{ $source }}.join('/') + ', which you may not get; ask for that right, or remove it from env, envFrom and credentials'
     reason: Forbidden
   {{- end }}
   - expression: "variables.left{{ $limit }}.all(s, s[0] == 'secrets' ? variables.secretsReadable : variables.configmapsReadable)"

@@ -72,10 +72,11 @@ static CC_NORETURN void child_main(const struct plan *plan) {
     if (plan->options->error == CC_STDIO_TO_STDOUT && dup2(1, 2) < 0)
         child_fail(plan->report, CC_SPAWN_STDIO);
     child_reset_signals();
+    /* Before the hook, which may let the program inherit descriptors. */
+    child_close_others();
     errno = 0;
     if (plan->options->before_exec && plan->options->before_exec(plan->options->before_exec_ctx) != 0)
         child_fail(plan->report, CC_SPAWN_HOOK);
-    child_close_others();
     int found = ENOENT;
     for (size_t i = 0; i < plan->program_count; i++) {
         execve(plan->programs[i], (char *const *)plan->options->argv, plan->env);

@@ -10,22 +10,13 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "http/tls_server.h"
+#include "http/x509.h"
 
 #define VALID_S (INT64_C(3650) * 24 * 3600)
 #define COMMON_NAME_BYTES_MAX 64 /* X.520; who checks the name looks at the alternative names */
 
-static X509_EXTENSION *extension_new(X509V3_CTX *context, int nid, const char *value) {
-    return X509V3_EXT_conf_nid(NULL, context, nid, value);
-}
-
 static bool add_extension(X509 *certificate, int nid, const char *value) {
-    X509V3_CTX context;
-    X509V3_set_ctx_nodb(&context);
-    X509V3_set_ctx(&context, certificate, certificate, NULL, NULL, 0);
-    X509_EXTENSION *extension = extension_new(&context, nid, value);
-    bool added = extension && X509_add_ext(certificate, extension, -1) == 1;
-    X509_EXTENSION_free(extension);
-    return added;
+    return cc_x509_add_extension(certificate, certificate, nid, value);
 }
 
 static bool is_address(const char *text) {
@@ -61,15 +52,6 @@ static bool fill(X509 *certificate, EVP_PKEY *key, const char *host_name, const 
            X509_sign(certificate, key, EVP_sha256()) > 0;
 }
 
-/* The text of a memory BIO, which is freed. */
-static char *take_text(BIO *bio) {
-    char *data = NULL;
-    long count = BIO_get_mem_data(bio, &data);
-    char *text = cc_xstrndup(data, (size_t)(count > 0 ? count : 0));
-    BIO_free(bio);
-    return text;
-}
-
 static int check_names(const char *host_name, const char *address, struct cc_err *err) {
     if (!cc_name_is_dns1123_subdomain(host_name))
         return cc_err_set(err, CC_INVALID, "a certificate for '%s': not a host name", host_name);
@@ -93,7 +75,7 @@ int cc_tls_self_signed(const char *host_name, const char *address, int64_t now_u
                 PEM_write_bio_PrivateKey(key_text, key, NULL, NULL, 0, NULL, NULL);
     X509_free(certificate);
     EVP_PKEY_free(key);
-    *ret = (struct cc_tls_pair){take_text(certificate_text), take_text(key_text)};
+    *ret = (struct cc_tls_pair){cc_x509_take_text(certificate_text), cc_x509_take_text(key_text)};
     if (made)
         return 0;
     cc_tls_pair_done(ret);
@@ -108,7 +90,7 @@ static bool add_request_extensions(X509_REQ *request, const char *host_name, con
     X509V3_CTX context;
     X509V3_set_ctx_nodb(&context);
     X509V3_set_ctx(&context, NULL, NULL, request, NULL, 0);
-    X509_EXTENSION *extension = extension_new(&context, NID_subject_alt_name, names);
+    X509_EXTENSION *extension = X509V3_EXT_conf_nid(NULL, &context, NID_subject_alt_name, names);
     STACK_OF(X509_EXTENSION) *extensions = sk_X509_EXTENSION_new_null();
     bool added = extension && extensions && sk_X509_EXTENSION_push(extensions, extension) > 0;
     if (!added)
@@ -145,22 +127,16 @@ int cc_tls_kubelet_request(const char *node_name, const char *address, struct cc
     X509_REQ_free(request);
     EVP_PKEY_free(key);
     free(common_name);
-    *ret = (struct cc_tls_pair){take_text(request_text), take_text(key_text)};
+    *ret = (struct cc_tls_pair){cc_x509_take_text(request_text), cc_x509_take_text(key_text)};
     if (made)
         return 0;
     cc_tls_pair_done(ret);
     return cc_err_set(err, CC_IO, "libcrypto could not make a certificate request for '%s'", node_name);
 }
 
-/* Nobody is asked for a password. */
-static int no_password(char *into, int bytes, int is_writing, void *ctx) {
-    (void)into, (void)bytes, (void)is_writing, (void)ctx;
-    return -1;
-}
-
 bool cc_tls_certificate_names(const char *certificate, const char *host_name, const char *address) {
     BIO *text = BIO_new_mem_buf(certificate, -1);
-    X509 *parsed = text ? PEM_read_bio_X509(text, NULL, no_password, NULL) : NULL;
+    X509 *parsed = text ? PEM_read_bio_X509(text, NULL, cc_x509_no_password, NULL) : NULL;
     bool covers = parsed && X509_check_host(parsed, host_name, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1 &&
                   (!*address || X509_check_ip_asc(parsed, address, 0) == 1);
     X509_free(parsed);
@@ -170,8 +146,8 @@ bool cc_tls_certificate_names(const char *certificate, const char *host_name, co
 
 bool cc_tls_pair_belongs(const char *certificate, const char *key) {
     BIO *certificate_text = BIO_new_mem_buf(certificate, -1), *key_text = BIO_new_mem_buf(key, -1);
-    X509 *parsed = certificate_text ? PEM_read_bio_X509(certificate_text, NULL, no_password, NULL) : NULL;
-    EVP_PKEY *parsed_key = key_text ? PEM_read_bio_PrivateKey(key_text, NULL, no_password, NULL) : NULL;
+    X509 *parsed = certificate_text ? PEM_read_bio_X509(certificate_text, NULL, cc_x509_no_password, NULL) : NULL;
+    EVP_PKEY *parsed_key = key_text ? PEM_read_bio_PrivateKey(key_text, NULL, cc_x509_no_password, NULL) : NULL;
     bool belongs = parsed && parsed_key && X509_check_private_key(parsed, parsed_key) == 1;
     EVP_PKEY_free(parsed_key);
     X509_free(parsed);

@@ -201,8 +201,9 @@ node:
     imageRegistries: []
     networks: []     # empty: all
     staticIPs: []    # addresses and CIDRs; empty: all but those of the host and of other namespaces' pods
-  # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env and envFrom. They must exist. Whoever may
-  # create a CocoonSet there can then read each of its Secrets, and so can every VM host.
+  # Namespaces in which vk-cocoon may read Secrets and ConfigMaps by name, for env, envFrom and credentials. They must exist.
+  # Every VM host can then read each Secret there, and whoever may create a CocoonSet there can read all but the credentials.
+  # For credentials, agents under systemd also need HAProxy and VK_EGRESS_CA_SECRET=<node.namespace>/cocoon-egress-ca.
   environmentNamespaces: []
   # Name of the CNI configuration for booted guests whose set names no network. auto: cocoon-dhcp, the one of cocoon-net,
   # where the host has it; else, and with "", the first file of /etc/cni/net.d, which is often the pod network.
@@ -222,6 +223,7 @@ node:
     dnsUpstreams: []          # ADDRESS[:PORT] of the servers that the agent asks for its guests; default: the host's
     nxdomain: false           # a denied name gets NXDOMAIN, not REFUSED, for which musl waits until its timeout
     dnsPort: 12553            # on the host: where the agent receives the guests' queries
+    credentialHeaders: []     # that a credential may set; default: Authorization, X-Api-Key, Api-Key, X-Goog-Api-Key
   # Paths of the host. rootDirectory must be the same on all of them. If its name contains `cocoon`, keep no other data in it.
   cocoonBinary: /usr/local/bin/cocoon
   rootDirectory: /var/lib/cocoon

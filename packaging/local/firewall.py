@@ -12,6 +12,7 @@ from .processes import Process, Spec
 # 168.63.129.16 is Azure's host service.
 PRIVATE = ("10.0.0.0/8", "100.64.0.0/10", "168.63.129.16/32", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24", "192.168.0.0/16",
            "198.18.0.0/15")
+CREDENTIAL_PROXY_PORT = 843  # fixed in the node agent
 # Reloading nftables.service flushes all tables.
 RESTORE = 'while sleep 2; do nft list chain inet "$1" forward > /dev/null 2>&1 || nft -f "$2"; done'
 
@@ -77,6 +78,7 @@ table inet {table} {{
         ip daddr 127.0.0.1 tcp dport @held tcp flags & (syn | ack) == syn drop
         ct direction reply accept
         iifname {bridge} meta l4proto {{ tcp, udp }} th dport {ports["dns"]} ct status dnat accept
+        iifname {bridge} tcp dport {CREDENTIAL_PROXY_PORT} ct status dnat accept
         iifname {bridge} reject with icmpx admin-prohibited
         meta l4proto {{ tcp, udp }} th dport {ports["dns"]} drop
         iifname != "lo" ip daddr {gateway} drop

@@ -81,6 +81,7 @@ def start_node_agent(data: Data) -> None:
         "VK_ALLOWED_IMAGE_REGISTRIES": ",".join([registry.images(data), *data.state.local_registries]),
         "VK_DEFAULT_NETWORK": network.NAME, "VK_GUEST_NETWORK": "Enforce", "VK_GUEST_CIDRS": data.state.subnet,
         "VK_GUEST_ISOLATE_NAMESPACES": "true", "VK_GUEST_PROTECT_HOST": "true", "VK_GUEST_DNS_PORT": str(ports["dns"]),
+        "VK_EGRESS_CA_SECRET": "cocoon-node/cocoon-egress-ca",
         "VK_GUEST_METADATA_CIDRS": ",".join(firewall.closed_networks(data))}
     inputs = f"{network.resolvers()} {data.boot_layer.stat().st_mtime_ns}"
     _start(data, NODE_AGENT, [], env, inputs, stop_seconds=3600)

@@ -13,13 +13,16 @@
 - {name: {{ $name }}, value: {{ . | quote }}}
 {{- end }}
 {{- end }}
-{{- range $key, $name := dict "cidrs" "VK_GUEST_CIDRS" "allow" "VK_GUEST_ALLOW" "dnsUpstreams" "VK_GUEST_DNS_UPSTREAMS" }}
+{{- range $key, $name := dict "cidrs" "VK_GUEST_CIDRS" "allow" "VK_GUEST_ALLOW" "dnsUpstreams" "VK_GUEST_DNS_UPSTREAMS" "credentialHeaders" "VK_CREDENTIAL_HEADERS" }}
 {{- with get $g $key }}
 - {name: {{ $name }}, value: {{ join "," . | quote }}}
 {{- end }}
 {{- end }}
 {{- if kindIs "slice" $g.metadataCIDRs }}
 - {name: VK_GUEST_METADATA_CIDRS, value: {{ join "," $g.metadataCIDRs | default "none" | quote }}}
+{{- end }}
+{{- if .Values.node.environmentNamespaces }}
+- {name: VK_EGRESS_CA_SECRET, value: "{{ include "cocoon.node.namespace" . }}/cocoon-egress-ca"}
 {{- end }}
 {{- if include "cocoon.activator.enabled" . }}
 - {name: VK_ACTIVATOR_NAMESPACE, value: {{ .Release.Namespace | quote }}}

@@ -7,7 +7,7 @@ metadata:
   namespace: {{ . | quote }}
   labels: {{- include "cocoon.node.labels" $ | nindent 4 }}
 rules:
-# The sources that env and envFrom of a pod name.
+# The sources that env and envFrom of a pod name, and the credentials of its domain list.
 - apiGroups: [""]
   resources: [configmaps, secrets]
   verbs: [get]

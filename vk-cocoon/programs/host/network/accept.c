@@ -6,6 +6,7 @@
 #include "system/files.h"
 
 #define ENDING " -m comment --comment cocoon-host -j ACCEPT"
+#define CREDENTIAL_PROXY_PORT "843" /* fixed in vk-cocoon */
 
 /* A call of iptables-legacy would load its tables, which misleads programs that detect the backend. */
 static const char *const *backends(struct cc_arena *arena) {
@@ -54,9 +55,11 @@ CC_YIELDS static int append(const char *program, const char *chain, const char *
 int ch_accept_install(const char *dns_port, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     const char *const *forward = CH_WORDS("-i " CH_BRIDGE, "-o " CH_BRIDGE, "-i " CH_TUNNEL, "-o " CH_TUNNEL);
-    const char *const *input = CH_WORDS("-p udp -m udp --dport " CH_TUNNEL_PORT,
-                                        cc_arena_printf(&arena, "-i " CH_BRIDGE " -p udp -m udp --dport %s", dns_port),
-                                        cc_arena_printf(&arena, "-i " CH_BRIDGE " -p tcp -m tcp --dport %s", dns_port));
+    const char *const *input =
+        CH_WORDS("-p udp -m udp --dport " CH_TUNNEL_PORT,
+                 "-i " CH_BRIDGE " -p tcp -m tcp --dport " CREDENTIAL_PROXY_PORT " -m conntrack --ctstate DNAT",
+                 cc_arena_printf(&arena, "-i " CH_BRIDGE " -p udp -m udp --dport %s", dns_port),
+                 cc_arena_printf(&arena, "-i " CH_BRIDGE " -p tcp -m tcp --dport %s", dns_port));
     int rc = 0;
 
     for (const char *const *program = backends(&arena); rc == 0 && *program; program++) {

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/credentials.h"
 #include "meta/vm_spec.h"
 #include "provider/ops/env_expand.h"
 #include "runtime/env_file.h"
@@ -68,6 +69,13 @@ static int fetch(const struct resolution *run, const struct kind *kind, const ch
 
     if (rc != 0 && rc != CC_NOT_FOUND)
         return explain(run, kind, name, &cause, err);
+    const char *type = text_of(object, "type");
+
+    if (cc_text_equal(type, CC_SECRET_TYPE_CREDENTIAL) || cc_text_equal(type, CC_SECRET_TYPE_EGRESS_CA))
+        return cc_err_set(err, CC_DENIED,
+                          "read Secret %s/%s: a Secret of the type %s is never given to a guest; remove it from env "
+                          "and envFrom, and name credentials in spec.egress.domains",
+                          run->namespace, name, type);
     json_t *data = cc_json_member(object, "data");
 
     *ret = rc != 0 ? json_null() : json_is_object(data) ? json_incref(data) : json_object();

@@ -19,9 +19,9 @@ struct vk_env_values {
     const char *unexpanded; /* otherwise, the first variable that refers to a defined one; NULL = none */
 };
 
-/* Reads each source once. Errors: DENIED; NOT_FOUND for a source or key that is not optional; LIMIT; CANCELED; and
- * UNAVAILABLE for any other failure of a read, or a pod IP that is not known yet. Messages name the source and the
- * remedy, and have no part of a response in them. */
+/* Reads each source once. Errors: DENIED, also for a Secret with a type of meta/credentials.h; NOT_FOUND for a source
+ * or key that is not optional; LIMIT; CANCELED; and UNAVAILABLE for any other failure of a read, or a pod IP that is
+ * not known yet. Messages name the source and the remedy, and have none of its data in them. */
 CC_YIELDS CC_MUST_USE int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subject,
                                          struct cc_arena *arena, struct vk_env_values *ret, struct cc_err *err);
 

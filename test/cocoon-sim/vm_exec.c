@@ -48,7 +48,7 @@ static int plain_guest_command(const json_t *vm, int count, char **words, bool h
         return puts("1"), 0;
     if ((count == 6 && cc_text_equal(words[1], "ensure")) || (count == 3 && cc_text_equal(words[1], "clock")))
         return 0;
-    if (count == 2 && cc_text_equal(words[1], "trim"))
+    if (count == 2 && matches("^(trim|trust)$", words[1]))
         return 0;
     die("exec: this call of cocoon-guest %s is not simulated", words[1]);
 }

@@ -10,6 +10,7 @@
 # the next NUMBER after its predecessor has ended. Those files stay, so no NUMBER is won twice.
 RUNNING=0 STARTED=80 STARTING=81 NO_VARIABLES=82 NO_DIRECTORY=83 NO_PROGRAM=84 EXITED=85 UNSUITABLE=86
 HERE=${0%/*}
+TRUSTED=/etc/cocoon/ca-bundle.crt # see trust_file.h
 SEGMENT_BYTES=524288
 STABLE_SECONDS=60 LONGEST_DELAY_SECONDS=60
 
@@ -85,6 +86,8 @@ launch() {
     [ -r "$HERE/../cocoon/env" ] || [ ! -e "$HERE/required" ] || refuse $NO_VARIABLES
     cd "$2" || refuse $NO_DIRECTORY
     shift 2
+    [ ! -r $TRUSTED ] || export SSL_CERT_FILE="${SSL_CERT_FILE-$TRUSTED}" GIT_SSL_CAINFO="${GIT_SSL_CAINFO-$TRUSTED}" \
+        REQUESTS_CA_BUNDLE="${REQUESTS_CA_BUNDLE-$TRUSTED}" NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS-$TRUSTED}"
     # The pod's variables may have the names of this script's, so from here on only arguments are used.
     set -- "$own/state" $RUNNING $NO_PROGRAM "$@"
     # shellcheck disable=SC1091 # a file of the guest

@@ -4,6 +4,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "runtime/trust_file.h"
 
 #define HEAD_WORDS 5
 #define SIZE_LINE_BYTES 16
@@ -16,7 +17,7 @@ static const char WRITE_SCRIPT[] = "umask 077; mkdir -p \"$1\" && chmod 700 \"$1
                                    "[ $(wc -c <\"$new\") = \"$size\" ] || { rm -f \"$new\"; exit 73; }; "
                                    "mv -f \"$new\" \"$1/env\" || exit 72";
 static const char REMOVE_SCRIPT[] = "rm -f \"$1/env\" \"$1\"/env.* || exit 72";
-static const char WRAP_SCRIPT[] = "[ ! -r \"$1/env\" ] || . \"$1/env\"; shift; exec \"$@\"";
+static const char WRAP_SCRIPT[] = VK_TRUST_EXPORT "; [ ! -r \"$1/env\" ] || . \"$1/env\"; shift; exec \"$@\"";
 
 /* Read-only, reset by the shell or evaluated as arithmetic in bash or dash: an assignment ends the shell, is lost, or
  * runs a command that the value names. */

@@ -24,7 +24,7 @@ CC_MUST_USE int vk_env_file_render(const struct cc_strmap *variables, struct cc_
 void vk_env_write_command(const char *directory, struct cc_arena *arena, struct vk_exec_options *into);
 /* Succeeds also when there is no file. */
 void vk_env_remove_command(const char *directory, struct cc_arena *arena, struct vk_exec_options *into);
-/* Makes the command in *into run with the file's variables, or without them when there is no file. */
+/* Makes the command in *into run with the variables of the file, if there is one, and those of trust_file.h. */
 void vk_env_wrap_command(const char *directory, struct cc_arena *arena, struct vk_exec_options *into);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "runtime/env_file.h"
 #include "runtime/image_name.h"
+#include "runtime/trust_file.h"
 
 static void call(const char *const *head, size_t head_count, struct cc_words rest, struct cc_arena *arena,
                  struct vk_exec_options *into) {
@@ -30,6 +31,10 @@ static void plain_remove_variables(struct cc_arena *arena, struct vk_exec_option
 
 /* cocoon-guest gives them to every exec. */
 static void plain_apply_variables(struct cc_arena *arena CC_UNUSED, struct vk_exec_options *into CC_UNUSED) {}
+
+static void plain_trust(struct cc_arena *arena, struct vk_exec_options *into) {
+    call((const char *[]){"trust"}, 1, (struct cc_words){0}, arena, into);
+}
 
 static const char *mode_of(const struct cc_command *command) {
     if (!command->uses_entrypoint)
@@ -88,6 +93,7 @@ static const struct vk_guest_calls PLAIN = {
     .write_variables = plain_write_variables,
     .remove_variables = plain_remove_variables,
     .apply_variables = plain_apply_variables,
+    .trust = plain_trust,
     .ensure = plain_ensure,
     .logs = plain_logs,
     .probe = plain_probe,
@@ -131,6 +137,7 @@ static const struct vk_guest_calls SCRIPTS = {
     .write_variables = script_write_variables,
     .remove_variables = script_remove_variables,
     .apply_variables = script_apply_variables,
+    .trust = vk_trust_command,
     .ensure = vk_command_ensure_call,
     .logs = vk_command_logs_call,
     .probe = vk_probe_call,

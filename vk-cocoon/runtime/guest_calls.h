@@ -27,6 +27,8 @@ struct vk_guest_calls {
     void (*remove_variables)(struct cc_arena *arena, struct vk_exec_options *into);
     /* Makes the command that is in *into run with the pod's variables. */
     void (*apply_variables)(struct cc_arena *arena, struct vk_exec_options *into);
+    /* Installs the egress CA (trust_file.h). The cocoon-guest of 0.4.0 lacks it. */
+    void (*trust)(struct cc_arena *arena, struct vk_exec_options *into);
     /* May also set the input. */
     void (*ensure)(const struct vk_command_request *request, struct cc_arena *arena, struct vk_exec_options *into);
     void (*logs)(struct vk_log_cursor from, struct cc_arena *arena, struct vk_exec_options *into);

@@ -18,6 +18,7 @@
 #include "process/leader.h"
 #include "process/proc.h"
 #include "process/streams.h"
+#include "process/trust.h"
 #include "process/user.h"
 #include "process/variables.h"
 #include "system/io.h"
@@ -116,6 +117,7 @@ static void set_environment(const struct cg_guest *guest, const struct cg_spawn 
     setenv("HOME", user->home, spawn->user != NULL);
     if (spawn->is_terminal)
         setenv("TERM", CG_TERMINAL_TYPE, true);
+    cg_trust_set_variables();
     put_variables(guest->image.env.items);
     put_variables(variables.items);
     put_variables(spawn->env);

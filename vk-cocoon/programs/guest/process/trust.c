@@ -1,0 +1,120 @@
+#include "process/trust.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "system/io.h"
+
+#define LINK_DIRECTORY "/etc/cocoon"
+#define LINK LINK_DIRECTORY "/ca-bundle.crt"
+enum { EXIT_NOT_WRITTEN = 72, EXIT_INCOMPLETE };
+
+/* The first of each list is Debian's and Alpine's, and is created in an image that lacks it. */
+static const char *const BUNDLES[] = {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+                                      "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/ca-bundle.pem",
+                                      "/etc/ssl/cert.pem"};
+static const char *const ANCHORS[] = {"/usr/local/share/ca-certificates", "/etc/pki/ca-trust/source/anchors",
+                                      "/etc/pki/trust/anchors", "/etc/ca-certificates/trust-source/anchors"};
+
+char *cg_trust_merge(const char *bundle, const char *block) {
+    char *lines CG_AUTO_FREE = cg_format("%s%s", bundle, *bundle && strchr(bundle, '\0')[-1] != '\n' ? "\n" : "");
+    char *merged = cg_resize(NULL, strlen(lines) + strlen(block) + 1), *to = merged;
+    bool is_in_block = false;
+
+    for (const char *line = lines, *next; *line; line = next) {
+        next = line + strcspn(line, "\n") + 1;
+        if (cg_after(line, CG_TRUST_BEGIN)) {
+            to = stpcpy(to, block);
+            block = "";
+            is_in_block = true;
+        } else if (is_in_block) {
+            is_in_block = !cg_after(line, CG_TRUST_END);
+        } else {
+            to = mempcpy(to, line, (size_t)(next - line));
+        }
+    }
+    memcpy(to, block, strlen(block) + 1);
+    return merged;
+}
+
+void cg_trust_set_variables(void) {
+    static const char *const names[] = {"SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "GIT_SSL_CAINFO", "NODE_EXTRA_CA_CERTS"};
+
+    if (access(LINK, F_OK) < 0)
+        return;
+    for (size_t i = 0; i < CG_LENGTH(names); i++)
+        setenv(names[i], LINK, false);
+}
+
+static bool replace_public_file(const char *path, const char *text) {
+    char *draft CG_AUTO_FREE = cg_format("%s.XXXXXX", path);
+    int fd CG_AUTO_CLOSE = mkostemp(draft, O_CLOEXEC);
+
+    if (fd >= 0 && cg_write_all(fd, text, strlen(text)) && fchmod(fd, 0644) == 0 && rename(draft, path) == 0)
+        return true;
+    cg_fail("write %s", path);
+    if (fd >= 0)
+        unlink(draft);
+    return false;
+}
+
+/* An unchanged file is not written, since the disk may be full. */
+static bool put_block(const char *path, const char *block) {
+    size_t bytes = 0;
+    char *file CG_AUTO_FREE = cg_make_path(path, S_IFREG) ? realpath(path, NULL) : NULL;
+    char *old CG_AUTO_FREE = file ? cg_read_file(AT_FDCWD, file, CG_TRUST_BYTES_MAX, &bytes) : NULL;
+
+    if (!old || strlen(old) != bytes)
+        return cg_fail("read %s as text", path);
+    char *merged CG_AUTO_FREE = cg_trust_merge(old, block);
+
+    return cg_equal(merged, old) || replace_public_file(file, merged);
+}
+
+/* They matter only to a later rebuild of the bundles, and /usr may be read-only, so a failure is only printed. */
+static void put_anchors(const char *block) {
+    for (size_t i = 0; i < CG_LENGTH(ANCHORS); i++) {
+        char *path CG_AUTO_FREE = cg_format("%s/cocoon-egress.crt", ANCHORS[i]);
+
+        if (i == 0 || access(ANCHORS[i], F_OK) == 0)
+            put_block(path, block);
+    }
+}
+
+static bool put_link(const char *bundle) {
+    char target[PATH_MAX] = "";
+
+    if (readlink(LINK, target, sizeof target - 1) > 0 && cg_equal(target, bundle))
+        return true;
+    unlink(LINK ".new");
+    return (cg_make_path(LINK_DIRECTORY, S_IFDIR) && symlink(bundle, LINK ".new") == 0 &&
+            rename(LINK ".new", LINK) == 0) ||
+           cg_fail("create " LINK);
+}
+
+static bool put_bundles(const char *block) {
+    const char *first = NULL;
+
+    for (size_t i = 0; i < CG_LENGTH(BUNDLES); i++) {
+        if (access(BUNDLES[i], F_OK) < 0)
+            continue;
+        if (!put_block(BUNDLES[i], block))
+            return false;
+        first = first ? first : BUNDLES[i];
+    }
+    return first ? put_link(first) : put_block(BUNDLES[0], block) && put_link(BUNDLES[0]);
+}
+
+int cg_trust(const struct cg_guest *guest, size_t count, char **words) {
+    char *block CG_AUTO_FREE = cg_read_all(STDIN_FILENO, CG_TRUST_BYTES_MAX, NULL);
+    const char *end = block ? strstr(block, "\n" CG_TRUST_END) : NULL;
+
+    (void)guest, (void)count, (void)words;
+    if (!end || !cg_after(block, CG_TRUST_BEGIN) || !cg_equal(end + 1, CG_TRUST_END))
+        return EXIT_INCOMPLETE;
+    put_anchors(block);
+    return put_bundles(block) ? 0 : EXIT_NOT_WRITTEN;
+}

@@ -1,0 +1,19 @@
+/* The egress CA among the guest's trusted roots, as vk-cocoon/runtime/trust_file.h describes. */
+#ifndef CG_PROCESS_TRUST_H
+#define CG_PROCESS_TRUST_H
+
+#include "system/guest.h"
+
+#define CG_TRUST_BEGIN "# BEGIN Cocoon egress CA\n"
+#define CG_TRUST_END "# END Cocoon egress CA\n"
+#define CG_TRUST_BYTES_MAX ((size_t)4 << 20) /* of the input, and of a bundle */
+
+/* The bundle with this block in place of its earlier ones. The caller frees it. */
+char *cg_trust_merge(const char *bundle, const char *block);
+/* Once the CA is installed, points the variables of TLS clients at the bundle, unless this process has them. */
+void cg_trust_set_variables(void);
+
+/* Standard input is the block. */
+cg_verb cg_trust;
+
+#endif

@@ -30,6 +30,9 @@ struct cc_env_report {
     enum cc_env_file file;
     bool is_expanded;  /* the node has honoured CC_KEY_EXPAND_ENV */
     const char *claim; /* the UID of the claim that it covers (meta/claim.h); "" = none */
+    /* At least one of these is not "" exactly if the pod names a credential (meta/credentials.h). */
+    const char *ca;         /* a digest of the roots that the guest was last given in this run */
+    const char *ca_problem; /* why it may lack the present ones */
 };
 
 /* Strings of *ret are in the arena. False when the text is absent or malformed: *ret is then a Pending report about no

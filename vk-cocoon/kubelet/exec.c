@@ -166,7 +166,10 @@ static bool has_environment(struct exec_job *job) {
 
     cc_env_report_parse(pod ? cc_pod_annotation(pod, CC_KEY_ENVIRONMENT) : "", &job->arena, &report);
     cc_pod_unref(pod);
-    return cc_text_equal(report.reason, CC_ENV_DELIVERED);
+    if (*report.ca)
+        return report.file != CC_ENV_FILE_INHERITED;
+    /* A guest that did not take the CA may have no shell. */
+    return *report.ca_problem ? report.file == CC_ENV_FILE_OWN : cc_text_equal(report.reason, CC_ENV_DELIVERED);
 }
 
 static enum vk_guest_state guest_state(const struct exec_job *job) {

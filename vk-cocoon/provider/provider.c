@@ -21,6 +21,7 @@
 #include "provider/ops/image_wait.h"
 #include "provider/ops/pre_copy.h"
 #include "provider/ops/shutdown.h"
+#include "provider/ops/trust.h"
 #include "provider/publish/refresh.h"
 #include "provider/publish/status_write.h"
 #include "provider/recovery/cache_expiry.h"
@@ -75,6 +76,7 @@ void vk_provider_free(struct vk_provider *provider) {
         return;
     if (provider->options.snapshots)
         vk_snapshots_on_transfer(provider->options.snapshots, NULL, NULL);
+    vk_trust_unwatch(provider);
     if (provider->options.isolation.ops)
         provider->options.isolation.ops->stop(provider->options.isolation.ctx);
     vk_tasks_stop(provider);
@@ -108,6 +110,7 @@ int vk_provider_startup(struct vk_provider *provider, const struct cc_object_lis
 
 void vk_provider_start(struct vk_provider *provider) {
     vk_snapshots_on_transfer(provider->options.snapshots, vk_report_transfer, provider);
+    vk_trust_watch(provider);
     vk_task_start(provider, "vm events", vk_vm_events_loop, provider, NULL);
     if (provider->options.network.has_leases && provider->options.network.ops->await_leases)
         vk_task_start(provider, "new leases", vk_new_leases_loop, provider, NULL);

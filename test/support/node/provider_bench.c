@@ -211,6 +211,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .root_directory = cc_text_or(bench->options.disk, bench->spool),
                                          .snapshot_directory = bench->options.disk,
                                          .disk_space = bench->options.disk_space,
+                                         .credentials = bench->options.credentials,
                                          .has_disk_pressure = bench->options.has_disk_pressure,
                                          .copy_limit_bytes = bench->options.copy_limit_bytes,
                                          .orphan_policy = bench->options.orphan_policy,

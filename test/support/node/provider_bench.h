@@ -56,10 +56,11 @@ struct provider_bench_options {
     bool *has_disk_pressure;
     const struct vk_grants *grants; /* NULL: pods may choose their VM names, and directories below /var/lib */
     enum vk_orphan_policy orphan_policy;
-    struct vk_peer_port peers;       /* zeroed = none */
-    struct vk_journal tag_journal;   /* zeroed = none */
-    struct vk_journal check_journal; /* zeroed: no read-back is deferred */
-    uint64_t seed;                   /* of the order of fibers; 0 = first in, first out */
+    struct vk_credentials_port credentials; /* zeroed = none */
+    struct vk_peer_port peers;              /* zeroed = none */
+    struct vk_journal tag_journal;          /* zeroed = none */
+    struct vk_journal check_journal;        /* zeroed: no read-back is deferred */
+    uint64_t seed;                          /* of the order of fibers; 0 = first in, first out */
 };
 
 struct provider_bench {

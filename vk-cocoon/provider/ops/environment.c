@@ -2,13 +2,17 @@
 
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/credentials.h"
 #include "obs/log.h"
 #include "provider/host/address.h"
 #include "provider/host/vms.h"
 #include "provider/ops/command.h"
 #include "provider/ops/env_sources.h"
+#include "provider/ops/trust.h"
+#include "provider/publish/credentials.h"
 #include "provider/publish/env_annotation.h"
 #include "provider/publish/events.h"
+#include "provider/publish/refresh.h"
 #include "provider/state/backoff.h"
 #include "provider/state/guest_facts.h"
 #include "provider/state/network_rules.h"
@@ -27,7 +31,7 @@ static bool is_claimed(const struct cc_pod *pod) {
 
 /* Any other pod has a report only while its guest may hold another pod's file. */
 static bool needs_report(const struct cc_pod *pod) {
-    return is_claimed(pod) || cc_pod_has_variables(pod);
+    return is_claimed(pod) || cc_pod_has_variables(pod) || vk_pod_names_credential(pod);
 }
 
 static struct cc_env_report report_of(const struct vk_entry *entry, struct cc_arena *arena) {
@@ -50,6 +54,14 @@ static bool has_new_claim(const struct vk_entry *entry) {
            !cc_text_equal(report_of(entry, &arena).claim, claim.uid);
 }
 
+/* The report is from before the pod got its first credential, or lost its last. */
+static bool has_new_credentials(const struct vk_entry *entry) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_env_report report = report_of(entry, &arena);
+
+    return vk_pod_names_credential(entry->pod) != (*report.ca || *report.ca_problem);
+}
+
 bool vk_environment_applies(const struct vk_entry *entry) {
     return entry->pod && (needs_report(entry->pod) || *vk_entry_annotation(entry, CC_KEY_ENVIRONMENT)) &&
            cc_env_is_deliverable(entry->pod);
@@ -59,8 +71,9 @@ bool vk_environment_applies(const struct vk_entry *entry) {
 
 struct attempt {
     struct cc_env_report report;
-    bool is_complete;                 /* the guest has what it should have */
+    bool is_complete;                 /* the guest has what it should have, apart from the CA */
     bool is_transient;                /* the failure may pass within seconds */
+    bool must_pause;                  /* `ready` waits for that */
     const char *skipped, *unexpanded; /* Warnings of a delivery; NULL or "" = none */
 };
 
@@ -190,15 +203,8 @@ static bool await_claim_rules(struct vk_op *op, struct attempt *attempt) {
     return false;
 }
 
-/* False when it was interrupted. */
-static bool try_once(struct vk_op *op, struct attempt *ret) {
-    struct vk_entry *entry = op->entry;
+static void deliver_variables(struct vk_op *op, struct attempt *ret) {
     bool has_variables = cc_pod_has_variables(op->pod);
-
-    *ret = (struct attempt){.report = report_of(entry, &op->arena)};
-    ret->report.vm_id = op->vm_id;
-    ret->report.started = cc_arena_strdup(&op->arena, entry->vm->started);
-    vk_interrupts_allow(entry, VK_INTERRUPT_SETUP);
     bool has_rules = await_claim_rules(op, ret);
 
     if (has_rules && has_variables)
@@ -213,10 +219,73 @@ static bool try_once(struct vk_op *op, struct attempt *ret) {
         ret->report.message = "";
         ret->report.is_expanded = cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_EXPAND_ENV);
     }
-    bool is_interrupted = !ret->is_complete && cc_fiber_is_canceled();
+}
+
+/* Whether `ready` still waits for a transient failure to pass. */
+static bool may_wait(const struct vk_entry *entry) {
+    const struct vk_readiness *run = &entry->readiness;
+
+    return entry->state.step == VK_STEP_ENVIRONMENT && !vk_guest_lacks_agent(entry) &&
+           cc_mono_diff_ms(cc_now_mono(), run->began) < (run->is_wake ? VK_ENV_WAKE_WAIT_MS : VK_ENV_WAIT_MS);
+}
+
+/* Only a start and a claim wait for the proxy. */
+static int prepare_credentials(struct vk_op *op, struct cc_env_report *report, struct cc_err *err) {
+    int rc = vk_trust_install(op, report, err);
+    bool awaits_proxy = op->entry->state.step == VK_STEP_ENVIRONMENT || is_claimed(op->pod);
+
+    return rc == 0 && awaits_proxy ? vk_trust_await_proxy(op, err) : rc;
+}
+
+/* Returns false if the attempt has no result, and must be repeated. */
+typedef CC_YIELDS bool (*deliver_fn)(struct vk_op *op, struct attempt *attempt);
+
+static bool deliver_all(struct vk_op *op, struct attempt *attempt) {
+    struct cc_err err = {0};
+    int rc = vk_pod_names_credential(op->pod) ? prepare_credentials(op, &attempt->report, &err) : 0;
+
+    if (rc != 0 && cc_fiber_is_canceled())
+        return false;
+    /* Before the variables, because a file that this attempt wrote would be missing from the report. */
+    if (rc == CC_UNAVAILABLE && may_wait(op->entry)) {
+        attempt->must_pause = true;
+        return false;
+    }
+    deliver_variables(op, attempt);
+    if (!attempt->is_complete && cc_fiber_is_canceled())
+        return false;
+    attempt->must_pause = attempt->is_transient && may_wait(op->entry);
+    if (attempt->is_complete && rc != 0 && is_claimed(op->pod)) {
+        attempt->is_complete = false;
+        note_failure(op, attempt, CC_CLAIM_CREDENTIALS_NOT_READY, &err);
+    }
+    return !attempt->must_pause;
+}
+
+/* A guest that has its variables keeps them until its next start, whatever has happened to their sources. */
+static bool deliver_ca(struct vk_op *op, struct attempt *attempt) {
+    struct cc_err err = {0};
+
+    attempt->is_complete = true;
+    return !vk_pod_names_credential(op->pod) || vk_trust_install(op, &attempt->report, &err) == 0 ||
+           !cc_fiber_is_canceled();
+}
+
+static bool try_once(struct vk_op *op, deliver_fn deliver, struct attempt *ret) {
+    struct vk_entry *entry = op->entry;
+
+    *ret = (struct attempt){.report = report_of(entry, &op->arena)};
+    if (!is_of_this_run(&ret->report, entry->vm) || !vk_pod_names_credential(op->pod))
+        ret->report.ca = ret->report.ca_problem = "";
+    ret->report.vm_id = op->vm_id;
+    ret->report.started = cc_arena_strdup(&op->arena, entry->vm->started);
+    /* Now, so that a change of the roots during this attempt leads to another. */
+    vk_timer_clear(entry, VK_ON_ENVIRONMENT);
+    vk_interrupts_allow(entry, VK_INTERRUPT_SETUP);
+    bool has_result = deliver(op, ret);
 
     vk_interrupts_end(entry);
-    return !is_interrupted;
+    return has_result;
 }
 
 static void conclude(struct vk_op *op, const struct attempt *attempt) {
@@ -224,15 +293,18 @@ static void conclude(struct vk_op *op, const struct attempt *attempt) {
     const struct cc_env_report *report = &attempt->report;
     /* The author of a claim is waiting, and may create its Secret only after it. */
     int64_t first_ms = is_claimed(op->pod) ? PAUSE_FIRST_MS : VK_RETRY_FIRST_MS;
-    int64_t last_ms = has_new_claim(entry) ? 0 : entry->environment_delay_ms;
+    int64_t last_ms = has_new_claim(entry) || has_new_credentials(entry) ? 0 : entry->environment_delay_ms;
+    bool changes_condition = vk_pod_names_credential(op->pod) || has_new_credentials(entry);
+    bool needs_retry = !attempt->is_complete || *report->ca_problem;
     bool is_new = vk_env_annotation_set(entry, attempt->is_complete && !needs_report(op->pod) ? NULL : report);
 
     if (is_new && is_claimed(op->pod) && cc_text_equal(report->reason, CC_ENV_SOURCE_NOT_FOUND))
         last_ms = 0;
-    vk_timer_clear(entry, VK_ON_ENVIRONMENT);
-    entry->environment_delay_ms = attempt->is_complete ? 0 : vk_backoff_ms(last_ms, first_ms, VK_RETRY_LONGEST_MS);
-    if (!attempt->is_complete)
+    entry->environment_delay_ms = needs_retry ? vk_backoff_ms(last_ms, first_ms, VK_RETRY_LONGEST_MS) : 0;
+    if (needs_retry)
         vk_timer_set(entry, VK_ON_ENVIRONMENT, entry->environment_delay_ms);
+    if (is_new && changes_condition)
+        vk_refresh(entry);
     if (is_new && !attempt->is_complete) {
         cc_log_warn("environment not delivered, trying again later", CC_KV("pod", entry->key),
                     CC_KV("error", report->message));
@@ -257,20 +329,17 @@ int64_t vk_environment_step(struct vk_op *op) {
     /* The guest is set up, so a request need not wait for the rest of a resumed setup. */
     op->entry->held_until = (struct cc_mono){0};
     op->entry->environment_delay_ms = 0;
-    if (!try_once(op, &attempt))
-        return AT_ONCE_MS;
-    if (attempt.is_transient && !vk_guest_lacks_agent(op->entry) &&
-        cc_mono_diff_ms(cc_now_mono(), run->began) < (run->is_wake ? VK_ENV_WAKE_WAIT_MS : VK_ENV_WAIT_MS))
+    if (!try_once(op, deliver_all, &attempt)) {
+        if (!attempt.must_pause)
+            return AT_ONCE_MS;
         return run->delay_ms = vk_backoff_ms(run->delay_ms, PAUSE_FIRST_MS, PAUSE_LONGEST_MS);
+    }
     conclude(op, &attempt);
     return 0;
 }
 
-static bool needs_attempt(const struct vk_entry *entry) {
+static bool needs_variables(const struct vk_entry *entry) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-
-    if (!vk_environment_applies(entry))
-        return false;
     struct cc_env_report report = report_of(entry, &arena);
 
     return !is_of_this_run(&report, entry->vm) || has_new_claim(entry) ||
@@ -279,18 +348,30 @@ static bool needs_attempt(const struct vk_entry *entry) {
 }
 
 int vk_op_deliver_environment(struct vk_op *op, struct cc_err *err) {
+    struct vk_entry *entry = op->entry;
     struct attempt attempt;
 
     cc_ignore(err, "a failure is published and retried");
-    if (needs_attempt(op->entry) && try_once(op, &attempt))
+    if (!vk_environment_applies(entry) ||
+        !(needs_variables(entry) || vk_pod_names_credential(op->pod) || has_new_credentials(entry)))
+        return 0;
+    if (try_once(op, needs_variables(entry) ? deliver_all : deliver_ca, &attempt))
         conclude(op, &attempt);
+    else
+        vk_timer_set(entry, VK_ON_ENVIRONMENT, AT_ONCE_MS);
     return 0;
 }
 
 /* A timer, because the startup waits until a worker has nothing else left. */
 void vk_environment_notice(struct vk_entry *entry) {
-    if (entry->state.phase == VK_PHASE_READY && needs_attempt(entry) &&
-        (!vk_inbox_expects(entry, VK_ON_ENVIRONMENT) || has_new_claim(entry)))
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    if (entry->state.phase != VK_PHASE_READY || !vk_environment_applies(entry))
+        return;
+    bool is_incomplete = needs_variables(entry) || *report_of(entry, &arena).ca_problem;
+
+    if (has_new_claim(entry) || has_new_credentials(entry) ||
+        (is_incomplete && !vk_inbox_expects(entry, VK_ON_ENVIRONMENT)))
         vk_timer_set(entry, VK_ON_ENVIRONMENT, AT_ONCE_MS);
 }
 

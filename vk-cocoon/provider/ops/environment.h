@@ -1,7 +1,9 @@
 /* Gives a Linux guest the variables of its pod, all of them or none, and takes those of another pod away. A failure is
  * reported in the pod's annotation and retried in the background; it never fails the pod. A request for the pod or an
  * exit of its VM interrupts an attempt. Values are held in memory for one attempt only. For a claimed pod the report
- * also covers the network rules for its labels (meta/claim.h). */
+ * also covers the network rules for its labels (meta/claim.h).
+ *
+ * An attempt begins with the pod's credentials (trust.h). They change the report's reason only for a claimed pod. */
 #ifndef VK_PROVIDER_OPS_ENVIRONMENT_H
 #define VK_PROVIDER_OPS_ENVIRONMENT_H
 
@@ -11,7 +13,7 @@
 #define VK_ENV_WAIT_MS 45000
 #define VK_ENV_WAKE_WAIT_MS 5000
 
-/* The tracked pod has a claim or variables for its guest, or the guest may hold another pod's. */
+/* The tracked pod has a claim, a credential or variables for its guest, or the guest may hold another pod's. */
 bool vk_environment_applies(const struct vk_entry *entry);
 /* One attempt of the step towards ready. Returns the milliseconds until the next, or 0 when `ready` may follow. */
 CC_YIELDS int64_t vk_environment_step(struct vk_op *op);

@@ -150,8 +150,11 @@ static void command_waits_for_the_ca_and_the_proxy(struct provider_bench *bench)
     provider_bench_sleep(3000);
     expect_running(bench);
     expect_condition(bench, CC_CREDENTIALS_READY, "");
+    proxy.roots_code = CC_UNAVAILABLE;
     provider_bench_restart(bench);
     provider_bench_sleep(MINUTE_MS);
+    proxy.roots_code = 0;
+    announce(bench);
     ck_assert(guest.trusts == 1 && guest.writes == 0);
     change(bench, CC_KEY_HIBERNATE "=true");
     change(bench, CC_KEY_HIBERNATE);

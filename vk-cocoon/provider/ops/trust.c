@@ -65,6 +65,10 @@ static const char *digest_of(const char *roots, struct cc_arena *arena) {
 int vk_trust_install(struct vk_op *op, struct cc_env_report *report, struct cc_err *err) {
     const char *roots = "";
     int rc = read_roots(op, &roots, err);
+
+    /* The guest keeps what it has, and the port announces the roots once it has read them. */
+    if (rc != 0 && *report->ca)
+        return rc;
     const char *digest = rc == 0 ? digest_of(roots, &op->arena) : "";
 
     /* After a failure, the guest may have either version of the roots. */
@@ -85,7 +89,7 @@ int vk_trust_await_proxy(struct vk_op *op, struct cc_err *err) {
     return port->ops->await(port->ctx, op->spec.vm_name, op->pod, &cause) == 0 ? 0 : port_failure(&cause, err);
 }
 
-CC_NO_YIELD static void note_change(void *provider, const struct cc_pod *pod) {
+static void note_change(void *provider, const struct cc_pod *pod) {
     struct vk_entry *entry = vk_entry_find(provider, pod->base.meta.namespace, pod->base.meta.name);
 
     if (!entry || !vk_entry_is(entry, pod->base.meta.uid))

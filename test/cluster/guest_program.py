@@ -313,6 +313,37 @@ def changes_the_images_files_as_root(guest):
     expect("a renamed directory and a hard link", guest.sh("mv /data /moved; echo 2 >/moved/one; stat -c %i /moved; cat /moved/two"), f"{inode}\n2")
 
 
+def check_trust(guest, *call):
+    first, second = (f"# BEGIN Cocoon egress CA\n{roots}\n# END Cocoon egress CA\n" for roots in ("first", "second"))
+    link, debian, rhel = "/etc/cocoon/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"
+    variables = "echo $SSL_CERT_FILE $REQUESTS_CA_BUNDLE $GIT_SSL_CAINFO $NODE_EXTRA_CA_CERTS"
+    clear = "rm -r /etc/cocoon /usr/local/share/ca-certificates"
+    guest.run(*call, stdin=first[:-5].encode(), code=73)
+    expect("variables without a CA", guest.sh(variables), "")
+    guest.run(*call, stdin=first.encode())
+    guest.write_variables("export GIT_SSL_CAINFO='own'\n")
+    expect("an image without roots", guest.sh(f"cat {debian} /usr/local/share/ca-certificates/*; {variables}"),
+           f"{first}{first}{link} {link} own {link}")
+    guest.call("env-remove")
+    guest.sh(f"{clear} /etc/ssl; mkdir -p /etc/pki/tls/certs /etc/pki/ca-trust/source/anchors;"
+             f"printf public >/etc/pki/real; ln -s ../../real {rhel}")
+    guest.run(*call, stdin=first.encode())
+    guest.run(*call, stdin=second.encode())
+    expect("a linked bundle after a rotation",
+           guest.sh(f"cat /etc/pki/real /etc/pki/ca-trust/source/anchors/*; readlink {link}; stat -Lc %a /etc/cocoon {link}"),
+           f"public\n{second}{second}{rhel}\n755\n644")
+    guest.sh("mount -o bind /etc/pki /etc/pki; mount -o remount,bind,ro /etc/pki")
+    guest.run(*call, stdin=second.encode())
+    guest.run(*call, stdin=first.encode(), code=72)
+    guest.sh(f"umount /etc/pki; {clear} /etc/pki")
+
+
+@check
+def installs_the_egress_ca_as_the_script_does(guest):
+    check_trust(guest, PROGRAM, "trust")
+    check_trust(guest, "sh", "-c", (REPO / "vk-cocoon/runtime/trust.sh").read_text())
+
+
 @check
 def mounts_volumes_with_the_images_files(guest):
     expect("mounts of the disk", sorted(guest.sh("awk '$3 == \"ext4\" { print $2 }' /proc/mounts").split()),

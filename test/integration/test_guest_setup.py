@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""vk-cocoon's setup.sh in real shells, with real mounts, interfaces and account files. Words on the command line choose cases.
+"""vk-cocoon's setup.sh and trust.sh in real shells, with real mounts, interfaces and account files. Arguments choose cases.
 
 Each case runs in namespaces of its own, below an empty root with a read-only /usr. In a user namespace the kernel refuses to
 set the clock or to reseed, so `date -s` and perl are stand-ins, as are systemctl, udevadm and cloud-init. /proc/sys and
@@ -13,6 +13,7 @@ import time
 from pathlib import Path
 
 SCRIPT = (Path(__file__).resolve().parents[2] / "vk-cocoon/provider/guest/setup.sh").read_text()
+TRUST = (Path(__file__).resolve().parents[2] / "vk-cocoon/runtime/trust.sh").read_text()
 CLOCK, ENTROPY, IDENTITY, NETWORK, PASSWORD = (64 + bit for bit in (1, 2, 4, 8, 16))
 BOOT_ID, NEW_ID, CLI_ID, SEED = "a" * 32, "b" * 32, "c" * 32, "d" * 64
 UNITS = "/etc/systemd/network"
@@ -289,10 +290,37 @@ def agent_survives_oom_kills():
     expect("calls", read("/calls"), "systemctl daemon-reload")
 
 
+def egress_ca_survives_a_rebuild_of_the_bundle():
+    def install(name):
+        roots = subprocess.check_output(f"openssl req -x509 -config /dev/null -newkey ed25519 -nodes -keyout /key -subj /CN={name}".split(),
+                                        text=True, stderr=subprocess.DEVNULL)
+        subprocess.run(["sh", "-c", TRUST], executable=os.environ["GUEST_SHELL"], check=True, timeout=60, text=True,
+                       input=f"# BEGIN Cocoon egress CA\n{roots}# END Cocoon egress CA\n")
+        write(f"/{name}.crt", roots)
+
+    def trusted():
+        return [name for name in ("public", "first", "second") if subprocess.run(
+            f"openssl verify -trusted /etc/cocoon/ca-bundle.crt /{name}.crt".split(), check=False, capture_output=True).returncode == 0]
+
+    install("public")
+    expect("with a read-only /usr", trusted(), ["public"])
+    run("mount -t tmpfs local /usr/local")
+    install("first")
+    expect("after a rotation", trusted(), ["first"])
+    shutil.copy("/public.crt", "/usr/local/share/ca-certificates")
+    write("/etc/ca-certificates.conf", "")
+    os.environ["TMPDIR"] = "/run"
+    run("update-ca-certificates")
+    expect("after a rebuild", trusted(), ["public", "first"])
+    install("second")
+    expect("after another rotation", trusted(), ["public", "second"])
+
+
 CASES = {case.__name__: case for case in (
     boot_changes_nothing, resume_is_the_same_machine, fork_is_another_machine_once, fork_of_a_template_with_a_transient_id,
     resume_without_a_record, two_nics_keep_their_names, firecracker_gets_its_mac, root_is_locked_after_boot_and_fork,
-    failures_are_reported_by_part, pool_guest_is_confirmed_once, agent_survives_oom_kills)}
+    failures_are_reported_by_part, pool_guest_is_confirmed_once, agent_survives_oom_kills,
+    egress_ca_survives_a_rebuild_of_the_bundle)}
 
 
 def main():

@@ -33,6 +33,8 @@ START_TEST(egress__matches_whole_labels) {
 }
 END_TEST
 
+#define CREDENTIAL "\"credential\":{\"secretName\":\"key\"}"
+
 static const char *const bad_entries[] = {
     "7",
     "{}",
@@ -46,6 +48,11 @@ static const char *const bad_entries[] = {
     "{\"name\":\"a\",\"ports\":[\"443\"]}",
     "{\"name\":\"a\",\"path\":\"/\"}",
     "{\"name\":\"a\",\"ports\":[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17]}",
+    ("{\"name\":\"*.a\"," CREDENTIAL "}"),
+    ("{\"name\":\"a\",\"ports\":[80]," CREDENTIAL "}"),
+    "{\"name\":\"a\",\"credential\":null}",
+    "{\"name\":\"a\",\"credential\":{\"secretName\":\"../key\"}}",
+    "{\"name\":\"a\",\"credential\":{\"secretName\":\"key\",\"path\":\"/\"}}",
 };
 
 START_TEST(egress__an_invalid_entry_is_left_out) {
@@ -56,6 +63,7 @@ START_TEST(egress__an_invalid_entry_is_left_out) {
     ck_assert_int_eq(cc_egress_parse(text, &arena, &list, NULL), CC_INVALID);
     ck_assert_uint_eq(list.count, 1);
     ck_assert_str_eq(list.domains[0].name, "good");
+    ck_assert(!cc_egress_has_credentials(text));
 }
 END_TEST
 
@@ -90,6 +98,23 @@ START_TEST(egress__the_list_is_bounded) {
 }
 END_TEST
 
+/* _i: all entries have one name. */
+START_TEST(egress__credentials_are_bounded_and_for_exact_names) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *text = "{\"domains\":[{\"name\":\"*.n0\"}";
+    struct cc_egress list;
+
+    for (int i = 0; i <= CC_EGRESS_CREDENTIALS_MAX; i++)
+        text = cc_arena_printf(&arena, "%s,{\"name\":\"n%d\",\"ports\":[80,443]," CREDENTIAL "}", text, _i ? 0 : i);
+    text = cc_arena_printf(&arena, "%s]}", text);
+    ck_assert_int_eq(cc_egress_parse(text, &arena, &list, NULL), CC_INVALID);
+    ck_assert_uint_eq(list.count, _i ? 2 : 1 + CC_EGRESS_CREDENTIALS_MAX);
+    ck_assert_pstr_eq(cc_egress_secret_of(&list, "n0"), "key");
+    ck_assert_ptr_null(cc_egress_secret_of(&list, "sub.n0"));
+    ck_assert(cc_egress_has_credentials(text) && !cc_egress_has_credentials(NULL));
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("egress");
     TCase *tcase = tcase_create("all");
@@ -98,6 +123,7 @@ int main(void) {
     tcase_add_loop_test(tcase, egress__an_invalid_entry_is_left_out, 0, CC_ARRAY_LENGTH(bad_entries));
     tcase_add_loop_test(tcase, egress__an_empty_or_unreadable_list_allows_nothing, 0, CC_ARRAY_LENGTH(empty_lists));
     tcase_add_test(tcase, egress__the_list_is_bounded);
+    tcase_add_loop_test(tcase, egress__credentials_are_bounded_and_for_exact_names, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

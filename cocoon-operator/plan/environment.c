@@ -3,6 +3,7 @@
 #include "api/conditions.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/credentials.h"
 #include "meta/env_report.h"
 #include "meta/vm_spec.h"
 
@@ -24,6 +25,9 @@ static struct finding judge_report(const struct cc_pod *pod, struct cc_arena *ar
                             "node %s has reported no delivery; upgrade its vk-cocoon if that is 0.1.0 or the Go "
                             "implementation",
                             pod->node_name)};
+    /* The node reports this only after the variables, and CredentialsReady has the cause. */
+    if (cc_text_equal(report.reason, CC_CLAIM_CREDENTIALS_NOT_READY))
+        return (struct finding){DELIVERED, CC_ENV_DELIVERED, ""};
     if (cc_text_equal(report.reason, CC_ENV_DELIVERED) && !report.is_expanded &&
         cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_EXPAND_ENV))
         return (struct finding){

@@ -2,6 +2,8 @@
 
 #include "api/conditions.h"
 #include "base/text.h"
+#include "meta/credentials.h"
+#include "meta/egress.h"
 #include "meta/guest_network.h"
 #include "meta/vm_spec.h"
 
@@ -14,67 +16,130 @@ struct finding {
     const char *reason, *message;
 };
 
-static const struct cc_condition *report_of(const struct cc_pod *pod) {
-    return cc_condition_find(pod->conditions, pod->condition_count, CC_POD_CONDITION_NETWORK_POLICY);
+/* What nodes report in one condition of a pod. */
+struct subject {
+    const char *pod_condition, *set_condition;
+    const char *true_reason, *true_message, *false_reason;
+    const char *unconfirmed; /* follows "node NAME has not confirmed " */
+};
+static const struct subject RULES = {
+    .pod_condition = CC_POD_CONDITION_NETWORK_POLICY,
+    .set_condition = CC_SET_CONDITION_NETWORK_POLICY,
+    .true_reason = "Enforced",
+    .true_message = "the rules of every running guest are in force",
+    .false_reason = "NotEnforced",
+    .unconfirmed = "spec.egress",
+};
+static const struct subject CREDENTIALS = {
+    .pod_condition = CC_POD_CONDITION_CREDENTIALS,
+    .set_condition = CC_SET_CONDITION_CREDENTIALS,
+    .true_reason = CC_CREDENTIALS_READY,
+    .true_message = "the credentials of every running guest are in force",
+    .false_reason = CC_CREDENTIALS_UNAVAILABLE,
+    .unconfirmed = "its credentials; upgrade its vk-cocoon if that is older than 0.5.0, or move the guest",
+};
+static const struct finding NOT_RUNNING = {NOTHING_TO_ENFORCE, "NotRunning", "no guest is running"};
+
+static const struct cc_condition *report_of(const struct subject *subject, const struct cc_pod *pod) {
+    return cc_condition_find(pod->conditions, pod->condition_count, subject->pod_condition);
 }
 
 bool op_network_is_unreported(const struct cc_pod *pod) {
-    return *cc_pod_annotation(pod, CC_KEY_EGRESS) && cc_pod_vm_is_live(pod) && !report_of(pod);
+    return *cc_pod_annotation(pod, CC_KEY_EGRESS) && cc_pod_vm_is_live(pod) && !report_of(&RULES, pod);
 }
 
-static struct finding judge(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
-    const struct cc_condition *report = report_of(pod);
+static struct finding judge_report(const struct subject *subject, const struct cc_cocoonset *set,
+                                   const struct cc_pod *pod, struct cc_arena *arena) {
+    const struct cc_condition *report = report_of(subject, pod);
+
+    if (cc_pod_is_hibernating(pod) &&
+        cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
+        return NOT_RUNNING;
+    if (report && !cc_text_equal(report->status, "True"))
+        return (struct finding){cc_text_equal(report->reason, REASON_PENDING) ? PENDING : NOT_ENFORCED,
+                                cc_text_or(report->reason, subject->false_reason), report->message};
+    if (!cc_text_is_empty(set->egress) && !cc_text_equal(cc_pod_annotation(pod, CC_KEY_EGRESS), set->egress))
+        return (struct finding){PENDING, REASON_PENDING, "it does not have the current spec.egress yet"};
+    if (report)
+        return (struct finding){ENFORCED, subject->true_reason, subject->true_message};
+    if (!cc_pod_vm_is_live(pod))
+        return (struct finding){PENDING, REASON_PENDING, "its guest is not running"};
+    return (struct finding){
+        UNREPORTED, "NotReported",
+        cc_arena_printf(arena, "node %s has not confirmed %s", pod->node_name, subject->unconfirmed)};
+}
+
+static struct finding judge_rules(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     bool has_list = !cc_text_is_empty(set->egress);
 
     if (has_list && !cc_pod_is_managed(pod))
         return (struct finding){NOT_ENFORCED, "StaticToolbox",
                                 "spec.egress does not apply to a static toolbox, whose traffic passes no node"};
-    if ((!report && !has_list) || (cc_pod_is_hibernating(pod) &&
-                                   cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED)))
-        return (struct finding){.verdict = NOTHING_TO_ENFORCE};
-    if (report && !cc_text_equal(report->status, "True"))
-        return (struct finding){cc_text_equal(report->reason, REASON_PENDING) ? PENDING : NOT_ENFORCED,
-                                cc_text_or(report->reason, "NotEnforced"), report->message};
-    if (has_list && !cc_text_equal(cc_pod_annotation(pod, CC_KEY_EGRESS), set->egress))
-        return (struct finding){PENDING, REASON_PENDING, "it does not have the current spec.egress yet"};
-    if (op_network_is_unreported(pod))
-        return (struct finding){UNREPORTED, "NotReported",
-                                cc_arena_printf(arena, "node %s has not confirmed spec.egress", pod->node_name)};
-    if (!report)
-        return (struct finding){PENDING, REASON_PENDING, "its guest is not running"};
-    return (struct finding){ENFORCED, "Enforced", "the rules of every running guest are in force"};
+    return has_list || report_of(&RULES, pod) ? judge_report(&RULES, set, pod, arena) : NOT_RUNNING;
 }
 
-void op_network_put_condition(const struct cc_cocoonset *set, const struct op_pods *pods, struct cc_wall now,
-                              struct cc_arena *arena, struct cc_cocoonset_status *status) {
+static struct finding judge_credentials(const struct cc_cocoonset *set, const struct cc_pod *pod,
+                                        struct cc_arena *arena) {
+    if (cc_pod_unschedulable(pod) && cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS))
+        return (struct finding){
+            UNREPORTED, "Unschedulable",
+            "it waits for a Node with the label " CC_KEY_EGRESS_CREDENTIALS
+            "; that needs vk-cocoon 0.5.0 or later with the guest firewall, HAProxy and node.environmentNamespaces"};
+    return cc_pod_is_managed(pod) ? judge_report(&CREDENTIALS, set, pod, arena) : NOT_RUNNING;
+}
+
+static struct finding worse_of(struct finding worst, struct finding found, const struct cc_pod *pod,
+                               struct cc_arena *arena) {
+    if (found.verdict <= worst.verdict)
+        return worst;
+    if (found.verdict != ENFORCED)
+        found.message = cc_arena_printf(arena, "pod %s: %s", pod->base.meta.name, found.message);
+    return found;
+}
+
+static struct cc_condition condition_of(const struct subject *subject, const struct cc_cocoonset *set,
+                                        struct finding finding) {
     static const char *const STATUSES[] = {[NOTHING_TO_ENFORCE] = "Unknown",
                                            [ENFORCED] = "True",
                                            [PENDING] = "Unknown",
                                            [UNREPORTED] = "Unknown",
                                            [NOT_ENFORCED] = "False"};
-    struct finding worst = {NOTHING_TO_ENFORCE, "NotRunning", "no guest is running"};
+
+    return (struct cc_condition){.type = subject->set_condition,
+                                 .status = STATUSES[finding.verdict],
+                                 .reason = finding.reason,
+                                 .message = finding.message,
+                                 .observed_generation = set->base.meta.generation};
+}
+
+static void put(struct cc_condition condition, bool applies, struct cc_wall now, struct cc_arena *arena,
+                struct cc_cocoonset_status *status) {
+    if (applies)
+        cc_condition_merge(&status->conditions, &status->condition_count, arena, &condition, now);
+    else
+        cc_condition_remove(&status->conditions, &status->condition_count, arena, condition.type);
+}
+
+void op_network_put_condition(const struct cc_cocoonset *set, const struct op_pods *pods, struct cc_wall now,
+                              struct cc_arena *arena, struct cc_cocoonset_status *status) {
+    struct finding rules = NOT_RUNNING, credentials = NOT_RUNNING;
+    bool has_credentials = cc_egress_has_credentials(set->egress);
 
     for (size_t i = 0; i < pods->count; i++) {
         const struct cc_pod *pod = pods->items[i].pod;
-        struct finding found = judge(set, pod, arena);
 
-        if (found.verdict <= worst.verdict)
-            continue;
-        worst = found;
-        if (found.verdict != ENFORCED)
-            worst.message = cc_arena_printf(arena, "pod %s: %s", pod->base.meta.name, found.message);
+        rules = worse_of(rules, judge_rules(set, pod, arena), pod, arena);
+        if (has_credentials)
+            credentials = worse_of(credentials, judge_credentials(set, pod, arena), pod, arena);
     }
-    if (worst.verdict == NOTHING_TO_ENFORCE && cc_text_is_empty(set->egress)) {
-        cc_condition_remove(&status->conditions, &status->condition_count, arena, CC_SET_CONDITION_NETWORK_POLICY);
-        return;
-    }
-    struct cc_condition condition = {.type = CC_SET_CONDITION_NETWORK_POLICY,
-                                     .status = STATUSES[worst.verdict],
-                                     .reason = worst.reason,
-                                     .message = worst.message,
-                                     .observed_generation = set->base.meta.generation};
+    put(condition_of(&RULES, set, rules), rules.verdict != NOTHING_TO_ENFORCE || !cc_text_is_empty(set->egress), now,
+        arena, status);
+    put(condition_of(&CREDENTIALS, set, credentials), has_credentials, now, arena, status);
+}
 
-    cc_condition_merge(&status->conditions, &status->condition_count, arena, &condition, now);
+struct cc_condition op_network_credentials_of(const struct cc_cocoonset *set, const struct cc_pod *pod,
+                                              struct cc_arena *arena) {
+    return condition_of(&CREDENTIALS, set, worse_of(NOT_RUNNING, judge_credentials(set, pod, arena), pod, arena));
 }
 
 static bool differ(const struct cc_condition *a, const struct cc_condition *b) {
@@ -85,7 +150,8 @@ static bool differ(const struct cc_condition *a, const struct cc_condition *b) {
 }
 
 bool op_network_report_changed(const struct cc_pod *before, const struct cc_pod *after) {
-    return differ(report_of(before), report_of(after));
+    return differ(report_of(&RULES, before), report_of(&RULES, after)) ||
+           differ(report_of(&CREDENTIALS, before), report_of(&CREDENTIALS, after));
 }
 
 const struct cc_condition *op_network_changed_condition(const struct cc_cocoonset_status *before,

@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/credentials.h"
 #include "guest/state.h"
 #include "meta/disk_pressure.h"
 #include "meta/program.h"
@@ -165,7 +166,10 @@ static const char *describe(enum op_wait_kind kind, const struct cc_pod *pod, st
         return cc_arena_printf(arena, "on node %s: %s", node, quote(condition_of(pod, "Ready")->message, arena));
     case OP_WAIT_UNSCHEDULABLE:
         return cc_arena_printf(
-            arena, "cannot be scheduled%s: %s",
+            arena, "cannot be scheduled%s%s: %s",
+            cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS)
+                ? " on a Node with the label " CC_KEY_EGRESS_CREDENTIALS ", which its credentials need"
+                : "",
             cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_RESTORE) ? ", and its guest waits in the registry" : "",
             quote(cc_pod_unschedulable(pod), arena));
     case OP_WAIT_HIBERNATING:

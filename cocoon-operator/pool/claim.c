@@ -8,6 +8,9 @@
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "meta/claim.h"
+#include "meta/credential_replace.h"
+#include "meta/credentials.h"
+#include "meta/pod_network.h"
 #include "meta/vm_name.h"
 #include "pods/failures.h"
 #include "pods/live.h"
@@ -62,6 +65,8 @@ CC_YIELDS static int pass_to_pod(struct op_claim_reconcile *reconcile, struct cc
         cc_claim_pod_metadata(&reconcile->set->meta, &pod->meta, metadata);
     if (!pod || json_object_size(metadata) == 0)
         return 0;
+    /* In the same write, so that the node's confirmation of the claim covers its credentials. */
+    cc_pod_network_metadata(cc_cocoonset_of(reconcile->set), NULL, &pod->meta, metadata);
     const struct cc_kube_ref ref = op_ref_of(&cc_pod_resource, pod);
     cc_json_set_text(metadata, "uid", pod->meta.uid);
     return cc_kube_patch_cached(options->claim_kube, options->pods, &ref, patch, NULL, err);
@@ -70,6 +75,13 @@ CC_YIELDS static int pass_to_pod(struct op_claim_reconcile *reconcile, struct cc
 static enum op_health_state observe(struct op_claim_reconcile *reconcile) {
     const struct cc_object *pod cc_cleanup(op_object_unref_p) = op_pool_main_pod(reconcile->controller, reconcile->set);
     struct op_health health = op_claimed_health(cc_cocoonset_of(reconcile->set), cc_pod_of(pod), &reconcile->arena);
+    const struct cc_strmap *secrets = &reconcile->claim->credentials;
+    reconcile->status.are_credentials_replaced =
+        secrets->count > 0 && cc_credentials_are_replaced(cc_cocoonset_of(reconcile->set)->egress, secrets);
+    if (health.state == OP_HEALTH_READY && secrets->count > 0 && !reconcile->status.are_credentials_replaced)
+        health = (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_CREDENTIALS_NOT_READY,
+                                    "spec.egress of the claim's set does not name the Secrets of spec.credentials; "
+                                    "edit the set, or create a new claim"};
     bool is_ready = pod && health.state == OP_HEALTH_READY;
     reconcile->status.pod_ip = is_ready ? cc_arena_strdup(&reconcile->arena, cc_pod_of(pod)->pod_ip) : "";
     reconcile->status.losses = cc_cocoonset_of(reconcile->set)->status.losses;

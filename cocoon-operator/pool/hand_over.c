@@ -121,7 +121,9 @@ CC_YIELDS static int take_from(struct op_claim_reconcile *reconcile, const struc
     struct op_template template = op_pool_template(controller, pool, &reconcile->arena);
     if (op_stock_set_waiting(&controller->stock, reconcile->claim, true))
         op_pool_touch(controller, meta->namespace, meta->name);
-    const char *name = op_stock_choose(&controller->stock, &template, reconcile->claim);
+    const char *name = op_claim_needs_new_set(reconcile->claim, pool)
+                           ? NULL
+                           : op_stock_choose(&controller->stock, &template, reconcile->claim);
     const struct cc_object *set = name ? cc_cache_get(controller->options.sets, meta->namespace, name) : NULL;
     if (set) {
         reconcile->notes->candidate = set;

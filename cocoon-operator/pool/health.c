@@ -3,8 +3,11 @@
 #include "api/cocoonclaim.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/credentials.h"
+#include "meta/egress.h"
 #include "meta/vm_spec.h"
 #include "plan/environment.h"
+#include "plan/network.h"
 #include "plan/status.h"
 #include "plan/waiting.h"
 #include "pods/failures.h"
@@ -21,6 +24,10 @@ static struct op_health blocked(const char *message) {
 
 static struct op_health failed(const char *message) {
     return (struct op_health){OP_HEALTH_FAILED, CC_CLAIM_GUEST_FAILED, message};
+}
+
+static struct op_health lacking_credentials(const char *message) {
+    return (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_CREDENTIALS_NOT_READY, message};
 }
 
 static const struct cc_condition *condition_of(const struct cc_cocoonset *set, const char *type) {
@@ -59,6 +66,8 @@ static bool is_running(const struct cc_cocoonset *set, const struct cc_pod *pod)
 
 static struct op_health combine(const struct cc_cocoonset *set, const struct cc_pod *pod,
                                 struct cc_claim_verdict verdict) {
+    if (cc_text_equal(verdict.reason, CC_CLAIM_CREDENTIALS_NOT_READY))
+        return lacking_credentials(verdict.message);
     if (verdict.state == CC_CLAIM_FAILED)
         return (struct op_health){OP_HEALTH_FAILED, verdict.reason, verdict.message};
     if (!is_running(set, pod) || op_pod_failure(pod))
@@ -104,11 +113,25 @@ struct op_health op_warm_health(const struct cc_cocoonset *set, const struct cc_
     return with_name(set, judge_warm(set, pod, arena), arena);
 }
 
+/* An older node confirms a claim without its credentials, and a Secret can be deleted later. Unclaimed sets are not
+ * judged by theirs, which a claim may replace. */
+static struct op_health judge_credentials(const struct cc_cocoonset *set, const struct cc_pod *pod,
+                                          struct cc_arena *arena) {
+    const struct cc_condition of_main = op_network_credentials_of(set, pod, arena), *found = &of_main;
+    if (cc_text_equal(of_main.status, "True") && (set->agent.replicas > 0 || set->toolbox_count > 0))
+        found = condition_of(set, CC_SET_CONDITION_CREDENTIALS);
+    if (!found || cc_text_equal(found->reason, CC_CREDENTIALS_PENDING))
+        return waiting(found ? found->message : "its credentials are not in force yet");
+    return cc_text_equal(found->status, "True") ? READY : lacking_credentials(found->message);
+}
+
 struct op_health op_claimed_health(const struct cc_cocoonset *set, const struct cc_pod *pod, struct cc_arena *arena) {
     if (cc_cocoonset_is_suspended(set))
         return with_name(set, (struct op_health){OP_HEALTH_BLOCKED, CC_CLAIM_SUSPENDED, "it is suspended"}, arena);
     struct op_health health =
         pod ? combine(set, pod, cc_claim_judge(&set->base.meta, pod, arena)) : why_not_running(set, NULL);
+    if (pod && health.state == OP_HEALTH_READY && cc_egress_has_credentials(set->egress))
+        health = judge_credentials(set, pod, arena);
     if (health.state == OP_HEALTH_READY && set->status.loss_count > 0)
         health.message = "the guest is ready, but has lost memory; see status.stateLosses";
     return with_name(set, health, arena);

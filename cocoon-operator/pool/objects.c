@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/claim.h"
+#include "meta/credential_replace.h"
 #include "meta/env_report.h"
 
 #define SUFFIX_LENGTH 10
@@ -77,19 +78,44 @@ const char *op_pool_set_name(const char *pool_name, const char *seed, struct cc_
     return cc_arena_printf(arena, "%s-%s", pool_name, suffix);
 }
 
+static json_t *parse(const char *spec) {
+    json_t *json = NULL;
+    return cc_json_parse(spec, strlen(spec), SIZE_MAX, &json, NULL) == 0 ? json : json_object();
+}
+
+bool op_claim_needs_new_set(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool) {
+    json_t *spec cc_cleanup(cc_json_decref_p) = claim->credentials.count > 0 ? parse(pool->warm_spec) : NULL;
+    return cc_json_int(cc_json_member(spec, "agent"), "replicas", 0) > 0 ||
+           json_array_size(cc_json_member(spec, "toolboxes")) > 0;
+}
+
+static int admit_credentials(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool, struct cc_err *err) {
+    json_t *spec cc_cleanup(cc_json_decref_p) = parse(pool->warm_spec);
+    const char *unknown = cc_credentials_replace(cc_json_member(spec, "egress"), &claim->credentials);
+    if (unknown)
+        return cc_err_set(
+            err, CC_INVALID,
+            "pool %s has no credential for %s that a claim could replace; add one to egress.domains of its template",
+            pool->base.meta.name, unknown);
+    if (pool->waits_when_empty && op_claim_needs_new_set(claim, pool))
+        return cc_err_set(err, CC_INVALID,
+                          "pool %s has sub-agents or toolboxes, so a claim with credentials needs a new set; remove "
+                          "the pool's whenEmpty: Wait",
+                          pool->base.meta.name);
+    return 0;
+}
+
 int op_claim_admit(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool, struct cc_arena *arena,
                    const char **ret, struct cc_err *err) {
-    const struct cc_claim_record record = {claim->base.meta.uid, claim->env, claim->env_from, claim->pod_labels};
+    const struct cc_claim_record record = {claim->base.meta.uid, claim->env, claim->env_from, claim->pod_labels,
+                                           claim->credentials.count > 0};
+    if (record.replaces_credentials && admit_credentials(claim, pool, err) != 0)
+        return CC_INVALID;
     for (size_t i = 0; i < claim->pod_labels.count; i++)
         if (!cc_strlist_has(&pool->claim_labels, claim->pod_labels.items[i].key))
             return cc_err_set(err, CC_INVALID, "pool %s does not allow the label %s; add it to the pool's claimLabels",
                               pool->base.meta.name, claim->pod_labels.items[i].key);
     return cc_claim_record_encode(&record, arena, ret, err);
-}
-
-static json_t *parse(const char *spec) {
-    json_t *json = NULL;
-    return cc_json_parse(spec, strlen(spec), SIZE_MAX, &json, NULL) == 0 ? json : json_object();
 }
 
 static json_t *owners(const struct cc_kube_resource *kind, const struct cc_object_meta *owner) {
@@ -113,6 +139,14 @@ json_t *op_warm_set(const struct op_template *template, const char *name) {
                      cc_cocoonset_resource.kind, "metadata", metadata, "spec", spec);
 }
 
+/* New reference. */
+static json_t *egress_for(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool) {
+    json_t *spec cc_cleanup(cc_json_decref_p) = parse(pool->warm_spec);
+    json_t *egress = cc_json_member(spec, "egress");
+    cc_ignore(cc_credentials_replace(egress, &claim->credentials), "op_claim_admit has checked the domains");
+    return json_incref(egress);
+}
+
 /* Returns `set`, which is a manifest or a patch. */
 static json_t *add_claim(json_t *set, const struct cc_cocoonpool *pool, const char *pool_uid,
                          const struct cc_cocoonclaim *claim, const char *record) {
@@ -129,6 +163,8 @@ static json_t *add_claim(json_t *set, const struct cc_cocoonpool *pool, const ch
     json_t *added cc_cleanup(cc_json_decref_p) =
         json_pack("{s:o, s:o}", "metadata", metadata, "spec", parse(pool->claimed_spec));
     json_object_update_recursive(set, added);
+    if (claim->credentials.count > 0)
+        cc_json_set_new(json_object_get(set, "spec"), "egress", egress_for(claim, pool));
     return set;
 }
 

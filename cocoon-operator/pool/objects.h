@@ -34,6 +34,9 @@ struct op_template op_template_of(const struct cc_cocoonpool *pool, const struct
 
 /* The pool's name and 50 bits of the seed's hash, in the arena. */
 const char *op_pool_set_name(const char *pool_name, const char *seed, struct cc_arena *arena);
+/* Nodes confirm a claim only for the main pod. The other guests of a running set could so still have the pool's
+ * credentials when a claim that replaces them becomes Ready. */
+bool op_claim_needs_new_set(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool);
 /* *ret: the set's CC_KEY_CLAIM_RECORD, in the arena. INVALID or LIMIT for a claim that the pool cannot serve. */
 CC_MUST_USE int op_claim_admit(const struct cc_cocoonclaim *claim, const struct cc_cocoonpool *pool,
                                struct cc_arena *arena, const char **ret, struct cc_err *err);

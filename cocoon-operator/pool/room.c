@@ -4,6 +4,8 @@
 #include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
+#include "meta/credentials.h"
+#include "meta/egress.h"
 #include "meta/guest_size.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
@@ -138,8 +140,10 @@ struct cc_strlist op_hosts_without_room(const struct op_pool *controller, const 
     }
     HASH_CLEAR(hh, by_name);
     struct demand need = need_of(set, &pods);
+    bool has_credentials = cc_egress_has_credentials(cc_cocoonset_of(set)->egress);
     for (size_t i = 0; i < nodes.count; i++)
-        if (!fits(&hosts[i], &need))
+        if (!fits(&hosts[i], &need) ||
+            (has_credentials && !cc_strmap_has(&nodes.items[i]->meta.labels, CC_KEY_EGRESS_CREDENTIALS)))
             cc_strlist_add(&names, arena, cc_arena_strdup(arena, nodes.items[i]->meta.name));
     return names;
 }

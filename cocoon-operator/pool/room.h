@@ -5,7 +5,8 @@
 
 #include "pool/context.h"
 
-/* The nodes on which the pod that waits would still not fit, in the arena. It reads every cached pod. */
+/* The nodes on which the pod that waits would still not fit or get its credentials, in the arena. It reads every cached
+ * pod. */
 struct cc_strlist op_hosts_without_room(const struct op_pool *controller, const struct cc_object *set,
                                         struct cc_arena *arena);
 /* Whether it would then fit the namespace's ResourceQuotas. It lists them; true if that fails. */

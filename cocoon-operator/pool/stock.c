@@ -130,7 +130,10 @@ const char *op_stock_choose(const struct op_stock *stock, const struct op_templa
         return NULL;
     json_t *revisions = revisions_of(stock, template);
     const char *current = find_unreserved(stock, revisions, template->revision);
-    return current || !template->pool->is_rolling ? current : find_unreserved(stock, revisions, "");
+    /* A set of an earlier template may lack the credentials that the claim replaces. */
+    return current || !template->pool->is_rolling || claim->credentials.count > 0
+               ? current
+               : find_unreserved(stock, revisions, "");
 }
 
 void op_stock_wake(const struct op_stock *stock, const struct op_template *template, struct cc_work_queue *claims) {

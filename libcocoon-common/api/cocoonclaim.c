@@ -43,6 +43,21 @@ static void decode_recorded_set(struct cc_cocoonclaim *claim) {
     claim->recorded_uid = is_own ? text + length + strlen(middle) : "";
 }
 
+static int decode_credentials(const json_t *list, struct cc_cocoonclaim *claim, struct cc_err *err) {
+    if ((list && !json_is_array(list)) || json_array_size(list) > CC_CLAIM_CREDENTIALS_MAX)
+        return cc_err_set(err, CC_INVALID, "spec.credentials: must be a list of at most %d items",
+                          CC_CLAIM_CREDENTIALS_MAX);
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const char *domain = cc_json_text(json_array_get(list, i), "domain");
+        const char *secret_name = cc_json_text(json_array_get(list, i), "secretName");
+
+        if (!domain || !cc_name_is_dns1123_subdomain(secret_name) || cc_strmap_has(&claim->credentials, domain))
+            return cc_err_set(err, CC_INVALID, "spec.credentials[%zu]: must have a unique domain and a secretName", i);
+        cc_strmap_set(&claim->credentials, &claim->base.arena, domain, secret_name);
+    }
+    return 0;
+}
+
 static int decode_spec(const json_t *spec, struct cc_cocoonclaim *claim, struct cc_err *err) {
     struct cc_arena *arena = &claim->base.arena;
     const json_t *lifecycle = cc_json_member(spec, "lifecycle");
@@ -54,6 +69,8 @@ static int decode_spec(const json_t *spec, struct cc_cocoonclaim *claim, struct 
     claim->shutdown_time = cc_api_time(lifecycle, "shutdownTime");
     claim->has_unreadable_time = cc_json_member(lifecycle, "shutdownTime") && !cc_wall_is_set(claim->shutdown_time);
     decode_recorded_set(claim);
+    if (decode_credentials(cc_json_member(spec, "credentials"), claim, err) != 0)
+        return CC_INVALID;
     return cc_api_read_fields(spec, "spec", SPEC_FIELDS, CC_ARRAY_LENGTH(SPEC_FIELDS), arena, claim, err);
 }
 
@@ -63,6 +80,7 @@ static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_
     ret->pod_name = cc_api_text(json, "podName", arena);
     ret->pod_ip = cc_api_text(json, "podIP", arena);
     ret->is_warm = cc_json_bool(json, "warm");
+    ret->are_credentials_replaced = cc_json_bool(json, "credentialsReplaced");
     ret->deadline = cc_api_time(json, "deadline");
     ret->losses = cc_losses_decode(cc_json_member(json, "stateLosses"), arena, &ret->loss_count);
     ret->summary = cc_summary_decode(cc_json_member(json, "summary"), arena);
@@ -95,6 +113,7 @@ json_t *cc_cocoonclaim_status_encode(const struct cc_cocoonclaim_status *status)
     cc_json_set_text(json, "podIP", cc_text_or(status->pod_ip, NULL));
     if (!cc_text_is_empty(status->set_name))
         cc_json_set_bool(json, "warm", status->is_warm);
+    cc_json_set_new(json, "credentialsReplaced", status->are_credentials_replaced ? json_true() : json_null());
     if (cc_wall_is_set(status->deadline))
         cc_json_set_text(json, "deadline", cc_rfc3339_seconds(status->deadline, time));
     cc_json_set_new(json, "stateLosses",

@@ -11,10 +11,11 @@
 /* Annotation of a claim: "<set>/<claim>/<the set's CC_KEY_CLAIM_UID>". Backups keep neither UIDs nor the status. */
 #define CC_KEY_CLAIMED_SET "cocoonset.cocoonstack.io/claimed-set"
 #define CC_CLAIM_TERMS_BYTES_MAX 1024
+#define CC_CLAIM_CREDENTIALS_MAX 16
 
 #define CC_CLAIM_READY "Claimed"
-/* Reasons of Ready=False that mean "wait". So do the node's SourceUnavailable, GuestCommandFailed and
- * NetworkRulesFailed, and any reason that a client does not know. */
+/* Reasons of Ready=False that mean "wait". So do the node's SourceUnavailable, GuestCommandFailed,
+ * NetworkRulesFailed and CredentialsNotReady, and any reason that a client does not know. */
 #define CC_CLAIM_PENDING "Pending"
 #define CC_CLAIM_POOL_EMPTY "PoolEmpty"
 #define CC_CLAIM_BLOCKED "Blocked" /* by a quota, a policy or the scheduler */
@@ -40,6 +41,7 @@ struct cc_cocoonclaim_status {
     const struct cc_loss_status *losses; /* those of its set */
     size_t loss_count;
     struct cc_summary summary;
+    bool are_credentials_replaced; /* the claim has credentials, and its set names their Secrets */
 };
 
 struct cc_cocoonclaim {
@@ -52,6 +54,7 @@ struct cc_cocoonclaim {
     /* Of CC_KEY_CLAIMED_SET; "" also when that was copied from a claim of another name. Users can write it. */
     const char *recorded_set, *recorded_uid;
     struct cc_cocoonclaim_status status;
+    struct cc_strmap credentials; /* names of Secrets by domain */
 };
 static inline const struct cc_cocoonclaim *cc_cocoonclaim_of(const struct cc_object *object) {
     return (const struct cc_cocoonclaim *)object;

@@ -43,6 +43,7 @@ bool cc_claim_record_parse(const char *text, struct cc_arena *arena, struct cc_c
     ret->env = env ? dump(env, arena) : EMPTY_LIST;
     ret->env_from = env_from ? dump(env_from, arena) : EMPTY_LIST;
     cc_json_strmap(labels, arena, &ret->labels);
+    ret->replaces_credentials = cc_json_bool(object, "replacesCredentials");
     return true;
 }
 
@@ -73,6 +74,8 @@ int cc_claim_record_encode(const struct cc_claim_record *record, struct cc_arena
     cc_json_set_text(object, "uid", record->uid);
     if (record->labels.count > 0)
         cc_json_set_new(object, "labels", cc_json_from_strmap(&record->labels));
+    if (record->replaces_credentials)
+        cc_json_set_bool(object, "replacesCredentials", true);
     const char *text = dump(object, arena);
 
     if (rc == CC_LIMIT || strlen(text) > CC_CLAIM_RECORD_BYTES_MAX)
@@ -111,7 +114,8 @@ bool cc_starts_on_claim(const struct cc_object_meta *meta) {
 }
 
 static bool needs_node(const struct cc_object_meta *set, const struct cc_claim_record *record) {
-    return cc_env_is_declared(record->env_from, record->env) || record->labels.count > 0 || cc_starts_on_claim(set);
+    return cc_env_is_declared(record->env_from, record->env) || record->labels.count > 0 ||
+           record->replaces_credentials || cc_starts_on_claim(set);
 }
 
 static void copy_annotation(const struct cc_object_meta *set, const char *key, const struct cc_object_meta *present,

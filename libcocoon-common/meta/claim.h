@@ -34,6 +34,7 @@ struct cc_claim_record {
     const char *uid;
     const char *env, *env_from; /* JSON lists as in a container, with references but no values of Secrets */
     struct cc_strmap labels;
+    bool replaces_credentials; /* so the node has to confirm them. Only spec.egress names their Secrets */
 };
 
 /* NULL and "" count as empty lists. *ret is in the arena. Errors: LIMIT, and INVALID for what the parser refuses. */

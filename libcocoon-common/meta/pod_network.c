@@ -2,6 +2,8 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/credentials.h"
+#include "meta/egress.h"
 #include "meta/guest_network.h"
 #include "meta/pod_metadata.h"
 #include "meta/vm_spec.h"
@@ -44,6 +46,8 @@ void cc_pod_network_build(const struct cc_cocoonset *set, const struct cc_toolbo
     add_container_ports(ports_of(set, toolbox), json_array_get(cc_json_path(pod, "spec", "containers", NULL), 0));
     if (!cc_text_is_empty(egress_of(set, toolbox)))
         cc_pod_require_firewall(pod);
+    if (cc_egress_has_credentials(egress_of(set, toolbox)))
+        cc_json_set_text(cc_json_path(pod, "spec", "nodeSelector", NULL), CC_KEY_EGRESS_CREDENTIALS, "true");
 }
 
 void cc_pod_require_firewall(json_t *pod) {

@@ -102,17 +102,23 @@ def sources_need_the_right(case):
 
     def key(kind, name):
         return {"name": "A", "valueFrom": {kind + "KeyRef": {"name": name, "key": "KEY", "optional": True}}}
+
+    def credentials(*names):
+        return [{"domain": f"{name}.example", "secretName": name} for name in names]
+    allowed(create(credentials=credentials(*own[:8])))
     allowed(create(env=[{"name": "A", "value": "literal"}]))
     allowed(create(envFrom=from_secrets(*own[:8]), env=[key("secret", own[7])] * 256))
     for spec, words in (({"envFrom": from_secrets(*own[:7], "foreign")}, "secrets/foreign"),
                         ({"env": [key("secret", "own0"), key("secret", "foreign")]}, "secrets/foreign"),
                         ({"env": [key("configMap", "own0")]}, "configmaps/own0"),
                         ({"envFrom": [{"configMapRef": {"name": "own0"}}]}, "configmaps/own0"),
+                        ({"credentials": credentials("own0", "foreign")}, "secrets/foreign"),
+                        ({"credentials": credentials(*own[:8]), "envFrom": from_secrets("foreign")}, "at most 8"),
                         ({"envFrom": from_secrets(*own)}, "at most 8")):
         expect_in("refusal", words, refusal(create(**spec)))
     allowed(create(User(case.cluster, case.namespace), envFrom=from_secrets(*own, "foreign")))
     author.api.must("POST", claims_of(case), cocoonclaim("x"))
-    for spec in ({"envFrom": from_secrets("foreign")}, {"env": [key("secret", "foreign")]}, None):
+    for spec in ({"envFrom": from_secrets("foreign")}, {"env": [key("secret", "foreign")]}, {"credentials": credentials("foreign")}, None):
         expect(f"status of a change to {spec}", attempt(author, "PATCH", f"{claims_of(case)}/x", {"spec": spec})[0], 422)
 
 

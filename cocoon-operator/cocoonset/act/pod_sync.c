@@ -1,5 +1,6 @@
 #include "cocoonset/act/pod_sync.h"
 
+#include "api/cocoonpool.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/memory.h"
@@ -81,6 +82,13 @@ static bool is_toggled(const struct op_pass *pass, const struct cc_pod *pod) {
            op_reclaim_is_suspended(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME));
 }
 
+/* Such a version of the set would give the pod the pool's credentials back. */
+static bool predates_claim(const struct cc_cocoonset *set, const struct cc_pod *pod) {
+    const struct cc_owner_reference *owner = cc_object_controller(&set->base.meta);
+    return owner && cc_text_equal(owner->kind, cc_cocoonpool_resource.kind) &&
+           *cc_pod_annotation(pod, CC_KEY_CLAIM_RECORD);
+}
+
 CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err) {
     const struct cc_pod *pod = owned->pod;
     const struct cc_object_meta *meta = &pod->base.meta;
@@ -89,7 +97,8 @@ CC_YIELDS static int sync_own_keys(struct op_pass *pass, struct op_owned_pod *ow
     add_settings(pass, owned, metadata);
     if (op_is_in_spec(pass->set, owned, &toolbox)) {
         add_record(pass, owned, toolbox, metadata);
-        cc_pod_network_metadata(pass->set, toolbox, meta, metadata);
+        if (!predates_claim(pass->set, pod))
+            cc_pod_network_metadata(pass->set, toolbox, meta, metadata);
         cc_pod_metadata_put(metadata, meta, "labels", CC_KEY_FAMILY, cc_family_of(pass->set));
     }
     if (owned == pass->pods.main)

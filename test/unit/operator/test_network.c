@@ -7,6 +7,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/credentials.h"
 #include "meta/guest_network.h"
 #include "meta/keys.h"
 #include "meta/pod_factory.h"
@@ -88,6 +89,59 @@ START_TEST(network__condition) {
 }
 END_TEST
 
+#define WITH_KEY(name)                                                                                                 \
+    "{'agent':{'image':'i'},'egress':{'domains':[{'name':'a','credential':{'secretName':'" name "'}}]}}"
+#define REPORT(is, why)                                                                                                \
+    { .type = CC_POD_CONDITION_CREDENTIALS, .status = (is), .reason = (why), .message = "why" }
+static const struct {
+    const char *spec, *state;
+    struct cc_condition of_pod;
+    const char *status, *reason;
+} CREDENTIALS[] = {
+    {LIST, "ready", REPORT("False", "SecretNotFound"), NULL, NULL},
+    {WITH_KEY("old"), "ready", REPORT("True", "Ready"), "True", "Ready"},
+    {WITH_KEY("new"), "ready", REPORT("True", "Ready"), "Unknown", "Pending"},
+    {WITH_KEY("old"), "ready", REPORT("False", "SecretNotFound"), "False", "SecretNotFound"},
+    {WITH_KEY("old"), "hibernated", REPORT("False", "SecretNotFound"), "Unknown", "NotRunning"},
+    {WITH_KEY("old"), "ready", {.type = CC_POD_CONDITION_NETWORK_POLICY, .status = "True"}, "Unknown", "NotReported"},
+    {WITH_KEY("old"),
+     "",
+     {.type = "PodScheduled", .status = "False", .reason = "Unschedulable", .message = "why"},
+     "Unknown",
+     "Unschedulable"},
+};
+
+START_TEST(network__credentials) {
+    const struct cc_cocoonset *set = api_set("ns", "demo", 2, CREDENTIALS[_i].spec);
+    const struct cc_pod *before = pod_of(WITH_KEY("old"), 0, (struct guest){CREDENTIALS[_i].state, NULL});
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_condition of_pod = CREDENTIALS[_i].of_pod;
+    struct cc_cocoonset_status status = {0};
+    struct cc_pod pod = *before;
+    struct op_owned_pod owned = {.pod = &pod};
+
+    pod.conditions = &of_pod;
+    pod.condition_count = 1;
+    op_network_put_condition(set, &(struct op_pods){.items = &owned, .count = 1}, (struct cc_wall){1}, &arena, &status);
+    const struct cc_condition *found =
+        cc_condition_find(status.conditions, status.condition_count, CC_SET_CONDITION_CREDENTIALS);
+
+    ck_assert_pstr_eq(found ? found->status : NULL, CREDENTIALS[_i].status);
+    ck_assert_pstr_eq(found ? found->reason : NULL, CREDENTIALS[_i].reason);
+    ck_assert(op_pod_update_is_relevant(before, &pod));
+    cc_pod_unref(before);
+    api_set_free(set);
+}
+END_TEST
+
+START_TEST(network__only_credentials_need_the_label) {
+    const struct cc_pod *pod = pod_of(_i ? WITH_KEY("key") : LIST, 0, (struct guest){"ready", NULL});
+
+    ck_assert_int_eq(cc_strmap_has(&pod->node_selector, CC_KEY_EGRESS_CREDENTIALS), _i);
+    cc_pod_unref(pod);
+}
+END_TEST
+
 START_TEST(network__a_new_report_causes_a_reconcile) {
     const struct cc_pod *before = pod_of(PLAIN, 0, (struct guest){"ready", _i ? "Enforced" : NULL});
     const struct cc_pod *after = pod_of(PLAIN, 0, (struct guest){"ready", "Audit"});
@@ -160,6 +214,8 @@ int main(void) {
     tcase_add_test(tcase, network__a_static_toolbox_is_not_called_restricted);
     tcase_add_test(tcase, network__removed_ports_do_not_return_from_the_container);
     tcase_add_loop_test(tcase, network__a_malformed_port_has_no_name, 0, CC_ARRAY_LENGTH(BAD_PORTS));
+    tcase_add_loop_test(tcase, network__credentials, 0, CC_ARRAY_LENGTH(CREDENTIALS));
+    tcase_add_loop_test(tcase, network__only_credentials_need_the_label, 0, 2);
     suite_add_tcase(suite, tcase);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

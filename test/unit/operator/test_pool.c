@@ -2,6 +2,9 @@
 #include "op_harness.h"
 
 #include "meta/claim.h"
+#include "meta/credentials.h"
+#include "meta/env_report.h"
+#include "meta/guest_network.h"
 #include "pool/claim.h"
 #include "pool/controller.h"
 #include "pool/sizing.h"
@@ -430,6 +433,115 @@ static void guest_gives_way_with_an_event(void) {
     ck_assert(cc_strlist_has(&t.reasons, "GaveWay"));
 }
 
+#define POOL_EGRESS "'egress':{'domains':[{'name':'a','credential':{'secretName':'shared'}},{'name':'b'}]}"
+#define OWN_KEY(domain) ",'credentials':[{'domain':'" domain "','secretName':'own'}]"
+
+/* Returns a ready set whose template has a credential. */
+static const char *fill_with_credential(int sub_agents) {
+    fill(0, "");
+    edit(POOLS, "pool",
+         TEXT("{'spec':{'replicas':1,'template':{'spec':{'agent':{'replicas':%d}," POOL_EGRESS "}}}}", sub_agents));
+    pass_ms(2000);
+    edit(SETS, created(0), "{'status':{'readyAgents':2}}");
+    boot(created(0));
+    return created(0);
+}
+
+/* reason NULL: as an older node, which has no such condition. */
+static void report_credentials(const char *set, const char *reason) {
+    const char *condition = reason ? TEXT(",{'type':'" CC_POD_CONDITION_CREDENTIALS "','status':'%s','reason':'%s'}",
+                                          cc_text_equal(reason, "Ready") ? "True" : "False", reason)
+                                   : "";
+    edit("pods", TEXT("%s-0", set),
+         TEXT("{'status':{'containerStatuses':[{'state':{'running':{}}}],'conditions':[{'type':'Ready','status':'True'}"
+              "%s]}}",
+              condition));
+    pass_ms(2000);
+}
+
+static void report_claim(const char *name, const char *reason) {
+    json_t *pod cc_cleanup(cc_json_decref_p) =
+        json_deep_copy(fake_kube_get(t.api, "pods", "ns", TEXT("%s-0", set_of(name))));
+    const struct cc_env_report report = {.reason = reason, .vm_id = "vm", .claim = field(CLAIMS, name, "metadata/uid")};
+    cc_json_set_text(cc_json_path(pod, "metadata", "annotations", NULL), CC_KEY_ENVIRONMENT,
+                     cc_env_report_encode(&report, &t.arena));
+    fake_kube_put(t.api, pod);
+    pass_ms(2000);
+}
+
+static void claim_is_ready_only_with_its_own_credential(void) {
+    const char *set = fill_with_credential(0);
+    report_credentials(set, CC_CREDENTIALS_SECRET_NOT_FOUND);
+    claim("c", OWN_KEY("a"));
+    const json_t *written =
+        cc_json_path(fake_kube_request_at(t.api, "PATCH", "pods", 0)->body, "metadata", "annotations", NULL);
+    ck_assert_ptr_nonnull(cc_json_text(written, CC_KEY_CLAIM_RECORD));
+    ck_assert_pstr_eq(cc_json_text(written, CC_KEY_EGRESS),
+                      "{\"domains\":[{\"credential\":{\"secretName\":\"own\"},\"name\":\"a\"},{\"name\":\"b\"}]}");
+    report_credentials(set, "Ready"); /* which may still be about the pool's Secret */
+    ck_assert_str_eq(set_of("c"), set);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_PENDING);
+    report_claim("c", CC_CLAIM_CREDENTIALS_NOT_READY);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_CREDENTIALS_NOT_READY);
+    report_claim("c", CC_ENV_DELIVERED);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_READY);
+    ck_assert(cc_json_bool(cc_json_member(fake_kube_get(t.api, CLAIMS, "ns", "c"), "status"), "credentialsReplaced"));
+    for (int is_older_node = 0; is_older_node < 2; is_older_node++) {
+        report_credentials(set, is_older_node ? NULL : CC_CREDENTIALS_SECRET_NOT_FOUND);
+        pass_ms(600000);
+        ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_CREDENTIALS_NOT_READY);
+    }
+    report_credentials(set, "Ready");
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_READY);
+}
+
+/* The edit stands for a hand-over by an operator that did not know the field. */
+static void claim_whose_credentials_were_ignored_is_not_ready(void) {
+    const char *set = fill_with_credential(0);
+    claim("c", ",'env':[{'name':'A','value':'1'}]");
+    report_credentials(set, "Ready");
+    report_claim("c", CC_ENV_DELIVERED);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_READY);
+    edit(CLAIMS, "c", "{'spec':{'poolRef':{}" OWN_KEY("a") "}}");
+    pass_ms(1);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_CREDENTIALS_NOT_READY);
+}
+
+static void claim_cannot_add_a_credential(void) {
+    fill_with_credential(0);
+    claim("listed", OWN_KEY("b"));
+    claim("unlisted", OWN_KEY("c"));
+    pass_ms(2000);
+    ck_assert_str_eq(reason_of(CLAIMS, "listed"), CC_CLAIM_INVALID);
+    ck_assert_str_eq(reason_of(CLAIMS, "unlisted"), CC_CLAIM_INVALID);
+}
+
+static void expect_new_set_for_own_credential(void) {
+    claim("own", OWN_KEY("a"));
+    claim("shared", "");
+    pass_ms(2000);
+    ck_assert_str_eq(set_of("shared"), created(0));
+    char *set cc_cleanup(cc_free_p) = cc_json_dump(fake_kube_get(t.api, SETS, "ns", set_of("own")));
+    ck_assert(cc_text_contains(set, "\"secretName\":\"own\""));
+}
+
+static void credentials_of_several_guests_need_a_new_set(void) {
+    fill_with_credential(1);
+    expect_new_set_for_own_credential();
+    edit(POOLS, "pool", "{'spec':{'whenEmpty':'Wait'}}");
+    pass_ms(1);
+    claim("c", OWN_KEY("a"));
+    pass_ms(2000);
+    ck_assert_str_eq(reason_of(CLAIMS, "c"), CC_CLAIM_INVALID);
+}
+
+static void credentials_need_the_current_template(void) {
+    fill(1, ",'updateStrategy':'Rolling'");
+    edit(POOLS, "pool", "{'spec':{'template':{'spec':{" POOL_EGRESS "}}}}");
+    pass_ms(1);
+    expect_new_set_for_own_credential();
+}
+
 static void (*const cases[])(void) = {
     burst_takes_two_writes_each_and_no_time,
     status_waits_for_the_node,
@@ -449,6 +561,11 @@ static void (*const cases[])(void) = {
     new_template_rolls_even_with_a_full_quota,
     boot_snapshot_serves_only_its_template,
     guest_gives_way_with_an_event,
+    claim_is_ready_only_with_its_own_credential,
+    claim_whose_credentials_were_ignored_is_not_ready,
+    claim_cannot_add_a_credential,
+    credentials_of_several_guests_need_a_new_set,
+    credentials_need_the_current_template,
 };
 
 static void note_event(void *ctx CC_UNUSED, const struct cc_event_object *object CC_UNUSED, enum cc_event_type type,

@@ -1,0 +1,16 @@
+/* Other Secrets for the credentials of a domain list, as a claim or a fork asks for. `secrets` maps domains to the
+ * names of Secrets. Pure. */
+#ifndef CC_META_CREDENTIAL_REPLACE_H
+#define CC_META_CREDENTIAL_REPLACE_H
+
+#include <jansson.h>
+
+#include "base/strmap.h"
+
+/* Edits a spec.egress, which may be NULL, and never adds a domain or a credential. Returns NULL, or else the first
+ * domain that has no credential there, borrowed from `secrets`. */
+const char *cc_credentials_replace(json_t *egress, const struct cc_strmap *secrets);
+/* Whether a spec.egress, as JSON text, names exactly that Secret for each of the domains. */
+bool cc_credentials_are_replaced(const char *egress, const struct cc_strmap *secrets);
+
+#endif

@@ -41,7 +41,9 @@ def condition(found: Object, kind: str = "Ready") -> Object:
 def wait_of(found: Object) -> Wait:
     """What the status of a claim, set or snapshot says that it is waiting for."""
     variables = condition(found, "EnvironmentDelivered")
+    credentials = condition(found, "CredentialsReady")
     shown = (condition(found, "Stalled") or condition(found, "Reconciling")
+             or (credentials if credentials.get("reason") not in ("Ready", "NotRunning") else {})
              or (variables if variables.get("status") == "False" else condition(found)))
     is_seen = f"{GROUP}/finalizer" in found["metadata"].get("finalizers", [])
     if not shown and is_seen and "fromSnapshot" in found.get("spec", {}):

@@ -11,7 +11,7 @@ from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, des
 from ._deadline import NO_RESPONSE, Deadline, in_background
 from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
 from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
-from ._specs import CREATED_BY, FOR_FORK, end_of, lifecycle, maker
+from ._specs import CREATED_BY, FOR_FORK, end_of, lifecycle, maker, names_credentials
 from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
@@ -25,6 +25,8 @@ MANAGED_BY, MANAGER = "app.kubernetes.io/managed-by", "cocoon-sandbox"
 ERROR_REASONS = frozenset({
     "PoolNotFound", "InvalidClaim", "TemplateFailed", "GuestFailed", "SetDeleted", "UnsupportedGuest", "UnsupportedNode",
     "IdentityNotConfirmed", "InvalidClaimRecord", "Forbidden", "SourceNotFound", "TooLarge", "CommandFailed"})
+# Reasons of a set's CredentialsReady that last until a user or an administrator acts.
+CREDENTIAL_ERRORS = frozenset({"Forbidden", "SecretNotFound", "InvalidSecret", "Unsupported"})
 # The API server's responses to an exec into a pod that is missing or not scheduled.
 NO_POD = (400, 404)
 LIFECYCLE = "vm.cocoonstack.io/lifecycle-"
@@ -166,7 +168,7 @@ class Objects:
             ready = _set_readiness(found) if self.kind == SET else condition(found)
             if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
                 raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
-            return ready.get("status") == "True"
+            return _has_credentials(found, deadline) and ready.get("status") == "True"
         found = self.wait(first, is_done, deadline)
         is_new = not self.set_uid
         if is_new and (warning := found["status"].get("fork", {}).get("warning")):
@@ -299,6 +301,25 @@ def _set_readiness(found: Object) -> Object:
     has_variables = agent.get("env") or agent.get("envFrom") or condition(found, "EnvironmentDelivered")
     needs_variables = condition(found).get("status") == "True" and has_variables
     return condition(found, "EnvironmentDelivered" if needs_variables else "Ready")
+
+
+def credentials_ignored(deadline: Deadline) -> Unsupported:
+    return Unsupported(f"{deadline.what}: the cluster ignores credentials; they need the operator and CRDs of 0.5.0 or later")
+
+
+def _has_credentials(found: Object, deadline: Deadline) -> bool:
+    """Whether those that a claim or set names are in force. Raises if waiting is useless."""
+    if not names_credentials(found["spec"]):
+        return True
+    if condition(found).get("status") != "True":
+        return False
+    if found["status"].get("credentialsReplaced"):
+        return True
+    if not (ready := condition(found, "CredentialsReady")):
+        raise credentials_ignored(deadline)
+    if ready.get("reason") in CREDENTIAL_ERRORS:
+        raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
+    return ready.get("status") == "True"
 
 
 def _has_guest(claim: Object) -> bool:

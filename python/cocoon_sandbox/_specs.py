@@ -1,6 +1,8 @@
 """The specs and annotations of the claims and sets that the client creates."""
+import contextlib
 import datetime
 import getpass
+import re
 import socket
 from collections.abc import Mapping, Sequence
 
@@ -26,6 +28,42 @@ def variables(env: Variables | None, secrets: Names, config_maps: Names) -> Obje
         "env": [{"name": name, "value": value} for name, value in _values.strings("env", env).items()],
         "envFrom": [*({"configMapRef": {"name": name}} for name in _values.object_names("configmap", config_maps)),
                     *({"secretRef": {"name": name}} for name in _values.object_names("secret", secrets))]})
+
+
+def credentials(value: Mapping[str, str] | None) -> dict[str, str]:
+    """Names of Secrets by domain. Errors quote nothing, because a caller may pass the key itself by mistake."""
+    form = ('credentials must map exact domain names to names of Secrets, as in {"api.example.com": "my-key"}; '
+            "`kubectl cocoon credential` creates such a Secret")
+    if value and not isinstance(value, Mapping):
+        raise TypeError(form)
+    found = {}
+    for domain, secret in (value or {}).items():
+        with contextlib.suppress(TypeError, ValueError):
+            if re.fullmatch(r"[-a-zA-Z0-9.]+", domain):
+                found[domain.lower().removesuffix(".")] = _values.object_name("secret", secret, "secret")
+    if len(found) != len(value or {}):
+        raise ValueError(form)
+    return found
+
+
+def with_credentials(spec: Object, secrets: dict[str, str]) -> Object:
+    """A set's spec with these credentials. Domains that it does not list are added."""
+    if not secrets:
+        return spec
+    egress = spec.get("egress") or {}
+    listed = list(egress.get("domains") or [])
+    if not all(isinstance(entry, Mapping) and "name" in entry for entry in listed):
+        raise TypeError('egress.domains of spec must be a list such as [{"name": "example.com"}]')
+    listed += [{"name": name} for name in secrets if all(entry["name"] != name for entry in listed)]
+    return {**spec, "egress": {**egress, "domains": [
+        {**entry, "credential": {"secretName": secrets[entry["name"]]}} if entry["name"] in secrets else entry
+        for entry in listed]}}
+
+
+def names_credentials(spec: Object) -> bool:
+    """For the spec of a claim or set."""
+    domains = (spec.get("egress") or {}).get("domains") or []
+    return bool(spec.get("credentials")) or any(entry.get("credential") for entry in domains)
 
 
 def without_empty(fields: Object) -> Object:

@@ -22,7 +22,7 @@ from ._files import Files
 from ._forward import forward
 from ._guest import Guest, uses_sessions
 from ._notices import Wait
-from ._objects import CLAIM, SET, TIMEOUT, Objects, random_name
+from ._objects import CLAIM, SET, TIMEOUT, Objects, credentials_ignored, random_name
 from ._process import Process
 from ._programs import Programs
 from ._specs import Names
@@ -170,6 +170,8 @@ async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline, a
 
     def await_all() -> None:
         for objects, creating in begun.items():
+            if _specs.names_credentials(spec) and not _specs.names_credentials(creating.result()["spec"]):
+                raise credentials_ignored(deadline)
             objects.await_ready(creating.result(), deadline, has_state="fromSnapshot" in spec)
 
     def undo_all() -> None:
@@ -190,18 +192,22 @@ async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline, a
 async def claim(pool: str, *, env: Variables | None = None, secrets: Names = (), config_maps: Names = (),
                 pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
                 timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-                sessions: bool | None = None) -> Sandbox:
+                sessions: bool | None = None, credentials: Mapping[str, str] | None = None) -> Sandbox:
     """Takes a guest from a CocoonPool, and returns when it is Ready. After an error or interrupt, the claim is deleted.
 
     The keys of `config_maps`, `secrets` and `env` become its variables; the last wins. The cluster deletes the sandbox
     at `shutdown_time`, which is a time or a duration such as "2h". Without `api_client`, cluster and namespace come
     from the kubeconfig, or else from the pod. With sessions=False, each command is an exec of its own, which audit
-    logs show."""
+    logs show.
+
+    `credentials` maps domains that have a credential in the pool to the names of Secrets that replace it."""
     if isinstance(pool, str) and ":" in pool:
         raise ValueError(f"{pool!r} is not a Kubernetes name, which a pool has; to boot an image, use create({pool!r})")
     pool, has_sessions = _values.object_name("pool", pool, "cocoonpool", "cpool"), uses_sessions(sessions)
     spec = _specs.without_empty({
         "poolRef": {"name": pool}, "podLabels": _values.strings("pod_labels", pod_labels),
+        "credentials": [{"domain": domain, "secretName": name}
+                        for domain, name in _specs.credentials(credentials).items()],
         **_specs.variables(env, secrets, config_maps), **_specs.lifecycle(CLAIM, shutdown_time)})
     objects = Objects(await _connect(api_client, namespace), CLAIM, random_name(pool))
     await _create([objects], spec, objects.deadline(f"claim from pool {pool}", timeout))
@@ -212,9 +218,12 @@ async def create(image: str, *, cpu: float | str | None = None, memory: Size | N
                  spec: Mapping[str, object] | None = None, env: Variables | None = None, secrets: Names = (),
                  config_maps: Names = (), pod_labels: Variables | None = None, shutdown_time: Moment | None = None,
                  timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
-                 sessions: bool | None = None) -> Sandbox:
+                 sessions: bool | None = None, credentials: Mapping[str, str] | None = None) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory` a
-    size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim()."""
+    size such as "4Gi" or "4GB". `spec` has further fields of the set's spec. The other options are those of claim().
+
+    `credentials` maps domains to the names of Secrets, whose key the host adds to HTTPS requests. The guest then
+    reaches only these domains and those of `spec`."""
     if not isinstance(image, str) or len(image.split()) != 1:
         raise ValueError(f'image must be the name of a container image such as "python:3.12", not {image!r}')
     labels, has_sessions = _values.strings("pod_labels", pod_labels), uses_sessions(sessions)
@@ -223,7 +232,7 @@ async def create(image: str, *, cpu: float | str | None = None, memory: Size | N
         **_specs.variables(env, secrets, config_maps)})
     own = _specs.without_empty({"agent": agent, "snapshotPolicy": "never", "podMetadata": labels and {"labels": labels},
                                 **_specs.lifecycle(SET, shutdown_time)})
-    whole = _specs.with_fields(own, spec)
+    whole = _specs.with_credentials(_specs.with_fields(own, spec), _specs.credentials(credentials))
     objects = Objects(await _connect(api_client, namespace), SET, random_name("sandbox"))
     await _create([objects], whole, objects.deadline(f"boot {image}", timeout))
     return Sandbox(objects, has_sessions)

@@ -47,6 +47,8 @@ CC_YIELDS static int run_command(struct kc_app *app, struct cc_err *err) {
         return kc_fork(app, err);
     case KC_CLAIM:
         return kc_claim(app, err);
+    case KC_CREDENTIAL:
+        return kc_credential(app, err);
     case KC_SNAPSHOTS:
         return kc_snapshots(app, err);
     case KC_IMAGE_LOAD:

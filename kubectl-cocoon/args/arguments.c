@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "args/credentials.h"
 #include "base/text.h"
 #include "base/time.h"
 
@@ -205,6 +206,11 @@ static const struct flag flags[] = {
     {"pod-label", .is_list = true, .is_pair = true, .offset = AT(claim.pod_labels)},
     {"secret", .is_list = true, .offset = AT(claim.secrets)},
     {"configmap", .is_list = true, .offset = AT(claim.config_maps)},
+    {"credential", .set = kc_arguments_add_credential},
+    {"domain", .set = kc_arguments_add_domain},
+    {"header", .offset = AT(credential.header)},
+    {"username", .offset = AT(credential.username)},
+    {"bearer", .is_switch = true, .offset = AT(credential.is_bearer)},
     {"stdin", 'i', .is_switch = true, .offset = AT(claim.has_stdin)},
     {"tty", 't', .is_switch = true, .offset = AT(claim.has_tty)},
     {"registry", .set = set_registry},
@@ -351,6 +357,7 @@ static const struct type snapshot_type = {"cocoonsnapshot", "cocoonsnapshots", "
 static const struct type pool_type = {"cocoonpool", "cocoonpools", "cpool", "cocoonset.cocoonstack.io"};
 static const struct type claim_type = {"cocoonclaim", "cocoonclaims", "cclaim", "cocoonset.cocoonstack.io"};
 static const struct type pod_type = {"pod", "pods", "po", NULL};
+static const struct type secret_type = {"secret", "secrets", "secret", NULL};
 static const struct type node_type = {"node", "nodes", "no", NULL};
 
 static const struct command {
@@ -376,6 +383,7 @@ static const struct command {
     {"fork", KC_FORK, 2, KC_NAMES_MAX, &snapshot_type, "SNAPSHOT NEWSET..., SET NEWSET..., or either and --count N",
      &set_type},
     {"claim", KC_CLAIM, 1, 1, &pool_type, "POOL [-- COMMAND...]", NULL},
+    {"credential", KC_CREDENTIAL, 1, 1, &secret_type, "NAME --domain DOMAIN, and the key on standard input", NULL},
     {"snapshots", KC_SNAPSHOTS, 1, 1, &set_type, "SET", &set_type},
     {"image", KC_IMAGE_LOAD, 1, 3, NULL, "load SOURCE [NAME[:TAG]], or unused", NULL},
     {"doctor", KC_DOCTOR, 0, 0, NULL, "no argument", NULL},
@@ -623,6 +631,8 @@ static int finish(const struct command *command, struct kc_arguments *arguments,
         rc = check_flags(arguments, err);
     if (rc == 0)
         rc = check_claim(arguments, err);
+    if (rc == 0)
+        rc = kc_arguments_check_credentials(arguments, err);
     /* What is not stored never completes. */
     arguments->wait = (arguments->wait || command->command == KC_CLAIM) && !arguments->dry_run;
     return rc;

@@ -25,6 +25,7 @@ enum kc_command {
     KC_RESTORE,
     KC_FORK,
     KC_CLAIM,
+    KC_CREDENTIAL,
     KC_SNAPSHOTS,
     KC_LIST,
     KC_IMAGE_LOAD,
@@ -76,6 +77,12 @@ struct kc_claim_arguments {
     bool has_stdin, has_tty;
 };
 
+struct kc_credential_arguments {
+    struct kc_values domains;
+    const char *header, *username;
+    bool is_bearer;
+};
+
 /* The type with which a name was given, where a command takes several. */
 enum kc_name_type { KC_NAME_UNTYPED, KC_NAME_OF_SET, KC_NAME_OF_CLAIM, KC_NAME_OF_OTHER };
 
@@ -89,6 +96,8 @@ struct kc_arguments {
     const char *namespace, *selector;
     struct kc_connection connection;
     struct kc_claim_arguments claim;
+    struct kc_credential_arguments credential;
+    struct kc_values replaced_credentials; /* claim, fork: each is DOMAIN=SECRET */
     const char *registry;
     const char *node; /* fork --node */
     enum kc_output output;

@@ -26,6 +26,8 @@ static const char OVERVIEW[] =
     "                     create sets that start from a snapshot, or as copies of a running set\n"
     "  claim POOL [-- COMMAND...]\n"
     "                     take a guest from a pool; with a command, run it and delete the guest\n"
+    "  credential NAME --domain DOMAIN\n"
+    "                     store a key from standard input, which hosts add to guests' HTTPS requests\n"
     "  snapshots SET      list a set's tags in the registry, and its CocoonSnapshots\n"
     "  image load SOURCE [NAME[:TAG]]\n"
     "                     copy an archive, or an image of the local Docker or Podman, to the registry\n"
@@ -84,6 +86,12 @@ static const struct topic {
                   "with the command's code. Without one, the guest stays until `kubectl delete cocoonclaim NAME`.\n",
                   "  kubectl cocoon claim python -it -- bash\n"
                   "  kubectl cocoon claim python --secret api-keys --env MODE=test -o name\n"},
+    [KC_CREDENTIAL] = {"credential NAME --domain DOMAIN...",
+                       "Stores the key on standard input in a Secret, which an entry of spec.egress.domains can name "
+                       "as its credential.\n"
+                       "To rotate the key, repeat the command with all its flags.\n",
+                       "  kubectl cocoon credential model --domain api.example.com --bearer\n"
+                       "  kubectl cocoon credential git --domain git.example.com --username bot < token.txt\n"},
     [KC_SNAPSHOTS] = {"snapshots SET", "Lists the set's tags in the registry, and its CocoonSnapshots.\n",
                       "  kubectl cocoon snapshots demo --registry registry.example/cocoon\n"},
     [KC_IMAGE_LOAD] = {"image load SOURCE [NAME[:TAG]] | unused",
@@ -115,7 +123,7 @@ static const struct {
     {ONLY(KC_DOCTOR), "      --wait               doctor: repeat the checks of the cluster until they pass\n"},
     {CHANGES | ONLY(KC_CLAIM) | ONLY(KC_DOCTOR),
      "      --timeout DURATION   limit of the wait, such as 90s or 1m30s (default 10m; 0 is one week)\n"},
-    {CHANGES | ONLY(KC_CLAIM),
+    {CHANGES | ONLY(KC_CLAIM) | ONLY(KC_CREDENTIAL),
      "      --dry-run[=server]   let the API server validate the change without storing it\n"
      "      --field-manager NAME owner of the fields that are written (default cocoon-plugin)\n"},
     {ONLY(KC_HIBERNATE), "      --wake               hibernate: resume the pods\n"},
@@ -127,6 +135,14 @@ static const struct {
     {ONLY(KC_CLAIM), "  -e, --env KEY=VALUE, --secret NAME, --configmap NAME, --pod-label KEY=VALUE\n"
                      "                           claim: the guest's variables and labels; each may be repeated\n"
                      "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"},
+    {ONLY(KC_CLAIM) | ONLY(KC_FORK),
+     "      --credential DOMAIN=SECRET\n"
+     "                           claim, fork: use this Secret for a domain that has a credential; may be repeated\n"},
+    {ONLY(KC_CREDENTIAL),
+     "      --domain DOMAIN      credential: an exact name that may receive the key; may be repeated\n"
+     "      --header NAME        credential: the header that carries it (default Authorization)\n"
+     "      --bearer             credential: send `Bearer KEY` instead of the key alone\n"
+     "      --username NAME      credential: use basic authentication, with the key as the password\n"},
     {ONLY(KC_SNAPSHOTS) | ONLY(KC_IMAGE_LOAD) | ONLY(KC_DOCTOR),
      "      --registry BASE      snapshots, image, doctor: host[:port][/path] (default: OCI_REGISTRY)\n"},
     {ONLY(KC_DOCTOR),

@@ -6,6 +6,7 @@
 
 #include "aio/fiber.h"
 #include "api/cocoonclaim.h"
+#include "args/credentials.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/apply.h"
@@ -32,6 +33,17 @@ static struct cc_pair split_assignment(const char *text, struct cc_arena *arena)
     return (struct cc_pair){cc_arena_strndup(arena, text, length), text + length + 1};
 }
 
+/* New reference; NULL = none. */
+static json_t *build_credentials(struct kc_app *app) {
+    struct cc_strmap secrets = kc_replaced_credentials(&app->arguments, &app->arena);
+    json_t *list = secrets.count > 0 ? json_array() : NULL;
+
+    for (size_t i = 0; i < secrets.count; i++)
+        cc_json_append_new(
+            list, json_pack("{s:s, s:s}", "domain", secrets.items[i].key, "secretName", secrets.items[i].value));
+    return list;
+}
+
 /* New reference. */
 static json_t *build_spec(struct kc_app *app) {
     const struct kc_claim_arguments *claim = &app->arguments.claim;
@@ -49,8 +61,8 @@ static json_t *build_spec(struct kc_app *app) {
         struct cc_pair pair = split_assignment(claim->pod_labels.items[i], &app->arena);
         cc_json_set_text(labels, pair.key, pair.value);
     }
-    return json_pack("{s:{s:s}, s:o, s:o, s:o}", "poolRef", "name", app->arguments.names[0], "env", env, "envFrom",
-                     sources, "podLabels", labels);
+    return json_pack("{s:{s:s}, s:o, s:o, s:o, s:o*}", "poolRef", "name", app->arguments.names[0], "env", env,
+                     "envFrom", sources, "podLabels", labels, "credentials", build_credentials(app));
 }
 
 CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
@@ -93,6 +105,12 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
         kc_print_inline(change->app->progress, ready->message);
         fputc('\n', change->app->progress);
         rc = cc_err_set(err, CC_INVALID, "CocoonClaim %s has failed: %s", change->name, ready->reason);
+    } else if (cc_text_equal(ready->status, "True") && change->app->arguments.replaced_credentials.count > 0 &&
+               !status->are_credentials_replaced) {
+        rc = cc_err_set(
+            err, CC_UNSUPPORTED,
+            "--credential was ignored for CocoonClaim %s; upgrade the operator and its CRDs to 0.5.0 or later",
+            change->name);
     } else if (cc_text_equal(ready->status, "True")) {
         ret->is_done = true;
         state_of(change)->pod = cc_arena_strdup(&change->app->arena, status->pod_name);

@@ -14,6 +14,7 @@ CC_YIELDS CC_MUST_USE int kc_take_snapshot(struct kc_app *app, struct cc_err *er
 CC_YIELDS CC_MUST_USE int kc_restore(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_fork(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_claim(struct kc_app *app, struct cc_err *err); /* sets app->exit_code */
+CC_YIELDS CC_MUST_USE int kc_credential(struct kc_app *app, struct cc_err *err);
 CC_YIELDS CC_MUST_USE int kc_snapshots(struct kc_app *app, struct cc_err *err);
 
 /* Adds a row {pod, repository, tag, digest, image} for each snapshot of the set's VMs. */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "aio/fiber.h"
+#include "args/credentials.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/apply.h"
@@ -12,6 +13,9 @@
 #include "commands/fork_source.h"
 #include "commands/fork_spec.h"
 #include "commands/fork_template.h"
+#include "meta/credential_replace.h"
+#include "meta/credentials.h"
+#include "meta/egress.h"
 #include "view/output.h"
 
 #define CHECK_WAIT_MS 5000 /* for the operator's checks of all new sets */
@@ -29,6 +33,26 @@ static void origin_done(struct origin *origin) {
     json_decref(origin->created);
 }
 
+/* For a fork that runs. */
+static int check_credentials(const struct cc_cocoonset *set, struct kc_progress *progress, struct cc_err *err) {
+    static const char *const needs_user[] = {CC_CREDENTIALS_FORBIDDEN, CC_CREDENTIALS_SECRET_NOT_FOUND,
+                                             CC_CREDENTIALS_INVALID_SECRET, CC_CREDENTIALS_UNSUPPORTED};
+    const struct cc_condition *ready =
+        cc_condition_find(set->status.conditions, set->status.condition_count, CC_SET_CONDITION_CREDENTIALS);
+    const char *name = set->base.meta.name;
+
+    if (!ready)
+        return cc_err_set(
+            err, CC_UNSUPPORTED,
+            "CocoonSet %s runs, but its credentials are not confirmed; upgrade the operator to 0.5.0 or later", name);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(needs_user); i++)
+        if (cc_text_equal(ready->reason, needs_user[i]))
+            return cc_err_set(err, CC_INVALID, "CocoonSet %s runs without its credentials: %s", name, ready->message);
+    progress->is_done = cc_text_equal(ready->status, "True") || cc_cocoonset_is_suspended(set);
+    snprintf(progress->text, sizeof progress->text, "%s: %s", name, ready->message);
+    return 0;
+}
+
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     struct kc_change *change = (struct kc_change *)ctx;
     const char *snapshot = change->app->arguments.names[0];
@@ -44,6 +68,8 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     else
         rc = cc_err_set(err, CC_INVALID, "stopped waiting: another client changed spec.fromSnapshot of CocoonSet %s",
                         change->name);
+    if (rc == 0 && ret->is_done && cc_egress_has_credentials(set->egress))
+        rc = check_credentials(set, ret, err);
     cc_object_unref(&set->base);
     return rc;
 }
@@ -143,6 +169,18 @@ static struct cc_strlist new_names(struct kc_app *app) {
     return names;
 }
 
+static int replace_credentials(struct kc_app *app, json_t *template, struct cc_err *err) {
+    struct cc_strmap secrets = kc_replaced_credentials(&app->arguments, &app->arena);
+    const char *unknown = cc_credentials_replace(cc_json_path(template, "spec", "egress", NULL), &secrets);
+
+    if (unknown)
+        return cc_err_set(err, CC_INVALID,
+                          "--credential: the source has no credential for %s to replace; fork without the flag, and "
+                          "add one to the fork's spec.egress",
+                          unknown);
+    return 0;
+}
+
 int kc_fork(struct kc_app *app, struct cc_err *err) {
     bool may_have_forks = false;
     struct origin origin cc_cleanup(origin_done) = {.created = json_array(), .may_have_forks = &may_have_forks};
@@ -155,6 +193,8 @@ int kc_fork(struct kc_app *app, struct cc_err *err) {
         rc = kc_fork_source_open(app, &origin.source, err);
     if (rc == 0)
         rc = kc_fork_template(app, &origin.source.snapshot, &origin.template, err);
+    if (rc == 0)
+        rc = replace_credentials(app, origin.template, err);
     if (rc == 0)
         rc = kc_apply(app, &kind, names.items, names.count, err);
     print_warnings(app, origin.created);

@@ -5,6 +5,7 @@
 #include "api/node.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/credentials.h"
 #include "meta/guest_network.h"
 #include "meta/keys.h"
 
@@ -116,6 +117,27 @@ static void check_sets(struct kc_doctor *doctor, json_t *sets) {
                       "the rules of %zu more CocoonSets are not in force", count - SETS_SHOWN_MAX);
 }
 
+CC_YIELDS static void check_credentials(struct kc_doctor *doctor) {
+    json_t *sets cc_cleanup(cc_json_decref_p) =
+        list_conditions(doctor, (struct cc_kube_selection){.resource = &cc_cocoonset_resource, .namespace = ""},
+                        CC_SET_CONDITION_CREDENTIALS);
+    const char *key, *first = NULL;
+    size_t count = 0;
+    json_t *condition;
+
+    json_object_foreach (sets, key, condition) {
+        if (!has(condition, "status", "False") && !has(condition, "reason", "NotReported") &&
+            !has(condition, "reason", "Unschedulable"))
+            continue;
+        first = first ? first : key;
+        count++;
+    }
+    if (first)
+        kc_doctor_add(doctor, KC_CHECK_NETWORK, KC_WARNING, "`kubectl cocoon status -A` shows the cause for each set",
+                      "CocoonSets without their credentials: %zu, such as %s: %s", count, first,
+                      cc_text_or(cc_json_text(json_object_get(sets, first), "message"), "no cause is given"));
+}
+
 void kc_doctor_check_network(struct kc_doctor *doctor) {
     json_t *nodes cc_cleanup(cc_json_decref_p) = list_conditions(
         doctor, (struct cc_kube_selection){.resource = &cc_node_resource, .label_selector = CC_KEY_NODE_ROLE},
@@ -132,4 +154,6 @@ void kc_doctor_check_network(struct kc_doctor *doctor) {
                         CC_SET_CONDITION_NETWORK_POLICY);
 
     check_sets(doctor, sets);
+    if (json_object_size(sets) > 0)
+        check_credentials(doctor);
 }

@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/credentials.h"
 #include "meta/keys.h"
 #include "meta/pod_reason.h"
 #include "meta/vm_name.h"
@@ -203,6 +204,15 @@ static const char *remarks_of(const struct cc_cocoonset *set, struct cc_wall now
     return *claim_of(set) ? cc_arena_printf(arena, "%s%sclaim %s", times, *times ? ", " : "", claim_of(set)) : times;
 }
 
+static const char *missing_credentials(const struct cc_cocoonset_status *status, struct cc_arena *arena) {
+    const struct cc_condition *ready =
+        cc_condition_find(status->conditions, status->condition_count, CC_SET_CONDITION_CREDENTIALS);
+
+    return ready && !cc_text_equal(ready->status, "True")
+               ? cc_arena_printf(arena, "its credentials: %s", ready->message)
+               : "";
+}
+
 static const char *set_waits_for(const struct kc_view *view, const struct cc_cocoonset *set, struct cc_arena *arena) {
     const struct cc_cocoonset_status *status = &set->status;
     const struct cc_condition *ready = cc_condition_find(status->conditions, status->condition_count, "Ready");
@@ -215,7 +225,7 @@ static const char *set_waits_for(const struct kc_view *view, const struct cc_coc
     if (status->observed_generation != set->base.meta.generation)
         return "the operator to observe this spec";
     if (cc_text_equal(status->phase, "Running"))
-        return "";
+        return missing_credentials(status, arena);
     if (cc_text_equal(status->phase, "Suspended"))
         return resumed_by(set);
     if (cc_text_equal(status->phase, "Suspending")) {

@@ -4,6 +4,7 @@
 #include <check.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "aio/fiber.h"
 #include "base/alloc.h"
@@ -746,6 +747,65 @@ START_TEST(commands__yaml_reads_back_as_the_same_document) {
 }
 END_TEST
 
+static void execute_with_input(struct run *run, const char *line, const char *input) {
+    int ends[2];
+
+    ck_assert_int_eq(pipe(ends), 0);
+    ck_assert_int_eq(write(ends[1], input, strlen(input)), (ssize_t)strlen(input));
+    ck_assert_int_eq(dup2(ends[0], STDIN_FILENO), STDIN_FILENO);
+    close(ends[0]);
+    close(ends[1]);
+    execute(run, line);
+    ck_assert(!strstr(run->out, "k3y") && !strstr(run->progress, "k3y") && !strstr(run->err.msg, "k3y"));
+}
+
+static const char *stored(const struct run *run, const char *path) {
+    return fake_kube_text(run->kube, "secrets", "prod", "key", path);
+}
+
+START_TEST(commands__credential_creates_and_rotates) {
+    struct run run;
+
+    open_run(&run);
+    execute_with_input(&run, "credential key --domain a --domain b --bearer",
+                       _i ? "Bearer k3y" : "\xef\xbb\xbfk3y\r\n");
+    ck_assert_str_eq(run.out, "secret/key created\n");
+    ck_assert_pstr_eq(stored(&run, "data/domains"), "YSxi");
+    ck_assert_pstr_eq(stored(&run, "data/value"), "QmVhcmVyIGszeQ==");
+    ck_assert(fake_kube_touch(run.kube, "secrets", "prod", "key", "{'metadata':{'annotations':{'copy':'k3y'}}}"));
+    execute_with_input(&run, "credential key --domain a --username u -o json", "k3y");
+    ck_assert_pstr_eq(stored(&run, "data/password"), "azN5");
+    ck_assert(cc_text_is_empty(stored(&run, "data/value")) && !strstr(run.out, "azN5"));
+    execute_with_input(&run, "credential key --domain a", "k3y");
+    ck_assert_ptr_nonnull(strstr(run.progress, "add --bearer"));
+    close_run(&run);
+}
+END_TEST
+
+START_TEST(commands__credential_writes_nothing_wrong) {
+    char *large cc_cleanup(cc_free_p) = cc_xasprintf("%5000s", "k3y");
+    const char *const rows[][3] = {
+        {"credential key --domain a", "k3y", "give another name"},
+        {"credential new --domain a --bearer", " \n", "is empty"},
+        {"credential new --domain a --username u", "k3y\nmore", "one line"},
+        {"credential new --domain a", large, "too long"},
+        {"credential new --domain *.a", "", "not a domain name"},
+        {"credential new --domain a --header x:k3y", "", "its key header"},
+    };
+    struct run run;
+
+    open_run(&run);
+    fake_kube_put_text(run.kube, "{'apiVersion':'v1','kind':'Secret','metadata':{'namespace':'prod','name':'key'}}");
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        execute_with_input(&run, rows[i][0], rows[i][1]);
+        ck_assert_msg(run.rc != 0 && strstr(run.err.msg, rows[i][2]), "%s: %s", rows[i][0], run.err.msg);
+    }
+    ck_assert_uint_eq(fake_kube_requests(run.kube, "POST", "secrets") + fake_kube_requests(run.kube, "PUT", "secrets"),
+                      0);
+    close_run(&run);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("commands");
     TCase *tests = tcase_create("commands");
@@ -783,6 +843,8 @@ int main(void) {
     tcase_add_test(tests, commands__status_shows_state_losses);
     tcase_add_test(tests, commands__watch_prints_each_change_once);
     tcase_add_test(tests, commands__yaml_reads_back_as_the_same_document);
+    tcase_add_loop_test(tests, commands__credential_creates_and_rotates, 0, 2);
+    tcase_add_test(tests, commands__credential_writes_nothing_wrong);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,0 +1,98 @@
+/* `kubectl cocoon credential NAME --domain DOMAIN`: creates or rotates the Secret of an egress credential. */
+#include "commands/commands.h"
+
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "cluster/apply.h"
+#include "cluster/cluster.h"
+#include "commands/key_input.h"
+#include "meta/credential_secret.h"
+#include "meta/credentials.h"
+
+#define BEARER "Bearer "
+#define LAST_APPLIED "kubectl.kubernetes.io/last-applied-configuration"
+
+static const struct cc_kube_resource secret_resource = {
+    .api_version = "v1", .kind = "Secret", .plural = "secrets", .namespaced = true};
+
+static void add_data(json_t *data, const char *name, const char *text) {
+    char *encoded cc_cleanup(cc_free_p) = text ? cc_base64_encode(text, strlen(text)) : NULL;
+
+    cc_json_set_text_nonempty(data, name, encoded);
+}
+
+/* Sets the Secret's data, and refuses what a node would. */
+static int fill(struct kc_app *app, const char *key, json_t *secret, struct cc_credential *ret, struct cc_err *err) {
+    const struct kc_credential_arguments *flags = &app->arguments.credential;
+    const char *domains = flags->domains.items[0];
+    json_t *data = json_object();
+
+    for (int i = 1; i < flags->domains.count; i++)
+        domains = cc_arena_printf(&app->arena, "%s,%s", domains, flags->domains.items[i]);
+    if (flags->is_bearer && !cc_text_starts_with(key, BEARER))
+        key = cc_arena_printf(&app->arena, BEARER "%s", key);
+    add_data(data, "domains", domains);
+    add_data(data, "header", flags->header);
+    add_data(data, "username", flags->username);
+    add_data(data, flags->username ? "password" : "value", key);
+    cc_json_set_new(secret, "data", data);
+    if (cc_credential_parse(secret, &app->arena, ret, err) != 0)
+        return cc_err_wrap(err, "Secret %s would be invalid", app->arguments.names[0]);
+    return 0;
+}
+
+CC_YIELDS static int ask(struct kc_app *app, json_t *secret, struct cc_err *err) {
+    struct cc_credential parsed;
+    const char *key = "placeholder"; /* so that a wrong flag is reported before the key is typed */
+    int rc = fill(app, key, secret, &parsed, err);
+
+    if (rc == 0)
+        rc = kc_read_key(app, app->arguments.credential.username ? "Password (hidden): " : "Key (hidden): ", &key, err);
+    if (rc == 0)
+        rc = fill(app, key, secret, &parsed, err);
+    if (rc == 0 && cc_text_equal(parsed.header, "authorization") && !strchr(parsed.value, ' '))
+        fputs("warning: the header will be `Authorization: KEY`; for `Authorization: Bearer KEY`, add --bearer\n",
+              app->progress);
+    return rc;
+}
+
+CC_YIELDS static int store(struct kc_change *change, const json_t *secret, struct cc_err *err) {
+    const struct cc_kube *kube = &change->app->kube;
+    struct cc_kube_ref ref = kc_ref(change->app, &secret_resource, change->name);
+    json_t *present cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = cc_kube_get(kube, &ref, &present, err);
+
+    change->result = rc == 0 ? "configured" : "created";
+    if (rc != 0)
+        return rc == CC_NOT_FOUND || rc == CC_DENIED ? cc_kube_create(kube, &ref, secret, &change->object, err) : rc;
+    if (!cc_text_equal(cc_json_text(present, "type"), CC_SECRET_TYPE_CREDENTIAL))
+        return cc_err_set(err, CC_INVALID,
+                          "Secret %s exists, and its type is not " CC_SECRET_TYPE_CREDENTIAL "; give another name",
+                          change->name);
+    cc_json_set_new(present, "data", json_incref(cc_json_member(secret, "data")));
+    /* `kubectl apply` has copied the previous key there. */
+    json_object_del(cc_json_path(present, "metadata", "annotations", NULL), LAST_APPLIED);
+    return cc_kube_update(kube, &ref, present, &change->object, err);
+}
+
+CC_YIELDS static int write_secret(struct kc_change *change, struct cc_err *err) {
+    json_t *secret cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:s, s:s, s:{s:s}, s:s}", "apiVersion", "v1", "kind", "Secret", "metadata", "name", change->name,
+                  "type", CC_SECRET_TYPE_CREDENTIAL);
+    int rc = ask(change->app, secret, err);
+
+    if (rc == 0)
+        rc = store(change, secret, err);
+    /* -o prints this object. Other tools also keep copies of a manifest in annotations. */
+    json_object_del(change->object, "data");
+    json_object_del(cc_json_member(change->object, "metadata"), "annotations");
+    return rc;
+}
+
+int kc_credential(struct kc_app *app, struct cc_err *err) {
+    const struct kc_change_kind kind = {.resource = &secret_resource, .type = "secret", .write = write_secret};
+
+    return kc_apply(app, &kind, app->arguments.names, 1, err);
+}

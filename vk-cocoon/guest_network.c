@@ -14,6 +14,17 @@ CC_NO_YIELD static void resolve_names(void *ctx, uint32_t source) {
     vk_dns_refresh(network->dns, source);
 }
 
+CC_NO_YIELD static void set_proxy_clients(void *ctx, const struct vk_proxy_client *clients, size_t count) {
+    const struct vk_guest_network *network = ctx;
+
+    if (network->credentials)
+        vk_credentials_set_clients(network->credentials, clients, count);
+}
+
+CC_YIELDS static int admit(void *firewall, struct vk_admission admission, struct cc_err *err) {
+    return vk_firewall_admit(firewall, admission, err);
+}
+
 CC_NO_YIELD static void notice_nodes(void *firewall) {
     vk_firewall_notice_nodes(firewall);
 }
@@ -23,8 +34,11 @@ void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loo
     firewall.nodes = vk_peer_nodes_cache(nodes);
     firewall.on_status = set_condition;
     firewall.on_names = resolve_names;
+    firewall.on_proxy_clients = set_proxy_clients;
     firewall.ctx = network;
     network->firewall = vk_firewall_new(loop, &firewall);
+    network->credentials = vk_credentials_new(
+        loop, &(struct vk_credentials_options){firewall.settings, firewall.kube, admit, network->firewall});
     if (firewall.settings->mode == VK_GUEST_NETWORK_OFF)
         return;
     struct vk_dns_options dns = {.loop = loop,
@@ -43,6 +57,7 @@ void vk_guest_network_open(struct vk_guest_network *network, struct cc_loop *loo
 void vk_guest_network_close(struct vk_guest_network *network) {
     if (network->nodes)
         vk_peer_nodes_on_addresses(cc_take(network->nodes), NULL, NULL);
+    vk_credentials_free(cc_take(network->credentials));
     vk_dns_free(cc_take(network->dns));
     vk_firewall_free(cc_take(network->firewall));
 }

@@ -1,7 +1,8 @@
-/* Puts the guests' firewall and their DNS forwarder together. */
+/* Puts the guests' firewall, their DNS forwarder and their credential proxy together. */
 #ifndef VK_GUEST_NETWORK_H
 #define VK_GUEST_NETWORK_H
 
+#include "credentials/service.h"
 #include "firewall/firewall.h"
 #include "node/node_object.h"
 #include "snapshots/peer_nodes.h"
@@ -11,6 +12,7 @@ struct vk_guest_network {
     const char *host_root; /* the host's "/" for this process; borrowed, and set by the caller */
     struct vk_firewall *firewall;
     struct vk_dns *dns;
+    struct vk_credentials *credentials;
     struct vk_peer_nodes *nodes;
     struct vk_node_condition condition; /* for the Node; its strings last until the close */
 };

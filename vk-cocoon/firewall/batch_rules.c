@@ -62,6 +62,7 @@ static const struct field {
     {"meta pkttype", ANY, META, NFT_META_PKTTYPE, {VK_VALUE_PACKET_TYPE, 1}},
     {"meta priority", ANY, META, NFT_META_PRIORITY, {VK_VALUE_PRIORITY, 4}},
     {"meta protocol", ANY, META, NFT_META_PROTOCOL, {VK_VALUE_ETHER_TYPE, 2}},
+    {"meta skuid", ANY, META, NFT_META_SKUID, {VK_VALUE_UID, 4}},
     {"ct direction", ANY, CONNTRACK, NFT_CT_DIRECTION, {VK_VALUE_CT_DIRECTION, 1}},
     {"ct state", ANY, CONNTRACK, NFT_CT_STATE, {VK_VALUE_CT_STATE, 4}},
     {"ct status", ANY, CONNTRACK, NFT_CT_STATUS, {VK_VALUE_CT_STATUS, 4}},

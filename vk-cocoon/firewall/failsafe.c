@@ -2,6 +2,7 @@
 
 #include "base/file.h"
 #include "firewall/batch.h"
+#include "firewall/proxied.h"
 #include "firewall/render.h"
 #include "obs/log.h"
 
@@ -64,6 +65,9 @@ static void write_inet(struct cc_buf *script, const struct vk_model *model) {
     }
     begin_chain(script, INET, "input", VK_AFTER_INET_INPUT);
     drop_addresses(script, "input", "ip saddr");
+    if (vk_model_needs_proxy_rules(model))
+        cc_buf_printf(script, "add rule " INET " input " UNSTAMPED " tcp dport %d ct state new drop\n",
+                      VK_HALVES(VK_STAMP_INET), VK_PROXY_PORT);
     /* Frames for these MACs reach the host without passing the bridge's hooks. IP never uses them. */
     cc_buf_puts(script, "add rule " INET
                         " input meta pkttype multicast ether daddr 01:80:c2:00:00:00-01:80:c2:00:00:ff drop\n");

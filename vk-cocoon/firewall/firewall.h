@@ -6,6 +6,7 @@
 #define VK_FIREWALL_FIREWALL_H
 
 #include "aio/loop.h"
+#include "firewall/proxied.h"
 #include "firewall/resolved.h"
 #include "kube/event_recorder.h"
 #include "kube/watch_cache.h"
@@ -34,6 +35,7 @@ struct vk_firewall_options {
     CC_NO_YIELD void (*on_status)(void *ctx, bool is_ready, const char *reason, const char *message);
     /* A guest with a domain list has got that address, or another list. */
     CC_NO_YIELD void (*on_names)(void *ctx, uint32_t source);
+    vk_proxy_clients_fn on_proxy_clients; /* after each update */
     void *ctx;
 };
 

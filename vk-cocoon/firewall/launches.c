@@ -57,7 +57,7 @@ void vk_launches_attach(void *ctx, const struct cc_pod *pod, const struct vk_vm 
         guest->attached_vm = vk_vm_ref(vm);
         vk_model_set_vm(guest, vm);
     }
-    if (guest->has_new_pod || guest->has_new_vm)
+    if (guest->has_new_pod || guest->has_new_vm || (guest->ticket.pod && guest->ticket.number == 0))
         vk_firewall_touch(firewall);
 }
 

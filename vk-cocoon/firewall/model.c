@@ -57,6 +57,7 @@ void vk_model_remove(struct vk_model *model, struct vk_firewall_guest *guest) {
     cc_pod_rules_done(&guest->rules);
     vk_script_group_done(&guest->chains.group);
     vk_domains_done(&guest->domains);
+    vk_ticket_done(&guest->ticket);
     free(guest->name);
     free(guest);
 }
@@ -170,6 +171,14 @@ bool vk_model_is_gated(const struct vk_model *model, int bridge) {
             return cc_strlist_has(&model->gated.names, model->bridges.items[i].name);
     }
     return false;
+}
+
+bool vk_model_needs_proxy_rules(const struct vk_model *model) {
+    VK_EACH_GUEST (guest, model) {
+        if (guest->ticket.pod)
+            return true;
+    }
+    return model->has_proxy;
 }
 
 bool vk_model_enforces(const struct vk_model *model) {

@@ -8,6 +8,7 @@
 #include "firewall/domains.h"
 #include "firewall/links.h"
 #include "firewall/script.h"
+#include "firewall/ticket.h"
 #include "network/guest_options.h"
 #include "network/isolation.h"
 #include "network/mac.h"
@@ -79,6 +80,7 @@ struct vk_firewall_guest {
     uint64_t rendered_version, installed_version; /* of the domains */
     bool has_stale_rules, has_stale_connections, needs_resolving;
     enum vk_enforcement_state reported;
+    struct vk_ticket ticket; /* vk_firewall_admit sets is_admitted at any time */
 };
 
 struct vk_port {
@@ -101,6 +103,7 @@ struct vk_model {
     struct vk_port *ports;
     uint64_t clock; /* orders events, and makes ids */
     bool is_gate_closed;
+    bool has_proxy;         /* see vk_admission */
     bool can_write_packets; /* see vk_nft_can_write_packets */
     struct vk_links bridges;
     struct vk_guest_bridges gated; /* as of the last update with a closed gate */
@@ -130,6 +133,8 @@ void vk_model_done(struct vk_model *model);
 
 /* The bridge with that index is among gated.names. */
 bool vk_model_is_gated(const struct vk_model *model, int bridge);
+/* The credential proxy runs, or a guest names a credential. */
+bool vk_model_needs_proxy_rules(const struct vk_model *model);
 bool vk_model_enforces(const struct vk_model *model);
 bool vk_model_is_selected(const struct vk_firewall_guest *guest); /* by a policy */
 /* It has rules that must be enforced. It does not start without them, and gets only ARP and unicast IPv4. */

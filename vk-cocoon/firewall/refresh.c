@@ -50,6 +50,8 @@ static void refresh_domains(struct vk_firewall *firewall, struct vk_firewall_gue
         return;
     guest->serial = ++firewall->model.clock;
     guest->needs_resolving = true;
+    if (change == VK_DOMAINS_NARROWER)
+        vk_ticket_revoke(&guest->ticket);
     vk_script_group_done(&guest->chains.group);
     if (change == VK_DOMAINS_NARROWER && (firewall->is_installed || !vk_recover_domains(firewall, &guest->domains)))
         guest->has_stale_connections = guest->bindings != NULL;
@@ -65,6 +67,7 @@ static void refresh_pod(struct vk_firewall *firewall, struct vk_firewall_guest *
     guest->announced = address;
     cc_policy_source_put(firewall->source, guest->name, guest->pod, address);
     refresh_domains(firewall, guest);
+    vk_ticket_set_pod(&guest->ticket, guest->pod);
 }
 
 static bool has_same_policies(const struct cc_pod_rules *a, const struct cc_pod_rules *b) {
@@ -89,11 +92,30 @@ static void refresh_rules(struct vk_firewall *firewall, struct vk_firewall_guest
         vk_script_group_done(&guest->chains.group);
     cc_pod_rules_done(&guest->rules);
     guest->rules = rules;
+    vk_ticket_set_policy(&guest->ticket, vk_model_enforces(&firewall->model) ? &rules.directions[CC_EGRESS] : NULL,
+                         firewall->model.private);
 }
 
-static bool is_gone(const struct vk_firewall_guest *guest) {
-    return !guest->attached_vm && !guest->bindings && guest->launch == VK_LAUNCH_NONE &&
-           !cc_mono_is_before(cc_now_mono(), guest->expected_until);
+static bool is_wanted(const struct vk_firewall_guest *guest) {
+    return guest->attached_vm || guest->launch != VK_LAUNCH_NONE ||
+           cc_mono_is_before(cc_now_mono(), guest->expected_until);
+}
+
+/* A VM that outlives its pod keeps its rules, but not its credentials. */
+static void refresh_ticket(struct vk_model *model, struct vk_firewall_guest *guest) {
+    struct cc_address_builder builder = {0};
+
+    VK_EACH_BINDING (binding, guest) {
+        if (binding->address != 0)
+            cc_addresses_add(&builder, binding->address, binding->address);
+    }
+    const struct cc_addresses *addresses cc_cleanup(cc_addresses_unref_p) = cc_addresses_finish(&builder);
+
+    vk_ticket_set_addresses(&guest->ticket, addresses);
+    if (!is_wanted(guest))
+        vk_ticket_revoke(&guest->ticket);
+    else if (guest->ticket.number == 0)
+        guest->ticket.number = ++model->clock;
 }
 
 void vk_refresh_model(struct vk_firewall *firewall) {
@@ -101,7 +123,7 @@ void vk_refresh_model(struct vk_firewall *firewall) {
 
     for (struct vk_firewall_guest *guest = model->guests, *next; guest; guest = next) {
         next = guest->hh.next;
-        if (is_gone(guest)) {
+        if (!guest->bindings && !is_wanted(guest)) {
             cc_policy_source_remove(firewall->source, guest->name);
             vk_report_forget(firewall, guest->pod);
             vk_model_remove(model, guest);
@@ -112,6 +134,8 @@ void vk_refresh_model(struct vk_firewall *firewall) {
     VK_EACH_GUEST (guest, model) {
         if (guest->has_stale_rules)
             refresh_rules(firewall, guest);
+        if (guest->ticket.pod)
+            refresh_ticket(model, guest);
         cc_ignore(cc_yield_if_due(NULL), "an update runs to its end");
     }
     cc_addresses_unref(model->all_guests);

@@ -17,8 +17,10 @@
 #define VK_STAMP_FROM_PORT 0x7cc00010U
 #define VK_STAMP_TO_PORT 0x7cc00020U
 #define VK_STAMP_INET 0x7cc00030U
-#define VK_STAMP_FROM_NEW_PORT 0x7cc00040U /* these two are read by the main tables */
+#define VK_STAMP_FROM_NEW_PORT 0x7cc00040U /* these four are read by the main tables */
 #define VK_STAMP_TO_BRIDGE 0x7cc00050U
+#define VK_STAMP_FROM_CLIENT 0x7cc00060U
+#define VK_STAMP_TO_PROXY 0x7cc00070U
 #define VK_AFTER_BRIDGE_CHAINS (-309)
 #define VK_AFTER_INET_FORWARD (-8)
 #define VK_AFTER_INET_INPUT 102
@@ -42,6 +44,7 @@ struct vk_render {
 #define VK_RULE(render, format, ...) cc_buf_printf(&(render)->rules, format "\n", ##__VA_ARGS__)
 #define VK_HALVES(stamp) (stamp) >> 16, (stamp)&0xffff
 #define VK_STAMP(render, match, stamp) VK_RULE(render, match " meta priority set %x:%x", VK_HALVES(stamp))
+#define VK_CHAIN_TO_PROXY "to_proxy"
 #define VK_TCP_OR_UDP "meta l4proto { tcp, udp }"
 #define VK_DHCP_REQUEST "udp sport 68 udp dport 67"
 #define VK_DHCP_DISCOVERY "ip saddr 0.0.0.0 ip daddr 255.255.255.255 " VK_DHCP_REQUEST
@@ -58,5 +61,6 @@ void vk_render_bridge(struct vk_render *render);
 void vk_render_gate(struct vk_render *render);
 void vk_render_hooks(struct vk_render *render);
 void vk_render_guests(struct vk_render *render);
+void vk_render_proxy(struct vk_render *render);
 
 #endif

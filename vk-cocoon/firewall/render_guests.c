@@ -80,6 +80,18 @@ static void render_resolved(struct vk_render *render, const struct vk_domains *d
     vk_script_fill(render->script, VK_TABLE_INET, domains->set, elements.data);
 }
 
+/* The proxy takes any SYN for a new connection, even one that matches an old tracked connection. The rate bounds a
+ * guest's share of its handshakes and source ports. */
+static void guard_proxy(struct vk_render *render, const struct vk_firewall_guest *guest, const char *deny) {
+    const char *name = cc_arena_printf(&render->arena, "proxy_syn_%" PRIu64, guest->id);
+
+    VK_RULE(render, "limit rate over 100/second burst 300 packets drop");
+    VK_RULE(render, "ip daddr . tcp dport @%s return", guest->domains.set);
+    VK_RULE(render, "%s", deny);
+    vk_render_chain(render, VK_TABLE_INET, name, NULL);
+    VK_RULE(render, "meta priority %x:%x tcp flags syn jump %s", VK_HALVES(VK_STAMP_TO_PROXY), name);
+}
+
 /* A public address needs the list and, if the guest is isolated, a policy. Any other needs a policy. */
 static const char *render_domains(struct vk_render *render, const struct vk_firewall_guest *guest) {
     const char *name = cc_arena_printf(&render->arena, "domains_%" PRIu64, guest->id);
@@ -88,6 +100,8 @@ static const char *render_domains(struct vk_render *render, const struct vk_fire
     const char *deny = vk_render_denial(render, CC_EGRESS, true);
 
     render_resolved(render, &guest->domains);
+    if (guest->ticket.pod)
+        guard_proxy(render, guest, deny);
     VK_RULE(render, "tcp dport 53 %s", deny);
     VK_RULE(render, "udp dport 53 %s", deny);
     VK_RULE(render, "ip daddr %s goto %s", render->private, guest->chains.private);

@@ -1,5 +1,6 @@
 /* The base chains of the inet table, and what holds for every guest. They run after kube-proxy's DNAT. Established
  * connections get no shortcut, so a change applies to them in the same transaction. */
+#include "firewall/proxied.h"
 #include "firewall/render.h"
 
 #define ICMP_ERRORS "meta l4proto icmp ct state related accept"
@@ -70,6 +71,8 @@ static void render_input(struct vk_render *render, const char *hosts) {
     VK_RULE(render, "ip saddr vmap @egress");
     chain(render, "to_this_host", NULL);
 
+    if (vk_model_needs_proxy_rules(model))
+        VK_RULE(render, "tcp dport %d jump " VK_CHAIN_TO_PROXY, VK_PROXY_PORT);
     VK_STAMP(render, "ip saddr @guests", VK_STAMP_INET);
     VK_RULE(render, "iif lo accept");
     VK_RULE(render, "ct direction reply accept");

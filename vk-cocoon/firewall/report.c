@@ -99,8 +99,26 @@ static void report_node(const struct vk_firewall *firewall) {
         options->on_status(options->ctx, true, CC_GUEST_NETWORK_AUDIT, AUDIT_MESSAGE);
 }
 
+static void report_proxy_clients(const struct vk_firewall *firewall) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct vk_proxy_client *clients =
+        CC_ARENA_ARRAY(&arena, struct vk_proxy_client, HASH_COUNT(firewall->model.guests));
+    size_t count = 0;
+
+    VK_EACH_GUEST (guest, &firewall->model) {
+        const struct vk_ticket *ticket = &guest->ticket;
+
+        if (ticket->number != 0)
+            clients[count++] = (struct vk_proxy_client){guest->name, ticket->pod, ticket->number, ticket->addresses,
+                                                        failure_of(firewall, guest)};
+    }
+    firewall->options.on_proxy_clients(firewall->options.ctx, clients, count);
+}
+
 void vk_report_changes(struct vk_firewall *firewall) {
     report_node(firewall);
+    if (firewall->is_installed || !firewall->table_problem.is_temporary)
+        report_proxy_clients(firewall);
     VK_EACH_GUEST (guest, &firewall->model) {
         struct vk_enforcement now = vk_report_enforcement(firewall, guest);
 

@@ -33,6 +33,7 @@ static const struct {
     {"icmp", VK_VALUE_PROTOCOL, IPPROTO_ICMP},
     {"ipv6-icmp", VK_VALUE_PROTOCOL, IPPROTO_ICMPV6},
     {"syn", VK_VALUE_TCP_FLAG, TH_SYN},
+    {"rst", VK_VALUE_TCP_FLAG, TH_RST},
     {"lo", VK_VALUE_INTERFACE, LOOPBACK_INDEX},
     {"ether", VK_VALUE_LINK_TYPE, ARPHRD_ETHER},
     {"established", VK_VALUE_CT_STATE, NF_CT_STATE_BIT(IP_CT_ESTABLISHED)},
@@ -53,7 +54,7 @@ static const struct {
 bool vk_value_is_in_host_order(enum vk_value_type type) {
     return type == VK_VALUE_INTERFACE || type == VK_VALUE_LINK_TYPE || type == VK_VALUE_PRIORITY ||
            type == VK_VALUE_CT_STATE || type == VK_VALUE_CT_STATUS || type == VK_VALUE_ADDRESS_TYPE ||
-           type == VK_VALUE_INTERFACE_NAME;
+           type == VK_VALUE_INTERFACE_NAME || type == VK_VALUE_UID;
 }
 
 void vk_syntax_fail(struct vk_syntax *syntax) {

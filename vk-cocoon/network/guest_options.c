@@ -1,10 +1,12 @@
 #include "network/guest_options.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <string.h>
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "meta/credential_secret.h"
 #include "meta/guest_network.h"
 
 #define DNS_PORT 53
@@ -131,6 +133,52 @@ static int read_dns_port(const struct reader *reader, uint16_t *ret, struct cc_e
     return CC_OK;
 }
 
+static int read_ca_secret(const struct reader *reader, struct vk_guest_network_options *options, struct cc_err *err) {
+    char *rest = text_of(reader, "VK_EGRESS_CA_SECRET", "");
+
+    if (!*rest)
+        return CC_OK;
+    options->ca_namespace = strsep(&rest, "/");
+    options->ca_name = rest;
+    if (!rest || !cc_name_is_dns1123_subdomain(options->ca_namespace) || !cc_name_is_dns1123_subdomain(rest))
+        return cc_err_set(err, CC_INVALID, "VK_EGRESS_CA_SECRET=\"%s\": must be NAMESPACE/NAME",
+                          text_of(reader, "VK_EGRESS_CA_SECRET", ""));
+    return CC_OK;
+}
+
+/* The others route or frame a request. */
+static bool can_carry_credential(const char *header) {
+    static const char *const reserved[] = {"", "host", "connection", "upgrade", "content-length", "transfer-encoding"};
+    size_t length = strspn(header, "abcdefghijklmnopqrstuvwxyz0123456789-");
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(reserved); i++) {
+        if (cc_text_equal(header, reserved[i]))
+            return false;
+    }
+    return header[length] == '\0' && length <= CC_CREDENTIAL_HEADER_BYTES_MAX;
+}
+
+static int read_headers(const struct reader *reader, struct cc_strlist *ret, struct cc_err *err) {
+    char *rest = text_of(reader, "VK_CREDENTIAL_HEADERS", "Authorization,X-Api-Key,Api-Key,X-Goog-Api-Key");
+
+    for (char *at = rest; *at; at++)
+        *at = (char)tolower((unsigned char)*at);
+    while (rest) {
+        char *header cc_cleanup(cc_free_p) = cc_text_trim(strsep(&rest, ","));
+
+        if (ret->count == VK_CREDENTIAL_HEADERS_MAX)
+            return cc_err_set(err, CC_INVALID, "VK_CREDENTIAL_HEADERS: must have at most %d entries",
+                              VK_CREDENTIAL_HEADERS_MAX);
+        if (!can_carry_credential(header))
+            return cc_err_set(err, CC_INVALID,
+                              "VK_CREDENTIAL_HEADERS: entry \"%s\" must have 1 to %d letters, digits and hyphens, and "
+                              "must not be a header that routes or frames a request",
+                              header, CC_CREDENTIAL_HEADER_BYTES_MAX);
+        cc_strlist_add_unique(ret, reader->arena, header);
+    }
+    return CC_OK;
+}
+
 int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, struct cc_arena *arena,
                                   struct vk_guest_network_options *ret, struct cc_err *err) {
     struct reader reader = {variable, ctx, arena};
@@ -150,5 +198,9 @@ int vk_guest_network_options_read(vk_variable_fn variable, const void *ctx, stru
         rc = read_switch(&reader, "VK_GUEST_DNS_NXDOMAIN", &ret->denies_with_nxdomain, err);
     if (!rc)
         rc = read_dns_port(&reader, &ret->dns_port, err);
+    if (!rc)
+        rc = read_ca_secret(&reader, ret, err);
+    if (!rc)
+        rc = read_headers(&reader, &ret->credential_headers, err);
     return rc ? rc : read_lists(&reader, ret, err);
 }

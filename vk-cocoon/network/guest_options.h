@@ -9,8 +9,10 @@
 #include "base/arena.h"
 #include "base/attributes.h"
 #include "base/error.h"
+#include "base/strmap.h"
 
 #define VK_GUEST_DESTINATIONS_MAX 64 /* in one variable */
+#define VK_CREDENTIAL_HEADERS_MAX 64
 
 enum vk_guest_network_mode { VK_GUEST_NETWORK_OFF, VK_GUEST_NETWORK_AUDIT, VK_GUEST_NETWORK_ENFORCE };
 
@@ -43,6 +45,8 @@ struct vk_guest_network_options {
     const char *cluster_domain;           /* VK_GUEST_CLUSTER_DOMAIN */
     const char *activator_namespace;      /* VK_ACTIVATOR_NAMESPACE; "" = there is no activator */
     const char *nft_binary;               /* VK_NFT_BIN */
+    const char *ca_namespace, *ca_name;   /* VK_EGRESS_CA_SECRET; NULL = guests get no credentials */
+    struct cc_strlist credential_headers; /* VK_CREDENTIAL_HEADERS, in lower case */
 };
 
 /* Returns a variable's value, "" if it is not set. */

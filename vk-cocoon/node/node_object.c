@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/quantity.h"
 #include "base/text.h"
+#include "meta/credentials.h"
 #include "meta/disk_pressure.h"
 #include "meta/guest_network.h"
 #include "meta/host_fitness.h"
@@ -57,6 +58,8 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_json_set_text(labels, KEY_NO_LOAD_BALANCERS, "true");
     if (identity->firewall && cc_text_equal(identity->firewall->status, "True"))
         cc_json_set_text(labels, CC_KEY_GUEST_FIREWALL, "true");
+    if (identity->adds_credentials && cc_json_member(labels, CC_KEY_GUEST_FIREWALL))
+        cc_json_set_text(labels, CC_KEY_EGRESS_CREDENTIALS, "true");
     if (identity->encryption != CC_ENCRYPTION_OFF)
         cc_json_set_text(labels, CC_KEY_SNAPSHOT_ENCRYPTION, "true");
     return labels;
@@ -259,6 +262,8 @@ static json_t *difference_of_labels(const struct vk_node_identity *identity, con
         cc_json_set_text(patch, CC_KEY_SNAPSHOT_CPU_CLASS, NULL);
     if (!cc_json_member(wanted, CC_KEY_GUEST_FIREWALL) && cc_json_member(have, CC_KEY_GUEST_FIREWALL))
         cc_json_set_text(patch, CC_KEY_GUEST_FIREWALL, NULL);
+    if (!cc_json_member(wanted, CC_KEY_EGRESS_CREDENTIALS) && cc_json_member(have, CC_KEY_EGRESS_CREDENTIALS))
+        cc_json_set_text(patch, CC_KEY_EGRESS_CREDENTIALS, NULL);
     if (identity->encryption == CC_ENCRYPTION_OFF && cc_json_member(have, CC_KEY_SNAPSHOT_ENCRYPTION))
         cc_json_set_text(patch, CC_KEY_SNAPSHOT_ENCRYPTION, NULL);
     if (json_object_size(patch))

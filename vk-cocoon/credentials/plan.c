@@ -1,0 +1,92 @@
+#include "credentials/plan.h"
+
+#include <inttypes.h>
+
+#include "base/alloc.h"
+#include "base/codec.h"
+#include "base/text.h"
+#include "firewall/script.h"
+#include "meta/credentials.h"
+
+#define FORMAT(plan, ...) cc_arena_printf(&(plan)->arena, __VA_ARGS__)
+
+void vk_proxy_plan_done(struct vk_proxy_plan *plan) {
+    cc_arena_done(&plan->arena);
+    *plan = (struct vk_proxy_plan){0};
+}
+
+static void put(struct vk_proxy_plan *plan, enum vk_proxy_table table, const char *key, const char *value) {
+    cc_strmap_set(&plan->tables[table], &plan->arena, key, value);
+}
+
+static bool has_https(const struct cc_egress_domain *domain) {
+    for (size_t i = 0; i < domain->port_count; i++) {
+        if (domain->ports[i] == CC_EGRESS_DEFAULT_PORT)
+            return true;
+    }
+    return false;
+}
+
+static void add_routes(struct vk_proxy_plan *plan, const struct vk_plan_guest *guest, const char *ticket) {
+    for (size_t i = 0; guest->addresses && i < guest->addresses->count; i++) {
+        for (uint64_t at = guest->addresses->ranges[i].first; at <= guest->addresses->ranges[i].last; at++)
+            put(plan, VK_PROXY_TICKETS, FORMAT(plan, VK_DOTTED, VK_OCTETS((uint32_t)at)), ticket);
+    }
+    for (size_t i = 0; i < guest->egress->count; i++) {
+        const char *name = guest->egress->domains[i].name;
+
+        if (!has_https(&guest->egress->domains[i]))
+            continue;
+        if (*name == '*')
+            put(plan, VK_PROXY_SUFFIXES, FORMAT(plan, "%s/%s", name + 1, ticket), "relay");
+        else
+            put(plan, VK_PROXY_NAMES, FORMAT(plan, "%s/%s", ticket, name),
+                cc_egress_secret_of(guest->egress, name) ? "terminate" : "relay");
+    }
+}
+
+/* The reason is NULL if the Secret may be sent to the name. */
+static struct vk_credentials_report find_problem(const struct vk_secret_state *secret, const char *name,
+                                                 const struct cc_strlist *headers) {
+    if (!secret->credential.value)
+        return (struct vk_credentials_report){secret->reason, secret->cause};
+    if (!cc_strlist_has(&secret->credential.domains, name))
+        return (struct vk_credentials_report){CC_CREDENTIALS_INVALID_SECRET,
+                                              "its key domains does not list this name; ask its owner to add it"};
+    if (!cc_strlist_has(headers, secret->credential.header))
+        return (struct vk_credentials_report){CC_CREDENTIALS_INVALID_SECRET,
+                                              "its header is not allowed; an administrator can add it to the chart "
+                                              "value node.guestNetwork.credentialHeaders"};
+    return (struct vk_credentials_report){0};
+}
+
+struct vk_credentials_report vk_proxy_plan_add(struct vk_proxy_plan *plan, const struct vk_plan_guest *guest,
+                                               const struct cc_strlist *headers, const char *certificate_version) {
+    const char *ticket = FORMAT(plan, "%" PRIu64, guest->ticket);
+    const struct vk_secret_state *const *next = guest->secrets;
+    struct vk_credentials_report first = {0};
+
+    add_routes(plan, guest, ticket);
+    for (size_t i = 0; i < guest->egress->count; i++) {
+        const struct cc_egress_domain *domain = &guest->egress->domains[i];
+
+        if (!domain->secret_name)
+            continue;
+        const struct vk_secret_state *secret = *next++;
+        struct vk_credentials_report problem = find_problem(secret, domain->name, headers);
+
+        put(plan, VK_PROXY_CERTIFICATES, domain->name, certificate_version);
+        if (problem.reason && !first.reason)
+            first =
+                (struct vk_credentials_report){problem.reason, FORMAT(plan, "Secret %s for %s: %s", domain->secret_name,
+                                                                      domain->name, problem.message)};
+        if (problem.reason || !secret->credential.value)
+            continue;
+        char *value cc_cleanup(cc_free_p) =
+            cc_base64_encode(secret->credential.value, strlen(secret->credential.value));
+
+        put(plan, VK_PROXY_CREDENTIALS, FORMAT(plan, "%s/%s", ticket, domain->name),
+            FORMAT(plan, "%s:%s", secret->credential.header, value));
+    }
+    return first.reason ? first : (struct vk_credentials_report){CC_CREDENTIALS_READY, ""};
+}

@@ -148,6 +148,13 @@ def watching(tenant, sandbox):
     sandbox.files.write("/tmp/w/sub/a", "text")
     expect("the events, once", (new_events(watcher), new_events(watcher)),
            ([("create", "sub/a"), ("chmod", "sub/a"), ("write", "sub/a")], []))
+    detailed = sandbox.files.watch_dir("/tmp/w/sub", include_entry=True, allow_network_mounts=True)
+    sandbox.commands.run("cd /tmp/w/sub; mkdir gone; rmdir gone; echo >> a")
+    expect("events with entries", [(event.name, event.entry and (event.entry.path, event.entry.size))
+                                   for event in detailed.get_new_events()],
+           [("gone", None), ("gone", None), ("a", ("/tmp/w/sub/a", 5))])
+    detailed.stop()
+    wait("that watch has ended in the guest", PATIENCE, lambda: watches() == 1)
 
     async def streamed():
         other, events = await e2b.AsyncSandbox.connect(sandbox.sandbox_id, **tenant.options), asyncio.Queue()
@@ -260,7 +267,7 @@ def bad_guest_calls(case):
             (service + "Stat", {"Connect-Timeout-Ms": "-1"}, {}, 400),
             (service + "Stat", {"Authorization": "Basic é"}, {}, 400),
             (service + "Stat", {"Content-Type": "application/proto"}, b"", 415),
-            (service + "CreateWatcher", {}, {"includeEntry": True}, 501), ("/files/compose", {}, {}, 501),
+            (service + "RemoveWatcher", {}, {"watcherId": "0" * 32 + "/\0"}, 400), ("/files/compose", {}, {}, 501),
             (service + "GetWatcherEvents", {}, {"watcherId": "0" * 32}, 404),
             ("/process.Process/SendSignal", {}, {"process": {}, "signal": 9}, 400),
             (upload, {**OCTETS, "Content-Length": str(17 << 30)}, b"", 413),

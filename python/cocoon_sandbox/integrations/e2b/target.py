@@ -5,7 +5,7 @@ from typing import Any
 from ... import aio
 
 SCOPE_KEY, ALLOWANCE_KEY = "cocoon.sandbox", "cocoon.allowance"
-ENVD_VERSION = "0.5.7"  # the SDKs themselves refuse the options of later versions
+ENVD_VERSION = "0.6.4"  # the SDKs themselves refuse the options of later versions
 
 
 @dataclasses.dataclass(frozen=True, eq=False)

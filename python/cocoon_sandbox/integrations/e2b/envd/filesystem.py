@@ -1,26 +1,31 @@
-"""The service filesystem.Filesystem. A watcher's id is that of its tool in the guest."""
+"""The service filesystem.Filesystem.
+
+A watcher's id is that of its tool in the guest. If its events are to include entries, the directory's path follows."""
 import contextlib
 import datetime
 import functools
+import json
 import math
 import posixpath
 import re
 import stat
+from collections.abc import AsyncIterator
 
 from pydantic import Field
 
 from ...._archive import is_file_name
 from ...._call import repeating
 from ...._deadline import STOP_SECONDS
-from ...._errors import CommandLost, Error
+from ...._errors import CommandLost, Error, FileError
 from ...._watch import BATCH_BYTES, UNREAD_SECONDS, FileEvent, Watch, start_watch
-from ..errors import Refusal, not_supported
+from ..errors import Refusal
 from ..tasks import parsed
-from .caller import TEXT_FACTOR, Caller
+from .caller import PATH_MAX, TEXT_FACTOR, Caller
 from .rpc import Json, Message, Number, Stream, server_stream, unary
 
 LISTING_BYTES = 2 << 20
 ENTRIES_MAX = 20_000
+DESCRIBED_MAX = 256  # paths in one batch of events; each takes a call to the guest
 STREAM_UNREAD_SECONDS = 600  # a stream's watch ends so long after its replica has died
 LAST_SECOND = 253402300799  # of the year 9999
 ENTRY = re.compile(rb"(\d{1,5}) (\d{1,5}) (\d{1,19}) (-?\d{1,19}) (\d{1,9}) " + rb"([^\0]*)\0" * 4)
@@ -46,7 +51,14 @@ class WatchRequest(PathRequest):
 
 
 class WatcherRequest(Message):
-    watcher_id: str = Field(pattern="^[0-9a-f]{32}$")
+    watcher_id: str = Field(pattern=r"^[0-9a-f]{32}(/[^\x00]*)?$", max_length=32 + PATH_MAX)
+
+    def watch(self, caller: Caller) -> Watch:
+        return Watch(caller.guest, self.watcher_id[:32], self.watcher_id[:32])
+
+    @property
+    def directory(self) -> str:
+        return self.watcher_id[32:]
 
 
 def _entry(top: str, match: re.Match[bytes]) -> Json:
@@ -122,13 +134,13 @@ async def remove(caller: Caller, message: PathRequest) -> Json:
     return {}
 
 
-async def _watch(caller: Caller, message: WatchRequest, unread_seconds: float) -> Watch:
-    if message.include_entry:
-        raise not_supported("include_entry", "call files.get_info() for an event")
+async def _watch(caller: Caller, message: WatchRequest, unread_seconds: float) -> tuple[Watch, str]:
+    """Also returns the directory for _with_entries()."""
     account = await caller.account()
     path = account.resolve(message.path)
-    return await repeating(lambda: start_watch(caller.guest, caller.deadline_of("watch", path), path,
-                                               message.recursive, account.file_rights, unread_seconds))
+    watch = await repeating(lambda: start_watch(caller.guest, caller.deadline_of("watch", path), path,
+                                                message.recursive, account.file_rights, unread_seconds))
+    return watch, path if message.include_entry else ""
 
 
 def _event(event: FileEvent) -> Json:
@@ -138,35 +150,58 @@ def _event(event: FileEvent) -> Json:
     return {"name": name, "type": f"EVENT_TYPE_{EVENT_TYPES[event.kind]}"}
 
 
+async def _with_entries(caller: Caller, directory: str, events: list[FileEvent]) -> AsyncIterator[Json]:
+    """Unless `directory` is empty, adds each path's present entry. The events have been consumed in the guest, so an
+    entry that cannot be had is left out."""
+    entries: dict[str, Json] = {}
+    size = 0
+    for event in events:
+        message = _event(event)
+        if directory and event.kind not in ("remove", "rename"):
+            try:
+                if event.path not in entries and len(entries) < DESCRIBED_MAX:
+                    entries[event.path] = {}
+                    with contextlib.suppress(FileError):
+                        entries[event.path] = await _describe(caller, posixpath.join(directory, message["name"]))
+                size += len(json.dumps(entry := entries.get(event.path, {})))
+                caller.allowance.need("entries", 8 * size)  # the objects, and the copies of their JSON
+                message |= entry
+            except (Error, Refusal):
+                directory = ""
+        yield message
+
+
 async def watch_directory(caller: Caller, message: WatchRequest, stream: Stream) -> None:
-    watch = await _watch(caller, message, STREAM_UNREAD_SECONDS)
+    watch, directory = await _watch(caller, message, STREAM_UNREAD_SECONDS)
     try:
         await stream.begin({"start": {}}, {"keepalive": {}})
         while True:
             events = await watch.read(timeout=caller.seconds_left(math.inf))
             caller.allowance.need("events", TEXT_FACTOR // 2 * sum(len(each.kind + each.path) for each in events))
-            for event in events:
-                await stream.send({"filesystem": _event(event)})
+            async for event in _with_entries(caller, directory, events):
+                await stream.send({"filesystem": event})
     finally:
         with contextlib.suppress(Error):
             await watch.close(timeout=STOP_SECONDS)
 
 
 async def create_watcher(caller: Caller, message: WatchRequest) -> Json:
-    return {"watcherId": (await _watch(caller, message, UNREAD_SECONDS)).id}
+    watch, directory = await _watch(caller, message, UNREAD_SECONDS)
+    return {"watcherId": watch.id + directory}
 
 
 async def watcher_events(caller: Caller, message: WatcherRequest) -> Json:
-    watch = Watch(caller.guest, message.watcher_id, message.watcher_id)
+    watch = message.watch(caller)
     caller.allowance.need("events", TEXT_FACTOR * BATCH_BYTES)  # a later refusal would lose them
     try:
-        return {"events": [_event(event) for event in await watch.read(wait=False, timeout=caller.seconds_left())]}
+        events = await watch.read(wait=False, timeout=caller.seconds_left())
     except CommandLost:
         raise Refusal(404, f"watcher {watch.id} has ended, or has another reader; start a new one") from None
+    return {"events": [event async for event in _with_entries(caller, message.directory, events)]}
 
 
 async def remove_watcher(caller: Caller, message: WatcherRequest) -> Json:
-    await Watch(caller.guest, message.watcher_id, message.watcher_id).close(timeout=caller.seconds_left())
+    await message.watch(caller).close(timeout=caller.seconds_left())
     return {}
 
 

@@ -12,6 +12,7 @@ DEFAULT_SECONDS = 300
 Seconds = Annotated[int, Field(ge=0, le=limits.LIFETIME_SECONDS)]
 VariableName = Annotated[str, Field(pattern="^[A-Za-z_][A-Za-z0-9_]*$")]
 HostMask = Annotated[str, Field(pattern=r"^[-A-Za-z0-9_.:${}\[\]]{0,300}$")]
+USE_CREDENTIAL = "name a Secret in spec.egress.domains[].credential of the CocoonPool's template"
 _SIZE = "use a CocoonPool whose template has that size"
 _MEMORY = "memory is always saved and restored with the disk"
 _POLICY = "use allowOut with domain names, or a NetworkPolicy"
@@ -21,12 +22,12 @@ _LACKING: dict[str, tuple[object, str]] = {
     "pausedRetentionSeconds": (None, "set maxClaimDuration in the CocoonPool"),
     "requireHealthyGuest": (False, "run a command before you pause"),
     "mcp": (None, "start the MCP server with a command, or use cocoon-sandbox-mcp"),
-    "iam": ({}, "name a Secret in the template of the CocoonPool"),
+    "iam": ({}, USE_CREDENTIAL),
     "volumeMounts": ([], "put the files into the image or a snapshot"),
     "exposeLocalhostPorts": (True, "set allowPublicTraffic to false"),
     "httpsPorts": ([], "serve plain HTTP in the guest"),
     "dnsServers": ([], "the node resolves the names in allowOut"),
-    "egressProxy": (None, _POLICY), "rules": ({}, _POLICY)}
+    "egressProxy": (None, _POLICY), "rules": ({}, USE_CREDENTIAL)}
 
 
 class Options(BaseModel):

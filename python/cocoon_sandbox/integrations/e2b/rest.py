@@ -156,7 +156,7 @@ _NOT_NAMES = ("/sandboxes/metrics", "/templates/tags")
 _LACKING = {
     "templates": ("building or managing templates", "build a container image, and name it in a CocoonPool"),
     "volumes": ("a volume", "put the files into the image or a snapshot"),
-    "secrets": ("E2B's store of secrets", "name a Secret in the template of the CocoonPool"),
+    "secrets": ("E2B's store of secrets", options.USE_CREDENTIAL),
     "metrics": ("this route for metrics", "use `kubectl top pod`"),
     "logs": ("this route for logs", "use `kubectl logs`"),
     "network": ("changing a sandbox's network", "pass the options to create, or edit spec.egress of its CocoonSet"),

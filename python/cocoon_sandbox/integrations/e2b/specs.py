@@ -63,6 +63,16 @@ def _narrowed(egress: Object | None, name: str) -> Object:
     return {"name": name, "ports": sorted(ports)}
 
 
+def _narrowed_list(egress: Object | None, names: list[str]) -> list[Object]:
+    """A name that stays allowed keeps its credential, also under a wildcard. No other name gets one."""
+    domains = {name: _narrowed(egress, name) for name in names}
+    for domain in (egress or {}).get("domains", []):
+        name = domain["name"].lower()
+        if "credential" in domain and any(_covers(wanted, name) for wanted in names):
+            domains[name] = {**_narrowed(egress, name), "credential": domain["credential"]}
+    return list(domains.values())
+
+
 def _with_variables(holder: Object, variables: dict[str, str]) -> Object:
     kept = [item for item in holder.get("env", []) if item["name"] not in variables]
     return {**holder, "env": kept + _specs.variables(variables, (), ())["env"]}
@@ -72,7 +82,7 @@ def set_from(template: Object, names: list[str] | None = None, variables: dict[s
     """`template` is that of a pool, or a snapshot's forkTemplate."""
     spec, annotations = copy.deepcopy(template["spec"]), dict(template.get("metadata", {}).get("annotations", {}))
     if names is not None:
-        spec["egress"] = _specs.without_empty({"domains": [_narrowed(spec.get("egress"), name) for name in names]})
+        spec["egress"] = _specs.without_empty({"domains": _narrowed_list(spec.get("egress"), names)})
     if variables and CLAIM_RECORD in annotations:  # it overrides the spec
         annotations[CLAIM_RECORD] = json.dumps(_with_variables(json.loads(annotations[CLAIM_RECORD]), variables))
     elif variables:

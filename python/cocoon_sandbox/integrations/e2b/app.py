@@ -15,6 +15,7 @@ from ..._errors import ApiError, Error, SandboxGone
 from ..._forward import port_session
 from . import envd, lifecycle, limits, ports, records, rest
 from .clients import Clients
+from .envd.process import SIGNAL_PATH
 from .errors import Refusal, not_running, not_supported, refusal_of
 from .exchange import Exchange
 from .limits import Shares
@@ -82,7 +83,8 @@ class Application:
             return await self._new_key(exchange)
         _refuse_signed_url(request)
         grant = self._open(request, Purpose.KEY)
-        api, allowance = self._clients.api(grant), exchange.admit(self._memory, grant.namespace)
+        api = self._clients.api(grant)
+        allowance = exchange.admit(self._memory, grant.namespace, kills=request.method == "DELETE")
         await in_thread(records.check_rights, api)
         body = await exchange.while_authorized(
             api, limits.read_body(request.stream(), allowance, limits.BODY_BYTES, "put large values into files"))
@@ -104,7 +106,7 @@ class Application:
     async def _guest_call(self, exchange: Exchange, sandbox_id: str) -> None:
         _refuse_signed_url(exchange.request)
         grant = self._open(exchange.request, Purpose.GUEST, sandbox_id)
-        allowance = exchange.admit(self._memory, grant.namespace)
+        allowance = exchange.admit(self._memory, grant.namespace, kills=exchange.request.scope["path"] == SIGNAL_PATH)
         entry = await in_thread(self._running, exchange, grant, sandbox_id)
         allowance.need("set", records.memory_of(entry.set))
         scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry.objects()),

@@ -35,8 +35,9 @@ class Exchange:
         self.held = contextlib.ExitStack()  # its shares, until the response has been sent
         self._is_admitted = self._is_visitor = False
 
-    def admit(self, memory: limits.Shares, namespace: str, is_visitor: bool = False) -> limits.Allowance:
-        allowance = self.held.enter_context(contextlib.closing(limits.Allowance(memory, namespace)))
+    def admit(self, memory: limits.Shares, namespace: str, is_visitor: bool = False,
+              kills: bool = False) -> limits.Allowance:
+        allowance = self.held.enter_context(contextlib.closing(limits.Allowance(memory, namespace, kills)))
         allowance.need("request", limits.REQUEST_BYTES)
         self.held.enter_context(self.connection.in_use())
         self._is_admitted, self._is_visitor = True, is_visitor

@@ -9,6 +9,7 @@ from .errors import Refusal
 IDLE_CONNECTIONS = 512  # those without one of the requests below; a new one replaces the oldest
 # What requests may reserve. The rest of the chart's 1 GiB is for the program, idle connections and kernel buffers.
 MEMORY_BYTES, MEMORY_BYTES_PER_NAMESPACE = 640 << 20, 320 << 20
+KILL_BYTES = 32 << 20  # by which requests that kill a sandbox or signal a command may exceed both
 REQUEST_BYTES = 1 << 20  # for any request: its connection, thread and session, and the windows of a NarrowCall
 PORT_REQUESTS, PORT_REQUESTS_PER_SANDBOX = 512, 64  # WebSockets included
 PORT_REQUESTS_PER_NAMESPACE = 128  # a node has 224 streams for a namespace, and commands need some
@@ -23,6 +24,7 @@ PAGE_ITEMS = FORKS = 100
 LIFETIME_SECONDS = (1 << 31) - 1
 
 START_SECONDS = 600  # to create, pause, resume or snapshot
+SCHEDULING_SECONDS = 30  # for a sandbox with spec.egress to find a node; the SDKs wait for 60
 IDLE_SECONDS = 120  # for a connection's next request; longer than load balancers keep theirs
 RECHECK_SECONDS = 30  # between checks that a request under way is still authorized
 SHUTDOWN_SECONDS = 20
@@ -41,12 +43,12 @@ class Shares:
         self._lock = threading.Lock()
 
     @contextlib.contextmanager
-    def hold(self, owner: str, amount: int = 1) -> Iterator[None]:
-        """Raises a Refusal with 429 instead of waiting."""
+    def hold(self, owner: str, amount: int = 1, excess: int = 0) -> Iterator[None]:
+        """Raises a Refusal with 429 instead of waiting. `excess` raises both limits for this call."""
         with self._lock:
-            if self._held[owner] + amount > self._each:
+            if self._held[owner] + amount > self._each + excess:
                 raise Refusal(429, f"{owner} has reached its limit of {self._each} {self._what}; try again later")
-            if self._held.total() + amount > self._total:
+            if self._held.total() + amount > self._total + excess:
                 raise Refusal(429, f"the server has reached its limit of {self._total} {self._what}; try again later")
             self._held[owner] += amount
         try:
@@ -61,15 +63,16 @@ class Shares:
 class Allowance:
     """The memory that one request has reserved, until close(). For one thread at a time."""
 
-    def __init__(self, memory: Shares, namespace: str) -> None:
+    def __init__(self, memory: Shares, namespace: str, kills: bool = False) -> None:
         self._memory, self._namespace, self._held = memory, namespace, contextlib.ExitStack()
+        self._excess = KILL_BYTES if kills else 0
         self._amounts: collections.Counter[str] = collections.Counter()
 
     def need(self, purpose: str, size: int) -> None:
         """Raises the reservation for that purpose to at least `size` bytes, or refuses the request."""
         if (missing := size - self._amounts[purpose]) > 0:
             step = max(missing, _STEP_BYTES)
-            self._held.enter_context(self._memory.hold(self._namespace, step))
+            self._held.enter_context(self._memory.hold(self._namespace, step, self._excess))
             self._amounts[purpose] += step
 
     def close(self) -> None:

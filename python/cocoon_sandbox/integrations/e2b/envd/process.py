@@ -20,6 +20,7 @@ from ..tasks import parsed
 from .caller import Caller
 from .rpc import Bytes, Json, Message, Number, Stream, Text, parse, server_stream, streams, unary
 
+SIGNAL_PATH = "/process.Process/SendSignal"
 ITEMS_MAX = 10_000  # arguments, and variables
 Tag = Annotated[str, Field(max_length=128)]
 _writers: weakref.WeakValueDictionary[object, asyncio.Lock] = weakref.WeakValueDictionary()
@@ -224,4 +225,4 @@ ROUTES = [
     unary("/process.Process/SendInput", InputRequest, send_input),
     streams("/process.Process/StreamInput", StreamInputRequest, stream_input),
     unary("/process.Process/CloseStdin", Selection, close_stdin),
-    unary("/process.Process/SendSignal", SignalRequest, send_signal)]
+    unary(SIGNAL_PATH, SignalRequest, send_signal)]

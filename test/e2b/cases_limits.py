@@ -70,6 +70,16 @@ def memory_has_a_budget(case):
     expect("a list that fits", len(e2b.Sandbox.list(**tenant.options).next_items()), 2)
 
 
+def a_full_namespace_can_kill(case):
+    tenant = harness.start(case)
+    sandbox, replica = create(tenant), own_replica(case, program=with_limits(MEMORY_BYTES_PER_NAMESPACE=3 * MIB))
+    limited = e2b.Sandbox.connect(sandbox.sandbox_id, **tenant.options_for(replica))
+    other, *_readers = (each.commands.run("sleep 999", background=True, timeout=0)
+                        for each in (sandbox, limited, limited))
+    expect_response(replica.request("GET", "/health", harness.guest_headers(sandbox)), 429, "bytes of memory")
+    expect("killing a command and the sandbox", (limited.commands.kill(other.pid), limited.kill()), (True, True))
+
+
 def many_commands_and_an_upload_fit(case):
     tenant = harness.start(case)
     sandbox = create(tenant)
@@ -117,6 +127,7 @@ def refusals_name_their_cause(case):
     tenant = harness.start(case)
     network = {"denyOut": ["0.0.0.0/0", "203.0.113.10"], "allowOut": ["a.example.com"]}
     expect_response(tenant.rest("POST", "/sandboxes", {"templateID": "base", "network": network}), 400, "denyOut")
+    raised(e2b.SandboxException, "guest networking", lambda: create(tenant, allow_internet_access=False))
     sandbox = create(tenant)
     counter = sandbox.commands.run("wc -c", background=True, stdin=True, timeout=0)
     raised(e2b.InvalidArgumentException, "1,500,000 bytes", counter.send_stdin, "x" * 2 * MIB)
@@ -131,5 +142,5 @@ def refusals_name_their_cause(case):
     raised(e2b.SandboxException, f"deadline {end:%Y-%m-%dT%H:%M:%S}", create, tenant, snapshot)
 
 
-CASES = [slow_readers_get_the_end, memory_has_a_budget, many_commands_and_an_upload_fit,
+CASES = [slow_readers_get_the_end, memory_has_a_budget, a_full_namespace_can_kill, many_commands_and_an_upload_fit,
          exit_codes_outlast_their_delivery, visitors_leave_room_for_tokens, refusals_name_their_cause]

@@ -4,16 +4,18 @@ import json
 import random
 
 import harness
-from checks import claims, create, expect_response
+from checks import claims, create, expect_response, own_replica, program_after
 from cocoon_sandbox.integrations.e2b import options, specs, tokens
 from cocoon_sandbox.integrations.e2b.errors import Refusal
 
 import lab_dns as dns
-from cases import expect, expect_in
+from cases import PATIENCE, expect, expect_in
 from claims import cocoonpool
+from cluster import wait
 
 ALL = ["0.0.0.0/0"]
 NAMES = ["a.example.com", "b.example.com"]
+KEEPS_OBJECTS = "from cocoon_sandbox._objects import Objects; Objects.delete = lambda *_: None"
 
 
 def unsupported_is_refused(case):
@@ -26,6 +28,9 @@ def unsupported_is_refused(case):
             ({"network": {"denyOut": ALL, "allowOut": ["203.0.113.1"]}}, "domain names"),
             ({"network": {"denyOut": ALL, "allowOut": ["badexample.com"]}}, "does not allow"),
             ({"network": {"egressProxy": {"address": "proxy.example.com:1"}}}, "egressProxy"),
+            ({"network": {"rules": {NAMES[0]: [{"transform": {"headers": {"A": "b"}}}]}}}, "domains[].credential"),
+            ({"network": {"denyOut": ALL, "allowOut": [{"name": NAMES[0], "credential": {"secretName": "key"}}]}},
+             "allowOut.0 is not valid"), ({"credentials": {NAMES[0]: "key"}}, "credentials is not supported"),
             ({"network": {"exposeLocalhostPorts": False}}, "allowPublicTraffic"),
             ({"network": {"maskRequestHost": "a\r\nb: c"}}, "maskRequestHost"), ({"memoryMB": 512}, "CocoonPool"),
             ({"autoPauseMemory": False}, "memory"), ({"pausedRetentionSeconds": 0}, "maxClaimDuration"),
@@ -96,11 +101,40 @@ for query in {[dns.query(name) for name in NAMES]}:
     selected = create(tenant)
     with create(tenant, selected.create_snapshot().snapshot_id, allow_internet_access=False) as narrowed:
         expect("a copy with a new restriction", resolved(narrowed), [False, False])
+
+
+def a_copy_outside_a_policy_gets_no_pod(case):
+    """The replica deletes nothing, as if it had died before that."""
+    tenant = harness.start(case, replicas=0)
+    selected = create(tenant, replica=own_replica(case, program=program_after(KEEPS_OBJECTS)))
+    fork, = selected.fork(timeout=3600)
+    expect("without a policy", fork.commands.run("echo runs").stdout, "runs\n")
+    expect("its hibernatePolicy", *(tenant.set_of(each)["spec"].get("hibernatePolicy") for each in (fork, selected)))
+    running = {tenant.set_of(each)["metadata"]["name"] for each in (selected, fork)}
     labels = {"cocoonset.cocoonstack.io/name": tenant.set_of(selected)["metadata"]["name"]}
     case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "by-name"},
                 "spec": {"podSelector": {"matchLabels": labels}, "policyTypes": ["Egress"]}})
     expect_in("a fork that a policy would miss", "by-name", str(selected.fork()[0]))
+    kept, = {found["metadata"]["name"] for found in case.api.get(case.sets)["items"]} - running
+    case.await_phase("Suspended", kept)
+    body = {"templateID": selected.create_snapshot().snapshot_id}
+    expect_response(tenant.rest("POST", "/sandboxes", body), 409, "by-name")
+    wait("the refused copy is deleted", PATIENCE, lambda: len(case.api.get(case.sets)["items"]) == 3)
+    events = case.api.get(f"/api/v1/namespaces/{case.namespace}/events?fieldSelector=involvedObject.kind=Pod")["items"]
+    expect("all pods that have existed", {event["involvedObject"]["name"] for event in events},
+           {f"{name}-0" for name in running})
 
 
-CASES = QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed]
+def credentials_stay_with_their_names(_case):
+    keyed = {"name": NAMES[0], "ports": [443], "credential": {"secretName": "key"}}
+    wildcard, below = {"name": "*.example.com", "ports": [443]}, [f"*.{NAMES[0]}", f"x.{NAMES[0]}", NAMES[1]]
+    template = {"spec": {"egress": {"domains": [wildcard, keyed]}}}
+    for names, domains in ((None, [wildcard, keyed]), ([], []), (NAMES[:1], [keyed]),
+                           (["*.example.com"], [wildcard, keyed]), (["*.example.com", NAMES[0]], [wildcard, keyed]),
+                           (below, [{"name": name, "ports": [443]} for name in below])):
+        expect(f"the list for {names}", specs.set_from(template, names).spec["egress"].get("domains", []), domains)
+
+
+QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed, credentials_stay_with_their_names]
+CASES = [*QUICK, a_copy_outside_a_policy_gets_no_pod]
 ALONE = [copies_keep_restrictions]

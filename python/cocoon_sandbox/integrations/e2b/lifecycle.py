@@ -2,15 +2,15 @@
 
 The server may die after any write. So a sandbox's state and expiry are both on its CocoonSet, where one write changes
 them together. Until a new sandbox has its record, no request finds it, and a provisional expiry deletes it."""
+import contextlib
 import datetime
 from collections.abc import Callable
 
-from ... import _specs, aio
+from ... import _specs
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
-from ..._errors import ApiError, Paused, SandboxGone
+from ..._errors import ApiError, Paused, SandboxGone, Timeout
 from ..._objects import CLAIM, SET, Objects, wake_request
-from ..._waiting import run_blocking
 from . import limits, records
 from .errors import Refusal
 from .options import DEFAULT_SECONDS
@@ -20,16 +20,52 @@ from .tokens import Sealer, object_name_of
 
 PROVISIONAL_SECONDS = 2 * limits.START_SECONDS
 _ATTEMPTS = 20
+# With the policy `retain`, a suspended copy would get a pod, and run until that hibernates.
+_WITHOUT_PODS = {"suspend": True, "hibernatePolicy": "release"}
 IsWaiting = Callable[[], bool]  # whether the caller is still connected
+
+
+def _start_copy(objects: Objects, created: Object, spec: Object, deadline: Deadline) -> Object:
+    """Lets a set that was created _WITHOUT_PODS run, once the operator has found that every NetworkPolicy of its source
+    selects it. Our own client only logs the operator's warning, but an SDK has no way to show one."""
+    def is_checked(version: Object) -> bool:
+        return version.get("status", {}).get("fromSnapshot", {}).get("phase") not in (None, "Pending")
+
+    verdict = objects.wait(created, is_checked, deadline)["status"].get("fork", {})
+    if warning := verdict.get("warning", "the operator has not checked its NetworkPolicies"):
+        raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
+    return objects.patch({"spec": {name: spec.get(name) for name in _WITHOUT_PODS}}, deadline)
+
+
+def _await_guest(objects: Objects, found: Object, deadline: Deadline) -> None:
+    """A set with spec.egress needs a node that the cluster may lack. An SDK must learn that before it stops waiting."""
+    has_state = "fromSnapshot" in found["spec"]
+    if "egress" in found["spec"]:
+        with contextlib.suppress(Timeout):
+            return objects.await_ready(found, Deadline(deadline.what, limits.SCHEDULING_SECONDS), has_state)
+        found = objects.read(deadline)
+        if (waiting := condition(found, "Reconciling")).get("reason") == "PodUnschedulable":
+            raise Refusal(409, "a sandbox with a restricted network needs a node that has guest networking turned on, "
+                               f"and free capacity: {waiting.get('message')}")
+    objects.await_ready(found, deadline, has_state)
+
+
+def _start(objects: Objects, spec: Object, annotations: Object, deadline: Deadline) -> None:
+    """Returns when the new claim or set is Ready, or else deletes it."""
+    is_copy = "fork" in spec and "fromSnapshot" in spec
+    creating = objects.begin_create({**spec, **_WITHOUT_PODS} if is_copy else spec, annotations)
+    try:
+        created = deadline.result(creating)
+        _await_guest(objects, _start_copy(objects, created, spec, deadline) if is_copy else created, deadline)
+    except BaseException:
+        objects.undo_create(creating)
+        raise
 
 
 def _await_restrictions(objects: Objects, found: Object, deadline: Deadline) -> None:
     def is_known(version: Object) -> bool:
         return condition(version, "NetworkPolicyEnforced").get("status") in ("True", "False")
 
-    # Our own client logs this warning, but an SDK has no way to show one.
-    if warning := found["status"].get("fork", {}).get("warning"):
-        raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
     if "egress" in found["spec"]:
         verdict = condition(objects.wait(found, is_known, deadline), "NetworkPolicyEnforced")
         if verdict["reason"] not in ("Enforced", "Audit"):  # Audit enforces a list of names too
@@ -62,7 +98,7 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
     deadline = objects.deadline(f"create from {record.template}", limits.START_SECONDS)
     spec = {**manifest.spec, **_specs.lifecycle(manifest.kind, PROVISIONAL_SECONDS)}
     try:
-        run_blocking(aio._create([objects], spec, deadline, {**manifest.annotations, _specs.CREATED_BY: maker}))
+        _start(objects, spec, {**manifest.annotations, _specs.CREATED_BY: maker}, deadline)
     except SandboxGone:
         if end := spec.get("fork", {}).get("deadline"):
             raise Refusal(409, f"create from {record.template}: the sandbox was deleted before it was ready. It has "

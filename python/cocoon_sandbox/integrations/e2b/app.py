@@ -3,6 +3,7 @@
 Nothing about a caller's rights is cached. Each request reads from the API server with its own token first.
 No route takes a cookie or allows other origins, and a guest's pages are served only under that guest's host names."""
 import functools
+import json
 import logging
 import re
 
@@ -98,19 +99,24 @@ class Application:
             await in_thread(records.check_rights, self._clients.api(grant))
         await exchange.respond(JSONResponse({"key": self._sealer.seal(grant, Purpose.KEY)}, 201))
 
-    def _running(self, exchange: Exchange, grant: Grant, sandbox_id: str) -> Entry:
-        """Blocks."""
-        entry = records.read(self._clients.api(grant), sandbox_id, grant.set_name, grant.set_uid)
-        return lifecycle.running(entry, exchange.connection.is_open)
+    async def _running(self, exchange: Exchange, grant: Grant, sandbox_id: str, allowance: limits.Allowance) -> Entry:
+        api = self._clients.api(grant)
+        if data := await self._clients.sets.read(grant):
+            allowance.need("set", limits.parsed_bytes(data))
+            entry = records.identify(api, sandbox_id, json.loads(data), grant.set_uid)
+        else:
+            entry = await in_thread(records.read, api, sandbox_id, grant.set_name, grant.set_uid)
+            allowance.need("set", records.memory_of(entry.set))
+        if entry.is_paused or entry.record.is_resuming:
+            return await in_thread(lifecycle.running, entry, exchange.connection.is_open)
+        return entry
 
     async def _guest_call(self, exchange: Exchange, sandbox_id: str) -> None:
         _refuse_signed_url(exchange.request)
         grant = self._open(exchange.request, Purpose.GUEST, sandbox_id)
         allowance = exchange.admit(self._memory, grant.namespace, kills=exchange.request.scope["path"] == SIGNAL_PATH)
-        entry = await in_thread(self._running, exchange, grant, sandbox_id)
-        allowance.need("set", records.memory_of(entry.set))
-        scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry.objects()),
-                 ALLOWANCE_KEY: allowance}
+        entry = await self._running(exchange, grant, sandbox_id, allowance)
+        scope = {**exchange.request.scope, SCOPE_KEY: self._clients.target(grant, entry), ALLOWANCE_KEY: allowance}
 
         async def serve() -> None:
             if exchange.request.headers.get("content-type", "").startswith("application/connect+"):
@@ -118,13 +124,14 @@ class Application:
             await self._envd(scope, exchange.receive, exchange.send)
         await exchange.while_authorized(entry.api, serve())
 
-    def _public(self, namespace: str, sandbox_id: str) -> Entry:
+    def _public(self, namespace: str, sandbox_id: str, allowance: limits.Allowance) -> Entry:
         """Blocks. A visitor wakes no guest."""
         entry = records.find(self._clients.own_api(namespace), sandbox_id)
         if not entry.is_public(self._sealer):
             raise Refusal(403, _NOT_PUBLIC)
         if entry.is_paused or condition(entry.set).get("status") != "True":
             raise not_running("it is paused, idle or moving, and a request without a token does not resume it")
+        allowance.need("set", records.memory_of(entry.set))
         return entry
 
     async def _port(self, exchange: Exchange, sandbox_id: str, port: int) -> None:
@@ -139,9 +146,8 @@ class Application:
         exchange.held.enter_context(self._namespace_ports.hold(namespace))
         allowance = exchange.admit(self._memory, namespace, is_visitor=not grant)
         try:
-            entry = await (in_thread(self._running, exchange, grant, sandbox_id) if grant
-                           else in_thread(self._public, namespace, sandbox_id))
-            allowance.need("set", records.memory_of(entry.set))
+            entry = await (self._running(exchange, grant, sandbox_id, allowance) if grant
+                           else in_thread(self._public, namespace, sandbox_id, allowance))
             host = entry.record.host_mask.replace("${PORT}", str(port)) or request.headers["host"]
             connect = functools.partial(port_session, entry.objects(), port, limits.STALL_SECONDS)
             await exchange.while_authorized(entry.api, ports.relay(request, exchange.send_unchanged, host, connect))

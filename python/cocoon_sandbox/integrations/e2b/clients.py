@@ -8,8 +8,9 @@ from kubernetes import client
 from ... import aio
 from ..._access import access_of
 from ..._api import Api
-from ..._objects import Objects
 from . import limits
+from .records import Entry
+from .set_reader import USER_AGENT, SetReader
 from .target import Target
 from .tokens import Grant
 
@@ -29,21 +30,22 @@ class Clients:
             setattr(settings, name, getattr(own, name))
         settings.connection_pool_maxsize = _KEPT_CONNECTIONS
         self._without_credentials = client.ApiClient(settings)
+        self.sets = SetReader(settings)
         self._targets: weakref.WeakValueDictionary[Grant, Target] = weakref.WeakValueDictionary()
         self._recent: collections.OrderedDict[Grant, Target] = collections.OrderedDict()
 
     def api(self, grant: Grant) -> Api:
         caller = copy.copy(self._without_credentials)  # shares its connections
-        caller.default_headers = {"user-agent": "cocoon-sandbox-e2b", "authorization": f"Bearer {grant.token}"}
+        caller.default_headers = {"user-agent": USER_AGENT, "authorization": f"Bearer {grant.token}"}
         return Api(caller, grant.namespace)
 
     def own_api(self, namespace: str) -> Api:
         """With the server's own rights. Only for public ports."""
         return Api(None, namespace)
 
-    def target(self, grant: Grant, objects: Objects) -> Target:
+    def target(self, grant: Grant, entry: Entry) -> Target:
         """It lasts while a request uses it, or it is among the most recent. Its session closes itself when unused."""
-        target = self._targets.get(grant) or Target(aio.Sandbox(objects, has_sessions=True), grant.set_uid)
+        target = self._targets.get(grant) or Target(aio.Sandbox(entry.objects(), has_sessions=True), grant.set_uid)
         self._targets[grant] = self._recent[grant] = target
         self._recent.move_to_end(grant)
         if len(self._recent) > limits.UNUSED_TARGETS:

@@ -62,7 +62,7 @@ class Exchange:
         if self._unread:
             return self._unread.pop()
         try:
-            with anyio.fail_after(None if self._is_body_complete else limits.STALL_SECONDS):
+            with contextlib.nullcontext() if self._is_body_complete else anyio.fail_after(limits.STALL_SECONDS):
                 message = await self._receive()
         except TimeoutError:
             raise Refusal(408, f"the request's body has stalled for {limits.STALL_SECONDS} s") from None

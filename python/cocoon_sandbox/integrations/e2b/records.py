@@ -141,8 +141,12 @@ def _gone(api: Api) -> SandboxGone:
 
 
 def read(api: Api, sandbox_id: str, set_name: str, set_uid: str | None) -> Entry:
-    found = get(api, f"cocoonsets/{set_name}")
-    entry = entry_of(api, found) if found else None
+    return identify(api, sandbox_id, get(api, f"cocoonsets/{set_name}"), set_uid)
+
+
+def identify(api: Api, sandbox_id: str, found: Object | None, set_uid: str | None) -> Entry:
+    """Raises SandboxGone unless the set is that sandbox. Makes no request."""
+    entry = entry_of(api, found) if found and "deletionTimestamp" not in found["metadata"] else None
     if not entry or entry.id != sandbox_id or set_uid not in (None, entry.uid):
         raise _gone(api)
     return entry

@@ -25,6 +25,7 @@ KEEPALIVE_SECONDS = 20
 PREFIX = struct.Struct("!BI")
 END_OF_STREAM = 2
 STREAM_TYPE = "application/connect+json"
+STREAM_HEADERS = [(b"content-type", STREAM_TYPE.encode()), (b"x-accel-buffering", b"no")]
 Json = dict[str, Any]
 
 
@@ -84,17 +85,22 @@ def response_of(message: Json | list[Json]) -> Response:
 
 
 class Stream:
-    """The messages of a response. Sending blocks while the client does not read."""
+    """The messages of a response. Sending blocks while the client does not read.
+    Each packet wakes the client, so the headers leave with the first message."""
 
     def __init__(self, send: Send, keepalive_seconds: float) -> None:
         self._send, self._keepalive_seconds = send, keepalive_seconds
         self._keeper: asyncio.Task[None] | None = None
         self._sending = asyncio.Lock()  # a long message takes several writes
+        self._has_begun = self._has_ended = False
 
     async def send(self, message: Json, flags: int = 0) -> None:
         data = _encoded(message)
         data = PREFIX.pack(flags, len(data)) + data
         async with self._sending:
+            if not self._has_begun:
+                await self._send({"type": "http.response.start", "status": 200, "headers": STREAM_HEADERS})
+                self._has_begun = True
             await self._send({"type": "http.response.body", "body": data, "more_body": flags != END_OF_STREAM})
 
     async def begin(self, first: Json, keepalive: Json) -> None:
@@ -107,8 +113,6 @@ class Stream:
         self._keeper = asyncio.create_task(keep_alive())
 
     async def serve(self, work: Callable[[], Awaitable[None]]) -> None:
-        await self._send({"type": "http.response.start", "status": 200,
-                          "headers": [(b"content-type", STREAM_TYPE.encode()), (b"x-accel-buffering", b"no")]})
         end: Json = {}
         try:
             await work()
@@ -120,7 +124,15 @@ class Stream:
         finally:
             if self._keeper:
                 self._keeper.cancel()
-        await self.send(end, END_OF_STREAM)
+        await self.end(end)
+
+    async def end(self, status: Json) -> None:
+        """Only the first call has an effect."""
+        if self._keeper:
+            self._keeper.cancel()
+        if not self._has_ended:
+            self._has_ended = True
+            await self.send(status, END_OF_STREAM)
 
 
 class Endpoint:
@@ -163,5 +175,9 @@ def server_stream(path: str, kind: type[M], handle: Callable[[Caller, M, Stream]
         message = await anext(received, None)
         if message is None or await anext(received, None) is not None:
             raise Refusal(400, "the request must have exactly one message")
-        await caller.while_connected(handle(caller, message, stream))
+
+        async def respond(request: M) -> None:
+            await handle(caller, request, stream)
+            await stream.end({})  # in one packet with the last message
+        await caller.while_connected(respond(message))
     return streams(path, kind, serve)

@@ -36,10 +36,13 @@ def websocket(sandbox, scheme="wss"):
     return contextlib.closing(create_connection(f"{scheme}://{sandbox.get_host(8000)}/socket", PATIENCE))
 
 
-def serving(tenant, **options):
-    sandbox = create(tenant, **options)
+def start_server(sandbox):
     sandbox.files.write("/tmp/server.py", pathlib.Path(__file__).with_name("guest_server.py").read_text())
     sandbox.commands.run("python3 /tmp/server.py 2> /dev/null", background=True, timeout=0).disconnect()
+
+
+def serving(tenant, **options):
+    start_server(sandbox := create(tenant, **options))
     wait("its server", PATIENCE, lambda: visit(tenant.server, sandbox, "/", token_of(sandbox)).status == 200, 0.3)
     return sandbox
 
@@ -66,6 +69,15 @@ def port_urls(case):
     expect_response(visit(server, sandbox, port=8001), 502, "port is not open")
     sandbox.kill()
     expect_response(visit(server, sandbox), 502, "was not found")
+
+
+def only_a_get_waits_for_its_port(case):
+    sandbox, replica = create(harness.start(case)), own_replica(case, program=with_limits(PORT_SECONDS=3600))
+    with contextlib.closing(replica.connect()) as early:
+        early.request("GET", "/", headers={"Host": sandbox.get_host(8000), **token_of(sandbox)})
+        expect_response(visit(replica, sandbox, "/", token_of(sandbox), b"body"), 502, "port is not open")
+        start_server(sandbox)
+        expect("the request from before the server's start", early.getresponse().status, 200)
 
 
 def only_the_server_makes_public(case):
@@ -193,4 +205,4 @@ def stalled_requests_end(case):
 
 QUICK = REAL = [port_urls]
 CASES = [*QUICK, only_the_server_makes_public, only_a_token_resumes, namespace_whose_name_does_not_fit_in_an_id,
-         guests_keep_to_their_origin, limits_spare_the_others, stalled_requests_end]
+         guests_keep_to_their_origin, limits_spare_the_others, stalled_requests_end, only_a_get_waits_for_its_port]

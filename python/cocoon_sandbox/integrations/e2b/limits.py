@@ -26,6 +26,7 @@ LIFETIME_SECONDS = (1 << 31) - 1
 START_SECONDS = 600  # to create, pause, resume or snapshot
 SCHEDULING_SECONDS = 30  # for a sandbox with spec.egress to find a node; the SDKs wait for 60
 IDLE_SECONDS = 120  # for a connection's next request; longer than load balancers keep theirs
+PORT_SECONDS = 3  # for a guest to begin listening; clients that poll a port may wait for only 5
 RECHECK_SECONDS = 30  # between checks that a request under way is still authorized
 SHUTDOWN_SECONDS = 20
 STALL_SECONDS = 60  # for the next part of a request's body

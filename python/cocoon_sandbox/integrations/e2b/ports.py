@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import re
 import socket
+import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 
@@ -24,6 +25,7 @@ from .tokens import CREDENTIAL
 
 Headers = list[tuple[bytes, bytes]]
 _CHUNK_BYTES = 1 << 16
+_RETRY_SECONDS = 0.5
 _HOP_BY_HOP = {b"connection", b"keep-alive", b"proxy-connection", b"proxy-authorization", b"proxy-authenticate", b"te",
                b"trailer", b"transfer-encoding", b"upgrade", b"expect"}
 # With these, a guest would instruct a proxy in front of the server, or affect the domain's other hosts.
@@ -62,6 +64,14 @@ def response_headers(response: h11.Response | h11.InformationalResponse) -> Head
             for name, value in _end_to_end(response.headers) if not name.startswith(_NOT_FROM_GUESTS)]
 
 
+class _Broken(Refusal):
+    """The node's message has the guest's address, which is not for visitors."""
+
+    def __init__(self, has_heard: bool) -> None:
+        super().__init__(502, "The sandbox is running but the port is not open, or its connection broke")
+        self.has_heard = has_heard
+
+
 class _Relay:
     """`guest` is one end of a socket pair, and `relaying` the thread that serves the other."""
 
@@ -69,10 +79,12 @@ class _Relay:
         self._request, self._guest, self._relaying, self._loop = request, guest, relaying, asyncio.get_running_loop()
         self._http = h11.Connection(h11.CLIENT, limits.HEAD_BYTES)
         self._handshake: h11.InformationalResponse | None = None
+        self.has_heard = False  # any byte from the guest
 
     async def _read(self) -> bytes:
         with contextlib.suppress(ConnectionResetError):
             if data := await self._loop.sock_recv(self._guest, _CHUNK_BYTES):
+                self.has_heard = True
                 return data
         await result(self._relaying)  # raises if the session broke, which must not look like the end of a body
         return b""
@@ -136,8 +148,24 @@ class _Relay:
 
 
 async def relay(request: Request, send: Send, host: str, open_session: Callable[[], Session]) -> None:
-    """`host` is the header that the guest sees. `open_session` blocks."""
-    head = request_head(request, host)
+    """`host` is the header that the guest sees. `open_session` blocks.
+
+    Programs open a URL as soon as they have started its server. A node reports a closed port like a broken connection,
+    so only a request that HTTP allows to repeat waits for the port."""
+    head, end = request_head(request, host), time.monotonic() + limits.PORT_SECONDS
+    has_body = "transfer-encoding" in request.headers or request.headers.get("content-length", "0") != "0"
+    if is_repeatable := request.method in ("GET", "HEAD") and not has_body:
+        await request.body()  # its stream can then be read again
+    while True:
+        try:
+            return await _attempt(request, head, send, open_session)
+        except _Broken as error:
+            if error.has_heard or not is_repeatable or time.monotonic() + _RETRY_SECONDS > end:
+                raise
+        await asyncio.sleep(_RETRY_SECONDS)
+
+
+async def _attempt(request: Request, head: h11.Request, send: Send, open_session: Callable[[], Session]) -> None:
     session = await in_thread(open_session)
     guest, other_end = socket.socketpair()
     guest.setblocking(False)
@@ -146,13 +174,13 @@ async def relay(request: Request, send: Send, host: str, open_session: Callable[
         with other_end, contextlib.closing(session), contextlib.suppress(OSError):
             _forward.relay(other_end, session)
     relaying = in_background(serve)
+    attempt = _Relay(request, guest, relaying)
     try:
-        await _Relay(request, guest, relaying).run(head, send)
+        await attempt.run(head, send)
     except ApiError:
         raise  # the key was revoked
     except (Error, OSError):
-        # The node's message has the guest's address, which is not for visitors.
-        raise Refusal(502, "The sandbox is running but the port is not open, or its connection broke") from None
+        raise _Broken(attempt.has_heard) from None
     except h11.ProtocolError:
         raise Refusal(502, "The sandbox is running but the port has not sent a valid HTTP response") from None
     finally:
